@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Tidegate: one static library per folder ("room"); the link lines below are the arrows of
+# Tidegate: one static library per folder ("module"); the link lines below are the arrows of
 # ARCHITECTURE.md. Sources are globbed, so a new file needs no edit here.
 cmake_minimum_required(VERSION 3.25)
 
@@ -19,33 +19,31 @@ option(TIDEGATE_WERROR "treat warnings as errors" ON)
 
 include(Flags)        # language, warnings, sanitizers
 include(Dependencies) # dep_* targets, one for each foreign library
-include(Rooms)        # tidegate_room(), tidegate_program()
+include(Modules)        # tidegate_module(), tidegate_program()
 include(Faults)       # FAILPOINTS, MUTANT
 
 # ---- common: what both programs share; knows neither -------------------------------------------
-tidegate_room(common/base  FOREIGN dep_msgpack dep_yyjson dep_xxhash dep_lz4 dep_inih)
-tidegate_room(common/model USES common/base FOREIGN dep_xxhash dep_lz4)
-tidegate_room(common/proto USES common/model common/base)
-tidegate_room(common/net   USES common/base FOREIGN dep_uv dep_llhttp dep_crypto dep_sodium)
-set(COMMON_PURE common/proto common/model common/base)
-set(COMMON ${COMMON_PURE} common/net)
+tidegate_module(common/base  FOREIGN dep_yyjson dep_xxhash dep_lz4 dep_inih)
+tidegate_module(common/codec USES common/base FOREIGN dep_msgpack)
+tidegate_module(common/model USES common/codec FOREIGN dep_xxhash dep_lz4)
+tidegate_module(common/proto USES common/model)
+tidegate_module(common/net   USES common/base FOREIGN dep_uv dep_crypto dep_sodium)
+tidegate_module(common/http  USES common/net FOREIGN dep_uv dep_llhttp)
+tidegate_module(common/rpc   USES common/net common/codec FOREIGN dep_uv)
+set(COMMON common/proto common/http common/rpc)
 
 # ---- coordinator -------------------------------------------------------------------------------
-tidegate_room(coordinator/ddl       USES common/model common/base)
-tidegate_room(coordinator/state     USES ${COMMON_PURE})
-tidegate_room(coordinator/consensus USES coordinator/state ${COMMON} FOREIGN dep_raft dep_uv)
-tidegate_room(coordinator/cluster   USES coordinator/state ${COMMON})
-set(COORDINATOR_LOW coordinator/consensus coordinator/cluster coordinator/state ${COMMON})
-tidegate_room(coordinator/members   USES ${COORDINATOR_LOW})
-tidegate_room(coordinator/txn       USES ${COORDINATOR_LOW})
-tidegate_room(coordinator/query     USES coordinator/ddl ${COORDINATOR_LOW})
-set(COORDINATOR_MID coordinator/members coordinator/txn coordinator/query coordinator/ddl ${COORDINATOR_LOW})
-tidegate_room(coordinator/dispatch  USES ${COORDINATOR_MID})
-list(PREPEND COORDINATOR_MID coordinator/dispatch)
-tidegate_room(coordinator/rpc       USES ${COORDINATOR_MID})
-tidegate_room(coordinator/api       USES ${COORDINATOR_MID})
-tidegate_room(coordinator           USES coordinator/api coordinator/rpc ${COORDINATOR_MID}
-              FOREIGN dep_uv)
+tidegate_module(coordinator/sql        USES common/model)
+tidegate_module(coordinator/state      USES common/proto)
+tidegate_module(coordinator/consensus  USES coordinator/state ${COMMON} FOREIGN dep_raft dep_uv)
+tidegate_module(coordinator/cluster    USES coordinator/state ${COMMON})
+tidegate_module(coordinator/membership USES coordinator/consensus coordinator/cluster)
+tidegate_module(coordinator/txn        USES coordinator/consensus coordinator/cluster)
+tidegate_module(coordinator/replica    USES coordinator/txn)
+tidegate_module(coordinator/query      USES coordinator/sql coordinator/consensus coordinator/cluster)
+tidegate_module(coordinator/rpc        USES coordinator/membership coordinator/replica coordinator/query)
+tidegate_module(coordinator/api        USES coordinator/rpc)
+tidegate_module(coordinator            USES coordinator/api FOREIGN dep_uv)
 tidegate_program(tidegate-coordinator coordinator)
 # Every sync of it, the raft library's too, ends the process if it fails, and so does a listing of
 # raft's directory: raft_sync.h.
@@ -56,23 +54,21 @@ if(TARGET tidegate-coordinator)
 endif()
 
 # ---- participant -------------------------------------------------------------------------------
-tidegate_room(participant/store    USES ${COMMON} FOREIGN dep_lmdb)
-tidegate_room(participant/rowset   USES participant/store ${COMMON})
-tidegate_room(participant/tablet   USES participant/rowset participant/store ${COMMON})
-tidegate_room(participant/link     USES ${COMMON})
-set(PARTICIPANT_LOW participant/tablet participant/link participant/rowset participant/store
-    ${COMMON})
-tidegate_room(participant/ingest   USES ${PARTICIPANT_LOW} FOREIGN dep_zlib dep_archive)
-tidegate_room(participant/read     USES ${PARTICIPANT_LOW})
-tidegate_room(participant/maintain USES ${PARTICIPANT_LOW})
-set(PARTICIPANT_MID participant/ingest participant/read participant/maintain ${PARTICIPANT_LOW})
-tidegate_room(participant/api      USES ${PARTICIPANT_MID})
-tidegate_room(participant          USES participant/api ${PARTICIPANT_MID} FOREIGN dep_uv)
+tidegate_module(participant/store    USES ${COMMON} FOREIGN dep_lmdb)
+tidegate_module(participant/rowset   USES participant/store)
+tidegate_module(participant/tablet   USES participant/rowset)
+tidegate_module(participant/link     USES ${COMMON})
+tidegate_module(participant/format   USES ${COMMON} FOREIGN dep_zlib dep_archive)
+tidegate_module(participant/ingest   USES participant/format participant/tablet participant/link)
+tidegate_module(participant/read     USES participant/tablet participant/link)
+tidegate_module(participant/maintain USES participant/tablet participant/link)
+tidegate_module(participant/api      USES participant/ingest participant/read participant/maintain)
+tidegate_module(participant          USES participant/api FOREIGN dep_uv)
 tidegate_program(tidegate-participant participant)
 
 # ---- client ------------------------------------------------------------------------------------
-tidegate_room(client     USES common/net common/model common/base)
-tidegate_room(client/cli USES client common/net common/model common/base FOREIGN dep_uv)
+tidegate_module(client     USES common/http common/model)
+tidegate_module(client/cli USES client FOREIGN dep_uv)
 tidegate_program(tidegate client/cli)
 
 enable_testing()

@@ -12,7 +12,7 @@
 #include <stdint.h>
 
 #include "common/base/buf.h"
-#include "common/net/http_client.h"
+#include "common/http/http_client.h"
 
 double bench_now_s(void);
 

@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 #include "common/base/json.h"
-#include "common/net/http_client.h"
+#include "common/http/http_client.h"
 
 enum {
     CLIENT_ADDRESS_BYTES = 256, /* host:port */

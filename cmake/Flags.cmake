@@ -17,7 +17,7 @@ target_compile_options(tidegate_flags INTERFACE -Wall -Wextra -Wshadow -Wconvers
 if(TIDEGATE_WERROR)
   target_compile_options(tidegate_flags INTERFACE -Werror)
 endif()
-# For tests, linked after tidegate_flags: cmocka's macros convert signs; the rooms stay strict.
+# For tests, linked after tidegate_flags: cmocka's macros convert signs; the modules stay strict.
 add_library(tidegate_test_flags INTERFACE)
 target_compile_options(tidegate_test_flags INTERFACE -Wno-sign-conversion)
 find_package(Threads REQUIRED)

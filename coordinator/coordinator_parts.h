@@ -10,13 +10,13 @@
 #include "coordinator/consensus/raft_node.h"
 #include "coordinator/data_dir.h"
 #include "coordinator/join.h"
-#include "coordinator/members/members_daemon.h"
+#include "coordinator/membership/members_daemon.h"
 #include "coordinator/options.h"
 #include "coordinator/preflight.h"
+#include "coordinator/replica/move_daemon.h"
+#include "coordinator/replica/repair_daemon.h"
 #include "coordinator/rpc/rpc_handlers.h"
-#include "coordinator/txn/move_daemon.h"
 #include "coordinator/txn/publish_daemon.h"
-#include "coordinator/txn/repair_daemon.h"
 #include "coordinator/txn/sweep_daemon.h"
 
 enum {

@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
-#include "common/net/rpc_pool.h"
 #include "common/proto/message.h"
+#include "common/rpc/rpc_pool.h"
 
 enum { JOIN_PATH_BYTES = 1200, JOIN_TEXT_BYTES = 64, JOIN_PEERS_MAX = DISPATCH_PEERS_MAX };
 

@@ -8,7 +8,7 @@
 #include "common/base/random.h"
 #include "common/net/loop.h"
 #include "common/proto/msg_coordinator.h"
-#include "coordinator/dispatch/dispatch_call.h"
+#include "coordinator/rpc/dispatch_call.h"
 
 enum {
     JOIN_ASK_MS = 1000,  /* for one answer */

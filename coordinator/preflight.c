@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "common/base/log.h"
-#include "common/net/rpc_pool.h"
 #include "common/proto/message.h"
+#include "common/rpc/rpc_pool.h"
 
 struct peer_view {
     struct preflight *preflight;

@@ -10,7 +10,7 @@
 
 #include "common/net/loop.h"
 #include "common/proto/msg_status.h"
-#include "coordinator/dispatch/dispatch_call.h"
+#include "coordinator/rpc/dispatch_call.h"
 
 enum {
     PREFLIGHT_ASK_MS = 400,        /* one round of questions */

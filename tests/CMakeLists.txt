@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # Every test_*.c below unit/, sim/ and integration/ is one executable and one ctest. A test links the
-# rooms whose headers it (or the helper of tests/lib it uses) includes.
+# modules whose headers it (or the helper of tests/lib it uses) includes.
 pkg_check_modules(pc_cmocka QUIET IMPORTED_TARGET GLOBAL cmocka)
 find_package(Python3 COMPONENTS Interpreter)
 if(NOT pc_cmocka_FOUND)
@@ -91,7 +91,7 @@ foreach(source IN LISTS sources)
   string(REPLACE "/" "_" flat "${folder}")
   string(REGEX REPLACE "^_" "" name "${flat}_${stem}")
   tidegate_test(test_${name} "${source}" unit 60)
-  # The foreign libraries of the room that the test belongs to, which it may ask directly.
+  # The foreign libraries of the module that the test belongs to, which it may ask directly.
   get_property(foreign GLOBAL PROPERTY "TIDEGATE_FOREIGN_tg_${flat}")
   target_link_libraries(test_${name} PRIVATE ${foreign})
 endforeach()

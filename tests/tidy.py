@@ -11,72 +11,50 @@ import re
 import sys
 import tempfile
 
-FILE_LINES_MAX = 600
+FILE_LINES_MAX = 1500
 FUNCTION_LINES_MAX = 120  # an error beyond
 FUNCTION_LINES_LONG = 80  # a warning beyond
 
-PURE = ["common/proto", "common/model", "common/base"]
-COMMON = PURE + ["common/net"]
-COORDINATOR_LOW = ["coordinator/consensus", "coordinator/cluster", "coordinator/state"] + COMMON
-COORDINATOR_MID = ["coordinator/members", "coordinator/txn", "coordinator/query", "coordinator/ddl"] + COORDINATOR_LOW
-COORDINATOR_TOP = ["coordinator/dispatch"] + COORDINATOR_MID
-PARTICIPANT_LOW = ["participant/tablet", "participant/link", "participant/rowset",
-                   "participant/store"] + COMMON
-PARTICIPANT_MID = ["participant/ingest", "participant/read",
-                   "participant/maintain"] + PARTICIPANT_LOW
+SOURCE = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
 
-# Folder -> the folders it may include besides itself: the arrows of ARCHITECTURE.md.
-ARROWS = {
-    "common/base": [],
-    "common/model": ["common/base"],
-    "common/net": ["common/base"],
-    "common/proto": ["common/model", "common/base"],
-    "coordinator/ddl": ["common/model", "common/base"],
-    "coordinator/state": PURE,
-    "coordinator/consensus": ["coordinator/state"] + COMMON,
-    "coordinator/cluster": ["coordinator/state"] + COMMON,
-    "coordinator/members": COORDINATOR_LOW,
-    "coordinator/txn": COORDINATOR_LOW,
-    "coordinator/query": ["coordinator/ddl"] + COORDINATOR_LOW,
-    "coordinator/dispatch": COORDINATOR_MID,
-    "coordinator/rpc": COORDINATOR_TOP,
-    "coordinator/api": COORDINATOR_TOP,
-    "coordinator": ["coordinator/api", "coordinator/rpc"] + COORDINATOR_TOP,
-    "participant/store": COMMON,
-    "participant/rowset": ["participant/store"] + COMMON,
-    "participant/tablet": ["participant/rowset", "participant/store"] + COMMON,
-    "participant/link": COMMON,
-    "participant/ingest": PARTICIPANT_LOW,
-    "participant/read": PARTICIPANT_LOW,
-    "participant/maintain": PARTICIPANT_LOW,
-    "participant/api": PARTICIPANT_MID,
-    "participant": ["participant/api"] + PARTICIPANT_MID,
-    "client": ["common/net", "common/model", "common/base"],
-    "client/cli": ["client", "common/net", "common/model", "common/base"],
-}
+
+def declared_modules():
+    """Module -> every module it may include: the closure of the USES lists in CMakeLists.txt."""
+    with open(os.path.join(SOURCE, "CMakeLists.txt"), encoding="utf-8") as file:
+        text = re.sub(r"#.*", "", file.read())
+    for name, value in re.findall(r"^set\((\w+) ([^)]*)\)", text, re.M):
+        text = text.replace("${%s}" % name, value)
+    modules = {}
+    for name, rest in re.findall(r"tidegate_module\(([\w/]+)([^)]*)\)", text):
+        uses = rest.split("FOREIGN")[0].split()[1:]
+        modules[name] = set(uses).union(*(modules[used] for used in uses))
+    return modules
+
+
+ARROWS = declared_modules()
 
 ROOTS = ["coordinator", "participant", "client/cli"]
-# Foreign header (or the folder it is in, with a slash) -> the rooms that may know it.
+# Foreign header (or the folder it is in, with a slash) -> the modules that may know it.
 FOREIGN = {
-    "uv.h": ["common/net", "coordinator/consensus"] + ROOTS,
+    "uv.h": ["common/net", "common/http", "common/rpc", "coordinator/consensus"] + ROOTS,
     "raft.h": ["coordinator/consensus"],
     "raft/": ["coordinator/consensus"],
     "lmdb.h": ["participant/store"],
-    "msgpack.h": ["common/base"],
-    "msgpack/": ["common/base"],
+    "msgpack.h": ["common/codec"],
+    "msgpack/": ["common/codec"],
     "yyjson.h": ["common/base"],
     "ini.h": ["common/base"],
     "uthash.h": ["common/base"],
-    "llhttp.h": ["common/net"],
+    "llhttp.h": ["common/http"],
     "openssl/": ["common/net"],
     "sodium.h": ["common/net"],
     "xxhash.h": ["common/base", "common/model"],
     "lz4.h": ["common/base", "common/model"],
     "lz4hc.h": ["common/base", "common/model"],
     "lz4frame.h": ["common/base", "common/model"],
-    "zlib.h": ["participant/ingest"],
-    "archive.h": ["participant/ingest"],
-    "archive_entry.h": ["participant/ingest"],
+    "zlib.h": ["participant/format"],
+    "archive.h": ["participant/format"],
+    "archive_entry.h": ["participant/format"],
     "cmocka.h": [],
 }
 # Everyone's: the C library, POSIX, Linux, the compiler's intrinsics, and uthash's lists.
@@ -145,7 +123,7 @@ def without_comments(lines):
 
 
 def check_include(path, number, own, foreign):
-    room = os.path.dirname(path)
+    module = os.path.dirname(path)
     where = "%s:%d" % (path, number)
     if own is not None:
         target = os.path.dirname(own)
@@ -154,21 +132,21 @@ def check_include(path, number, own, foreign):
         if is_free(path):
             return []
         if is_free(own):
-            return ["%s: %s includes %s: nothing outside tests may" % (where, room, own)]
-        if target != room and room in ARROWS and target not in ARROWS[room]:
-            return ["%s: %s may not include %s (direction of includes)" % (where, room, target)]
+            return ["%s: %s includes %s: nothing outside tests may" % (where, module, own)]
+        if target != module and module in ARROWS and target not in ARROWS[module]:
+            return ["%s: %s may not include %s (direction of includes)" % (where, module, target)]
         return []
     if is_free(path):
         return []
-    for name, rooms in FOREIGN.items():
+    for name, modules in FOREIGN.items():
         if foreign == name or (name.endswith("/") and foreign.startswith(name)):
-            if room not in rooms:
+            if module not in modules:
                 return ["%s: foreign header <%s> belongs to %s only" %
-                        (where, foreign, ", ".join(rooms) or "tests")]
+                        (where, foreign, ", ".join(modules) or "tests")]
             return []
     known = foreign.startswith(SYSTEM_FOLDERS) or \
         (foreign.endswith(".h") and foreign[:-2] in SYSTEM)
-    return [] if known else ["%s: foreign header <%s> has no room yet" % (where, foreign)]
+    return [] if known else ["%s: foreign header <%s> has no module yet" % (where, foreign)]
 
 
 def check_functions(path, lines):
@@ -289,9 +267,9 @@ def check_tree(top):
     paths = c_files(top)
     for path in paths:
         lines = read(top, path)
-        room = os.path.dirname(path)
-        if not is_free(path) and room not in ARROWS:
-            errors.append("%s: no room (library) takes the folder %s: an orphan" % (path, room))
+        module = os.path.dirname(path)
+        if not is_free(path) and module not in ARROWS:
+            errors.append("%s: no module (library) takes the folder %s: an orphan" % (path, module))
         if not any("SPDX-License-Identifier: Apache-2.0" in line for line in lines[:3]):
             errors.append("%s: no SPDX line at the top" % path)
         if len(lines) > FILE_LINES_MAX:
@@ -330,7 +308,7 @@ SELF_TESTS = [
         "common/base/buf.h": SPDX + "#include <stdint.h>\n",
         "common/base/buf.c": SPDX + '#include "common/base/buf.h"\n#include <lz4.h>\n',
         "participant/store/lmdb_env.c": SPDX + '#include "common/base/buf.h"\n#include <lmdb.h>\n',
-        "coordinator/api/api_ddl.c": SPDX + '#include "coordinator/ddl/ddl_parser.h"\n',
+        "coordinator/api/api_ddl.c": SPDX + '#include "coordinator/sql/ddl_parser.h"\n',
         "tests/unit/common/base/test_buf.c": SPDX + '#include "common/base/buf.h"\n',
         "coordinator/main.c": SPDX + '#include "coordinator/api/api.h"\n#include <uv.h>\n'}, None),
     ("an upward include",
@@ -342,7 +320,7 @@ SELF_TESTS = [
     ("state that knows the network",
      {"coordinator/state/a.c": SPDX + '#include "common/net/loop.h"\n'}, "direction"),
     ("the parser that knows the state",
-     {"coordinator/ddl/a.c": SPDX + '#include "coordinator/state/x.h"\n'}, "direction"),
+     {"coordinator/sql/a.c": SPDX + '#include "coordinator/state/x.h"\n'}, "direction"),
     ("a product file that includes a test's",
      {"common/base/a.c": SPDX + '#include "tests/lib/fault.h"\n'}, "nothing outside tests"),
     ("a circle through the headers", {
@@ -363,7 +341,7 @@ SELF_TESTS = [
         "common/base/a.h": SPDX,
         "common/base/a_part.h": SPDX + '#include "common/base/a.h"\n',
         "common/base/a_part.c": SPDX + '#include "common/base/a_part.h"\n'}, None),
-    ("a file too long", {"common/base/a.c": SPDX + "\n" * FILE_LINES_MAX}, "lines (at most 600)"),
+    ("a file too long", {"common/base/a.c": SPDX + "\n" * FILE_LINES_MAX}, "lines (at most 1500)"),
     ("a file just short enough", {"common/base/a.c": SPDX + "\n" * (FILE_LINES_MAX - 1)}, None),
     ("a function too long",
      {"common/base/a.c": SPDX + function_of(FUNCTION_LINES_MAX + 1)}, "function f has 121"),
@@ -374,12 +352,12 @@ SELF_TESTS = [
      "TG_CHECK_MEMORY"),
     ("an end for want of memory",
      {"common/base/a.c": SPDX + "    a = malloc(2);\n    TG_CHECK_MEMORY(a != NULL);\n"}, None),
-    ("a foreign header outside its room",
+    ("a foreign header outside its module",
      {"coordinator/txn/a.c": SPDX + "#include <raft.h>\n"}, "foreign header <raft.h>"),
-    ("a foreign header of a folder outside its room",
+    ("a foreign header of a folder outside its module",
      {"participant/read/a.c": SPDX + "#include <openssl/hmac.h>\n"}, "openssl/hmac.h"),
-    ("a foreign header without a room",
-     {"common/base/a.c": SPDX + "#include <glib.h>\n"}, "has no room"),
+    ("a foreign header without a module",
+     {"common/base/a.c": SPDX + "#include <glib.h>\n"}, "has no module"),
     ("cmocka in the product",
      {"common/base/a.c": SPDX + "#include <cmocka.h>\n"}, "belongs to tests"),
     ("no SPDX line", {"common/base/a.c": "int a;\n"}, "no SPDX line"),

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
-#include "common/base/msgpack.h"
+#include "common/codec/msgpack.h"
 #include "common/model/rowset_block.h"
 
 enum { META_VERSION = 1, META_FIELDS = 12, BLOCK_FIELDS = 5, BLOCKS_FIRST_CAPACITY = 8 };

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/msgpack.h"
+#include "common/codec/msgpack.h"
 #include "common/model/schema.h"
 
 /* [1, id, key model, next column id, [column …]]

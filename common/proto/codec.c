@@ -7,7 +7,7 @@
 
 #include "common/base/checksum.h"
 #include "common/base/err.h"
-#include "common/base/msgpack.h"
+#include "common/codec/msgpack.h"
 #include "common/proto/message.h"
 
 /* A head with more fields than any version of ours ever had is refused before its version. */

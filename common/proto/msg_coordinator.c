@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
-#include "common/base/msgpack.h"
+#include "common/codec/msgpack.h"
 #include "common/proto/codec.h"
 
 enum { ORDER_FIELDS = 6, REPLY_FIELDS = 6, FARE_FIELDS = 7, ROLE_MAX = 3 };

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/msgpack.h"
+#include "common/codec/msgpack.h"
 #include "common/proto/codec.h"
 
 enum {

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
-#include "common/base/msgpack.h"
+#include "common/codec/msgpack.h"
 #include "common/proto/codec.h"
 
 enum { PUBLISH_FIELDS = 3, BIND_FIELDS = 7, ROWSET_FIELDS = 2, PUBLISH_REPLY_FIELDS = 1 };

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
-#include "common/base/msgpack.h"
+#include "common/codec/msgpack.h"
 #include "common/proto/codec.h"
 
 enum { QUERY_FIELDS = 8, QUERY_REPLY_FIELDS = 1 };

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
-#include "common/base/msgpack.h"
+#include "common/codec/msgpack.h"
 #include "common/model/row_key.h"
 #include "common/proto/codec.h"
 #include "common/proto/msg_read.h"

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
-#include "common/base/msgpack.h"
+#include "common/codec/msgpack.h"
 #include "common/proto/codec.h"
 
 enum { STATUS_FIELDS = 15, INFO_FIELDS = 5, STANDING_MAX = 3 };

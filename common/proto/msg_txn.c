@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "common/base/err.h"
-#include "common/base/msgpack.h"
+#include "common/codec/msgpack.h"
 #include "common/proto/codec.h"
 
 enum { BEGIN_FIELDS = 10, BEGIN_REPLY_FIELDS = 12, PLAN_TABLET_FIELDS = 5, PLAN_NODE_FIELDS = 2 };

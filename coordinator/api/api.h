@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 #include "common/base/random.h"
-#include "common/net/http_server.h"
+#include "common/http/http_server.h"
 #include "coordinator/api/leader_call.h"
 
 struct api_options {

@@ -4,8 +4,8 @@
 #ifndef TG_COORDINATOR_API_API_REQUEST_H
 #define TG_COORDINATOR_API_API_REQUEST_H
 
+#include "common/http/http_router.h"
 #include "common/net/auth.h"
-#include "common/net/http_router.h"
 #include "common/proto/msg_query.h"
 #include "common/proto/msg_txn.h"
 #include "coordinator/api/api.h"

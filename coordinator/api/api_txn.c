@@ -6,7 +6,7 @@
 #include "coordinator/api/api_txn.h"
 
 #include "common/proto/message.h"
-#include "common/proto/txn_2pc_answer.h"
+#include "common/proto/txn_2pc_response.h"
 
 static void answer(struct api_request *request, int status, const struct msg_txn_2pc_reply *reply)
 {

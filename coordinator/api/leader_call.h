@@ -9,8 +9,8 @@
 
 #include "common/base/buf.h"
 #include "common/net/loop.h"
-#include "common/net/rpc_pool.h"
-#include "coordinator/dispatch/dispatch.h"
+#include "common/rpc/rpc_pool.h"
+#include "coordinator/rpc/dispatch.h"
 
 enum {
     LEADER_CALLS_MAX = 65536,     /* at once; more are refused with TG_BUSY */

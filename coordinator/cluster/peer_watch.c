@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/net/rpc_pool.h"
 #include "common/proto/message.h"
+#include "common/rpc/rpc_pool.h"
 
 /* One question; at most one is out for each peer. */
 struct peer_question {

@@ -7,7 +7,7 @@
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "common/net/loop.h"
-#include "coordinator/cluster/peer_words.h"
+#include "coordinator/cluster/peer_status.h"
 
 struct peer_watch;
 

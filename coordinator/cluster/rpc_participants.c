@@ -6,8 +6,8 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
-#include "common/net/rpc_pool.h"
 #include "common/proto/message.h"
+#include "common/rpc/rpc_pool.h"
 #include "coordinator/cluster/health.h"
 
 _Static_assert((size_t)PUBLISH_BYTES_MAX <= RPC_HEAD_BYTES_MAX, "a publish fits into a frame");

@@ -11,7 +11,7 @@
 #include "common/base/buf.h"
 #include "common/model/ids.h"
 #include "common/net/loop.h"
-#include "common/net/rpc_hello.h"
+#include "common/rpc/rpc_hello.h"
 
 enum {
     RAFT_LINK_IDENTITY_BYTES = 120,

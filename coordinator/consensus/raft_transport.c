@@ -10,8 +10,8 @@
 #include "common/base/endian.h"
 #include "common/base/log.h"
 #include "common/net/auth.h"
-#include "common/net/rpc_hello.h"
 #include "common/net/tcp.h"
+#include "common/rpc/rpc_hello.h"
 #include "coordinator/consensus/raft_link.h"
 
 enum { RAFT_TRANSPORT_AGAIN_MS = 100 };

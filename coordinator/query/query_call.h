@@ -4,8 +4,8 @@
 #define TG_COORDINATOR_QUERY_QUERY_CALL_H
 
 #include "common/base/json.h"
-#include "coordinator/ddl/ddl.h"
 #include "coordinator/query/query.h"
+#include "coordinator/sql/ddl.h"
 
 enum {
     QUERY_DATA_MAX = QUERY_REPLY_MAX - 64, /* bytes of JSON that still fit into a reply */

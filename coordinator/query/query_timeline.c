@@ -12,7 +12,7 @@
 #include <strings.h>
 
 #include "common/base/time_text.h"
-#include "common/net/http_server.h"
+#include "common/http/http_server.h"
 #include "coordinator/query/query_call.h"
 
 enum { TIMELINE_LIMIT_DEFAULT = 100, TIMELINE_WORD_BYTES = 24, TIMELINE_TIME_BYTES = 80 };

@@ -3,9 +3,9 @@
 #ifndef TG_COORDINATOR_RPC_RPC_HANDLERS_H
 #define TG_COORDINATOR_RPC_RPC_HANDLERS_H
 
-#include "common/net/rpc.h"
 #include "common/proto/msg_status.h"
-#include "coordinator/dispatch/dispatch.h"
+#include "common/rpc/rpc.h"
+#include "coordinator/rpc/dispatch.h"
 
 /* What the RPC server is opened with: it listens before the coordinator has decided whether it may
  * form a cluster, so that others who start at the same time can learn that it knows of none. */

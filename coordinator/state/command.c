@@ -7,7 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/base/endian.h"
-#include "common/base/msgpack.h"
+#include "common/codec/msgpack.h"
 
 bool request_key_equal(const struct request_key *a, const struct request_key *b)
 {

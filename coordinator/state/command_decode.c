@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/msgpack.h"
+#include "common/codec/msgpack.h"
 #include "coordinator/state/command.h"
 
 enum { COMMENT_MAX = BATCH_BYTES_MAX }; /* bytes of a table's comment: as long as a batch can be */

@@ -2,7 +2,7 @@
 /* The whole state to bytes and back: its numbers and members here, catalog and transactions in
  * files of their own. What can be derived (indexes, counts, references) is not written but built
  * again. docs/formats.md has the table. */
-#include "common/base/msgpack.h"
+#include "common/codec/msgpack.h"
 #include "coordinator/state/apply.h"
 
 enum {

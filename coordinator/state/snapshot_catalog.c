@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Databases, tables, tablets and versions in a snapshot. */
-#include "common/base/msgpack.h"
+#include "common/codec/msgpack.h"
 #include "coordinator/state/apply.h"
 
 enum {

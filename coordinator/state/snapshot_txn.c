@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Transactions in a snapshot. Order inside the three lists is kept; the indexes, the databases'
  * counts and the tables' references are built again. */
-#include "common/base/msgpack.h"
 #include "common/base/mutant.h"
+#include "common/codec/msgpack.h"
 #include "coordinator/state/apply.h"
 
 enum {

@@ -13,7 +13,7 @@
 #include "coordinator/state/catalog.h"
 #include "coordinator/state/command.h"
 #include "coordinator/state/coordinators.h"
-#include "coordinator/state/members.h"
+#include "coordinator/state/participants.h"
 #include "coordinator/state/statements.h"
 #include "coordinator/state/txn_table.h"
 

@@ -2,7 +2,7 @@
 /* The ring of statements done lately, and its part of a snapshot. */
 #include "coordinator/state/statements.h"
 
-#include "common/base/msgpack.h"
+#include "common/codec/msgpack.h"
 #include "coordinator/state/apply.h"
 
 enum { STATEMENT_FIELDS = 6 };

@@ -7,12 +7,12 @@
 
 #include "common/base/check.h"
 #include "common/base/metrics.h"
+#include "common/http/http_router.h"
 #include "common/net/auth.h"
-#include "common/net/http_router.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_query.h"
 #include "participant/api/api_tablets.h"
-#include "participant/api/read_answer.h"
+#include "participant/api/read_response.h"
 
 #define JSON_TYPE "application/json;charset=utf-8"
 

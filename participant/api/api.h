@@ -5,7 +5,7 @@
 
 #include <stdbool.h>
 
-#include "common/net/http_server.h"
+#include "common/http/http_server.h"
 #include "participant/api/api_load.h"
 #include "participant/api/api_read.h"
 #include "participant/api/api_rowsets.h"

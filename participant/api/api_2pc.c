@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "common/proto/message.h"
-#include "common/proto/txn_2pc_answer.h"
+#include "common/proto/txn_2pc_response.h"
 #include "participant/api/api_load_internal.h"
 
 enum {

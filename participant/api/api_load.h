@@ -12,7 +12,7 @@
 
 #include "common/base/clock.h"
 #include "common/base/random.h"
-#include "common/net/http_router.h"
+#include "common/http/http_router.h"
 #include "common/net/loop.h"
 #include "participant/link/coordinator_client.h"
 #include "participant/link/live_requests.h"

@@ -12,8 +12,8 @@
 #include "common/base/json.h"
 #include "common/base/log.h"
 #include "common/proto/message.h"
-#include "participant/api/read_answer.h"
 #include "participant/api/read_queue.h"
+#include "participant/api/read_response.h"
 #include "participant/api/read_stream.h"
 #include "participant/read/read_request.h"
 

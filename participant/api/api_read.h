@@ -7,7 +7,7 @@
 #ifndef TG_PARTICIPANT_API_API_READ_H
 #define TG_PARTICIPANT_API_API_READ_H
 
-#include "common/net/http_router.h"
+#include "common/http/http_router.h"
 #include "common/net/loop.h"
 #include "participant/link/coordinator_client.h"
 #include "participant/read/table_reader.h"

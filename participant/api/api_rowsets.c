@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "common/base/json.h"
-#include "participant/api/read_answer.h"
+#include "participant/api/read_response.h"
 #include "participant/store/rowset_list.h"
 
 #define JSON_TYPE "application/json;charset=utf-8"

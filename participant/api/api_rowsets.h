@@ -4,7 +4,7 @@
 #ifndef TG_PARTICIPANT_API_API_ROWSETS_H
 #define TG_PARTICIPANT_API_API_ROWSETS_H
 
-#include "common/net/http_server.h"
+#include "common/http/http_server.h"
 #include "common/net/loop.h"
 #include "participant/maintain/scrubber.h"
 #include "participant/store/store.h"

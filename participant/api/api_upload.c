@@ -21,7 +21,7 @@
 #include "common/base/metrics.h"
 #include "common/proto/message.h"
 #include "participant/ingest/body_queue.h"
-#include "participant/ingest/load_answer.h"
+#include "participant/ingest/load_response.h"
 
 struct upload {
     struct api_load *api; /* gone once the load has ended */

@@ -3,7 +3,7 @@
 #ifndef TG_PARTICIPANT_API_API_UPLOAD_H
 #define TG_PARTICIPANT_API_API_UPLOAD_H
 
-#include "common/net/http_server.h"
+#include "common/http/http_server.h"
 #include "participant/api/api_load_internal.h"
 
 #define UPLOAD_LENGTH_UNKNOWN UINT64_MAX

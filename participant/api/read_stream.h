@@ -8,7 +8,7 @@
 #include <stdbool.h>
 
 #include "common/base/buf.h"
-#include "common/net/http_server.h"
+#include "common/http/http_server.h"
 #include "common/net/loop.h"
 
 enum {

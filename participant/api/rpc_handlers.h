@@ -6,7 +6,7 @@
 
 #include "common/base/clock.h"
 #include "common/net/loop.h"
-#include "common/net/rpc.h"
+#include "common/rpc/rpc.h"
 #include "participant/link/node_identity.h"
 #include "participant/maintain/clone_source.h"
 #include "participant/maintain/cloner.h"

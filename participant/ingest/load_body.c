@@ -3,10 +3,10 @@
 #include <stdlib.h>
 
 #include "common/base/failpoint.h"
+#include "participant/format/csv_splitter.h"
+#include "participant/format/decompressor.h"
+#include "participant/format/json_parser.h"
 #include "participant/ingest/body_queue.h"
-#include "participant/ingest/csv_splitter.h"
-#include "participant/ingest/decompressor.h"
-#include "participant/ingest/json_parser.h"
 #include "participant/ingest/load_run.h"
 
 enum { CHUNK_SLACK = 64 /* a small body fits its first chunk, and its end is seen */ };

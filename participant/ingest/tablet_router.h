@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 #include "common/proto/msg_txn.h"
-#include "participant/ingest/row_converter.h"
+#include "participant/format/row_converter.h"
 #include "participant/rowset/memtable.h"
 #include "participant/rowset/rowset_writer.h"
 

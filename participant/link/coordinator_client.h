@@ -11,7 +11,7 @@
 #include "common/base/err.h"
 #include "common/model/ids.h"
 #include "common/net/loop.h"
-#include "common/net/rpc.h"
+#include "common/rpc/rpc.h"
 
 enum { COORDINATOR_CALLS_MAX = 16384, COORDINATOR_ATTEMPT_MS = 5000 };
 

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
-#include "common/net/rpc_wait.h"
+#include "common/rpc/rpc_wait.h"
 #include "participant/link/coordinator_client_private.h"
 
 struct waiting {

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
-#include "common/net/rpc_pool.h"
-#include "common/net/rpc_wait.h"
+#include "common/rpc/rpc_pool.h"
+#include "common/rpc/rpc_wait.h"
 
 struct peer_clients {
     struct loop *loop;

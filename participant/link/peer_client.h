@@ -11,7 +11,7 @@
 #include "common/base/err.h"
 #include "common/model/ids.h"
 #include "common/net/loop.h"
-#include "common/net/rpc.h"
+#include "common/rpc/rpc.h"
 
 struct peer_clients;
 

@@ -8,8 +8,8 @@
 #include <string.h>
 
 #include "common/base/work_queue.h"
-#include "common/net/rpc.h"
 #include "common/proto/message.h"
+#include "common/rpc/rpc.h"
 #include "participant/rowset/rowset_writer.h"
 #include "participant/store/rowset_reader.h"
 

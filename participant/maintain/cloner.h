@@ -6,7 +6,7 @@
 #define TG_PARTICIPANT_MAINTAIN_CLONER_H
 
 #include "participant/maintain/clone_tablet.h"
-#include "participant/maintain/damage_list.h"
+#include "participant/maintain/corruption_list.h"
 
 enum {
     CLONER_THREADS = 2,

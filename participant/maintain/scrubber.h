@@ -6,7 +6,7 @@
 #define TG_PARTICIPANT_MAINTAIN_SCRUBBER_H
 
 #include "common/base/clock.h"
-#include "participant/maintain/damage_list.h"
+#include "participant/maintain/corruption_list.h"
 #include "participant/store/store.h"
 #include "participant/tablet/tablet_set.h"
 

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/msgpack.h"
+#include "common/codec/msgpack.h"
 #include "common/model/row_key.h"
 #include "participant/rowset/merge_cursor_private.h"
 #include "participant/store/rowset_reader.h"

@@ -8,7 +8,7 @@
 #include "common/base/check.h"
 #include "common/base/checksum.h"
 #include "common/base/utf8.h"
-#include "participant/ingest/csv_splitter.h"
+#include "participant/format/csv_splitter.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

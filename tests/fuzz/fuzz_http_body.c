@@ -6,8 +6,8 @@
 
 #include "common/base/check.h"
 #include "common/base/checksum.h"
-#include "common/net/http_body.h"
-#include "common/net/rpc_hello.h"
+#include "common/http/http_body.h"
+#include "common/rpc/rpc_hello.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

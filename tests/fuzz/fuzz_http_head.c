@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "common/net/http_body.h"
-#include "common/net/http_head.h"
+#include "common/http/http_body.h"
+#include "common/http/http_header.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "participant/ingest/json_parser.h"
+#include "participant/format/json_parser.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

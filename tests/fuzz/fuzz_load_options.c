@@ -7,7 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/net/auth.h"
-#include "participant/ingest/load_options.h"
+#include "participant/format/load_options.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "common/net/http_server.h"
+#include "common/http/http_server.h"
 #include "participant/read/read_request.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

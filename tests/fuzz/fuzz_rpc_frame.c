@@ -8,9 +8,9 @@
 #include "common/base/check.h"
 #include "common/base/checksum.h"
 #include "common/base/endian.h"
-#include "common/net/rpc.h"
-#include "common/net/rpc_frame.h"
-#include "common/net/rpc_hello.h"
+#include "common/rpc/rpc.h"
+#include "common/rpc/rpc_frame.h"
+#include "common/rpc/rpc_hello.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

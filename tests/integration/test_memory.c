@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-#include "common/net/http_client.h"
+#include "common/http/http_client.h"
 #include "tests/lib/test_cluster.h"
 #include "tests/lib/test_load.h"
 

@@ -6,7 +6,7 @@
 
 #include <stdatomic.h>
 
-#include "common/net/rpc.h"
+#include "common/rpc/rpc.h"
 #include "tests/lib/loop_thread.h"
 
 #define FAKE_COORDINATOR_SECRET "the cluster's secret"

@@ -14,7 +14,7 @@
 
 #include <cmocka.h>
 
-#include "common/net/http_router.h"
+#include "common/http/http_router.h"
 
 /* ---- the server under test ---- */
 

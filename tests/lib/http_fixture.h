@@ -11,7 +11,7 @@
 #include <stdint.h>
 
 #include "common/base/buf.h"
-#include "common/net/http_server.h"
+#include "common/http/http_server.h"
 #include "common/net/loop.h"
 
 enum {

@@ -10,7 +10,7 @@
 #include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/net/loop.h"
-#include "common/net/rpc.h"
+#include "common/rpc/rpc.h"
 
 struct loop_thread {
     struct loop *loop;

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "common/base/check.h"
-#include "common/net/http_router.h"
+#include "common/http/http_router.h"
 #include "common/proto/message.h"
 
 enum { CLOSE_WAIT_MS = 20000 };

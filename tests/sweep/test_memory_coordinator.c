@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "coordinator/consensus/batch.h"
-#include "coordinator/ddl/ddl.h"
+#include "coordinator/sql/ddl.h"
 #include "tests/lib/state_builder.h"
 #include "tests/sweep/memory_sweep.h"
 

@@ -12,7 +12,7 @@
 #include <cmocka.h>
 
 #include "common/base/err.h"
-#include "common/base/msgpack.h"
+#include "common/codec/msgpack.h"
 #include "common/model/rowset_block.h"
 
 /* `blocks` blocks of 100 + i bytes and 10 + i rows, four to a segment. */

@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-#include "common/base/msgpack.h"
+#include "common/codec/msgpack.h"
 
 #define T(k)       ((struct column_type){.kind = TYPE_##k})
 #define VARCHAR(n) ((struct column_type){.kind = TYPE_VARCHAR, .length = (n)})

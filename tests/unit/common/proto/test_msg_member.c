@@ -2,7 +2,7 @@
 /* MSG_REGISTER and MSG_HEARTBEAT travel whole or not at all. */
 #include "common/proto/msg_member.h"
 
-#include "common/base/msgpack.h"
+#include "common/codec/msgpack.h"
 #include "tests/unit/common/proto/codec_check.h"
 
 CODEC_PLAIN(msg_register)

@@ -15,7 +15,7 @@
 #include <pthread.h>
 
 #include "common/base/base64.h"
-#include "common/net/http_client.h"
+#include "common/http/http_client.h"
 #include "tests/lib/coordinator_scene.h"
 
 #define PASSWORD "p@s:s/w%rd#1"

@@ -12,9 +12,9 @@
 
 #include <cmocka.h>
 
-#include "common/net/rpc.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_query.h"
+#include "common/rpc/rpc.h"
 #include "tests/lib/coordinator_scene.h"
 
 enum { OTHER = 2, THIRD = 3, GIVES_WAY = 7 };

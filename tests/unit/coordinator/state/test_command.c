@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "common/base/msgpack.h"
+#include "common/codec/msgpack.h"
 #include "coordinator/state/command.h"
 
 static void encode_again(const struct command *command, struct buf *first, struct buf *second)

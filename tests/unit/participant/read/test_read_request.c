@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/net/http_server.h"
+#include "common/http/http_server.h"
 #include "participant/read/read_request.h"
 
 #define AT_2026 UINT64_C(1769857200000000) /* 2026-01-31T11:00:00Z in microseconds */

@@ -1,0 +1,305 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What is kept of a tablet without a good copy when an operator declares the rest lost; with
+ * participants that answer when the test says so. */
+#include "coordinator/replica/lost_plan.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "common/base/check.h"
+#include "tests/lib/coordinator_scene.h"
+
+enum { NODES = 3, LONG_MS = 1000000 };
+
+struct publish_wait {
+    participants_publish_done *done;
+    void *data;
+    uint32_t binds;
+};
+
+struct clone_wait {
+    participants_clone_done *done;
+    void *data;
+    struct msg_clone message;
+};
+
+/* One question of each kind at most is under way to each. */
+struct fake_participants {
+    struct participants base;
+    struct publish_wait published[NODES + 1];
+    struct clone_wait cloned[NODES + 1];
+};
+
+struct fixture {
+    struct coordinator_scene scene;
+    struct fake_participants participants;
+    struct health health;
+    struct repair_daemon *repairs;
+    struct publish_daemon *publisher;
+    uint64_t nonce;
+};
+
+static void publish(struct participants *base, node_id node, const char *address,
+                    const struct msg_publish *message, uint64_t timeout_ms,
+                    participants_publish_done *done, void *data)
+{
+    struct fake_participants *fake = (struct fake_participants *)base;
+
+    (void)address;
+    (void)timeout_ms;
+    assert_null(fake->published[node].done);
+    fake->published[node] = (struct publish_wait){done, data, message->bind_count};
+}
+
+static void clone_tablet(struct participants *base, node_id node, const char *address,
+                         const struct msg_clone *message, uint64_t timeout_ms,
+                         participants_clone_done *done, void *data)
+{
+    struct fake_participants *fake = (struct fake_participants *)base;
+
+    (void)address;
+    (void)timeout_ms;
+    assert_null(fake->cloned[node].done);
+    fake->cloned[node] = (struct clone_wait){done, data, *message};
+}
+
+static const struct participants_ops fake_ops = {.publish = publish, .clone = clone_tablet};
+
+/* What it was offered: each version of one tablet. */
+static void say_published(struct fixture *f, node_id node, enum publish_status status)
+{
+    struct publish_wait wait = f->participants.published[node];
+    uint8_t statuses[8];
+    struct msg_publish_reply reply = {.count = wait.binds, .status = statuses};
+
+    assert_non_null(wait.done);
+    assert_in_range(wait.binds, 1, sizeof statuses);
+    memset(statuses, status, sizeof statuses);
+    f->participants.published[node].done = NULL;
+    wait.done(wait.data, 0, &reply);
+    fake_consensus_run(f->scene.fake);
+}
+
+static void say_cloned(struct fixture *f, node_id node, version_t bound)
+{
+    struct clone_wait wait = f->participants.cloned[node];
+    struct msg_clone_reply reply = {
+        .state = CLONE_DONE, .bound = bound, .proven = wait.message.prove};
+
+    assert_non_null(wait.done);
+    f->participants.cloned[node].done = NULL;
+    wait.done(wait.data, 0, &reply);
+}
+
+static void look(struct fixture *f)
+{
+    fake_clock_advance_ms(&f->scene.clock, PUBLISH_RETRY_MS_MIN);
+    publish_daemon_run(f->publisher);
+    repair_daemon_run(f->repairs);
+    fake_consensus_run(f->scene.fake);
+}
+
+static struct tablet *tablet_of(struct fixture *f)
+{
+    return coordinator_scene_table(&f->scene, "t")->tablets[0];
+}
+
+static int plan(struct fixture *f, version_t *kept, struct tg_errmsg *msg)
+{
+    return lost_plan(coordinator_scene_state(&f->scene), f->repairs, f->publisher, tablet_of(f),
+                     false, kept, msg);
+}
+
+/* It registers as one whose directory is another one. */
+static void rejoin(struct fixture *f, node_id node)
+{
+    struct command command = {.type = COMMAND_MEMBER_REJOIN};
+    struct msg_register *message = &command.member.message;
+
+    message->wanted = node;
+    message->new_nonce = ++f->nonce;
+    snprintf(message->node_uuid, sizeof message->node_uuid, "uuid-%lu", (unsigned long)f->nonce);
+    snprintf(message->http, sizeof message->http, "127.0.0.1:1");
+    snprintf(message->rpc, sizeof message->rpc, "127.0.0.1:2");
+    assert_int_equal(fake_consensus_do(f->scene.fake, &command).err, 0);
+}
+
+/* Table d.t of one bucket whose first version is visible; then what the test adds. */
+static void begin(struct state_builder *b)
+{
+    struct state_builder_table table = {.db = "d", .table = "t", .buckets = 1, .replication = 3};
+
+    state_builder_init(b);
+    state_builder_members(b, 1, NODES);
+    assert_int_equal(state_builder_db(b, "d"), 0);
+    assert_int_equal(state_builder_table(b, &table), 0);
+    state_builder_load(b, "d", "t", "first");
+}
+
+/* All participants have registered anew, and say that they hold the first version. */
+static void open_all(struct fixture *f, struct state_builder *b)
+{
+    struct publish_daemon_options options = {.publish_wait_ms = LONG_MS, .rpc_timeout_ms = 1000};
+
+    memset(f, 0, sizeof *f);
+    f->nonce = 900;
+    coordinator_scene_open_with(&f->scene, b);
+    struct clock *clock = &f->scene.clock.clock;
+    f->participants.base.ops = &fake_ops;
+    health_init(&f->health, LONG_MS, clock_monotonic_ms(clock));
+    assert_int_equal(repair_daemon_open(f->scene.consensus, &f->participants.base, &f->health,
+                                        clock, &f->repairs),
+                     0);
+    assert_int_equal(publish_daemon_open(f->scene.consensus, &f->participants.base, clock, &options,
+                                         &f->publisher),
+                     0);
+    for (node_id node = 1; node <= NODES; node++)
+        rejoin(f, node);
+    look(f);
+    for (node_id node = 1; node <= NODES; node++)
+        say_cloned(f, node, 1);
+}
+
+static void close_all(struct fixture *f)
+{
+    publish_daemon_close(f->publisher);
+    repair_daemon_close(f->repairs);
+    for (node_id node = 1; node <= NODES; node++) { /* late answers find nobody */
+        struct publish_wait *published = &f->participants.published[node];
+        struct clone_wait *cloned = &f->participants.cloned[node];
+
+        if (published->done != NULL)
+            published->done(published->data, TG_CANCELED, NULL);
+        if (cloned->done != NULL)
+            cloned->done(cloned->data, TG_CANCELED, NULL);
+    }
+    health_close(&f->health);
+    coordinator_scene_close(&f->scene);
+}
+
+/* A load that is committed and bound nowhere. */
+static void load_unbound(struct state_builder *b, const char *label)
+{
+    assert_int_equal(state_builder_begin(b, 1, "d", "t", label, false), 0);
+    assert_int_equal(state_builder_done(b, b->last.txn, b->last.rowset, 1, 7), 0);
+}
+
+static void is_refused(struct fixture *f, const char *words)
+{
+    struct tg_errmsg msg = {{0}};
+    version_t kept;
+
+    assert_int_equal(plan(f, &kept, &msg), TG_REFUSED);
+    assert_non_null(strstr(msg.text, words));
+}
+
+/* Seals of one that registered anew count for nothing, but its copy may be there. */
+static void test_what_was_never_bound_is_given_up_once_nobody_holds_it(void **state)
+{
+    struct state_builder b;
+    struct fixture f;
+    struct tg_errmsg msg = {{0}};
+    version_t kept;
+
+    (void)state;
+    begin(&b);
+    load_unbound(&b, "second");
+    open_all(&f, &b);
+    is_refused(&f, "whether it holds version 2");
+    say_published(&f, 1, PUBLISH_MISSING);
+    say_published(&f, 2, PUBLISH_MISSING);
+    say_published(&f, 3, PUBLISH_BEHIND); /* it cannot know yet */
+    is_refused(&f, "participant 3");
+    look(&f);
+    say_published(&f, 3, PUBLISH_MISSING);
+    assert_int_equal(plan(&f, &kept, &msg), 0);
+    assert_int_equal(kept, 1);
+    /* It comes back with another directory: nobody knows what is in that one. */
+    rejoin(&f, 2);
+    assert_int_equal(plan(&f, &kept, &msg), TG_REFUSED);
+    close_all(&f);
+}
+
+/* Also behind one that stays, because it needs no copy. */
+static void test_what_waits_behind_another_is_asked_for_too(void **state)
+{
+    struct state_builder b;
+    struct fixture f;
+
+    (void)state;
+    begin(&b);
+    assert_int_equal(state_builder_name(&b, COMMAND_TRUNCATE_TABLE, "d", "t", false, false), 0);
+    load_unbound(&b, "third");
+    open_all(&f, &b);
+    is_refused(&f, "whether it holds version 3");
+    close_all(&f);
+}
+
+static void test_what_a_lost_truncate_had_replaced_goes_with_it(void **state)
+{
+    struct state_builder b;
+    struct fixture f;
+    struct tg_errmsg msg = {{0}};
+    version_t kept;
+
+    (void)state;
+    for (int bound = 0; bound < 2; bound++) {
+        begin(&b);
+        assert_int_equal(state_builder_name(&b, COMMAND_TRUNCATE_TABLE, "d", "t", false, false), 0);
+        if (bound)
+            assert_int_equal(state_builder_publish(&b, COMMAND_TXN_VISIBLE, b.last.txn, 7), 0);
+        open_all(&f, &b);
+        assert_int_equal(plan(&f, &kept, &msg), 0);
+        /* One that waits to be bound needs no copy: it stays, and with it what is before. */
+        assert_int_equal(kept, bound ? 0 : 1);
+        close_all(&f);
+    }
+}
+
+/* They had said that they hold the first version, and have bound the second one since: it is to be
+ * taken away before they are good. */
+static void test_what_was_proven_before_a_loss_is_void(void **state)
+{
+    struct state_builder b;
+    struct fixture f;
+
+    (void)state;
+    begin(&b);
+    state_builder_load(&b, "d", "t", "second");
+    open_all(&f, &b);
+    struct command command = {.type = COMMAND_DECLARE_LOST,
+                              .lost = {.tablet = tablet_of(&f)->id, .kept = 1}};
+    assert_int_equal(fake_consensus_do(f.scene.fake, &command).err, 0);
+    look(&f);
+    for (node_id node = 1; node <= NODES; node++)
+        say_cloned(&f, node, 2);
+    for (unsigned i = 0; i < 100 && f.participants.cloned[1].done == NULL; i++)
+        look(&f);
+    assert_int_equal(tablet_behind(tablet_of(&f)), 7);
+    for (node_id node = 1; node <= NODES; node++) {
+        assert_true(f.participants.cloned[node].message.catching);
+        assert_int_equal(f.participants.cloned[node].message.missed, 1);
+        say_cloned(&f, node, 1);
+    }
+    look(&f);
+    assert_int_equal(tablet_behind(tablet_of(&f)), 0);
+    close_all(&f);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_what_was_never_bound_is_given_up_once_nobody_holds_it),
+        cmocka_unit_test(test_what_waits_behind_another_is_asked_for_too),
+        cmocka_unit_test(test_what_a_lost_truncate_had_replaced_goes_with_it),
+        cmocka_unit_test(test_what_was_proven_before_a_loss_is_void),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
