@@ -7,6 +7,8 @@
 
 #include <stdint.h>
 
+#include "common/base/address.h"
+
 typedef uint64_t db_id;
 typedef uint64_t table_id;
 typedef uint64_t partition_id;
@@ -31,8 +33,7 @@ enum {
         1000000000, /* of a participant; the next after the highest that left must exist */
     TABLES_PER_TXN_MAX = 64,
     LOADS_PER_TXN_MAX = 1024,
-    COORDINATORS_MAX = 9, /* of a cluster, those that join or leave included */
-    ADDRESS_BYTES = 64    /* "255.255.255.255:65535" and host names a little longer */
+    COORDINATORS_MAX = 9 /* of a cluster, those that join or leave included */
 };
 
 #endif

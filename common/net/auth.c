@@ -13,7 +13,7 @@
 
 enum {
     AUTH_DECODED_BYTES = AUTH_USER_BYTES + AUTH_PASSWORD_BYTES,
-    AUTH_PROVED_BYTES_MAX = 256 /* role, its zero and the nonces */
+    AUTH_PROVED_BYTES_MAX = 512 /* role, its zero and the nonces */
 };
 
 static int auth_no_basic(struct tg_errmsg *msg)

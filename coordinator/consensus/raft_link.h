@@ -14,10 +14,10 @@
 #include "common/rpc/rpc_hello.h"
 
 enum {
-    RAFT_LINK_IDENTITY_BYTES = 120,
+    RAFT_LINK_IDENTITY_BYTES = 24 + ADDRESS_BYTES + AUTH_PROOF_BYTES,
     RAFT_LINK_VERDICT_BYTES = 8,
     RAFT_LINK_WHY_BYTES = 160,
-    RAFT_LINK_IN_BYTES = 256 /* read at once; nothing on a link is longer before it is raft's */
+    RAFT_LINK_IN_BYTES = 512 /* read at once; nothing on a link is longer before it is raft's */
 };
 
 struct raft_link {
