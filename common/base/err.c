@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Names, sentences and statuses of the error list, and messages that layers put together. */
+/* Error table lookups and message formatting. */
 #include "common/base/err.h"
 
 #include <stddef.h>
@@ -9,22 +9,23 @@
 struct err_info {
     int value;
     const char *name;
-    const char *sentence;
+    const char *text;
     int http_status;
-    bool may_retry;
+    bool retry_at_leader;
+    bool may_have_applied;
 };
 
-static const struct err_info infos[] = {{0, "OK", "success", 200, false},
-#define ERR_INFO(name, value, text, http, retry) {value, #name, text, http, retry},
+static const struct err_info infos[] = {{0, "OK", "success", 200, false, false},
+#define ERR_INFO(name, value, ...) {value, #name, __VA_ARGS__},
                                         TG_ERRORS(ERR_INFO)
 #undef ERR_INFO
 };
 
 enum { INFO_COUNT = sizeof infos / sizeof infos[0] };
 
-static const struct err_info unknown = {0, "UNKNOWN", "unknown error", 500, false};
+static const struct err_info unknown = {0, "UNKNOWN", "unknown error", 500, false, false};
 
-/* The list is numbered -1, -2, … without a gap; the check keeps a later edit honest. */
+/* Codes are numbered -1, -2, ... without gaps, so they index the table. */
 static const struct err_info *err_find(int err)
 {
     if (err > 0 || err <= -INFO_COUNT || infos[-err].value != err)
@@ -39,7 +40,7 @@ const char *tg_err_name(int err)
 
 const char *tg_err_sentence(int err)
 {
-    return err_find(err)->sentence;
+    return err_find(err)->text;
 }
 
 int tg_err_http_status(int err)
@@ -47,16 +48,21 @@ int tg_err_http_status(int err)
     return err_find(err)->http_status;
 }
 
-bool tg_err_may_retry(int err)
+bool tg_err_retry_at_leader(int err)
 {
-    return err_find(err)->may_retry;
+    return err_find(err)->retry_at_leader;
+}
+
+bool tg_err_may_have_applied(int err)
+{
+    return err_find(err)->may_have_applied;
 }
 
 int tg_fail(struct tg_errmsg *msg, int err, const char *format, ...)
 {
     if (msg == NULL)
         return err;
-    /* Formatted aside, because the arguments may point into msg itself. */
+    /* Use a temporary buffer: the arguments may point into msg itself. */
     char text[TG_ERRMSG_MAX];
     va_list args;
     va_start(args, format);
@@ -80,7 +86,7 @@ int tg_wrap(struct tg_errmsg *msg, int err, const char *format, ...)
     size_t len = n < 0 ? 0 : strnlen(text, sizeof text - 1);
     if (len > 0) {
         int more = snprintf(text + len, sizeof text - len, ": %s", msg->text);
-        (void)more; /* a cut message is still a message */
+        (void)more; /* truncation is acceptable */
         memcpy(msg->text, text, strlen(text) + 1);
     }
     return err;
