@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A bounded pool of worker threads with a FIFO queue. Threads start on demand and exit when idle.
+ * Each kind of work has its own instance, so that one kind cannot starve another.
+ *
+ * All functions are thread-safe, and only thread_pool_close blocks. */
+#ifndef TG_COMMON_BASE_THREAD_POOL_H
+#define TG_COMMON_BASE_THREAD_POOL_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+enum { THREAD_POOL_IDLE_MS = 10000 };
+
+struct thread_pool_options {
+    unsigned threads_min; /* started by thread_pool_open and kept until close */
+    unsigned threads_max; /* jobs that run at once; at least 1 */
+    unsigned spares_max;  /* extra threads that replace blocked ones (thread_pool_set_blocked) */
+    unsigned queue_max;   /* jobs that may wait for a thread; 0: run at once or reject */
+    size_t stack_bytes;   /* 0: the system default */
+    /* Optional background work, called by each worker that finds the queue empty, possibly by
+     * several at once. Returns how many milliseconds to wait for a job (without on_idle,
+     * THREAD_POOL_IDLE_MS); the worker then exits if above threads_min, or calls on_idle again. */
+    uint64_t (*on_idle)(void *data);
+    void *data;
+};
+
+/* Embedded in the caller's own struct. The pool does not touch it once run(data) has been called,
+ * so `run` may free or resubmit it. */
+struct thread_pool_job {
+    void (*run)(void *data);
+    void *data;
+    struct thread_pool_job *next; /* private */
+};
+
+struct thread_pool;
+
+/* Returns 0 or TG_NOMEM. */
+int thread_pool_open(const struct thread_pool_options *options, struct thread_pool **pool);
+/* Runs the jobs still queued, joins all threads and frees the pool. To cancel jobs, first set a flag
+ * that they check. Only the pool's own jobs may still use it meanwhile. Accepts NULL. */
+void thread_pool_close(struct thread_pool *pool);
+
+/* On success the job runs exactly once. Errors: TG_BUSY (the queue is full), TG_NOMEM (no thread
+ * could be started), TG_CLOSED. */
+int thread_pool_submit(struct thread_pool *pool, struct thread_pool_job *job);
+/* Like thread_pool_submit, but returns TG_BUSY unless the job can start at once. */
+int thread_pool_try_run(struct thread_pool *pool, struct thread_pool_job *job);
+
+/* A running job calls this with true before a long wait, such as for a slow client, and with false
+ * afterwards. In between, a spare thread may take its place. */
+void thread_pool_set_blocked(struct thread_pool *pool, bool blocked);
+/* True if jobs are waiting although every thread, including all spares, is in use. */
+bool thread_pool_is_exhausted(struct thread_pool *pool);
+
+#endif

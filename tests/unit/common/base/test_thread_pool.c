@@ -1,0 +1,154 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Thread pool: ordering, limits, spare threads, idle work and shutdown. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <pthread.h>
+#include <semaphore.h>
+#include <stdatomic.h>
+
+#include "common/base/err.h"
+#include "common/base/thread_pool.h"
+
+static struct thread_pool *pool;
+static sem_t started, release;
+static atomic_int finished;
+
+static void open_pool(struct thread_pool_options options)
+{
+    sem_init(&started, 0, 0);
+    sem_init(&release, 0, 0);
+    finished = 0;
+    assert_int_equal(thread_pool_open(&options, &pool), 0);
+}
+
+static void release_and_close(int jobs)
+{
+    for (int i = 0; i < jobs; i++)
+        sem_post(&release);
+    thread_pool_close(pool);
+    assert_int_equal(finished, jobs);
+}
+
+static void hold(void *position)
+{
+    sem_post(&started);
+    sem_wait(&release);
+    int before = finished++;
+    if (position != NULL)
+        *(int *)position = before;
+}
+
+static void hold_blocked(void *data)
+{
+    thread_pool_set_blocked(pool, true);
+    hold(data);
+    thread_pool_set_blocked(pool, false);
+}
+
+static void test_close_runs_queued_jobs_in_order(void **state)
+{
+    (void)state;
+    struct thread_pool_job jobs[50];
+    int positions[50];
+
+    open_pool((struct thread_pool_options){.threads_max = 1, .queue_max = 49});
+    for (int i = 0; i < 50; i++) {
+        jobs[i] = (struct thread_pool_job){.run = hold, .data = &positions[i]};
+        assert_int_equal(thread_pool_submit(pool, &jobs[i]), 0);
+    }
+    release_and_close(50);
+    for (int i = 0; i < 50; i++)
+        assert_int_equal(positions[i], i);
+}
+
+static void test_limits(void **state)
+{
+    (void)state;
+    struct thread_pool_job jobs[] = {{.run = hold}, {.run = hold}, {.run = hold}, {.run = hold}};
+
+    open_pool((struct thread_pool_options){.threads_max = 2, .queue_max = 1});
+    for (int i = 0; i < 2; i++) {
+        assert_int_equal(thread_pool_try_run(pool, &jobs[i]), 0);
+        sem_wait(&started);
+    }
+    assert_int_equal(thread_pool_try_run(pool, &jobs[2]), TG_BUSY);
+    assert_int_equal(thread_pool_submit(pool, &jobs[2]), 0);
+    assert_int_equal(thread_pool_submit(pool, &jobs[3]), TG_BUSY);
+    release_and_close(3);
+}
+
+static void test_spares_replace_blocked_threads(void **state)
+{
+    (void)state;
+    struct thread_pool_job jobs[] = {{.run = hold_blocked}, {.run = hold_blocked}, {.run = hold}};
+
+    open_pool((struct thread_pool_options){.threads_max = 1, .spares_max = 1, .queue_max = 8});
+    assert_int_equal(thread_pool_submit(pool, &jobs[0]), 0);
+    assert_int_equal(thread_pool_submit(pool, &jobs[1]), 0);
+    sem_wait(&started);
+    sem_wait(&started);
+    assert_false(thread_pool_is_exhausted(pool));
+    assert_int_equal(thread_pool_submit(pool, &jobs[2]), 0);
+    assert_true(thread_pool_is_exhausted(pool));
+    release_and_close(3);
+}
+
+static uint64_t post_when_idle(void *semaphore)
+{
+    sem_post(semaphore);
+    return 1;
+}
+
+static void test_on_idle_repeats(void **state)
+{
+    (void)state;
+    open_pool((struct thread_pool_options){
+        .threads_min = 1, .threads_max = 1, .on_idle = post_when_idle, .data = &started});
+    for (int i = 0; i < 3; i++)
+        sem_wait(&started);
+    release_and_close(0);
+}
+
+static void post(void *semaphore)
+{
+    sem_post(semaphore);
+}
+
+static void post_on_thread_exit(void *key)
+{
+    pthread_setspecific(*(pthread_key_t *)key, &started);
+    finished++;
+}
+
+static void test_idle_threads_exit_and_restart(void **state)
+{
+    (void)state;
+    pthread_key_t key;
+    struct thread_pool_job job = {.run = post_on_thread_exit, .data = &key};
+
+    assert_int_equal(pthread_key_create(&key, post), 0);
+    open_pool((struct thread_pool_options){
+        .threads_max = 1, .on_idle = post_when_idle, .data = &release});
+    for (int i = 0; i < 5; i++) {
+        assert_int_equal(thread_pool_submit(pool, &job), 0);
+        sem_wait(&started);
+    }
+    release_and_close(5);
+    pthread_key_delete(key);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_close_runs_queued_jobs_in_order),
+        cmocka_unit_test(test_limits),
+        cmocka_unit_test(test_spares_replace_blocked_threads),
+        cmocka_unit_test(test_on_idle_repeats),
+        cmocka_unit_test(test_idle_threads_exit_and_restart),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
