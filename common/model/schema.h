@@ -62,6 +62,7 @@ uint32_t schema_stored_count(const struct schema *schema);
 uint32_t schema_stored_id(const struct schema *schema, uint32_t index);
 struct column_type schema_stored_type(const struct schema *schema, uint32_t index);
 
+const struct record_layout *schema_record(void); /* for RECORD(schema) in a field list */
 void schema_encode(const struct schema *schema, struct buf *out); /* msgpack, versioned */
 /* Into an initialised schema. TG_CORRUPT or TG_NOMEM (also sticky in the cursor). */
 int schema_decode(struct cursor *cursor, struct schema *schema);

@@ -1,114 +1,62 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The bytes of a schema: msgpack, an array that begins with its version. */
-#include <stdlib.h>
+/* The encoding of a schema in commands, snapshots and RPCs. */
 #include <string.h>
 
-#include "common/codec/msgpack.h"
+#include "common/codec/record.h"
 #include "common/model/schema.h"
 
-/* [1, id, key model, next column id, [column …]]
- * column: [id, name, kind, precision, scale, length, nullable, is key, default kind, default text
- * or nil, comment or nil] */
-enum {
-    SCHEMA_VERSION = 1,
-    SCHEMA_FIELDS = 5,
-    COLUMN_FIELDS = 11,
-    SCHEMA_TEXT_MAX = STRING_BYTES_MAX /* a default or a comment */
-};
-
-static void encode_text(const char *text, struct buf *out)
+static bool validate_column(void *record)
 {
-    if (text == NULL)
-        mp_nil(out);
-    else
-        mp_str(out, text);
+    const struct schema_column *column = record;
+    return type_validate(column->type, NULL) == 0 && column->name[0] != '\0' &&
+           (column->default_kind == DEFAULT_TEXT) == (column->default_text != NULL);
 }
 
-static void encode_column(const struct schema_column *column, struct buf *out)
-{
-    mp_array(out, COLUMN_FIELDS);
-    mp_uint(out, column->id);
-    mp_str(out, column->name);
-    mp_uint(out, column->type.kind);
-    mp_uint(out, column->type.precision);
-    mp_uint(out, column->type.scale);
-    mp_uint(out, column->type.length);
-    mp_bool(out, column->nullable);
-    mp_bool(out, column->is_key);
-    mp_uint(out, column->default_kind);
-    encode_text(column->default_text, out);
-    encode_text(column->comment, out);
-}
+#define COLUMN_FIELDS(F)                                       \
+    F(RANGE(uint32_t, 1, UINT32_MAX), id)                      \
+    F(CHARS(NAME_BYTES), name)                                 \
+    F(UINT(uint8_t), type.kind)                                \
+    F(UINT(uint8_t), type.precision)                           \
+    F(UINT(uint8_t), type.scale)                               \
+    F(UINT(uint32_t), type.length)                             \
+    F(BOOL, nullable)                                          \
+    F(BOOL, is_key)                                            \
+    F(RANGE(uint8_t, DEFAULT_NONE, DEFAULT_NOW), default_kind) \
+    F(TEXT(STRING_BYTES_MAX), default_text)                    \
+    F(TEXT(STRING_BYTES_MAX), comment)
+static RECORD_DEFINE(schema_column, COLUMN_FIELDS, .validate = validate_column);
 
-void schema_encode(const struct schema *schema, struct buf *out)
+/* Derives key_count. Key columns must come first, and ids and names must be unique. */
+static bool validate_schema(void *record)
 {
-    mp_array(out, SCHEMA_FIELDS);
-    mp_uint(out, SCHEMA_VERSION);
-    mp_uint(out, schema->id);
-    mp_uint(out, schema->key_model);
-    mp_uint(out, schema->next_column_id);
-    mp_array(out, schema->column_count);
-    for (uint32_t i = 0; i < schema->column_count; i++)
-        encode_column(&schema->columns[i], out);
-}
-
-static void decode_column(struct cursor *cursor, struct schema_column *column)
-{
-    mp_expect_array(cursor, COLUMN_FIELDS);
-    column->id = (uint32_t)mp_read_uint_max(cursor, UINT32_MAX);
-    mp_read_cstr(cursor, column->name, sizeof column->name);
-    column->type.kind = (uint8_t)mp_read_uint_max(cursor, UINT8_MAX);
-    column->type.precision = (uint8_t)mp_read_uint_max(cursor, UINT8_MAX);
-    column->type.scale = (uint8_t)mp_read_uint_max(cursor, UINT8_MAX);
-    column->type.length = (uint32_t)mp_read_uint_max(cursor, UINT32_MAX);
-    column->nullable = mp_read_bool(cursor);
-    column->is_key = mp_read_bool(cursor);
-    column->default_kind = (uint8_t)mp_read_uint_max(cursor, DEFAULT_NOW);
-    column->default_text = mp_read_text(cursor, SCHEMA_TEXT_MAX);
-    column->comment = mp_read_text(cursor, SCHEMA_TEXT_MAX);
-    if (cursor->err == 0 &&
-        (type_validate(column->type, NULL) != 0 || column->name[0] == '\0' ||
-         (column->default_kind == DEFAULT_TEXT) != (column->default_text != NULL)))
-        cursor_fail(cursor, TG_CORRUPT);
-}
-
-/* What the readers of a schema rely on: keys first, ids and names that tell columns apart. */
-static bool is_sound(const struct schema *schema)
-{
+    struct schema *schema = record;
     for (uint32_t i = 0; i < schema->column_count; i++) {
         const struct schema_column *column = &schema->columns[i];
-        if (column->is_key != (i < schema->key_count) || column->id == 0 ||
-            column->id >= schema->next_column_id || schema_find_id(schema, column->id) != (int)i ||
+        if (column->is_key && schema->key_count++ != i)
+            return false;
+        if (column->id >= schema->next_column_id || schema_find_id(schema, column->id) != (int)i ||
             schema_find(schema, column->name, strlen(column->name)) != (int)i)
             return false;
     }
     return true;
 }
 
+#define SCHEMA_FIELDS(F)                                       \
+    F(UINT(uint32_t), id)                                      \
+    F(RANGE(uint8_t, KEY_DUPLICATE, KEY_AGGREGATE), key_model) \
+    F(UINT(uint32_t), next_column_id)                          \
+    F(LIST(RECORD(schema_column), column_count, COLUMNS_MAX), columns)
+RECORD_DEFINE(schema, SCHEMA_FIELDS, .version = 1, .validate = validate_schema);
+
+void schema_encode(const struct schema *schema, struct buf *out)
+{
+    record_encode(schema_record, schema, out);
+}
+
 int schema_decode(struct cursor *cursor, struct schema *schema)
 {
-    schema_close(schema);
-    mp_expect_array(cursor, SCHEMA_FIELDS);
-    if (mp_read_uint(cursor) != SCHEMA_VERSION)
-        cursor_fail(cursor, TG_CORRUPT);
-    schema->id = (uint32_t)mp_read_uint_max(cursor, UINT32_MAX);
-    schema->key_model = (uint8_t)mp_read_uint_max(cursor, KEY_AGGREGATE);
-    schema->next_column_id = (uint32_t)mp_read_uint_max(cursor, UINT32_MAX);
-    uint32_t count = mp_read_array(cursor, COLUMNS_MAX);
-    if (cursor->err == 0 && schema->key_model < KEY_DUPLICATE)
-        cursor_fail(cursor, TG_CORRUPT);
-    if (cursor->err == 0 && count > 0) {
-        schema->columns = calloc(count, sizeof *schema->columns);
-        if (schema->columns == NULL)
-            cursor_fail(cursor, TG_NOMEM);
-    }
-    for (uint32_t i = 0; cursor->err == 0 && i < count; i++) {
-        struct schema_column *column = &schema->columns[schema->column_count++];
-        decode_column(cursor, column);
-        schema->key_count += column->is_key ? 1 : 0;
-    }
-    if (cursor->err == 0 && !is_sound(schema))
-        cursor_fail(cursor, TG_CORRUPT);
+    record_close(schema_record, schema);
+    record_read(schema_record, cursor, schema);
     if (cursor->err != 0)
         schema_close(schema);
     return cursor->err;
