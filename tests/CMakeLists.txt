@@ -120,12 +120,6 @@ foreach(source IN LISTS sources)
 endforeach()
 
 if(Python3_FOUND)
-  file(GLOB sources CONFIGURE_DEPENDS "${CMAKE_CURRENT_SOURCE_DIR}/integration/test_*.py")
-  foreach(source IN LISTS sources)
-    get_filename_component(stem "${source}" NAME_WE)
-    string(REGEX REPLACE "^test_" "" stem "${stem}")
-    tidegate_processes(test_integration_${stem} 300 "${Python3_EXECUTABLE}" "${source}")
-  endforeach()
   add_test(NAME test_tidy COMMAND Python3::Interpreter "${CMAKE_CURRENT_SOURCE_DIR}/tidy.py"
            "${CMAKE_SOURCE_DIR}")
   add_test(NAME test_tidy_itself COMMAND Python3::Interpreter

@@ -1,107 +1,79 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Runs every command of README.md and docs/ (the ```sh blocks, in order) on a cluster of its own, and
-the demo: what they say must be true."""
+"""Runs the demo, and every command in the ```sh blocks of the documentation, in order.
 
-import os
-import random
+A command must succeed unless it ends with a comment whose last word is "fails" or "refused".
+Other blocks (```text for output, ```console for commands that cannot run here) are ignored."""
+
 import re
-import shutil
-import socket
 import subprocess
-import sys
-import tempfile
 
-BIN = os.environ.get("TIDEGATE_BIN", "build/bin")
-SOURCE = os.environ.get("TIDEGATE_SOURCE", ".")
-# Answers that say no where a document shows just that.
-EXPECTED_REFUSALS = ["_cancel?label=wednesday"]
-failures = []
+import tide
+
+ERROR_RESPONSE = re.compile(r'"Status": "Fail"|"status": "(?!Success|OK)|"code":[1-9]')
+EXPECTED_FAILURE = re.compile(r"#.*\b(fails|refused)$|_cancel\?label=wednesday")
 
 
-def blocks(path):
-    with open(os.path.join(SOURCE, path), encoding="utf-8") as file:
-        return "\n".join(re.findall(r"^```sh\n(.*?)^```$", file.read(), re.M | re.S))
+def commands(document):
+    blocks = re.findall(r"^```sh\n(.*?)^```$", (tide.SOURCE / document).read_text(), re.M | re.S)
+    found = []
+    pending = ""
+    for line in "".join(blocks).replace("\\\n", "").splitlines(keepends=True):
+        pending += line
+        # bash complains about an unfinished quote, loop or here-document.
+        if not subprocess.run(["bash", "-nc", pending], capture_output=True).stderr:
+            found.append(pending.strip())
+            pending = ""
+    assert found and not pending, document
+    return [command for command in found if command]
 
 
-def free_offset():
-    for offset in random.sample(range(100, 23000, 100), 200):
-        try:
-            for port in (8030, 8031, 8032, 8040, 8041, 8042, 8060, 9010, 9020):
-                with socket.socket() as probe:
-                    probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-                    probe.bind(("127.0.0.1", port + offset))
-            return offset
-        except OSError:
-            continue
-    sys.exit("no free ports")
+def relocate(command, c):
+    """Rewrites a command to use the test's directory and ports."""
+    offset = c.ports.offset
+    command = command.replace("/tmp/", c.top + "/").replace("build/bin/", "")
+    command = re.sub(r" --port-offset \w+| --url 127\.0\.0\.1:8\d30", "", command)
+    command = re.sub(r"(?<=:)8\d([34]\d)\b", lambda m: str(8000 + int(m[1]) + offset), command)
+    command = re.sub(r"cluster start", rf"\g<0> --port-offset {offset}", command)
+    command = re.sub(
+        r"\btidegate (?!cluster)\w+", rf"\g<0> --url 127.0.0.1:{8030 + offset}", command
+    )
+    return re.sub(r"\bcurl ", "curl -sS --fail-with-body ", command)
 
 
-def moved(script, folder, offset):
-    """The same commands, in a temporary folder and on ports that are free."""
-    script = script.replace("/tmp/", folder + "/").replace("build/bin/", BIN + "/")
-    script = re.sub(r"\b(80[34]\d)\b", lambda m: str(int(m[1]) + offset), script)
-    script = re.sub(r" --port-offset \d+| --url 127\.0\.0\.1:8530", "", script)
-    script = re.sub(r"(cluster start --dir \S+)", r"\1 --port-offset %d" % offset, script)
-    # The tool's other commands know no port but the usual one.
-    script = re.sub(r"(?m)^(\S*/tidegate (?!cluster)\w+)", r"\1 --url 127.0.0.1:%d" % (8030 + offset),
-                    script)
-    return re.sub(r"(?m)^(\s*)curl ", r"\1curl -sS --fail-with-body -w '\\n' ", script)
+def run_commands(script, c):
+    state = f"{c.top}/variables"  # carries shell variables from one command to the next
+    prologue = (
+        f"set -a; . {state} 2>/dev/null; PATH={tide.BIN}:$PATH; trap 'export -p >{state}' EXIT\n"
+    )
+    node_down = False
+    for command in script:
+        result = subprocess.run(
+            ["bash", "-c", prologue + relocate(command, c)],
+            cwd=c.top,
+            text=True,
+            timeout=tide.DEADLINE_S,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+        )
+        if verb := re.search("cluster (kill|start|restart)", command):
+            node_down = verb[1] == "kill"
+        should_fail = EXPECTED_FAILURE.search(command) or node_down and "cluster status" in command
+        failed = result.returncode != 0 or ERROR_RESPONSE.search(result.stdout)
+        assert bool(failed) == bool(should_fail), f"$ {command}\n{result.stdout}"
 
 
-def run(name, script, folder):
-    """Joins the lines of one command, runs command by command, looks at each answer."""
-    commands = re.sub(r"\\\n", "", script)
-    lines = [line for line in commands.split("\n") if line.strip()]
-    variables = ""
-    killed = False
-    for line in lines:
-        killed = "cluster kill" in line or (killed and "cluster start" not in line)
-        expected = 1 if killed and "cluster status" in line else 0  # a node does not answer
-        if re.search(r"# .*\brefused$", line):
-            expected = 1
-        done = subprocess.run(["bash", "-c", variables + line], cwd=folder, text=True, timeout=60,
-                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-        if re.match(r"\w+=", line):
-            variables += line + "\n"
-        refused = re.search(r'"Status": "Fail"|"status": "(?!Success)|"code":[1-9]', done.stdout)
-        if any(word in line for word in EXPECTED_REFUSALS):
-            refused = not refused
-        if done.returncode != expected or refused:
-            failures.append("%s: %s\n%s" % (name, line, done.stdout))
-    return len(lines)
+def test_readme_and_http_api(cluster):
+    """The API examples use the README's cluster, so they run before it is stopped."""
+    readme = commands("README.md")
+    stop = max(i for i, command in enumerate(readme) if "cluster stop" in command)
+    run_commands(readme[:stop] + commands("docs/http-api.md") + readme[stop:], cluster(start=False))
 
 
-def main():
-    folder = tempfile.mkdtemp(prefix="tidegate-docs-")
-    count = 0
-    try:
-        readme = moved(blocks("README.md"), folder, free_offset())
-        api = blocks("docs/http-api.md")
-        offset = int(re.search(r"--port-offset (\d+)", readme)[1])
-        first, stop = readme.rsplit("\n%s/tidegate cluster stop" % BIN, 1)
-        count += run("README.md", first, folder)
-        count += run("docs/http-api.md", moved(api, folder, offset), folder)
-        count += run("README.md", "%s/tidegate cluster stop%s" % (BIN, stop), folder)
-        operations = moved(blocks("docs/operations.md"), folder, free_offset())
-        count += run("docs/operations.md", operations, folder)
-        if all(os.path.exists(p) for p in ("/usr/share/unicode/UnicodeData.txt",
-                                           "/usr/share/iso-codes/json/iso_3166-2.json")):
-            demo = subprocess.run([os.path.join(SOURCE, "scripts/demo")], text=True, timeout=150,
-                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-            count += 1
-            if demo.returncode != 0:
-                failures.append("scripts/demo\n" + demo.stdout[-3000:])
-    finally:
-        for name in ("tide", "tide2"):
-            subprocess.run([BIN + "/tidegate", "cluster", "stop", "--dir", folder + "/" + name],
-                           stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, check=False)
-        shutil.rmtree(folder, ignore_errors=True)
-    for failure in failures:
-        print("FAILED", failure)
-    print("%d commands, %d failed" % (count, len(failures)))
-    return 1 if failures or count < 40 else 0
+def test_operations(cluster):
+    run_commands(commands("docs/operations.md"), cluster(start=False))
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+def test_demo(cluster):
+    c = cluster(start=False)
+    env = {"TIDEGATE_BIN": tide.BIN, "TMPDIR": c.top, "PORT_OFFSET": str(c.ports.offset)}
+    tide.run(tide.SOURCE / "scripts/demo", env=env)

@@ -1,28 +1,23 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The tool as an operator meets it. Above all a cluster of `tidegate cluster` whose nodes come, fail
-to come, and go: what is gone is never in the way of the others' next start."""
+"""The command-line tool. In particular, a node that was dropped or failed to start must not prevent
+the next `tidegate cluster start`."""
 
 import json
 import os
 import shutil
 import subprocess
-import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import tide
-from tide import check, equal, until
+from tide import wait_until
 
 
-def tool(*words, good=True):
-    done = subprocess.run([os.path.join(tide.BIN, "tidegate"), *words], text=True, timeout=120,
-                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
-    check((done.returncode == 0) == good, *words, done.returncode, done.stdout)
-    return done.stdout
+def tool(*args, good=True):
+    return tide.run("tidegate", *args, status=0 if good else 1)
 
 
-def node(c, *words, good=True):
-    return tool("node", *words, "--url", c.coordinators[0].http, good=good)
+def node(c, *args, good=True):
+    return tool("node", *args, "--url", c.coordinators[0].http, good=good)
 
 
 def listed(c, role="participants"):
@@ -31,79 +26,84 @@ def listed(c, role="participants"):
 
 
 def drop(c, number):
-    """As docs/operations.md says."""
+    """Follows the procedure in docs/operations.md."""
     node(c, "decommission", str(number))
-    until("it is decommissioned", lambda: "decommissioned" in node(c, "list"))
+    wait_until("it is decommissioned", lambda: "decommissioned" in node(c, "list"))
     c.tool("stop", f"participant-{number}")
     node(c, "drop", str(number))
 
 
-def one_that_cannot_start_is_not_kept():
-    with tide.Cluster(1, 1) as c:
-        said = tool("node", "add", "--dir", c.folder, "--participant-option", "colour=red",
-                    good=False)
-        check("unknown option 'colour'" in said, said)
-        equal(listed(c), [1], "participants")
-        c.grow()  # with the configuration of one that works
-        equal(listed(c), [1, 2], "participants")
+def test_failed_node_add_is_rolled_back(cluster):
+    c = cluster(1, 1)
+    output = tool(
+        "node", "add", "--dir", c.folder, "--participant-option", "colour=red", good=False
+    )
+    assert "unknown option 'colour'" in output, output
+    assert listed(c) == [1]
+    c.add_participant()  # must not inherit the bad option
+    assert listed(c) == [1, 2]
 
 
-def dropped_ones_are_left_out():
-    with tide.Cluster(1, 3) as c:
-        drop(c, 2)
-        check("dropped" in c.tool("status"), "status")  # and all is well
-        c.tool("stop")
-        said = c.tool("start")
-        check("participant-2 was dropped" in said, said)
-        equal(listed(c), [1, 3], "participants")
-        drop(c, 3)
-        check("participant-3 was dropped" in c.tool("start"), "start")
-        c.grow()  # not in the folder of the one before
-        equal(listed(c), [1, 4], "participants")
+def test_start_skips_dropped_participants(cluster):
+    c = cluster(1, 3)
+    drop(c, 2)
+    assert "dropped" in c.tool("status")
+    c.tool("stop")
+    output = c.tool("start")
+    assert "participant-2 was dropped" in output, output
+    assert listed(c) == [1, 3]
+    drop(c, 3)
+    assert "participant-3 was dropped" in c.tool("start")
+    c.add_participant()  # must not reuse a dropped id
+    assert listed(c) == [1, 4]
 
 
-def a_timeline_is_an_object_a_line():
-    with tide.Cluster(1, 1) as c:
-        c.sql("CREATE DATABASE d")
-        c.table("t", "k INT")
-        for label in ("first", "second"):
-            c.good("t", b"1\n", {"label": label})
-        said = tool("timeline", "-D", "d", "-t", "t", "--url", c.any())
-        equal([json.loads(line)["label"] for line in said.splitlines()], ["second", "first"], "labels")
-        said = tool("timeline", "-D", "nobody", "--url", c.any(), good=False)
-        equal(said, "tidegate: Unknown database 'nobody'\n", "refusal")
+def test_timeline_prints_json_lines(cluster):
+    c = cluster(1, 1)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    for label in ("first", "second"):
+        c.load_ok("t", b"1\n", {"label": label})
+    output = tool("timeline", "-D", "d", "-t", "t", "--url", c.address())
+    assert [json.loads(line)["label"] for line in output.splitlines()] == ["second", "first"]
+    output = tool("timeline", "-D", "nobody", "--url", c.address(), good=False)
+    assert output == "tidegate: Unknown database 'nobody'\n"
 
 
-def coordinators_that_are_gone_are_left_out():
-    with tide.Cluster(3, 1) as c:
-        # All but the first are lost; what is left of them must not come back as the old cluster.
-        c.tool("stop")
-        conf = os.path.join(c.folder, "coordinator-1", "coordinator.conf")
-        subprocess.run([os.path.join(tide.BIN, "tidegate-coordinator"), "--config", conf,
-                        "--recover-alone", "--accept-loss"], check=True, capture_output=True)
-        c.tool("restart", "coordinator-1")
-        said = c.tool("start")
-        check("coordinator-2 was dropped" in said and "coordinator-3 was dropped" in said, said)
-        equal(listed(c, "coordinators"), [1], "coordinators")
-        # One that is dropped over HTTP, whereof the directory knows nothing.
-        c.tool("add-coordinator")
-        c.tool("add-coordinator")
-        tool("coordinator", "drop", "5", "--url", c.coordinators[0].http)
-        c.tool("stop")
-        check("coordinator-5 was dropped" in c.tool("start"), "start")
-        equal(listed(c, "coordinators"), [1, 4], "coordinators")
+def test_start_skips_dropped_coordinators(cluster):
+    c = cluster(3, 1)
+    # After a recovery, the two lost coordinators must not re-form the old cluster.
+    c.tool("stop")
+    conf = os.path.join(c.folder, "coordinator-1", "coordinator.conf")
+    subprocess.run(
+        [
+            os.path.join(tide.BIN, "tidegate-coordinator"),
+            "--config",
+            conf,
+            "--recover-alone",
+            "--accept-loss",
+        ],
+        check=True,
+        capture_output=True,
+    )
+    c.tool("restart", "coordinator-1")
+    output = c.tool("start")
+    assert "coordinator-2 was dropped" in output and "coordinator-3 was dropped" in output, output
+    assert listed(c, "coordinators") == [1]
+    # A drop over HTTP does not update cluster.json.
+    c.tool("add-coordinator")
+    c.tool("add-coordinator")
+    tool("coordinator", "drop", "5", "--url", c.coordinators[0].http)
+    c.tool("stop")
+    assert "coordinator-5 was dropped" in c.tool("start")
+    assert listed(c, "coordinators") == [1, 4]
 
 
-def a_removed_folder_does_not_hinder_the_others():
-    with tide.Cluster(1, 2) as c:
-        drop(c, 2)
-        shutil.rmtree(os.path.join(c.folder, "participant-2"))
-        c.participants.pop()
-        said = c.tool("start")
-        check("participant-2 is left out" in said, said)
-        equal(listed(c), [1], "participants")
-
-
-tide.run([one_that_cannot_start_is_not_kept, dropped_ones_are_left_out,
-          coordinators_that_are_gone_are_left_out,
-          a_removed_folder_does_not_hinder_the_others, a_timeline_is_an_object_a_line])
+def test_start_skips_removed_directory(cluster):
+    c = cluster(1, 2)
+    drop(c, 2)
+    shutil.rmtree(os.path.join(c.folder, "participant-2"))
+    c.participants.pop()
+    output = c.tool("start")
+    assert "participant-2 is left out" in output, output
+    assert listed(c) == [1]

@@ -1,441 +1,624 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A cluster for integration tests in Python: started, misused, and removed however the test ends.
+"""The test harness: a cluster of real processes and an HTTP client for it.
 
-    with tide.Cluster(1, 1, coordinator=["label_keep_s=43200"]) as c:
+Tests use the `cluster` fixture; the long-running fault rigs use `with tide.Cluster(...)`.
+
+    def test_load(cluster):
+        c = cluster(1, 1, coordinator=["label_keep_s=43200"])
         c.sql("CREATE DATABASE d")
-        load = c.load("d", "t", b"1\\n", {"label": "a"})
+        c.create_table("t", "k INT")
+        c.load_ok("t", b"1\\n", {"label": "a"})
+        assert c.scan("t") == [["1"]]
 
-A guard process waits for the end of the test program, whatever kind of end that is, and then stops
-the nodes, unmounts what was mounted below the cluster's folder, deletes its network namespaces and
-the folder. TIDEGATE_KEEP=1 keeps the folder."""
+Environment:
+    TIDEGATE_BIN         directory of the programs (default: build/bin)
+    TIDEGATE_KEEP        keep cluster directories
+    TIDEGATE_TEST_SHORT  fewer iterations, for sanitizer builds
+    TIDEGATE_TEST_FULL   many more iterations
+    SEED                 seed for seeded_random()
+"""
 
 import base64
+import contextlib
 import http.client
 import json
 import os
 import random
+import re
 import shutil
 import signal
 import socket
 import subprocess
-import sys
 import tempfile
 import time
-import traceback
+from pathlib import Path
 
-BIN = os.environ.get("TIDEGATE_BIN", "build/bin")
+SOURCE = Path(__file__).resolve().parents[2]
+BIN = os.path.abspath(os.environ.get("TIDEGATE_BIN", SOURCE / "build/bin"))
 SHORT = bool(os.environ.get("TIDEGATE_TEST_SHORT"))
 FULL = bool(os.environ.get("TIDEGATE_TEST_FULL"))
-SKIPPED = 77  # ctest's SKIP_RETURN_CODE
-AUTH = "Basic " + base64.b64encode(b"root:").decode()
-ALARMS = ("Sanitizer", "runtime error:", "check failed:")
+DEADLINE_S = 120  # detects hangs; a passing test never waits this long
+NETWORK_ERRORS = (OSError, http.client.HTTPException)
+BUG_REPORT = re.compile("Sanitizer|runtime error:|check failed:")
 
-GUARD = r"""
+# Runs when its stdin closes, so the cluster is removed even if the test process is killed. The
+# cluster's processes are those with its unique directory on their command line.
+CLEANUP = r"""
 cat >/dev/null
-# Whatever has this folder in its command line is of this test, also what a dead strace left behind.
-for process in /proc/[0-9]*; do
-    if tr '\0' ' ' <"$process/cmdline" 2>/dev/null | grep -qF "$DIR/"; then
-        pid=${process#/proc/}
-        kill -CONT "$pid"; kill -KILL "$pid"
-    fi
+for disk in "$DIR"/mounts/*; do mountpoint -q "$disk" && fsfreeze -u "$disk"; done
+for try in $(seq 600); do
+    pids=$(echo "$DIR/" | grep -lasFf - /proc/[0-9]*/cmdline | cut -d / -f 3)
+    [ -n "$pids" ] || break
+    kill -KILL $pids
+    sleep 0.05
 done
-"$BIN/tidegate" cluster stop --dir "$DIR/c"
-for place in "$DIR"/mounts/*; do
-    [ -d "$place" ] || continue
-    for try in 1 2 3 4 5 6 7 8 9 10; do umount "$place" && break; sleep 0.3; done
-done
-for name in $(cat "$DIR/namespaces" 2>/dev/null); do ip netns del "$name"; done
-if [ -n "$KEEP" ]; then exit; fi
-for place in "$DIR"/mounts/*; do ! mountpoint -q "$place" || exit; done
-rm -rf "$DIR"
+for disk in "$DIR"/mounts/*; do mountpoint -q "$disk" && umount --lazy "$disk"; done
+[ -e "$DIR/keep" ] || rm -rf --one-file-system "$DIR"
 """
 
 
-class Failed(Exception):
-    """What is wrong, in words for who reads the test's output."""
+class Timeout(AssertionError):
+    """A condition did not become true before its deadline."""
 
 
-def check(condition, *what):
-    if not condition:
-        raise Failed(" ".join(str(word) for word in what))
+class Unsupported(Exception):
+    """This machine cannot run the test. pytest reports it as skipped."""
 
 
-def equal(found, wanted, what=""):
-    check(found == wanted, f"{what}: found {found!r}, wanted {wanted!r}")
-
-
-def skip(why):
-    print(f"SKIPPED: {why}", flush=True)
-    sys.exit(SKIPPED)
-
-
-def need_tools(*names):
-    """Skips the program unless it is root and has these tools."""
-    if os.geteuid() != 0:
-        skip("wants root")
-    for name in names:
-        if shutil.which(name) is None:
-            skip(f"wants {name}")
-
-
-def own_network():
-    """Runs the program again in a network namespace of its own, where packets can be dropped."""
-    if os.environ.get("TIDE_NETWORK") != "own":
-        need_tools("unshare", "ip", "nft")
-        if subprocess.run(["unshare", "-n", "true"], check=False, stderr=subprocess.DEVNULL).returncode:
-            skip("no network namespace may be made")
-        os.environ["TIDE_NETWORK"] = "own"
-        os.execvp("unshare", ["unshare", "-n", sys.executable, *sys.argv])
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
-
-
-class Dropped:
-    """Packets that nftables expressions match are dropped, as long as this lasts."""
-
-    def __init__(self, *matches):
-        self.matches = matches
-
-    def __enter__(self):
-        rules = "".join(f"add rule inet tide in {match} drop\n" for match in self.matches)
-        subprocess.run(["nft", "-f", "-"], check=True, text=True, input=(
-            "add table inet tide\nflush table inet tide\n"
-            "add chain inet tide in { type filter hook input priority 0 ; }\n" + rules))
-
-    def __exit__(self, *_):
-        subprocess.run(["nft", "delete table inet tide"], check=True)
-
-
-def ports(addresses):
-    return "{ " + ", ".join(address.rsplit(":", 1)[1] for address in addresses) + " }"
-
-
-def count(short, usual, full):
-    """How often: under sanitizers, on every change, with TIDEGATE_TEST_FULL=1."""
-    return full if FULL else short if SHORT else usual
-
-
-def until(what, condition, seconds=60, every=0.05):
-    """Waits until condition() is true and returns its value."""
-    end = time.monotonic() + seconds * (3 if SHORT else 1)
+def wait_until(what, condition, seconds=DEADLINE_S, every=0.05):
+    """Polls until condition() is true and returns its value. A network error counts as false."""
+    deadline = time.monotonic() + seconds
     while True:
-        value = condition()
-        if value:
-            return value
-        if time.monotonic() > end:
-            raise Failed(f"not within {seconds} s: {what}")
+        cause = None
+        try:
+            if value := condition():
+                return value
+        except NETWORK_ERRORS as error:
+            cause = error
+        if time.monotonic() > deadline:
+            raise Timeout(f"timed out after {seconds} s waiting until {what}") from cause
         time.sleep(every)
 
 
-class Answer:
-    def __init__(self, status, headers, body):
-        self.status = status
-        self.headers = headers
-        self.body = body
+def scale(short, default, full):
+    """Picks a test size according to TIDEGATE_TEST_SHORT and TIDEGATE_TEST_FULL."""
+    return full if FULL else short if SHORT else default
+
+
+def seeded_random():
+    seed = int(os.environ.get("SEED", random.randrange(1 << 31)))
+    print(f"SEED={seed}", flush=True)
+    return random.Random(seed)
+
+
+def write_atomically(path, text):
+    Path(f"{path}.new").write_text(text, encoding="utf-8")
+    os.replace(f"{path}.new", path)
+
+
+# ---- programs ----
+
+
+def is_sanitized():
+    return bool(re.search(rb"__[at]san_init", Path(BIN, "tidegate").read_bytes()))
+
+
+def has_failpoints():
+    return b"TIDEGATE_FAILPOINTS" in Path(BIN, "tidegate-participant").read_bytes()
+
+
+def run(program, *args, status=0, env=None, prefix=()):
+    """Runs a program in BIN, checks its exit status (None: any), and returns stdout and stderr."""
+    result = subprocess.run(
+        [*prefix, os.path.join(BIN, program), *map(str, args)],
+        text=True,
+        timeout=2 * DEADLINE_S,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        env={**os.environ, **(env or {})},
+    )
+    assert status in (None, result.returncode), f"{result.args}:\n{result.stdout}"
+    return result.stdout
+
+
+def is_running(pid):
+    try:
+        state = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()[0]
+        # The main thread can be a zombie while other threads still hold files and ports.
+        return state not in "ZX" or len(os.listdir(f"/proc/{pid}/task")) > 1
+    except (FileNotFoundError, ProcessLookupError):
+        return False
+
+
+class Ports:
+    """Reserves the ports of one `--port-offset`; tests/lib/test_ports.h describes the protocol.
+
+    `spare` lists reserved ports that no node uses, for proxies and the like."""
+
+    def __init__(self):
+        offsets = range(2000, 23601, 100)
+        for self.offset in random.sample(offsets, len(offsets)):
+            self.lock = socket.socket()
+            try:
+                self.lock.bind(("127.0.0.1", 8099 + self.offset))
+                for port in (*range(8030, 8099), *range(9010, 9030)):
+                    socket.create_server(("127.0.0.1", port + self.offset)).close()
+            except OSError:
+                self.lock.close()
+            else:
+                self.spare = [port + self.offset for port in range(8080, 8099)]
+                return
+        raise RuntimeError("no free block of ports")
+
+    def close(self):
+        self.lock.close()
+
+
+# ---- HTTP ----
+
+
+def basic_auth(user, password):
+    return "Basic " + base64.b64encode(f"{user}:{password}".encode()).decode()
+
+
+AUTH = basic_auth("root", "")
+
+
+class Response:
+    """A complete HTTP response. Header names are in lower case."""
+
+    def __init__(self, response):
+        self.status = response.status
+        self.headers = {name.lower(): value for name, value in response.getheaders()}
+        self.body = response.read()
 
     def json(self):
         try:
             return json.loads(self.body)
         except ValueError as error:
-            raise Failed(f"not JSON: {self.body[:300]!r}") from error
+            raise http.client.HTTPException(f"not JSON: {self.body[:300]!r}") from error
 
     def text(self):
         return self.body.decode("utf-8", "replace")
 
 
-def split(address):
+def split_address(address):
     host, port = address.rsplit(":", 1)
     return host, int(port)
 
 
-def ask(node, method, path, body=None, headers=None, timeout=60, follow=True, auth=AUTH):
-    """One request; a 307 is followed with the same request. OSError or HTTPException if there is no
-    whole answer."""
+def request(
+    address,
+    method,
+    path,
+    body=None,
+    headers=None,
+    timeout=DEADLINE_S,
+    follow=True,
+    auth=AUTH,
+    source=None,
+):
+    """Sends one request, following 307. Raises one of NETWORK_ERRORS without a full response."""
+    headers = {**({"Authorization": auth} if auth else {}), **(headers or {})}
     for _ in range(3):
-        connection = http.client.HTTPConnection(*split(node), timeout=timeout)
-        try:
-            given = {"Authorization": auth} if auth else {}
-            given.update(headers or {})
-            connection.request(method, path, body=body, headers=given)
-            response = connection.getresponse()
-            answer = Answer(response.status, {k.lower(): v for k, v in response.getheaders()},
-                            response.read())
-        finally:
-            connection.close()
-        if answer.status != 307 or not follow:
-            return answer
-        node, path = answer.headers["location"].split("//", 1)[1].split("/", 1)
-        node, path = node.rsplit("@", 1)[-1], "/" + path
-    raise Failed(f"too many redirects: {method} {path}")
+        connection = http.client.HTTPConnection(
+            address, timeout=timeout, source_address=source and (source, 0)
+        )
+        with contextlib.closing(connection):
+            # A server may respond and close before it has read the whole body.
+            with contextlib.suppress(BrokenPipeError, ConnectionResetError):
+                connection.request(method, path, body, headers)
+            response = Response(connection.getresponse())
+        if response.status != 307 or not follow:
+            return response
+        authority, path = response.headers["location"].split("//", 1)[1].split("/", 1)
+        address, path = authority.rsplit("@", 1)[-1], "/" + path
+    raise AssertionError(f"too many redirects: {method} {path}")
 
 
-def raw_head(method, path, headers, auth=AUTH):
-    lines = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
-    lines = (f"Authorization: {auth}\r\n" if auth else "") + lines
-    return f"{method} {path} HTTP/1.1\r\nHost: x\r\n{lines}\r\n".encode()
-
-
-def raw_open(node, timeout=60):
-    sock = socket.create_connection(split(node), timeout=timeout)
+def connect(address, timeout=DEADLINE_S):
+    """A raw socket, for use with request_header() and read_response()."""
+    sock = socket.create_connection(split_address(address), timeout=timeout)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     return sock
 
 
-def raw_answer(sock):
-    """The next answer that is no 100, as an Answer. Failed if the connection ends before."""
-    while True:
-        response = http.client.HTTPResponse(sock)
+def request_header(method, path, headers, auth=AUTH):
+    headers = {"Host": "x", **({"Authorization": auth} if auth else {}), **headers}
+    lines = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
+    return f"{method} {path} HTTP/1.1\r\n{lines}\r\n".encode()
+
+
+def read_response(sock):
+    """Reads the next response, skipping 100 Continue."""
+    with http.client.HTTPResponse(sock) as response:
         response.begin()
-        body = response.read()
-        if response.status != 100:
-            return Answer(response.status, {k.lower(): v for k, v in response.getheaders()}, body)
+        return Response(response)
+
+
+def assert_load_failed(response, message):
+    assert response["Status"] == "Fail", response
+    assert message in response["Message"]
+    assert response["NumberLoadedRows"] == 0
+
+
+# ---- processes ----
 
 
 class Node:
+    """A coordinator or participant. `entry` is its record in cluster.json."""
+
     def __init__(self, cluster, role, entry):
         self.cluster = cluster
         self.role = role
-        self.name = f"{role}-{entry['id']}"
+        self.id = entry["id"]
+        self.name = f"{role}-{self.id}"
         self.http = entry["http"]
         self.rpc = entry["rpc"]
         self.raft = entry.get("raft")
-        self.pid = entry["pid"]
-        self.child = None
+        self.pid = entry.get("pid")
+        self.child = None  # set if start(), not the command-line tool, started the process
         self.folder = os.path.join(cluster.folder, self.name)
         self.conf = os.path.join(self.folder, f"{role}.conf")
         self.data = os.path.join(self.folder, "data")
+        self.log_path = Path(self.folder, "log")
+
+    def __repr__(self):
+        return self.name
 
     def alive(self):
-        if self.child is not None:
-            return self.child.poll() is None
-        try:
-            with open(f"/proc/{self.pid}/stat", encoding="ascii") as stat:
-                state = stat.read().rsplit(")", 1)[1].split()[0]
-            # Its first thread may be gone while another one still holds its files open.
-            return state != "Z" or len(os.listdir(f"/proc/{self.pid}/task")) > 1
-        except FileNotFoundError:
-            return False
-
-    def send(self, number):
-        if self.child is not None:  # with what it was started under
-            os.killpg(self.pid, number)
-        else:
-            os.kill(self.pid, number)
-
-    def end(self, number=signal.SIGKILL, seconds=30):
-        """Ends it and waits until it is gone; its exit status if this program started it."""
-        if self.alive():
-            self.send(number)
-        return self.wait_gone(seconds)
-
-    def wait_gone(self, seconds=30):
-        until(f"{self.name} ends", lambda: not self.alive(), seconds)
-        return self.child.returncode if self.child else None
+        return self.child.poll() is None if self.child else is_running(self.pid)
 
     def start(self, env=None, prefix=(), wait=True):
-        """Starts it from this program: with more environment, under a prefix (strace …)."""
-        if env:
-            env = dict(os.environ, **env)
-        with open(os.path.join(self.folder, "log"), "ab") as log:
+        """`env` adds environment variables; `prefix` is a wrapper command such as strace."""
+        assert not self.alive(), f"{self} is already running"
+        with self.log_path.open("ab") as log:
             self.child = subprocess.Popen(
                 [*prefix, os.path.join(BIN, f"tidegate-{self.role}"), "--config", self.conf],
-                stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True, env=env)
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+                env={**os.environ, **self.cluster.env, **(env or {})},
+            )
         self.pid = self.child.pid
-        with open(os.path.join(self.cluster.top, "pids", self.name), "w", encoding="ascii") as file:
-            file.write(str(self.pid))
         if wait:
-            self.wait_serves()
+            self.wait_ready()
 
-    def wait_serves(self, seconds=60):
-        def serves():
-            if not self.alive():
-                raise Failed(f"{self.name} ended: {self.log_tail()}")
-            try:
-                if self.role == "participant":
-                    return "\ntidegate_joined 1\n" in self.metrics_text()
-                return ask(self.http, "GET", "/api/bootstrap", timeout=5).status == 200
-            except (OSError, http.client.HTTPException):
-                return False
-        until(f"{self.name} serves", serves, seconds)
+    def signal(self, number):
+        if self.alive():
+            with contextlib.suppress(ProcessLookupError):
+                (os.killpg if self.child else os.kill)(self.pid, number)
+
+    def kill(self):
+        self.signal(signal.SIGKILL)
+        return self.wait_exit()
+
+    def stop(self, seconds=DEADLINE_S):
+        self.signal(signal.SIGTERM)
+        return self.wait_exit(seconds)
+
+    def wait_exit(self, seconds=DEADLINE_S):
+        """Returns the exit status, which is known only after start()."""
+        wait_until(f"{self} exits", lambda: not self.alive(), seconds, every=0.01)
+        return self.child.returncode if self.child else None
+
+    def ready(self):
+        path = "/api/health" if self.role == "participant" else "/api/bootstrap"
+        try:
+            return self.get(path, timeout=5).status == 200
+        except NETWORK_ERRORS:
+            return False
+
+    def wait_ready(self, seconds=DEADLINE_S):
+        wait_until(f"{self} is ready", lambda: not self.alive() or self.ready(), seconds, 0.02)
+        assert self.alive(), f"{self} exited:\n{self.log_tail()}"
 
     def set_option(self, name, value):
-        with open(self.conf, encoding="utf-8") as file:
-            lines = [line for line in file if line.split("=")[0].strip() != name]
-        with open(self.conf, "w", encoding="utf-8") as file:
-            file.writelines(lines + [f"{name} = {value}\n"])
+        """Takes effect at the next start."""
+        lines = Path(self.conf).read_text(encoding="utf-8").splitlines()
+        lines = [line for line in lines if line.split("=")[0].strip() != name]
+        write_atomically(self.conf, "\n".join([*lines, f"{name} = {value}\n"]))
 
-    def log(self):
-        with open(os.path.join(self.folder, "log"), encoding="utf-8", errors="replace") as file:
-            return file.read()
+    def wipe(self):
+        """Empties the data directory, which may be a mount point."""
+        for entry in os.scandir(self.data):
+            (shutil.rmtree if entry.is_dir() else os.remove)(entry.path)
+
+    def log_size(self):
+        return self.log_path.stat().st_size
+
+    def log(self, offset=0):
+        if not self.log_path.exists():
+            return ""
+        with self.log_path.open("rb") as file:
+            file.seek(offset)
+            return file.read().decode(errors="replace")
 
     def log_tail(self, lines=15):
-        return "\n" + "\n".join(self.log().splitlines()[-lines:])
+        return "\n".join(self.log().splitlines()[-lines:])
 
-    def metrics_text(self):
-        return ask(self.http, "GET", "/metrics", timeout=10).text()
+    def wait_log(self, text, offset=0):
+        wait_until(f"{self} logs {text!r}", lambda: text in self.log(offset))
+
+    def bug_report(self):
+        """The first sanitizer report or failed assertion in the log, or None."""
+        log = self.log()
+        found = BUG_REPORT.search(log)
+        return found and log[max(0, found.start() - 200) : found.start() + 4000]
+
+    def get(self, path, timeout=DEADLINE_S):
+        return request(self.http, "GET", path, timeout=timeout, source=self.cluster.source_ip)
+
+    def metrics(self, timeout=DEADLINE_S):
+        response = self.get("/metrics", timeout)
+        if response.status != 200:
+            raise http.client.HTTPException(f"{self}: /metrics returned {response.status}")
+        samples = re.findall(r"^(\w.*) (\S+)$", response.text(), re.M)
+        return {name: int(float(value)) for name, value in samples}
 
     def metric(self, name):
-        for line in self.metrics_text().splitlines():
-            if line.startswith(name + " "):
-                return int(float(line.rsplit(" ", 1)[1]))
-        raise Failed(f"{self.name} has no metric {name}")
+        return self.metrics()[name]
+
+    def tablets(self):
+        """A participant's tablets with their versions and digests, one JSON line each."""
+        return tuple(sorted(self.get("/api/_tablets").text().splitlines()))
+
+    def proc_status(self, field):
+        return int(re.search(rf"{field}:\s*(\d+)", Path(f"/proc/{self.pid}/status").read_text())[1])
 
     def memory_kib(self):
-        with open(f"/proc/{self.pid}/status", encoding="ascii") as status:
-            fields = dict(line.split(":", 1) for line in status)
-        return int(fields["RssAnon"].split()[0])
+        return self.proc_status("RssAnon")
 
     def descriptors(self):
         return len(os.listdir(f"/proc/{self.pid}/fd"))
 
 
 class Cluster:
-    def __init__(self, coordinators, participants, coordinator=(), participant=(), start=True):
-        self.top = tempfile.mkdtemp(prefix="tidegate-test-")
+    """A cluster on reserved ports in a temporary directory (`top`), ready when constructed.
+
+    `coordinator` and `participant` are lists of "option=value"; `env` is added to the environment
+    of every node. File systems mounted in `top`/mounts are unmounted on close."""
+
+    source_ip = None  # local address for the harness's own status requests
+
+    def __init__(
+        self, coordinators=1, participants=1, coordinator=(), participant=(), start=True, env=None
+    ):
+        self.top = os.path.realpath(tempfile.mkdtemp(prefix="tidegate-test-"))
         self.folder = os.path.join(self.top, "c")
-        for name in ("pids", "mounts"):
-            os.mkdir(os.path.join(self.top, name))
-        self.guard = subprocess.Popen(
-            ["sh", "-c", GUARD], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL,
-            stderr=subprocess.DEVNULL, start_new_session=True,
-            env=dict(os.environ, DIR=self.top, BIN=BIN, KEEP=os.environ.get("TIDEGATE_KEEP", "")))
-        self.counts = (coordinators, participants)
-        self.options = [f"--coordinator-option={o}" for o in ("disk_reserve_bytes=1m", *coordinator)]
-        self.options += [f"--participant-option={o}" for o in ("disk_reserve_bytes=1m", *participant)]
+        self.manifest = Path(self.folder, "cluster.json")
+        self.env = env or {}
+        self.ports = Ports()
+        self.cleanup = subprocess.Popen(
+            ["sh", "-c", CLEANUP],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+            start_new_session=True,
+            env={**os.environ, "DIR": self.top},
+        )
+        self.flags = ["--coordinators", coordinators, "--participants", participants]
+        for role, options in (("coordinator", coordinator), ("participant", participant)):
+            self.flags += [f"--{role}-option={o}" for o in ("disk_reserve_bytes=1m", *options)]
         self.coordinators = []
         self.participants = []
-        if start:
-            self.start()
+        self.by_name = {}  # includes nodes that have left the cluster
+        if os.environ.get("TIDEGATE_KEEP"):
+            self.keep()
+        try:
+            if start:
+                self.start()
+        except BaseException:
+            self.close()
+            raise
 
-    def start(self, env=None, prefix=()):
-        self.tool("start", "--coordinators", str(self.counts[0]), "--participants",
-                  str(self.counts[1]), "--port-offset", "auto", *self.options, env=env,
-                  prefix=prefix)
-        with open(os.path.join(self.folder, "cluster.json"), encoding="utf-8") as file:
-            known = json.load(file)
-        self.coordinators = [Node(self, "coordinator", e) for e in known["coordinators"]]
-        self.participants = [Node(self, "participant", e) for e in known["participants"]]
+    def __enter__(self):
+        return self
 
-    def tool(self, *words, env=None, prefix=()):
-        done = subprocess.run([*prefix, os.path.join(BIN, "tidegate"), "cluster", words[0], "--dir",
-                               self.folder, *words[1:]], text=True, stdout=subprocess.PIPE,
-                              stderr=subprocess.STDOUT, timeout=180, check=False,
-                              env=dict(os.environ, **env) if env else None)
-        if done.returncode != 0:
-            raise Failed(f"tidegate cluster {' '.join(words)}: {done.stdout}")
-        return done.stdout
+    def __exit__(self, *_):
+        reports = [f"{n}: {report}" for n in self.by_name.values() if (report := n.bug_report())]
+        self.close()
+        assert not reports, "\n".join(reports)
 
-    def grow(self):
-        """One participant more, when it serves."""
-        done = subprocess.run([os.path.join(BIN, "tidegate"), "node", "add", "--dir", self.folder],
-                              text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                              timeout=180, check=False)
-        check(done.returncode == 0, "tidegate node add:", done.stdout)
-        with open(os.path.join(self.folder, "cluster.json"), encoding="utf-8") as file:
-            entry = json.load(file)["participants"][-1]
-        self.participants.append(Node(self, "participant", entry))
+    def close(self):
+        self.cleanup.stdin.close()
+        self.cleanup.wait(DEADLINE_S)
+        self.ports.close()
+
+    def keep(self):
+        """Keeps the directory after close, for debugging."""
+        Path(self.top, "keep").touch()
+        print(f"keeping {self.top}", flush=True)
+
+    def start(self, **kwargs):
+        self.tool("start", "--port-offset", self.ports.offset, *self.flags, **kwargs)
+
+    def tool(self, verb, *args, command="cluster", env=None, **kwargs):
+        """Runs `tidegate cluster VERB --dir ...`, keeping both sides' process ids in sync."""
+        if self.manifest.exists():
+            manifest = json.loads(self.manifest.read_text())
+            for node in self.nodes():
+                for entry in manifest[node.role + "s"]:
+                    if entry["id"] == node.id and node.child and node.alive():
+                        entry["pid"] = node.pid
+            write_atomically(self.manifest, json.dumps(manifest))
+        try:
+            return run(
+                "tidegate",
+                command,
+                verb,
+                "--dir",
+                self.folder,
+                *args,
+                env={**self.env, **(env or {})},
+                **kwargs,
+            )
+        finally:
+            self.refresh()
+
+    def refresh(self):
+        """Reloads the node lists from cluster.json. Known nodes stay the same objects."""
+        if not self.manifest.exists():
+            return
+
+        def adopt(role, entry):
+            node = self.by_name.setdefault(f"{role}-{entry['id']}", Node(self, role, entry))
+            if entry["pid"] != node.pid and is_running(entry["pid"]):
+                node.pid, node.child = entry["pid"], None
+            return node
+
+        manifest = json.loads(self.manifest.read_text())
+        self.coordinators = [adopt("coordinator", entry) for entry in manifest["coordinators"]]
+        self.participants = [adopt("participant", entry) for entry in manifest["participants"]]
+
+    def add_participant(self):
+        self.tool("add", command="node")
         return self.participants[-1]
 
     def nodes(self):
         return self.coordinators + self.participants
 
-    def __enter__(self):
-        return self
-
-    def __exit__(self, kind, value, trace):
-        alarms = []
-        ended = isinstance(value, SystemExit) and value.code in (0, SKIPPED)
+    def start_stopped(self):
+        """Starts every node that is not running, without waiting."""
         for node in self.nodes():
-            if kind is not None and not ended:
-                print(f"---- {node.name}{node.log_tail(25)}", file=sys.stderr)
-            alarms += [f"{node.name}: {word}" for word in ALARMS if word in node.log()]
-        self.close()
-        if alarms and (kind is None or ended):
-            raise Failed(f"nodes' logs tell of {alarms}")
+            if not node.alive():
+                node.start(wait=False)
 
-    def close(self):
-        self.guard.stdin.close()
-        self.guard.wait(timeout=90)
+    def log_tails(self, lines=12):
+        return "".join(f"---- {node}\n{node.log_tail(lines)}\n" for node in self.nodes())
 
-    # ---- what clients do ----
+    # ---- cluster state ----
 
-    def leader(self):
-        def find():
-            for node in self.coordinators:
-                try:
-                    if node.alive() and node.metric("tidegate_raft_is_leader") == 1:
-                        return node
-                except (OSError, http.client.HTTPException):
-                    pass
-            return None
-        return until("a leader", find)
+    def status(self, path):
+        """Returns the data of a coordinator's status endpoint, waiting out any election."""
 
-    def any(self):
-        return next(node.http for node in self.coordinators if node.alive())
+        def fetch():
+            response = request(self.address(), "GET", path).json()
+            return response["code"] == 0 and response["data"]
 
-    def sql(self, statement, db="", node=None, refused=False):
-        path = "/api/query/default_cluster" + ("/" + db if db else "")
-        answer = ask(node or self.any(), "POST", path, json.dumps({"stmt": statement})).json()
-        check((answer["code"] != 0) == refused, statement, answer)
-        return answer["data"]
+        return wait_until(f"GET {path} succeeds", fetch)
 
-    def table(self, name, columns, key="DUPLICATE", buckets=1, replicas=0, db="d"):
+    def members(self):
+        """The coordinators by id, as the leader sees them."""
+        return {member["id"]: member for member in self.status("/api/coordinators")["coordinators"]}
+
+    def find_leader(self, among=None, timeout=2):
+        """The coordinator that claims leadership in the highest term, or None."""
+        claims = {}
+        for node in self.coordinators if among is None else among:
+            with contextlib.suppress(*NETWORK_ERRORS):
+                metrics = node.metrics(timeout)
+                if metrics.get("tidegate_raft_is_leader"):
+                    claims[metrics["tidegate_raft_term"]] = node
+        return claims[max(claims)] if claims else None
+
+    def leader(self, other_than=None):
+        """Waits for a leader. On a busy machine, leadership can move at any time."""
+        among = [node for node in self.coordinators if node is not other_than]
+        return wait_until("a leader is elected", lambda: self.find_leader(among))
+
+    def follower(self):
+        leader = self.leader()
+        return next(node for node in self.coordinators if node is not leader and node.alive())
+
+    def make_leader(self, node):
+        """Requests transfers until `node` leads; Raft abandons a transfer that takes too long."""
+
+        def transferred():
+            if self.leader() is node:
+                return True
+            request(self.address(), "POST", f"/api/coordinators/transfer?id={node.id}")
+            return False
+
+        wait_until(f"{node} is the leader", transferred, every=0.2)
+
+    def wait_ready(self):
+        for node in self.nodes():
+            node.wait_ready()
+        self.leader()
+
+    def wait_repaired(self):
+        wait_until("no replica lags", lambda: self.leader().metric("tidegate_replicas_behind") == 0)
+
+    def wait_equal_tablets(self):
+        """Only for clusters in which every participant has a replica of every tablet."""
+        try:
+            wait_until("replicas match", lambda: len({p.tablets() for p in self.participants}) == 1)
+        except Timeout as error:
+            raise Timeout(f"{error}: {[p.tablets() for p in self.participants]}") from None
+
+    def wait_equal_states(self):
+        """Waits until the running coordinators reach one log index, then compares their states."""
+
+        def at_same_index():
+            states = [n.get("/api/state").json()["data"] for n in self.coordinators if n.alive()]
+            return len({state["applied_index"] for state in states}) == 1 and states
+
+        states = wait_until("the coordinators reach the same index", at_same_index, every=0.01)
+        assert len({state["state_hash"] for state in states}) == 1, states
+
+    # ---- client requests; `node` is an HTTP address and defaults to address() ----
+
+    def address(self):
+        """The HTTP address of a running coordinator."""
+        return next((n for n in self.coordinators if n.alive()), self.coordinators[0]).http
+
+    def sql(self, statement, db="", node=None, fails=False):
+        path = f"/api/query/default_cluster/{db}".rstrip("/")
+        body = json.dumps({"stmt": statement})
+        response = request(node or self.address(), "POST", path, body).json()
+        assert (response["code"] != 0) == fails, f"{statement}: {response}"
+        return response["data"]
+
+    def create_table(self, name, columns, key="DUPLICATE", buckets=1, replicas=0, db="d"):
+        """The first column is the key and the distribution column."""
         first = columns.split()[0]
         replicas = replicas or min(3, len(self.participants))
-        self.sql(f"CREATE TABLE {name} ({columns}) {key} KEY({first}) DISTRIBUTED BY HASH({first}) "
-                 f"BUCKETS {buckets} PROPERTIES (\"replication_num\" = \"{replicas}\")", db)
+        self.sql(
+            f"CREATE TABLE {name} ({columns}) {key} KEY({first}) DISTRIBUTED BY HASH({first}) "
+            f'BUCKETS {buckets} PROPERTIES ("replication_num" = "{replicas}")',
+            db,
+        )
 
-    def load(self, table, body, headers=None, db="d", node=None, timeout=120):
-        """The answer of a load as a dict."""
-        return ask(node or self.any(), "PUT", f"/api/{db}/{table}/_stream_load", body, headers,
-                   timeout).json()
+    def load(self, table, body, headers=None, db="d", node=None, timeout=DEADLINE_S):
+        """Returns the Stream Load response as a dict."""
+        path = f"/api/{db}/{table}/_stream_load"
+        return request(node or self.address(), "PUT", path, body, headers, timeout).json()
 
-    def good(self, table, body, headers=None, **more):
-        answer = self.load(table, body, headers, **more)
-        check(answer["Status"] == "Success", answer)
-        return answer
+    def load_ok(self, table, body, headers=None, **kwargs):
+        response = self.load(table, body, headers, **kwargs)
+        assert response["Status"] == "Success", str(response)
+        return response
 
-    def end_txn(self, txn, operation, db="d", node=None, timeout=60):
-        return ask(node or self.any(), "PUT", f"/api/{db}/_stream_load_2pc", b"",
-                   {"txn_id": str(txn), "txn_operation": operation}, timeout).json()
+    def load_eventually(self, table, body, headers, db="d", **kwargs):
+        """Repeats a labelled load until it is visible, for use while the cluster recovers."""
 
-    def state(self, label, db="d", node=None):
-        return ask(node or self.any(), "GET", f"/api/{db}/get_load_state?label={label}").json()["data"]
+        def visible():
+            self.load(table, body, headers, db, **kwargs)
+            return self.load_state(headers["label"], db) == "VISIBLE"
 
-    def read(self, table, query="", db="d", node=None):
-        """The rows as a sorted list of lists of texts."""
-        answer = ask(node or self.any(), "GET", f"/api/{db}/{table}/_scan?format=csv" + query)
-        check(answer.status == 200, f"_scan of {table}", answer.status, answer.body[:300])
-        return sorted(line.split(",") for line in answer.text().splitlines())
+        wait_until(f"load {headers['label']} is visible", visible)
 
+    def end_txn(self, txn, operation, db="d", node=None, timeout=DEADLINE_S):
+        path = f"/api/{db}/_stream_load_2pc"
+        headers = {"txn_id": str(txn), "txn_operation": operation}
+        return request(node or self.address(), "PUT", path, b"", headers, timeout).json()
 
-def refused_with(answer, text):
-    """A load that failed, says so, and counted nothing in."""
-    check(answer["Status"] == "Fail", answer)
-    check(text in answer["Message"], f"wanted {text!r} in {answer['Message']!r}")
-    equal(answer["NumberLoadedRows"], 0, "NumberLoadedRows")
+    def load_state(self, label, db="d", node=None):
+        path = f"/api/{db}/get_load_state?label={label}"
+        return request(node or self.address(), "GET", path).json()["data"]
 
+    def wait_load_state(self, label, *states, db="d"):
+        """Waits until the label is in one of `states` and returns that state."""
+        return wait_until(
+            f"load {label} is {' or '.join(states)}",
+            lambda: (state := self.load_state(label, db)) in states and state,
+        )
 
-def run(cases):
-    """Runs functions as test cases; exits 0 if all passed. Words of the command line choose some."""
-    chosen = [c for c in cases if not sys.argv[1:] or any(w in c.__name__ for w in sys.argv[1:])]
-    failed = 0
-    for case in chosen:
-        begin = time.monotonic()
-        try:
-            case()
-            word = "ok"
-        except Exception:
-            traceback.print_exc()
-            word = "FAILED"
-            failed += 1
-        print(f"{word:8}{case.__name__.replace('_', ' ')} ({time.monotonic() - begin:.1f} s)",
-              flush=True)
-    print(f"{len(chosen) - failed} passed, {failed} failed", flush=True)
-    sys.exit(1 if failed or not chosen else 0)
-
-
-def chance(seed=None):
-    """A random source whose seed is printed."""
-    seed = int(os.environ.get("SEED", seed or random.randrange(1 << 31)))
-    print(f"SEED={seed}", flush=True)
-    return random.Random(seed)
+    def scan(self, table, query="", db="d", node=None):
+        """Returns the rows, sorted, as lists of strings. `query` starts with "&"."""
+        path = f"/api/{db}/{table}/_scan?format=csv{query}"
+        response = request(node or self.address(), "GET", path)
+        assert response.status == 200, response.text()
+        return sorted(line.split(",") for line in response.text().splitlines())

@@ -1,0 +1,64 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Fixtures shared by all Python tests. The harness itself is tests/lib/tide.py."""
+
+import contextlib
+import ctypes
+import os
+import subprocess
+
+import pytest
+
+pytest.register_assert_rewrite("tide", "background")
+
+import tide
+
+CLONE_NEWNET = 0x40000000
+CLUSTERS = pytest.StashKey[list]()
+
+
+@pytest.fixture
+def cluster(request):
+    """A factory with the arguments of tide.Cluster. Clusters are removed after the test."""
+    started = request.node.stash.setdefault(CLUSTERS, [])
+    with contextlib.ExitStack() as stack:
+
+        def start(*args, **kwargs):
+            started.append(stack.enter_context(tide.Cluster(*args, **kwargs)))
+            return started[-1]
+
+        yield start
+
+
+@pytest.fixture
+def private_network():
+    """Runs the test, and the threads and processes it starts, in a new network namespace."""
+    libc = ctypes.CDLL(None, use_errno=True)
+    with open("/proc/thread-self/ns/net", "rb") as original:
+        if libc.unshare(CLONE_NEWNET) != 0:
+            pytest.skip(f"could not create a network namespace: {os.strerror(ctypes.get_errno())}")
+        try:
+            subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+            yield
+        finally:
+            assert libc.setns(original.fileno(), CLONE_NEWNET) == 0
+
+
+def pytest_runtest_setup(item):
+    if item.get_closest_marker("privileged") and os.geteuid() != 0:
+        pytest.skip("needs root")
+    if item.get_closest_marker("unsanitized") and tide.is_sanitized():
+        pytest.skip("needs a build without sanitizers")
+    if item.get_closest_marker("failpoints") and not tide.has_failpoints():
+        pytest.skip("needs a build with -DFAILPOINTS=ON")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call(item):
+    try:
+        return (yield)
+    except tide.Unsupported as reason:
+        pytest.skip(str(reason))
+    except (Exception, pytest.fail.Exception):
+        for started in item.stash.get(CLUSTERS, []):
+            item.add_report_section("call", "stderr", started.log_tails())
+        raise

@@ -1,0 +1,235 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Wall-clock jumps are logged, and affect neither commit order, as-of reads nor timeouts."""
+
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+import background
+import faults
+import tide
+from tide import connect, read_response, request, request_header, wait_until
+
+HOUR = 3600
+DAY = 24 * HOUR
+
+
+class Clocks:
+    """Restarts every node with an adjustable wall clock."""
+
+    def __init__(self, cluster):
+        self.pages = {node: faults.FaultPage(node) for node in cluster.nodes()}
+        for node in cluster.nodes():
+            node.stop()
+            self.start(node)
+
+    def set(self, node, seconds):
+        self.pages[node].set_clock(seconds)
+
+    def start(self, node):
+        node.start(env=self.pages[node].env)
+
+
+class History:
+    """Sequential one-row loads, and the check of as-of reads against their commit times."""
+
+    def __init__(self, cluster):
+        self.c = cluster
+        self.rows = 0
+
+    def load(self):
+        self.c.load_eventually("t", b"%d\n" % self.rows, {"label": f"s{self.rows}"})
+        self.rows += 1
+
+    def timeline(self):
+        """(version, completion time) of every load, oldest first."""
+        return sorted((i["version"], i["completed_us"]) for i in instants(self.c, "t"))
+
+    def check(self):
+        line = self.timeline()
+        assert [v for v, _ in line] == list(range(1, self.rows + 1))
+        times = [t for _, t in line]
+        assert all(a < b for a, b in zip(times, times[1:])), (
+            f"commit times do not increase: {times}"
+        )
+        for version, at in line:
+            expected = sorted([str(i)] for i in range(version))
+            for node in self.c.participants:
+                assert self.c.scan("t", f"&as_of={at}", node=node.http) == expected, (
+                    f"as of {at}, on {node.name}"
+                )
+            assert self.c.scan("t", f"&as_of={at - 1}") == sorted(
+                [str(i)] for i in range(version - 1)
+            ), f"just before {at}"
+
+
+def instants(c, table):
+    """All completed instants of a table, page by page."""
+    found = []
+    to = ""
+    while True:
+        page = request(
+            c.address(), "GET", f"/api/d/{table}/_timeline?state=COMPLETED&limit=1000{to}"
+        ).json()["data"]["instants"]
+        found += [i for i in page if i["action"] == "deltacommit"]
+        if len(page) < 1000:
+            return found
+        to = f"&to={page[-1]['completed_us'] - 1}"
+
+
+@pytest.mark.slow
+def test_clock_jumps(cluster):
+    c = cluster(3, 2, coordinator=["participant_lease_ms=30000"])
+    clocks = Clocks(c)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT", replicas=2)
+    c.create_table("p", "k INT", replicas=2)
+    history = History(c)
+    history.load()
+    # A precommitted transaction and an upload stay open throughout.
+    held = c.load_ok("p", b"1\n", {"two_phase_commit": "true", "timeout": "600"})["TxnId"]
+    upload = connect(c.participants[0].http, 300)
+    upload.sendall(
+        request_header(
+            "PUT", "/api/d/p/_stream_load", {"Content-Length": 4, "label": "slow", "timeout": "900"}
+        )
+        + b"2\n"
+    )
+    before = registrations(c)
+    # The leader's clock goes back, then a node with a later clock takes over.
+    leader = c.leader()
+    clocks.set(leader, -HOUR)
+    history.load()
+    leader.wait_log("clock jumped")
+    others = [n for n in c.coordinators if n is not leader]
+    for node in others:
+        clocks.set(node, 10)
+    leader.kill()
+    history.load()
+    history.check()
+    clocks.set(leader, 0)
+    clocks.start(leader)
+    for node in others:
+        clocks.set(node, 0)
+    history.load()
+    # Jumps in both directions, on the leader and on the participants.
+    for seconds in tide.scale([HOUR, -DAY], [HOUR, -HOUR, DAY, -DAY], [HOUR, -HOUR, DAY, -DAY] * 4):
+        leader = c.leader()
+        clocks.set(leader, seconds)
+        history.load()
+        history.load()
+        clocks.set(leader, 0)
+        history.load()
+        for node in c.participants:
+            clocks.set(node, seconds)
+        history.load()
+        assert_timeout_fires(c)
+        for node in c.participants:
+            clocks.set(node, 0)
+        history.load()
+    for node in c.nodes():
+        clocks.set(node, -HOUR)
+    history.load()
+    history.check()
+    # No jump caused an abort or a new registration.
+    assert registrations(c) == before
+    upload.sendall(b"3\n")
+    response = read_response(upload).json()
+    assert response["Status"] == "Success", response
+    upload.close()
+    assert c.end_txn(held, "commit")["status"] == "Success"
+    wait_until("all of it is visible", lambda: len(c.scan("p")) == 3)
+    for node in c.nodes():
+        node.wait_log("clock jumped")
+    assert sum(n.metric("tidegate_clock_jumps_total") for n in c.nodes()) > 0
+    # The history survives a restart with correct clocks.
+    for node in c.nodes():
+        clocks.set(node, 0)
+        node.kill()
+    for node in c.nodes():
+        node.start(wait=False)
+    for node in c.nodes():
+        node.wait_ready()
+    history.load()
+    history.check()
+
+
+def registrations(c):
+    return sum(n.log().count("membership joined") for n in c.participants)
+
+
+def assert_timeout_fires(c):
+    """A stalled load still times out, and not early."""
+    begin = time.monotonic()
+    with connect(c.participants[0].http) as sock:
+        sock.sendall(
+            request_header("PUT", "/api/d/p/_stream_load", {"Content-Length": 10, "timeout": "3"})
+            + b"1\n"
+        )
+        response = read_response(sock).json()
+    took = time.monotonic() - begin
+    assert response["Status"] == "Fail", response
+    assert "TIMEOUT" in response["Message"], response
+    assert took > 2.5
+
+
+@pytest.mark.slow
+def test_leader_with_fast_clock_steps_down(cluster):
+    c = cluster(3, 1)
+    clocks = Clocks(c)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    with background.Loads(c, "t") as loads:
+        loads.wait_progress()
+        fast = c.leader()
+        clocks.set(fast, 600)
+        c.leader(other_than=fast)
+        loads.wait_progress(20)
+        # It does not keep the leadership after an explicit transfer either.
+        request(c.address(), "POST", f"/api/coordinators/transfer?id={fast.id}")
+        loads.wait_progress(20)
+        c.leader(other_than=fast)
+        response = c.participants[0].get("/api/d/t/_scan?limit=1")
+        assert int(response.headers["x-tidegate-as-of"]) / 1e6 < time.time() + 5
+
+        def offset_reported():
+            members = (
+                c.leader(other_than=fast).get("/api/coordinators").json()["data"]["coordinators"]
+            )
+            return any(
+                m["id"] == fast.id and 590e6 < (m["clock_ahead_us"] or 0) < 610e6 for m in members
+            )
+
+        wait_until("the clock offset is reported", offset_reported)
+        # With a correct or a slow clock it may lead.
+        for offset in (0, -HOUR):
+            clocks.set(fast, offset)
+
+            def keeps_leading():
+                c.make_leader(fast)
+                loads.wait_progress(20)
+                return c.leader() is fast
+
+            wait_until(f"{fast} leads through 20 loads", keeps_leading)
+    loads.verify(allow_failed=True)
+
+
+def test_concurrent_loads_get_distinct_instants(cluster):
+    loads = tide.scale(100, 1000, 5000)
+    c = cluster(1, 1)
+    c.sql("CREATE DATABASE d")
+    for table in ("a", "b"):
+        c.create_table(table, "k INT")
+
+    def load(i):
+        c.load_ok("ab"[i % 2], b"%d\n" % i, node=c.participants[0].http)
+
+    with ThreadPoolExecutor(16) as pool:
+        list(pool.map(load, range(loads)))
+    times = []
+    for table in ("a", "b"):
+        times += [i["completed_us"] for i in instants(c, table)]
+    assert len(times) == loads
+    assert len(set(times)) == len(times)

@@ -1,0 +1,163 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Participants with full disks reject loads with a clear error, keep serving everything else (also
+after kill -9), and accept loads again once space is free."""
+
+import os
+import shutil
+
+import pytest
+
+import faults
+from tide import request, wait_until
+
+pytestmark = pytest.mark.privileged
+
+MIB = 1 << 20
+DISK_BYTES = 64 * MIB
+
+
+def move_to_small_disk(node):
+    node.stop()
+    disk = faults.LoopDisk(node, DISK_BYTES)
+    node.set_option("disk_reserve_bytes", "8m")
+    node.start()
+    return disk
+
+
+def free_bytes(node):
+    disk = os.statvfs(node.data)
+    return disk.f_bavail * disk.f_frsize
+
+
+def rows_of(load, bytes_of_text=64):
+    """Returns about 1 MiB of random rows and their count."""
+    lines = [f"{load * 100000 + i},{os.urandom(bytes_of_text // 2).hex()}\n" for i in range(15000)]
+    return "".join(lines).encode(), len(lines)
+
+
+def is_full(response):
+    return response["Status"] == "Fail" and "disk full: no space left" in response["Message"]
+
+
+def load_until_full(c, table, first, node=None):
+    """Loads until the disk is full and returns the number of acknowledged rows."""
+    rows = 0
+    for load in range(first, first + 400):
+        body, count = rows_of(load)
+        response = c.load(
+            table, body, {"column_separator": ",", "label": f"{table}-{load}"}, node=node
+        )
+        if response["Status"] != "Success":
+            assert is_full(response), response
+            assert response["NumberLoadedRows"] == 0
+            assert c.load_state(f"{table}-{load}") == (
+                "ABORTED" if response["TxnId"] > 0 else "UNKNOWN"
+            )
+            return rows
+        rows += count
+    raise AssertionError("the disks never became full")
+
+
+def count_rows(c, table):
+    return len(c.scan(table, "&columns=k"))
+
+
+def test_all_disks_full(cluster):
+    c = cluster(1, 3)
+    c.sql("CREATE DATABASE d")
+    disks = [move_to_small_disk(node) for node in c.participants]
+    c.create_table("old", "k INT, v STRING", buckets=2)
+    c.create_table("new", "k INT, v STRING", buckets=2)
+    body, old_rows = rows_of(0)
+    for i in range(10):
+        c.load_ok("old", body, {"column_separator": ","})
+    c.load_ok(
+        "new",
+        b"-1,two-phase\n",
+        {"column_separator": ",", "label": "held", "two_phase_commit": "true"},
+    )
+    rows = load_until_full(c, "new", 1)
+    for node in c.participants:
+        assert free_bytes(node) > 0, f"{node} used up its disk reserve"
+    # Reads and commits still work.
+    assert count_rows(c, "new") == rows
+    assert "Success" == c.end_txn(txn_of(c, "held"), "commit")["status"]
+    rows += 1
+    assert count_rows(c, "new") == rows
+    # Another program takes the remaining space, then every participant crashes.
+    for disk in disks:
+        disk.fill()
+    for node in c.participants:
+        assert free_bytes(node) < 64 * 1024
+    assert is_full(c.load("new", b"1,x\n", {"column_separator": ","}))
+    for node in c.participants:
+        node.kill()
+    for node in c.participants:
+        node.start()
+    assert count_rows(c, "new") == rows
+    assert count_rows(c, "old") == 10 * old_rows
+    assert is_full(c.load("new", b"1,x\n", {"column_separator": ","}))
+    # DROP TABLE works on a full disk, and its space is reused.
+    c.sql("DROP TABLE old", "d")
+    wait_until(
+        "the tablets are deleted", lambda: all(len(p.tablets()) <= 2 for p in c.participants)
+    )
+    for disk in disks:
+        disk.free()
+    c.load_eventually("new", b"7,y\n", {"column_separator": ",", "label": "again"})
+    rows += 1
+    for i in range(3):
+        body, count = rows_of(1000 + i)
+        c.load_ok("new", body, {"column_separator": ","})
+        rows += count
+    assert count_rows(c, "new") == rows
+    for node in c.participants:
+        assert node.alive(), f"{node.name} died"
+
+
+def test_one_disk_full(cluster):
+    """Two replicas of three take the loads; the third is repaired once it has space."""
+    c = cluster(1, 3)
+    c.sql("CREATE DATABASE d")
+    node = c.participants[0]
+    move_to_small_disk(node)
+    c.create_table("t", "k INT, v STRING", buckets=2)
+    rows = 0
+    for load in range(70):
+        body, count = rows_of(load)
+        c.load_ok(
+            "t",
+            body,
+            {"column_separator": ",", "label": f"t-{load}"},
+            node=c.participants[load % 3].http,
+        )
+        rows += count
+    assert free_bytes(node) < 8 * MIB
+    assert free_bytes(node) > 0
+    wait_until("its replicas lag", lambda: c.coordinators[0].metric("tidegate_replicas_behind") > 0)
+    for other in c.participants:
+        assert count_rows_at(other, "t") == rows, f"rows, on {other.name}"
+    node.kill()
+    node.start()
+    assert count_rows_at(node, "t") == rows
+    # The operator moves the data to a larger disk.
+    node.kill()
+    larger = os.path.join(c.folder, node.name, "larger")
+    shutil.copytree(node.data, larger)
+    node.set_option("data_dir", larger)
+    node.start()
+    c.wait_repaired()
+    c.wait_equal_tablets()
+    assert count_rows_at(node, "t") == rows
+
+
+def count_rows_at(node, table):
+    response = request(node.http, "GET", f"/api/d/{table}/_scan?format=csv&columns=k")
+    assert response.status == 200, (response.status, response.body[:300])
+    return response.body.count(b"\n")
+
+
+def txn_of(c, label):
+    data = c.sql(f"SHOW TRANSACTION WHERE label = '{label}'", "d")
+    return int(data["data"][0][0])

@@ -1,0 +1,119 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Fault injection for the nodes of a tide.Cluster: clocks, disks and the network."""
+
+import contextlib
+import fcntl
+import mmap
+import os
+import shutil
+import struct
+import subprocess
+
+import tide
+
+EXT4_IOC_SHUTDOWN = 0x8004587D
+EXT4_GOING_FLAGS_NOLOGFLUSH = 2
+
+
+class FaultPage:
+    """Shared memory that controls tests/chaos/faults.c in a node started with `env`."""
+
+    def __init__(self, node):
+        path = os.path.join(node.folder, "faults")
+        with open(path, "w+b") as file:
+            file.truncate(4096)
+            self.map = mmap.mmap(file.fileno(), 4096)
+        library = os.path.join(tide.BIN, "tests", "libchaos_faults.so")
+        assert os.path.exists(library), "build the target chaos_faults first"
+        self.env = {
+            "LD_PRELOAD": library,
+            "TIDEGATE_CHAOS_FAULTS": path,
+            "ASAN_OPTIONS": "verify_asan_link_order=0:" + os.environ.get("ASAN_OPTIONS", ""),
+        }
+
+    def set_clock(self, seconds):
+        """Offsets the node's wall clock from the machine's."""
+        struct.pack_into("q", self.map, 0, int(seconds * 1e9))
+
+    def fail_syncs(self, count):
+        struct.pack_into("i", self.map, 8, count)
+
+    def syncs_failed(self):
+        return struct.unpack_from("i", self.map, 12)[0]
+
+    def failed_file(self):
+        return self.map[16:256].split(b"\0", 1)[0].decode(errors="replace")
+
+    def slow_writes(self, bytes_per_s):
+        """0 removes the limit."""
+        struct.pack_into("q", self.map, 256, bytes_per_s)
+
+    def writes_slowed(self):
+        return struct.unpack_from("q", self.map, 264)[0]
+
+
+class LoopDisk:
+    """Moves a stopped node's data directory to its own ext4 file system. Needs root."""
+
+    def __init__(self, node, size):
+        self.node = node
+        self.image = os.path.join(node.cluster.top, node.name + ".img")
+        self.path = os.path.join(node.cluster.top, "mounts", node.name)
+        self.filler = os.path.join(self.path, "filler")
+        with open(self.image, "wb") as file:
+            file.truncate(size)
+        subprocess.run(["mkfs.ext4", "-q", "-m", "0", self.image], check=True)
+        os.makedirs(self.path)
+        try:
+            self.mount()
+        except subprocess.CalledProcessError as error:
+            raise tide.Unsupported("could not mount a loop device") from error
+        node.data = shutil.copytree(node.data, os.path.join(self.path, "data"))
+        node.set_option("data_dir", node.data)
+        subprocess.run(["sync", "--file-system", self.path], check=True)
+
+    def mount(self):
+        subprocess.run(["mount", "-o", "loop", self.image, self.path], check=True)
+
+    def unmount(self):
+        tide.wait_until(
+            f"{self.path} is unmounted",
+            lambda: subprocess.run(["umount", self.path]).returncode == 0,
+            every=0.3,
+        )
+
+    def fill(self):
+        """Uses up all free space."""
+        with open(self.filler, "ab", buffering=0) as file:
+            for size in (1 << 20, 4096, 1):
+                with contextlib.suppress(OSError):
+                    while True:
+                        file.write(b"x" * size)
+
+    def free(self):
+        os.unlink(self.filler)
+
+    def cut_power(self):
+        """Discards unsynced data and fails all I/O until the disk is mounted again."""
+        fd = os.open(self.path, os.O_RDONLY)
+        fcntl.ioctl(fd, EXT4_IOC_SHUTDOWN, struct.pack("I", EXT4_GOING_FLAGS_NOLOGFLUSH))
+        os.close(fd)
+
+    def freeze(self):
+        subprocess.run(["fsfreeze", "-f", self.path], check=True)
+
+    def thaw(self):
+        subprocess.run(["fsfreeze", "-u", self.path], check=True)
+
+
+@contextlib.contextmanager
+def drop_packets(addresses, directions=("sport", "dport")):
+    """Drops TCP packets from and to these ports. Use only with the private_network fixture."""
+    ports = ", ".join(str(tide.split_address(address)[1]) for address in addresses)
+    rules = "".join(f"tcp {direction} {{ {ports} }} drop\n" for direction in directions)
+    table = f"table inet tide {{\nchain in {{\ntype filter hook input priority 0\n{rules}}}\n}}\n"
+    subprocess.run(["nft", "-f", "-"], input=table, text=True, check=True)
+    try:
+        yield
+    finally:
+        subprocess.run(["nft", "delete table inet tide"], check=True)
