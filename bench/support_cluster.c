@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "bench/support.h"
-#include "client/cli/cluster_json.h"
+#include "client/local_cluster/cluster_json.h"
 
 enum { WATCH_NS = 5 * 1000 * 1000 };
 

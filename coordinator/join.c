@@ -166,7 +166,7 @@ static void on_status(void *data, const struct rpc_reply *reply)
     struct join *join = peer->join;
     struct msg_status_reply status;
     struct msg_coordinator message = {
-        .order = COORDINATOR_ORDER_JOIN, .id = join->self, .nonce = join->nonce};
+        .order = COORDINATOR_ADMIN_JOIN, .id = join->self, .nonce = join->nonce};
     struct buf head = BUF_INIT;
     struct rpc_client *client;
 

@@ -9,10 +9,10 @@
 
 #include "client/cli/cli.h"
 #include "client/cli/cli_flags.h"
-#include "client/cli/cluster_dir.h"
-#include "client/cli/cluster_members.h"
-#include "client/cli/cluster_node.h"
-#include "client/cli/cluster_watch.h"
+#include "client/local_cluster/cluster_dir.h"
+#include "client/local_cluster/cluster_members.h"
+#include "client/local_cluster/cluster_node.h"
+#include "client/local_cluster/cluster_watch.h"
 #include "common/base/random.h"
 
 enum { AUTO_START_STEPS = 200, NODES_DEFAULT = 3, DROPPED_STEPS = 30 };
@@ -21,8 +21,8 @@ struct cluster_call {
     const char *dir;
     const char *offset_text;
     struct cluster_plan plan;
-    struct cli_list coordinator_options;
-    struct cli_list participant_options;
+    struct string_list coordinator_options;
+    struct string_list participant_options;
     bool rejoin;    /* restart: the participant takes its place anew */
     bool was_there; /* start: the directory had a cluster already */
     struct cluster cluster;
@@ -44,7 +44,7 @@ static int failed(const struct tg_errmsg *msg)
 
 /* ---- start ---- */
 
-static int check_options(const struct cli_usage *usage, const struct cli_list *options)
+static int check_options(const struct cli_usage *usage, const struct string_list *options)
 {
     for (size_t i = 0; i < options->count; i++)
         if (strchr(options->items[i], '=') == NULL || strpbrk(options->items[i], "\r\n") != NULL)

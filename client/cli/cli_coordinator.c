@@ -8,7 +8,7 @@
 
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
-#include "client/cli/coordinator_order.h"
+#include "client/coordinator_admin.h"
 
 static void print_text(const struct json_value *one, const char *key, int width)
 {
@@ -33,12 +33,12 @@ static void print_list(const struct json_value *data)
            "ALIVE", "LEADS", "LOG INDEX", "CLOCK AHEAD US", "DISK");
     json_iter_init(&iter, json_value_get(data, "coordinators"));
     while (json_iter_element(&iter, &one)) {
-        printf("%-4" PRIu64, coordinator_order_number(one, "id"));
+        printf("%-4" PRIu64, client_json_uint(one, "id"));
         print_text(one, "http", 21);
         print_text(one, "standing", 9);
         print_text(one, "role", 8);
         printf(" %-6s %-8s %12" PRIu64, is_true(one, "alive") ? "yes" : "no",
-               is_true(one, "leads") ? "yes" : "-", coordinator_order_number(one, "log_index"));
+               is_true(one, "leads") ? "yes" : "-", client_json_uint(one, "log_index"));
         print_text(one, "clock_ahead_us", 16);
         print_text(one, "disk", 7);
         putchar('\n');
@@ -50,21 +50,21 @@ static int run(struct client *client, const char *verb, const char *id, uint64_t
     struct tg_errmsg msg = {{0}};
     struct json_doc *doc = NULL;
     const struct json_value *data = NULL;
-    int err = coordinator_order(client, verb, id, &doc, &data, &msg);
+    int err = coordinator_admin(client, verb, id, &doc, &data, &msg);
 
-    uint64_t leader = err == 0 ? coordinator_order_number(data, "leader") : 0;
+    uint64_t leader = err == 0 ? client_json_uint(data, "leader") : 0;
 
     if (err == 0 && strcmp(verb, "list") == 0)
         print_list(data);
     json_doc_close(doc);
     if (err == 0)
-        err = coordinator_order_wait(client, verb, id, leader, wait_s * 1000, &msg);
+        err = coordinator_admin_wait(client, verb, id, leader, wait_s * 1000, &msg);
     if (err != 0)
         return cli_failed(&msg);
     if (strcmp(verb, "add") == 0)
-        printf("coordinator %" PRIu64 " votes\n", coordinator_order_id(id));
+        printf("coordinator %" PRIu64 " votes\n", coordinator_admin_id(id));
     else if (strcmp(verb, "drop") == 0)
-        printf("coordinator %" PRIu64 " is gone\n", coordinator_order_id(id));
+        printf("coordinator %" PRIu64 " is gone\n", coordinator_admin_id(id));
     else if (strcmp(verb, "transfer") == 0)
         puts("another coordinator leads");
     return CLI_OK;

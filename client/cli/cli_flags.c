@@ -59,7 +59,7 @@ static const struct cli_flag *find_letter(const struct cli_usage *usage, char le
 
 static int set(const struct cli_usage *usage, const struct cli_flag *flag, const char *value)
 {
-    struct cli_list *list = flag->into;
+    struct string_list *list = flag->into;
     char *end;
 
     switch (flag->kind) {
@@ -76,8 +76,8 @@ static int set(const struct cli_usage *usage, const struct cli_flag *flag, const
         return CLI_OK;
     }
     case CLI_LIST:
-        if (list->count == CLI_LIST_MAX)
-            return cli_wrong(usage, "--%s is given more than %d times", flag->name, CLI_LIST_MAX);
+        if (list->count == STRING_LIST_MAX)
+            return cli_wrong(usage, "--%s is given more than %d times", flag->name, STRING_LIST_MAX);
         list->items[list->count++] = value;
         return CLI_OK;
     case CLI_BOOL:

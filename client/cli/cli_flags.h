@@ -7,19 +7,16 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "client/string_list.h"
+
 enum cli_flag_kind {
     CLI_TEXT, /* const char ** */
     CLI_UINT, /* uint64_t *, up to max */
     CLI_BOOL, /* bool *, takes no value */
-    CLI_LIST  /* struct cli_list *, may be repeated */
+    CLI_LIST  /* struct string_list *, may be repeated */
 };
 
-enum { CLI_LIST_MAX = 64, CLI_WORDS_MAX = 64, CLI_FLAG_NAME_MAX = 64 };
-
-struct cli_list {
-    const char *items[CLI_LIST_MAX];
-    size_t count;
-};
+enum { CLI_WORDS_MAX = 64, CLI_FLAG_NAME_MAX = 64 };
 
 struct cli_flag {
     const char *name; /* without dashes */

@@ -96,7 +96,7 @@ static int judge(const struct http_reply *reply)
 }
 
 /* "name:value" to a header line. */
-static int add_headers(const struct cli_usage *usage, const struct cli_list *list, struct buf *out)
+static int add_headers(const struct cli_usage *usage, const struct string_list *list, struct buf *out)
 {
     for (size_t i = 0; i < list->count; i++) {
         const char *colon = strchr(list->items[i], ':');
@@ -143,7 +143,7 @@ int cli_load(int argc, char **argv)
     const char *txn = NULL;
     bool two_phase = false;
     bool quiet = false;
-    struct cli_list headers = {.count = 0};
+    struct string_list headers = {.count = 0};
     const struct cli_flag flags[] = {
         CLI_CONNECT_TABLE(connect),
         {"table", 't', CLI_TEXT, &table, 0, "NAME", "table"},

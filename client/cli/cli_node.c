@@ -7,7 +7,7 @@
 
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
-#include "client/cli/cluster_grow.h"
+#include "client/local_cluster/cluster_grow.h"
 
 /* ---- list ---- */
 
@@ -127,7 +127,7 @@ static int run_order(struct client *client, const char *verb, const char *id, bo
 
 /* ---- add ---- */
 
-static int run_add(const char *dir, const struct cli_list *options)
+static int run_add(const char *dir, const struct string_list *options)
 {
     struct tg_errmsg msg = {{0}};
     struct buf log = BUF_INIT;
@@ -163,7 +163,7 @@ static bool is_order(const char *word)
 int cli_node(int argc, char **argv)
 {
     struct cli_connect connect = CLI_CONNECT_INIT;
-    struct cli_list options = {.count = 0};
+    struct string_list options = {.count = 0};
     const char *dir = NULL;
     bool as_json = false;
     const struct cli_flag flags[] = {

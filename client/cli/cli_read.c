@@ -15,8 +15,8 @@ struct read_flags {
     const char *format;
     bool in_order;
     bool deleted;
-    struct cli_list from; /* or key */
-    struct cli_list to;
+    struct string_list from; /* or key */
+    struct string_list to;
     const char *after;
     const char *until;
     const char *token;
@@ -46,7 +46,7 @@ struct read_flags {
         "key-order", 'o', CLI_BOOL, &(read).in_order, 0, NULL, "rows in key order"       \
     }
 
-static void add_list(struct buf *target, const char *name, const struct cli_list *list)
+static void add_list(struct buf *target, const char *name, const struct string_list *list)
 {
     for (size_t i = 0; i < list->count; i++)
         cli_parameter(target, name, list->items[i]);
@@ -80,7 +80,7 @@ static int run(struct read_flags *read, const char *route, const char *from_name
 }
 
 static int parse(const struct cli_usage *usage, int argc, char **argv,
-                 const struct read_flags *read, struct cli_list *keys)
+                 const struct read_flags *read, struct string_list *keys)
 {
     struct cli_words words;
     int rc = cli_flags_parse(usage, argc, argv, &words);

@@ -26,7 +26,7 @@ int msg_coordinator_decode(struct slice head, struct msg_coordinator *message)
     struct cursor cursor;
     memset(message, 0, sizeof *message);
     codec_open(&cursor, head, ORDER_FIELDS);
-    message->order = (enum coordinator_order)mp_read_uint_max(&cursor, COORDINATOR_ORDER_JOIN);
+    message->order = (enum coordinator_admin)mp_read_uint_max(&cursor, COORDINATOR_ADMIN_JOIN);
     message->id = mp_read_uint_max(&cursor, UINT32_MAX);
     message->nonce = mp_read_uint(&cursor);
     mp_read_cstr(&cursor, message->raft, sizeof message->raft);

@@ -9,16 +9,16 @@
 #include "common/base/buf.h"
 #include "common/proto/msg_status.h"
 
-enum coordinator_order {
-    COORDINATOR_ORDER_LIST = 1,
-    COORDINATOR_ORDER_ADD = 2,      /* id and addresses: it must run and wait to be added */
-    COORDINATOR_ORDER_DROP = 3,     /* id */
-    COORDINATOR_ORDER_TRANSFER = 4, /* id, 0 = to whom it fits best: begun when answered */
-    COORDINATOR_ORDER_JOIN = 5      /* id and nonce: am I admitted? */
+enum coordinator_admin {
+    COORDINATOR_ADMIN_LIST = 1,
+    COORDINATOR_ADMIN_ADD = 2,      /* id and addresses: it must run and wait to be added */
+    COORDINATOR_ADMIN_DROP = 3,     /* id */
+    COORDINATOR_ADMIN_TRANSFER = 4, /* id, 0 = to whom it fits best: begun when answered */
+    COORDINATOR_ADMIN_JOIN = 5      /* id and nonce: am I admitted? */
 };
 
 struct msg_coordinator {
-    enum coordinator_order order;
+    enum coordinator_admin order;
     uint64_t id;
     uint64_t nonce;
     char raft[ADDRESS_BYTES];

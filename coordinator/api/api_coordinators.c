@@ -101,10 +101,10 @@ static bool take_order(const struct http_request *http, const char *verb,
 {
     char id[ID_TEXT_BYTES] = "";
 
-    message->order = strcmp(verb, "list") == 0       ? COORDINATOR_ORDER_LIST
-                     : strcmp(verb, "add") == 0      ? COORDINATOR_ORDER_ADD
-                     : strcmp(verb, "drop") == 0     ? COORDINATOR_ORDER_DROP
-                     : strcmp(verb, "transfer") == 0 ? COORDINATOR_ORDER_TRANSFER
+    message->order = strcmp(verb, "list") == 0       ? COORDINATOR_ADMIN_LIST
+                     : strcmp(verb, "add") == 0      ? COORDINATOR_ADMIN_ADD
+                     : strcmp(verb, "drop") == 0     ? COORDINATOR_ADMIN_DROP
+                     : strcmp(verb, "transfer") == 0 ? COORDINATOR_ADMIN_TRANSFER
                                                      : 0;
     if (message->order == 0) {
         tg_fail(msg, TG_INVALID, "say add, drop or transfer");
@@ -116,12 +116,12 @@ static bool take_order(const struct http_request *http, const char *verb,
     http_request_query(http, "http", 0, message->http, sizeof message->http);
     message->id = strtoull(id, NULL, 10);
     bool needs_id =
-        message->order == COORDINATOR_ORDER_ADD || message->order == COORDINATOR_ORDER_DROP;
+        message->order == COORDINATOR_ADMIN_ADD || message->order == COORDINATOR_ADMIN_DROP;
     if ((needs_id && message->id == 0) || message->id > UINT32_MAX) {
         tg_fail(msg, TG_INVALID, "the parameter id must be a coordinator's number");
         return false;
     }
-    if (message->order == COORDINATOR_ORDER_ADD &&
+    if (message->order == COORDINATOR_ADMIN_ADD &&
         (message->raft[0] == '\0' || message->rpc[0] == '\0' || message->http[0] == '\0')) {
         tg_fail(msg, TG_INVALID, "the parameters raft, rpc and http must be host:port");
         return false;

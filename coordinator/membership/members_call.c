@@ -300,25 +300,25 @@ int members_call(struct members_calls *calls, struct slice head, members_done *d
     call->done = done;
     call->data = data;
     switch (call->message.order) {
-    case COORDINATOR_ORDER_ADD:
+    case COORDINATOR_ADMIN_ADD:
         err = ask_candidate(call, &msg);
         break;
-    case COORDINATOR_ORDER_DROP:
+    case COORDINATOR_ADMIN_DROP:
         err = check_drop(call, &msg);
         if (err == 0)
             propose(call, COMMAND_COORDINATOR_DROP);
         break;
-    case COORDINATOR_ORDER_JOIN:
+    case COORDINATOR_ADMIN_JOIN:
         call->request.done = barrier_passed;
         call->request.data = call;
         consensus_barrier(calls->consensus, 0, &call->request);
         break;
-    case COORDINATOR_ORDER_TRANSFER:
+    case COORDINATOR_ADMIN_TRANSFER:
         err = transfer(call, &msg);
         if (err == 0)
             answer(call, false);
         break;
-    case COORDINATOR_ORDER_LIST:
+    case COORDINATOR_ADMIN_LIST:
         answer(call, false);
         break;
     default:

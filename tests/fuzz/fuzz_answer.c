@@ -4,7 +4,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
-#include "client/cli/coordinator_order.h"
+#include "client/coordinator_admin.h"
 #include "client/cli/table_print.h"
 #include "client/client.h"
 #include "common/base/check.h"
@@ -29,7 +29,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     TG_CHECK(err != TG_CORRUPT || msg.text[0] != '\0');
     if (err == 0) {
         (void)table_print(value, nowhere);
-        (void)coordinator_order_number(value, "leader");
+        (void)client_json_uint(value, "leader");
     }
     json_doc_close(doc);
     buf_close(&reply.body);

@@ -428,7 +428,7 @@ static void on_ordered(struct consensus_request *request, int err,
     free(request);
 }
 
-void sim_coordinator_order(struct sim_coordinator *coordinator, const struct command *command)
+void sim_coordinator_admin(struct sim_coordinator *coordinator, const struct command *command)
 {
     struct consensus_request *request = calloc(1, sizeof *request);
     TG_CHECK(request != NULL);

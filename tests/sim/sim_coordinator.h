@@ -38,7 +38,7 @@ const struct state *sim_coordinator_state(const struct sim_coordinator *coordina
 /* Where coordinator i is reached. */
 void sim_coordinator_info(unsigned i, struct coordinator_info *info);
 /* Proposes a command of an operator's; whether it comes about is seen in the state. */
-void sim_coordinator_order(struct sim_coordinator *coordinator, const struct command *command);
+void sim_coordinator_admin(struct sim_coordinator *coordinator, const struct command *command);
 /* Hands the leadership over. */
 void sim_coordinator_transfer(struct sim_coordinator *coordinator);
 /* Raft's configuration, if it leads. */

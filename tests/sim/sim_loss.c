@@ -96,7 +96,7 @@ static void declare_all(struct sim_loss *loss, const struct table *table)
             struct command command = {.type = COMMAND_DECLARE_LOST,
                                       .lost = {.tablet = table->tablets[k]->id}};
             if (sim_coordinator_leads(loss->coordinators[i]) && tablet_good(table->tablets[k]) == 0)
-                sim_coordinator_order(loss->coordinators[i], &command);
+                sim_coordinator_admin(loss->coordinators[i], &command);
         }
 }
 

@@ -336,7 +336,7 @@ static void order_add(struct sim_nemesis *nemesis, struct sim_coordinator *leade
     memcpy(command.coordinator.rpc, info.rpc, sizeof command.coordinator.rpc);
     memcpy(command.coordinator.http, info.http, sizeof command.coordinator.http);
     sim_world_trace(world_of(nemesis), "order add coordinator=%lu", (unsigned long)info.id);
-    sim_coordinator_order(leader, &command);
+    sim_coordinator_admin(leader, &command);
 }
 
 /* One of the list leaves; it may be dead already. */
@@ -354,7 +354,7 @@ static void order_drop(struct sim_nemesis *nemesis, struct sim_coordinator *lead
     nemesis->leaving = id;
     nemesis->dead = chance(nemesis, 400);
     sim_world_trace(world_of(nemesis), "order drop coordinator=%u dead=%d", id, nemesis->dead);
-    sim_coordinator_order(leader, &command);
+    sim_coordinator_admin(leader, &command);
     if (!nemesis->dead)
         return;
     nemesis->net->present[id - 1] = false;
@@ -387,7 +387,7 @@ static void on_members(struct sim_nemesis *nemesis)
     if (record != NULL && record->standing != COORDINATOR_LEAVES && leader != NULL) {
         struct command command = {.type = COMMAND_COORDINATOR_DROP};
         command.coordinator.id = nemesis->leaving;
-        sim_coordinator_order(leader, &command);
+        sim_coordinator_admin(leader, &command);
     }
     if (record != NULL || (!nemesis->net->quiet && !chance(nemesis, 300)))
         return;

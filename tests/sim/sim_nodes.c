@@ -68,7 +68,7 @@ static void strike_off(struct sim_nodes *nodes, const struct member *member)
                               .node = {.node = member->node, .epoch = member->epoch}};
     for (unsigned i = 0; i < SIM_COORDINATORS; i++)
         if (sim_coordinator_leads(nodes->coordinators[i])) {
-            sim_coordinator_order(nodes->coordinators[i], &command);
+            sim_coordinator_admin(nodes->coordinators[i], &command);
             return;
         }
 }

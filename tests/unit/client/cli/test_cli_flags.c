@@ -14,7 +14,7 @@ struct parsed {
     const char *text;
     uint64_t number;
     bool flag;
-    struct cli_list list;
+    struct string_list list;
     struct cli_words words;
 };
 
@@ -92,7 +92,7 @@ static void what_is_wrong_is_refused(void **state)
 static void lists_and_words_are_bounded(void **state)
 {
     char *argv[CLI_WORDS_MAX + 1];
-    char *list[2 * (CLI_LIST_MAX + 1)];
+    char *list[2 * (STRING_LIST_MAX + 1)];
     struct parsed p;
     char word[] = "w";
     char flag[] = "-l";
@@ -102,12 +102,12 @@ static void lists_and_words_are_bounded(void **state)
         argv[i] = word;
     assert_int_equal(parse(&p, CLI_WORDS_MAX, argv), CLI_OK);
     assert_int_equal(parse(&p, CLI_WORDS_MAX + 1, argv), CLI_USAGE);
-    for (int i = 0; i <= CLI_LIST_MAX; i++) {
+    for (int i = 0; i <= STRING_LIST_MAX; i++) {
         list[2 * i] = flag;
         list[2 * i + 1] = word;
     }
-    assert_int_equal(parse(&p, 2 * CLI_LIST_MAX, list), CLI_OK);
-    assert_int_equal(parse(&p, 2 * CLI_LIST_MAX + 2, list), CLI_USAGE);
+    assert_int_equal(parse(&p, 2 * STRING_LIST_MAX, list), CLI_OK);
+    assert_int_equal(parse(&p, 2 * STRING_LIST_MAX + 2, list), CLI_USAGE);
 }
 
 int main(void)

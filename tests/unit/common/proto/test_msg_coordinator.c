@@ -9,7 +9,7 @@ CODEC_PLAIN(msg_coordinator_reply)
 
 static void test_an_order_comes_back_as_it_went(void **state)
 {
-    struct msg_coordinator message = {.order = COORDINATOR_ORDER_ADD,
+    struct msg_coordinator message = {.order = COORDINATOR_ADMIN_ADD,
                                       .id = UINT32_MAX,
                                       .nonce = UINT64_MAX,
                                       .raft = "10.0.0.4:9010",

@@ -8,13 +8,13 @@
  *   DIR/coordinator-1/coordinator.conf   data/   log   pid
  *   DIR/participant-1/participant.conf   data/   log   pid
  */
-#ifndef TG_CLIENT_CLI_CLUSTER_DIR_H
-#define TG_CLIENT_CLI_CLUSTER_DIR_H
+#ifndef TG_CLIENT_LOCAL_CLUSTER_CLUSTER_DIR_H
+#define TG_CLIENT_LOCAL_CLUSTER_CLUSTER_DIR_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "client/cli/cli_flags.h"
+#include "client/string_list.h"
 #include "common/base/err.h"
 
 enum {
@@ -57,8 +57,8 @@ struct cluster_plan {
     uint64_t coordinators;
     uint64_t participants;
     uint64_t port_offset;
-    const struct cli_list *coordinator_options; /* "key=value" lines for every coordinator.conf */
-    const struct cli_list *participant_options;
+    const struct string_list *coordinator_options; /* "key=value" lines for every coordinator.conf */
+    const struct string_list *participant_options;
 };
 
 /* Makes the directory if `make`, and takes its lock (waits up to 30 s for another tool).

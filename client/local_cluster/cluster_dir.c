@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The directory of a local cluster. */
-#include "client/cli/cluster_dir.h"
+#include "client/local_cluster/cluster_dir.h"
 
 #include <arpa/inet.h>
 #include <dirent.h>
@@ -18,7 +18,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "client/cli/cluster_json.h"
+#include "client/local_cluster/cluster_json.h"
 #include "common/base/buf.h"
 #include "common/base/random.h"
 
@@ -289,7 +289,7 @@ static void print_coordinators(const struct cluster *cluster, bool all_ports, st
     buf_append_str(out, "\n");
 }
 
-static void print_extra(const struct cli_list *options, struct buf *out)
+static void print_extra(const struct string_list *options, struct buf *out)
 {
     for (size_t i = 0; options != NULL && i < options->count; i++) {
         const char *equals = strchr(options->items[i], '=');

@@ -14,9 +14,9 @@
 #include <netinet/in.h>
 #include <sys/socket.h>
 
-#include "client/cli/cluster_dir.h"
-#include "client/cli/cluster_json.h"
-#include "client/cli/cluster_node.h"
+#include "client/local_cluster/cluster_dir.h"
+#include "client/local_cluster/cluster_json.h"
+#include "client/local_cluster/cluster_node.h"
 #include "tests/lib/test_dir.h"
 
 static struct test_dir dir;
@@ -37,7 +37,7 @@ static int teardown(void **state)
 
 static void make(const char *name, struct cluster *cluster)
 {
-    static const struct cli_list more = {{"precommit_timeout_s=2"}, 1};
+    static const struct string_list more = {{"precommit_timeout_s=2"}, 1};
     const struct cluster_plan plan = {
         .coordinators = 3, .participants = 2, .port_offset = 200, .coordinator_options = &more};
     char path[TEST_PATH_SIZE];

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What a local cluster says of itself over HTTP, and waiting until it serves. */
-#ifndef TG_CLIENT_CLI_CLUSTER_WATCH_H
-#define TG_CLIENT_CLI_CLUSTER_WATCH_H
+#ifndef TG_CLIENT_LOCAL_CLUSTER_CLUSTER_WATCH_H
+#define TG_CLIENT_LOCAL_CLUSTER_CLUSTER_WATCH_H
 
-#include "client/cli/cluster_dir.h"
+#include "client/local_cluster/cluster_dir.h"
 
 enum { CLUSTER_ASK_MS = 1500, CLUSTER_WAIT_MS = 20000, CLUSTER_STEP_MS = 10 };
 

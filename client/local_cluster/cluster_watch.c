@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What a local cluster says of itself, and waiting until it serves. */
-#include "client/cli/cluster_watch.h"
+#include "client/local_cluster/cluster_watch.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,7 +8,7 @@
 #include <sys/wait.h>
 #include <time.h>
 
-#include "client/cli/cluster_node.h"
+#include "client/local_cluster/cluster_node.h"
 #include "client/client.h"
 
 enum { STATUS_FENCED = 3, END_STEPS_MAX = 1000 };

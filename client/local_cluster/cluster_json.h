@@ -6,12 +6,12 @@
  *     "rpc":"127.0.0.1:8060"}]}
  *
  * A pid of 0 is a node that the tool stopped. */
-#ifndef TG_CLIENT_CLI_CLUSTER_JSON_H
-#define TG_CLIENT_CLI_CLUSTER_JSON_H
+#ifndef TG_CLIENT_LOCAL_CLUSTER_CLUSTER_JSON_H
+#define TG_CLIENT_LOCAL_CLUSTER_CLUSTER_JSON_H
 
 #include <sys/types.h>
 
-#include "client/cli/cluster_dir.h"
+#include "client/local_cluster/cluster_dir.h"
 #include "common/base/buf.h"
 
 #define CLUSTER_JSON_NAME "cluster.json"

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* One node of a local cluster as a process. Only a process whose program and configuration file are
  * this node's is ever signalled: a recorded id may belong to a stranger by now. */
-#ifndef TG_CLIENT_CLI_CLUSTER_NODE_H
-#define TG_CLIENT_CLI_CLUSTER_NODE_H
+#ifndef TG_CLIENT_LOCAL_CLUSTER_CLUSTER_NODE_H
+#define TG_CLIENT_LOCAL_CLUSTER_CLUSTER_NODE_H
 
-#include "client/cli/cluster_dir.h"
+#include "client/local_cluster/cluster_dir.h"
 #include "common/base/buf.h"
 
 enum {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Orders about coordinators over HTTP. */
-#include "client/cli/coordinator_order.h"
+#include "client/coordinator_admin.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -20,17 +20,17 @@ static uint64_t now_ms(void)
 
 static void rest(void)
 {
-    struct timespec pause = {.tv_nsec = COORDINATOR_ORDER_STEP_MS * 1000000L};
+    struct timespec pause = {.tv_nsec = COORDINATOR_ADMIN_STEP_MS * 1000000L};
 
     nanosleep(&pause, NULL);
 }
 
-uint64_t coordinator_order_id(const char *id)
+uint64_t coordinator_admin_id(const char *id)
 {
     return id != NULL ? strtoull(id, NULL, 10) : 0;
 }
 
-uint64_t coordinator_order_number(const struct json_value *value, const char *key)
+uint64_t client_json_uint(const struct json_value *value, const char *key)
 {
     struct slice text = json_value_text(json_value_get(value, key));
     char number[24];
@@ -64,7 +64,7 @@ static int add_target(const char *text, struct buf *target, struct tg_errmsg *ms
     return 0;
 }
 
-int coordinator_order(struct client *client, const char *verb, const char *id,
+int coordinator_admin(struct client *client, const char *verb, const char *id,
                       struct json_doc **doc, const struct json_value **data, struct tg_errmsg *msg)
 {
     struct buf target = BUF_INIT;
@@ -79,7 +79,7 @@ int coordinator_order(struct client *client, const char *verb, const char *id,
     if (strcmp(verb, "add") == 0)
         err = add_target(id, &target, msg);
     else if (!list && id != NULL)
-        buf_printf(&target, "?id=%" PRIu64, coordinator_order_id(id));
+        buf_printf(&target, "?id=%" PRIu64, coordinator_admin_id(id));
     if (err == 0 && target.err != 0)
         err = tg_fail(msg, TG_NOMEM, "out of memory");
     if (err == 0)
@@ -95,7 +95,7 @@ int coordinator_order(struct client *client, const char *verb, const char *id,
 static bool is_done(const struct json_value *data, const char *verb, uint64_t id,
                     uint64_t first_leader)
 {
-    uint64_t leader = coordinator_order_number(data, "leader");
+    uint64_t leader = client_json_uint(data, "leader");
     struct json_iter iter;
     const struct json_value *one;
 
@@ -103,7 +103,7 @@ static bool is_done(const struct json_value *data, const char *verb, uint64_t id
         return id != 0 ? leader == id : leader != first_leader;
     json_iter_init(&iter, json_value_get(data, "coordinators"));
     while (json_iter_element(&iter, &one)) {
-        if (coordinator_order_number(one, "id") == id)
+        if (client_json_uint(one, "id") == id)
             return strcmp(verb, "add") == 0 &&
                    slice_equal_str(json_value_text(json_value_get(one, "role")), "voter");
     }
@@ -111,7 +111,7 @@ static bool is_done(const struct json_value *data, const char *verb, uint64_t id
 }
 
 /* While leaders change a question may fail: it is asked again. */
-int coordinator_order_wait(struct client *client, const char *verb, const char *id, uint64_t leader,
+int coordinator_admin_wait(struct client *client, const char *verb, const char *id, uint64_t leader,
                            uint64_t timeout_ms, struct tg_errmsg *msg)
 {
     uint64_t until = now_ms() + timeout_ms;
@@ -123,8 +123,8 @@ int coordinator_order_wait(struct client *client, const char *verb, const char *
         const struct json_value *data = NULL;
         bool done = false;
 
-        if (coordinator_order(client, "list", NULL, &doc, &data, msg) == 0)
-            done = is_done(data, verb, coordinator_order_id(id), leader);
+        if (coordinator_admin(client, "list", NULL, &doc, &data, msg) == 0)
+            done = is_done(data, verb, coordinator_admin_id(id), leader);
         json_doc_close(doc);
         if (done)
             return 0;

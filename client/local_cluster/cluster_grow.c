@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* One participant more for a local cluster. */
-#include "client/cli/cluster_grow.h"
+#include "client/local_cluster/cluster_grow.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 
-#include "client/cli/cluster_json.h"
-#include "client/cli/cluster_node.h"
-#include "client/cli/cluster_watch.h"
+#include "client/local_cluster/cluster_json.h"
+#include "client/local_cluster/cluster_node.h"
+#include "client/local_cluster/cluster_watch.h"
 
 /* The participant with the largest number: its configuration is the pattern. */
 static const struct cluster_node *find_last(const struct cluster *cluster)
@@ -23,7 +23,7 @@ static const struct cluster_node *find_last(const struct cluster *cluster)
 }
 
 /* Whether the line sets one of what each node has of its own, or what the options set anew. */
-static bool is_replaced(struct slice line, const struct cli_list *options)
+static bool is_replaced(struct slice line, const struct string_list *options)
 {
     static const char *const own[] = {"participant_id", "data_dir", "http_port", "rpc_port"};
     size_t name = 0;
@@ -41,7 +41,7 @@ static bool is_replaced(struct slice line, const struct cli_list *options)
 }
 
 static void print_conf(const struct cluster *cluster, const struct cluster_node *node,
-                       struct slice pattern, const struct cli_list *options, struct buf *out)
+                       struct slice pattern, const struct string_list *options, struct buf *out)
 {
     char path[CLUSTER_PATH_BYTES];
 
@@ -72,7 +72,7 @@ static int make_folder(const char *path, struct tg_errmsg *msg)
 }
 
 static int lay_out(const struct cluster *cluster, const struct cluster_node *last,
-                   const struct cluster_node *node, const struct cli_list *options,
+                   const struct cluster_node *node, const struct string_list *options,
                    struct tg_errmsg *msg)
 {
     char path[CLUSTER_PATH_BYTES];
@@ -129,7 +129,7 @@ static void take_back(struct cluster *cluster, struct cluster_node *node, int er
     cluster_dir_write(cluster, NULL);
 }
 
-static int grow(struct cluster *cluster, const struct cli_list *options, struct cluster_node **node,
+static int grow(struct cluster *cluster, const struct string_list *options, struct cluster_node **node,
                 struct buf *log, struct tg_errmsg *msg)
 {
     const struct cluster_node *last = find_last(cluster);
@@ -158,7 +158,7 @@ static int grow(struct cluster *cluster, const struct cli_list *options, struct 
     return err;
 }
 
-int cluster_grow(const char *dir, const struct cli_list *options, struct cluster_node *node,
+int cluster_grow(const char *dir, const struct string_list *options, struct cluster_node *node,
                  struct buf *log, struct tg_errmsg *msg)
 {
     struct cluster cluster = {.lock_fd = -1};

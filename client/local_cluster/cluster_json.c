@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* cluster.json. */
-#include "client/cli/cluster_json.h"
+#include "client/local_cluster/cluster_json.h"
 
 #include <errno.h>
 #include <fcntl.h>

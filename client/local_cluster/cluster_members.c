@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Coordinators that come to a local cluster and leave it. */
-#include "client/cli/cluster_members.h"
+#include "client/local_cluster/cluster_members.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -9,9 +9,9 @@
 #include <sys/stat.h>
 #include <time.h>
 
-#include "client/cli/cluster_json.h"
-#include "client/cli/cluster_node.h"
-#include "client/cli/coordinator_order.h"
+#include "client/local_cluster/cluster_json.h"
+#include "client/local_cluster/cluster_node.h"
+#include "client/coordinator_admin.h"
 
 enum { MEMBER_SLOTS = 10 /* ports of coordinators, from each first port on */ };
 
@@ -157,10 +157,10 @@ static int next_id(struct client *client, unsigned *id, struct tg_errmsg *msg)
 {
     struct json_doc *doc = NULL;
     const struct json_value *data = NULL;
-    int err = coordinator_order(client, "list", NULL, &doc, &data, msg);
+    int err = coordinator_admin(client, "list", NULL, &doc, &data, msg);
 
     if (err == 0)
-        *id = (unsigned)coordinator_order_number(data, "next_id");
+        *id = (unsigned)client_json_uint(data, "next_id");
     json_doc_close(doc);
     return err;
 }
@@ -173,17 +173,17 @@ static int order_add(struct client *client, const struct cluster_node *node, str
 
     snprintf(text, sizeof text, "%u=127.0.0.1:%u:%u:%u", node->id, node->raft_port, node->rpc_port,
              node->http_port);
-    for (int i = 0; i < COORDINATOR_ORDER_TRIES_MS / COORDINATOR_ORDER_STEP_MS && err != 0; i++) {
-        struct timespec pause = {.tv_nsec = COORDINATOR_ORDER_STEP_MS * 1000000L};
+    for (int i = 0; i < COORDINATOR_ADMIN_TRIES_MS / COORDINATOR_ADMIN_STEP_MS && err != 0; i++) {
+        struct timespec pause = {.tv_nsec = COORDINATOR_ADMIN_STEP_MS * 1000000L};
         struct json_doc *doc = NULL;
         const struct json_value *data = NULL;
 
-        err = coordinator_order(client, "add", text, &doc, &data, msg);
+        err = coordinator_admin(client, "add", text, &doc, &data, msg);
         json_doc_close(doc);
         if (err != 0)
             nanosleep(&pause, NULL);
     }
-    return err != 0 ? err : coordinator_order_wait(client, "add", text, 0, CLUSTER_MEMBER_MS, msg);
+    return err != 0 ? err : coordinator_admin_wait(client, "add", text, 0, CLUSTER_MEMBER_MS, msg);
 }
 
 int cluster_members_add(struct cluster *cluster, struct cluster_node **node, struct tg_errmsg *msg)
@@ -231,10 +231,10 @@ int cluster_members_drop(struct cluster *cluster, struct cluster_node *node, str
 
     snprintf(id, sizeof id, "%u", node->id);
     if (err == 0)
-        err = coordinator_order(client, "drop", id, &doc, &data, msg);
+        err = coordinator_admin(client, "drop", id, &doc, &data, msg);
     json_doc_close(doc);
     if (err == 0)
-        err = coordinator_order_wait(client, "drop", id, 0, CLUSTER_MEMBER_MS, msg);
+        err = coordinator_admin_wait(client, "drop", id, 0, CLUSTER_MEMBER_MS, msg);
     client_close(client);
     if (err == 0)
         err = cluster_node_stop(cluster, node, &killed, msg);

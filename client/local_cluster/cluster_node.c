@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* One node of a local cluster as a process. */
-#include "client/cli/cluster_node.h"
+#include "client/local_cluster/cluster_node.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -15,7 +15,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "client/cli/cluster_json.h"
+#include "client/local_cluster/cluster_json.h"
 
 enum { CMDLINE_BYTES = 4096, CHILD_FD_MAX = 1024, EXEC_STEPS_MAX = 2000 };
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Coordinators that come to a local cluster and leave it. */
-#ifndef TG_CLIENT_CLI_CLUSTER_MEMBERS_H
-#define TG_CLIENT_CLI_CLUSTER_MEMBERS_H
+#ifndef TG_CLIENT_LOCAL_CLUSTER_CLUSTER_MEMBERS_H
+#define TG_CLIENT_LOCAL_CLUSTER_CLUSTER_MEMBERS_H
 
-#include "client/cli/cluster_dir.h"
+#include "client/local_cluster/cluster_dir.h"
 
 enum { CLUSTER_MEMBER_MS = 120000 /* for one to vote, or to be gone */ };
 
