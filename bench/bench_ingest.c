@@ -89,8 +89,8 @@ struct job {
 static void load(const struct bench_cluster *cluster, const struct job *job, unsigned round)
 {
     char table[32], target[64], headers[512], status[64], loaded[32], costs[512] = "";
-    struct http_client *coordinator = bench_connect(cluster->coordinators[0].http);
-    struct http_client *participant = bench_connect(cluster->participants[0].http);
+    struct client *coordinator = bench_connect(cluster->coordinators[0].http);
+    struct client *participant = bench_connect(cluster->participants[0].http);
     struct repeated repeated = {.body = job->body, .left = job->times - 1};
     struct http_reply reply;
     struct bench_usage usage;
@@ -99,7 +99,7 @@ static void load(const struct bench_cluster *cluster, const struct job *job, uns
     bench_create_table(coordinator, table, job->buckets, job->replicas);
     snprintf(target, sizeof target, "/api/bench/%s/_stream_load", table);
     snprintf(headers, sizeof headers,
-             "Expect: 100-continue\r\nlabel: bulk-%s-%u-%ld\r\nformat: %s\r\n"
+             "label: bulk-%s-%u-%ld\r\nformat: %s\r\n"
              "read_json_by_line: true\r\ncolumn_separator: ,\r\n",
              job->name, round, (long)getpid(), job->format);
     double mb = (double)job->body->len * job->times / 1e6;
@@ -108,7 +108,7 @@ static void load(const struct bench_cluster *cluster, const struct job *job, uns
     if (job->times == 1)
         bench_request(participant, "PUT", target, headers, job->body->data, job->body->len, &reply);
     else
-        bench_request_chunked(participant, "PUT", target, headers, produce, &repeated, &reply);
+        bench_upload(participant, target, headers, produce, &repeated, &reply);
     double seconds = bench_now_s() - usage.at_s;
     bench_usage_print(cluster, &usage, mb, costs, sizeof costs);
     bench_field(&reply, "Status", status, sizeof status);
@@ -123,8 +123,8 @@ static void load(const struct bench_cluster *cluster, const struct job *job, uns
                 "\"most_own_mb_participant\":%.1f%s",
                 job->name, job->replicas, job->buckets, round, mb, rows, seconds, mb / seconds,
                 (double)rows / seconds, (double)bench_watch_end(watch) / 1e6, costs);
-    http_client_close(coordinator);
-    http_client_close(participant);
+    client_close(coordinator);
+    client_close(participant);
 }
 
 static bool wanted(const char *list, const char *name)

@@ -14,7 +14,7 @@
 
 enum { CLIENTS_MAX = 16, ROUNDS = 3 };
 
-struct client {
+struct worker {
     pthread_t thread;
     const char *participant;
     const char *as_of; /* "" for the newest version */
@@ -26,8 +26,8 @@ struct client {
 
 static void *run(void *data)
 {
-    struct client *c = data;
-    struct http_client *http = bench_connect(c->participant);
+    struct worker *c = data;
+    struct client *http = bench_connect(c->participant);
     uint64_t seed = c->number * 7919 + 1;
 
     while (bench_now_s() < c->until) {
@@ -45,21 +45,21 @@ static void *run(void *data)
         http_reply_close(&reply);
         bench_samples_add(&c->samples, bench_now_s() - begin);
     }
-    http_client_close(http);
+    client_close(http);
     return NULL;
 }
 
 static void gets(const struct bench_cluster *cluster, uint64_t rows, unsigned clients,
                  const char *as_of, double seconds)
 {
-    static struct client list[CLIENTS_MAX];
+    static struct worker list[CLIENTS_MAX];
     struct bench_samples all = {0};
     struct bench_usage usage;
     char costs[512] = "";
 
     bench_usage_take(cluster, &usage);
     for (unsigned i = 0; i < clients; i++) {
-        list[i] = (struct client){.participant = cluster->participants[0].http,
+        list[i] = (struct worker){.participant = cluster->participants[0].http,
                                   .as_of = as_of,
                                   .number = i,
                                   .rows = rows,
@@ -86,7 +86,7 @@ static void gets(const struct bench_cluster *cluster, uint64_t rows, unsigned cl
     bench_samples_close(&all);
 }
 
-static void scan(const struct bench_cluster *cluster, struct http_client *http, const char *name,
+static void scan(const struct bench_cluster *cluster, struct client *http, const char *name,
                  const char *query, uint64_t rows)
 {
     struct bench_usage usage;
@@ -121,8 +121,8 @@ int main(int argc, char **argv)
     bench_cluster_read(argv[1], &cluster);
     uint64_t rows = argc > 2 ? strtoull(argv[2], NULL, 10) : 1000000;
     double seconds = argc > 3 ? strtod(argv[3], NULL) : 3;
-    struct http_client *coordinator = bench_connect(cluster.coordinators[0].http);
-    struct http_client *participant = bench_connect(cluster.participants[0].http);
+    struct client *coordinator = bench_connect(cluster.coordinators[0].http);
+    struct client *participant = bench_connect(cluster.participants[0].http);
     bench_create_table(coordinator, "reads", 4, cluster.participant_count < 3 ? 1 : 3);
     bench_rows(0, rows, &body);
     snprintf(headers, sizeof headers, "label: reads-%ld\r\ncolumn_separator: ,\r\n",
@@ -149,7 +149,7 @@ int main(int argc, char **argv)
         gets(&cluster, rows, 8, "", seconds);
         gets(&cluster, rows, 8, as_of, seconds);
     }
-    http_client_close(coordinator);
-    http_client_close(participant);
+    client_close(coordinator);
+    client_close(participant);
     return 0;
 }

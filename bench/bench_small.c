@@ -14,7 +14,7 @@
 
 enum { ROWS = 100, CLIENTS_MAX = 512, ROUNDS = 3 };
 
-struct client {
+struct worker {
     pthread_t thread;
     const char *participant;
     unsigned number;
@@ -24,7 +24,7 @@ struct client {
     struct bench_samples samples;
 };
 
-static void one_load(struct http_client *http, struct client *c, unsigned n, const struct buf *body)
+static void one_load(struct client *http, struct worker *c, unsigned n, const struct buf *body)
 {
     char headers[256], txn[32], status[64];
     struct http_reply reply;
@@ -49,8 +49,8 @@ static void one_load(struct http_client *http, struct client *c, unsigned n, con
 
 static void *run(void *data)
 {
-    struct client *c = data;
-    struct http_client *http = bench_connect(c->participant);
+    struct worker *c = data;
+    struct client *http = bench_connect(c->participant);
     struct buf body = BUF_INIT;
 
     bench_rows(c->number * 1000000ull, ROWS, &body);
@@ -61,21 +61,21 @@ static void *run(void *data)
         bench_samples_add(&c->samples, bench_now_s() - begin);
     }
     buf_close(&body);
-    http_client_close(http);
+    client_close(http);
     return NULL;
 }
 
 static void round_of(const struct bench_cluster *cluster, unsigned clients, unsigned round,
                      double seconds)
 {
-    static struct client list[CLIENTS_MAX];
+    static struct worker list[CLIENTS_MAX];
     struct bench_samples all = {0};
     struct bench_usage usage;
     char costs[512] = "";
 
     bench_usage_take(cluster, &usage);
     for (unsigned i = 0; i < clients; i++) {
-        list[i] = (struct client){.participant =
+        list[i] = (struct worker){.participant =
                                       cluster->participants[i % cluster->participant_count].http,
                                   .number = i,
                                   .clients = clients,
@@ -121,9 +121,9 @@ int main(int argc, char **argv)
             bench_die("between 1 and %d clients, not %s", CLIENTS_MAX, one);
         count++;
     }
-    struct http_client *coordinator = bench_connect(cluster.coordinators[0].http);
+    struct client *coordinator = bench_connect(cluster.coordinators[0].http);
     bench_create_table(coordinator, "small", 1, cluster.participant_count < 3 ? 1 : 3);
-    http_client_close(coordinator);
+    client_close(coordinator);
     for (unsigned round = 0; round < ROUNDS; round++)
         for (unsigned i = 0; i < count; i++)
             round_of(&cluster, counts[i], round, seconds);

@@ -12,7 +12,7 @@
 #include <stdint.h>
 
 #include "common/base/buf.h"
-#include "common/http/http_client.h"
+#include "client/client.h"
 
 double bench_now_s(void);
 
@@ -65,23 +65,23 @@ void bench_samples_close(struct bench_samples *samples);
 /* Prints "bench: <words>" and ends the program with status 1. */
 _Noreturn void bench_die(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-struct http_client *bench_connect(const char *address);
+struct client *bench_connect(const char *address);
 /* Sends with root's credentials; dies unless the status is 200. The reply is the caller's to close.
  */
-void bench_request(struct http_client *client, const char *method, const char *target,
+void bench_request(struct client *client, const char *method, const char *target,
                    const char *headers, const void *body, size_t len, struct http_reply *reply);
-/* The same with a body made in pieces, as http_client_request_chunked wants it. */
-void bench_request_chunked(struct http_client *client, const char *method, const char *target,
+/* The same with a body made in pieces, as client_request_chunked wants it. */
+void bench_upload(struct client *client, const char *target,
                            const char *headers,
                            long (*produce)(void *data, void *bytes, size_t cap), void *data,
                            struct http_reply *reply);
 /* The text of a string or number field of a flat JSON answer, into out. Dies if it is not there. */
 void bench_field(const struct http_reply *reply, const char *name, char *out, size_t cap);
 /* POST of a statement to a coordinator; dies if it fails. */
-void bench_sql(struct http_client *coordinator, const char *db, const char *statement);
+void bench_sql(struct client *coordinator, const char *db, const char *statement);
 
 /* CREATE TABLE bench.<name> for the generated rows. */
-void bench_create_table(struct http_client *coordinator, const char *name, unsigned buckets,
+void bench_create_table(struct client *coordinator, const char *name, unsigned buckets,
                         unsigned replicas);
 /* Appends rows [first, first+count) as CSV with ','. */
 void bench_rows(uint64_t first, uint64_t count, struct buf *out);

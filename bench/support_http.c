@@ -8,19 +8,15 @@
 #include "bench/support.h"
 #include "common/base/json.h"
 
-struct http_client *bench_connect(const char *address)
+struct client *bench_connect(const char *address)
 {
-    struct http_client *client;
+    struct client *client;
     struct tg_errmsg msg = {{0}};
 
-    if (http_client_open(address, 600000, &client, &msg) != 0)
+    struct client_options client_options = {.url = address, .timeout_ms = 600000, .user = "root", .password = ""};
+    if (client_open(&client_options, &client, &msg) != 0)
         bench_die("cannot connect to %s: %s", address, msg.text);
     return client;
-}
-
-static void with_credentials(const char *headers, char *all, size_t cap)
-{
-    snprintf(all, cap, "Authorization: Basic cm9vdDo=\r\n%s", headers != NULL ? headers : "");
 }
 
 static void expect_ok(const char *method, const char *target, const struct http_reply *reply)
@@ -30,29 +26,25 @@ static void expect_ok(const char *method, const char *target, const struct http_
                   (const char *)reply->body.data);
 }
 
-void bench_request(struct http_client *client, const char *method, const char *target,
+void bench_request(struct client *client, const char *method, const char *target,
                    const char *headers, const void *body, size_t len, struct http_reply *reply)
 {
-    char all[2048];
     struct tg_errmsg msg = {{0}};
 
-    with_credentials(headers, all, sizeof all);
-    if (http_client_request(client, method, target, all, body, len, reply, &msg) != 0)
+    if (client_request(client, method, target, headers, body, len, reply, &msg) != 0)
         bench_die("%s %s: %s", method, target, msg.text);
     expect_ok(method, target, reply);
 }
 
-void bench_request_chunked(struct http_client *client, const char *method, const char *target,
+void bench_upload(struct client *client, const char *target,
                            const char *headers, long (*produce)(void *, void *, size_t), void *data,
                            struct http_reply *reply)
 {
-    char all[2048];
     struct tg_errmsg msg = {{0}};
 
-    with_credentials(headers, all, sizeof all);
-    if (http_client_request_chunked(client, method, target, all, produce, data, reply, &msg) != 0)
-        bench_die("%s %s: %s", method, target, msg.text);
-    expect_ok(method, target, reply);
+    if (client_upload(client, target, headers, produce, data, reply, &msg) != 0)
+        bench_die("PUT %s: %s", target, msg.text);
+    expect_ok("PUT", target, reply);
 }
 
 void bench_field(const struct http_reply *reply, const char *name, char *out, size_t cap)
@@ -71,7 +63,7 @@ void bench_field(const struct http_reply *reply, const char *name, char *out, si
     json_doc_close(doc);
 }
 
-void bench_sql(struct http_client *coordinator, const char *db, const char *statement)
+void bench_sql(struct client *coordinator, const char *db, const char *statement)
 {
     struct http_reply reply;
     struct buf body = BUF_INIT;
@@ -91,7 +83,7 @@ void bench_sql(struct http_client *coordinator, const char *db, const char *stat
     buf_close(&body);
 }
 
-void bench_create_table(struct http_client *coordinator, const char *name, unsigned buckets,
+void bench_create_table(struct client *coordinator, const char *name, unsigned buckets,
                         unsigned replicas)
 {
     char statement[2048];

@@ -1,57 +1,240 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The blocking client. */
+/* Blocking HTTP client. Redirects are followed here rather than by libcurl, which would try to
+ * rewind the request body. */
 #include "client/client.h"
 
 #include <ctype.h>
+#include <curl/curl.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
-#include "common/base/base64.h"
+#include "common/base/address.h"
+#include "common/base/clock.h"
 
-struct client {
-    char address[CLIENT_ADDRESS_BYTES];
-    uint64_t timeout_ms;
-    struct http_client *home;   /* the node that was named */
-    struct http_client *target; /* the node it last redirected to, NULL if none */
-    char target_address[CLIENT_ADDRESS_BYTES];
-    struct buf credentials; /* a header line */
+enum { DOWNLOAD_BUFFER_BYTES = 64 * 1024, UPLOAD_BUFFER_BYTES = 256 * 1024 };
+
+struct request {
+    const char *method;
+    const void *body;
+    size_t len;
+    client_source *source;
+    client_sink *sink;
+    void *data; /* for the source or sink */
+    struct http_reply *reply;
+    struct tg_errmsg *msg;
+
+    char peer[ADDRESS_BYTES]; /* host:port of the current hop, for error messages */
+    bool source_used;
+    bool headers_complete;
+    bool streaming; /* the response body goes to the sink */
+    curl_off_t transferred;
+    uint64_t active_ms; /* time of the last progress */
+    int err;            /* why a callback stopped the transfer */
 };
 
-static int make_credentials(struct client *client, const struct client_options *options)
-{
-    struct buf plain = BUF_INIT;
+struct client {
+    CURL *curl;
+    char address[ADDRESS_BYTES];
+    uint64_t timeout_ms;
+    bool no_redirects;
+    char curl_error[CURL_ERROR_SIZE];
+    struct request request; /* the request in flight */
+};
 
-    buf_printf(&plain, "%s:%s", options->user, options->password);
-    buf_append_str(&client->credentials, "Authorization: Basic ");
-    base64_encode(slice_of(plain.data, plain.len), &client->credentials);
-    buf_append_str(&client->credentials, "\r\n");
-    int err = plain.err;
-    buf_close(&plain);
-    return err != 0 ? err : client->credentials.err;
+static int out_of_memory(struct tg_errmsg *msg)
+{
+    return tg_fail(msg, TG_NOMEM, "out of memory");
+}
+
+/* ---- responses ---- */
+
+int http_reply_header(const struct http_reply *reply, const char *name, char *out, size_t cap)
+{
+    size_t name_len = strlen(name);
+
+    for (size_t at = 0; at < reply->head.len;) {
+        const char *line = (const char *)reply->head.data + at;
+        const char *end = memchr(line, '\n', reply->head.len - at);
+
+        if (end == NULL)
+            break;
+        at += (size_t)(end - line) + 1;
+        if (strncasecmp(line, name, name_len) != 0 || line[name_len] != ':')
+            continue;
+        const char *value = line + name_len + 1;
+        while (*value == ' ' || *value == '\t')
+            value++;
+        size_t len = (size_t)(end - value) - (end[-1] == '\r');
+        if (len >= cap)
+            return TG_TOO_LARGE;
+        memcpy(out, value, len);
+        out[len] = '\0';
+        return 0;
+    }
+    return TG_NOT_FOUND;
+}
+
+void http_reply_close(struct http_reply *reply)
+{
+    buf_close(&reply->head);
+    buf_close(&reply->body);
+}
+
+/* Rows are JSON lines or CSV. Like Doris, coordinators report errors as JSON with status 200. */
+static bool contains_rows(const struct http_reply *reply)
+{
+    char type[128] = "";
+
+    http_reply_header(reply, "Content-Type", type, sizeof type);
+    type[strcspn(type, "; ")] = '\0';
+    return reply->status == 200 && strcasecmp(type, "application/json") != 0;
+}
+
+/* ---- libcurl callbacks ---- */
+
+static uint64_t now_ms(void)
+{
+    return clock_monotonic_ms(clock_system());
+}
+
+static size_t append_bounded(struct request *request, struct buf *out, size_t max,
+                             const char *bytes, size_t len)
+{
+    if (len > max - out->len)
+        request->err = tg_fail(request->msg, TG_TOO_LARGE, "response from %s exceeds %zu bytes",
+                               request->peer, max);
+    else
+        buf_append(out, bytes, len);
+    if (out->err != 0)
+        request->err = out_of_memory(request->msg);
+    return request->err == 0 ? len : 0;
+}
+
+static size_t on_header(char *line, size_t size, size_t count, void *data)
+{
+    struct client *client = data;
+    struct request *request = &client->request;
+    struct http_reply *reply = request->reply;
+    long status = 0;
+
+    if (line[0] != '\r' && line[0] != '\n')
+        return append_bounded(request, &reply->head, CLIENT_HEADER_BYTES_MAX, line, size * count);
+    curl_easy_getinfo(client->curl, CURLINFO_RESPONSE_CODE, &status);
+    reply->status = (int)status;
+    request->headers_complete = status >= 200;
+    request->streaming = request->sink != NULL && contains_rows(reply);
+    if (!request->headers_complete)
+        buf_clear(&reply->head);
+    return size * count;
+}
+
+static size_t on_download(char *bytes, size_t size, size_t count, void *data)
+{
+    struct request *request = data;
+    size_t len = size * count;
+
+    if (!request->streaming)
+        return append_bounded(request, &request->reply->body, CLIENT_BODY_BYTES_MAX, bytes, len);
+    if (!request->sink(request->data, bytes, len))
+        request->err = tg_fail(request->msg, TG_CANCELED, "download canceled");
+    request->active_ms = now_ms();
+    return request->err == 0 ? len : 0;
+}
+
+static size_t on_upload(char *bytes, size_t size, size_t count, void *data)
+{
+    struct request *request = data;
+    long len = request->source(request->data, bytes, size * count);
+
+    request->source_used = true;
+    request->active_ms = now_ms();
+    if (len >= 0)
+        return (size_t)len;
+    request->err = tg_fail(request->msg, TG_CANCELED, "upload canceled");
+    return CURL_READFUNC_ABORT;
+}
+
+/* Enforces the idle timeout. libcurl's low-speed limit would also count the time spent waiting
+ * for a slow source or sink. */
+static int on_progress(void *data, curl_off_t receive_total, curl_off_t received,
+                       curl_off_t send_total, curl_off_t sent)
+{
+    struct client *client = data;
+    struct request *request = &client->request;
+    uint64_t now = now_ms();
+
+    (void)receive_total;
+    (void)send_total;
+    if (received + sent != request->transferred)
+        request->active_ms = now;
+    request->transferred = received + sent;
+    if (request->err == 0 && now - request->active_ms > client->timeout_ms)
+        request->err = tg_fail(request->msg, TG_TIMEOUT, "no response from %s for %" PRIu64 " ms",
+                               request->peer, client->timeout_ms);
+    return request->err != 0;
+}
+
+/* ---- requests ---- */
+
+#define SET(client, option, value) \
+    (curl_easy_setopt((client)->curl, CURLOPT_##option, value) == CURLE_OK)
+
+static bool configure(struct client *client, const struct client_options *options)
+{
+    /* Longer than the idle timeout: a body is never sent without 100 Continue. */
+    long expect_ms = INT32_MAX;
+
+    return SET(client, PROXY, "") && SET(client, NOSIGNAL, 1L) && SET(client, PATH_AS_IS, 1L) &&
+           SET(client, USERNAME, options->user) && SET(client, PASSWORD, options->password) &&
+           SET(client, ERRORBUFFER, client->curl_error) &&
+           SET(client, EXPECT_100_TIMEOUT_MS, expect_ms) &&
+           SET(client, BUFFERSIZE, (long)DOWNLOAD_BUFFER_BYTES) &&
+           SET(client, UPLOAD_BUFFERSIZE, (long)UPLOAD_BUFFER_BYTES) &&
+           SET(client, HEADERFUNCTION, on_header) && SET(client, HEADERDATA, client) &&
+           SET(client, WRITEFUNCTION, on_download) && SET(client, WRITEDATA, &client->request) &&
+           SET(client, READFUNCTION, on_upload) && SET(client, READDATA, &client->request) &&
+           SET(client, XFERINFOFUNCTION, on_progress) && SET(client, XFERINFODATA, client) &&
+           SET(client, NOPROGRESS, 0L);
+}
+
+/* Extracts host:port from [http://][user:password@]host:port[/path]. Returns the path, or NULL if
+ * the URL has another form. */
+static const char *split_url(const char *url, char address[ADDRESS_BYTES])
+{
+    const char *start = url + (strncasecmp(url, "http://", 7) == 0 ? 7 : 0);
+    const char *path = start + strcspn(start, "/?#");
+    const char *at = memrchr(start, '@', (size_t)(path - start));
+    const char *host = at != NULL ? at + 1 : start;
+    char parsed[ADDRESS_BYTES];
+    char name[HOST_BYTES];
+    uint16_t port;
+
+    if (snprintf(parsed, sizeof parsed, "%.*s", (int)(path - host), host) >= ADDRESS_BYTES ||
+        address_split(parsed, name, &port, NULL) != 0)
+        return NULL;
+    memcpy(address, parsed, sizeof parsed);
+    return path;
 }
 
 int client_open(const struct client_options *options, struct client **out, struct tg_errmsg *msg)
 {
-    const char *address = options->url;
-    size_t len;
+    struct client initial = {.timeout_ms = options->timeout_ms,
+                             .no_redirects = options->no_redirects};
+    const char *path = split_url(options->url, initial.address);
 
-    if (strncmp(address, "http://", 7) == 0)
-        address += 7;
-    len = strcspn(address, "/");
-    if (len >= CLIENT_ADDRESS_BYTES || (address[len] == '/' && address[len + 1] != '\0'))
-        return tg_fail(msg, TG_INVALID, "'%s' is not host:port", options->url);
-    struct client *client = calloc(1, sizeof *client);
+    if (path == NULL || path[*path == '/'] != '\0' || strchr(options->url, '@') != NULL)
+        return tg_fail(msg, TG_INVALID, "'%s' is not host:port or [IPv6 address]:port", options->url);
+    struct client *client = malloc(sizeof *client);
     if (client == NULL)
-        return tg_fail(msg, TG_NOMEM, "no memory for a client");
-    memcpy(client->address, address, len);
-    client->timeout_ms = options->timeout_ms;
-    int err = make_credentials(client, options);
-    if (err == 0)
-        err = http_client_open(client->address, client->timeout_ms, &client->home, msg);
-    if (err != 0) {
+        return out_of_memory(msg);
+    *client = initial;
+    client->curl = curl_easy_init();
+    if (client->curl == NULL || !configure(client, options)) {
         client_close(client);
-        return err;
+        return out_of_memory(msg);
     }
     *out = client;
     return 0;
@@ -61,113 +244,119 @@ void client_close(struct client *client)
 {
     if (client == NULL)
         return;
-    http_client_close(client->home);
-    http_client_close(client->target);
-    buf_close(&client->credentials);
+    curl_easy_cleanup(client->curl);
     free(client);
 }
 
-/* ---- requests and redirects ---- */
-
-struct call {
-    const char *method;
-    const char *headers; /* with credentials */
-    const void *body;
-    size_t len;
-    long (*produce)(void *data, void *bytes, size_t cap);
-    void *data;
-    bool taken; /* a piece of the body was produced */
-};
-
-static long produce_noted(void *data, void *bytes, size_t cap)
+static bool append_headers(struct curl_slist **list, const char *lines)
 {
-    struct call *call = data;
+    while (lines != NULL && *lines != '\0') {
+        size_t len = strcspn(lines, "\r\n");
+        char *line = strndup(lines, len);
+        struct curl_slist *longer = line != NULL ? curl_slist_append(*list, line) : NULL;
 
-    call->taken = true;
-    return call->produce(call->data, bytes, cap);
-}
-
-static int attempt(struct http_client *client, struct call *call, const char *target,
-                   struct http_reply *reply, struct tg_errmsg *msg)
-{
-    if (call->produce == NULL)
-        return http_client_request(client, call->method, target, call->headers, call->body,
-                                   call->len, reply, msg);
-    return http_client_request_chunked(client, call->method, target, call->headers, produce_noted,
-                                       call, reply, msg);
-}
-
-/* Splits http://[user:password@]host:port/path?query. */
-static int split_location(const char *location, char address[CLIENT_ADDRESS_BYTES],
-                          char target[CLIENT_TARGET_BYTES])
-{
-    if (strncmp(location, "http://", 7) != 0)
-        return TG_UNSUPPORTED;
-    const char *start = location + 7;
-    size_t authority = strcspn(start, "/");
-    const char *at = memrchr(start, '@', authority);
-    const char *host = at != NULL ? at + 1 : start;
-    size_t host_len = authority - (size_t)(host - start);
-    if (host_len >= CLIENT_ADDRESS_BYTES || strlen(start + authority) >= CLIENT_TARGET_BYTES)
-        return TG_TOO_LARGE;
-    memcpy(address, host, host_len);
-    address[host_len] = '\0';
-    strcpy(target, start[authority] != '\0' ? start + authority : "/");
-    return 0;
-}
-
-static int open_target(struct client *client, const char *address, struct tg_errmsg *msg)
-{
-    if (client->target != NULL && strcmp(client->target_address, address) == 0)
-        return 0;
-    http_client_close(client->target);
-    client->target = NULL;
-    int err = http_client_open(address, client->timeout_ms, &client->target, msg);
-    if (err == 0)
-        snprintf(client->target_address, sizeof client->target_address, "%s", address);
-    return err;
-}
-
-static int follow(struct client *client, struct call *call, char *target, struct http_reply *reply,
-                  struct tg_errmsg *msg)
-{
-    char location[CLIENT_TARGET_BYTES];
-    char address[CLIENT_ADDRESS_BYTES];
-    int err = http_reply_header(reply, "location", location, sizeof location);
-
-    if (err == 0)
-        err = split_location(location, address, target);
-    if (err != 0)
-        return tg_fail(msg, TG_CORRUPT, "a redirect without a usable Location");
-    if (call->taken)
-        return tg_fail(msg, TG_CANCELED, "redirected to %s after the upload had begun", address);
-    http_reply_close(reply);
-    memset(reply, 0, sizeof *reply);
-    err = open_target(client, address, msg);
-    return err != 0 ? err : attempt(client->target, call, target, reply, msg);
-}
-
-static int run(struct client *client, struct call *call, const char *target, const char *headers,
-               struct http_reply *reply, struct tg_errmsg *msg)
-{
-    struct buf lines = BUF_INIT;
-    char *moved = malloc(CLIENT_TARGET_BYTES);
-    int err;
-
-    memset(reply, 0, sizeof *reply);
-    buf_append(&lines, client->credentials.data, client->credentials.len);
-    if (headers != NULL)
-        buf_append_str(&lines, headers);
-    call->headers = buf_cstr(&lines);
-    if (call->headers == NULL || moved == NULL) {
-        err = tg_fail(msg, TG_NOMEM, "no memory for a request");
-    } else {
-        err = attempt(client->home, call, target, reply, msg);
-        for (int i = 0; err == 0 && reply->status == 307 && i < CLIENT_REDIRECTS_MAX; i++)
-            err = follow(client, call, moved, reply, msg);
+        free(line);
+        if (longer == NULL)
+            return false;
+        *list = longer;
+        lines += len + strspn(lines + len, "\r\n");
     }
-    free(moved);
-    buf_close(&lines);
+    return true;
+}
+
+static bool set_method(struct client *client, const struct request *request)
+{
+    /* HTTPGET resets the mode of the previous request. */
+    if (!SET(client, POSTFIELDS, (char *)NULL) || !SET(client, HTTPGET, 1L) ||
+        !SET(client, CUSTOMREQUEST, request->method))
+        return false;
+    if (request->source != NULL)
+        return SET(client, UPLOAD, 1L);
+    if (strcmp(request->method, "HEAD") == 0)
+        return SET(client, NOBODY, 1L);
+    if (strcmp(request->method, "GET") == 0 && request->len == 0)
+        return true;
+    const char *body = request->len > 0 ? request->body : "";
+    return SET(client, POSTFIELDSIZE_LARGE, (curl_off_t)request->len) && SET(client, POSTFIELDS, body);
+}
+
+static int transfer_error(struct client *client, CURLcode code)
+{
+    const struct request *request = &client->request;
+    const char *reason = client->curl_error[0] != '\0' ? client->curl_error : curl_easy_strerror(code);
+    long os_error = 0;
+
+    switch (code) {
+    case CURLE_OUT_OF_MEMORY:
+        return out_of_memory(request->msg);
+    case CURLE_COULDNT_CONNECT:
+    case CURLE_COULDNT_RESOLVE_HOST:
+    case CURLE_URL_MALFORMAT:
+        curl_easy_getinfo(client->curl, CURLINFO_OS_ERRNO, &os_error);
+        return tg_fail(request->msg, TG_UNREACHABLE, "cannot connect to %s: %s", request->peer,
+                       os_error != 0 ? strerror((int)os_error) : reason);
+    default:
+        return tg_fail(request->msg, TG_CLOSED, "incomplete response from %s: %s", request->peer, reason);
+    }
+}
+
+/* Performs one exchange with request.peer. */
+static int transfer(struct client *client, const char *target)
+{
+    struct request *request = &client->request;
+    struct buf url = BUF_INIT;
+
+    buf_printf(&url, "http://%s%s", request->peer, target);
+    const char *text = buf_cstr(&url);
+    bool ready = text != NULL && SET(client, URL, text);
+    buf_close(&url);
+    if (!ready)
+        return out_of_memory(request->msg);
+    http_reply_close(request->reply);
+    request->headers_complete = false;
+    request->active_ms = now_ms();
+    CURLcode code = curl_easy_perform(client->curl);
+    if (request->err != 0)
+        return request->err;
+    /* libcurl reports success if the connection closes in the middle of the headers. */
+    if (code == CURLE_OK && !request->headers_complete)
+        code = CURLE_PARTIAL_FILE;
+    return code == CURLE_OK ? 0 : transfer_error(client, code);
+}
+
+static int follow_redirect(struct client *client)
+{
+    struct request *request = &client->request;
+    char *location = NULL;
+
+    curl_easy_getinfo(client->curl, CURLINFO_REDIRECT_URL, &location);
+    const char *target = location != NULL ? split_url(location, request->peer) : NULL;
+    if (target == NULL)
+        return tg_fail(request->msg, TG_CLOSED, "redirect from %s has no valid Location", request->peer);
+    if (request->source_used)
+        return tg_fail(request->msg, TG_CANCELED,
+                       "redirected to %s after the upload had started; use that address directly",
+                       request->peer);
+    return transfer(client, target);
+}
+
+static int perform(struct client *client, const struct request *request, const char *target,
+                   const char *headers)
+{
+    /* A header without a value suppresses the one that libcurl would add. */
+    const char *defaults = request->source != NULL ? "Expect: 100-continue" : "Expect:\nContent-Type:\nAccept:";
+    struct curl_slist *list = NULL;
+
+    *request->reply = (struct http_reply){0};
+    client->request = *request;
+    memcpy(client->request.peer, client->address, ADDRESS_BYTES);
+    bool ready = append_headers(&list, headers) && append_headers(&list, defaults) &&
+                 SET(client, HTTPHEADER, list) && set_method(client, request);
+    int err = ready ? transfer(client, target) : out_of_memory(request->msg);
+    for (int hops = 0; err == 0 && request->reply->status == 307 && !client->no_redirects; hops++)
+        err = hops < CLIENT_REDIRECTS_MAX ? follow_redirect(client)
+                  : tg_fail(request->msg, TG_LIMIT, "too many redirects from %s", client->address);
+    curl_slist_free_all(list);
     return err;
 }
 
@@ -175,18 +364,25 @@ int client_request(struct client *client, const char *method, const char *target
                    const char *headers, const void *body, size_t len, struct http_reply *reply,
                    struct tg_errmsg *msg)
 {
-    struct call call = {.method = method, .body = body, .len = len};
+    struct request request = {.method = method, .body = body, .len = len, .reply = reply, .msg = msg};
 
-    return run(client, &call, target, headers, reply, msg);
+    return perform(client, &request, target, headers);
 }
 
 int client_upload(struct client *client, const char *target, const char *headers,
-                  long (*produce)(void *data, void *bytes, size_t cap), void *data,
-                  struct http_reply *reply, struct tg_errmsg *msg)
+                  client_source *source, void *data, struct http_reply *reply, struct tg_errmsg *msg)
 {
-    struct call call = {.method = "PUT", .produce = produce, .data = data};
+    struct request request = {.method = "PUT", .source = source, .data = data, .reply = reply, .msg = msg};
 
-    return run(client, &call, target, headers, reply, msg);
+    return perform(client, &request, target, headers);
+}
+
+int client_download(struct client *client, const char *target, client_sink *sink, void *data,
+                    struct http_reply *reply, struct tg_errmsg *msg)
+{
+    struct request request = {.method = "GET", .sink = sink, .data = data, .reply = reply, .msg = msg};
+
+    return perform(client, &request, target, NULL);
 }
 
 /* ---- envelopes ---- */
@@ -254,7 +450,7 @@ int client_sql(struct client *client, const char *db, const char *statement, str
     json_append_cstr(&body, statement);
     buf_append_str(&body, "}");
     const char *path = buf_cstr(&target);
-    int err = path == NULL || body.err != 0 ? TG_NOMEM : 0;
+    int err = path == NULL || body.err != 0 ? out_of_memory(msg) : 0;
     if (err == 0)
         err = client_request(client, "POST", path, "Content-Type: application/json\r\n", body.data,
                              body.len, &reply, msg);
@@ -264,6 +460,18 @@ int client_sql(struct client *client, const char *db, const char *statement, str
     buf_close(&target);
     buf_close(&body);
     return err;
+}
+
+uint64_t client_json_uint(const struct json_value *object, const char *key)
+{
+    struct slice text = json_value_text(json_value_get(object, key));
+    char number[24];
+
+    if (text.len == 0 || text.len >= sizeof number)
+        return 0;
+    memcpy(number, text.data, text.len);
+    number[text.len] = '\0';
+    return strtoull(number, NULL, 10);
 }
 
 void client_url_encode(const char *text, struct buf *out)

@@ -1,56 +1,82 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A blocking client of a cluster: statements, loads and reads through any of its nodes, with
- * credentials, following the redirects that a coordinator answers. One thread. */
+/* Blocking HTTP client for a Tidegate cluster, built on libcurl.
+ *
+ * Connections are kept alive and are always direct: http_proxy and similar variables are ignored.
+ * A client must be used by one thread at a time. */
 #ifndef TG_CLIENT_CLIENT_H
 #define TG_CLIENT_CLIENT_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 #include "common/base/json.h"
-#include "common/http/http_client.h"
 
 enum {
-    CLIENT_ADDRESS_BYTES = 256, /* host:port */
-    CLIENT_TARGET_BYTES = 8192, /* path and query of a redirect */
-    CLIENT_REDIRECTS_MAX = 3
+    CLIENT_REDIRECTS_MAX = 3,
+    CLIENT_HEADER_BYTES_MAX = 64 * 1024,
+    CLIENT_BODY_BYTES_MAX = 1024 * 1024 * 1024 /* buffered responses; streams have no limit */
 };
 
 struct client;
 
 struct client_options {
-    const char *url; /* "host:port" or "http://host:port" of any node */
-    const char *user;
+    const char *url;  /* [http://]host:port of any node; an IPv6 address goes in brackets */
+    const char *user; /* NULL sends no credentials */
     const char *password;
-    uint64_t timeout_ms; /* the longest silence of the server */
+    uint64_t timeout_ms; /* idle timeout, checked once a second; time in callbacks is excluded */
+    bool no_redirects;   /* return a 307 response instead of following it */
 };
 
-/* Connects with the first request. TG_INVALID (the address), TG_NOMEM. */
+struct http_reply {
+    int status;
+    struct buf head; /* raw header lines */
+    struct buf body;
+};
+
+/* Fills up to cap bytes of a request body. Returns their number, 0 at the end, or -1 to cancel. */
+typedef long client_source(void *data, void *bytes, size_t cap);
+/* Consumes part of a response body. Returns false to cancel. */
+typedef bool client_sink(void *data, const void *bytes, size_t len);
+
+/* Copies the options; the first request connects. Errors: TG_INVALID (url), TG_NOMEM. */
 int client_open(const struct client_options *options, struct client **client,
                 struct tg_errmsg *msg);
 void client_close(struct client *client);
 
-/* One request; target begins with "/". headers: "Name: value\r\n" lines or NULL; credentials are
- * added. Returns 0 whenever a whole answer came, whatever its status; otherwise what
- * http_client_request says. Close the reply either way. */
+/* Sends a request and buffers the response. target starts with "/"; headers is NULL or a sequence
+ * of "Name: value\r\n" lines. Returns 0 for any complete response, whatever its status. Errors:
+ * TG_UNREACHABLE, TG_TIMEOUT, TG_CLOSED (incomplete or malformed response), TG_TOO_LARGE, TG_LIMIT
+ * (redirects), TG_NOMEM. The caller closes the reply, also after an error. */
 int client_request(struct client *client, const char *method, const char *target,
                    const char *headers, const void *body, size_t len, struct http_reply *reply,
                    struct tg_errmsg *msg);
-/* A PUT whose body is produced in pieces (http_client_request_chunked). A redirect is followed only
- * before the first piece was taken: ask for it with "Expect: 100-continue". */
+/* Like client_request, for a PUT with a streamed body. The source is not read until a node has
+ * sent 100 Continue, so a pipe survives a redirect. TG_CANCELED if the source fails; the body is
+ * then left unterminated, which makes the server abort the load. */
 int client_upload(struct client *client, const char *target, const char *headers,
-                  long (*produce)(void *data, void *bytes, size_t cap), void *data,
-                  struct http_reply *reply, struct tg_errmsg *msg);
+                  client_source *source, void *data, struct http_reply *reply,
+                  struct tg_errmsg *msg);
+/* Like client_request, for a GET whose rows are streamed to the sink. Error responses and JSON
+ * envelopes are buffered in the reply instead. TG_CANCELED if the sink fails. */
+int client_download(struct client *client, const char *target, client_sink *sink, void *data,
+                    struct http_reply *reply, struct tg_errmsg *msg);
 
-/* Opens the envelope {"msg","code","data"} of an answer: 0 with *doc owned by the caller and *data
- * inside it (NULL if there is none), TG_REFUSED with the server's sentence, TG_CORRUPT. */
+/* Copies the value of a response header. Errors: TG_NOT_FOUND, TG_TOO_LARGE. */
+int http_reply_header(const struct http_reply *reply, const char *name, char *out, size_t cap);
+void http_reply_close(struct http_reply *reply);
+
+/* Parses a {"msg","code","data"} envelope. The caller owns *doc; *data points into it or is NULL.
+ * Errors: TG_REFUSED with the server's message, TG_UNSUPPORTED (unknown route), TG_CORRUPT. */
 int client_envelope(const struct http_reply *reply, struct json_doc **doc,
                     const struct json_value **data, struct tg_errmsg *msg);
-/* A statement (DDL, SHOW, DESCRIBE) in database db ("" for none). As client_envelope. */
+/* Runs a statement in database db ("" for none). Results as for client_envelope. */
 int client_sql(struct client *client, const char *db, const char *statement, struct json_doc **doc,
                const struct json_value **data, struct tg_errmsg *msg);
 
-/* Appends text with everything but letters, digits and -_.~ percent-encoded. */
+/* Returns an unsigned integer member of a JSON object, or 0 if there is none. */
+uint64_t client_json_uint(const struct json_value *object, const char *key);
+/* Appends text, percent-encoding everything except letters, digits and -_.~ */
 void client_url_encode(const char *text, struct buf *out);
 
 #endif

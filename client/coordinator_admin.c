@@ -8,7 +8,7 @@
 #include <string.h>
 #include <time.h>
 
-enum { ORDER_HOST_BYTES = 48 };
+#include "common/base/address.h"
 
 static uint64_t now_ms(void)
 {
@@ -30,30 +30,21 @@ uint64_t coordinator_admin_id(const char *id)
     return id != NULL ? strtoull(id, NULL, 10) : 0;
 }
 
-uint64_t client_json_uint(const struct json_value *value, const char *key)
-{
-    struct slice text = json_value_text(json_value_get(value, key));
-    char number[24];
-
-    if (text.len == 0 || text.len >= sizeof number)
-        return 0;
-    memcpy(number, text.data, text.len);
-    number[text.len] = '\0';
-    return strtoull(number, NULL, 10);
-}
-
 static int add_target(const char *text, struct buf *target, struct tg_errmsg *msg)
 {
-    char host[ORDER_HOST_BYTES];
+    char host[ADDRESS_BYTES];
     unsigned long id;
     unsigned raft;
     unsigned rpc;
     unsigned http;
     char end;
 
-    if (sscanf(text, "%lu=%47[^:]:%u:%u:%u%c", &id, host, &raft, &rpc, &http, &end) != 5 ||
+    bool ipv6 = strchr(text, '[') != NULL;
+    if (sscanf(text, ipv6 ? "%lu=%254[^]]]:%u:%u:%u%c" : "%lu=%254[^:]:%u:%u:%u%c", &id, host, &raft, &rpc, &http, &end) != 5 ||
         raft > 65535 || rpc > 65535 || http > 65535)
         return tg_fail(msg, TG_INVALID, "'%s' is not ID=HOST:RAFT_PORT:RPC_PORT:HTTP_PORT", text);
+    if (ipv6)
+        memcpy(host + strlen(host), "]", 2);
     buf_printf(target, "?id=%lu&raft=", id);
     client_url_encode(host, target);
     buf_printf(target, "%%3A%u&rpc=", raft);

@@ -17,8 +17,6 @@ int coordinator_admin(struct client *client, const char *verb, const char *id,
  * order's answer named. TG_TIMEOUT. */
 int coordinator_admin_wait(struct client *client, const char *verb, const char *id, uint64_t leader,
                            uint64_t timeout_ms, struct tg_errmsg *msg);
-/* A member of a JSON object that is a number without a sign; 0 if it is not. */
-uint64_t client_json_uint(const struct json_value *value, const char *key);
 uint64_t coordinator_admin_id(const char *id);
 
 #endif

@@ -47,6 +47,7 @@ tidegate_pkg(inih inih)
 tidegate_pkg(crypto libcrypto)
 tidegate_pkg(sodium libsodium)
 tidegate_pkg(archive libarchive)
+tidegate_pkg(curl libcurl)
 
 # raft: 0.15 can acknowledge a write that one node of three holds, and lose it. Nothing older than
 # 0.22 is accepted, wherever it comes from.

@@ -45,6 +45,7 @@ FOREIGN = {
     "yyjson.h": ["common/base"],
     "ini.h": ["common/base"],
     "uthash.h": ["common/base"],
+    "curl/": ["client"],
     "llhttp.h": ["common/http"],
     "openssl/": ["common/net"],
     "sodium.h": ["common/net"],

@@ -2,6 +2,7 @@
 /* Shared by the subcommands that speak to a cluster. */
 #include "client/cli/cli_connect.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -44,44 +45,45 @@ void cli_parameter(struct buf *out, const char *name, const char *value)
     client_url_encode(value, out);
 }
 
-/* The sentence of an answer that is an error, or the answer itself. */
-static int print_refusal(const struct http_reply *reply)
-{
-    struct tg_errmsg msg = {{0}};
-    struct json_doc *doc;
-    const struct json_value *data;
-
-    if (client_envelope(reply, &doc, &data, &msg) == 0) {
-        json_doc_close(doc);
-        tg_fail(&msg, TG_REFUSED, "HTTP status %d", reply->status);
-    }
-    return cli_failed(&msg);
-}
-
-/* Rows are JSON lines or CSV; an envelope is a coordinator's, which says 200 for errors, too. */
-static bool is_refusal(const struct http_reply *reply)
-{
-    char type[64] = "";
-    struct json_doc *doc;
-    const struct json_value *data;
-    struct tg_errmsg msg;
-
-    if (reply->status != 200)
-        return true;
-    http_reply_header(reply, "Content-Type", type, sizeof type);
-    if (strncmp(type, "application/json", 16) != 0)
-        return false;
-    int err = client_envelope(reply, &doc, &data, &msg);
-    if (err == 0)
-        json_doc_close(doc);
-    return err == TG_REFUSED;
-}
-
 void cli_print_body(const struct http_reply *reply)
 {
-    if (fwrite(reply->body.data, 1, reply->body.len, stdout) > 0 &&
+    if (reply->body.len > 0 && fwrite(reply->body.data, 1, reply->body.len, stdout) > 0 &&
         reply->body.data[reply->body.len - 1] != '\n')
         putchar('\n');
+}
+
+/* Prints a response that was not streamed: an envelope, or an error. */
+static int print_buffered(const struct http_reply *reply, struct tg_errmsg *msg)
+{
+    struct json_doc *doc;
+    const struct json_value *data;
+    int err = client_envelope(reply, &doc, &data, msg);
+
+    json_doc_close(doc);
+    if (err == 0 && reply->status != 200)
+        err = tg_fail(msg, TG_REFUSED, "HTTP status %d", reply->status);
+    if (err == 0)
+        cli_print_body(reply);
+    return err;
+}
+
+static bool write_stdout(void *data, const void *bytes, size_t len)
+{
+    int *error = data;
+
+    if (fwrite(bytes, 1, len, stdout) == len)
+        return true;
+    *error = errno;
+    return false;
+}
+
+int cli_output_failed(int error)
+{
+    if (error != EPIPE)
+        fprintf(stderr, "tidegate: could not write to standard output%s%s\n", error != 0 ? ": " : "",
+                error != 0 ? strerror(error) : "");
+    clearerr(stdout);
+    return CLI_FAILED;
 }
 
 int cli_print_get(struct client *client, struct buf *target)
@@ -89,15 +91,16 @@ int cli_print_get(struct client *client, struct buf *target)
     struct http_reply reply = {0};
     struct tg_errmsg msg = {{0}};
     const char *path = buf_cstr(target);
-    int rc = CLI_OK;
+    int write_error = 0;
+    int err = path != NULL ? client_download(client, path, write_stdout, &write_error, &reply, &msg)
+                           : tg_fail(&msg, TG_NOMEM, "out of memory");
 
-    if (path == NULL || client_request(client, "GET", path, NULL, NULL, 0, &reply, &msg) != 0)
-        rc = cli_failed(&msg);
-    else if (is_refusal(&reply))
-        rc = print_refusal(&reply);
-    else
-        cli_print_body(&reply);
+    if (err == 0 && (reply.status != 200 || reply.body.len > 0))
+        err = print_buffered(&reply, &msg);
     http_reply_close(&reply);
     buf_close(target);
-    return rc;
+    if (write_error != 0)
+        return cli_output_failed(write_error);
+    return err == 0 ? CLI_OK : cli_failed(&msg);
 }
+

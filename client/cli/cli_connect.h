@@ -42,6 +42,9 @@ struct cli_connect {
 int cli_connect(const struct cli_connect *connect, struct client **client);
 /* Says "tidegate: …" on stderr; returns CLI_FAILED. */
 int cli_failed(const struct tg_errmsg *msg);
+/* Reports a failed write to stdout (error is an errno value or 0) and returns CLI_FAILED. A closed
+ * pipe, as in `tidegate scan | head`, fails without a message. */
+int cli_output_failed(int error);
 /* Begins a target: /api/DB/TABLE/route, without table if it is NULL. */
 void cli_target(struct buf *out, const char *db, const char *table, const char *route);
 /* Appends ?name=value or &name=value; nothing if value is NULL. */

@@ -15,6 +15,7 @@ enum { PROGRESS_MS = 200, LOAD_WAIT_S = 3600 /* the answer comes once all is sto
 
 struct load_source {
     int fd;
+    int error; /* errno of a failed read */
     uint64_t sent;
     uint64_t size; /* 0 = not known */
     bool shows;    /* progress on stderr */
@@ -54,6 +55,8 @@ static long produce(void *data, void *bytes, size_t cap)
     do
         n = read(source->fd, bytes, cap);
     while (n < 0 && errno == EINTR);
+    if (n < 0)
+        source->error = errno;
     if (n > 0)
         source->sent += (uint64_t)n;
     show(source, n <= 0);
@@ -119,16 +122,16 @@ static int upload(struct client *client, const char *target, const char *headers
 {
     struct http_reply reply = {0};
     struct tg_errmsg msg = {{0}};
-    int rc;
+    int err = target != NULL && headers != NULL
+                  ? client_upload(client, target, headers, produce, source, &reply, &msg)
+                  : tg_fail(&msg, TG_NOMEM, "out of memory");
 
-    if (client_upload(client, target, headers, produce, source, &reply, &msg) != 0) {
-        rc = cli_failed(&msg);
-        fputs("tidegate: the outcome of the load is not known; ask with its label: tidegate txn "
-              "state\n",
-              stderr);
-    } else {
-        rc = judge(&reply);
-    }
+    if (source->error != 0)
+        tg_fail(&msg, TG_IO, "cannot read the input: %s", strerror(source->error));
+    int rc = err == 0 ? judge(&reply) : cli_failed(&msg);
+    if (err != 0 && err != TG_UNREACHABLE && err != TG_CANCELED)
+        fputs("tidegate: the outcome of the load is unknown; check it with: tidegate txn state "
+              "--label LABEL\n", stderr);
     http_reply_close(&reply);
     return rc;
 }
@@ -170,7 +173,6 @@ int cli_load(int argc, char **argv)
         return rc;
     if (words.count != 1 || table == NULL || connect.db[0] == '\0')
         return cli_wrong(&usage, "--db, --table and one FILE are needed");
-    buf_append_str(&lines, "Expect: 100-continue\r\n");
     add_header(&lines, "label", label);
     add_header(&lines, "format", format);
     add_header(&lines, "column_separator", separator);

@@ -1,15 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* tidegate: the tool. A table of subcommands. */
 #include <errno.h>
-#include <poll.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "client/cli/cli.h"
-#include "client/cli/cli_flags.h"
+#include "client/cli/cli_connect.h"
 
 static const struct {
     const char *name;
@@ -61,27 +58,12 @@ static int run(int argc, char **argv)
     return CLI_USAGE;
 }
 
-/* Who reads a pipe to its end or not (head, say) decides that for itself. */
-static bool reader_is_gone(void)
-{
-    struct pollfd out = {.fd = STDOUT_FILENO, .events = POLLOUT};
-
-    return poll(&out, 1, 0) == 1 && (out.revents & POLLERR) != 0;
-}
-
 int main(int argc, char **argv)
 {
     signal(SIGPIPE, SIG_IGN);
     int rc = run(argc, argv);
-    bool whole = ferror(stdout) == 0;
 
-    /* What was asked for and is not whole where it was to go was not done. */
-    errno = 0;
-    whole = fflush(stdout) == 0 && whole;
-    int err = errno;
-    if (whole || rc == CLI_USAGE || reader_is_gone())
-        return rc;
-    fprintf(stderr, "tidegate: not all of the output could be written%s%s\n", err != 0 ? ": " : "",
-            err != 0 ? strerror(err) : "");
-    return rc != 0 ? rc : CLI_FAILED;
+    if (fflush(stdout) != 0)
+        return cli_output_failed(errno);
+    return ferror(stdout) ? cli_output_failed(0) : rc;
 }

@@ -32,7 +32,7 @@ static int ask(const struct cluster *cluster, const struct cluster_node *node, c
     memset(reply, 0, sizeof *reply);
     snprintf(address, sizeof address, "127.0.0.1:%u", node->http_port);
     cluster_dir_option(cluster, node, "root_password", password);
-    struct client_options options = {address, "root", password, CLUSTER_ASK_MS};
+    struct client_options options = {address, "root", password, CLUSTER_ASK_MS, false};
     int err = client_open(&options, &client, NULL);
     if (err != 0)
         return err;

@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-#include "common/http/http_client.h"
+#include "client/client.h"
 #include "tests/lib/test_cluster.h"
 #include "tests/lib/test_load.h"
 
@@ -182,7 +182,7 @@ static void a_big_load_into_one_bucket_stays_bounded(void **state)
 {
     struct source source = {.bytes_max = load_megabytes() * 1000000, .seed = 7};
     struct sampler sampler = {.stop = false};
-    struct http_client *client;
+    struct client *client;
     struct http_reply reply;
     struct tg_errmsg msg = {{0}};
     char address[64];
@@ -194,11 +194,12 @@ static void a_big_load_into_one_bucket_stays_bounded(void **state)
              "CREATE TABLE big (k BIGINT, n BIGINT, h VARCHAR(40), m DECIMAL(9,2), w STRING) "
              "UNIQUE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1");
     snprintf(address, sizeof address, "127.0.0.1:%u", cluster.participants[0].http);
-    assert_int_equal(http_client_open(address, 600000, &client, &msg), 0);
+    struct client_options client_options = {.url = address, .timeout_ms = 600000, .user = "root", .password = ""};
+    assert_int_equal(client_open(&client_options, &client, &msg), 0);
     assert_int_equal(pthread_create(&sampler.thread, NULL, sample, &sampler), 0);
-    int err = http_client_request_chunked(client, "PUT", "/api/d/big/_stream_load",
-                                          "Authorization: Basic cm9vdDo=\r\nlabel: big\r\n"
-                                          "Expect: 100-continue\r\ncolumn_separator: ,\r\n",
+    int err = client_upload(client, "/api/d/big/_stream_load",
+                                          "label: big\r\n"
+                                          "column_separator: ,\r\n",
                                           produce, &source, &reply, &msg);
     __atomic_store_n(&sampler.stop, true, __ATOMIC_SEQ_CST);
     pthread_join(sampler.thread, NULL);
@@ -211,7 +212,7 @@ static void a_big_load_into_one_bucket_stays_bounded(void **state)
     printf("             %lu MB in %.1f s\n", (unsigned long)(source.bytes / 1000000),
            (double)(test_now_ms() - begun) / 1000);
     http_reply_close(&reply);
-    http_client_close(client);
+    client_close(client);
     is_below("a participant during the load", sampler.kib_max, LOAD_KIB_MAX);
     test_rows_are(port, "d", "big", "_scan?limit=1&columns=w", "some words that repeat\n");
 }

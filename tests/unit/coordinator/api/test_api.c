@@ -15,7 +15,7 @@
 #include <pthread.h>
 
 #include "common/base/base64.h"
-#include "common/http/http_client.h"
+#include "client/client.h"
 #include "tests/lib/coordinator_scene.h"
 
 #define PASSWORD "p@s:s/w%rd#1"
@@ -34,7 +34,7 @@ struct fixture {
     struct api_options options;
     struct api *api;
     struct http_server *http;
-    struct http_client *client;
+    struct client *client;
     char auth[256];
     struct http_reply reply;
 };
@@ -105,7 +105,8 @@ static int open_fixture(void **state, bool strict)
     f->step = loop_timer_open(f->loop, step, f);
     loop_timer_start(f->step, 1, 1);
     snprintf(address, sizeof address, "127.0.0.1:%u", http_server_port(f->http));
-    assert_int_equal(http_client_open(address, 5000, &f->client, &msg), 0);
+    struct client_options client_options = {.url = address, .timeout_ms = 5000, .no_redirects = true};
+    assert_int_equal(client_open(&client_options, &f->client, &msg), 0);
     make_auth(f, "root:" PASSWORD);
     assert_int_equal(pthread_create(&f->thread, NULL, run_loop, f), 0);
     *state = f;
@@ -146,7 +147,7 @@ static int teardown(void **state)
 {
     struct fixture *f = *state;
 
-    http_client_close(f->client);
+    client_close(f->client);
     http_reply_close(&f->reply);
     f->stop = (struct loop_call){.run = stop, .data = f};
     loop_post(f->loop, &f->stop);
@@ -166,7 +167,7 @@ static const char *ask(struct fixture *f, const char *method, const char *target
     http_reply_close(&f->reply);
     memset(&f->reply, 0, sizeof f->reply);
     snprintf(all, sizeof all, "%s%s", f->auth, headers);
-    if (http_client_request(f->client, method, target, all, body, body != NULL ? strlen(body) : 0,
+    if (client_request(f->client, method, target, all, body, body != NULL ? strlen(body) : 0,
                             &f->reply, &msg) != 0)
         return NULL;
     return buf_cstr(&f->reply.body);
