@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Base64 in groups of three bytes and four letters. */
+/* Base64 encoding and decoding. */
 #include "common/base/base64.h"
 
 #include <string.h>
@@ -38,7 +38,7 @@ int base64_decode(struct slice text, struct buf *out)
     size_t before = out->len;
     for (size_t at = 0; at < text.len; at += 4) {
         const uint8_t *four = text.data + at;
-        size_t n = 4; /* letters before the padding */
+        size_t n = 4; /* characters before the padding */
         if (at + 4 == text.len)
             n = four[3] != '=' ? 4 : four[2] != '=' ? 3 : 2;
         uint32_t group = 0;
@@ -49,7 +49,7 @@ int base64_decode(struct slice text, struct buf *out)
             group = group << 6 | (uint32_t)(value < 0 ? 0 : value);
         }
         uint8_t bytes[3] = {(uint8_t)(group >> 16), (uint8_t)(group >> 8), (uint8_t)group};
-        /* The bits behind the last byte must be zero, else two texts would mean the same. */
+        /* A canonical encoding has no trailing bits set. */
         good = good && (n > 2 || bytes[1] == 0) && (n > 3 || bytes[2] == 0);
         if (!good) {
             out->len = before;

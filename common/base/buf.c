@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Growable bytes and the read cursor. */
+/* Byte buffers, slices and cursors. */
 #include "common/base/buf.h"
 
 #include <stdio.h>
@@ -54,7 +54,7 @@ uint8_t *buf_extend(struct buf *buf, size_t n)
     if (buf_reserve(buf, n) != 0)
         return NULL;
     if (buf->data == NULL && buf_reserve(buf, 1) != 0)
-        return NULL; /* n is 0: still a pointer, so that NULL means only TG_NOMEM */
+        return NULL; /* n is 0; NULL is reserved for TG_NOMEM */
     uint8_t *at = buf->data + buf->len;
     buf->len += n;
     return at;
@@ -126,7 +126,7 @@ void buf_printf(struct buf *buf, const char *format, ...)
 
 void buf_vprintf(struct buf *buf, const char *format, va_list args)
 {
-    /* Mostly the text fits into what is there or into this first guess: one pass. */
+    /* The text usually fits on the first attempt. */
     if (buf_reserve(buf, BUF_FIRST_CAPACITY) != 0)
         return;
     va_list again;

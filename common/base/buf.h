@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Growable bytes for writing, and a bounded cursor for reading. Both have a sticky error, so a
- * codec is a straight line whose outcome is looked at once, at its end. */
+/* A growable byte buffer and a bounds-checked read cursor. Errors are sticky in both, so a codec
+ * checks for failure once, at the end. Neither is thread-safe. */
 #ifndef TG_COMMON_BASE_BUF_H
 #define TG_COMMON_BASE_BUF_H
 
@@ -13,7 +13,7 @@ struct buf {
     uint8_t *data;
     size_t len;
     size_t capacity;
-    int err; /* 0, or TG_NOMEM once an append failed: then all later appends do nothing */
+    int err; /* TG_NOMEM after a failed append; later appends are then ignored */
 };
 
 #define BUF_INIT \
@@ -22,17 +22,17 @@ struct buf {
     }
 
 void buf_init(struct buf *buf);
-void buf_close(struct buf *buf); /* frees; the buf is empty and usable again afterwards */
+void buf_close(struct buf *buf); /* frees the memory; the buffer can be reused */
 void buf_clear(struct buf *buf); /* len = 0, err = 0; keeps the memory */
 
-/* Makes room for `extra` more bytes. Returns 0 or TG_NOMEM (also sticky). */
+/* Reserves `extra` more bytes. Returns 0 or TG_NOMEM (also sticky). */
 int buf_reserve(struct buf *buf, size_t extra);
-/* Appends n undefined bytes and returns where they start, NULL on TG_NOMEM. */
+/* Appends n uninitialized bytes and returns their address, or NULL if out of memory. */
 uint8_t *buf_extend(struct buf *buf, size_t n);
 void buf_append(struct buf *buf, const void *bytes, size_t n);
 void buf_append_str(struct buf *buf, const char *text);
 void buf_append_u8(struct buf *buf, uint8_t value);
-/* Little-endian fixed width (our formats on disk and wire), big-endian for keys that must sort. */
+/* Disk and wire formats are little-endian; keys that sort bytewise are big-endian. */
 void buf_append_u16le(struct buf *buf, uint16_t value);
 void buf_append_u32le(struct buf *buf, uint32_t value);
 void buf_append_u64le(struct buf *buf, uint64_t value);
@@ -41,14 +41,14 @@ void buf_append_u64be(struct buf *buf, uint64_t value);
 void buf_printf(struct buf *buf, const char *format, ...) __attribute__((format(printf, 2, 3)));
 void buf_vprintf(struct buf *buf, const char *format, va_list args)
     __attribute__((format(printf, 2, 0)));
-/* A zero byte behind the content (not counted in len); "" when empty. NULL on TG_NOMEM. */
+/* Returns the content NUL-terminated (len is unchanged), or NULL if out of memory. */
 const char *buf_cstr(struct buf *buf);
-/* Moves the memory out: the caller frees it with free(); buf is empty afterwards. */
+/* Transfers the memory to the caller, who must free() it, and leaves the buffer empty. */
 uint8_t *buf_take(struct buf *buf, size_t *len);
 /* Removes the first n bytes (n ≤ len). */
 void buf_consume(struct buf *buf, size_t n);
 
-/* Bytes that somebody else owns. */
+/* Borrowed bytes. */
 struct slice {
     const uint8_t *data;
     size_t len;
@@ -64,8 +64,8 @@ bool slice_equal_str(struct slice a, const char *text);
 /* memcmp order, shorter first on a common prefix. */
 int slice_compare(struct slice a, struct slice b);
 
-/* A read cursor: after the first failure err is TG_CORRUPT and every read gives 0 or an empty
- * slice. */
+/* A read cursor. After the first failure, err is set (normally to TG_CORRUPT) and every read
+ * returns 0 or an empty slice. */
 struct cursor {
     const uint8_t *data;
     size_t len;
@@ -81,10 +81,10 @@ uint32_t cursor_u32le(struct cursor *cursor);
 uint64_t cursor_u64le(struct cursor *cursor);
 uint32_t cursor_u32be(struct cursor *cursor);
 uint64_t cursor_u64be(struct cursor *cursor);
-/* The next n bytes, inside the cursor's memory. */
+/* Returns the next n bytes without copying them. */
 struct slice cursor_bytes(struct cursor *cursor, size_t n);
 void cursor_fail(struct cursor *cursor, int err);
-/* 0 if no read failed and all bytes were used, else TG_CORRUPT (or the sticky error). */
+/* Returns the sticky error, TG_CORRUPT if unread bytes remain, or 0. */
 int cursor_finish(const struct cursor *cursor);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The end of a process that has no memory left. */
+/* Out-of-memory handling. */
 #include "common/base/check.h"
 
 #include <time.h>
@@ -7,19 +7,19 @@
 
 _Noreturn void tg_no_memory(const char *file, int line)
 {
-    /* A line as the log's, which stands above this file, made without memory. No handlers run and
-     * nothing is flushed: other threads may be at work. */
+    /* Mimics the log format without allocating; log.c depends on this file. _exit skips exit
+     * handlers because other threads may still be running. */
     char text[256];
-    char stamp[32] = "";
+    char timestamp[32] = "";
     struct timespec now = {0};
     struct tm day;
 
     clock_gettime(CLOCK_REALTIME, &now);
     if (gmtime_r(&now.tv_sec, &day) != NULL)
-        strftime(stamp, sizeof stamp, "%Y-%m-%dT%H:%M:%S", &day);
+        strftime(timestamp, sizeof timestamp, "%Y-%m-%dT%H:%M:%S", &day);
     int len =
-        snprintf(text, sizeof text, "%s.%06ldZ ERROR process out of memory, it ends at=%s:%d\n",
-                 stamp, now.tv_nsec / 1000, file, line);
+        snprintf(text, sizeof text, "%s.%06ldZ ERROR process out of memory, exiting at=%s:%d\n",
+                 timestamp, now.tv_nsec / 1000, file, line);
     if (len > 0)
         (void)!write(STDERR_FILENO, text, (size_t)len < sizeof text ? (size_t)len : sizeof text);
     _exit(TG_EXIT_NO_MEMORY);

@@ -39,7 +39,7 @@ struct digest digest_of(const void *data, size_t len)
     return digest_from(XXH3_128bits(data, len));
 }
 
-/* The public struct is only a name: the library allocates (with the alignment it needs). */
+/* struct digest_stream is an opaque alias; libxxhash allocates the aligned state. */
 struct digest_stream *digest_stream_open(void)
 {
     XXH3_state_t *state = XXH3_createState();

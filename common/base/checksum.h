@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* XXH3: 64 bits to guard a block or a frame, 128 bits as the digest of a rowset. Not for secrets.
- */
+/* XXH3 hashes: 64-bit checksums for blocks and frames, 128-bit digests for rowsets.
+ * They are not cryptographic. */
 #ifndef TG_COMMON_BASE_CHECKSUM_H
 #define TG_COMMON_BASE_CHECKSUM_H
 
@@ -9,7 +9,7 @@
 #include <stdint.h>
 
 uint64_t checksum64(const void *data, size_t len);
-/* Of data that belongs under a name: another one under the same data gives another sum. */
+/* Also covers the key that the data is stored under, to detect misplaced values. */
 uint64_t checksum64_named(const void *name, size_t name_len, const void *data, size_t len);
 
 struct digest {
@@ -19,7 +19,7 @@ struct digest {
 bool digest_equal(const struct digest *a, const struct digest *b);
 struct digest digest_of(const void *data, size_t len);
 
-/* A digest over pieces: the result depends on the bytes only, not on where they were cut. */
+/* Incremental digest. The result does not depend on how the input is split. */
 struct digest_stream;
 struct digest_stream *digest_stream_open(void); /* NULL on TG_NOMEM */
 void digest_stream_add(struct digest_stream *stream, const void *data, size_t len);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Time as an injected object: production reads the system's clocks, tests hold the hands. */
+/* An injectable clock, so that tests and the simulator can control time. */
 #ifndef TG_COMMON_BASE_CLOCK_H
 #define TG_COMMON_BASE_CLOCK_H
 
@@ -8,11 +8,11 @@
 struct clock {
     /* Wall clock, microseconds since the Unix epoch. May jump either way. */
     uint64_t (*wall_us)(struct clock *clock);
-    /* Monotonic clock, microseconds since some start; never goes back. */
+    /* Monotonic clock, microseconds since an arbitrary origin. */
     uint64_t (*monotonic_us)(struct clock *clock);
 };
 
-/* The process's real clock. */
+/* The system clock. Thread-safe. */
 struct clock *clock_system(void);
 
 static inline uint64_t clock_wall_us(struct clock *clock)

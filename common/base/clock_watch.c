@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Notices a wall clock that jumps. */
+/* Wall-clock jump detection. */
 #include "common/base/clock_watch.h"
 
 int64_t clock_watch_look(struct clock_watch *watch, uint64_t wall_us, uint64_t monotonic_us)
 {
-    /* Both are below 2^63 for some hundred thousand years. */
-    int64_t apart = (int64_t)wall_us - (int64_t)monotonic_us;
-    int64_t moved = apart - watch->apart_us;
-    bool jumped = watch->known && (moved >= CLOCK_WATCH_JUMP_US || moved <= -CLOCK_WATCH_JUMP_US);
+    /* Neither value reaches 2^63 for about 290,000 years. */
+    int64_t offset = (int64_t)wall_us - (int64_t)monotonic_us;
+    int64_t delta = offset - watch->offset_us;
+    bool jumped = watch->known && (delta >= CLOCK_WATCH_JUMP_US || delta <= -CLOCK_WATCH_JUMP_US);
 
     watch->known = true;
-    watch->apart_us = apart;
+    watch->offset_us = offset;
     watch->jumps += jumped;
-    return jumped ? moved : 0;
+    return jumped ? delta : 0;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Configuration files through libinih. The library cuts a line that is longer than its buffer in
- * two without a word, so lines are handed to it one by one and measured first. */
+/* Configuration file parsing with libinih. The library silently splits lines that exceed its
+ * buffer, so each line's length is checked before it is passed on. */
 #include <errno.h>
 #include <ini.h>
 #include <stdio.h>
@@ -10,7 +10,7 @@
 #include "common/base/config.h"
 #include "common/base/config_table.h"
 
-enum { READ_PIECE = 4096 };
+enum { READ_CHUNK_BYTES = 4096 };
 
 struct file_reader {
     const struct config_option *options;
@@ -18,14 +18,14 @@ struct file_reader {
     const char *path;
     void *into;
     struct tg_errmsg *msg;
-    struct slice rest; /* what was not handed over yet */
-    int line;          /* number of the line handed over last */
+    struct slice rest; /* unparsed input */
+    int line;          /* current line number */
     int err;
     int seen[CONFIG_OPTIONS_MAX]; /* line where each option was set, 0 if it was not */
 };
 
-/* Piece by piece: nearly every file is a page or two, far below what one may have. */
-static int read_whole(const char *path, struct buf *out, struct tg_errmsg *msg)
+/* Grows the buffer incrementally, since most files are far below the size limit. */
+static int read_file(const char *path, struct buf *out, struct tg_errmsg *msg)
 {
     FILE *file = fopen(path, "rbe");
     if (file == NULL)
@@ -33,16 +33,16 @@ static int read_whole(const char *path, struct buf *out, struct tg_errmsg *msg)
                        strerror(errno));
     size_t n = 1;
     while (n > 0 && out->len <= CONFIG_FILE_MAX && out->err == 0) {
-        char piece[READ_PIECE];
-        n = fread(piece, 1, sizeof piece, file);
-        buf_append(out, piece, n);
+        char chunk[READ_CHUNK_BYTES];
+        n = fread(chunk, 1, sizeof chunk, file);
+        buf_append(out, chunk, n);
     }
     bool failed = ferror(file) != 0;
     (void)fclose(file);
     if (out->err != 0)
         return tg_fail(msg, out->err, "%s: %s", path, tg_err_sentence(out->err));
     if (failed)
-        return tg_fail(msg, TG_IO, "%s: cannot be read", path);
+        return tg_fail(msg, TG_IO, "%s: read failed", path);
     return 0;
 }
 
@@ -55,8 +55,8 @@ static char *next_line(char *into, int size, void *data)
     reader->line++;
     const uint8_t *end = memchr(reader->rest.data, '\n', reader->rest.len);
     size_t len = end == NULL ? reader->rest.len : (size_t)(end - reader->rest.data) + 1;
-    size_t room = size > 2 ? (size_t)size - 2 : 0;
-    if (len > room || len > CONFIG_LINE_MAX) {
+    size_t capacity = size > 2 ? (size_t)size - 2 : 0;
+    if (len > capacity || len > CONFIG_LINE_MAX) {
         reader->err = tg_fail(reader->msg, TG_INVALID, "%s:%d: the line is too long", reader->path,
                               reader->line);
         return NULL;
@@ -71,13 +71,13 @@ static int set_pair(struct file_reader *reader, const char *section, const char 
                     const char *value)
 {
     if (section[0] != '\0')
-        return tg_fail(reader->msg, TG_INVALID, "[%.60s]: sections are not used", section);
+        return tg_fail(reader->msg, TG_INVALID, "[%.60s]: sections are not supported", section);
     size_t index;
     int err = config_find(reader->options, reader->count, slice_str(name), &index, reader->msg);
     if (err != 0)
         return err;
     if (reader->seen[index] != 0)
-        return tg_fail(reader->msg, TG_INVALID, "%s is set already in line %d",
+        return tg_fail(reader->msg, TG_INVALID, "%s is already set on line %d",
                        reader->options[index].name, reader->seen[index]);
     reader->seen[index] = reader->line;
     return config_set(&reader->options[index], value, reader->into, reader->msg);
@@ -108,8 +108,8 @@ int config_read_text(const struct config_option *options, size_t count, struct s
     if (text.len > CONFIG_FILE_MAX)
         return tg_fail(msg, TG_INVALID, "%s: longer than %d bytes", path, CONFIG_FILE_MAX);
     if (text.len > 0 && memchr(text.data, 0, text.len) != NULL)
-        return tg_fail(msg, TG_INVALID, "%s: holds a zero byte, so it is not text", path);
-    /* The library's switches are variables of its own. */
+        return tg_fail(msg, TG_INVALID, "%s: contains a NUL byte; expected a text file", path);
+    /* Debian's libinih is configured through global variables. */
     ini_use_stack = false;
     ini_max_line = CONFIG_LINE_MAX + 3;
     ini_initial_alloc = CONFIG_LINE_MAX + 3;
@@ -132,7 +132,7 @@ int config_read_file(const struct config_option *options, size_t count, const ch
                      void *into, struct tg_errmsg *msg)
 {
     struct buf text = BUF_INIT;
-    int err = read_whole(path, &text, msg);
+    int err = read_file(path, &text, msg);
     if (err == 0)
         err = config_read_text(options, count, slice_of(text.data, text.len), path, into, msg);
     buf_close(&text);

@@ -5,27 +5,26 @@
 #include "common/base/config.h"
 #include "common/base/config_table.h"
 
-/* The walk over the arguments. */
 struct flag_reader {
     const struct config_option *options;
     size_t count;
     int argc;
     char **argv;
-    int at; /* the argument in hand */
+    int at; /* index of the current argument */
     void *into;
     struct tg_errmsg *msg;
-    const char *file; /* --config's, NULL if it was not met */
+    const char *file; /* value of --config, or NULL */
     bool help;
     bool version;
 };
 
-/* A flag taken apart: --name or --name=value. */
+/* --name or --name=value. */
 struct flag {
     struct slice name;
-    const char *value; /* NULL: there is no = */
+    const char *value; /* NULL without '=' */
 };
 
-static struct flag flag_of(const char *arg)
+static struct flag split_flag(const char *arg)
 {
     const char *name = arg + 2;
     const char *equals = strchr(name, '=');
@@ -33,7 +32,7 @@ static struct flag flag_of(const char *arg)
     return (struct flag){slice_of(name, len), equals == NULL ? NULL : equals + 1};
 }
 
-/* The flag's value, perhaps the next argument: then that one is stepped over. */
+/* Gets the flag's value, consuming the next argument if there is no '='. */
 static int flag_value(struct flag_reader *reader, const struct flag *flag, const char **value)
 {
     *value = flag->value;
@@ -45,15 +44,15 @@ static int flag_value(struct flag_reader *reader, const struct flag *flag, const
     return 0;
 }
 
-static int take_file(struct flag_reader *reader, const struct flag *flag)
+static int parse_config_flag(struct flag_reader *reader, const struct flag *flag)
 {
     if (reader->file != NULL)
         return tg_fail(reader->msg, TG_INVALID, "--config is given twice");
     return flag_value(reader, flag, &reader->file);
 }
 
-/* One option's flag: a boolean takes the next argument only if that is a truth value. */
-static int take_option(struct flag_reader *reader, const struct flag *flag)
+/* A boolean flag consumes the next argument only if that is a boolean literal. */
+static int parse_option(struct flag_reader *reader, const struct flag *flag)
 {
     size_t index = 0;
     int err = config_find(reader->options, reader->count, flag->name, &index, reader->msg);
@@ -71,7 +70,7 @@ static int take_option(struct flag_reader *reader, const struct flag *flag)
 }
 
 /* Sets every option that has a flag, up to --help or --version. */
-static int walk_flags(struct flag_reader *reader)
+static int parse_flags(struct flag_reader *reader)
 {
     int err = 0;
     reader->file = NULL;
@@ -83,11 +82,11 @@ static int walk_flags(struct flag_reader *reader)
         reader->version = strcmp(arg, "--version") == 0;
         if (reader->help || reader->version)
             return 0;
-        struct flag flag = flag_of(arg);
+        struct flag flag = split_flag(arg);
         if (slice_equal_str(flag.name, "config"))
-            err = take_file(reader, &flag);
+            err = parse_config_flag(reader, &flag);
         else
-            err = take_option(reader, &flag);
+            err = parse_option(reader, &flag);
     }
     return err;
 }
@@ -97,12 +96,12 @@ int config_read_flags(const struct config_option *options, size_t count, int arg
 {
     struct flag_reader reader = {
         .options = options, .count = count, .argc = argc, .argv = argv, .into = into, .msg = msg};
-    int err = walk_flags(&reader);
+    int err = parse_flags(&reader);
     *help = reader.help;
     *version = reader.version;
     if (err != 0 || *help || *version || reader.file == NULL)
         return err;
     err = config_read_file(options, count, reader.file, into, msg);
-    /* Once more, on top of the file. */
-    return err != 0 ? err : walk_flags(&reader);
+    /* Apply the flags again so that they override the file. */
+    return err != 0 ? err : parse_flags(&reader);
 }

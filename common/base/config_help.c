@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The option table as people read it: --help and the annotated example file. */
+/* Generates --help and the annotated example file from an option table. */
 #include <inttypes.h>
 #include <string.h>
 
 #include "common/base/config.h"
 
-static const char *kind_word(enum config_kind kind)
+static const char *value_placeholder(enum config_kind kind)
 {
     switch (kind) {
     case CONFIG_STRING:
@@ -20,7 +20,7 @@ static const char *kind_word(enum config_kind kind)
     return "";
 }
 
-/* A bound as a person would write it: 64m, not 67108864. */
+/* Uses the largest exact suffix: 64m rather than 67108864. */
 static void append_amount(struct buf *out, enum config_kind kind, uint64_t value)
 {
     static const char letters[] = "gmk";
@@ -34,7 +34,7 @@ static void append_amount(struct buf *out, enum config_kind kind, uint64_t value
     buf_printf(out, "%" PRIu64, value);
 }
 
-/* "1..65535, " where there are bounds to tell. */
+/* Appends a range such as "1..65535, " for numeric options. */
 static void append_bounds(struct buf *out, const struct config_option *option)
 {
     if (option->kind != CONFIG_UINT && option->kind != CONFIG_BYTES)
@@ -49,7 +49,7 @@ static void append_bounds(struct buf *out, const struct config_option *option)
     buf_append_str(out, ", ");
 }
 
-static const char *initial_text(const struct config_option *option)
+static const char *default_text(const struct config_option *option)
 {
     return option->initial == NULL || option->initial[0] == '\0' ? "empty" : option->initial;
 }
@@ -58,10 +58,9 @@ void config_print_help(const struct config_option *options, size_t count, const 
                        const char *purpose, struct buf *out)
 {
     buf_printf(out, "Usage: %s [--config FILE] [--OPTION VALUE]...\n%s\n\n", program, purpose);
-    buf_append_str(out,
-                   "  --config FILE\n        Read options from FILE first; flags win over it.\n"
-                   "  --help\n        Print this and exit.\n"
-                   "  --version\n        Print the version and exit.\n");
+    buf_append_str(out, "  --config FILE\n      Read options from FILE; flags take precedence.\n"
+                        "  --help\n      Print this help and exit.\n"
+                        "  --version\n      Print the version and exit.\n");
     for (size_t i = 0; i < count; i++) {
         const struct config_option *option = &options[i];
         if (option->section != NULL)
@@ -69,15 +68,15 @@ void config_print_help(const struct config_option *options, size_t count, const 
         buf_append_str(out, "  --");
         for (const char *c = option->name; *c != '\0'; c++)
             buf_append_u8(out, (uint8_t)(*c == '_' ? '-' : *c));
-        buf_printf(out, "%s\n        %s (", kind_word(option->kind), option->help);
+        buf_printf(out, "%s\n        %s (", value_placeholder(option->kind), option->help);
         append_bounds(out, option);
-        buf_printf(out, "default %s)\n", initial_text(option));
+        buf_printf(out, "default %s)\n", default_text(option));
     }
 }
 
 void config_print_example(const struct config_option *options, size_t count, struct buf *out)
 {
-    buf_append_str(out, "# Every option with its default. Take the # away to change one.\n");
+    buf_append_str(out, "# All options with their defaults. Uncomment a line to change it.\n");
     for (size_t i = 0; i < count; i++) {
         const struct config_option *option = &options[i];
         if (option->section != NULL)

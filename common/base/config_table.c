@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Options by name, the nearest name for a misspelt one, and values from text. */
+/* Option lookup, spelling suggestions and value parsing. */
 #include "common/base/config_table.h"
 
 #include <inttypes.h>
@@ -7,10 +7,10 @@
 
 #include "common/base/check.h"
 
-enum { NAME_MAX_BYTES = 63 }; /* of an option's name; also what the edit distance looks at */
+enum { NAME_MAX_BYTES = 63 }; /* also bounds the edit distance computation */
 
 /* A name in a flag may use - for _. */
-static char plain(char c)
+static char normalize(char c)
 {
     return c == '-' ? '_' : c;
 }
@@ -20,7 +20,7 @@ static bool name_matches(const char *name, struct slice given)
     if (strlen(name) != given.len)
         return false;
     for (size_t i = 0; i < given.len; i++) {
-        if (name[i] != plain((char)given.data[i]))
+        if (name[i] != normalize((char)given.data[i]))
             return false;
     }
     return true;
@@ -32,7 +32,7 @@ static size_t min3(size_t a, size_t b, size_t c)
     return least < c ? least : c;
 }
 
-/* Levenshtein's distance, one row of the table at a time. */
+/* Levenshtein distance, keeping one row of the matrix. */
 static size_t edit_distance(const char *name, struct slice given)
 {
     size_t row[NAME_MAX_BYTES + 2];
@@ -44,7 +44,7 @@ static size_t edit_distance(const char *name, struct slice given)
         size_t diagonal = row[0];
         row[0] = g + 1;
         for (size_t i = 0; i < len; i++) {
-            size_t swap = diagonal + (name[i] != plain((char)given.data[g]));
+            size_t swap = diagonal + (name[i] != normalize((char)given.data[g]));
             diagonal = row[i + 1];
             row[i + 1] = min3(swap, row[i] + 1, row[i + 1] + 1);
         }
@@ -52,7 +52,7 @@ static size_t edit_distance(const char *name, struct slice given)
     return row[len];
 }
 
-/* The known name that is near enough to be meant, or NULL. */
+/* Returns the most similar option name, or NULL if none is close. */
 static const char *nearest_name(const struct config_option *options, size_t count,
                                 struct slice given)
 {
@@ -85,7 +85,7 @@ int config_find(const struct config_option *options, size_t count, struct slice 
     return tg_fail(msg, TG_INVALID, "unknown option '%.*s'", shown, (const char *)name.data);
 }
 
-/* How far a suffix shifts a number of bytes: -1 for a suffix that is none. */
+/* Returns the shift for a size suffix, or -1 if the suffix is invalid. */
 static int suffix_shift(const char *suffix)
 {
     static const char letters[] = "kmg";

@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the readers of files and of flags share: finding an option and setting it from text. */
+/* Option lookup and value parsing, shared by the file and flag parsers. */
 #ifndef TG_COMMON_BASE_CONFIG_TABLE_H
 #define TG_COMMON_BASE_CONFIG_TABLE_H
 
 #include "common/base/config.h"
 
-/* The option of that name (- counts as _). TG_INVALID with the nearest known name in msg. */
+/* Finds an option ('-' matches '_'). Returns TG_INVALID, suggesting a similar name. */
 int config_find(const struct config_option *options, size_t count, struct slice name, size_t *index,
                 struct tg_errmsg *msg);
 
-/* Sets one option from text. TG_INVALID with name, text and what is wanted in msg. */
+/* Sets one option from text. Returns TG_INVALID if the value is malformed or out of range. */
 int config_set(const struct config_option *option, const char *text, void *into,
                struct tg_errmsg *msg);
 
-/* true, 1, false, 0; false for anything else. */
+/* Accepts true, false, 1 and 0; returns false for anything else. */
 bool config_parse_bool(const char *text, bool *value);
 
 #endif

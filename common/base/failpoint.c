@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Failpoints: what the file of armed ones says of the one that was hit. */
+/* Reads the failpoint file and performs its actions. */
 #include "common/base/failpoint.h"
 
 #ifdef TG_FAILPOINTS
@@ -26,17 +26,17 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct armed armed[ARMED_MAX];
 static unsigned armed_count;
 
-static struct armed *armed_of(const char *line, const char *name)
+static struct armed *find_or_add(const char *line, const char *name)
 {
     for (unsigned i = 0; i < armed_count; i++)
         if (strcmp(armed[i].line, line) == 0)
             return &armed[i];
     if (armed_count == ARMED_MAX)
         return NULL;
-    struct armed *made = &armed[armed_count++];
-    snprintf(made->line, sizeof made->line, "%s", line);
-    snprintf(made->name, sizeof made->name, "%s", name);
-    return made;
+    struct armed *entry = &armed[armed_count++];
+    snprintf(entry->line, sizeof entry->line, "%s", line);
+    snprintf(entry->name, sizeof entry->name, "%s", name);
+    return entry;
 }
 
 static void sleep_ms(long ms)
@@ -52,8 +52,8 @@ static void *kill_later(void *data)
     return NULL;
 }
 
-/* Copies the action of a line that is due now; under the lock. */
-static bool is_due(const char *name, const char *line, char action[WORD_BYTES])
+/* Counts a hit and returns whether the line's action fires. The caller holds the lock. */
+static bool should_fire(const char *name, const char *line, char action[WORD_BYTES])
 {
     char named[WORD_BYTES];
     unsigned number = 0;
@@ -61,14 +61,14 @@ static bool is_due(const char *name, const char *line, char action[WORD_BYTES])
     if (sscanf(line, "%63s %63s %u %d", named, action, &number, &pid) < 3 ||
         strcmp(named, name) != 0 || (pid != 0 && pid != getpid()))
         return false;
-    struct armed *found = armed_of(line, name);
+    struct armed *found = find_or_add(line, name);
     if (found == NULL || ++found->hits != number)
         return false;
     found->done++;
     return true;
 }
 
-static bool act(const char *name, const char *action)
+static bool fire(const char *name, const char *action)
 {
     long ms = 0;
     fprintf(stderr, "failpoint %s %s\n", name, action);
@@ -95,10 +95,10 @@ bool failpoint_hit(const char *name)
         return false;
     pthread_mutex_lock(&lock);
     while (!due && fgets(line, sizeof line, file) != NULL)
-        due = is_due(name, line, action);
+        due = should_fire(name, line, action);
     pthread_mutex_unlock(&lock);
     fclose(file);
-    return due && act(name, action);
+    return due && fire(name, action);
 }
 
 unsigned failpoint_done(const char *name)

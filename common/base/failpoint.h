@@ -1,24 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Named places where a test can kill or hold a process. Only in builds with FAILPOINTS=ON; in all
- * others the macros leave nothing behind.
+/* Named points at which a test can kill, delay or fail a process. The macros compile to nothing
+ * unless FAILPOINTS=ON.
  *
- * The environment's TIDEGATE_FAILPOINTS names a file with lines
+ * TIDEGATE_FAILPOINTS names a file with lines of the form
  *
  *     NAME ACTION N [PID]
  *
- * read at each hit, so that a running process can be armed. At the N-th hit of NAME since a process
- * first saw the line, once: `kill` ends it by SIGKILL, `later:MS` does so after MS milliseconds,
- * `hold:MS` sleeps, `error` lets FAILPOINT_ERROR return its error. With PID the line is for that
- * process alone. */
+ * It is reread at every hit, so a running process can be armed. The action fires once, at the Nth
+ * hit after the process first saw the line: `kill` raises SIGKILL, `later:MS` does so after MS
+ * milliseconds, `hold:MS` sleeps, and `error` makes FAILPOINT_ERROR return its error. PID restricts
+ * the line to one process. */
 #ifndef TG_COMMON_BASE_FAILPOINT_H
 #define TG_COMMON_BASE_FAILPOINT_H
 
 #ifdef TG_FAILPOINTS
 #include <stdbool.h>
 
-/* Any thread. True if an armed `error` is due. */
+/* Returns true if an `error` action fires. Thread-safe. */
 bool failpoint_hit(const char *name);
-/* How often an action of this name was done in this process. Any thread. */
+/* Returns how many actions have fired at this failpoint. Thread-safe. */
 unsigned failpoint_done(const char *name);
 #define FAILPOINT(name)              ((void)failpoint_hit(name))
 #define FAILPOINT_ERROR(name, error) (failpoint_hit(name) ? (error) : 0)

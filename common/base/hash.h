@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* uthash, which without memory ends the process as everything here does, not with exit(-1). */
+/* uthash, configured to report out-of-memory like TG_CHECK_MEMORY. */
 #ifndef TG_COMMON_BASE_HASH_H
 #define TG_COMMON_BASE_HASH_H
 

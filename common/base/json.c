@@ -1,23 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reading JSON through yyjson. Its reader and writer keep their own stacks, so deep input costs
- * memory in proportion to its length and no call stack. */
+/* JSON parsing with yyjson. The library is not recursive, so deeply nested input cannot overflow
+ * the call stack. */
 #include "common/base/json.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <yyjson.h>
 
-/* Numbers stay text; everything else is strict RFC 8259, which is what no flag means. */
+/* Strict RFC 8259, with numbers kept as text. */
 static const yyjson_read_flag read_flags = YYJSON_READ_NUMBER_AS_RAW;
 
-/* Documents up to this length live in the pool's buffer; longer ones are allocated by themselves,
- * so that one large document does not keep its memory for good (the buffer is about 13 times that).
- */
+/* Longer documents are allocated separately, so that one large document does not grow the pool
+ * permanently. The pool needs about 13 times the document's length. */
 enum { POOLED_LENGTH_MAX = 256 * 1024 };
 
 struct json_doc {
     yyjson_doc *doc;
-    bool in_pool; /* this struct is a part of a pool */
+    bool in_pool; /* embedded in a json_pool */
 };
 
 struct json_pool {
@@ -45,7 +44,7 @@ size_t json_pool_bytes(const struct json_pool *pool)
     return pool->size;
 }
 
-/* Room for the worst document of this length. 0 or TG_NOMEM. */
+/* Reserves the worst-case memory for a document of this length. Returns 0 or TG_NOMEM. */
 static int pool_grow(struct json_pool *pool, size_t len)
 {
     size_t need = yyjson_read_max_memory_usage(len, read_flags);
@@ -88,7 +87,7 @@ int json_doc_parse(const void *text, size_t len, struct json_pool *pool, struct 
     struct json_doc *into = pool == NULL ? calloc(1, sizeof *into) : &pool->doc;
     if (into == NULL)
         return tg_fail(msg, TG_NOMEM, "JSON: out of memory");
-    /* The reader copies the text first: it only writes to it when told to parse in place. */
+    /* yyjson modifies its input only with YYJSON_READ_INSITU. */
     char *input = (char *)(uintptr_t)text;
     int err = 0;
     if (pool == NULL)
@@ -137,7 +136,7 @@ void json_doc_close(struct json_doc *doc)
         free(doc);
 }
 
-/* struct json_value is yyjson's value under a name of ours: nothing else may look inside. */
+/* struct json_value is an opaque alias for yyjson_val. */
 static const struct json_value *wrap(const yyjson_val *value)
 {
     return (const struct json_value *)value;
@@ -153,7 +152,7 @@ const struct json_value *json_doc_root(const struct json_doc *doc)
     return wrap(yyjson_doc_get_root(doc->doc));
 }
 
-/* By yyjson's type; its "none" does not occur in a document. */
+/* Indexed by yyjson type. YYJSON_TYPE_NONE never occurs in a document. */
 static const enum json_kind kinds[YYJSON_TYPE_MASK + 1] = {
     [YYJSON_TYPE_NONE] = JSON_NULL,  [YYJSON_TYPE_RAW] = JSON_NUMBER,
     [YYJSON_TYPE_NULL] = JSON_NULL,  [YYJSON_TYPE_BOOL] = JSON_BOOL,
@@ -253,7 +252,7 @@ void json_value_print(const struct json_value *value, struct buf *out)
     size_t len;
     char *text = yyjson_val_write_opts(unwrap(value), YYJSON_WRITE_NOFLAG, NULL, &len, NULL);
     if (text == NULL) {
-        out->err = TG_NOMEM; /* the one reason: whatever was parsed can be written */
+        out->err = TG_NOMEM; /* the only way to fail for a parsed value */
         return;
     }
     buf_append(out, text, len);

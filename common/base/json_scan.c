@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Where a JSON document ends, found by counting brackets outside of strings. */
+/* Finds the end of a JSON document by counting brackets outside strings. */
 #include <string.h>
 
 #include "common/base/json.h"
@@ -9,7 +9,7 @@ static bool is_blank(uint8_t c)
     return c == ' ' || c == '\n' || c == '\r' || c == '\t';
 }
 
-/* What ends a number or a word. */
+/* Whether c terminates a number or keyword. */
 static bool is_delimiter(uint8_t c)
 {
     return is_blank(c) || (c != 0 && strchr(",:[]{}\"", c) != NULL);
@@ -20,7 +20,7 @@ void json_scan_init(struct json_scan *scan)
     *scan = (struct json_scan){0};
 }
 
-/* The rest of a string: returns where it ends, len if it does not. */
+/* Returns the offset after the closing quote, or len if the string continues. */
 static size_t scan_string(struct json_scan *scan, const uint8_t *text, size_t at, size_t len)
 {
     for (; at < len; at++) {
@@ -46,7 +46,7 @@ static size_t scan_start(struct json_scan *scan, const uint8_t *text, size_t at,
     scan->in_string = text[at] == '"';
     scan->depth = text[at] == '{' || text[at] == '[';
     scan->scalar = !scan->in_string && scan->depth == 0;
-    return at + 1; /* also over a byte that starts nothing: whoever scans goes on */
+    return at + 1; /* consume even an invalid byte, to guarantee progress */
 }
 
 int json_scan_feed(struct json_scan *scan, const void *piece, size_t len, size_t *used)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Writing JSON: strings with their escapes, and a writer that keeps commas and indentation. */
+/* JSON output. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -41,7 +41,7 @@ static void append_escaped(struct buf *out, uint8_t c)
 void json_append_string(struct buf *out, struct slice text)
 {
     buf_append_u8(out, '"');
-    size_t run = 0; /* where the bytes start that need no change */
+    size_t run = 0; /* start of the pending bytes that need no escaping */
     for (size_t at = 0; at < text.len;) {
         uint8_t c = text.data[at];
         if (c >= ' ' && c < 0x80 && c != '"' && c != '\\') {
@@ -86,7 +86,7 @@ static void new_line(struct json_writer *writer)
         memset(at, ' ', blanks);
 }
 
-/* Before a key, or before a value that has none: the comma and the line. */
+/* Writes the separator that precedes a key or an array element. */
 static void before_item(struct json_writer *writer)
 {
     if (writer->after_key) {

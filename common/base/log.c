@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Log lines: put together on the caller's stack, handed over whole under one lock. */
+/* Log lines are formatted on the caller's stack and written under one lock. */
 #include "common/base/log.h"
 
 #include <pthread.h>
@@ -15,23 +15,23 @@
 #include "common/base/time_text.h"
 
 enum {
-    LINE_MAX_BYTES = 4096, /* a longer line is cut, marked with "..." */
-    QUOTE_TEXT_MAX = 400,  /* bytes of the text that log_quote shows */
-    QUOTE_BUFFERS = 8      /* log_quote calls that one statement may hold */
+    LINE_MAX_BYTES = 4096, /* longer lines are truncated with "..." */
+    QUOTE_TEXT_MAX = 400,  /* input bytes that log_quote keeps */
+    QUOTE_BUFFERS = 8      /* log_quote calls allowed per statement */
 };
 
 static const char *const level_names[] = {"DEBUG", "INFO", "WARN", "ERROR"};
 static const char *const level_words[] = {"debug", "info", "warn", "error"};
 enum { LEVELS = sizeof level_names / sizeof level_names[0] };
 
-static atomic_int lowest = LOG_INFO;
+static atomic_int min_level = LOG_INFO;
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static void (*sink)(void *data, enum log_level level, const char *line);
 static void *sink_data;
 
 void log_set_level(enum log_level level)
 {
-    atomic_store_explicit(&lowest, (int)level, memory_order_relaxed);
+    atomic_store_explicit(&min_level, (int)level, memory_order_relaxed);
 }
 
 int log_level_parse(const char *text, enum log_level *level)
@@ -53,8 +53,8 @@ void log_set_sink(void (*new_sink)(void *data, enum log_level level, const char 
     pthread_mutex_unlock(&lock);
 }
 
-/* line has room for one byte behind its len. A full pipe or disk must not stop the process, so what
- * cannot be written is dropped. */
+/* line must have space for one more byte. Write errors are ignored: a full disk must not stop the
+ * process. */
 static void write_stderr(char *line, size_t len)
 {
     line[len] = '\n';
@@ -67,14 +67,15 @@ static void write_stderr(char *line, size_t len)
     }
 }
 
-void log_write(enum log_level level, const char *part, const char *format, ...)
+void log_write(enum log_level level, const char *component, const char *format, ...)
 {
-    if ((int)level < atomic_load_explicit(&lowest, memory_order_relaxed))
+    if ((int)level < atomic_load_explicit(&min_level, memory_order_relaxed))
         return;
     char line[LINE_MAX_BYTES + 1];
-    char stamp[TIME_TEXT_SIZE];
-    time_text_print(clock_wall_us(clock_system()), stamp);
-    int head = snprintf(line, LINE_MAX_BYTES, "%s %s %.64s ", stamp, level_names[level], part);
+    char timestamp[TIME_TEXT_SIZE];
+    time_text_print(clock_wall_us(clock_system()), timestamp);
+    int head =
+        snprintf(line, LINE_MAX_BYTES, "%s %s %.64s ", timestamp, level_names[level], component);
     size_t len = head < 0 ? 0 : (size_t)head;
     va_list args;
     va_start(args, format);
@@ -85,7 +86,7 @@ void log_write(enum log_level level, const char *part, const char *format, ...)
         len = LINE_MAX_BYTES - 1;
         memcpy(line + len - 3, "...", 3);
     }
-    /* One event, one line: whatever the values hold. */
+    /* Replace control characters, so that a value cannot forge another line. */
     for (size_t i = 0; i < len; i++) {
         if ((unsigned char)line[i] < ' ')
             line[i] = ' ';
@@ -100,7 +101,7 @@ void log_write(enum log_level level, const char *part, const char *format, ...)
 
 const char *log_quote(const char *text)
 {
-    /* Every byte may become four ("\x01"), plus quotes, dots and the zero. */
+    /* A byte may expand to four ("\x01"); add quotes, ellipsis and NUL. */
     static _Thread_local char buffers[QUOTE_BUFFERS][QUOTE_TEXT_MAX * 4 + 8];
     static _Thread_local unsigned next;
     static const char hex[] = "0123456789abcdef";

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The list of metrics: slots are taken under a lock and never given back, so that updates and the
- * printer need none. */
+/* The metric registry. Slots are allocated under a lock and never freed, so updates and printing
+ * are lock-free. */
 #include "common/base/metrics.h"
 
 #include <inttypes.h>
@@ -21,9 +21,9 @@ struct metric {
     enum metric_kind kind;
     char labels[METRIC_LABEL_BYTES]; /* name="value",… without braces */
     atomic_int_fast64_t value;       /* counter, gauge; a histogram's count */
-    atomic_uint_fast64_t sum;        /* histogram: of all observations, in their unit */
+    atomic_uint_fast64_t sum;        /* histogram: sum of all observations */
     const struct metric_buckets *buckets;
-    atomic_uint_fast64_t *in_bucket; /* buckets->count of them: what fell between two bounds */
+    atomic_uint_fast64_t *in_bucket; /* per bucket, not cumulative */
 };
 
 const struct metric_buckets metric_buckets_latency = {
@@ -35,10 +35,10 @@ const struct metric_buckets metric_buckets_latency = {
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct metric *slots[METRICS_MAX];
-static atomic_size_t slot_count; /* slots below it are complete */
+static atomic_size_t slot_count; /* number of initialized slots */
 static atomic_uint_fast64_t refused;
 
-/* Where those go that found no place. */
+/* Placeholder for metrics that could not be registered. */
 static atomic_uint_fast64_t overflow_buckets[METRIC_BUCKETS_MAX];
 static struct metric overflow = {.in_bucket = overflow_buckets};
 
@@ -54,7 +54,7 @@ static void append_label_value(struct buf *out, const char *value)
     }
 }
 
-/* False if they do not fit. */
+/* Returns false if the labels are too long. */
 static bool print_labels(const struct metric_label *labels, size_t count,
                          char out[METRIC_LABEL_BYTES])
 {
@@ -97,9 +97,9 @@ static struct metric *make_metric(const char *name, const char *help, enum metri
     return metric;
 }
 
-static struct metric *find_or_make(const char *name, const char *help, enum metric_kind kind,
-                                   const struct metric_buckets *buckets,
-                                   const struct metric_label *labels, size_t label_count)
+static struct metric *find_or_register(const char *name, const char *help, enum metric_kind kind,
+                                       const struct metric_buckets *buckets,
+                                       const struct metric_label *labels, size_t label_count)
 {
     char text[METRIC_LABEL_BYTES];
     struct metric *found = NULL;
@@ -129,13 +129,13 @@ static struct metric *find_or_make(const char *name, const char *help, enum metr
 struct metric *metric_counter(const char *name, const char *help, const struct metric_label *labels,
                               size_t label_count)
 {
-    return find_or_make(name, help, METRIC_COUNTER, NULL, labels, label_count);
+    return find_or_register(name, help, METRIC_COUNTER, NULL, labels, label_count);
 }
 
 struct metric *metric_gauge(const char *name, const char *help, const struct metric_label *labels,
                             size_t label_count)
 {
-    return find_or_make(name, help, METRIC_GAUGE, NULL, labels, label_count);
+    return find_or_register(name, help, METRIC_GAUGE, NULL, labels, label_count);
 }
 
 struct metric *metric_histogram(const char *name, const char *help,
@@ -143,7 +143,7 @@ struct metric *metric_histogram(const char *name, const char *help,
                                 const struct metric_label *labels, size_t label_count)
 {
     TG_CHECK(buckets->count > 0 && buckets->count <= METRIC_BUCKETS_MAX);
-    return find_or_make(name, help, METRIC_HISTOGRAM, buckets, labels, label_count);
+    return find_or_register(name, help, METRIC_HISTOGRAM, buckets, labels, label_count);
 }
 
 void metric_add(struct metric *metric, uint64_t n)
@@ -197,8 +197,8 @@ static void print_name(const struct metric *metric, const char *suffix, const ch
 static void print_histogram(const struct metric *metric, struct buf *out)
 {
     const struct metric_buckets *buckets = metric->buckets;
-    /* The count is read first: an observation that comes meanwhile may show in a bucket before it
-     * shows in the count, so the total is raised to what the buckets say. */
+    /* A concurrent observation may appear in a bucket but not in the count that was read first, so
+     * the total is raised to the sum of the buckets. */
     uint64_t total = (uint64_t)metric_value(metric);
     uint64_t below = 0;
     char extra[64];
@@ -218,7 +218,7 @@ static void print_histogram(const struct metric *metric, struct buf *out)
     buf_printf(out, "%" PRIu64 "\n", total);
 }
 
-/* Help text may not break its line. */
+/* Escapes newlines in the help text. */
 static void print_heading(const char *name, const char *help, const char *type, struct buf *out)
 {
     buf_printf(out, "# HELP %s ", name);
@@ -256,7 +256,8 @@ void metrics_print(struct buf *out)
         }
     }
     print_heading("tidegate_metrics_refused_total",
-                  "Metrics that found no place or had labels that are too long.", "counter", out);
+                  "Metrics dropped because the registry was full or their labels were too long.",
+                  "counter", out);
     buf_printf(out, "tidegate_metrics_refused_total %" PRIu64 "\n",
                (uint64_t)atomic_load(&refused));
 }

@@ -66,7 +66,7 @@ static void seeded_fill(struct random_source *source, void *out, size_t len)
 void random_seeded_init(struct random_seeded *seeded, uint64_t seed)
 {
     seeded->source.fill = seeded_fill;
-    /* splitmix64 spreads the seed, so that seeds 1 and 2 have nothing in common. */
+    /* Expand the seed with splitmix64, so that similar seeds give unrelated sequences. */
     for (int i = 0; i < 4; i++) {
         seed += 0x9E3779B97F4A7C15U;
         uint64_t z = seed;
@@ -86,11 +86,11 @@ uint64_t random_u64(struct random_source *source)
 uint64_t random_below(struct random_source *source, uint64_t bound)
 {
     TG_CHECK(bound > 0);
-    /* Draws below this would make small results likelier. */
-    uint64_t unfair = (0 - bound) % bound;
+    /* Reject values below the threshold to avoid modulo bias. */
+    uint64_t threshold = (0 - bound) % bound;
     uint64_t draw;
     do {
         draw = random_u64(source);
-    } while (draw < unfair);
+    } while (draw < threshold);
     return draw % bound;
 }

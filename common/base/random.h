@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Randomness as an injected object: the kernel's for production, a seeded one for tests and
+/* An injectable source of random bytes: the kernel in production, a seeded generator in tests and
  * simulation. */
 #ifndef TG_COMMON_BASE_RANDOM_H
 #define TG_COMMON_BASE_RANDOM_H
@@ -11,11 +11,11 @@ struct random_source {
     void (*fill)(struct random_source *source, void *out, size_t len);
 };
 
-/* The kernel's generator: fit for secrets, callable from any thread. */
+/* The kernel's generator. Cryptographically secure and thread-safe. */
 struct random_source *random_system(void);
 
-/* xoshiro256**: the same seed gives the same bytes on every machine. Not for secrets; one thread.
- */
+/* xoshiro256**: a seed produces the same bytes on every machine.
+ * Neither cryptographically secure nor thread-safe. */
 struct random_seeded {
     struct random_source source;
     uint64_t state[4];
@@ -27,7 +27,7 @@ static inline void random_fill(struct random_source *source, void *out, size_t l
     source->fill(source, out, len);
 }
 uint64_t random_u64(struct random_source *source);
-/* Evenly spread over 0..bound-1; bound > 0. */
+/* Uniformly distributed in [0, bound); bound must be positive. */
 uint64_t random_below(struct random_source *source, uint64_t bound);
 
 #endif

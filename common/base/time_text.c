@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* RFC 3339 texts, with calendar arithmetic of our own: no locale, no time zone files, no 32-bit
- * time. */
+/* RFC 3339 timestamps, independent of the locale, time zone files and the size of time_t. */
 #include "common/base/time_text.h"
 
 #include <stdbool.h>
@@ -9,7 +8,7 @@
 
 enum { US_PER_SECOND = 1000000, SECONDS_PER_DAY = 86400, FRACTION_DIGITS = 6 };
 
-/* Stamps of the log have 52 bits: they reach into the year 2112. */
+/* Timestamps in the Raft log have 52 bits, which lasts until 2112. */
 #define US_MAX (UINT64_MAX >> 12)
 
 /* Days since 1970-01-01 of a date of the Gregorian calendar. The year is counted from March, so
@@ -50,7 +49,7 @@ static bool is_digit(char c)
     return c >= '0' && c <= '9';
 }
 
-/* Exactly n digits at *text, stepped over; -1 if they are not there. */
+/* Consumes exactly n digits and returns their value, or -1. */
 static int64_t take_digits(const char **text, int n)
 {
     int64_t value = 0;
@@ -85,14 +84,14 @@ static int parse_number(const char *text, uint64_t *us, struct tg_errmsg *msg)
     return 0;
 }
 
-/* The offset at the end, in seconds: Z, +01:00, +0100, +01. In a query string '+' means a blank, few
- * people write %2B, and nothing else can stand there: a blank is a '+'. */
+/* Parses Z, +01:00, +0100 or +01 into seconds. A space counts as '+', because that is what an
+ * unescaped '+' in a query string decodes to. */
 static int parse_offset(const char **at, const char *text, int64_t *offset, struct tg_errmsg *msg)
 {
     *offset = 0;
     if (**at == '\0')
-        return tg_fail(msg, TG_INVALID, "time '%.64s' has no offset: end it with Z or like +01:00",
-                       text);
+        return tg_fail(msg, TG_INVALID,
+                       "time '%.64s' has no offset; append Z or an offset such as +01:00", text);
     if (take_char(at, "Zz"))
         return 0;
     bool west = **at == '-';
@@ -102,13 +101,12 @@ static int parse_offset(const char **at, const char *text, int64_t *offset, stru
     bool more = take_char(at, ":") || **at != '\0';
     int64_t minutes = more ? take_digits(at, 2) : 0;
     if (hours < 0 || hours > 23 || minutes < 0 || minutes > 59)
-        return tg_fail(msg, TG_INVALID, "time '%.64s' has a bad offset: write it like +01:00",
-                       text);
+        return tg_fail(msg, TG_INVALID,
+                       "time '%.64s' has a bad offset; expected a form such as +01:00", text);
     *offset = (hours * 60 + minutes) * (west ? -60 : 60);
     return 0;
 }
 
-/* What stands before the offset, field by field. */
 struct local_time {
     int64_t year, month, day, hour, minute, second, us;
 };
@@ -121,7 +119,7 @@ static bool take_field(const char **at, const char *before, int digits, int64_t 
     return *value >= 0;
 }
 
-/* The digits behind the point; what is finer than a microsecond is cut. */
+/* Parses fractional seconds, truncating to microseconds. */
 static bool take_fraction(const char **at, int64_t *us)
 {
     int64_t unit = US_PER_SECOND / 10;
@@ -139,7 +137,8 @@ static int parse_local(const char **at, const char *text, struct local_time *loc
                 take_field(at, "-", 2, &local->day);
     if (date && **at == '\0')
         return tg_fail(msg, TG_INVALID,
-                       "time '%.64s' is only a date: write it like 2026-01-31T00:00:00Z", text);
+                       "time '%.64s' is only a date; expected a form such as 2026-01-31T00:00:00Z",
+                       text);
     bool minutes =
         date && take_field(at, "Tt ", 2, &local->hour) && take_field(at, ":", 2, &local->minute);
     bool seconds = minutes && **at == ':';
@@ -169,11 +168,11 @@ int time_text_parse(const char *text, uint64_t *us, struct tg_errmsg *msg)
     if (err != 0)
         return err;
     if (*at != '\0')
-        return tg_fail(msg, TG_INVALID, "time '%.64s' has something behind its offset", text);
+        return tg_fail(msg, TG_INVALID, "time '%.64s' has trailing characters", text);
     if (local.month < 1 || local.month > 12 || local.day < 1 ||
         local.day > days_in_month(local.year, local.month) || local.hour > 23 ||
         local.minute > 59 || local.second > 59)
-        return tg_fail(msg, TG_INVALID, "time '%.64s' is not on the calendar", text);
+        return tg_fail(msg, TG_INVALID, "time '%.64s' has a field out of range", text);
 
     int64_t seconds = days_of_date(local.year, local.month, local.day) * SECONDS_PER_DAY +
                       local.hour * 3600 + local.minute * 60 + local.second - offset;
@@ -201,7 +200,7 @@ void time_text_print(uint64_t us, char out[TIME_TEXT_SIZE])
     int64_t year, month, day;
     date_of_days(seconds / SECONDS_PER_DAY, &year, &month, &day);
     int64_t in_day = seconds % SECONDS_PER_DAY;
-    char *at = put_digits(out, year, 4); /* the last four, should the year have more */
+    char *at = put_digits(out, year, 4); /* longer years keep their last four digits */
     *at++ = '-';
     at = put_digits(at, month, 2);
     *at++ = '-';

@@ -5,7 +5,7 @@
 #include <stdint.h>
 #include <string.h>
 
-static bool is_tail(uint8_t byte)
+static bool is_continuation(uint8_t byte)
 {
     return (byte & 0xC0) == 0x80;
 }
@@ -16,12 +16,12 @@ size_t utf8_char_len(const void *text, size_t len)
     uint8_t lead = s[0];
     if (lead < 0x80)
         return 1;
-    if (lead < 0xC2) /* a tail byte, or the lead of an overlong pair */
+    if (lead < 0xC2) /* a continuation byte or an overlong two-byte form */
         return 0;
     if (lead < 0xE0)
-        return len >= 2 && is_tail(s[1]) ? 2 : 0;
+        return len >= 2 && is_continuation(s[1]) ? 2 : 0;
     if (lead < 0xF0) {
-        if (len < 3 || !is_tail(s[1]) || !is_tail(s[2]))
+        if (len < 3 || !is_continuation(s[1]) || !is_continuation(s[2]))
             return 0;
         if (lead == 0xE0 && s[1] < 0xA0) /* overlong */
             return 0;
@@ -29,7 +29,8 @@ size_t utf8_char_len(const void *text, size_t len)
             return 0;
         return 3;
     }
-    if (lead > 0xF4 || len < 4 || !is_tail(s[1]) || !is_tail(s[2]) || !is_tail(s[3]))
+    if (lead > 0xF4 || len < 4 || !is_continuation(s[1]) || !is_continuation(s[2]) ||
+        !is_continuation(s[3]))
         return 0;
     if (lead == 0xF0 && s[1] < 0x90) /* overlong */
         return 0;
@@ -38,7 +39,7 @@ size_t utf8_char_len(const void *text, size_t len)
     return 4;
 }
 
-/* How many bytes at the start are surely ASCII: a multiple of eight. */
+/* Returns the length of the ASCII prefix, rounded down to a multiple of eight. */
 static size_t ascii_run(const uint8_t *text, size_t len)
 {
     size_t at = 0;

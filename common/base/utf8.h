@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* UTF-8 as RFC 3629 has it: no overlong forms, no surrogates, nothing above U+10FFFF. */
+/* UTF-8 validation per RFC 3629: no overlong forms, surrogates or values above U+10FFFF. */
 #ifndef TG_COMMON_BASE_UTF8_H
 #define TG_COMMON_BASE_UTF8_H
 

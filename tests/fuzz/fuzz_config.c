@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Any bytes as a configuration file: values within their bounds, or a sentence. */
+/* Fuzzes the configuration parser: the result is an error message or values within bounds. */
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Base64: the RFC's vectors, and only one spelling for each. */
+/* Tests Base64 encoding and strict decoding. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,7 +11,7 @@
 #include "common/base/base64.h"
 #include "common/base/err.h"
 
-static void the_vectors_of_the_rfc_hold_both_ways(void **state)
+static void test_rfc_vectors(void **state)
 {
     (void)state;
     const char *const pairs[][2] = {{"", ""},
@@ -34,7 +34,7 @@ static void the_vectors_of_the_rfc_hold_both_ways(void **state)
     }
 }
 
-static void other_spellings_are_refused(void **state)
+static void test_non_canonical_input(void **state)
 {
     (void)state;
     const char *const bad[] = {
@@ -53,7 +53,7 @@ static void other_spellings_are_refused(void **state)
     buf_close(&out);
 }
 
-static void all_bytes_come_back(void **state)
+static void test_round_trip(void **state)
 {
     (void)state;
     uint8_t bytes[256];
@@ -73,9 +73,9 @@ static void all_bytes_come_back(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_vectors_of_the_rfc_hold_both_ways),
-        cmocka_unit_test(other_spellings_are_refused),
-        cmocka_unit_test(all_bytes_come_back),
+        cmocka_unit_test(test_rfc_vectors),
+        cmocka_unit_test(test_non_canonical_input),
+        cmocka_unit_test(test_round_trip),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Buffers grow and stay in error; cursors never leave their memory. */
+/* Tests buffers, slices and cursors. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,7 +13,7 @@
 #include "common/base/endian.h"
 #include "common/base/err.h"
 
-static void appended_bytes_come_out_in_order(void **state)
+static void test_append(void **state)
 {
     (void)state;
     struct buf buf = BUF_INIT;
@@ -28,7 +28,7 @@ static void appended_bytes_come_out_in_order(void **state)
     buf_close(&buf);
 }
 
-static void integers_have_the_byte_order_that_they_are_named_after(void **state)
+static void test_byte_order(void **state)
 {
     (void)state;
     struct buf buf = BUF_INIT;
@@ -53,7 +53,7 @@ static void integers_have_the_byte_order_that_they_are_named_after(void **state)
     buf_close(&buf);
 }
 
-static void loads_and_stores_work_at_odd_addresses(void **state)
+static void test_unaligned_access(void **state)
 {
     (void)state;
     uint8_t bytes[16] = {0};
@@ -68,7 +68,7 @@ static void loads_and_stores_work_at_odd_addresses(void **state)
     assert_int_equal(load_u32be(bytes + 5), 0x44332211);
 }
 
-static void printf_grows_as_far_as_the_text_needs(void **state)
+static void test_printf_growth(void **state)
 {
     (void)state;
     char text[1000];
@@ -80,7 +80,7 @@ static void printf_grows_as_far_as_the_text_needs(void **state)
     assert_int_equal(buf.len, 3 + 999);
     assert_memory_equal(buf.data, "<5>yyy", 6);
     assert_string_equal(buf_cstr(&buf) + 3, text);
-    /* Exactly as many bytes as there is room for, in every size around the first capacity. */
+    /* Exact fits, for every size around the initial capacity. */
     for (int n = 50; n < 140; n++) {
         buf_close(&buf);
         buf_printf(&buf, "%.*s", n, text);
@@ -90,7 +90,7 @@ static void printf_grows_as_far_as_the_text_needs(void **state)
     buf_close(&buf);
 }
 
-static void an_empty_buf_gives_an_empty_text(void **state)
+static void test_empty_cstr(void **state)
 {
     (void)state;
     struct buf buf = BUF_INIT;
@@ -102,7 +102,7 @@ static void an_empty_buf_gives_an_empty_text(void **state)
     assert_int_equal(buf.len, 0);
 }
 
-static void a_buf_that_ran_out_of_memory_stays_in_error_until_cleared(void **state)
+static void test_sticky_out_of_memory(void **state)
 {
     (void)state;
     struct buf buf = BUF_INIT;
@@ -120,7 +120,7 @@ static void a_buf_that_ran_out_of_memory_stays_in_error_until_cleared(void **sta
     buf_close(&buf);
 }
 
-static void take_and_consume_move_bytes_out(void **state)
+static void test_take_and_consume(void **state)
 {
     (void)state;
     struct buf buf = BUF_INIT;
@@ -135,7 +135,7 @@ static void take_and_consume_move_bytes_out(void **state)
     free(bytes);
 }
 
-static void slices_compare_like_memcmp_and_then_by_length(void **state)
+static void test_slice_compare(void **state)
 {
     (void)state;
     assert_true(slice_equal(slice_str("a"), slice_of("ab", 1)));
@@ -147,7 +147,7 @@ static void slices_compare_like_memcmp_and_then_by_length(void **state)
     assert_int_equal(slice_compare(slice_of(NULL, 0), slice_str("")), 0);
 }
 
-static void a_cursor_stops_at_the_first_failure(void **state)
+static void test_cursor_sticky_error(void **state)
 {
     (void)state;
     const uint8_t bytes[] = {1, 2, 3};
@@ -162,7 +162,7 @@ static void a_cursor_stops_at_the_first_failure(void **state)
     assert_int_equal(cursor_finish(&cursor), TG_CORRUPT);
 }
 
-static void a_cursor_refuses_lengths_that_would_wrap(void **state)
+static void test_cursor_length_overflow(void **state)
 {
     (void)state;
     const uint8_t bytes[] = {1, 2, 3};
@@ -174,7 +174,7 @@ static void a_cursor_refuses_lengths_that_would_wrap(void **state)
     assert_int_equal(cursor.err, TG_CORRUPT);
 }
 
-static void a_cursor_with_bytes_left_is_not_finished(void **state)
+static void test_cursor_trailing_bytes(void **state)
 {
     (void)state;
     struct cursor cursor;
@@ -194,17 +194,17 @@ static void a_cursor_with_bytes_left_is_not_finished(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(appended_bytes_come_out_in_order),
-        cmocka_unit_test(integers_have_the_byte_order_that_they_are_named_after),
-        cmocka_unit_test(loads_and_stores_work_at_odd_addresses),
-        cmocka_unit_test(printf_grows_as_far_as_the_text_needs),
-        cmocka_unit_test(an_empty_buf_gives_an_empty_text),
-        cmocka_unit_test(a_buf_that_ran_out_of_memory_stays_in_error_until_cleared),
-        cmocka_unit_test(take_and_consume_move_bytes_out),
-        cmocka_unit_test(slices_compare_like_memcmp_and_then_by_length),
-        cmocka_unit_test(a_cursor_stops_at_the_first_failure),
-        cmocka_unit_test(a_cursor_refuses_lengths_that_would_wrap),
-        cmocka_unit_test(a_cursor_with_bytes_left_is_not_finished),
+        cmocka_unit_test(test_append),
+        cmocka_unit_test(test_byte_order),
+        cmocka_unit_test(test_unaligned_access),
+        cmocka_unit_test(test_printf_growth),
+        cmocka_unit_test(test_empty_cstr),
+        cmocka_unit_test(test_sticky_out_of_memory),
+        cmocka_unit_test(test_take_and_consume),
+        cmocka_unit_test(test_slice_compare),
+        cmocka_unit_test(test_cursor_sticky_error),
+        cmocka_unit_test(test_cursor_length_overflow),
+        cmocka_unit_test(test_cursor_trailing_bytes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

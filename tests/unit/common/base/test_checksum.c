@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Checksums are the published XXH3 values and do not depend on how the bytes were cut. */
+/* Tests checksums and incremental digests. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,7 +10,7 @@
 
 #include "common/base/checksum.h"
 
-static void checksums_are_the_published_values(void **state)
+static void test_known_vectors(void **state)
 {
     (void)state;
     /* XXH3_64bits("") and XXH3_128bits("") with seed 0, from the algorithm's test vectors. */
@@ -21,7 +21,7 @@ static void checksums_are_the_published_values(void **state)
     assert_memory_equal(digest.bytes, empty, sizeof empty);
 }
 
-static void one_flipped_bit_changes_both(void **state)
+static void test_bit_flip(void **state)
 {
     (void)state;
     uint8_t bytes[1000];
@@ -34,7 +34,7 @@ static void one_flipped_bit_changes_both(void **state)
     assert_false(digest_equal(&digest, &other));
 }
 
-static void a_stream_gives_the_same_digest_for_every_cut(void **state)
+static void test_incremental_digest(void **state)
 {
     (void)state;
     uint8_t bytes[3000];
@@ -57,7 +57,7 @@ static void a_stream_gives_the_same_digest_for_every_cut(void **state)
     digest_stream_close(NULL);
 }
 
-static void test_a_named_sum_depends_on_the_name_too(void **state)
+static void test_named_checksum(void **state)
 {
     (void)state;
     uint64_t sum = checksum64_named("name", 4, "data", 4);
@@ -71,10 +71,10 @@ static void test_a_named_sum_depends_on_the_name_too(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(checksums_are_the_published_values),
-        cmocka_unit_test(one_flipped_bit_changes_both),
-        cmocka_unit_test(a_stream_gives_the_same_digest_for_every_cut),
-        cmocka_unit_test(test_a_named_sum_depends_on_the_name_too),
+        cmocka_unit_test(test_known_vectors),
+        cmocka_unit_test(test_bit_flip),
+        cmocka_unit_test(test_incremental_digest),
+        cmocka_unit_test(test_named_checksum),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

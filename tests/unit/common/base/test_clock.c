@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The system's clock runs, and the fake one only when it is told to. */
+/* Tests the system clock and the fake clock. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -9,7 +9,7 @@
 #include "tests/lib/fake_clock.h"
 #include <cmocka.h>
 
-static void the_system_clock_is_in_this_century_and_never_goes_back(void **state)
+static void test_system_clock(void **state)
 {
     (void)state;
     struct clock *clock = clock_system();
@@ -22,7 +22,7 @@ static void the_system_clock_is_in_this_century_and_never_goes_back(void **state
     }
 }
 
-static void the_fake_clock_moves_only_by_hand(void **state)
+static void test_fake_clock(void **state)
 {
     (void)state;
     struct fake_clock fake;
@@ -40,8 +40,8 @@ static void the_fake_clock_moves_only_by_hand(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_system_clock_is_in_this_century_and_never_goes_back),
-        cmocka_unit_test(the_fake_clock_moves_only_by_hand),
+        cmocka_unit_test(test_system_clock),
+        cmocka_unit_test(test_fake_clock),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

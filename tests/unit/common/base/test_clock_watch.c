@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Jumps of a wall clock are told from its going and from its being steered. */
+/* Tests wall-clock jump detection. */
 #include "common/base/clock_watch.h"
 
 #include <setjmp.h>
@@ -11,7 +11,7 @@
 
 #define SECOND INT64_C(1000000)
 
-static void test_jumps_both_ways_are_told_once_with_their_size(void **state)
+static void test_jump_reported_once(void **state)
 {
     struct clock_watch watch = {0};
     uint64_t wall = 1800000000 * (uint64_t)SECOND;
@@ -26,7 +26,7 @@ static void test_jumps_both_ways_are_told_once_with_their_size(void **state)
     assert_int_equal(watch.jumps, 2);
 }
 
-static void test_a_clock_that_is_steered_or_looked_at_late_does_not_jump(void **state)
+static void test_slew_is_not_a_jump(void **state)
 {
     struct clock_watch watch = {0};
     uint64_t wall = 1800000000 * (uint64_t)SECOND;
@@ -34,7 +34,7 @@ static void test_a_clock_that_is_steered_or_looked_at_late_does_not_jump(void **
     (void)state;
     for (int i = 0; i < 1000; i++) {
         assert_int_equal(clock_watch_look(&watch, wall, monotonic), 0);
-        wall += SECOND + 500; /* the fastest that a clock is steered by */
+        wall += SECOND + 500; /* the maximum slew rate */
         monotonic += SECOND;
     }
     assert_int_equal(clock_watch_look(&watch, wall + 900 * SECOND, monotonic + 900 * SECOND), 0);
@@ -44,8 +44,8 @@ static void test_a_clock_that_is_steered_or_looked_at_late_does_not_jump(void **
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_jumps_both_ways_are_told_once_with_their_size),
-        cmocka_unit_test(test_a_clock_that_is_steered_or_looked_at_late_does_not_jump),
+        cmocka_unit_test(test_jump_reported_once),
+        cmocka_unit_test(test_slew_is_not_a_jump),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

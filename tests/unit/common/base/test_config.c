@@ -84,7 +84,7 @@ static void flags_refused(char **argv, const char *reason)
         fail_msg("%s: '%s' does not say '%s'", tg_err_name(err), msg.text, reason);
 }
 
-static void defaults_are_set_from_their_text(void **state)
+static void test_defaults(void **state)
 {
     (void)state;
     struct options options = defaults();
@@ -99,7 +99,7 @@ static void defaults_are_set_from_their_text(void **state)
     assert_string_equal(msg.text, "default: n: 6 is not in 1..5");
 }
 
-static void a_file_sets_options(void **state)
+static void test_file_options(void **state)
 {
     (void)state;
     struct options options = defaults();
@@ -120,14 +120,14 @@ static void a_file_sets_options(void **state)
     assert_true(options.verbose);
 }
 
-static void bad_files_are_refused_with_line_and_key(void **state)
+static void test_invalid_files(void **state)
 {
     (void)state;
     file_refused("\n\nhttp_prot = 5\n", "a.conf:3: unknown option 'http_prot'; did you mean "
                                         "'http_port'?");
     file_refused("colour = red\n", "a.conf:1: unknown option 'colour'");
     file_refused("verbose = true\nhttp_port = 1\nverbose = true\n",
-                 "a.conf:3: verbose is set already in line 1");
+                 "a.conf:3: verbose is already set on line 1");
     file_refused("http_port = 0\n", "a.conf:1: http_port: 0 is not in 1..65535");
     file_refused("http_port = 65536\n", "http_port: 65536 is not in 1..65535");
     file_refused("http_port = 99999999999999999999999\n", "is not in 1..65535");
@@ -140,10 +140,10 @@ static void bad_files_are_refused_with_line_and_key(void **state)
     file_refused("verbose = yes\n", "verbose: 'yes' is neither true nor false");
     file_refused("data_dir = 0123456789012345678901234567890x\n", "longer than 31 bytes");
     file_refused("http_port = 1\njust words\n", "a.conf:2: not a 'key = value' line");
-    file_refused("[server]\nhttp_port = 1\n", "sections are not used");
+    file_refused("[server]\nhttp_port = 1\n", "sections are not supported");
 }
 
-static void long_lines_are_whole_or_an_error(void **state)
+static void test_long_lines(void **state)
 {
     (void)state;
     struct options options = defaults();
@@ -166,7 +166,7 @@ static void long_lines_are_whole_or_an_error(void **state)
     buf_close(&text);
 }
 
-static void files_that_cannot_be_read_say_so(void **state)
+static void test_unreadable_files(void **state)
 {
     (void)state;
     struct options options = defaults();
@@ -181,11 +181,11 @@ static void files_that_cannot_be_read_say_so(void **state)
     test_dir_write(&dir, "b", "http_port = 1\0", 14);
     assert_int_equal(config_read_file(table, COUNT, test_dir_path(&dir, "b", path), &options, &msg),
                      TG_INVALID);
-    assert_non_null(strstr(msg.text, "zero byte"));
+    assert_non_null(strstr(msg.text, "NUL byte"));
     test_dir_remove(&dir);
 }
 
-static void flags_in_every_spelling(void **state)
+static void test_flag_spellings(void **state)
 {
     (void)state;
     struct options options = defaults();
@@ -207,7 +207,7 @@ static void flags_in_every_spelling(void **state)
     assert_int_equal(options.http_port, 6);
 }
 
-static void bad_flags_are_refused(void **state)
+static void test_invalid_flags(void **state)
 {
     (void)state;
     flags_refused((char *[]){"prog", "stray", NULL}, "unexpected argument 'stray'");
@@ -221,7 +221,7 @@ static void bad_flags_are_refused(void **state)
     flags_refused((char *[]){"prog", "--=1", NULL}, "unknown option ''");
 }
 
-static void flags_win_over_the_file_wherever_it_is_named(void **state)
+static void test_flags_override_file(void **state)
 {
     (void)state;
     struct test_dir dir;
@@ -240,7 +240,7 @@ static void flags_win_over_the_file_wherever_it_is_named(void **state)
     test_dir_remove(&dir);
 }
 
-static void help_and_version_are_noticed_before_the_file_is_read(void **state)
+static void test_help_and_version_skip_file(void **state)
 {
     (void)state;
     struct options options = defaults();
@@ -256,7 +256,7 @@ static void help_and_version_are_noticed_before_the_file_is_read(void **state)
     assert_true(version);
 }
 
-static void the_table_prints_help(void **state)
+static void test_help_output(void **state)
 {
     (void)state;
     struct buf out = BUF_INIT;
@@ -272,7 +272,7 @@ static void the_table_prints_help(void **state)
     buf_close(&out);
 }
 
-static void the_example_file_reads_back_as_the_defaults(void **state)
+static void test_example_round_trip(void **state)
 {
     (void)state;
     struct buf out = BUF_INIT;
@@ -282,7 +282,7 @@ static void the_example_file_reads_back_as_the_defaults(void **state)
     struct options options = defaults();
     struct tg_errmsg msg = {""};
     assert_int_equal(read_text(buf_cstr(&out), &options, &msg), 0);
-    /* Also with every option's # taken away. */
+    /* Again with every option uncommented. */
     for (size_t i = 0; i + 1 < out.len; i++) {
         if (out.data[i] == '#' && out.data[i + 1] != ' ')
             out.data[i] = ' ';
@@ -297,17 +297,17 @@ static void the_example_file_reads_back_as_the_defaults(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(defaults_are_set_from_their_text),
-        cmocka_unit_test(a_file_sets_options),
-        cmocka_unit_test(bad_files_are_refused_with_line_and_key),
-        cmocka_unit_test(long_lines_are_whole_or_an_error),
-        cmocka_unit_test(files_that_cannot_be_read_say_so),
-        cmocka_unit_test(flags_in_every_spelling),
-        cmocka_unit_test(bad_flags_are_refused),
-        cmocka_unit_test(flags_win_over_the_file_wherever_it_is_named),
-        cmocka_unit_test(help_and_version_are_noticed_before_the_file_is_read),
-        cmocka_unit_test(the_table_prints_help),
-        cmocka_unit_test(the_example_file_reads_back_as_the_defaults),
+        cmocka_unit_test(test_defaults),
+        cmocka_unit_test(test_file_options),
+        cmocka_unit_test(test_invalid_files),
+        cmocka_unit_test(test_long_lines),
+        cmocka_unit_test(test_unreadable_files),
+        cmocka_unit_test(test_flag_spellings),
+        cmocka_unit_test(test_invalid_flags),
+        cmocka_unit_test(test_flags_override_file),
+        cmocka_unit_test(test_help_and_version_skip_file),
+        cmocka_unit_test(test_help_output),
+        cmocka_unit_test(test_example_round_trip),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

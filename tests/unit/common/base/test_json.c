@@ -29,7 +29,7 @@ static void text_is(const struct json_value *value, enum json_kind kind, const c
         fail_msg("text is not '%s'", text);
 }
 
-static void every_kind_is_read(void **state)
+static void test_value_kinds(void **state)
 {
     (void)state;
     struct json_doc *doc =
@@ -57,7 +57,7 @@ static void every_kind_is_read(void **state)
     json_doc_close(doc);
 }
 
-static void numbers_keep_every_digit(void **state)
+static void test_number_precision(void **state)
 {
     (void)state;
     const char *const numbers[] = {"12345678901234567890123456789012345678.0100",
@@ -78,7 +78,7 @@ static void numbers_keep_every_digit(void **state)
     }
 }
 
-static void what_is_not_json_is_refused_with_its_place(void **state)
+static void test_syntax_error_position(void **state)
 {
     (void)state;
     static const struct {
@@ -129,21 +129,21 @@ static void what_is_not_json_is_refused_with_its_place(void **state)
     json_pool_close(pool);
 }
 
-static void a_zero_byte_is_no_end_of_text(void **state)
+static void test_embedded_nul(void **state)
 {
     (void)state;
     struct json_doc *doc;
     struct tg_errmsg msg;
     assert_int_equal(json_doc_parse("1\0", 2, NULL, &doc, &msg), TG_SYNTAX);
     assert_int_equal(json_doc_parse("\"a\0b\"", 5, NULL, &doc, &msg), TG_SYNTAX);
-    /* Escaped, it is a character like any other. */
+    /* An escaped NUL is valid. */
     doc = parsed("\"a\\u0000b\"", NULL);
     struct slice text = json_value_text(json_doc_root(doc));
     assert_true(slice_equal(text, slice_of("a\0b", 3)));
     json_doc_close(doc);
 }
 
-static void members_and_elements_are_walked_in_order(void **state)
+static void test_iteration(void **state)
 {
     (void)state;
     struct json_doc *doc = parsed("{\"a\":[1,[2,3],{\"k\":4},5],\"b\":\"x\",\"a\":{}}", NULL);
@@ -173,7 +173,7 @@ static void members_and_elements_are_walked_in_order(void **state)
     json_doc_close(doc);
 }
 
-static void a_row_is_read_in_one_call(void **state)
+static void test_object_fields(void **state)
 {
     (void)state;
     struct json_doc *doc = parsed("{\"id\":7,\"tags\":[1,2],\"name\":\"n\",\"x\":null}", NULL);
@@ -193,7 +193,7 @@ static void a_row_is_read_in_one_call(void **state)
     json_doc_close(doc);
 }
 
-static void a_pool_serves_documents_of_all_sizes_in_turn(void **state)
+static void test_pool_reuse(void **state)
 {
     (void)state;
     struct json_pool *pool = json_pool_open();
@@ -206,11 +206,11 @@ static void a_pool_serves_documents_of_all_sizes_in_turn(void **state)
             buf_append_str(&text, "\"\\t\",1,");
         buf_append_str(&text, "true]");
         struct json_doc *doc = parsed(buf_cstr(&text), pool);
-        /* The text may go away. */
+        /* The document does not refer to the input. */
         memset(text.data, 'x', text.len);
         const struct json_value *root = json_doc_root(doc);
         assert_true(json_value_bool(json_value_at(root, json_value_count(root) - 1)));
-        /* Closing is allowed and not needed. */
+        /* Closing is optional. */
         if (i % 2 == 0)
             json_doc_close(doc);
         buf_close(&text);
@@ -220,7 +220,7 @@ static void a_pool_serves_documents_of_all_sizes_in_turn(void **state)
     json_doc_close(NULL);
 }
 
-static void depth_costs_no_stack(void **state)
+static void test_deep_nesting(void **state)
 {
     (void)state;
     enum { DEPTH = 1000000 };
@@ -242,7 +242,7 @@ static void depth_costs_no_stack(void **state)
     free(text);
 }
 
-static void concatenated_documents_come_one_by_one(void **state)
+static void test_concatenated_documents(void **state)
 {
     (void)state;
     const char *text = "{\"a\":\"}\\\"\"} [1,{\"]\":2}]\n\"x\\\\\"12 true\nnull{}";
@@ -267,7 +267,7 @@ static void concatenated_documents_come_one_by_one(void **state)
     json_pool_close(pool);
 }
 
-static void an_unfinished_first_document_is_incomplete(void **state)
+static void test_incomplete_document(void **state)
 {
     (void)state;
     const char *const texts[] = {"", "  \n", "{\"a\": [1, 2}", "[", "\"abc", "\"a\\", "{\"a\":\"}"};
@@ -287,14 +287,14 @@ static void an_unfinished_first_document_is_incomplete(void **state)
         struct tg_errmsg msg = {""};
         assert_int_equal(json_doc_parse_first(wrong[i], strlen(wrong[i]), NULL, &doc, &used, &msg),
                          TG_SYNTAX);
-        if (strcmp(wrong[i], "tru") == 0) /* may be cut */
+        if (strcmp(wrong[i], "tru") == 0) /* possibly truncated */
             assert_int_equal(used, 3);
         if (strcmp(wrong[i], "nul{}") == 0)
             assert_int_equal(used, 3);
     }
 }
 
-static void a_scan_finds_the_same_end_in_any_pieces(void **state)
+static void test_chunked_scan(void **state)
 {
     (void)state;
     const char *const texts[] = {" {\"a\\\"}\":[\"\\\\\",{}]} ", "\"a\\\\\" ", "[[],[\"]\"]]x",
@@ -318,7 +318,7 @@ static void a_scan_finds_the_same_end_in_any_pieces(void **state)
     }
 }
 
-static void damaged_documents_are_refused_or_read_but_never_more(void **state)
+static void test_corrupt_documents(void **state)
 {
     (void)state;
     const char *seed =
@@ -328,7 +328,7 @@ static void damaged_documents_are_refused_or_read_but_never_more(void **state)
     random_seeded_init(&seeded, 99);
     struct json_pool *pool = json_pool_open();
     for (int round = 0; round < 20000; round++) {
-        /* Of its own size, so that the sanitizer sees a step beyond. */
+        /* Allocate the exact size, so that ASan detects overreads. */
         char *text = malloc(len);
         assert_non_null(text);
         memcpy(text, seed, len);
@@ -362,18 +362,18 @@ static void damaged_documents_are_refused_or_read_but_never_more(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(every_kind_is_read),
-        cmocka_unit_test(numbers_keep_every_digit),
-        cmocka_unit_test(what_is_not_json_is_refused_with_its_place),
-        cmocka_unit_test(a_zero_byte_is_no_end_of_text),
-        cmocka_unit_test(members_and_elements_are_walked_in_order),
-        cmocka_unit_test(a_row_is_read_in_one_call),
-        cmocka_unit_test(a_pool_serves_documents_of_all_sizes_in_turn),
-        cmocka_unit_test(depth_costs_no_stack),
-        cmocka_unit_test(concatenated_documents_come_one_by_one),
-        cmocka_unit_test(an_unfinished_first_document_is_incomplete),
-        cmocka_unit_test(a_scan_finds_the_same_end_in_any_pieces),
-        cmocka_unit_test(damaged_documents_are_refused_or_read_but_never_more),
+        cmocka_unit_test(test_value_kinds),
+        cmocka_unit_test(test_number_precision),
+        cmocka_unit_test(test_syntax_error_position),
+        cmocka_unit_test(test_embedded_nul),
+        cmocka_unit_test(test_iteration),
+        cmocka_unit_test(test_object_fields),
+        cmocka_unit_test(test_pool_reuse),
+        cmocka_unit_test(test_deep_nesting),
+        cmocka_unit_test(test_concatenated_documents),
+        cmocka_unit_test(test_incomplete_document),
+        cmocka_unit_test(test_chunked_scan),
+        cmocka_unit_test(test_corrupt_documents),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

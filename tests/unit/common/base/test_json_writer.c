@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* JSON writing: escapes, and commas and lines in the form that Doris's clients know. */
+/* Tests JSON escaping and formatting. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -18,7 +18,7 @@ static void strings_are(struct slice text, const char *want)
     buf_close(&out);
 }
 
-static void strings_are_escaped(void **state)
+static void test_escaping(void **state)
 {
     (void)state;
     strings_are(slice_str(""), "\"\"");
@@ -30,7 +30,7 @@ static void strings_are_escaped(void **state)
     strings_are(slice_str("\xC3\xA9\xF0\x9F\x98\x80"), "\"\xC3\xA9\xF0\x9F\x98\x80\"");
 }
 
-static void bytes_that_are_not_utf8_become_replacement_characters(void **state)
+static void test_invalid_utf8_replaced(void **state)
 {
     (void)state;
     strings_are(slice_str("a\xFFz"), "\"a\xEF\xBF\xBDz\"");
@@ -38,7 +38,7 @@ static void bytes_that_are_not_utf8_become_replacement_characters(void **state)
     strings_are(slice_str("\xC0\x80"), "\"\xEF\xBF\xBD\xEF\xBF\xBD\"");
 }
 
-static void write_answer(struct json_writer *writer)
+static void write_response(struct json_writer *writer)
 {
     json_writer_object(writer);
     json_writer_key(writer, "TxnId");
@@ -61,26 +61,26 @@ static void write_answer(struct json_writer *writer)
     json_writer_object_end(writer);
 }
 
-static void compact_answers_have_no_blanks(void **state)
+static void test_compact_output(void **state)
 {
     (void)state;
     struct buf out = BUF_INIT;
     struct json_writer writer;
     json_writer_init(&writer, &out, 0);
-    write_answer(&writer);
+    write_response(&writer);
     assert_string_equal(buf_cstr(&out), "{\"TxnId\":-7,\"Label\":\"a\\\"b\",\"Empty\":{},"
                                         "\"List\":[18446744073709551615,true,null,[]],"
                                         "\"Raw\":1.50}");
     buf_close(&out);
 }
 
-static void indented_answers_have_one_item_a_line(void **state)
+static void test_indented_output(void **state)
 {
     (void)state;
     struct buf out = BUF_INIT;
     struct json_writer writer;
     json_writer_init(&writer, &out, 4);
-    write_answer(&writer);
+    write_response(&writer);
     assert_string_equal(buf_cstr(&out), "{\n"
                                         "    \"TxnId\": -7,\n"
                                         "    \"Label\": \"a\\\"b\",\n"
@@ -96,7 +96,7 @@ static void indented_answers_have_one_item_a_line(void **state)
     buf_close(&out);
 }
 
-static void what_was_written_can_be_read(void **state)
+static void test_round_trip(void **state)
 {
     (void)state;
     char every[256];
@@ -117,11 +117,9 @@ static void what_was_written_can_be_read(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(strings_are_escaped),
-        cmocka_unit_test(bytes_that_are_not_utf8_become_replacement_characters),
-        cmocka_unit_test(compact_answers_have_no_blanks),
-        cmocka_unit_test(indented_answers_have_one_item_a_line),
-        cmocka_unit_test(what_was_written_can_be_read),
+        cmocka_unit_test(test_escaping),       cmocka_unit_test(test_invalid_utf8_replaced),
+        cmocka_unit_test(test_compact_output), cmocka_unit_test(test_indented_output),
+        cmocka_unit_test(test_round_trip),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

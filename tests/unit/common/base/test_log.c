@@ -33,7 +33,7 @@ static void remember(void *data, enum log_level level, const char *line)
         strcpy(seen->last, line);
 }
 
-static void a_line_has_time_level_part_and_event(void **state)
+static void test_line_format(void **state)
 {
     (void)state;
     struct seen seen = {0};
@@ -47,7 +47,7 @@ static void a_line_has_time_level_part_and_event(void **state)
     assert_string_equal(seen.last + 27, " WARN raft elected term=4 leader=2");
 }
 
-static void lines_below_the_level_are_dropped(void **state)
+static void test_level_filter(void **state)
 {
     (void)state;
     struct seen seen = {0};
@@ -64,7 +64,7 @@ static void lines_below_the_level_are_dropped(void **state)
     log_set_sink(NULL, NULL);
 }
 
-static void levels_have_names(void **state)
+static void test_level_parse(void **state)
 {
     (void)state;
     enum log_level level;
@@ -76,7 +76,7 @@ static void levels_have_names(void **state)
     assert_int_equal(log_level_parse("", &level), TG_INVALID);
 }
 
-static void line_breaks_inside_do_not_break_the_line(void **state)
+static void test_newlines_replaced(void **state)
 {
     (void)state;
     struct seen seen = {0};
@@ -95,7 +95,7 @@ static void line_breaks_inside_do_not_break_the_line(void **state)
     assert_string_equal(seen.last + len - 4, "z...");
 }
 
-static void quoting_escapes_and_cuts(void **state)
+static void test_quote(void **state)
 {
     (void)state;
     assert_string_equal(log_quote("a \"b\"\n\\\x01\xC3\xA9"),
@@ -122,7 +122,7 @@ static void *write_lines(void *data)
     return NULL;
 }
 
-static void lines_of_many_threads_stay_whole(void **state)
+static void test_concurrent_lines(void **state)
 {
     (void)state;
     struct seen seen = {0};
@@ -140,12 +140,9 @@ static void lines_of_many_threads_stay_whole(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_line_has_time_level_part_and_event),
-        cmocka_unit_test(lines_below_the_level_are_dropped),
-        cmocka_unit_test(levels_have_names),
-        cmocka_unit_test(line_breaks_inside_do_not_break_the_line),
-        cmocka_unit_test(quoting_escapes_and_cuts),
-        cmocka_unit_test(lines_of_many_threads_stay_whole),
+        cmocka_unit_test(test_line_format), cmocka_unit_test(test_level_filter),
+        cmocka_unit_test(test_level_parse), cmocka_unit_test(test_newlines_replaced),
+        cmocka_unit_test(test_quote),       cmocka_unit_test(test_concurrent_lines),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

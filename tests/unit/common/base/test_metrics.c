@@ -24,7 +24,7 @@ static void printed_has(const char *want)
     buf_close(&out);
 }
 
-static void counters_and_gauges_are_printed_with_their_labels(void **state)
+static void test_counters_and_gauges(void **state)
 {
     (void)state;
     const struct metric_label a[] = {{"table", "t1"}, {"state", "ok"}};
@@ -48,7 +48,7 @@ static void counters_and_gauges_are_printed_with_their_labels(void **state)
                 "queue -3\n");
 }
 
-static void the_same_name_and_labels_are_the_same_metric(void **state)
+static void test_registration_is_idempotent(void **state)
 {
     (void)state;
     const struct metric_label label = {"table", "t9"};
@@ -57,7 +57,7 @@ static void the_same_name_and_labels_are_the_same_metric(void **state)
                          metric_counter("same", "", NULL, 0));
 }
 
-static void histograms_are_cumulative(void **state)
+static void test_cumulative_histogram(void **state)
 {
     (void)state;
     static const struct metric_buckets buckets = {3, {10, 1000, 1000000}, 1e-6};
@@ -94,7 +94,7 @@ static void *add_many(void *data)
     return NULL;
 }
 
-static void no_update_of_many_threads_is_lost(void **state)
+static void test_concurrent_updates(void **state)
 {
     (void)state;
     struct metric *metrics[] = {
@@ -109,7 +109,7 @@ static void no_update_of_many_threads_is_lost(void **state)
     assert_int_equal(metric_value(metrics[1]), THREADS * ADDS);
 }
 
-static void what_finds_no_place_is_counted_and_harmless(void **state)
+static void test_registry_overflow(void **state)
 {
     (void)state;
     char text[METRIC_LABEL_BYTES + 1];
@@ -137,11 +137,11 @@ static void what_finds_no_place_is_counted_and_harmless(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(counters_and_gauges_are_printed_with_their_labels),
-        cmocka_unit_test(the_same_name_and_labels_are_the_same_metric),
-        cmocka_unit_test(histograms_are_cumulative),
-        cmocka_unit_test(no_update_of_many_threads_is_lost),
-        cmocka_unit_test(what_finds_no_place_is_counted_and_harmless),
+        cmocka_unit_test(test_counters_and_gauges),
+        cmocka_unit_test(test_registration_is_idempotent),
+        cmocka_unit_test(test_cumulative_histogram),
+        cmocka_unit_test(test_concurrent_updates),
+        cmocka_unit_test(test_registry_overflow),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

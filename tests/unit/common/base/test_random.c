@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Randomness: seeds repeat, bounds hold, the kernel's differs. */
+/* Tests the seeded and system random sources. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -10,7 +10,7 @@
 
 #include "common/base/random.h"
 
-static void a_seed_gives_the_same_numbers_for_ever(void **state)
+static void test_seed_is_stable(void **state)
 {
     (void)state;
     struct random_seeded a;
@@ -26,7 +26,7 @@ static void a_seed_gives_the_same_numbers_for_ever(void **state)
     assert_true(random_u64(&a.source) != random_u64(&b.source));
 }
 
-static void draws_below_a_bound_reach_every_value_evenly(void **state)
+static void test_uniform_below(void **state)
 {
     (void)state;
     struct random_seeded seeded;
@@ -41,7 +41,7 @@ static void draws_below_a_bound_reach_every_value_evenly(void **state)
         assert_true(random_below(&seeded.source, UINT64_MAX) < UINT64_MAX);
 }
 
-static void the_kernel_gives_something_else_each_time(void **state)
+static void test_system_source(void **state)
 {
     (void)state;
     uint8_t a[1000] = {0};
@@ -56,9 +56,9 @@ static void the_kernel_gives_something_else_each_time(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_seed_gives_the_same_numbers_for_ever),
-        cmocka_unit_test(draws_below_a_bound_reach_every_value_evenly),
-        cmocka_unit_test(the_kernel_gives_something_else_each_time),
+        cmocka_unit_test(test_seed_is_stable),
+        cmocka_unit_test(test_uniform_below),
+        cmocka_unit_test(test_system_source),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

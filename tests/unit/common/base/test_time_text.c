@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Time texts are read and printed to the microsecond. */
+/* Tests timestamp parsing and formatting. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -32,7 +32,7 @@ static void refused(const char *text, const char *reason)
         fail_msg("'%s' does not say '%s'", msg.text, reason);
 }
 
-static void texts_of_known_instants(void **state)
+static void test_known_timestamps(void **state)
 {
     (void)state;
     assert_true(parsed("1970-01-01T00:00:00Z") == 0);
@@ -43,18 +43,18 @@ static void texts_of_known_instants(void **state)
     assert_true(parsed("2000-02-29T23:59:59.999999Z") == UINT64_C(951868799999999));
     assert_true(parsed("1769860800500000") == UINT64_C(1769860800500000));
     assert_true(parsed("0") == 0);
-    /* The first minute of 1970 can be named from the east. */
+    /* The epoch with a positive offset. */
     assert_true(parsed("1970-01-01T01:00:00+01:00") == 0);
 }
 
-/* As query strings, shells and other languages hand them over. */
-static void texts_beside_rfc_3339_are_read(void **state)
+/* Variants produced by URLs, shells and other languages. */
+static void test_format_variants(void **state)
 {
     static const struct {
         const char *text;
         uint64_t us;
     } cases[] = {
-        {"2026-01-31T12:00:00 01:00", 1769857200000000}, /* a '+' that became a blank */
+        {"2026-01-31T12:00:00 01:00", 1769857200000000}, /* a URL-decoded '+' */
         {"2026-01-31 12:00:00.000002 01:00", 1769857200000002},
         {"2026-01-31T12:00:00 0100", 1769857200000000},
         {"2026-01-31T12:00:00+0100", 1769857200000000},            /* date +%FT%T%z */
@@ -69,7 +69,7 @@ static void texts_beside_rfc_3339_are_read(void **state)
         assert_int_equal(parsed(cases[i].text), cases[i].us);
 }
 
-static void texts_that_are_no_instant_are_refused_with_a_reason(void **state)
+static void test_invalid_timestamps(void **state)
 {
     (void)state;
     refused("", "neither RFC 3339");
@@ -90,16 +90,16 @@ static void texts_that_are_no_instant_are_refused_with_a_reason(void **state)
     refused("2026-01-31T12:00:00+24:00", "bad offset");
     refused("2026-01-31T12:00:00+01:60", "bad offset");
     refused("2026-01-31T12:00:00*01:00", "not RFC 3339");
-    refused("2026-01-31T12:00:00Zx", "behind its offset");
-    refused("2026-02-29T12:00:00Z", "not on the calendar");
-    refused("1900-02-29T12:00:00Z", "not on the calendar");
-    refused("2026-13-01T12:00:00Z", "not on the calendar");
-    refused("2026-00-01T12:00:00Z", "not on the calendar");
-    refused("2026-04-31T12:00:00Z", "not on the calendar");
-    refused("2026-01-00T12:00:00Z", "not on the calendar");
-    refused("2026-01-31T24:00:00Z", "not on the calendar");
-    refused("2026-01-31T12:60:00Z", "not on the calendar");
-    refused("2026-01-31T12:00:60Z", "not on the calendar");
+    refused("2026-01-31T12:00:00Zx", "trailing characters");
+    refused("2026-02-29T12:00:00Z", "out of range");
+    refused("1900-02-29T12:00:00Z", "out of range");
+    refused("2026-13-01T12:00:00Z", "out of range");
+    refused("2026-00-01T12:00:00Z", "out of range");
+    refused("2026-04-31T12:00:00Z", "out of range");
+    refused("2026-01-00T12:00:00Z", "out of range");
+    refused("2026-01-31T24:00:00Z", "out of range");
+    refused("2026-01-31T12:60:00Z", "out of range");
+    refused("2026-01-31T12:00:60Z", "out of range");
     refused("1969-12-31T23:59:59Z", "before 1970");
     refused("1970-01-01T00:00:00+00:01", "before 1970");
     refused("9999-01-01T00:00:00Z", "too large");
@@ -108,7 +108,7 @@ static void texts_that_are_no_instant_are_refused_with_a_reason(void **state)
     assert_true(parsed("4503599627370495") == (UINT64_C(1) << 52) - 1);
 }
 
-static void printing_and_parsing_agree_with_the_system_calendar(void **state)
+static void test_matches_libc(void **state)
 {
     (void)state;
     struct random_seeded seeded;
@@ -128,7 +128,7 @@ static void printing_and_parsing_agree_with_the_system_calendar(void **state)
     }
 }
 
-static void every_day_of_a_long_cycle_is_right(void **state)
+static void test_every_day(void **state)
 {
     (void)state;
     for (uint64_t day = 0; day < 51800; day++) {
@@ -138,7 +138,7 @@ static void every_day_of_a_long_cycle_is_right(void **state)
     }
 }
 
-static void even_nonsense_fits_into_the_text(void **state)
+static void test_print_out_of_range(void **state)
 {
     (void)state;
     char text[TIME_TEXT_SIZE];
@@ -149,12 +149,9 @@ static void even_nonsense_fits_into_the_text(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(texts_of_known_instants),
-        cmocka_unit_test(texts_beside_rfc_3339_are_read),
-        cmocka_unit_test(texts_that_are_no_instant_are_refused_with_a_reason),
-        cmocka_unit_test(printing_and_parsing_agree_with_the_system_calendar),
-        cmocka_unit_test(every_day_of_a_long_cycle_is_right),
-        cmocka_unit_test(even_nonsense_fits_into_the_text),
+        cmocka_unit_test(test_known_timestamps),   cmocka_unit_test(test_format_variants),
+        cmocka_unit_test(test_invalid_timestamps), cmocka_unit_test(test_matches_libc),
+        cmocka_unit_test(test_every_day),          cmocka_unit_test(test_print_out_of_range),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

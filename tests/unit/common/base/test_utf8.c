@@ -26,7 +26,7 @@ static size_t encode(uint32_t point, char out[4])
     return n;
 }
 
-static void every_code_point_but_surrogates_is_valid(void **state)
+static void test_all_code_points(void **state)
 {
     (void)state;
     for (uint32_t point = 0; point < 0x120000; point++) {
@@ -40,7 +40,7 @@ static void every_code_point_but_surrogates_is_valid(void **state)
     }
 }
 
-static void malformed_forms_are_refused_anywhere(void **state)
+static void test_malformed_sequences(void **state)
 {
     (void)state;
     const char *const bad[] = {"\x80",
@@ -67,7 +67,7 @@ static void malformed_forms_are_refused_anywhere(void **state)
     }
 }
 
-static void characters_are_counted(void **state)
+static void test_character_count(void **state)
 {
     (void)state;
     const char *text = "a\xC3\xA9\xF0\x9F\x98\x80\xFFz";
@@ -79,9 +79,9 @@ static void characters_are_counted(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(every_code_point_but_surrogates_is_valid),
-        cmocka_unit_test(malformed_forms_are_refused_anywhere),
-        cmocka_unit_test(characters_are_counted),
+        cmocka_unit_test(test_all_code_points),
+        cmocka_unit_test(test_malformed_sequences),
+        cmocka_unit_test(test_character_count),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -11,7 +11,7 @@
 #include "common/base/err.h"
 #include "common/base/uuid.h"
 
-static void random_bytes_become_a_version_4_text(void **state)
+static void test_version_4(void **state)
 {
     (void)state;
     uint8_t bytes[16];
@@ -26,7 +26,7 @@ static void random_bytes_become_a_version_4_text(void **state)
     assert_string_equal(text, "00000000-0000-4000-8000-000000000000");
 }
 
-static void text_comes_back_in_either_case(void **state)
+static void test_round_trip(void **state)
 {
     (void)state;
     struct uuid a;
@@ -41,7 +41,7 @@ static void text_comes_back_in_either_case(void **state)
     assert_false(uuid_equal(&a, &b));
 }
 
-static void other_texts_are_refused(void **state)
+static void test_invalid_text(void **state)
 {
     (void)state;
     const char *const bad[] = {"",
@@ -65,9 +65,9 @@ static void other_texts_are_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(random_bytes_become_a_version_4_text),
-        cmocka_unit_test(text_comes_back_in_either_case),
-        cmocka_unit_test(other_texts_are_refused),
+        cmocka_unit_test(test_version_4),
+        cmocka_unit_test(test_round_trip),
+        cmocka_unit_test(test_invalid_text),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
