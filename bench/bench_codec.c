@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How fast blocks are encoded and decoded, and how small they get: a generated table of 17 columns
- * in the shape of the Star Schema Benchmark's lineorder, and string columns of many distinct
- * values. Arguments: rows (default 524288), rows of a block (8192), rounds (5). */
+/* Measures block encoding and decoding speed and size, on a table shaped like the Star Schema
+ * Benchmark's lineorder and on high-cardinality strings.
+ *
+ *   bench_codec [ROWS=524288] [ROWS_PER_BLOCK=8192] [ROUNDS=5] */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -65,7 +66,7 @@ static const char *const shipmodes[] = {"AIR", "FOB", "MAIL", "RAIL", "REG AIR",
 
 static uint64_t random_state = 42;
 
-/* Marsaglia's xorshift*: good enough for made-up prices. */
+/* xorshift* (Marsaglia, Vigna). */
 static uint64_t below(uint64_t bound)
 {
     random_state ^= random_state >> 12;
@@ -83,7 +84,7 @@ static double now(void)
 
 static void add_number(struct vector *vector, int64_t value)
 {
-    TG_CHECK(vector_append_fixed(vector, &value) == 0); /* little-endian: the low bytes count */
+    TG_CHECK(vector_append_fixed(vector, &value) == 0); /* little-endian: uses the low bytes */
 }
 
 static void add_text(struct vector *vector, const char *text)
@@ -192,7 +193,7 @@ static void measure(const char *name, struct vector *vectors, uint32_t count, ui
     block_decoder_close(decoder);
 }
 
-static void print_head(const char *what)
+static void print_header(const char *what)
 {
     printf("\n%-14s %7s %7s %9s %7s %9s %7s %8s\n", what, "plain", "block", "encode", "", "decode",
            "", "");
@@ -200,7 +201,7 @@ static void print_head(const char *what)
            "ns/row", "Mrows/s");
 }
 
-/* Strings that a dictionary does not help. */
+/* Strings that do not benefit from dictionary encoding. */
 static void make_string(int shape, uint32_t row, char out[STRING_MAX])
 {
     switch (shape) {
@@ -227,30 +228,30 @@ int main(int argc, char **argv)
     uint32_t block_rows = argc > 2 ? (uint32_t)strtoul(argv[2], NULL, 10) : BLOCK_ROWS;
     int rounds = argc > 3 ? (int)strtol(argv[3], NULL, 10) : ROUNDS;
     if (rows == 0 || rows > ROWS || block_rows == 0 || block_rows > BLOCK_ROWS_MAX || rounds < 1) {
-        fprintf(stderr, "bench_codec [rows 1..%d] [rows of a block] [rounds]\n", ROWS);
+        fprintf(stderr, "usage: bench_codec [ROWS (1..%d)] [ROWS_PER_BLOCK] [ROUNDS]\n", ROWS);
         return 2;
     }
     struct vector vectors[LINEORDER_COLUMNS];
     for (int i = 0; i < LINEORDER_COLUMNS; i++)
         vector_init(&vectors[i], lineorder[i].type);
     fill_lineorder(vectors, rows);
-    print_head("table");
+    print_header("table");
     measure("lineorder", vectors, LINEORDER_COLUMNS, block_rows, rounds);
-    /* The same without its two strings. */
+    /* The same table without its two string columns. */
     struct vector numbers[LINEORDER_COLUMNS];
     uint32_t number_count = 0;
     for (int i = 0; i < LINEORDER_COLUMNS; i++)
         if (vectors[i].width > 0)
             numbers[number_count++] = vectors[i];
     measure("its numbers", numbers, number_count, block_rows, rounds);
-    print_head("column");
+    print_header("column");
     for (int i = 0; i < LINEORDER_COLUMNS; i++) {
         measure(lineorder[i].name, &vectors[i], 1, block_rows, rounds);
         vector_close(&vectors[i]);
     }
 
-    static const char *const shapes[] = {"name-0000001", "hex 32", "e-mail", "4,000 words"};
-    print_head("strings");
+    static const char *const shapes[] = {"name-0000001", "hex 32", "e-mail", "4,000 args"};
+    print_header("strings");
     for (int shape = 0; shape < 4; shape++) {
         struct vector strings;
         vector_init(&strings, (struct column_type){.kind = TYPE_STRING});

@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Bulk loads, visible, in MB/s (10^6 bytes of text), rows/s and processor time for a megabyte: CSV
- * with one and three replicas, JSON lines with one; beside them a bare loop on one thread that
- * splits the same bytes into fields, compresses them with LZ4 in 64 KiB pieces and writes those to
- * a file with a sync every 16 MB. Three rounds in turn.
+/* Measures bulk loads until visible: MB/s (10^6 input bytes), rows/s and CPU time per MB, in three
+ * interleaved rounds.
  *
  *   bench_ingest CLUSTER_DIR [MEGABYTES] [csv1,csv3,json1,bare,memory]
  *
- * "memory" is a longer load into one bucket with one replica, ten times the megabytes, which tells
- * the most memory of its own (RssAnon + RssShmem) that the participant had meanwhile. */
+ * The digit is the replica count. "bare" is a single-threaded baseline that splits fields,
+ * compresses 64 KiB chunks with LZ4 and syncs a file every 16 MB. "memory" loads ten times the size
+ * into one bucket and reports the participant's peak RssAnon + RssShmem. */
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -55,7 +54,7 @@ static void bare_loop(const struct buf *body, const char *dir)
                 (double)body->len / 1e6 / seconds, seconds, fields, written);
 }
 
-/* A body that is sent several times over. */
+/* A request body that repeats a buffer. */
 struct repeated {
     const struct buf *body;
     size_t at;
@@ -80,7 +79,7 @@ struct job {
     const char *name;
     const struct buf *body;
     const char *format;
-    uint64_t rows; /* of the body */
+    uint64_t rows; /* repetitions of the body */
     unsigned times;
     unsigned replicas;
     unsigned buckets;

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads: full scans as text over HTTP, of the newest version and as of one, in rows/s; and gets by
- * key at 1 and 8 clients, of the newest version and as of a time: gets/s, p50, p99. Beside each the
- * nodes' processor time for a row or get.
+/* Measures full scans (rows/s) and gets with 1 and 8 clients (gets/s, p50, p99), for the latest
+ * version and as of an earlier point, with the nodes' CPU time per row or get.
  *
  *   bench_read CLUSTER_DIR [ROWS] [SECONDS] */
 #include <pthread.h>
@@ -41,7 +40,7 @@ static void *run(void *data)
                  row % 4 + 1, c->as_of);
         bench_request(http, "GET", target, NULL, NULL, 0, &reply);
         if (reply.body.len == 0)
-            bench_die("row %lu is not there", row);
+            bench_die("row %lu not found", row);
         http_reply_close(&reply);
         bench_samples_add(&c->samples, bench_now_s() - begin);
     }
@@ -65,7 +64,7 @@ static void gets(const struct bench_cluster *cluster, uint64_t rows, unsigned cl
                                   .rows = rows,
                                   .until = usage.at_s + seconds};
         if (pthread_create(&list[i].thread, NULL, run, &list[i]) != 0)
-            bench_die("no more threads");
+            bench_die("cannot create a thread");
     }
     for (unsigned i = 0; i < clients; i++) {
         pthread_join(list[i].thread, NULL);
@@ -103,7 +102,7 @@ static void scan(const struct bench_cluster *cluster, struct client *http, const
     for (size_t i = 0; i < reply.body.len; i++)
         lines += reply.body.data[i] == '\n';
     if (lines != rows)
-        bench_die("scan gave %lu rows instead of %lu", lines, rows);
+        bench_die("scan returned %lu rows, expected %lu", lines, rows);
     bench_print("scan", "\"what\":\"%s\",\"rows\":%lu,\"rows_per_s\":%.0f,\"mb_per_s\":%.1f%s",
                 name, rows, (double)rows / seconds, (double)reply.body.len / 1e6 / seconds, costs);
     http_reply_close(&reply);
@@ -136,7 +135,7 @@ int main(int argc, char **argv)
     buf_close(&body);
     bench_request(participant, "GET", "/api/bench/reads/_scan?limit=1", NULL, NULL, 0, &reply);
     if (http_reply_header(&reply, "X-Tidegate-As-Of", status, sizeof status) != 0)
-        bench_die("a read does not say as of when it is");
+        bench_die("the response has no as-of header");
     snprintf(as_of, sizeof as_of, "&as_of=%s", status);
     http_reply_close(&reply);
     for (unsigned round = 0; round < ROUNDS; round++) {

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Small two-phase loads: 100 rows each, three replicas, loaded, precommitted, committed and
- * visible: loads/s, the p50 and p99 of a whole load, and the processor time that one costs. Three
- * rounds over all numbers of clients, so that a slow minute is seen in all of them.
+/* Measures two-phase loads of 100 rows with three replicas, until visible: loads/s, p50, p99 and
+ * CPU time per load. Three interleaved rounds spread noise over all client counts.
  *
- *   bench_small CLUSTER_DIR [SECONDS] [CLIENTS,…]   by default 3 seconds and 1,8,32 clients */
+ *   bench_small CLUSTER_DIR [SECONDS=3] [CLIENTS=1,8,32] */
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -65,8 +64,8 @@ static void *run(void *data)
     return NULL;
 }
 
-static void round_of(const struct bench_cluster *cluster, unsigned clients, unsigned round,
-                     double seconds)
+static void run_round(const struct bench_cluster *cluster, unsigned clients, unsigned round,
+                      double seconds)
 {
     static struct worker list[CLIENTS_MAX];
     struct bench_samples all = {0};
@@ -82,7 +81,7 @@ static void round_of(const struct bench_cluster *cluster, unsigned clients, unsi
                                   .round = round,
                                   .until = usage.at_s + seconds};
         if (pthread_create(&list[i].thread, NULL, run, &list[i]) != 0)
-            bench_die("no more threads");
+            bench_die("cannot create a thread");
     }
     for (unsigned i = 0; i < clients; i++) {
         pthread_join(list[i].thread, NULL);
@@ -118,7 +117,7 @@ int main(int argc, char **argv)
          one = strtok(NULL, ",")) {
         counts[count] = (unsigned)strtoul(one, NULL, 10);
         if (counts[count] == 0 || counts[count] > CLIENTS_MAX)
-            bench_die("between 1 and %d clients, not %s", CLIENTS_MAX, one);
+            bench_die("expected 1 to %d clients, got %s", CLIENTS_MAX, one);
         count++;
     }
     struct client *coordinator = bench_connect(cluster.coordinators[0].http);
@@ -126,6 +125,6 @@ int main(int argc, char **argv)
     client_close(coordinator);
     for (unsigned round = 0; round < ROUNDS; round++)
         for (unsigned i = 0; i < count; i++)
-            round_of(&cluster, counts[i], round, seconds);
+            run_round(&cluster, counts[i], round, seconds);
     return 0;
 }

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The stages of a bulk CSV load on one thread, without network and disk: copying the body into the
- * splitter's chunks, splitting, conversion, routing to tablets with sorting and encoding; and of a
- * read: rows to text. Thread time in ns a row, the least of the rounds, which a busy machine
- * disturbs least.
+/* Measures each stage of a CSV load (copy, split, convert, route with sort and encode) and result
+ * formatting, on one thread without I/O. Reports thread CPU time in ns per row, taking the fastest
+ * round to reduce noise.
  *
  *   bench_stages [MEGABYTES] [ROUNDS] [BUCKETS] */
 #include <malloc.h>
@@ -201,7 +200,7 @@ int main(int argc, char **argv)
     double sum = 0;
     uint64_t made = 0;
 
-    /* As the participant does. */
+    /* Same settings as the participant. */
     mallopt(M_MMAP_THRESHOLD, 64 << 20);
     mallopt(M_TRIM_THRESHOLD, 128 << 20);
     size_t bytes = (argc > 1 ? strtoull(argv[1], NULL, 10) : 50) * 1000000;
@@ -224,7 +223,7 @@ int main(int argc, char **argv)
         }
     }
     if (pipeline.rows != made)
-        bench_die("%lu rows became %lu", made, pipeline.rows);
+        bench_die("expected %lu rows, got %lu", made, pipeline.rows);
     for (unsigned s = 0; s < STAGES; s++) {
         bench_print("stage", "\"what\":\"%s\",\"ns_per_row\":%.1f,\"mb_per_s\":%.0f",
                     stage_names[s], best[s] * 1e9 / (double)made, (double)body.len / 1e6 / best[s]);

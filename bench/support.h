@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the benchmarks share: the cluster's nodes, time, percentiles, HTTP with credentials, and
- * generated rows.
+/* Benchmark helpers: cluster discovery, timing, percentiles, HTTP and data generation.
  *
- * Rows look like an order book's lines: 17 columns, about 113 bytes of CSV, the same on every
- * machine for the same seed. */
+ * Generated rows are deterministic order lines of 17 columns, about 113 bytes as CSV. */
 #ifndef TG_BENCH_SUPPORT_H
 #define TG_BENCH_SUPPORT_H
 
@@ -11,8 +9,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "common/base/buf.h"
 #include "client/client.h"
+#include "common/base/buf.h"
 
 double bench_now_s(void);
 
@@ -29,28 +27,27 @@ struct bench_cluster {
     struct bench_node coordinators[BENCH_NODES_MAX];
     struct bench_node participants[BENCH_NODES_MAX];
 };
-/* Dies if there is none in dir, or no node of either kind. */
+/* Exits unless dir holds a cluster with both kinds of node. */
 void bench_cluster_read(const char *dir, struct bench_cluster *cluster);
 
-/* What the nodes have cost at some moment; the difference of two is what the time between cost. */
+/* A sample of cumulative CPU usage. */
 struct bench_usage {
     double at_s;
     double coordinator_cpu_s, participant_cpu_s; /* user and system time, all nodes */
     double client_cpu_s;                         /* of the benchmark itself */
 };
 void bench_usage_take(const struct bench_cluster *cluster, struct bench_usage *usage);
-/* Appends cpu_us, and of it cpu_us_coordinators and _participants, and cpu_us_client, of one
- * operation since `begin`. cpu_us is the sum of the nodes, without the client. Ticks of 10 ms:
- * meaningful over tenths of seconds. */
+/* Appends the CPU time per operation since `begin`: cpu_us (all nodes), cpu_us_coordinators,
+ * cpu_us_participants and cpu_us_client. The underlying counters have a resolution of 10 ms. */
 void bench_usage_print(const struct bench_cluster *cluster, const struct bench_usage *begin,
                        double operations, char *out, size_t cap);
 /* Appends ,"own_mb_coordinator":…,"own_mb_participant":…: the largest of each kind. */
 void bench_memory_print(const struct bench_cluster *cluster, char *out, size_t cap);
 
-/* Watches the own memory of one process from a thread, every few milliseconds. */
+/* Samples the private memory of a process every few milliseconds, on a thread. */
 struct bench_watch;
 struct bench_watch *bench_watch_start(long pid);
-/* The largest that was seen, in bytes. */
+/* Stops sampling and returns the peak in bytes. */
 uint64_t bench_watch_end(struct bench_watch *watch);
 
 struct bench_samples {
@@ -58,26 +55,24 @@ struct bench_samples {
     size_t count, capacity;
 };
 void bench_samples_add(struct bench_samples *samples, double value);
-/* p in 0..1; sorts. 0 without samples. */
+/* Sorts the samples and returns percentile p (0..1), or 0 if there are none. */
 double bench_samples_percentile(struct bench_samples *samples, double p);
 void bench_samples_close(struct bench_samples *samples);
 
-/* Prints "bench: <words>" and ends the program with status 1. */
+/* Prints the message and exits with status 1. */
 _Noreturn void bench_die(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 struct client *bench_connect(const char *address);
-/* Sends with root's credentials; dies unless the status is 200. The reply is the caller's to close.
- */
+/* Sends a request as root and exits unless the status is 200. The caller closes the reply. */
 void bench_request(struct client *client, const char *method, const char *target,
                    const char *headers, const void *body, size_t len, struct http_reply *reply);
-/* The same with a body made in pieces, as client_request_chunked wants it. */
-void bench_upload(struct client *client, const char *target,
-                           const char *headers,
-                           long (*produce)(void *data, void *bytes, size_t cap), void *data,
-                           struct http_reply *reply);
-/* The text of a string or number field of a flat JSON answer, into out. Dies if it is not there. */
+/* Like bench_request, for a PUT with a streamed body. */
+void bench_upload(struct client *client, const char *target, const char *headers,
+                  long (*produce)(void *data, void *bytes, size_t cap), void *data,
+                  struct http_reply *reply);
+/* Copies a top-level string or number from a JSON response. Exits if it is missing. */
 void bench_field(const struct http_reply *reply, const char *name, char *out, size_t cap);
-/* POST of a statement to a coordinator; dies if it fails. */
+/* Runs a statement. Exits on failure. */
 void bench_sql(struct client *coordinator, const char *db, const char *statement);
 
 /* CREATE TABLE bench.<name> for the generated rows. */
@@ -88,10 +83,10 @@ void bench_rows(uint64_t first, uint64_t count, struct buf *out);
 /* The same as JSON lines with the table's column names. */
 void bench_rows_json(uint64_t first, uint64_t count, struct buf *out);
 
-/* One result: a JSON line on standard output, for people and programs alike. */
+/* Prints one result as a JSON line. */
 void bench_print(const char *name, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* Memory of a process that is its own (RssAnon + RssShmem), in bytes; 0 if unknown. */
-uint64_t bench_own_memory(long pid);
+/* Returns the private memory (RssAnon + RssShmem) of a process in bytes, or 0 if unknown. */
+uint64_t bench_private_memory(long pid);
 
 #endif

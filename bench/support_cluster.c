@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The nodes of the cluster under measurement, and what they cost: processor time and own memory. */
+/* Finds the nodes of the cluster under test and measures their CPU time and memory. */
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -37,7 +37,7 @@ void bench_cluster_read(const char *dir, struct bench_cluster *cluster)
         bench_die("the cluster in %s has no nodes", dir);
 }
 
-/* User and system time of a process that runs, in seconds; 0 if unknown. */
+/* Returns user plus system time in seconds, or 0 if unknown. */
 static double cpu_of(long pid)
 {
     char path[64];
@@ -51,7 +51,7 @@ static double cpu_of(long pid)
     size_t len = fread(line, 1, sizeof line - 1, file);
     fclose(file);
     line[len] = 0;
-    /* Behind the program's name, which may hold anything. */
+    /* Skip the command name, which may contain any character. */
     const char *rest = strrchr(line, ')');
     if (rest == NULL || sscanf(rest + 1, " %*c %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %lu %lu",
                                &user, &system) != 2)
@@ -95,7 +95,7 @@ void bench_usage_print(const struct bench_cluster *cluster, const struct bench_u
              client * scale);
 }
 
-uint64_t bench_own_memory(long pid)
+uint64_t bench_private_memory(long pid)
 {
     char path[64];
     char line[256];
@@ -118,7 +118,7 @@ static double largest_mb(const struct bench_node *nodes, unsigned count)
     uint64_t largest = 0;
 
     for (unsigned i = 0; i < count; i++) {
-        uint64_t bytes = bench_own_memory(nodes[i].pid);
+        uint64_t bytes = bench_private_memory(nodes[i].pid);
         if (bytes > largest)
             largest = bytes;
     }
@@ -147,7 +147,7 @@ static void *watch(void *data)
     struct timespec pause = {.tv_nsec = WATCH_NS};
 
     while (!atomic_load(&w->stop)) {
-        uint64_t bytes = bench_own_memory(w->pid);
+        uint64_t bytes = bench_private_memory(w->pid);
         if (bytes > w->largest)
             w->largest = bytes;
         nanosleep(&pause, NULL);
@@ -163,7 +163,7 @@ struct bench_watch *bench_watch_start(long pid)
         bench_die("out of memory");
     w->pid = pid;
     if (pthread_create(&w->thread, NULL, watch, w) != 0)
-        bench_die("no more threads");
+        bench_die("cannot create a thread");
     return w;
 }
 

@@ -13,7 +13,8 @@ struct client *bench_connect(const char *address)
     struct client *client;
     struct tg_errmsg msg = {{0}};
 
-    struct client_options client_options = {.url = address, .timeout_ms = 600000, .user = "root", .password = ""};
+    struct client_options client_options = {
+        .url = address, .timeout_ms = 600000, .user = "root", .password = ""};
     if (client_open(&client_options, &client, &msg) != 0)
         bench_die("cannot connect to %s: %s", address, msg.text);
     return client;
@@ -36,9 +37,8 @@ void bench_request(struct client *client, const char *method, const char *target
     expect_ok(method, target, reply);
 }
 
-void bench_upload(struct client *client, const char *target,
-                           const char *headers, long (*produce)(void *, void *, size_t), void *data,
-                           struct http_reply *reply)
+void bench_upload(struct client *client, const char *target, const char *headers,
+                  long (*produce)(void *, void *, size_t), void *data, struct http_reply *reply)
 {
     struct tg_errmsg msg = {{0}};
 

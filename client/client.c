@@ -226,7 +226,8 @@ int client_open(const struct client_options *options, struct client **out, struc
     const char *path = split_url(options->url, initial.address);
 
     if (path == NULL || path[*path == '/'] != '\0' || strchr(options->url, '@') != NULL)
-        return tg_fail(msg, TG_INVALID, "'%s' is not host:port or [IPv6 address]:port", options->url);
+        return tg_fail(msg, TG_INVALID, "'%s' is not host:port or [IPv6 address]:port",
+                       options->url);
     struct client *client = malloc(sizeof *client);
     if (client == NULL)
         return out_of_memory(msg);
@@ -277,13 +278,15 @@ static bool set_method(struct client *client, const struct request *request)
     if (strcmp(request->method, "GET") == 0 && request->len == 0)
         return true;
     const char *body = request->len > 0 ? request->body : "";
-    return SET(client, POSTFIELDSIZE_LARGE, (curl_off_t)request->len) && SET(client, POSTFIELDS, body);
+    return SET(client, POSTFIELDSIZE_LARGE, (curl_off_t)request->len) &&
+           SET(client, POSTFIELDS, body);
 }
 
 static int transfer_error(struct client *client, CURLcode code)
 {
     const struct request *request = &client->request;
-    const char *reason = client->curl_error[0] != '\0' ? client->curl_error : curl_easy_strerror(code);
+    const char *reason =
+        client->curl_error[0] != '\0' ? client->curl_error : curl_easy_strerror(code);
     long os_error = 0;
 
     switch (code) {
@@ -296,7 +299,8 @@ static int transfer_error(struct client *client, CURLcode code)
         return tg_fail(request->msg, TG_UNREACHABLE, "cannot connect to %s: %s", request->peer,
                        os_error != 0 ? strerror((int)os_error) : reason);
     default:
-        return tg_fail(request->msg, TG_CLOSED, "incomplete response from %s: %s", request->peer, reason);
+        return tg_fail(request->msg, TG_CLOSED, "incomplete response from %s: %s", request->peer,
+                       reason);
     }
 }
 
@@ -332,7 +336,8 @@ static int follow_redirect(struct client *client)
     curl_easy_getinfo(client->curl, CURLINFO_REDIRECT_URL, &location);
     const char *target = location != NULL ? split_url(location, request->peer) : NULL;
     if (target == NULL)
-        return tg_fail(request->msg, TG_CLOSED, "redirect from %s has no valid Location", request->peer);
+        return tg_fail(request->msg, TG_CLOSED, "redirect from %s has no valid Location",
+                       request->peer);
     if (request->source_used)
         return tg_fail(request->msg, TG_CANCELED,
                        "redirected to %s after the upload had started; use that address directly",
@@ -344,7 +349,8 @@ static int perform(struct client *client, const struct request *request, const c
                    const char *headers)
 {
     /* A header without a value suppresses the one that libcurl would add. */
-    const char *defaults = request->source != NULL ? "Expect: 100-continue" : "Expect:\nContent-Type:\nAccept:";
+    const char *defaults =
+        request->source != NULL ? "Expect: 100-continue" : "Expect:\nContent-Type:\nAccept:";
     struct curl_slist *list = NULL;
 
     *request->reply = (struct http_reply){0};
@@ -354,7 +360,8 @@ static int perform(struct client *client, const struct request *request, const c
                  SET(client, HTTPHEADER, list) && set_method(client, request);
     int err = ready ? transfer(client, target) : out_of_memory(request->msg);
     for (int hops = 0; err == 0 && request->reply->status == 307 && !client->no_redirects; hops++)
-        err = hops < CLIENT_REDIRECTS_MAX ? follow_redirect(client)
+        err = hops < CLIENT_REDIRECTS_MAX
+                  ? follow_redirect(client)
                   : tg_fail(request->msg, TG_LIMIT, "too many redirects from %s", client->address);
     curl_slist_free_all(list);
     return err;
@@ -364,15 +371,18 @@ int client_request(struct client *client, const char *method, const char *target
                    const char *headers, const void *body, size_t len, struct http_reply *reply,
                    struct tg_errmsg *msg)
 {
-    struct request request = {.method = method, .body = body, .len = len, .reply = reply, .msg = msg};
+    struct request request = {
+        .method = method, .body = body, .len = len, .reply = reply, .msg = msg};
 
     return perform(client, &request, target, headers);
 }
 
 int client_upload(struct client *client, const char *target, const char *headers,
-                  client_source *source, void *data, struct http_reply *reply, struct tg_errmsg *msg)
+                  client_source *source, void *data, struct http_reply *reply,
+                  struct tg_errmsg *msg)
 {
-    struct request request = {.method = "PUT", .source = source, .data = data, .reply = reply, .msg = msg};
+    struct request request = {
+        .method = "PUT", .source = source, .data = data, .reply = reply, .msg = msg};
 
     return perform(client, &request, target, headers);
 }
@@ -380,29 +390,30 @@ int client_upload(struct client *client, const char *target, const char *headers
 int client_download(struct client *client, const char *target, client_sink *sink, void *data,
                     struct http_reply *reply, struct tg_errmsg *msg)
 {
-    struct request request = {.method = "GET", .sink = sink, .data = data, .reply = reply, .msg = msg};
+    struct request request = {
+        .method = "GET", .sink = sink, .data = data, .reply = reply, .msg = msg};
 
     return perform(client, &request, target, NULL);
 }
 
 /* ---- envelopes ---- */
 
-/* Before it stands what programs look for ("errCode = 2"), behind it what people read. */
+/* Doris error messages have the form "errCode = 2, detailMessage = TEXT". */
 #define DETAIL "detailMessage = "
 
-static int refused(const struct json_value *root, const struct json_value *data,
-                   struct tg_errmsg *msg)
+static int envelope_error(const struct json_value *root, const struct json_value *data,
+                          struct tg_errmsg *msg)
 {
     struct slice text = json_value_text(data);
 
     if (text.len == 0)
         text = json_value_text(json_value_get(root, "msg"));
     if (text.len == 0)
-        return tg_fail(msg, TG_REFUSED, "it was refused, and the answer does not say why");
-    const uint8_t *sentence = memmem(text.data, text.len, DETAIL, sizeof DETAIL - 1);
-    if (sentence != NULL) {
-        sentence += sizeof DETAIL - 1;
-        text = slice_of(sentence, (size_t)(text.data + text.len - sentence));
+        return tg_fail(msg, TG_REFUSED, "the request failed without an error message");
+    const uint8_t *detail = memmem(text.data, text.len, DETAIL, sizeof DETAIL - 1);
+    if (detail != NULL) {
+        detail += sizeof DETAIL - 1;
+        text = slice_of(detail, (size_t)(text.data + text.len - detail));
     }
     return tg_fail(msg, TG_REFUSED, "%.*s", (int)(text.len < 400 ? text.len : 400),
                    (const char *)text.data);
@@ -416,10 +427,10 @@ int client_envelope(const struct http_reply *reply, struct json_doc **doc,
     bool is_json = json_doc_parse(reply->body.data, reply->body.len, NULL, doc, NULL) == 0;
     if (!is_json && reply->status == 404)
         return tg_fail(msg, TG_UNSUPPORTED,
-                       "who answers there does not know this request (HTTP status 404): it wants "
-                       "a coordinator's HTTP address, which a participant's is not");
+                       "unknown route (HTTP status 404); this command needs a coordinator's HTTP "
+                       "address, not a participant's");
     if (!is_json)
-        return tg_fail(msg, TG_CORRUPT, "HTTP status %d, and the answer is not JSON: %.*s",
+        return tg_fail(msg, TG_CORRUPT, "unexpected non-JSON response with HTTP status %d: %.*s",
                        reply->status, (int)(reply->body.len < 200 ? reply->body.len : 200),
                        reply->body.len > 0 ? (const char *)reply->body.data : "");
     const struct json_value *root = json_doc_root(*doc);
@@ -427,7 +438,7 @@ int client_envelope(const struct http_reply *reply, struct json_doc **doc,
     *data = json_value_get(root, "data");
     if (code != NULL && slice_equal_str(json_value_text(code), "0"))
         return 0;
-    int err = refused(root, *data, msg);
+    int err = envelope_error(root, *data, msg);
     json_doc_close(*doc);
     *doc = NULL;
     *data = NULL;

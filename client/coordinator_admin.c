@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Orders about coordinators over HTTP. */
+/* Admin commands for coordinator membership. */
 #include "client/coordinator_admin.h"
 
 #include <inttypes.h>
@@ -9,16 +9,9 @@
 #include <time.h>
 
 #include "common/base/address.h"
+#include "common/base/clock.h"
 
-static uint64_t now_ms(void)
-{
-    struct timespec now;
-
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
-static void rest(void)
+static void sleep_step(void)
 {
     struct timespec pause = {.tv_nsec = COORDINATOR_ADMIN_STEP_MS * 1000000L};
 
@@ -40,7 +33,8 @@ static int add_target(const char *text, struct buf *target, struct tg_errmsg *ms
     char end;
 
     bool ipv6 = strchr(text, '[') != NULL;
-    if (sscanf(text, ipv6 ? "%lu=%254[^]]]:%u:%u:%u%c" : "%lu=%254[^:]:%u:%u:%u%c", &id, host, &raft, &rpc, &http, &end) != 5 ||
+    if (sscanf(text, ipv6 ? "%lu=%254[^]]]:%u:%u:%u%c" : "%lu=%254[^:]:%u:%u:%u%c", &id, host,
+               &raft, &rpc, &http, &end) != 5 ||
         raft > 65535 || rpc > 65535 || http > 65535)
         return tg_fail(msg, TG_INVALID, "'%s' is not ID=HOST:RAFT_PORT:RPC_PORT:HTTP_PORT", text);
     if (ipv6)
@@ -88,24 +82,24 @@ static bool is_done(const struct json_value *data, const char *verb, uint64_t id
 {
     uint64_t leader = client_json_uint(data, "leader");
     struct json_iter iter;
-    const struct json_value *one;
+    const struct json_value *coordinator;
 
     if (strcmp(verb, "transfer") == 0)
         return id != 0 ? leader == id : leader != first_leader;
     json_iter_init(&iter, json_value_get(data, "coordinators"));
-    while (json_iter_element(&iter, &one)) {
-        if (client_json_uint(one, "id") == id)
+    while (json_iter_element(&iter, &coordinator)) {
+        if (client_json_uint(coordinator, "id") == id)
             return strcmp(verb, "add") == 0 &&
-                   slice_equal_str(json_value_text(json_value_get(one, "role")), "voter");
+                   slice_equal_str(json_value_text(json_value_get(coordinator, "role")), "voter");
     }
     return strcmp(verb, "drop") == 0;
 }
 
-/* While leaders change a question may fail: it is asked again. */
+/* Polling errors are expected during leader changes and are retried. */
 int coordinator_admin_wait(struct client *client, const char *verb, const char *id, uint64_t leader,
                            uint64_t timeout_ms, struct tg_errmsg *msg)
 {
-    uint64_t until = now_ms() + timeout_ms;
+    uint64_t until = clock_monotonic_ms(clock_system()) + timeout_ms;
 
     if (strcmp(verb, "list") == 0)
         return 0;
@@ -119,9 +113,10 @@ int coordinator_admin_wait(struct client *client, const char *verb, const char *
         json_doc_close(doc);
         if (done)
             return 0;
-        rest();
-    } while (now_ms() < until);
+        sleep_step();
+    } while (clock_monotonic_ms(clock_system()) < until);
     return tg_fail(msg, TG_TIMEOUT,
-                   "the order was taken, but it is not carried out after %" PRIu64 " s",
+                   "the command was accepted but did not complete within %" PRIu64
+                   " s; see tidegate coordinator list",
                    timeout_ms / 1000);
 }

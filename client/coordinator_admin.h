@@ -1,20 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Orders about coordinators over HTTP, and waiting until they are carried out: for `tidegate
- * coordinator` and `tidegate cluster`. */
+/* Admin commands for coordinator membership, sent over HTTP. */
 #ifndef TG_CLIENT_COORDINATOR_ADMIN_H
 #define TG_CLIENT_COORDINATOR_ADMIN_H
 
 #include "client/client.h"
 
-enum { COORDINATOR_ADMIN_STEP_MS = 100, COORDINATOR_ADMIN_TRIES_MS = 10000 };
+enum { COORDINATOR_ADMIN_STEP_MS = 100, COORDINATOR_ADMIN_RETRY_MS = 10000 };
 
-/* verb: list, add ("4=host:raft:rpc:http"), drop ("4"), transfer ("4" or NULL). Data as GET
- * /api/coordinators says it; the caller closes doc. TG_INVALID (the text), or the server's
- * verdict. */
+/* Sends a command. verb and id are list, add ("4=host:raft:rpc:http"), drop ("4") or transfer ("4"
+ * or NULL). *data is as for GET /api/coordinators; the caller closes *doc. Errors: TG_INVALID
+ * (malformed id), and those of client_request and client_envelope. */
 int coordinator_admin(struct client *client, const char *verb, const char *id,
                       struct json_doc **doc, const struct json_value **data, struct tg_errmsg *msg);
-/* Until the one added votes, the one dropped is gone, another one leads than `leader`, which the
- * order's answer named. TG_TIMEOUT. */
+/* Waits until the coordinator is a voter (add) or has left (drop), or until leadership has moved
+ * from `leader` (transfer). Returns 0 or TG_TIMEOUT. */
 int coordinator_admin_wait(struct client *client, const char *verb, const char *id, uint64_t leader,
                            uint64_t timeout_ms, struct tg_errmsg *msg);
 uint64_t coordinator_admin_id(const char *id);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The subcommands of `tidegate`. Each gets the arguments behind its name and returns the exit
- * status: 0, 1 (it failed, a sentence is on stderr), 2 (wrong usage). */
+/* The subcommands of `tidegate`. Each takes the arguments after its name and returns one of the
+ * CLI_ statuses of cli_flags.h. */
 #ifndef TG_CLIENT_CLI_CLI_H
 #define TG_CLIENT_CLI_CLI_H
 

@@ -8,8 +8,9 @@
 #include <unistd.h>
 
 #include "client/cli/cli.h"
-#include "client/cli/cli_flags.h"
+#include "client/cli/cli_connect.h"
 #include "client/local_cluster/cluster_dir.h"
+#include "client/local_cluster/cluster_json.h"
 #include "client/local_cluster/cluster_members.h"
 #include "client/local_cluster/cluster_node.h"
 #include "client/local_cluster/cluster_watch.h"
@@ -23,8 +24,8 @@ struct cluster_call {
     struct cluster_plan plan;
     struct string_list coordinator_options;
     struct string_list participant_options;
-    bool rejoin;    /* restart: the participant takes its place anew */
-    bool was_there; /* start: the directory had a cluster already */
+    bool rejoin;  /* restart: pass --rejoin to the participant */
+    bool existed; /* start: the directory already held a cluster */
     struct cluster cluster;
 };
 
@@ -36,19 +37,13 @@ static double seconds_now(void)
     return (double)now.tv_sec + (double)now.tv_nsec / 1e9;
 }
 
-static int failed(const struct tg_errmsg *msg)
-{
-    fprintf(stderr, "tidegate: %s\n", msg->text);
-    return CLI_FAILED;
-}
-
 /* ---- start ---- */
 
 static int check_options(const struct cli_usage *usage, const struct string_list *options)
 {
     for (size_t i = 0; i < options->count; i++)
         if (strchr(options->items[i], '=') == NULL || strpbrk(options->items[i], "\r\n") != NULL)
-            return cli_wrong(usage, "'%s' is not key=value", options->items[i]);
+            return cli_usage_error(usage, "'%s' is not key=value", options->items[i]);
     return CLI_OK;
 }
 
@@ -58,55 +53,56 @@ static int check_plan(const struct cli_usage *usage, struct cluster_call *call)
     char *end;
 
     if (plan->coordinators < 1 || plan->coordinators % 2 == 0 || plan->coordinators > 5)
-        return cli_wrong(usage, "--coordinators must be 1, 3 or 5");
+        return cli_usage_error(usage, "--coordinators must be 1, 3 or 5");
     if (plan->participants < 1)
-        return cli_wrong(usage, "--participants must be at least 1");
+        return cli_usage_error(usage, "--participants must be at least 1");
     if (call->offset_text != NULL && strcmp(call->offset_text, "auto") != 0) {
         plan->port_offset = strtoull(call->offset_text, &end, 10);
         if (call->offset_text[0] < '0' || call->offset_text[0] > '9' || *end != '\0' ||
             plan->port_offset > CLUSTER_OFFSET_MAX || plan->port_offset % CLUSTER_OFFSET_STEP != 0)
-            return cli_wrong(usage, "--port-offset must be a multiple of %d up to %d, or auto",
-                             CLUSTER_OFFSET_STEP, CLUSTER_OFFSET_MAX);
+            return cli_usage_error(usage,
+                                   "--port-offset must be a multiple of %d up to %d, or auto",
+                                   CLUSTER_OFFSET_STEP, CLUSTER_OFFSET_MAX);
     }
     int rc = check_options(usage, &call->coordinator_options);
     return rc != CLI_OK ? rc : check_options(usage, &call->participant_options);
 }
 
-/* A cluster that was laid out but never ran. */
+/* Whether the cluster was created but never started. */
 static bool never_ran(const struct cluster *cluster)
 {
     for (unsigned i = 0; i < cluster->count; i++)
-        if (cluster_node_runs(cluster, &cluster->nodes[i]))
+        if (cluster_node_is_running(cluster, &cluster->nodes[i]))
             return false;
     return cluster_dir_is_new(cluster);
 }
 
-/* A directory without a cluster gets one; one that is there keeps its nodes and ports. */
-static int find_cluster(struct cluster_call *call, struct tg_errmsg *msg)
+/* Creates the cluster if necessary. An existing cluster keeps its nodes and ports. */
+static int open_or_create(struct cluster_call *call, struct tg_errmsg *msg)
 {
     struct cluster *cluster = &call->cluster;
     int err = cluster_dir_open(call->dir, true, cluster, msg);
 
     if (err == 0)
-        err = cluster_dir_read(cluster, msg);
+        err = cluster_json_read(cluster, msg);
     if (err == 0 && never_ran(cluster))
         err = TG_NOT_FOUND;
-    call->was_there = err == 0;
+    call->existed = err == 0;
     if (err != TG_NOT_FOUND)
         return err;
     if (call->offset_text != NULL && strcmp(call->offset_text, "auto") == 0) {
         uint64_t start = 1 + random_below(random_system(), AUTO_START_STEPS);
 
         if (cluster_dir_find_offset(&call->plan, start, &call->plan.port_offset) != 0)
-            return tg_fail(msg, TG_NOT_FOUND, "no port offset has all its ports free");
+            return tg_fail(msg, TG_NOT_FOUND,
+                           "could not find a port offset whose ports are all free");
     }
     cluster->count = 0;
     return cluster_dir_make(cluster, &call->plan, msg);
 }
 
-/* A participant whose folder was removed has nothing to start with, and is not in the way of the
- * others. */
-static void leave_out_removed(struct cluster *cluster)
+/* A participant whose directory was deleted must not prevent the others from starting. */
+static void prune_deleted_participants(struct cluster *cluster)
 {
     for (unsigned i = cluster->count; i-- > 0;) {
         struct cluster_node *node = &cluster->nodes[i];
@@ -115,7 +111,7 @@ static void leave_out_removed(struct cluster *cluster)
         cluster_dir_conf_path(cluster, node, conf);
         if (node->is_coordinator || access(conf, F_OK) == 0 || errno != ENOENT)
             continue;
-        printf("%s is left out: there is no %s. If the cluster still counts on it:\n"
+        printf("Skipping %s: %s does not exist. If it is still a member, run:\n"
                "tidegate node drop %u\n",
                node->name, conf, node->id);
         cluster_dir_remove(cluster, node);
@@ -128,12 +124,12 @@ static int start_nodes(struct cluster *cluster, unsigned *started, struct tg_err
     int err = 0;
 
     for (unsigned i = 0; i < cluster->count && err == 0; i++)
-        if (!cluster_node_runs(cluster, &cluster->nodes[i]))
+        if (!cluster_node_is_running(cluster, &cluster->nodes[i]))
             err = cluster_dir_check_ports(&cluster->nodes[i], msg);
     for (unsigned i = 0; i < cluster->count && err == 0; i++) {
         struct cluster_node *node = &cluster->nodes[i];
 
-        if (cluster_node_runs(cluster, node))
+        if (cluster_node_is_running(cluster, node))
             continue;
         err = cluster_node_start(cluster, node,
                                  bootstrap && node->is_coordinator ? "--bootstrap" : NULL, msg);
@@ -143,19 +139,20 @@ static int start_nodes(struct cluster *cluster, unsigned *started, struct tg_err
     return err;
 }
 
-static void show_log(const struct cluster *cluster, int place)
+static void show_log(const struct cluster *cluster, int node_index)
 {
     struct buf text = BUF_INIT;
 
-    if (place < 0)
+    if (node_index < 0)
         return;
-    cluster_node_log_tail(cluster, &cluster->nodes[place], &text);
-    fprintf(stderr, "---- the end of %s/%s/log:\n%.*s----\n", cluster->dir,
-            cluster->nodes[place].name, (int)text.len, text.len > 0 ? (const char *)text.data : "");
+    cluster_node_log_tail(cluster, &cluster->nodes[node_index], &text);
+    fprintf(stderr, "---- last lines of %s/%s/log:\n%.*s----\n", cluster->dir,
+            cluster->nodes[node_index].name, (int)text.len,
+            text.len > 0 ? (const char *)text.data : "");
     buf_close(&text);
 }
 
-static void take_back(struct cluster *cluster, unsigned started)
+static void stop_started(struct cluster *cluster, unsigned started)
 {
     struct tg_errmsg msg;
     bool killed;
@@ -164,7 +161,7 @@ static void take_back(struct cluster *cluster, unsigned started)
         if ((started & 1u << i) != 0 &&
             cluster_node_stop(cluster, &cluster->nodes[i], &killed, &msg) != 0)
             fprintf(stderr, "tidegate: %s\n", msg.text);
-    cluster_dir_write(cluster, NULL);
+    cluster_json_write(cluster, NULL);
 }
 
 static void print_nodes(const struct cluster *cluster)
@@ -174,63 +171,62 @@ static void print_nodes(const struct cluster *cluster)
                cluster->nodes[i].http_port, cluster->nodes[i].pid);
 }
 
-/* Flags of the first start, given to a cluster that is there, would otherwise be lost in silence.
- */
-static void warn_of_flags(const struct cluster_call *call)
+/* Creation flags have no effect on an existing cluster. */
+static void warn_ignored_flags(const struct cluster_call *call)
 {
     const struct cluster_plan *plan = &call->plan;
-    bool shaped = plan->coordinators != NODES_DEFAULT || plan->participants != NODES_DEFAULT;
+    bool custom_size = plan->coordinators != NODES_DEFAULT || plan->participants != NODES_DEFAULT;
 
-    if (call->was_there && (shaped || call->offset_text != NULL ||
-                            call->coordinator_options.count + call->participant_options.count > 0))
-        printf("(%s has a cluster: it keeps its nodes, ports and options; change options in the\n"
-               "nodes' .conf files and restart them.)\n",
+    if (call->existed && (custom_size || call->offset_text != NULL ||
+                          call->coordinator_options.count + call->participant_options.count > 0))
+        printf("Note: the existing cluster in %s keeps its nodes, ports and options.\n"
+               "To change options, edit the nodes' .conf files and restart them.\n",
                call->cluster.dir);
 }
 
-/* One that was dropped and has ended: nothing is amiss, the next start leaves it out. */
+/* Whether the node was dropped and has exited, which is not a failure. */
 static bool is_dropped(const struct cluster *cluster, const struct cluster_node *node,
                        const struct cluster_view *view)
 {
-    return cluster_view_lacks(view, node) && !cluster_node_runs(cluster, node);
+    return cluster_view_lacks(view, node) && !cluster_node_is_running(cluster, node);
 }
 
-static void forget(struct cluster *cluster, struct cluster_node *node)
+static void prune(struct cluster *cluster, struct cluster_node *node)
 {
-    printf("%s was dropped from the cluster: it is left out (its folder %s/%s stays).\n",
-           node->name, cluster->dir, node->name);
+    printf("%s was dropped from the cluster; skipping it and keeping %s/%s.\n", node->name,
+           cluster->dir, node->name);
     cluster_dir_remove(cluster, node);
 }
 
-/* Coordinators that a running cluster does not know are not even started: after --recover-alone two of
- * them could go on as the cluster that was. */
-static void leave_out_strangers(struct cluster *cluster)
+/* Never start coordinators that a running cluster does not list: after --recover-alone, two of them
+ * could revive the old cluster. */
+static void prune_dropped_coordinators(struct cluster *cluster)
 {
     struct cluster_view view;
 
-    cluster_watch_look(cluster, &view);
+    cluster_watch_poll(cluster, &view);
     for (unsigned i = cluster->count; i-- > 0;)
         if (cluster->nodes[i].is_coordinator && is_dropped(cluster, &cluster->nodes[i], &view))
-            forget(cluster, &cluster->nodes[i]);
+            prune(cluster, &cluster->nodes[i]);
 }
 
-/* One that was dropped from the cluster never comes back under its number: the others go on without
- * it. They may need a moment to know. */
-static bool leave_out(struct cluster *cluster, int place, unsigned *started)
+/* Removes a node that exited because it was dropped. The running nodes may need a moment to confirm
+ * that. */
+static bool prune_if_dropped(struct cluster *cluster, int node_index, unsigned *started)
 {
     const struct timespec step = {.tv_nsec = 100000000L};
-    struct cluster_node *node = &cluster->nodes[place];
-    unsigned before = (1u << place) - 1;
+    struct cluster_node *node = &cluster->nodes[node_index];
+    unsigned before = (1u << node_index) - 1;
     struct cluster_view view;
 
-    cluster_watch_look(cluster, &view);
+    cluster_watch_poll(cluster, &view);
     for (int i = 0; i < DROPPED_STEPS && !cluster_view_lacks(&view, node); i++) {
         nanosleep(&step, NULL);
-        cluster_watch_look(cluster, &view);
+        cluster_watch_poll(cluster, &view);
     }
     if (!cluster_view_lacks(&view, node))
         return false;
-    forget(cluster, node);
+    prune(cluster, node);
     *started = (*started & before) | (*started >> 1 & ~before);
     return true;
 }
@@ -242,8 +238,8 @@ static int wait_for_all(struct cluster *cluster, unsigned *started, int *culprit
 
     do
         err = cluster_watch_wait(cluster, NULL, culprit, msg);
-    while (err == TG_REFUSED && leave_out(cluster, *culprit, started));
-    return err != 0 ? err : cluster_dir_write(cluster, msg);
+    while (err == TG_REFUSED && prune_if_dropped(cluster, *culprit, started));
+    return err != 0 ? err : cluster_json_write(cluster, msg);
 }
 
 static int run_start(struct cluster_call *call)
@@ -252,31 +248,31 @@ static int run_start(struct cluster_call *call)
     struct tg_errmsg msg = {{0}};
     unsigned started = 0;
     int culprit = -1;
-    double begun = seconds_now();
-    int err = find_cluster(call, &msg);
+    double start_time = seconds_now();
+    int err = open_or_create(call, &msg);
 
     if (err != 0)
-        return failed(&msg);
-    warn_of_flags(call);
-    leave_out_removed(cluster);
-    leave_out_strangers(cluster);
+        return cli_failed(&msg);
+    warn_ignored_flags(call);
+    prune_deleted_participants(cluster);
+    prune_dropped_coordinators(cluster);
     err = start_nodes(cluster, &started, &msg);
     if (err == 0)
-        err = cluster_dir_write(cluster, &msg);
+        err = cluster_json_write(cluster, &msg);
     if (err == 0)
         err = wait_for_all(cluster, &started, &culprit, &msg);
     if (err != 0) {
-        failed(&msg);
+        cli_failed(&msg);
         show_log(cluster, culprit);
-        take_back(cluster, started);
+        stop_started(cluster, started);
         return CLI_FAILED;
     }
     cluster_dir_formed(cluster);
     print_nodes(cluster);
     if (started == 0)
-        printf("The cluster in %s runs already.\n", cluster->dir);
+        printf("The cluster in %s is already running.\n", cluster->dir);
     else
-        printf("The cluster in %s serves, after %.1f s.\n", cluster->dir, seconds_now() - begun);
+        printf("The cluster in %s is ready (%.1f s).\n", cluster->dir, seconds_now() - start_time);
     return CLI_OK;
 }
 
@@ -286,46 +282,46 @@ static void print_status_line(const struct cluster *cluster, unsigned i,
                               const struct cluster_view *view)
 {
     const struct cluster_node *node = &cluster->nodes[i];
-    bool runs = cluster_node_runs(cluster, node);
-    const char *standing = "-";
+    bool running = cluster_node_is_running(cluster, node);
+    const char *status = "-";
     char pid[24] = "-";
 
-    if (runs)
+    if (running)
         snprintf(pid, sizeof pid, "%ld", node->pid);
     if (is_dropped(cluster, node, view))
-        standing = "dropped";
+        status = "dropped";
     else if (view->leader != 0 && node->is_coordinator)
-        standing = view->leader == node->id ? "leader" : runs ? "follower" : "-";
+        status = view->leader == node->id ? "leader" : running ? "follower" : "-";
     else if (view->leader != 0)
-        standing = view->alive[node->id] ? "alive" : "dead";
-    printf("%-16s %-8s %-8s %-17u %-8s %s\n", node->name, runs ? "running" : "stopped", pid,
-           node->http_port, view->answers[i] ? "yes" : "no", standing);
+        status = view->alive[node->id] ? "alive" : "dead";
+    printf("%-16s %-8s %-8s %-17u %-8s %s\n", node->name, running ? "running" : "stopped", pid,
+           node->http_port, view->responds[i] ? "yes" : "no", status);
 }
 
 static int run_status(struct cluster_call *call, struct cluster_node *node)
 {
     const struct cluster *cluster = &call->cluster;
     struct cluster_view view;
-    bool well = true;
+    bool healthy = true;
 
-    cluster_watch_look(cluster, &view);
-    printf("%-16s %-8s %-8s %-17s %-8s %s\n", "NODE", "PROCESS", "PID", "HTTP PORT", "ANSWERS",
-           "STANDING");
+    cluster_watch_poll(cluster, &view);
+    printf("%-16s %-8s %-8s %-17s %-8s %s\n", "NODE", "PROCESS", "PID", "HTTP PORT", "RESPONDS",
+           "STATUS");
     for (unsigned i = 0; i < cluster->count; i++) {
         if (node != NULL && node != &cluster->nodes[i])
             continue;
         print_status_line(cluster, i, &view);
-        well = well && (view.answers[i] || is_dropped(cluster, &cluster->nodes[i], &view));
+        healthy = healthy && (view.responds[i] || is_dropped(cluster, &cluster->nodes[i], &view));
     }
     if (view.leader == 0)
-        puts("No coordinator knows a leader.");
+        puts("The cluster has no leader.");
     else
         printf("Transactions: %lu open, %lu being published, %lu finished.\n"
-               "Replicas: %lu behind%s.\n",
+               "Replicas: %lu lagging%s.\n",
                (unsigned long)view.open, (unsigned long)view.publishing,
                (unsigned long)view.finished, (unsigned long)view.replicas_behind,
-               view.replicas_behind > 0 ? ", being repaired from others" : "");
-    return well && view.leader != 0 ? CLI_OK : CLI_FAILED;
+               view.replicas_behind > 0 ? ", repair in progress" : "");
+    return healthy && view.leader != 0 ? CLI_OK : CLI_FAILED;
 }
 
 /* ---- stop, kill, restart ---- */
@@ -333,16 +329,16 @@ static int run_status(struct cluster_call *call, struct cluster_node *node)
 static int stop_one(struct cluster *cluster, struct cluster_node *node)
 {
     struct tg_errmsg msg = {{0}};
-    bool ran = cluster_node_runs(cluster, node);
+    bool ran = cluster_node_is_running(cluster, node);
     bool killed;
     int err = cluster_node_stop(cluster, node, &killed, &msg);
 
     if (err != 0)
-        return failed(&msg);
+        return cli_failed(&msg);
     if (killed)
         printf("%s did not stop within %d s and was killed\n", node->name, CLUSTER_STOP_MS / 1000);
     else
-        printf("%s %s\n", node->name, ran ? "stopped" : "did not run");
+        printf("%s %s\n", node->name, ran ? "stopped" : "was not running");
     return CLI_OK;
 }
 
@@ -357,7 +353,7 @@ static int run_stop(struct cluster_call *call, struct cluster_node *only)
         if ((only == NULL || only == &cluster->nodes[i]) &&
             stop_one(cluster, &cluster->nodes[i]) != CLI_OK)
             rc = CLI_FAILED;
-    return cluster_dir_write(cluster, &msg) != 0 ? failed(&msg) : rc;
+    return cluster_json_write(cluster, &msg) != 0 ? cli_failed(&msg) : rc;
 }
 
 static int run_kill(struct cluster_call *call, struct cluster_node *node)
@@ -366,9 +362,9 @@ static int run_kill(struct cluster_call *call, struct cluster_node *node)
     int err = cluster_node_kill(&call->cluster, node, &msg);
 
     if (err == 0)
-        err = cluster_dir_write(&call->cluster, &msg);
+        err = cluster_json_write(&call->cluster, &msg);
     if (err != 0)
-        return failed(&msg);
+        return cli_failed(&msg);
     printf("%s killed\n", node->name);
     return CLI_OK;
 }
@@ -379,7 +375,7 @@ static int run_restart(struct cluster_call *call, struct cluster_node *node)
     struct tg_errmsg msg = {{0}};
     unsigned started = 0;
     int culprit = -1;
-    double begun = seconds_now();
+    double start_time = seconds_now();
     int rc = run_stop(call, node);
 
     if (rc != CLI_OK)
@@ -388,21 +384,21 @@ static int run_restart(struct cluster_call *call, struct cluster_node *node)
                   ? start_nodes(cluster, &started, &msg)
                   : cluster_node_start(cluster, node, call->rejoin ? "--rejoin" : NULL, &msg);
     if (err == 0)
-        err = cluster_dir_write(cluster, &msg);
+        err = cluster_json_write(cluster, &msg);
     if (err == 0)
         err = node == NULL ? wait_for_all(cluster, &started, &culprit, &msg)
                            : cluster_watch_wait(cluster, node, &culprit, &msg);
     if (err != 0) {
-        failed(&msg);
+        cli_failed(&msg);
         show_log(cluster, culprit);
         return CLI_FAILED;
     }
-    printf("%s serves again, after %.1f s\n", node == NULL ? "the cluster" : node->name,
-           seconds_now() - begun);
+    printf("%s is ready (%.1f s)\n", node == NULL ? "the cluster" : node->name,
+           seconds_now() - start_time);
     return CLI_OK;
 }
 
-/* ---- coordinators come and go ---- */
+/* ---- coordinator membership ---- */
 
 static int run_add_coordinator(struct cluster_call *call)
 {
@@ -411,12 +407,12 @@ static int run_add_coordinator(struct cluster_call *call)
     int err = cluster_members_add(&call->cluster, &node, &msg);
 
     if (err != 0) {
-        failed(&msg);
+        cli_failed(&msg);
         if (node != NULL)
             show_log(&call->cluster, (int)(node - call->cluster.nodes));
         return CLI_FAILED;
     }
-    printf("%s votes: http 127.0.0.1:%u\n", node->name, node->http_port);
+    printf("%s is now a voter: http 127.0.0.1:%u\n", node->name, node->http_port);
     return CLI_OK;
 }
 
@@ -426,17 +422,17 @@ static int run_drop_coordinator(struct cluster_call *call, struct cluster_node *
     struct tg_errmsg msg = {{0}};
 
     if (!node->is_coordinator) {
-        fprintf(stderr, "tidegate: %s is no coordinator\n", node->name);
+        fprintf(stderr, "tidegate: %s is not a coordinator\n", node->name);
         return CLI_USAGE;
     }
     memcpy(name, node->name, sizeof name);
     if (cluster_members_drop(&call->cluster, node, &msg) != 0)
-        return failed(&msg);
-    printf("%s is gone (its folder %s/%s stays)\n", name, call->cluster.dir, name);
+        return cli_failed(&msg);
+    printf("%s dropped; keeping %s/%s\n", name, call->cluster.dir, name);
     return CLI_OK;
 }
 
-/* ---- which of them ---- */
+/* ---- dispatch ---- */
 
 static int find_node(struct cluster_call *call, const char *name, struct cluster_node **node)
 {
@@ -447,7 +443,7 @@ static int find_node(struct cluster_call *call, const char *name, struct cluster
         unsigned id = cluster_watch_leader(cluster);
 
         if (id == 0) {
-            fputs("tidegate: no coordinator knows a leader\n", stderr);
+            fputs("tidegate: the cluster has no leader\n", stderr);
             return CLI_FAILED;
         }
         snprintf(leader, sizeof leader, "coordinator-%u", id);
@@ -456,10 +452,10 @@ static int find_node(struct cluster_call *call, const char *name, struct cluster
     *node = cluster_dir_find(cluster, name);
     if (*node != NULL)
         return CLI_OK;
-    fprintf(stderr,
-            "tidegate: the cluster has no node '%s' (say coordinator-1, participant-1 or "
-            "leader)\n",
-            name);
+    fprintf(
+        stderr,
+        "tidegate: the cluster has no node '%s'; expected coordinator-N, participant-N or leader\n",
+        name);
     return CLI_USAGE;
 }
 
@@ -471,9 +467,9 @@ static int run_existing(struct cluster_call *call, const char *verb, const char 
     int err = cluster_dir_open(call->dir, false, &call->cluster, &msg);
 
     if (err == 0)
-        err = cluster_dir_read(&call->cluster, &msg);
+        err = cluster_json_read(&call->cluster, &msg);
     if (err != 0)
-        return failed(&msg);
+        return cli_failed(&msg);
     if (name != NULL)
         rc = find_node(call, name, &node);
     if (rc != CLI_OK)
@@ -510,58 +506,59 @@ int cli_cluster(int argc, char **argv)
     const struct cli_flag flags[] = {
         {"dir", 'd', CLI_TEXT, &call.dir, 0, "DIR", "the cluster's directory"},
         {"coordinators", 0, CLI_UINT, &call.plan.coordinators, CLUSTER_COORDINATORS_MAX, "N",
-         "start: how many (1, 3 or 5; default 3)"},
+         "start: number of coordinators (1, 3 or 5; default 3)"},
         {"participants", 0, CLI_UINT, &call.plan.participants, CLUSTER_PARTICIPANTS_MAX, "N",
-         "start: how many (default 3)"},
+         "start: number of participants (default 3)"},
         {"port-offset", 0, CLI_TEXT, &call.offset_text, 0, "N",
          "start: added to all ports; a multiple of 100, or auto"},
         {"coordinator-option", 0, CLI_LIST, &call.coordinator_options, 0, "K=V",
-         "start: a line more for coordinator.conf"},
+         "start: extra line for coordinator.conf"},
         {"participant-option", 0, CLI_LIST, &call.participant_options, 0, "K=V",
-         "start: a line more for participant.conf"},
+         "start: extra line for participant.conf"},
         {"rejoin", 0, CLI_BOOL, &call.rejoin, 0, NULL,
-         "restart of a participant whose data is lost or an old copy"},
+         "restart: rejoin a participant whose data is lost or outdated"},
     };
     const struct cli_usage usage = {
-        "tidegate cluster start|status|stop|kill|restart|add-coordinator|drop-coordinator --dir "
-        "DIR "
-        "[NODE]",
-        "A cluster on this machine. start makes one in an empty or new DIR, or starts the one\n"
-        "that is there, with its data and ports, and returns when it serves; DIR/cluster.json\n"
-        "says where. NODE is coordinator-1, participant-1, …, or leader; without it stop and\n"
-        "restart mean all. stop is orderly, kill is SIGKILL. Options of a node are changed in\n"
-        "its .conf file below DIR and take effect with restart. add-coordinator starts one more\n"
-        "under a fresh number; drop-coordinator takes one out, dead or alive.",
+        "tidegate cluster COMMAND --dir DIR [NODE]",
+        "Manages a cluster on this machine. DIR/cluster.json lists its addresses.\n\n"
+        "  start             create a cluster in an empty DIR, or start the existing one\n"
+        "  status            show the state of the nodes\n"
+        "  stop              stop NODE or all nodes gracefully\n"
+        "  kill              send SIGKILL to NODE\n"
+        "  restart           restart NODE or all nodes, rereading their .conf files\n"
+        "  add-coordinator   start and add a coordinator with a new ID\n"
+        "  drop-coordinator  remove NODE, whether or not it is running\n\n"
+        "NODE is coordinator-N, participant-N or leader.",
         flags, sizeof flags / sizeof flags[0]};
-    struct cli_words words;
-    int rc = cli_flags_parse(&usage, argc, argv, &words);
+    struct cli_args args;
+    int rc = cli_flags_parse(&usage, argc, argv, &args);
 
     if (rc != CLI_OK)
         return rc;
-    if (words.count == 0 || !is_verb(words.items[0]))
-        return cli_wrong(&usage,
-                         "say what to do: start, status, stop, kill, restart, add-coordinator or "
-                         "drop-coordinator");
-    bool starts = strcmp(words.items[0], "start") == 0;
-    const char *name = words.count > 1 ? words.items[1] : NULL;
+    if (args.count == 0 || !is_verb(args.items[0]))
+        return cli_usage_error(
+            &usage,
+            "expected start, status, stop, kill, restart, add-coordinator or drop-coordinator");
+    bool starts = strcmp(args.items[0], "start") == 0;
+    const char *name = args.count > 1 ? args.items[1] : NULL;
     if (call.dir == NULL)
-        return cli_wrong(&usage, "--dir is needed");
-    bool adds = strcmp(words.items[0], "add-coordinator") == 0;
-    if (words.count > 2 || ((starts || adds) && name != NULL))
-        return cli_wrong(&usage, "too many arguments");
-    if (strcmp(words.items[0], "kill") == 0 && name == NULL)
-        return cli_wrong(&usage, "kill whom?");
-    if (strcmp(words.items[0], "drop-coordinator") == 0 && name == NULL)
-        return cli_wrong(&usage, "drop which one?");
-    if (call.rejoin && (strcmp(words.items[0], "restart") != 0 || name == NULL ||
+        return cli_usage_error(&usage, "--dir is required");
+    bool adds = strcmp(args.items[0], "add-coordinator") == 0;
+    if (args.count > 2 || ((starts || adds) && name != NULL))
+        return cli_usage_error(&usage, "too many arguments");
+    if (strcmp(args.items[0], "kill") == 0 && name == NULL)
+        return cli_usage_error(&usage, "kill requires a NODE");
+    if (strcmp(args.items[0], "drop-coordinator") == 0 && name == NULL)
+        return cli_usage_error(&usage, "drop-coordinator requires a NODE");
+    if (call.rejoin && (strcmp(args.items[0], "restart") != 0 || name == NULL ||
                         strncmp(name, "participant-", strlen("participant-")) != 0))
-        return cli_wrong(&usage, "--rejoin goes with restart and a participant");
+        return cli_usage_error(&usage, "--rejoin applies only to restarting a participant");
     call.plan.coordinator_options = &call.coordinator_options;
     call.plan.participant_options = &call.participant_options;
     if (starts)
         rc = check_plan(&usage, &call);
     if (rc == CLI_OK)
-        rc = starts ? run_start(&call) : run_existing(&call, words.items[0], name);
+        rc = starts ? run_start(&call) : run_existing(&call, args.items[0], name);
     cluster_dir_close(&call.cluster);
     return rc;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shared by the subcommands that speak to a cluster. */
+/* Helpers for subcommands that connect to a cluster. */
 #include "client/cli/cli_connect.h"
 
 #include <errno.h>
@@ -80,8 +80,8 @@ static bool write_stdout(void *data, const void *bytes, size_t len)
 int cli_output_failed(int error)
 {
     if (error != EPIPE)
-        fprintf(stderr, "tidegate: could not write to standard output%s%s\n", error != 0 ? ": " : "",
-                error != 0 ? strerror(error) : "");
+        fprintf(stderr, "tidegate: could not write to standard output%s%s\n",
+                error != 0 ? ": " : "", error != 0 ? strerror(error) : "");
     clearerr(stdout);
     return CLI_FAILED;
 }
@@ -103,4 +103,3 @@ int cli_print_get(struct client *client, struct buf *target)
         return cli_output_failed(write_error);
     return err == 0 ? CLI_OK : cli_failed(&msg);
 }
-

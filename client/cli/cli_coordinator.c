@@ -10,16 +10,16 @@
 #include "client/cli/cli_connect.h"
 #include "client/coordinator_admin.h"
 
-static void print_text(const struct json_value *one, const char *key, int width)
+static void print_text(const struct json_value *member, const char *key, int width)
 {
-    struct slice text = json_value_text(json_value_get(one, key));
+    struct slice text = json_value_text(json_value_get(member, key));
 
     printf(" %-*.*s", width, (int)text.len, text.len > 0 ? (const char *)text.data : "");
 }
 
-static bool is_true(const struct json_value *one, const char *key)
+static bool is_true(const struct json_value *member, const char *key)
 {
-    const struct json_value *value = json_value_get(one, key);
+    const struct json_value *value = json_value_get(member, key);
 
     return value != NULL && json_value_bool(value);
 }
@@ -27,20 +27,20 @@ static bool is_true(const struct json_value *one, const char *key)
 static void print_list(const struct json_value *data)
 {
     struct json_iter iter;
-    const struct json_value *one;
+    const struct json_value *member;
 
-    printf("%-4s %-21s %-9s %-8s %-6s %-8s %12s %-16s %s\n", "ID", "HTTP", "STANDING", "ROLE",
-           "ALIVE", "LEADS", "LOG INDEX", "CLOCK AHEAD US", "DISK");
+    printf("%-4s %-21s %-9s %-8s %-6s %-8s %12s %-16s %s\n", "ID", "HTTP", "STATUS", "ROLE",
+           "ALIVE", "LEADER", "LOG INDEX", "CLOCK AHEAD US", "DISK");
     json_iter_init(&iter, json_value_get(data, "coordinators"));
-    while (json_iter_element(&iter, &one)) {
-        printf("%-4" PRIu64, client_json_uint(one, "id"));
-        print_text(one, "http", 21);
-        print_text(one, "standing", 9);
-        print_text(one, "role", 8);
-        printf(" %-6s %-8s %12" PRIu64, is_true(one, "alive") ? "yes" : "no",
-               is_true(one, "leads") ? "yes" : "-", client_json_uint(one, "log_index"));
-        print_text(one, "clock_ahead_us", 16);
-        print_text(one, "disk", 7);
+    while (json_iter_element(&iter, &member)) {
+        printf("%-4" PRIu64, client_json_uint(member, "id"));
+        print_text(member, "http", 21);
+        print_text(member, "standing", 9);
+        print_text(member, "role", 8);
+        printf(" %-6s %-8s %12" PRIu64, is_true(member, "alive") ? "yes" : "no",
+               is_true(member, "leads") ? "yes" : "-", client_json_uint(member, "log_index"));
+        print_text(member, "clock_ahead_us", 16);
+        print_text(member, "disk", 7);
         putchar('\n');
     }
 }
@@ -62,11 +62,11 @@ static int run(struct client *client, const char *verb, const char *id, uint64_t
     if (err != 0)
         return cli_failed(&msg);
     if (strcmp(verb, "add") == 0)
-        printf("coordinator %" PRIu64 " votes\n", coordinator_admin_id(id));
+        printf("coordinator %" PRIu64 " is now a voter\n", coordinator_admin_id(id));
     else if (strcmp(verb, "drop") == 0)
-        printf("coordinator %" PRIu64 " is gone\n", coordinator_admin_id(id));
+        printf("coordinator %" PRIu64 " dropped\n", coordinator_admin_id(id));
     else if (strcmp(verb, "transfer") == 0)
-        puts("another coordinator leads");
+        puts("leadership transferred");
     return CLI_OK;
 }
 
@@ -77,28 +77,30 @@ int cli_coordinator(int argc, char **argv)
     const struct cli_usage usage = {
         "tidegate coordinator list | add ID=HOST:RAFT_PORT:RPC_PORT:HTTP_PORT | drop ID | "
         "transfer [ID]",
-        "The coordinators of a cluster. add takes one in that runs with the option join and an\n"
-        "empty data directory, and returns when it votes; drop takes one out, dead or alive, and\n"
-        "returns when it is gone; transfer lets another one lead. An id is used once: who "
-        "replaces\n"
-        "a dead coordinator drops it and adds one under a fresh id. --wait also limits how long\n"
-        "add, drop and transfer wait.",
+        "Manages the coordinators of a cluster.\n\n"
+        "  list      show the coordinators\n"
+        "  add       add a coordinator that was started with join = true and an empty data_dir\n"
+        "  drop      remove a coordinator, whether or not it is running\n"
+        "  transfer  transfer leadership\n\n"
+        "Each command waits up to --wait seconds for the change. IDs are never reused: to\n"
+        "replace a coordinator, drop it and add one with a new ID.",
         flags, sizeof flags / sizeof flags[0]};
     struct client *client;
-    struct cli_words words;
-    int rc = cli_flags_parse(&usage, argc, argv, &words);
+    struct cli_args args;
+    int rc = cli_flags_parse(&usage, argc, argv, &args);
 
     if (rc != CLI_OK)
         return rc;
-    const char *verb = words.count > 0 ? words.items[0] : "";
-    const char *id = words.count > 1 ? words.items[1] : NULL;
+    const char *verb = args.count > 0 ? args.items[0] : "";
+    const char *id = args.count > 1 ? args.items[1] : NULL;
     bool needs_id = strcmp(verb, "add") == 0 || strcmp(verb, "drop") == 0;
     bool takes_id = needs_id || strcmp(verb, "transfer") == 0;
 
     if (!takes_id && strcmp(verb, "list") != 0)
-        return cli_wrong(&usage, "say what to do: list, add, drop or transfer");
-    if ((needs_id && id == NULL) || words.count > (takes_id ? 2u : 1u))
-        return cli_wrong(&usage, needs_id && id == NULL ? "which one?" : "too many arguments");
+        return cli_usage_error(&usage, "expected list, add, drop or transfer");
+    if ((needs_id && id == NULL) || args.count > (takes_id ? 2u : 1u))
+        return cli_usage_error(&usage, needs_id && id == NULL ? "a coordinator ID is required"
+                                                              : "too many arguments");
     rc = cli_connect(&connect, &client);
     if (rc != CLI_OK)
         return rc;

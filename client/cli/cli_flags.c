@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Flags of the tool's subcommands. */
+/* Flag parsing for the subcommands. */
 #include "client/cli/cli_flags.h"
 
 #include <inttypes.h>
@@ -8,14 +8,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-int cli_wrong(const struct cli_usage *usage, const char *format, ...)
+int cli_usage_error(const struct cli_usage *usage, const char *format, ...)
 {
     va_list args;
 
     va_start(args, format);
     fputs("tidegate: ", stderr);
     vfprintf(stderr, format, args);
-    fprintf(stderr, "\nUsage: %s   (--help says more)\n", usage->line);
+    fprintf(stderr, "\nUsage: %s\nUse --help for details.\n", usage->line);
     va_end(args);
     return CLI_USAGE;
 }
@@ -70,14 +70,15 @@ static int set(const struct cli_usage *usage, const struct cli_flag *flag, const
         unsigned long long number = strtoull(value, &end, 10);
 
         if (value[0] < '0' || value[0] > '9' || *end != '\0' || number > flag->max)
-            return cli_wrong(usage, "--%s must be a number up to %" PRIu64 ", not '%s'", flag->name,
-                             flag->max, value);
+            return cli_usage_error(usage, "--%s must be a number up to %" PRIu64 ", not '%s'",
+                                   flag->name, flag->max, value);
         *(uint64_t *)flag->into = number;
         return CLI_OK;
     }
     case CLI_LIST:
         if (list->count == STRING_LIST_MAX)
-            return cli_wrong(usage, "--%s is given more than %d times", flag->name, STRING_LIST_MAX);
+            return cli_usage_error(usage, "--%s is given more than %d times", flag->name,
+                                   STRING_LIST_MAX);
         list->items[list->count++] = value;
         return CLI_OK;
     case CLI_BOOL:
@@ -87,8 +88,8 @@ static int set(const struct cli_usage *usage, const struct cli_flag *flag, const
     return CLI_OK;
 }
 
-/* One flag at argv[*at], its value there or in the next. */
-static int take(const struct cli_usage *usage, int argc, char **argv, int *at)
+/* Parses the flag at argv[*at], advancing *at if its value is a separate argument. */
+static int parse_flag(const struct cli_usage *usage, int argc, char **argv, int *at)
 {
     const char *text = argv[*at];
     const char *value = NULL;
@@ -106,36 +107,36 @@ static int take(const struct cli_usage *usage, int argc, char **argv, int *at)
             value = text + 2;
     }
     if (flag == NULL)
-        return cli_wrong(usage, "unknown flag %s", text);
+        return cli_usage_error(usage, "unknown flag %s", text);
     if (flag->kind == CLI_BOOL && value != NULL)
-        return cli_wrong(usage, "--%s takes no value", flag->name);
+        return cli_usage_error(usage, "--%s takes no value", flag->name);
     if (flag->kind != CLI_BOOL && value == NULL) {
         if (*at + 1 >= argc)
-            return cli_wrong(usage, "--%s needs a value", flag->name);
+            return cli_usage_error(usage, "--%s needs a value", flag->name);
         value = argv[++*at];
     }
     return set(usage, flag, value);
 }
 
-int cli_flags_parse(const struct cli_usage *usage, int argc, char **argv, struct cli_words *words)
+int cli_flags_parse(const struct cli_usage *usage, int argc, char **argv, struct cli_args *args)
 {
-    bool only_words = false;
+    bool flags_ended = false;
 
-    words->count = 0;
+    args->count = 0;
     for (int i = 0; i < argc; i++) {
         int rc = CLI_OK;
 
-        if (!only_words && strcmp(argv[i], "--") == 0) {
-            only_words = true;
-        } else if (!only_words && strcmp(argv[i], "--help") == 0) {
+        if (!flags_ended && strcmp(argv[i], "--") == 0) {
+            flags_ended = true;
+        } else if (!flags_ended && strcmp(argv[i], "--help") == 0) {
             print_help(usage);
-            return CLI_HELPED;
-        } else if (!only_words && argv[i][0] == '-' && argv[i][1] != '\0') {
-            rc = take(usage, argc, argv, &i);
-        } else if (words->count == CLI_WORDS_MAX) {
-            rc = cli_wrong(usage, "more than %d arguments", CLI_WORDS_MAX);
+            return CLI_HELP_SHOWN;
+        } else if (!flags_ended && argv[i][0] == '-' && argv[i][1] != '\0') {
+            rc = parse_flag(usage, argc, argv, &i);
+        } else if (args->count == CLI_ARGS_MAX) {
+            rc = cli_usage_error(usage, "more than %d arguments", CLI_ARGS_MAX);
         } else {
-            words->items[words->count++] = argv[i];
+            args->items[args->count++] = argv[i];
         }
         if (rc != CLI_OK)
             return rc;

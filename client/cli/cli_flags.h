@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Flags of the tool's subcommands: one table parses them and prints --help. */
+/* Table-driven flag parsing and --help for the subcommands. */
 #ifndef TG_CLIENT_CLI_CLI_FLAGS_H
 #define TG_CLIENT_CLI_CLI_FLAGS_H
 
@@ -16,7 +16,7 @@ enum cli_flag_kind {
     CLI_LIST  /* struct string_list *, may be repeated */
 };
 
-enum { CLI_WORDS_MAX = 64, CLI_FLAG_NAME_MAX = 64 };
+enum { CLI_ARGS_MAX = 64, CLI_FLAG_NAME_MAX = 64 };
 
 struct cli_flag {
     const char *name; /* without dashes */
@@ -24,31 +24,31 @@ struct cli_flag {
     enum cli_flag_kind kind;
     void *into;
     uint64_t max;      /* CLI_UINT */
-    const char *value; /* what the help calls the value, NULL for CLI_BOOL */
+    const char *value; /* placeholder in --help; NULL for CLI_BOOL */
     const char *help;
 };
 
 struct cli_usage {
     const char *line;    /* "tidegate load [FLAGS] FILE" */
-    const char *purpose; /* sentences, with line breaks */
+    const char *purpose; /* description, with line breaks */
     const struct cli_flag *flags;
     size_t flag_count;
 };
 
-/* What is no flag. "-" counts as a word; all after "--" are words. */
-struct cli_words {
-    const char *items[CLI_WORDS_MAX];
+/* Positional arguments, including "-" and everything after "--". */
+struct cli_args {
+    const char *items[CLI_ARGS_MAX];
     size_t count;
 };
 
-enum { CLI_OK = 0, CLI_FAILED = 1, CLI_USAGE = 2, CLI_HELPED = 3 };
+enum { CLI_OK = 0, CLI_FAILED = 1, CLI_USAGE = 2, CLI_HELP_SHOWN = 3 };
 
-/* argv[0] is the first argument. CLI_OK; CLI_HELPED after printing the help to stdout; CLI_USAGE
- * after a sentence on stderr. */
-int cli_flags_parse(const struct cli_usage *usage, int argc, char **argv, struct cli_words *words);
+/* Parses argv, which excludes the command name. Returns CLI_OK, CLI_HELP_SHOWN after printing --help,
+ * or CLI_USAGE after printing an error. */
+int cli_flags_parse(const struct cli_usage *usage, int argc, char **argv, struct cli_args *args);
 
-/* Says a sentence and points at --help; returns CLI_USAGE. */
-int cli_wrong(const struct cli_usage *usage, const char *format, ...)
+/* Prints an error and the usage line to stderr. Returns CLI_USAGE. */
+int cli_usage_error(const struct cli_usage *usage, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
 #endif

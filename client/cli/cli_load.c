@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tidegate load: a file or standard input into a table, with progress. */
+/* tidegate load: streams a file or standard input into a table. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -11,15 +11,15 @@
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
 
-enum { PROGRESS_MS = 200, LOAD_WAIT_S = 3600 /* the answer comes once all is stored */ };
+enum { PROGRESS_MS = 200, LOAD_WAIT_S = 3600 /* the response follows the commit */ };
 
 struct load_source {
     int fd;
     int error; /* errno of a failed read */
     uint64_t sent;
-    uint64_t size; /* 0 = not known */
-    bool shows;    /* progress on stderr */
-    double begun;
+    uint64_t size;      /* 0 = not known */
+    bool show_progress; /* progress on stderr */
+    double started;
     double shown;
 };
 
@@ -31,20 +31,20 @@ static double now(void)
     return (double)time.tv_sec + (double)time.tv_nsec / 1e9;
 }
 
-static void show(struct load_source *source, bool done)
+static void print_progress(struct load_source *source, bool done)
 {
     double at = now();
     double mb = (double)source->sent / 1e6;
-    double passed = at - source->begun;
+    double elapsed = at - source->started;
 
-    if (!source->shows || (!done && at - source->shown < PROGRESS_MS / 1000.0))
+    if (!source->show_progress || (!done && at - source->shown < PROGRESS_MS / 1000.0))
         return;
     source->shown = at;
     fprintf(stderr, "\r%.1f MB", mb);
     if (source->size > 0)
         fprintf(stderr, " of %.1f (%.0f %%)", (double)source->size / 1e6,
                 100.0 * (double)source->sent / (double)source->size);
-    fprintf(stderr, ", %.1f MB/s  %s", passed > 0 ? mb / passed : 0.0, done ? "\n" : "");
+    fprintf(stderr, ", %.1f MB/s  %s", elapsed > 0 ? mb / elapsed : 0.0, done ? "\n" : "");
 }
 
 static long produce(void *data, void *bytes, size_t cap)
@@ -59,7 +59,7 @@ static long produce(void *data, void *bytes, size_t cap)
         source->error = errno;
     if (n > 0)
         source->sent += (uint64_t)n;
-    show(source, n <= 0);
+    print_progress(source, n <= 0);
     return n;
 }
 
@@ -75,7 +75,7 @@ static int open_source(const char *path, struct load_source *source)
     }
     if (fstat(source->fd, &info) == 0 && S_ISREG(info.st_mode))
         source->size = (uint64_t)info.st_size;
-    source->begun = now();
+    source->started = now();
     return CLI_OK;
 }
 
@@ -84,8 +84,8 @@ static bool is_one_of(struct slice status, const char *a, const char *b)
     return slice_equal_str(status, a) || slice_equal_str(status, b);
 }
 
-/* The answer to stdout; success is what a Stream Load client takes for it. */
-static int judge(const struct http_reply *reply)
+/* Prints the response and returns the exit status. "Publish Timeout" means committed. */
+static int print_result(const struct http_reply *reply)
 {
     struct json_doc *doc = NULL;
     struct slice status = {0};
@@ -93,19 +93,20 @@ static int judge(const struct http_reply *reply)
     cli_print_body(reply);
     if (json_doc_parse(reply->body.data, reply->body.len, NULL, &doc, NULL) == 0)
         status = json_value_text(json_value_get(json_doc_root(doc), "Status"));
-    bool good = reply->status == 200 && is_one_of(status, "Success", "Publish Timeout");
+    bool ok = reply->status == 200 && is_one_of(status, "Success", "Publish Timeout");
     json_doc_close(doc);
-    return good ? CLI_OK : CLI_FAILED;
+    return ok ? CLI_OK : CLI_FAILED;
 }
 
-/* "name:value" to a header line. */
-static int add_headers(const struct cli_usage *usage, const struct string_list *list, struct buf *out)
+/* Converts -H arguments to header lines. */
+static int add_headers(const struct cli_usage *usage, const struct string_list *list,
+                       struct buf *out)
 {
     for (size_t i = 0; i < list->count; i++) {
         const char *colon = strchr(list->items[i], ':');
 
         if (colon == NULL || colon == list->items[i] || strpbrk(list->items[i], "\r\n") != NULL)
-            return cli_wrong(usage, "-H '%s' is not name:value", list->items[i]);
+            return cli_usage_error(usage, "-H '%s' is not name:value", list->items[i]);
         buf_printf(out, "%s\r\n", list->items[i]);
     }
     return CLI_OK;
@@ -128,10 +129,11 @@ static int upload(struct client *client, const char *target, const char *headers
 
     if (source->error != 0)
         tg_fail(&msg, TG_IO, "cannot read the input: %s", strerror(source->error));
-    int rc = err == 0 ? judge(&reply) : cli_failed(&msg);
+    int rc = err == 0 ? print_result(&reply) : cli_failed(&msg);
     if (err != 0 && err != TG_UNREACHABLE && err != TG_CANCELED)
         fputs("tidegate: the outcome of the load is unknown; check it with: tidegate txn state "
-              "--label LABEL\n", stderr);
+              "--label LABEL\n",
+              stderr);
     http_reply_close(&reply);
     return rc;
 }
@@ -150,29 +152,29 @@ int cli_load(int argc, char **argv)
     const struct cli_flag flags[] = {
         CLI_CONNECT_TABLE(connect),
         {"table", 't', CLI_TEXT, &table, 0, "NAME", "table"},
-        {"label", 'l', CLI_TEXT, &label, 0, "TEXT", "the load's label: it succeeds only once"},
+        {"label", 'l', CLI_TEXT, &label, 0, "TEXT", "label; a label is loaded at most once"},
         {"format", 'f', CLI_TEXT, &format, 0, "csv|json", "format of the file (default csv)"},
         {"separator", 's', CLI_TEXT, &separator, 0, "TEXT", "column separator (default tab)"},
         {"two-phase", 0, CLI_BOOL, &two_phase, 0, NULL, "precommit only; commit it with txn"},
-        {"txn", 0, CLI_TEXT, &txn, 0, "ID", "add the load to a begun transaction"},
-        {"header", 'H', CLI_LIST, &headers, 0, "NAME:VALUE", "any other header of a stream load"},
+        {"txn", 0, CLI_TEXT, &txn, 0, "ID", "add the load to an open transaction"},
+        {"header", 'H', CLI_LIST, &headers, 0, "NAME:VALUE", "additional Stream Load header"},
         {"quiet", 'q', CLI_BOOL, &quiet, 0, NULL, "no progress"}};
     const struct cli_usage usage = {
         "tidegate load --db NAME --table NAME [FLAGS] FILE",
-        "Loads FILE ('-' for standard input) and prints the server's answer.", flags,
+        "Loads FILE ('-' for standard input) and prints the server's response.", flags,
         sizeof flags / sizeof flags[0]};
     struct load_source source = {.fd = -1};
     struct buf lines = BUF_INIT;
     struct buf target = BUF_INIT;
     struct client *client = NULL;
-    struct cli_words words;
+    struct cli_args args;
 
     connect.timeout_s = LOAD_WAIT_S;
-    int rc = cli_flags_parse(&usage, argc, argv, &words);
+    int rc = cli_flags_parse(&usage, argc, argv, &args);
     if (rc != CLI_OK)
         return rc;
-    if (words.count != 1 || table == NULL || connect.db[0] == '\0')
-        return cli_wrong(&usage, "--db, --table and one FILE are needed");
+    if (args.count != 1 || table == NULL || connect.db[0] == '\0')
+        return cli_usage_error(&usage, "--db, --table and one FILE are required");
     add_header(&lines, "label", label);
     add_header(&lines, "format", format);
     add_header(&lines, "column_separator", separator);
@@ -180,11 +182,11 @@ int cli_load(int argc, char **argv)
     add_header(&lines, "two_phase_commit", two_phase || txn != NULL ? "true" : NULL);
     rc = add_headers(&usage, &headers, &lines);
     if (rc == CLI_OK)
-        rc = open_source(words.items[0], &source);
+        rc = open_source(args.items[0], &source);
     if (rc == CLI_OK)
         rc = cli_connect(&connect, &client);
     if (rc == CLI_OK) {
-        source.shows = !quiet && isatty(STDERR_FILENO);
+        source.show_progress = !quiet && isatty(STDERR_FILENO);
         cli_target(&target, connect.db, table, "_stream_load");
         rc = upload(client, buf_cstr(&target), buf_cstr(&lines), &source);
     }

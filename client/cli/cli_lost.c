@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tidegate declare-lost: the operator's word that no copy of something is left. */
+/* tidegate declare-lost: accepts the loss of data that has no remaining replica. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,30 +7,21 @@
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
 
-static uint64_t number(const struct json_value *value, const char *key)
-{
-    struct slice text = json_value_text(json_value_get(value, key));
-    char digits[24] = "";
-
-    if (text.len < sizeof digits && text.len > 0)
-        memcpy(digits, text.data, text.len);
-    return strtoull(digits, NULL, 10);
-}
-
 static void print(const struct json_value *data)
 {
     struct json_iter iter;
-    const struct json_value *one;
+    const struct json_value *tablet;
 
     json_iter_init(&iter, json_value_get(data, "tablets"));
-    while (json_iter_element(&iter, &one)) {
-        const struct json_value *lost = json_value_get(one, "lost");
+    while (json_iter_element(&iter, &tablet)) {
+        const struct json_value *lost = json_value_get(tablet, "lost");
 
         if (lost != NULL && json_value_bool(lost))
-            printf("tablet %lu: what came after version %lu is lost, later loads go on\n",
-                   number(one, "tablet"), number(one, "kept_version"));
+            printf("tablet %lu: data after version %lu is lost; loads can resume\n",
+                   client_json_uint(tablet, "tablet"), client_json_uint(tablet, "kept_version"));
         else
-            printf("tablet %lu: nothing is lost, it is repaired\n", number(one, "tablet"));
+            printf("tablet %lu: nothing is lost; it will be repaired\n",
+                   client_json_uint(tablet, "tablet"));
     }
 }
 
@@ -69,27 +60,27 @@ int cli_declare_lost(int argc, char **argv)
     const struct cli_flag flags[] = {
         {"tablet", 0, CLI_UINT, &tablet, UINT64_MAX, "N", "this tablet only (default: all)"},
         {"force", 0, CLI_BOOL, &force, 0, NULL,
-         "although participants that may hold more are silent"},
+         "proceed even if unreachable participants may have the data"},
         CLI_CONNECT_TABLE(connect)};
     const struct cli_usage usage = {
         "tidegate declare-lost DB TABLE [--tablet N] [--force]",
-        "The last resort where no good copy of a table's tablet is left: of what no replica holds\n"
-        "any more the cluster lets go, so that transactions that wait for it, and later ones, go\n"
-        "on. Its rows are gone, and the versions say so in the timeline. Refused as long as a\n"
-        "copy is good, is being repaired, or is on a participant that is only silent.",
+        "Last resort for a tablet without a healthy replica. Permanently discards the rows that\n"
+        "no replica has, so that blocked and future transactions can complete. The timeline\n"
+        "records the loss. Fails while a replica is healthy, is being repaired, or is on a\n"
+        "participant that is merely unreachable.",
         flags, sizeof flags / sizeof flags[0]};
     struct client *client;
-    struct cli_words words;
-    int rc = cli_flags_parse(&usage, argc, argv, &words);
+    struct cli_args args;
+    int rc = cli_flags_parse(&usage, argc, argv, &args);
 
     if (rc != CLI_OK)
         return rc;
-    if (words.count != 2)
-        return cli_wrong(&usage, "say the database and the table");
+    if (args.count != 2)
+        return cli_usage_error(&usage, "DB and TABLE are required");
     rc = cli_connect(&connect, &client);
     if (rc != CLI_OK)
         return rc;
-    rc = run(client, words.items[0], words.items[1], tablet, force);
+    rc = run(client, args.items[0], args.items[1], tablet, force);
     client_close(client);
     return rc;
 }

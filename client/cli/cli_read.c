@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tidegate scan, get, range, changes, timeline: reads, printed as they come. */
+/* tidegate scan, get, range, changes and timeline. */
 #include <stdio.h>
 
 #include "client/cli/cli.h"
@@ -15,7 +15,7 @@ struct read_flags {
     const char *format;
     bool in_order;
     bool deleted;
-    struct string_list from; /* or key */
+    struct string_list from; /* also the key of a get */
     struct string_list to;
     const char *after;
     const char *until;
@@ -23,14 +23,14 @@ struct read_flags {
     const char *wait_ms;
 };
 
-#define READ_FLAGS(read)                                                                        \
-    CLI_CONNECT_TABLE((read).connect),                                                          \
-        {"table", 't', CLI_TEXT, &(read).table, 0, "NAME", "table"},                            \
-        {"columns", 'c', CLI_TEXT, &(read).columns, 0, "A,B", "only these columns"},            \
-        {"limit", 'n', CLI_TEXT, &(read).limit, 0, "N", "at most so many rows"},                \
-        {"format", 'f', CLI_TEXT, &(read).format, 0, "json|csv", "of the rows (default json)"}, \
-    {                                                                                           \
-        "deleted", 0, CLI_BOOL, &(read).deleted, 0, NULL, "deleted rows too, marked"            \
+#define READ_FLAGS(read)                                                                          \
+    CLI_CONNECT_TABLE((read).connect),                                                            \
+        {"table", 't', CLI_TEXT, &(read).table, 0, "NAME", "table"},                              \
+        {"columns", 'c', CLI_TEXT, &(read).columns, 0, "A,B", "only these columns"},              \
+        {"limit", 'n', CLI_TEXT, &(read).limit, 0, "N", "maximum number of rows"},                \
+        {"format", 'f', CLI_TEXT, &(read).format, 0, "json|csv", "output format (default json)"}, \
+    {                                                                                             \
+        "deleted", 0, CLI_BOOL, &(read).deleted, 0, NULL, "include deleted rows, marked _deleted" \
     }
 
 #define POINT_FLAGS(read)                                                                \
@@ -82,17 +82,17 @@ static int run(struct read_flags *read, const char *route, const char *from_name
 static int parse(const struct cli_usage *usage, int argc, char **argv,
                  const struct read_flags *read, struct string_list *keys)
 {
-    struct cli_words words;
-    int rc = cli_flags_parse(usage, argc, argv, &words);
+    struct cli_args args;
+    int rc = cli_flags_parse(usage, argc, argv, &args);
 
     if (rc != CLI_OK)
         return rc;
     if (read->connect.db[0] == '\0' || read->table == NULL)
-        return cli_wrong(usage, "--db and --table are needed");
-    if (keys == NULL && words.count > 0)
-        return cli_wrong(usage, "what is '%s'?", words.items[0]);
-    for (size_t i = 0; i < words.count && keys != NULL; i++)
-        keys->items[keys->count++] = words.items[i];
+        return cli_usage_error(usage, "--db and --table are required");
+    if (keys == NULL && args.count > 0)
+        return cli_usage_error(usage, "unexpected argument '%s'", args.items[0]);
+    for (size_t i = 0; i < args.count && keys != NULL; i++)
+        keys->items[keys->count++] = args.items[i];
     return CLI_OK;
 }
 
@@ -118,7 +118,7 @@ int cli_get(int argc, char **argv)
     int rc = parse(&usage, argc, argv, &read, &read.from);
 
     if (rc == CLI_OK && read.from.count == 0)
-        return cli_wrong(&usage, "a key is needed");
+        return cli_usage_error(&usage, "a key is required");
     return rc != CLI_OK ? rc : run(&read, "_get", "key");
 }
 
@@ -128,11 +128,11 @@ int cli_range(int argc, char **argv)
     const struct cli_flag flags[] = {
         READ_FLAGS(read),
         POINT_FLAGS(read),
-        {"from", 0, CLI_LIST, &read.from, 0, "KEY", "first key; once for each key column"},
-        {"to", 0, CLI_LIST, &read.to, 0, "KEY", "the key before which to end"}};
+        {"from", 0, CLI_LIST, &read.from, 0, "KEY", "inclusive lower bound; repeat per key column"},
+        {"to", 0, CLI_LIST, &read.to, 0, "KEY", "exclusive upper bound; repeat per key column"}};
     const struct cli_usage usage = {"tidegate range --db NAME --table NAME --from KEY --to KEY",
-                                    "Prints the rows from one key up to, not including, another.",
-                                    flags, sizeof flags / sizeof flags[0]};
+                                    "Prints the rows in a key range, in key order.", flags,
+                                    sizeof flags / sizeof flags[0]};
     int rc = parse(&usage, argc, argv, &read, NULL);
 
     return rc != CLI_OK ? rc : run(&read, "_range", "from");
@@ -145,10 +145,10 @@ int cli_changes(int argc, char **argv)
         READ_FLAGS(read),
         {"after", 0, CLI_TEXT, &read.after, 0, "BOUND", "version or time; 0 = from the start"},
         {"until", 0, CLI_TEXT, &read.until, 0, "BOUND", "version or time (default now)"},
-        {"token", 0, CLI_TEXT, &read.token, 0, "TEXT", "go on where an answer ended"},
-        {"wait-ms", 0, CLI_TEXT, &read.wait_ms, 0, "MS", "wait so long for something new"}};
+        {"token", 0, CLI_TEXT, &read.token, 0, "TEXT", "resume from a continuation token"},
+        {"wait-ms", 0, CLI_TEXT, &read.wait_ms, 0, "MS", "time to wait for new changes"}};
     const struct cli_usage usage = {"tidegate changes --db NAME --table NAME --after BOUND",
-                                    "Prints what changed behind one bound up to another, in order.",
+                                    "Prints the changes in (--after, --until], in version order.",
                                     flags, sizeof flags / sizeof flags[0]};
     int rc = parse(&usage, argc, argv, &read, NULL);
 
@@ -157,7 +157,7 @@ int cli_changes(int argc, char **argv)
     return rc != CLI_OK ? rc : run(&read, "_changes", "from");
 }
 
-/* One instant a line, as scans print rows. */
+/* Prints one instant per line. */
 static int print_instants(struct client *client, struct buf *target)
 {
     struct http_reply reply = {0};
@@ -168,7 +168,7 @@ static int print_instants(struct client *client, struct buf *target)
     struct json_iter iter;
     struct buf text = BUF_INIT;
     const char *path = buf_cstr(target);
-    int err = path == NULL ? tg_fail(&msg, TG_NOMEM, "no memory for a request") : 0;
+    int err = path == NULL ? tg_fail(&msg, TG_NOMEM, "out of memory") : 0;
 
     if (err == 0)
         err = client_request(client, "GET", path, NULL, NULL, 0, &reply, &msg);
@@ -181,7 +181,7 @@ static int print_instants(struct client *client, struct buf *target)
         buf_append_str(&text, "\n");
     }
     if (err == 0 && text.err != 0)
-        err = tg_fail(&msg, text.err, "no memory for the answer");
+        err = tg_fail(&msg, text.err, "out of memory");
     if (text.len > 0 && err == 0)
         fwrite(text.data, 1, text.len, stdout);
     buf_close(&text);
@@ -199,22 +199,23 @@ int cli_timeline(int argc, char **argv)
     const char *action = NULL;
     const struct cli_flag flags[] = {
         CLI_CONNECT_TABLE(connect),
-        {"table", 't', CLI_TEXT, &table, 0, "NAME", "table (default: all of the database)"},
-        {"limit", 'n', CLI_TEXT, &limit, 0, "N", "at most so many instants"},
+        {"table", 't', CLI_TEXT, &table, 0, "NAME", "table (default: all tables)"},
+        {"limit", 'n', CLI_TEXT, &limit, 0, "N", "maximum number of instants"},
         {"action", 0, CLI_TEXT, &action, 0, "NAME", "deltacommit, replacecommit, rollback, …"}};
     const struct cli_usage usage = {
         "tidegate timeline --db NAME [--table NAME]",
-        "Prints what was done to a table or database, newest first, an object a line.", flags,
+        "Prints the timeline of a table or database as JSON lines, newest first.", flags,
         sizeof flags / sizeof flags[0]};
     struct buf target = BUF_INIT;
     struct client *client;
-    struct cli_words words;
-    int rc = cli_flags_parse(&usage, argc, argv, &words);
+    struct cli_args args;
+    int rc = cli_flags_parse(&usage, argc, argv, &args);
 
     if (rc != CLI_OK)
         return rc;
-    if (connect.db[0] == '\0' || words.count > 0)
-        return cli_wrong(&usage, "--db is needed, and nothing but flags");
+    if (connect.db[0] == '\0' || args.count > 0)
+        return cli_usage_error(&usage,
+                               "--db is required, and positional arguments are not allowed");
     rc = cli_connect(&connect, &client);
     if (rc != CLI_OK)
         return rc;

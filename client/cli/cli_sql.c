@@ -32,11 +32,11 @@ static int run_statement(struct client *client, const char *db, const char *stat
 static int read_statement(struct buf *out)
 {
     struct tg_errmsg msg = {{0}};
-    uint8_t piece[4096];
+    uint8_t chunk[4096];
     size_t n;
 
-    while ((n = fread(piece, 1, sizeof piece, stdin)) > 0 && out->len <= STATEMENT_BYTES_MAX)
-        buf_append(out, piece, n);
+    while ((n = fread(chunk, 1, sizeof chunk, stdin)) > 0 && out->len <= STATEMENT_BYTES_MAX)
+        buf_append(out, chunk, n);
     if (out->err != 0 || out->len > STATEMENT_BYTES_MAX) {
         tg_fail(&msg, TG_TOO_LARGE, "the statement is larger than %d bytes", STATEMENT_BYTES_MAX);
         return cli_failed(&msg);
@@ -53,23 +53,22 @@ int cli_sql(int argc, char **argv)
         {"json", 0, CLI_BOOL, &as_json, 0, NULL, "print the result as JSON, not as a table"}};
     const struct cli_usage usage = {
         "tidegate sql [--url HOST:PORT] [--db NAME] STATEMENT…",
-        "Runs statements on a coordinator, one an argument; '-' reads one\n"
-        "from stdin.",
-        flags, sizeof flags / sizeof flags[0]};
+        "Runs each argument as a statement; '-' reads a statement from standard input.", flags,
+        sizeof flags / sizeof flags[0]};
     struct buf input = BUF_INIT;
-    struct cli_words words;
+    struct cli_args args;
     struct client *client;
-    int rc = cli_flags_parse(&usage, argc, argv, &words);
+    int rc = cli_flags_parse(&usage, argc, argv, &args);
 
     if (rc != CLI_OK)
         return rc;
-    if (words.count == 0)
-        return cli_wrong(&usage, "a statement is needed");
+    if (args.count == 0)
+        return cli_usage_error(&usage, "a statement is required");
     rc = cli_connect(&connect, &client);
     if (rc != CLI_OK)
         return rc;
-    for (size_t i = 0; i < words.count && rc == CLI_OK; i++) {
-        const char *statement = words.items[i];
+    for (size_t i = 0; i < args.count && rc == CLI_OK; i++) {
+        const char *statement = args.items[i];
 
         if (statement[0] == '-' && statement[1] == '\0') {
             rc = read_statement(&input);

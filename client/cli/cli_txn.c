@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tidegate txn: two-phase commit by hand. */
+/* tidegate txn: manual two-phase commit. */
 #include <stdio.h>
 #include <string.h>
 
@@ -12,17 +12,17 @@ struct txn_call {
     const char *timeout;
 };
 
-static int judge(const struct http_reply *reply)
+static int print_result(const struct http_reply *reply)
 {
     struct json_doc *doc = NULL;
-    bool good = false;
+    bool ok = false;
 
     cli_print_body(reply);
     if (json_doc_parse(reply->body.data, reply->body.len, NULL, &doc, NULL) == 0)
-        good = slice_equal_str(json_value_text(json_value_get(json_doc_root(doc), "status")),
-                               "Success");
+        ok = slice_equal_str(json_value_text(json_value_get(json_doc_root(doc), "status")),
+                             "Success");
     json_doc_close(doc);
-    return good ? CLI_OK : CLI_FAILED;
+    return ok ? CLI_OK : CLI_FAILED;
 }
 
 static void add_header(struct buf *out, const char *name, const char *value)
@@ -51,7 +51,7 @@ static int run_operation(struct client *client, const char *db, const char *oper
         client_request(client, "PUT", path, lines, NULL, 0, &reply, &msg) != 0)
         rc = cli_failed(&msg);
     else
-        rc = judge(&reply);
+        rc = print_result(&reply);
     http_reply_close(&reply);
     buf_close(&target);
     buf_close(&headers);
@@ -86,10 +86,10 @@ static int run_state(struct client *client, const char *db, const struct txn_cal
 
 static bool is_operation(const char *word)
 {
-    static const char *const words[] = {"begin", "precommit", "commit", "abort", "state"};
+    static const char *const operations[] = {"begin", "precommit", "commit", "abort", "state"};
 
-    for (size_t i = 0; i < sizeof words / sizeof words[0]; i++)
-        if (strcmp(word, words[i]) == 0)
+    for (size_t i = 0; i < sizeof operations / sizeof operations[0]; i++)
+        if (strcmp(word, operations[i]) == 0)
             return true;
     return false;
 }
@@ -101,36 +101,36 @@ int cli_txn(int argc, char **argv)
     const struct cli_flag flags[] = {
         CLI_CONNECT_TABLE(connect),
         {"label", 'l', CLI_TEXT, &call.label, 0, "TEXT", "the transaction's label"},
-        {"txn", 0, CLI_TEXT, &call.txn, 0, "ID", "or its number"},
+        {"txn", 0, CLI_TEXT, &call.txn, 0, "ID", "the transaction's ID"},
         {"timeout", 0, CLI_TEXT, &call.timeout, 0, "SECONDS",
-         "begin: aborted if it is neither precommitted nor committed by then"}};
+         "begin: abort unless precommitted or committed within this time"}};
     const struct cli_usage usage = {
         "tidegate txn begin|precommit|commit|abort|state --db NAME [--label TEXT|--txn ID]",
-        "Moves a transaction on, by its number or label, and prints the answer. state prints what\n"
-        "became of a label: UNKNOWN, PREPARE, PRECOMMITTED, COMMITTED, VISIBLE or ABORTED; only "
-        "coordinators\n"
-        "know it.",
+        "Applies an operation to a transaction and prints the response. state needs a\n"
+        "coordinator and prints UNKNOWN, PREPARE, PRECOMMITTED, COMMITTED, VISIBLE or ABORTED.",
         flags, sizeof flags / sizeof flags[0]};
     struct client *client;
-    struct cli_words words;
-    int rc = cli_flags_parse(&usage, argc, argv, &words);
+    struct cli_args args;
+    int rc = cli_flags_parse(&usage, argc, argv, &args);
 
     if (rc != CLI_OK)
         return rc;
-    if (words.count > 1)
-        return cli_wrong(&usage, "what is '%s'? (a label follows --label)", words.items[1]);
-    if (words.count != 1 || !is_operation(words.items[0]))
-        return cli_wrong(&usage, "say what to do: begin, precommit, commit, abort or state");
+    if (args.count > 1)
+        return cli_usage_error(&usage, "unexpected argument '%s'; pass a label with --label",
+                               args.items[1]);
+    if (args.count != 1 || !is_operation(args.items[0]))
+        return cli_usage_error(&usage, "expected begin, precommit, commit, abort or state");
     if (connect.db[0] == '\0')
-        return cli_wrong(&usage, "--db is needed");
-    bool state = strcmp(words.items[0], "state") == 0;
+        return cli_usage_error(&usage, "--db is required");
+    bool state = strcmp(args.items[0], "state") == 0;
     if (call.label == NULL && (state || call.txn == NULL))
-        return cli_wrong(&usage, state ? "--label is needed" : "--label or --txn is needed");
+        return cli_usage_error(&usage,
+                               state ? "--label is required" : "--label or --txn is required");
     rc = cli_connect(&connect, &client);
     if (rc != CLI_OK)
         return rc;
     rc = state ? run_state(client, connect.db, &call)
-               : run_operation(client, connect.db, words.items[0], &call);
+               : run_operation(client, connect.db, args.items[0], &call);
     client_close(client);
     return rc;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tidegate: the tool. A table of subcommands. */
+/* Entry point of the tidegate command-line tool. */
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
@@ -13,23 +13,23 @@ static const struct {
     int (*run)(int argc, char **argv);
     const char *help;
 } commands[] = {
-    {"cluster", cli_cluster, "start, look at, stop, kill or restart a cluster on this machine"},
-    {"coordinator", cli_coordinator, "list, add or drop coordinators, or let another one lead"},
+    {"cluster", cli_cluster, "start, inspect, stop, kill or restart a local cluster"},
+    {"coordinator", cli_coordinator, "list, add or drop coordinators, or transfer leadership"},
     {"node", cli_node, "list participants; add, decommission, recommission or drop one"},
-    {"declare-lost", cli_declare_lost, "let go of data of which no copy is left"},
+    {"declare-lost", cli_declare_lost, "accept the loss of data that has no remaining replica"},
     {"sql", cli_sql, "run a statement: CREATE, DROP, TRUNCATE, SHOW, DESCRIBE"},
     {"load", cli_load, "load a file or standard input into a table"},
-    {"txn", cli_txn, "begin, precommit, commit or abort a transaction; state of a label"},
+    {"txn", cli_txn, "begin, precommit, commit, abort or inspect a transaction"},
     {"scan", cli_scan, "print the rows of a table, now or as of a version or time"},
     {"get", cli_get, "print one row by its key"},
-    {"range", cli_range, "print the rows of a range of keys"},
-    {"changes", cli_changes, "print what changed between two versions or times"},
-    {"timeline", cli_timeline, "print what was done to a table, and when"},
+    {"range", cli_range, "print the rows in a key range"},
+    {"changes", cli_changes, "print the changes between two versions or times"},
+    {"timeline", cli_timeline, "print the history of a table or database"},
 };
 
 static void print_help(FILE *out)
 {
-    fputs("Usage: tidegate COMMAND [FLAGS]   (tidegate COMMAND --help says more)\n\n", out);
+    fputs("Usage: tidegate COMMAND [FLAGS]\nUse tidegate COMMAND --help for details.\n\n", out);
     for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++)
         fprintf(out, "  %-12s %s\n", commands[i].name, commands[i].help);
 }
@@ -52,9 +52,9 @@ static int run(int argc, char **argv)
         if (strcmp(commands[i].name, argv[1]) == 0) {
             int rc = commands[i].run(argc - 2, argv + 2);
 
-            return rc == CLI_HELPED ? 0 : rc;
+            return rc == CLI_HELP_SHOWN ? 0 : rc;
         }
-    fprintf(stderr, "tidegate: unknown command '%s' (tidegate --help lists them)\n", argv[1]);
+    fprintf(stderr, "tidegate: unknown command '%s'; see tidegate --help\n", argv[1]);
     return CLI_USAGE;
 }
 

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A result set as a table. */
+/* Prints result sets as text tables. */
 #include "client/cli/table_print.h"
 
 #include <stdint.h>
 #include <string.h>
 
-/* Characters, not bytes: those that do not continue another. */
+/* Counts UTF-8 characters. */
 static size_t width_of(struct slice text)
 {
     size_t width = 0;

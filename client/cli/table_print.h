@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A result set {"meta":[…],"data":[[…]]} as a table with aligned columns. */
+/* Prints a result set {"meta":[…],"data":[[…]]} with aligned columns. */
 #ifndef TG_CLIENT_CLI_TABLE_PRINT_H
 #define TG_CLIENT_CLI_TABLE_PRINT_H
 
@@ -7,9 +7,9 @@
 
 #include "common/base/json.h"
 
-enum { TABLE_COLUMNS_MAX = 64, TABLE_WIDTH_MAX = 60 /* beyond, a column is not padded */ };
+enum { TABLE_COLUMNS_MAX = 64, TABLE_WIDTH_MAX = 60 /* longer cells do not widen a column */ };
 
-/* False if value is no result set: nothing is printed then. */
+/* Returns false, printing nothing, if value is not a result set. */
 bool table_print(const struct json_value *value, FILE *out);
 
 #endif

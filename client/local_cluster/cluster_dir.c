@@ -37,13 +37,13 @@ static int take_lock(struct cluster *cluster, struct tg_errmsg *msg)
         return tg_fail(msg, TG_IO, "%s: %s", path, strerror(errno));
     for (int waited = 0; flock(cluster->lock_fd, LOCK_EX | LOCK_NB) != 0; waited += LOCK_STEP_MS) {
         if (waited >= LOCK_WAIT_MS)
-            return tg_fail(msg, TG_BUSY, "another tidegate works on %s", cluster->dir);
+            return tg_fail(msg, TG_BUSY, "%s is locked by another tidegate command", cluster->dir);
         nanosleep(&step, NULL);
     }
     return 0;
 }
 
-/* One that cannot be read is not: there may be something in it. */
+/* An unreadable directory does not count as empty. */
 static bool is_empty(const char *path)
 {
     DIR *dir = opendir(path);
@@ -70,20 +70,21 @@ int cluster_dir_open(const char *path, bool make, struct cluster *cluster, struc
     memset(cluster, 0, sizeof *cluster);
     cluster->lock_fd = -1;
     if (make && mkdir(path, 0755) != 0 && errno != EEXIST)
-        return tg_fail(msg, TG_IO, "cannot make %s: %s", path, strerror(errno));
+        return tg_fail(msg, TG_IO, "cannot create %s: %s", path, strerror(errno));
     if (realpath(path, full) == NULL)
         return tg_fail(msg, errno == ENOENT ? TG_NOT_FOUND : TG_IO, "%s: %s", path,
                        strerror(errno));
     if (strlen(full) >= sizeof cluster->dir)
         return tg_fail(msg, TG_TOO_LARGE, "the path of %s is too long", path);
     snprintf(cluster->dir, sizeof cluster->dir, "%s", full);
-    /* No lock file in a directory that is none of ours. */
+    /* Do not create a lock file in an unrelated directory. */
     snprintf(json, sizeof json, "%s/" CLUSTER_JSON_NAME, cluster->dir);
     if (access(json, F_OK) != 0 && !make)
         return tg_fail(msg, TG_NOT_FOUND, "there is no cluster in %s (no cluster.json)",
                        cluster->dir);
     if (access(json, F_OK) != 0 && !is_empty(cluster->dir))
-        return tg_fail(msg, TG_INVALID, "%s is not empty and holds no cluster", cluster->dir);
+        return tg_fail(msg, TG_INVALID, "%s is not empty and does not contain a cluster",
+                       cluster->dir);
     return take_lock(cluster, msg);
 }
 
@@ -111,9 +112,9 @@ struct cluster_node *cluster_dir_find(struct cluster *cluster, const char *name)
 
 void cluster_dir_remove(struct cluster *cluster, struct cluster_node *node)
 {
-    size_t behind = (size_t)(cluster->nodes + cluster->count - (node + 1));
+    size_t following = (size_t)(cluster->nodes + cluster->count - (node + 1));
 
-    memmove(node, node + 1, behind * sizeof *node);
+    memmove(node, node + 1, following * sizeof *node);
     cluster->count--;
 }
 
@@ -186,31 +187,21 @@ void cluster_dir_option(const struct cluster *cluster, const struct cluster_node
     buf_close(&text);
 }
 
-int cluster_dir_read(struct cluster *cluster, struct tg_errmsg *msg)
-{
-    return cluster_json_read(cluster, msg);
-}
-
-int cluster_dir_write(const struct cluster *cluster, struct tg_errmsg *msg)
-{
-    return cluster_json_write(cluster, msg);
-}
-
 /* ---- ports ---- */
 
 static void set_node(struct cluster_node *node, bool is_coordinator, unsigned id, uint64_t offset)
 {
-    unsigned more = (unsigned)offset + id - 1;
+    unsigned shift = (unsigned)offset + id - 1;
 
     *node = (struct cluster_node){.is_coordinator = is_coordinator, .id = id};
     snprintf(node->name, sizeof node->name, "%s-%u", is_coordinator ? "coordinator" : "participant",
              id);
     node->http_port =
-        (uint16_t)((is_coordinator ? CLUSTER_HTTP_PORT : CLUSTER_PARTICIPANT_HTTP_PORT) + more);
+        (uint16_t)((is_coordinator ? CLUSTER_HTTP_PORT : CLUSTER_PARTICIPANT_HTTP_PORT) + shift);
     node->rpc_port =
-        (uint16_t)((is_coordinator ? CLUSTER_RPC_PORT : CLUSTER_PARTICIPANT_RPC_PORT) + more);
+        (uint16_t)((is_coordinator ? CLUSTER_RPC_PORT : CLUSTER_PARTICIPANT_RPC_PORT) + shift);
     if (is_coordinator)
-        node->raft_port = (uint16_t)(CLUSTER_RAFT_PORT + more);
+        node->raft_port = (uint16_t)(CLUSTER_RAFT_PORT + shift);
 }
 
 static void set_nodes(struct cluster *cluster, const struct cluster_plan *plan, uint64_t offset)
@@ -245,10 +236,10 @@ int cluster_dir_check_ports(const struct cluster_node *node, struct tg_errmsg *m
 
     for (size_t i = 0; i < sizeof ports / sizeof ports[0]; i++)
         if (ports[i] != 0 && !port_is_free(ports[i]))
-            return tg_fail(msg, TG_EXISTS,
-                           "port %u, wanted for %s of %s, is in use by another program (another "
-                           "--port-offset avoids it)",
-                           ports[i], names[i], node->name);
+            return tg_fail(
+                msg, TG_EXISTS,
+                "port %u (%s port of %s) is in use; free it or choose another --port-offset",
+                ports[i], names[i], node->name);
     return 0;
 }
 
@@ -316,32 +307,27 @@ static void print_conf(const struct cluster *cluster, const struct cluster_node 
     print_extra(node->is_coordinator ? plan->coordinator_options : plan->participant_options, out);
 }
 
-static int make_folder(const char *path, struct tg_errmsg *msg)
+static int make_directory(const char *path, struct tg_errmsg *msg)
 {
     if (mkdir(path, 0755) != 0 && errno != EEXIST)
-        return tg_fail(msg, TG_IO, "cannot make %s: %s", path, strerror(errno));
+        return tg_fail(msg, TG_IO, "cannot create %s: %s", path, strerror(errno));
     return 0;
 }
 
-static int make_node(const struct cluster *cluster, const struct cluster_node *node,
-                     const struct cluster_plan *plan, const char *secret, struct tg_errmsg *msg)
+int cluster_dir_write_node(const struct cluster *cluster, const struct cluster_node *node,
+                           const struct buf *conf, struct tg_errmsg *msg)
 {
     char path[CLUSTER_PATH_BYTES];
-    struct buf conf = BUF_INIT;
 
+    if (conf->err != 0)
+        return tg_fail(msg, conf->err, "out of memory");
     cluster_dir_path(cluster, node, "", path);
-    int err = make_folder(path, msg);
+    int err = make_directory(path, msg);
     cluster_dir_path(cluster, node, "data", path);
     if (err == 0)
-        err = make_folder(path, msg);
-    print_conf(cluster, node, plan, secret, &conf);
+        err = make_directory(path, msg);
     cluster_dir_conf_path(cluster, node, path);
-    if (err == 0 && conf.err == 0)
-        err = cluster_file_write(path, slice_of(conf.data, conf.len), 0600, msg);
-    if (err == 0)
-        err = conf.err;
-    buf_close(&conf);
-    return err;
+    return err != 0 ? err : cluster_file_write(path, slice_of(conf->data, conf->len), 0600, msg);
 }
 
 int cluster_dir_make(struct cluster *cluster, const struct cluster_plan *plan,
@@ -349,19 +335,22 @@ int cluster_dir_make(struct cluster *cluster, const struct cluster_plan *plan,
 {
     uint8_t random[SECRET_BYTES];
     char secret[SECRET_BYTES * 2 + 1];
-    char mark[CLUSTER_PATH_BYTES];
+    char marker[CLUSTER_PATH_BYTES];
 
     set_nodes(cluster, plan, plan->port_offset);
     random_fill(random_system(), random, sizeof random);
     for (size_t i = 0; i < sizeof random; i++)
         snprintf(secret + 2 * i, 3, "%02x", random[i]);
     for (unsigned i = 0; i < cluster->count; i++) {
-        int err = make_node(cluster, &cluster->nodes[i], plan, secret, msg);
+        struct buf conf = BUF_INIT;
 
+        print_conf(cluster, &cluster->nodes[i], plan, secret, &conf);
+        int err = cluster_dir_write_node(cluster, &cluster->nodes[i], &conf, msg);
+        buf_close(&conf);
         if (err != 0)
             return err;
     }
-    forming_path(cluster, mark);
-    int err = cluster_file_write(mark, slice_of("", 0), 0644, msg);
-    return err != 0 ? err : cluster_dir_write(cluster, msg);
+    forming_path(cluster, marker);
+    int err = cluster_file_write(marker, slice_of("", 0), 0644, msg);
+    return err != 0 ? err : cluster_json_write(cluster, msg);
 }

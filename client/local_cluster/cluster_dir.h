@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The directory of a local cluster: which nodes it has, their ports and configuration files, and
- * cluster.json, which says so to others.
+/* The directory of a local cluster.
  *
- *   DIR/cluster.json                 nodes, process ids, addresses
- *   DIR/lock                         held by the tool while it works here
- *   DIR/forming                      until the cluster served for the first time
+ *   DIR/cluster.json                     nodes, process ids, addresses
+ *   DIR/lock                             held while a command uses the directory
+ *   DIR/forming                          exists until the cluster is first ready
  *   DIR/coordinator-1/coordinator.conf   data/   log   pid
- *   DIR/participant-1/participant.conf   data/   log   pid
- */
+ *   DIR/participant-1/participant.conf   data/   log   pid */
 #ifndef TG_CLIENT_LOCAL_CLUSTER_CLUSTER_DIR_H
 #define TG_CLIENT_LOCAL_CLUSTER_CLUSTER_DIR_H
 
@@ -15,6 +13,7 @@
 #include <stdint.h>
 
 #include "client/string_list.h"
+#include "common/base/buf.h"
 #include "common/base/err.h"
 
 enum {
@@ -27,8 +26,8 @@ enum {
     CLUSTER_OPTION_BYTES = 256,
     CLUSTER_CONF_BYTES_MAX = 1024 * 1024,
     CLUSTER_OFFSET_STEP = 100,
-    CLUSTER_OFFSET_MAX = 23600, /* all ports stay below the range of outgoing connections */
-    CLUSTER_HTTP_PORT = 8030,   /* of coordinator 1; the others add their number less one */
+    CLUSTER_OFFSET_MAX = 23600, /* keeps all ports below the ephemeral range */
+    CLUSTER_HTTP_PORT = 8030,   /* first node; the others use consecutive ports */
     CLUSTER_RAFT_PORT = 9010,
     CLUSTER_RPC_PORT = 9020,
     CLUSTER_PARTICIPANT_HTTP_PORT = 8040,
@@ -39,7 +38,7 @@ struct cluster_node {
     bool is_coordinator;
     unsigned id;
     char name[CLUSTER_NAME_BYTES]; /* "coordinator-1" */
-    long pid;                      /* as last started; 0 = stopped by the tool */
+    long pid;                      /* last known; 0 after a stop */
     uint16_t http_port;
     uint16_t rpc_port;
     uint16_t raft_port; /* 0 for participants */
@@ -52,51 +51,50 @@ struct cluster {
     struct cluster_node nodes[CLUSTER_NODES_MAX];
 };
 
-/* What a new cluster shall look like. */
+/* Parameters of a new cluster. */
 struct cluster_plan {
     uint64_t coordinators;
     uint64_t participants;
     uint64_t port_offset;
-    const struct string_list *coordinator_options; /* "key=value" lines for every coordinator.conf */
+    const struct string_list
+        *coordinator_options; /* "key=value" lines for every coordinator.conf */
     const struct string_list *participant_options;
 };
 
-/* Makes the directory if `make`, and takes its lock (waits up to 30 s for another tool).
- * TG_NOT_FOUND (no cluster here, unless `make`), TG_INVALID (something else is here), TG_IO,
- * TG_BUSY, TG_TOO_LARGE. Close it either way. */
+/* Locks the directory, waiting up to 30 s, and first creates it if `make` is set. Errors:
+ * TG_NOT_FOUND (no cluster, unless `make`), TG_INVALID (unrelated files), TG_IO, TG_BUSY,
+ * TG_TOO_LARGE. Close the cluster also after an error. */
 int cluster_dir_open(const char *path, bool make, struct cluster *cluster, struct tg_errmsg *msg);
 void cluster_dir_close(struct cluster *cluster);
 
-/* Reads cluster.json. TG_NOT_FOUND, TG_IO, TG_CORRUPT. */
-int cluster_dir_read(struct cluster *cluster, struct tg_errmsg *msg);
-/* Lays out a new cluster: folders, configuration files with a secret of its own, cluster.json. */
+/* Creates the node directories, configuration files with a random secret, and cluster.json. */
 int cluster_dir_make(struct cluster *cluster, const struct cluster_plan *plan,
                      struct tg_errmsg *msg);
-/* The first offset from `start` on at which all ports are free; TG_NOT_FOUND. */
+/* Creates one node's directories and configuration file. */
+int cluster_dir_write_node(const struct cluster *cluster, const struct cluster_node *node,
+                           const struct buf *conf, struct tg_errmsg *msg);
+/* Finds an offset whose ports are all free, from step `start` on. Returns 0 or TG_NOT_FOUND. */
 int cluster_dir_find_offset(const struct cluster_plan *plan, uint64_t start, uint64_t *offset);
-/* TG_EXISTS names the first port of the node that is in use. */
+/* Returns TG_EXISTS if one of the node's ports is in use. */
 int cluster_dir_check_ports(const struct cluster_node *node, struct tg_errmsg *msg);
-/* Writes cluster.json anew, whole or not at all. */
-int cluster_dir_write(const struct cluster *cluster, struct tg_errmsg *msg);
 
-/* DIR/NODE/FILE; file "" for the folder. */
+/* Formats DIR/NODE/FILE, or DIR/NODE if file is "". */
 void cluster_dir_path(const struct cluster *cluster, const struct cluster_node *node,
                       const char *file, char out[CLUSTER_PATH_BYTES]);
 void cluster_dir_conf_path(const struct cluster *cluster, const struct cluster_node *node,
                            char out[CLUSTER_PATH_BYTES]);
-/* NULL if there is none of that name. */
+/* Returns NULL if there is no such node. */
 struct cluster_node *cluster_dir_find(struct cluster *cluster, const char *name);
-/* Takes the node out of the list; those behind it move up by one place. Its folder stays. */
+/* Removes the node from the list, invalidating pointers to later nodes. Keeps its directory. */
 void cluster_dir_remove(struct cluster *cluster, struct cluster_node *node);
-/* Whether there is something in its data directory. */
+/* Whether the node's data directory is not empty. */
 bool cluster_dir_has_data(const struct cluster *cluster, const struct cluster_node *node);
 /* Whether no coordinator has data yet. */
 bool cluster_dir_is_new(const struct cluster *cluster);
-/* Whether the cluster has never served: its coordinators may still form it. A mark in the directory
- * says so from cluster_dir_make to cluster_dir_formed. */
+/* True from cluster_dir_make until cluster_dir_formed: the coordinators may still bootstrap. */
 bool cluster_dir_is_forming(const struct cluster *cluster);
 void cluster_dir_formed(const struct cluster *cluster);
-/* The value of a line "key = value" of a node's configuration file; "" if it is not there. */
+/* Reads an option from the node's configuration file; "" if it is not set. */
 void cluster_dir_option(const struct cluster *cluster, const struct cluster_node *node,
                         const char *key, char out[CLUSTER_OPTION_BYTES]);
 

@@ -1,17 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One participant more for a local cluster. */
+/* Adds a participant to a local cluster. */
 #include "client/local_cluster/cluster_grow.h"
 
-#include <errno.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include "client/local_cluster/cluster_json.h"
 #include "client/local_cluster/cluster_node.h"
 #include "client/local_cluster/cluster_watch.h"
 
-/* The participant with the largest number: its configuration is the pattern. */
+/* Returns the participant with the highest id, whose configuration serves as the template. */
 static const struct cluster_node *find_last(const struct cluster *cluster)
 {
     const struct cluster_node *last = NULL;
@@ -22,7 +20,7 @@ static const struct cluster_node *find_last(const struct cluster *cluster)
     return last;
 }
 
-/* Whether the line sets one of what each node has of its own, or what the options set anew. */
+/* Whether the line sets a per-node option or one that `options` overrides. */
 static bool is_replaced(struct slice line, const struct string_list *options)
 {
     static const char *const own[] = {"participant_id", "data_dir", "http_port", "rpc_port"};
@@ -41,19 +39,19 @@ static bool is_replaced(struct slice line, const struct string_list *options)
 }
 
 static void print_conf(const struct cluster *cluster, const struct cluster_node *node,
-                       struct slice pattern, const struct string_list *options, struct buf *out)
+                       struct slice base, const struct string_list *options, struct buf *out)
 {
     char path[CLUSTER_PATH_BYTES];
 
     cluster_dir_path(cluster, node, "data", path);
-    while (pattern.len > 0) {
-        const uint8_t *end = memchr(pattern.data, '\n', pattern.len);
-        size_t len = end != NULL ? (size_t)(end - pattern.data) : pattern.len;
-        size_t step = len < pattern.len ? len + 1 : len;
+    while (base.len > 0) {
+        const uint8_t *end = memchr(base.data, '\n', base.len);
+        size_t len = end != NULL ? (size_t)(end - base.data) : base.len;
+        size_t step = len < base.len ? len + 1 : len;
 
-        if (len > 0 && !is_replaced(slice_of(pattern.data, len), options))
-            buf_printf(out, "%.*s\n", (int)len, (const char *)pattern.data);
-        pattern = slice_of(pattern.data + step, pattern.len - step);
+        if (len > 0 && !is_replaced(slice_of(base.data, len), options))
+            buf_printf(out, "%.*s\n", (int)len, (const char *)base.data);
+        base = slice_of(base.data + step, base.len - step);
     }
     buf_printf(out, "participant_id = %u\ndata_dir = %s\nhttp_port = %u\nrpc_port = %u\n", node->id,
                path, node->http_port, node->rpc_port);
@@ -64,96 +62,81 @@ static void print_conf(const struct cluster *cluster, const struct cluster_node 
     }
 }
 
-static int make_folder(const char *path, struct tg_errmsg *msg)
-{
-    if (mkdir(path, 0755) != 0 && errno != EEXIST)
-        return tg_fail(msg, TG_IO, "cannot make %s: %s", path, strerror(errno));
-    return 0;
-}
-
-static int lay_out(const struct cluster *cluster, const struct cluster_node *last,
-                   const struct cluster_node *node, const struct string_list *options,
-                   struct tg_errmsg *msg)
+static int create_files(const struct cluster *cluster, const struct cluster_node *last,
+                        const struct cluster_node *node, const struct string_list *options,
+                        struct tg_errmsg *msg)
 {
     char path[CLUSTER_PATH_BYTES];
-    struct buf pattern = BUF_INIT;
+    struct buf base = BUF_INIT;
     struct buf conf = BUF_INIT;
 
     cluster_dir_conf_path(cluster, last, path);
-    int err = cluster_file_read(path, CLUSTER_CONF_BYTES_MAX, &pattern);
+    int err = cluster_file_read(path, CLUSTER_CONF_BYTES_MAX, &base);
     if (err != 0)
         err = tg_fail(msg, err, "%s cannot be read", path);
-    print_conf(cluster, node, slice_of(pattern.data, pattern.len), options, &conf);
-    cluster_dir_path(cluster, node, "", path);
+    print_conf(cluster, node, slice_of(base.data, base.len), options, &conf);
     if (err == 0)
-        err = make_folder(path, msg);
-    cluster_dir_path(cluster, node, "data", path);
-    if (err == 0)
-        err = make_folder(path, msg);
-    cluster_dir_conf_path(cluster, node, path);
-    if (err == 0)
-        err = conf.err != 0 ? conf.err
-                            : cluster_file_write(path, slice_of(conf.data, conf.len), 0600, msg);
-    buf_close(&pattern);
+        err = cluster_dir_write_node(cluster, node, &conf, msg);
+    buf_close(&base);
     buf_close(&conf);
     return err;
 }
 
-/* The next number and its ports. One whose folder has data belonged to a participant that was dropped:
- * the cluster would not take that data back. */
+/* Chooses the next id and its ports. An id whose directory has data belonged to a dropped
+ * participant and cannot be reused. */
 static void set_next(const struct cluster *cluster, const struct cluster_node *last,
                      struct cluster_node *node)
 {
-    unsigned more = 0;
+    unsigned shift = 0;
 
     do {
-        more++;
-        *node = (struct cluster_node){.id = last->id + more,
-                                      .http_port = (uint16_t)(last->http_port + more),
-                                      .rpc_port = (uint16_t)(last->rpc_port + more)};
+        shift++;
+        *node = (struct cluster_node){.id = last->id + shift,
+                                      .http_port = (uint16_t)(last->http_port + shift),
+                                      .rpc_port = (uint16_t)(last->rpc_port + shift)};
         snprintf(node->name, sizeof node->name, "participant-%u", node->id);
     } while (node->id < CLUSTER_PARTICIPANTS_MAX && cluster_dir_has_data(cluster, node));
 }
 
-/* What did not come up is stopped. If the cluster has never heard of it, it is taken off the list,
- * too: it would be in the way of the next start, and the pattern of the next one that is added. */
-static void take_back(struct cluster *cluster, struct cluster_node *node, int err)
+/* Stops a node that failed to start. If it never registered, it is also removed from the list;
+ * otherwise it would fail the next start and become the next template. */
+static void roll_back(struct cluster *cluster, struct cluster_node *node, int err)
 {
     struct cluster_view view;
     bool killed;
 
     cluster_node_stop(cluster, node, &killed, NULL);
-    cluster_watch_look(cluster, &view);
+    cluster_watch_poll(cluster, &view);
     if (err != TG_TIMEOUT && !cluster_view_has(&view, node))
         cluster_dir_remove(cluster, node);
-    cluster_dir_write(cluster, NULL);
+    cluster_json_write(cluster, NULL);
 }
 
-static int grow(struct cluster *cluster, const struct string_list *options, struct cluster_node **node,
-                struct buf *log, struct tg_errmsg *msg)
+static int grow(struct cluster *cluster, const struct string_list *options,
+                struct cluster_node **node, struct buf *log, struct tg_errmsg *msg)
 {
     const struct cluster_node *last = find_last(cluster);
     int culprit;
 
     if (last == NULL || last->id >= CLUSTER_PARTICIPANTS_MAX || cluster->count == CLUSTER_NODES_MAX)
-        return tg_fail(msg, TG_LIMIT, "a local cluster may have %d participants",
+        return tg_fail(msg, TG_LIMIT, "a local cluster has at most %d participants",
                        CLUSTER_PARTICIPANTS_MAX);
     *node = &cluster->nodes[cluster->count];
     set_next(cluster, last, *node);
     int err = cluster_dir_check_ports(*node, msg);
     if (err == 0)
-        err = lay_out(cluster, last, *node, options, msg);
+        err = create_files(cluster, last, *node, options, msg);
     if (err != 0)
         return err;
     cluster->count++;
-    err = cluster_node_start(cluster, *node, false, msg);
+    err = cluster_node_start(cluster, *node, NULL, msg);
     if (err == 0)
-        err = cluster_dir_write(cluster, msg);
+        err = cluster_json_write(cluster, msg);
     if (err == 0)
         err = cluster_watch_wait(cluster, *node, &culprit, msg);
     if (err != 0) {
         cluster_node_log_tail(cluster, *node, log);
-        take_back(cluster, *node, err);
+        roll_back(cluster, *node, err);
     }
     return err;
 }
@@ -171,7 +154,7 @@ int cluster_grow(const char *dir, const struct string_list *options, struct clus
     if (err == 0)
         err = cluster_dir_open(dir, false, &cluster, msg);
     if (err == 0)
-        err = cluster_dir_read(&cluster, msg);
+        err = cluster_json_read(&cluster, msg);
     if (err == 0)
         err = grow(&cluster, options, &added, log, msg);
     if (err == 0)

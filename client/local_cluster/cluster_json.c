@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* cluster.json. */
+/* Reads and writes cluster.json. */
 #include "client/local_cluster/cluster_json.h"
 
 #include <errno.h>
@@ -16,22 +16,22 @@
 
 int cluster_file_write(const char *path, struct slice bytes, mode_t mode, struct tg_errmsg *msg)
 {
-    char other[CLUSTER_PATH_BYTES + 8];
+    char temporary[CLUSTER_PATH_BYTES + 8];
     int fd;
 
-    snprintf(other, sizeof other, "%s.new", path);
-    fd = open(other, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode);
+    snprintf(temporary, sizeof temporary, "%s.new", path);
+    fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode);
     if (fd < 0)
-        return tg_fail(msg, TG_IO, "cannot make %s: %s", other, strerror(errno));
+        return tg_fail(msg, TG_IO, "cannot create %s: %s", temporary, strerror(errno));
     ssize_t n = write(fd, bytes.data, bytes.len);
-    int problem = n < 0 ? errno : (size_t)n != bytes.len ? ENOSPC : 0;
-    if (close(fd) != 0 && problem == 0)
-        problem = errno;
-    if (problem == 0 && rename(other, path) != 0)
-        problem = errno;
-    if (problem != 0)
-        return tg_fail(msg, problem == ENOSPC ? TG_NOSPACE : TG_IO, "cannot write %s: %s", path,
-                       strerror(problem));
+    int error = n < 0 ? errno : (size_t)n != bytes.len ? ENOSPC : 0;
+    if (close(fd) != 0 && error == 0)
+        error = errno;
+    if (error == 0 && rename(temporary, path) != 0)
+        error = errno;
+    if (error != 0)
+        return tg_fail(msg, error == ENOSPC ? TG_NOSPACE : TG_IO, "cannot write %s: %s", path,
+                       strerror(error));
     return 0;
 }
 
@@ -122,7 +122,7 @@ static long take_number(const struct json_value *object, const char *key)
     return strtol(number, NULL, 10);
 }
 
-static uint16_t take_port(const struct json_value *object, const char *key)
+static uint16_t parse_port(const struct json_value *object, const char *key)
 {
     struct slice text = json_value_text(json_value_get(object, key));
     char address[64];
@@ -137,8 +137,8 @@ static uint16_t take_port(const struct json_value *object, const char *key)
     return port > 0 && port <= UINT16_MAX ? (uint16_t)port : 0;
 }
 
-static int take_nodes(const struct json_value *root, const char *key, bool coordinators,
-                      struct cluster *cluster)
+static int parse_nodes(const struct json_value *root, const char *key, bool coordinators,
+                       struct cluster *cluster)
 {
     const struct json_value *value;
     struct json_iter iter;
@@ -154,9 +154,9 @@ static int take_nodes(const struct json_value *root, const char *key, bool coord
             .is_coordinator = coordinators,
             .id = (unsigned)id,
             .pid = take_number(value, "pid"),
-            .http_port = take_port(value, "http"),
-            .rpc_port = take_port(value, "rpc"),
-            .raft_port = coordinators ? take_port(value, "raft") : 0,
+            .http_port = parse_port(value, "http"),
+            .rpc_port = parse_port(value, "rpc"),
+            .raft_port = coordinators ? parse_port(value, "raft") : 0,
         };
         snprintf(node->name, sizeof node->name, "%s-%u",
                  coordinators ? "coordinator" : "participant", node->id);
@@ -179,9 +179,9 @@ int cluster_json_read(struct cluster *cluster, struct tg_errmsg *msg)
         err = json_doc_parse(text.data, text.len, NULL, &doc, NULL);
     cluster->count = 0;
     if (err == 0)
-        err = take_nodes(json_doc_root(doc), "coordinators", true, cluster);
+        err = parse_nodes(json_doc_root(doc), "coordinators", true, cluster);
     if (err == 0)
-        err = take_nodes(json_doc_root(doc), "participants", false, cluster);
+        err = parse_nodes(json_doc_root(doc), "participants", false, cluster);
     if (err == 0 && cluster->count == 0)
         err = TG_CORRUPT;
     json_doc_close(doc);

@@ -17,11 +17,11 @@
 #define CLUSTER_JSON_NAME "cluster.json"
 enum { CLUSTER_JSON_BYTES_MAX = 64 * 1024 };
 
-/* Fills the nodes. TG_NOT_FOUND, TG_IO, TG_CORRUPT. */
+/* Loads the node list. Errors: TG_NOT_FOUND, TG_IO, TG_CORRUPT. */
 int cluster_json_read(struct cluster *cluster, struct tg_errmsg *msg);
 int cluster_json_write(const struct cluster *cluster, struct tg_errmsg *msg);
 
-/* Writes a file under another name first and renames it. TG_IO, TG_NOSPACE. */
+/* Replaces a file atomically. Errors: TG_IO, TG_NOSPACE. */
 int cluster_file_write(const char *path, struct slice bytes, mode_t mode, struct tg_errmsg *msg);
 /* Appends at most max bytes from the end of a file. TG_NOT_FOUND, TG_IO. */
 int cluster_file_read(const char *path, size_t max, struct buf *out);

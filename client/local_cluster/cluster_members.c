@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Coordinators that come to a local cluster and leave it. */
+/* Adds and drops coordinators of a local cluster. */
 #include "client/local_cluster/cluster_members.h"
 
 #include <errno.h>
@@ -9,15 +9,13 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#include "client/coordinator_admin.h"
 #include "client/local_cluster/cluster_json.h"
 #include "client/local_cluster/cluster_node.h"
-#include "client/coordinator_admin.h"
 
-enum { MEMBER_SLOTS = 10 /* ports of coordinators, from each first port on */ };
+enum { MEMBER_SLOTS = 10 /* consecutive ports reserved for coordinators */ };
 
-/* ---- whom to ask ---- */
-
-static int open_client(const struct cluster *cluster, const struct cluster_node *but,
+static int open_client(const struct cluster *cluster, const struct cluster_node *except,
                        struct client **client, struct tg_errmsg *msg)
 {
     char password[CLUSTER_OPTION_BYTES];
@@ -28,16 +26,17 @@ static int open_client(const struct cluster *cluster, const struct cluster_node 
         struct client_options options = {
             .url = url, .user = "root", .password = password, .timeout_ms = CLUSTER_MEMBER_MS};
 
-        if (&cluster->nodes[i] == but || !node->is_coordinator || !cluster_node_runs(cluster, node))
+        if (&cluster->nodes[i] == except || !node->is_coordinator ||
+            !cluster_node_is_running(cluster, node))
             continue;
         cluster_dir_option(cluster, node, "root_password", password);
         snprintf(url, sizeof url, "127.0.0.1:%u", node->http_port);
         return client_open(&options, client, msg);
     }
-    return tg_fail(msg, TG_UNREACHABLE, "no other coordinator runs");
+    return tg_fail(msg, TG_UNREACHABLE, "no other coordinator is running");
 }
 
-/* ---- a new one ---- */
+/* ---- add ---- */
 
 static bool slot_is_used(const struct cluster *cluster, unsigned http_port)
 {
@@ -47,7 +46,7 @@ static bool slot_is_used(const struct cluster *cluster, unsigned http_port)
     return false;
 }
 
-/* The ports of the first place that no coordinator has, beside those of the first one. */
+/* Chooses the first unused slot in the cluster's port range. */
 static int choose_ports(const struct cluster *cluster, struct cluster_node *node,
                         struct tg_errmsg *msg)
 {
@@ -71,7 +70,7 @@ static int choose_ports(const struct cluster *cluster, struct cluster_node *node
     return tg_fail(msg, TG_LIMIT, "a local cluster has ports for %d coordinators", MEMBER_SLOTS);
 }
 
-static bool is_own_line(const char *line)
+static bool is_per_node_option(const char *line)
 {
     static const char *const keys[] = {"coordinator_id", "data_dir", "http_port", "rpc_port",
                                        "raft_port",      "join",     "bootstrap", "coordinators"};
@@ -84,15 +83,15 @@ static bool is_own_line(const char *line)
 }
 
 static void print_conf(const struct cluster *cluster, const struct cluster_node *node,
-                       const char *like, struct buf *out)
+                       const char *base, struct buf *out)
 {
     char path[CLUSTER_PATH_BYTES];
 
     cluster_dir_path(cluster, node, "data", path);
-    for (const char *line = like; *line != '\0';) {
+    for (const char *line = base; *line != '\0';) {
         size_t len = strcspn(line, "\n");
 
-        if (!is_own_line(line))
+        if (!is_per_node_option(line))
             buf_printf(out, "%.*s\n", (int)len, line);
         line += len + (line[len] == '\n');
     }
@@ -110,36 +109,36 @@ static void print_conf(const struct cluster *cluster, const struct cluster_node 
                node->http_port);
 }
 
-static int lay_out(const struct cluster *cluster, const struct cluster_node *node,
-                   struct tg_errmsg *msg)
+static int create_files(const struct cluster *cluster, const struct cluster_node *node,
+                        struct tg_errmsg *msg)
 {
     static const char *const folders[] = {"", "data"};
     char path[CLUSTER_PATH_BYTES];
-    struct buf like = BUF_INIT;
+    struct buf base = BUF_INIT;
     struct buf conf = BUF_INIT;
     int err = 0;
 
     for (size_t i = 0; i < sizeof folders / sizeof folders[0] && err == 0; i++) {
         cluster_dir_path(cluster, node, folders[i], path);
         if (mkdir(path, 0755) != 0)
-            err = tg_fail(msg, errno == EEXIST ? TG_EXISTS : TG_IO, "cannot make %s: %s", path,
+            err = tg_fail(msg, errno == EEXIST ? TG_EXISTS : TG_IO, "cannot create %s: %s", path,
                           strerror(errno));
     }
     cluster_dir_conf_path(cluster, &cluster->nodes[0], path);
-    if (err == 0 && cluster_file_read(path, CLUSTER_CONF_BYTES_MAX, &like) != 0)
+    if (err == 0 && cluster_file_read(path, CLUSTER_CONF_BYTES_MAX, &base) != 0)
         err = tg_fail(msg, TG_IO, "cannot read %s", path);
     if (err == 0) {
-        print_conf(cluster, node, buf_cstr(&like), &conf);
+        print_conf(cluster, node, buf_cstr(&base), &conf);
         cluster_dir_conf_path(cluster, node, path);
         err = conf.err != 0 ? conf.err
                             : cluster_file_write(path, slice_of(conf.data, conf.len), 0600, msg);
     }
-    buf_close(&like);
+    buf_close(&base);
     buf_close(&conf);
     return err;
 }
 
-/* Coordinators stand before participants in the list. */
+/* Coordinators precede participants in the list. */
 static struct cluster_node *insert(struct cluster *cluster, const struct cluster_node *node)
 {
     unsigned at = 0;
@@ -165,15 +164,16 @@ static int next_id(struct client *client, unsigned *id, struct tg_errmsg *msg)
     return err;
 }
 
-/* The order, again and again until the one that was just started listens. */
-static int order_add(struct client *client, const struct cluster_node *node, struct tg_errmsg *msg)
+/* Retries the add command until the new process is listening. */
+static int request_add(struct client *client, const struct cluster_node *node,
+                       struct tg_errmsg *msg)
 {
     char text[96];
     int err = TG_UNREACHABLE;
 
     snprintf(text, sizeof text, "%u=127.0.0.1:%u:%u:%u", node->id, node->raft_port, node->rpc_port,
              node->http_port);
-    for (int i = 0; i < COORDINATOR_ADMIN_TRIES_MS / COORDINATOR_ADMIN_STEP_MS && err != 0; i++) {
+    for (int i = 0; i < COORDINATOR_ADMIN_RETRY_MS / COORDINATOR_ADMIN_STEP_MS && err != 0; i++) {
         struct timespec pause = {.tv_nsec = COORDINATOR_ADMIN_STEP_MS * 1000000L};
         struct json_doc *doc = NULL;
         const struct json_value *data = NULL;
@@ -205,20 +205,20 @@ int cluster_members_add(struct cluster *cluster, struct cluster_node **node, str
         err = choose_ports(cluster, &fresh, msg);
     }
     if (err == 0)
-        err = lay_out(cluster, &fresh, msg);
+        err = create_files(cluster, &fresh, msg);
     if (err == 0)
-        err = cluster_node_start(cluster, &fresh, false, msg);
+        err = cluster_node_start(cluster, &fresh, NULL, msg);
     if (err == 0) {
         *node = insert(cluster, &fresh);
-        err = cluster_dir_write(cluster, msg);
+        err = cluster_json_write(cluster, msg);
     }
     if (err == 0)
-        err = order_add(client, &fresh, msg);
+        err = request_add(client, &fresh, msg);
     client_close(client);
     return err;
 }
 
-/* ---- one that leaves ---- */
+/* ---- drop ---- */
 
 int cluster_members_drop(struct cluster *cluster, struct cluster_node *node, struct tg_errmsg *msg)
 {
@@ -241,5 +241,5 @@ int cluster_members_drop(struct cluster *cluster, struct cluster_node *node, str
     if (err != 0)
         return err;
     cluster_dir_remove(cluster, node);
-    return cluster_dir_write(cluster, msg);
+    return cluster_json_write(cluster, msg);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One node of a local cluster as a process. */
+/* Process control for the nodes of a local cluster. */
 #include "client/local_cluster/cluster_node.h"
 
 #include <errno.h>
@@ -24,7 +24,7 @@ static const char *program_of(const struct cluster_node *node)
     return node->is_coordinator ? "tidegate-coordinator" : "tidegate-participant";
 }
 
-/* ---- who a process is ---- */
+/* ---- identifying and stopping ---- */
 
 static bool has_program(long pid, const char *program)
 {
@@ -36,7 +36,7 @@ static bool has_program(long pid, const char *program)
     if (n <= 0)
         return false;
     exe[n] = '\0';
-    char *deleted = strstr(exe, " (deleted)"); /* built anew while it runs */
+    char *deleted = strstr(exe, " (deleted)"); /* rebuilt while running */
     if (deleted != NULL)
         *deleted = '\0';
     const char *name = strrchr(exe, '/');
@@ -65,7 +65,7 @@ static bool has_argument(const char *line, ssize_t n, const char *argument)
     return found;
 }
 
-bool cluster_node_runs(const struct cluster *cluster, const struct cluster_node *node)
+bool cluster_node_is_running(const struct cluster *cluster, const struct cluster_node *node)
 {
     const struct timespec step = {.tv_nsec = 1000000L};
     char conf[CLUSTER_PATH_BYTES];
@@ -73,7 +73,7 @@ bool cluster_node_runs(const struct cluster *cluster, const struct cluster_node 
     ssize_t n = 0;
 
     cluster_dir_conf_path(cluster, node, conf);
-    /* In the middle of exec, a process has its program already and no arguments yet. */
+    /* During exec, the executable is visible before the arguments are. */
     for (int i = 0; i < EXEC_STEPS_MAX && n == 0; i++) {
         if (i > 0)
             nanosleep(&step, NULL);
@@ -87,20 +87,20 @@ bool cluster_node_runs(const struct cluster *cluster, const struct cluster_node 
     return has_argument(line, n, conf);
 }
 
-/* A handle on the node's process, -1 if it does not run. The handle is taken before the check, so
- * that a signal cannot hit another process that got the number in between. */
-static int hold(const struct cluster *cluster, const struct cluster_node *node)
+/* Returns a pidfd, or -1 if the node is not running. Opening it before the identity check protects
+ * against pid reuse. */
+static int open_pidfd(const struct cluster *cluster, const struct cluster_node *node)
 {
     int fd = node->pid > 1 ? pidfd_open((pid_t)node->pid, 0) : -1;
 
-    if (fd >= 0 && !cluster_node_runs(cluster, node)) {
+    if (fd >= 0 && !cluster_node_is_running(cluster, node)) {
         close(fd);
         return -1;
     }
     return fd;
 }
 
-static bool wait_end(int fd, const struct cluster_node *node, int timeout_ms)
+static bool wait_exit(int fd, const struct cluster_node *node, int timeout_ms)
 {
     struct pollfd poll_fd = {.fd = fd, .events = POLLIN};
     int rc;
@@ -109,11 +109,11 @@ static bool wait_end(int fd, const struct cluster_node *node, int timeout_ms)
         rc = poll(&poll_fd, 1, timeout_ms);
     while (rc < 0 && errno == EINTR);
     if (rc > 0)
-        waitpid((pid_t)node->pid, NULL, WNOHANG); /* if it is a child of ours */
+        waitpid((pid_t)node->pid, NULL, WNOHANG); /* reap it if it is our child */
     return rc > 0;
 }
 
-static void forget_pid(const struct cluster *cluster, struct cluster_node *node)
+static void clear_pid(const struct cluster *cluster, struct cluster_node *node)
 {
     char path[CLUSTER_PATH_BYTES];
 
@@ -125,38 +125,39 @@ static void forget_pid(const struct cluster *cluster, struct cluster_node *node)
 int cluster_node_stop(const struct cluster *cluster, struct cluster_node *node, bool *killed,
                       struct tg_errmsg *msg)
 {
-    int fd = hold(cluster, node);
+    int fd = open_pidfd(cluster, node);
     int err = 0;
 
     *killed = false;
     if (fd >= 0) {
         pidfd_send_signal(fd, SIGTERM, NULL, 0);
-        if (!wait_end(fd, node, CLUSTER_STOP_MS)) {
+        if (!wait_exit(fd, node, CLUSTER_STOP_MS)) {
             *killed = true;
             pidfd_send_signal(fd, SIGKILL, NULL, 0);
-            if (!wait_end(fd, node, CLUSTER_KILL_MS))
-                err = tg_fail(msg, TG_IO, "%s (pid %ld) does not end", node->name, node->pid);
+            if (!wait_exit(fd, node, CLUSTER_KILL_MS))
+                err = tg_fail(msg, TG_IO, "%s (pid %ld) did not exit after SIGKILL", node->name,
+                              node->pid);
         }
         close(fd);
     }
     if (err == 0)
-        forget_pid(cluster, node);
+        clear_pid(cluster, node);
     return err;
 }
 
 int cluster_node_kill(const struct cluster *cluster, struct cluster_node *node,
                       struct tg_errmsg *msg)
 {
-    int fd = hold(cluster, node);
+    int fd = open_pidfd(cluster, node);
     int err = 0;
 
     if (fd < 0)
-        return tg_fail(msg, TG_NOT_FOUND, "%s does not run", node->name);
-    if (pidfd_send_signal(fd, SIGKILL, NULL, 0) != 0 || !wait_end(fd, node, CLUSTER_KILL_MS))
+        return tg_fail(msg, TG_NOT_FOUND, "%s is not running", node->name);
+    if (pidfd_send_signal(fd, SIGKILL, NULL, 0) != 0 || !wait_exit(fd, node, CLUSTER_KILL_MS))
         err = tg_fail(msg, TG_IO, "cannot kill %s (pid %ld)", node->name, node->pid);
     close(fd);
     if (err == 0)
-        forget_pid(cluster, node);
+        clear_pid(cluster, node);
     return err;
 }
 
@@ -175,17 +176,18 @@ static int find_program(const struct cluster_node *node, char out[PATH_MAX], str
     *slash = '\0';
     if (snprintf(out, PATH_MAX, "%s/%s", self, program_of(node)) >= PATH_MAX ||
         access(out, X_OK) != 0)
-        return tg_fail(msg, TG_NOT_FOUND, "%s is not beside this program (%s)", program_of(node),
-                       self);
+        return tg_fail(msg, TG_NOT_FOUND, "%s not found in %s; install it next to tidegate",
+                       program_of(node), self);
     return 0;
 }
 
-/* In the child: becomes the program; what hinders it is written into `word`, which closes by itself
- * otherwise. Only calls that are safe after fork. */
-static void __attribute__((noreturn)) become(char *const argv[], int null_fd, int log_fd, int word)
+/* Runs in the child and must be async-signal-safe. Writes errno to error_pipe on failure; a
+ * successful exec closes the pipe. */
+static void __attribute__((noreturn))
+exec_child(char *const argv[], int null_fd, int log_fd, int error_pipe)
 {
     sigset_t none;
-    int problem;
+    int error;
 
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL);
@@ -193,33 +195,33 @@ static void __attribute__((noreturn)) become(char *const argv[], int null_fd, in
     setsid();
     if (dup2(null_fd, 0) >= 0 && dup2(log_fd, 1) >= 0 && dup2(log_fd, 2) >= 0) {
         for (int fd = 3; fd < CHILD_FD_MAX; fd++)
-            if (fd != word)
+            if (fd != error_pipe)
                 close(fd);
         execv(argv[0], argv);
     }
-    problem = errno;
-    _exit(write(word, &problem, sizeof problem) > 0 ? 127 : 126);
+    error = errno;
+    _exit(write(error_pipe, &error, sizeof error) > 0 ? 127 : 126);
 }
 
-/* Returns once the child is the program; its process id, or -1 with errno. */
+/* Returns the child's pid once exec has succeeded, or -1 with errno set. */
 static pid_t spawn(char *const argv[], int null_fd, int log_fd)
 {
-    int word[2];
-    int problem = 0;
+    int error_pipe[2];
+    int error = 0;
 
-    if (pipe2(word, O_CLOEXEC) != 0)
+    if (pipe2(error_pipe, O_CLOEXEC) != 0)
         return -1;
     pid_t pid = fork();
     if (pid == 0)
-        become(argv, null_fd, log_fd, word[1]);
-    problem = errno;
-    close(word[1]);
-    if (pid > 0 && read(word[0], &problem, sizeof problem) == (ssize_t)sizeof problem) {
+        exec_child(argv, null_fd, log_fd, error_pipe[1]);
+    error = errno;
+    close(error_pipe[1]);
+    if (pid > 0 && read(error_pipe[0], &error, sizeof error) == (ssize_t)sizeof error) {
         waitpid(pid, NULL, 0);
         pid = -1;
     }
-    close(word[0]);
-    errno = problem;
+    close(error_pipe[0]);
+    errno = error;
     return pid;
 }
 
@@ -276,7 +278,7 @@ void cluster_node_log_tail(const struct cluster *cluster, const struct cluster_n
     cluster_dir_path(cluster, node, "log", path);
     if (cluster_file_read(path, CLUSTER_LOG_TAIL_BYTES, &text) == 0 && text.len > 0) {
         at = text.len == CLUSTER_LOG_TAIL_BYTES ? memchr(text.data, '\n', text.len) : NULL;
-        at = at != NULL ? at + 1 : text.data; /* whole lines */
+        at = at != NULL ? at + 1 : text.data; /* skip a partial line */
         buf_append(out, at, (size_t)(text.data + text.len - at));
     }
     buf_close(&text);

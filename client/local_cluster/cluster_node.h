@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One node of a local cluster as a process. Only a process whose program and configuration file are
- * this node's is ever signalled: a recorded id may belong to a stranger by now. */
+/* Process control for the nodes of a local cluster. Process ids can be reused, so a process is
+ * signalled only if its executable and configuration file match the node. */
 #ifndef TG_CLIENT_LOCAL_CLUSTER_CLUSTER_NODE_H
 #define TG_CLIENT_LOCAL_CLUSTER_CLUSTER_NODE_H
 
@@ -13,19 +13,18 @@ enum {
     CLUSTER_LOG_TAIL_BYTES = 3000
 };
 
-/* Starts the program that stands beside this tool, detached (own session, no input, output into
- * the node's log), and records its id in node->pid and in DIR/NODE/pid. flag: "--bootstrap"
- * for coordinators of a new cluster, "--rejoin" for a participant without its data, or NULL.
- * TG_NOT_FOUND (no program), TG_IO. */
+/* Starts the server from this executable's directory in a new session, with output to the node's
+ * log. Records the id in node->pid and DIR/NODE/pid. flag is "--bootstrap", "--rejoin" or NULL.
+ * Errors: TG_NOT_FOUND (no executable), TG_IO. */
 int cluster_node_start(const struct cluster *cluster, struct cluster_node *node, const char *flag,
                        struct tg_errmsg *msg);
 /* Whether node->pid is a living process of this node. */
-bool cluster_node_runs(const struct cluster *cluster, const struct cluster_node *node);
-/* Asks it to stop; kills it if it has not after CLUSTER_STOP_MS. Sets pid to 0. *killed says which
- * it was. 0 also if it did not run; TG_IO if it survives even that. */
+bool cluster_node_is_running(const struct cluster *cluster, const struct cluster_node *node);
+/* Sends SIGTERM, then SIGKILL after CLUSTER_STOP_MS (setting *killed), and clears the pid. Succeeds
+ * if the node is not running; returns TG_IO if it does not exit. */
 int cluster_node_stop(const struct cluster *cluster, struct cluster_node *node, bool *killed,
                       struct tg_errmsg *msg);
-/* SIGKILL, and waits for its end. TG_NOT_FOUND if it does not run. */
+/* Sends SIGKILL and waits for the exit. Returns TG_NOT_FOUND if the node is not running. */
 int cluster_node_kill(const struct cluster *cluster, struct cluster_node *node,
                       struct tg_errmsg *msg);
 /* Appends the last lines of its log. */

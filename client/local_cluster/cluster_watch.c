@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a local cluster says of itself, and waiting until it serves. */
+/* Queries the status of a local cluster and waits for readiness. */
 #include "client/local_cluster/cluster_watch.h"
 
 #include <stdio.h>
@@ -8,22 +8,14 @@
 #include <sys/wait.h>
 #include <time.h>
 
-#include "client/local_cluster/cluster_node.h"
 #include "client/client.h"
+#include "client/local_cluster/cluster_node.h"
+#include "common/base/clock.h"
 
 enum { STATUS_FENCED = 3, END_STEPS_MAX = 1000 };
 
-static uint64_t now_ms(void)
-{
-    struct timespec now;
-
-    clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
-/* GET of a node's path. */
-static int ask(const struct cluster *cluster, const struct cluster_node *node, const char *path,
-               struct http_reply *reply)
+static int http_get(const struct cluster *cluster, const struct cluster_node *node,
+                    const char *path, struct http_reply *reply)
 {
     char address[32];
     char password[CLUSTER_OPTION_BYTES];
@@ -32,7 +24,7 @@ static int ask(const struct cluster *cluster, const struct cluster_node *node, c
     memset(reply, 0, sizeof *reply);
     snprintf(address, sizeof address, "127.0.0.1:%u", node->http_port);
     cluster_dir_option(cluster, node, "root_password", password);
-    struct client_options options = {address, "root", password, CLUSTER_ASK_MS, false};
+    struct client_options options = {address, "root", password, CLUSTER_REQUEST_MS, false};
     int err = client_open(&options, &client, NULL);
     if (err != 0)
         return err;
@@ -41,35 +33,25 @@ static int ask(const struct cluster *cluster, const struct cluster_node *node, c
     return err;
 }
 
-static bool answers(const struct cluster *cluster, const struct cluster_node *node)
+static bool responds(const struct cluster *cluster, const struct cluster_node *node)
 {
     struct http_reply reply;
-    bool good = ask(cluster, node, node->is_coordinator ? "/" : "/api/health", &reply) == 0 &&
-                reply.status == 200;
+    bool ok = http_get(cluster, node, node->is_coordinator ? "/" : "/api/health", &reply) == 0 &&
+              reply.status == 200;
 
     http_reply_close(&reply);
-    return good;
+    return ok;
 }
 
-static uint64_t take_uint(const struct json_value *object, const char *key)
-{
-    struct slice text = json_value_text(json_value_get(object, key));
-    char number[24] = "";
-
-    if (text.len < sizeof number)
-        memcpy(number, text.data, text.len);
-    return strtoull(number, NULL, 10);
-}
-
-/* Which numbers a list of nodes has, and if asked for, which of them are alive. */
-static void take_nodes(const struct json_value *list, bool *has, bool *alive)
+/* Marks the listed ids in `has`, and their liveness in `alive` unless it is NULL. */
+static void parse_nodes(const struct json_value *list, bool *has, bool *alive)
 {
     const struct json_value *node;
     struct json_iter iter;
 
     json_iter_init(&iter, list);
     while (json_iter_element(&iter, &node)) {
-        uint64_t id = take_uint(node, "id");
+        uint64_t id = client_json_uint(node, "id");
 
         if (id > CLUSTER_NODES_MAX)
             continue;
@@ -79,18 +61,18 @@ static void take_nodes(const struct json_value *list, bool *has, bool *alive)
     }
 }
 
-static bool take_view(const struct json_value *data, struct cluster_view *view)
+static bool parse_view(const struct json_value *data, struct cluster_view *view)
 {
     const struct json_value *cluster = json_value_get(data, "cluster");
     const struct json_value *transactions = json_value_get(cluster, "transactions");
 
-    view->leader = (unsigned)take_uint(cluster, "leader");
-    view->open = take_uint(transactions, "open");
-    view->publishing = take_uint(transactions, "publishing");
-    view->finished = take_uint(transactions, "finished");
-    view->replicas_behind = take_uint(cluster, "replicas_behind");
-    take_nodes(json_value_get(data, "coordinators"), view->coordinator, NULL);
-    take_nodes(json_value_get(cluster, "participants"), view->participant, view->alive);
+    view->leader = (unsigned)client_json_uint(cluster, "leader");
+    view->open = client_json_uint(transactions, "open");
+    view->publishing = client_json_uint(transactions, "publishing");
+    view->finished = client_json_uint(transactions, "finished");
+    view->replicas_behind = client_json_uint(cluster, "replicas_behind");
+    parse_nodes(json_value_get(data, "coordinators"), view->coordinator, NULL);
+    parse_nodes(json_value_get(cluster, "participants"), view->participant, view->alive);
     return view->leader != 0;
 }
 
@@ -105,34 +87,34 @@ bool cluster_view_lacks(const struct cluster_view *view, const struct cluster_no
            view->coordinator[view->leader] && !cluster_view_has(view, node);
 }
 
-/* Whether this coordinator could say who leads and who is alive. */
-static bool ask_cluster(const struct cluster *cluster, const struct cluster_node *node,
-                        struct cluster_view *view)
+/* Fills the view from one coordinator. Returns false unless it knows the leader. */
+static bool fetch_view(const struct cluster *cluster, const struct cluster_node *node,
+                       struct cluster_view *view)
 {
     struct http_reply reply;
     struct json_doc *doc = NULL;
     const struct json_value *data;
-    bool good = ask(cluster, node, "/api/cluster", &reply) == 0 &&
-                client_envelope(&reply, &doc, &data, NULL) == 0 && take_view(data, view);
+    bool ok = http_get(cluster, node, "/api/cluster", &reply) == 0 &&
+              client_envelope(&reply, &doc, &data, NULL) == 0 && parse_view(data, view);
 
     json_doc_close(doc);
     http_reply_close(&reply);
-    return good;
+    return ok;
 }
 
-void cluster_watch_look(const struct cluster *cluster, struct cluster_view *view)
+void cluster_watch_poll(const struct cluster *cluster, struct cluster_view *view)
 {
-    bool asked = false;
+    bool fetched = false;
 
     memset(view, 0, sizeof *view);
     for (unsigned i = 0; i < cluster->count; i++) {
         const struct cluster_node *node = &cluster->nodes[i];
 
-        if (!cluster_node_runs(cluster, node))
+        if (!cluster_node_is_running(cluster, node))
             continue;
-        view->answers[i] = answers(cluster, node);
-        if (view->answers[i] && node->is_coordinator && !asked)
-            asked = ask_cluster(cluster, node, view);
+        view->responds[i] = responds(cluster, node);
+        if (view->responds[i] && node->is_coordinator && !fetched)
+            fetched = fetch_view(cluster, node, view);
     }
 }
 
@@ -140,26 +122,26 @@ unsigned cluster_watch_leader(const struct cluster *cluster)
 {
     struct cluster_view view;
 
-    cluster_watch_look(cluster, &view);
+    cluster_watch_poll(cluster, &view);
     return view.leader;
 }
 
 /* ---- waiting ---- */
 
-static bool concerns(const struct cluster *cluster, unsigned i, const struct cluster_node *only)
+static bool is_selected(const struct cluster *cluster, unsigned i, const struct cluster_node *only)
 {
     return only == NULL || only == &cluster->nodes[i];
 }
 
-/* Whether a process ended as one does that the cluster does not want: a participant is fenced, a
- * coordinator ends in good order. Only who started it is told. */
+/* Whether the exit status is that of a dropped node: fenced for a participant, 0 for a coordinator.
+ * This works only for our own children. */
 static bool was_refused(const struct cluster_node *node)
 {
     const struct timespec step = {.tv_nsec = 1000000L};
     int status = 0;
     pid_t ended = 0;
 
-    /* Its program is gone a moment before it can be waited for. */
+    /* /proc/PID/exe disappears shortly before the process can be reaped. */
     for (int i = 0; i < END_STEPS_MAX && ended == 0 && node->pid > 1; i++) {
         if (i > 0)
             nanosleep(&step, NULL);
@@ -169,32 +151,33 @@ static bool was_refused(const struct cluster_node *node)
            WEXITSTATUS(status) == (node->is_coordinator ? 0 : STATUS_FENCED);
 }
 
-static int find_ended(const struct cluster *cluster, const struct cluster_node *only)
+static int find_exited(const struct cluster *cluster, const struct cluster_node *only)
 {
     for (unsigned i = 0; i < cluster->count; i++)
-        if (concerns(cluster, i, only) && !cluster_node_runs(cluster, &cluster->nodes[i]))
+        if (is_selected(cluster, i, only) && !cluster_node_is_running(cluster, &cluster->nodes[i]))
             return (int)i;
     return -1;
 }
 
-/* -1: all is well; the place of the first node that does not serve otherwise. */
-static int find_silent(const struct cluster *cluster, const struct cluster_node *only)
+/* Returns the index of the first node that is not ready, or -1. */
+static int find_unready(const struct cluster *cluster, const struct cluster_node *only)
 {
     struct cluster_view view;
 
     memset(&view, 0, sizeof view);
     for (unsigned i = 0; i < cluster->count; i++)
-        if (concerns(cluster, i, only) && !answers(cluster, &cluster->nodes[i]))
+        if (is_selected(cluster, i, only) && !responds(cluster, &cluster->nodes[i]))
             return (int)i;
     for (unsigned i = 0; i < cluster->count; i++)
-        if (cluster->nodes[i].is_coordinator && concerns(cluster, i, only) &&
-            !ask_cluster(cluster, &cluster->nodes[i], &view))
+        if (cluster->nodes[i].is_coordinator && is_selected(cluster, i, only) &&
+            !fetch_view(cluster, &cluster->nodes[i], &view))
             return (int)i;
     for (unsigned i = 0; i < cluster->count && view.leader == 0; i++)
-        if (cluster->nodes[i].is_coordinator && cluster_node_runs(cluster, &cluster->nodes[i]))
-            ask_cluster(cluster, &cluster->nodes[i], &view);
+        if (cluster->nodes[i].is_coordinator &&
+            cluster_node_is_running(cluster, &cluster->nodes[i]))
+            fetch_view(cluster, &cluster->nodes[i], &view);
     for (unsigned i = 0; i < cluster->count; i++)
-        if (!cluster->nodes[i].is_coordinator && concerns(cluster, i, only) &&
+        if (!cluster->nodes[i].is_coordinator && is_selected(cluster, i, only) &&
             !view.alive[cluster->nodes[i].id])
             return (int)i;
     return -1;
@@ -204,18 +187,18 @@ int cluster_watch_wait(const struct cluster *cluster, const struct cluster_node 
                        struct tg_errmsg *msg)
 {
     const struct timespec step = {.tv_nsec = CLUSTER_STEP_MS * 1000000L};
-    uint64_t until = now_ms() + CLUSTER_WAIT_MS;
+    uint64_t until = clock_monotonic_ms(clock_system()) + CLUSTER_WAIT_MS;
 
     for (;;) {
-        *culprit = find_ended(cluster, only);
+        *culprit = find_exited(cluster, only);
         if (*culprit >= 0)
             return tg_fail(msg, was_refused(&cluster->nodes[*culprit]) ? TG_REFUSED : TG_CLOSED,
-                           "%s has ended", cluster->nodes[*culprit].name);
-        *culprit = find_silent(cluster, only);
+                           "%s exited unexpectedly", cluster->nodes[*culprit].name);
+        *culprit = find_unready(cluster, only);
         if (*culprit < 0)
             return 0;
-        if (now_ms() >= until)
-            return tg_fail(msg, TG_TIMEOUT, "%s does not serve after %d s",
+        if (clock_monotonic_ms(clock_system()) >= until)
+            return tg_fail(msg, TG_TIMEOUT, "%s is not ready after %d s",
                            cluster->nodes[*culprit].name, CLUSTER_WAIT_MS / 1000);
         nanosleep(&step, NULL);
     }

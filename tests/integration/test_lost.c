@@ -162,7 +162,7 @@ static void the_only_copy_is_gone_and_later_transactions_go_on(void **state)
     test_state(port, "d", "stuck", state_word);
     assert_string_equal(state_word, "COMMITTED");
 
-    lose("single", "what came after version 0 is lost");
+    lose("single", "data after version 0 is lost");
     test_wait_state(port, "d", "stuck", "VISIBLE", TEST_HEAL_MS);
     wait_loadable("single", "4,d\n");
     test_replicas_wait(&cluster, false);
@@ -185,7 +185,7 @@ static void what_can_be_read_is_kept(void **state)
     snprintf(node, sizeof node, "%s", holder("half"));
     assert_true(test_replicas_spoil(&cluster, node) > 0);
     test_replicas_wait(&cluster, true);
-    lose("half", "what came after version 2 is lost");
+    lose("half", "data after version 2 is lost");
     wait_loadable("half", "5,e\n");
     test_replicas_wait(&cluster, false);
     test_rows_are(port, "d", "half", "_scan?format=csv&order=key", "1,value-1\n2,value-2\n5,e\n");

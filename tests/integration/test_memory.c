@@ -194,13 +194,14 @@ static void a_big_load_into_one_bucket_stays_bounded(void **state)
              "CREATE TABLE big (k BIGINT, n BIGINT, h VARCHAR(40), m DECIMAL(9,2), w STRING) "
              "UNIQUE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1");
     snprintf(address, sizeof address, "127.0.0.1:%u", cluster.participants[0].http);
-    struct client_options client_options = {.url = address, .timeout_ms = 600000, .user = "root", .password = ""};
+    struct client_options client_options = {
+        .url = address, .timeout_ms = 600000, .user = "root", .password = ""};
     assert_int_equal(client_open(&client_options, &client, &msg), 0);
     assert_int_equal(pthread_create(&sampler.thread, NULL, sample, &sampler), 0);
     int err = client_upload(client, "/api/d/big/_stream_load",
-                                          "label: big\r\n"
-                                          "column_separator: ,\r\n",
-                                          produce, &source, &reply, &msg);
+                            "label: big\r\n"
+                            "column_separator: ,\r\n",
+                            produce, &source, &reply, &msg);
     __atomic_store_n(&sampler.stop, true, __ATOMIC_SEQ_CST);
     pthread_join(sampler.thread, NULL);
     if (err != 0)

@@ -77,7 +77,8 @@ static void server_stop(struct server *server)
 
 static struct client *open_client(const char *url, uint64_t timeout_ms)
 {
-    struct client_options options = {.url = url, .user = "root", .password = "", .timeout_ms = timeout_ms};
+    struct client_options options = {
+        .url = url, .user = "root", .password = "", .timeout_ms = timeout_ms};
     struct client *client;
 
     assert_int_equal(client_open(&options, &client, NULL), 0);
@@ -91,7 +92,8 @@ static bool collect(void *data, const void *bytes, size_t len)
     return memchr(bytes, '!', len) == NULL;
 }
 
-static void check_download(const char *response, int err, const char *streamed, const char *buffered)
+static void check_download(const char *response, int err, const char *streamed,
+                           const char *buffered)
 {
     struct server server = {.response = response};
     struct buf rows = BUF_INIT;
@@ -150,7 +152,8 @@ static int upload_with_redirect(const char *text, bool redirect_late, struct ser
 
     *target = (struct server){.response = OK "Content-Length: 0\r\n\r\n", .reads_body = true};
     server_start(target);
-    snprintf(redirect, sizeof redirect, "HTTP/1.1 307 R\r\nLocation: http://root:@%s/b\r\n\r\n", target->address);
+    snprintf(redirect, sizeof redirect, "HTTP/1.1 307 R\r\nLocation: http://root:@%s/b\r\n\r\n",
+             target->address);
     server_start(&first);
     struct client *client = open_client(first.address, 30000);
     int err = client_upload(client, "/a", "label: x\r\n", next_byte, &text, &reply, NULL);
@@ -186,12 +189,15 @@ static void test_partial_upload_is_never_terminated(void **state)
 
 static void test_url_validation(void **state)
 {
-    static const char *const invalid[] = {"h", "h:0", "h:65536", ":80", "h:80x", "h:80/a", "::1:80", "[::1]", "ftp://h:80", "u:p@h:80", ""};
+    static const char *const invalid[] = {"h",          "h:0",      "h:65536", ":80",
+                                          "h:80x",      "h:80/a",   "::1:80",  "[::1]",
+                                          "ftp://h:80", "u:p@h:80", ""};
     struct client *client;
 
     (void)state;
     for (size_t i = 0; i < sizeof invalid / sizeof invalid[0]; i++)
-        assert_int_equal(client_open(&(struct client_options){.url = invalid[i]}, &client, NULL), TG_INVALID);
+        assert_int_equal(client_open(&(struct client_options){.url = invalid[i]}, &client, NULL),
+                         TG_INVALID);
     client_close(open_client("http://[::1]:8030/", 1));
     client_close(open_client("[::1]:8030", 1));
 }

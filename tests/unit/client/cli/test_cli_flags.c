@@ -15,7 +15,7 @@ struct parsed {
     uint64_t number;
     bool flag;
     struct string_list list;
-    struct cli_words words;
+    struct cli_args args;
 };
 
 static int parse(struct parsed *parsed, int argc, char **argv)
@@ -29,13 +29,13 @@ static int parse(struct parsed *parsed, int argc, char **argv)
     const struct cli_usage usage = {"test", "A test.", flags, sizeof flags / sizeof flags[0]};
 
     memset(parsed, 0, sizeof *parsed);
-    return cli_flags_parse(&usage, argc, argv, &parsed->words);
+    return cli_flags_parse(&usage, argc, argv, &parsed->args);
 }
 
 #define PARSE(parsed, ...) \
     parse(&parsed, (int)(sizeof(char *[]){__VA_ARGS__} / sizeof(char *)), (char *[]){__VA_ARGS__})
 
-static void flags_come_in_every_spelling(void **state)
+static void test_flag_spellings(void **state)
 {
     struct parsed p;
 
@@ -48,21 +48,21 @@ static void flags_come_in_every_spelling(void **state)
     assert_int_equal(p.list.count, 2);
     assert_string_equal(p.list.items[0], "q");
     assert_string_equal(p.list.items[1], "r");
-    assert_int_equal(p.words.count, 2);
-    assert_string_equal(p.words.items[1], "b");
+    assert_int_equal(p.args.count, 2);
+    assert_string_equal(p.args.items[1], "b");
 }
 
-static void a_dash_and_all_behind_two_are_words(void **state)
+static void test_positional_arguments(void **state)
 {
     struct parsed p;
 
     (void)state;
     assert_int_equal(PARSE(p, "-", "--", "--flag", "-x"), CLI_OK);
-    assert_int_equal(p.words.count, 3);
+    assert_int_equal(p.args.count, 3);
     assert_false(p.flag);
 }
 
-static void a_value_may_begin_with_a_dash_or_be_empty(void **state)
+static void test_dash_and_empty_values(void **state)
 {
     struct parsed p;
 
@@ -73,7 +73,7 @@ static void a_value_may_begin_with_a_dash_or_be_empty(void **state)
     assert_string_equal(p.text, "");
 }
 
-static void what_is_wrong_is_refused(void **state)
+static void test_invalid_flags(void **state)
 {
     struct parsed p;
 
@@ -86,22 +86,22 @@ static void what_is_wrong_is_refused(void **state)
     assert_int_equal(PARSE(p, "--number", "7x"), CLI_USAGE);
     assert_int_equal(PARSE(p, "--flag=yes"), CLI_USAGE);
     assert_int_equal(PARSE(p, "--tex", "x"), CLI_USAGE);
-    assert_int_equal(PARSE(p, "--help", "--other"), CLI_HELPED);
+    assert_int_equal(PARSE(p, "--help", "--other"), CLI_HELP_SHOWN);
 }
 
-static void lists_and_words_are_bounded(void **state)
+static void test_argument_limits(void **state)
 {
-    char *argv[CLI_WORDS_MAX + 1];
+    char *argv[CLI_ARGS_MAX + 1];
     char *list[2 * (STRING_LIST_MAX + 1)];
     struct parsed p;
     char word[] = "w";
     char flag[] = "-l";
 
     (void)state;
-    for (int i = 0; i <= CLI_WORDS_MAX; i++)
+    for (int i = 0; i <= CLI_ARGS_MAX; i++)
         argv[i] = word;
-    assert_int_equal(parse(&p, CLI_WORDS_MAX, argv), CLI_OK);
-    assert_int_equal(parse(&p, CLI_WORDS_MAX + 1, argv), CLI_USAGE);
+    assert_int_equal(parse(&p, CLI_ARGS_MAX, argv), CLI_OK);
+    assert_int_equal(parse(&p, CLI_ARGS_MAX + 1, argv), CLI_USAGE);
     for (int i = 0; i <= STRING_LIST_MAX; i++) {
         list[2 * i] = flag;
         list[2 * i + 1] = word;
@@ -113,11 +113,9 @@ static void lists_and_words_are_bounded(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(flags_come_in_every_spelling),
-        cmocka_unit_test(a_dash_and_all_behind_two_are_words),
-        cmocka_unit_test(a_value_may_begin_with_a_dash_or_be_empty),
-        cmocka_unit_test(what_is_wrong_is_refused),
-        cmocka_unit_test(lists_and_words_are_bounded),
+        cmocka_unit_test(test_flag_spellings),        cmocka_unit_test(test_positional_arguments),
+        cmocka_unit_test(test_dash_and_empty_values), cmocka_unit_test(test_invalid_flags),
+        cmocka_unit_test(test_argument_limits),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests of a local cluster's directory: its files, ports, and what is not ours. */
+/* Tests the files, ports and process identification of a local cluster. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -47,7 +47,7 @@ static void make(const char *name, struct cluster *cluster)
     assert_int_equal(cluster_dir_make(cluster, &plan, &msg), 0);
 }
 
-static void a_cluster_reads_back_as_it_was_written(void **state)
+static void test_round_trip(void **state)
 {
     struct cluster cluster;
     struct cluster again;
@@ -58,11 +58,11 @@ static void a_cluster_reads_back_as_it_was_written(void **state)
     assert_true(cluster_dir_is_new(&cluster));
     assert_true(cluster_dir_is_forming(&cluster));
     cluster.nodes[1].pid = 4711;
-    assert_int_equal(cluster_dir_write(&cluster, &msg), 0);
+    assert_int_equal(cluster_json_write(&cluster, &msg), 0);
     cluster_dir_close(&cluster);
     char path[TEST_PATH_SIZE];
     assert_int_equal(cluster_dir_open(test_dir_path(&dir, "c", path), false, &again, &msg), 0);
-    assert_int_equal(cluster_dir_read(&again, &msg), 0);
+    assert_int_equal(cluster_json_read(&again, &msg), 0);
     assert_int_equal(again.count, 5);
     assert_memory_equal(again.nodes, cluster.nodes, 5 * sizeof again.nodes[0]);
     assert_string_equal(again.nodes[4].name, "participant-2");
@@ -77,7 +77,7 @@ static void a_cluster_reads_back_as_it_was_written(void **state)
     cluster_dir_close(&again);
 }
 
-static void configuration_files_name_all_nodes_and_share_a_secret(void **state)
+static void test_generated_configuration(void **state)
 {
     struct cluster cluster;
     char value[CLUSTER_OPTION_BYTES];
@@ -101,7 +101,7 @@ static void configuration_files_name_all_nodes_and_share_a_secret(void **state)
     cluster_dir_close(&cluster);
 }
 
-static void what_is_not_ours_is_left_alone(void **state)
+static void test_unrelated_directory_untouched(void **state)
 {
     struct cluster cluster;
     struct tg_errmsg msg;
@@ -119,7 +119,7 @@ static void what_is_not_ours_is_left_alone(void **state)
     cluster_dir_close(&cluster);
 }
 
-static void damaged_descriptions_are_refused(void **state)
+static void test_corrupt_cluster_json(void **state)
 {
     static const char *const texts[] = {
         "",
@@ -139,11 +139,11 @@ static void damaged_descriptions_are_refused(void **state)
 
         snprintf(cluster.dir, sizeof cluster.dir, "%s", dir.path);
         test_dir_write(&dir, "cluster.json", texts[i], strlen(texts[i]));
-        assert_int_equal(cluster_dir_read(&cluster, &msg), TG_CORRUPT);
+        assert_int_equal(cluster_json_read(&cluster, &msg), TG_CORRUPT);
     }
 }
 
-static void a_port_in_use_is_named(void **state)
+static void test_port_in_use(void **state)
 {
     struct sockaddr_in address = {.sin_family = AF_INET};
     socklen_t len = sizeof address;
@@ -159,15 +159,15 @@ static void a_port_in_use_is_named(void **state)
     assert_int_equal(getsockname(fd, (struct sockaddr *)&address, &len), 0);
     node.http_port = ntohs(address.sin_port);
     assert_int_equal(cluster_dir_check_ports(&node, &msg), TG_EXISTS);
-    snprintf(port, sizeof port, "port %u,", node.http_port);
+    snprintf(port, sizeof port, "port %u ", node.http_port);
     assert_non_null(strstr(msg.text, port));
     assert_non_null(strstr(msg.text, "HTTP of participant-1"));
     close(fd);
     assert_int_equal(cluster_dir_check_ports(&node, &msg), 0);
 }
 
-/* A recorded process id that belongs to somebody else by now is no node of ours. */
-static void a_stranger_s_process_is_never_touched(void **state)
+/* The recorded pid may have been reused by an unrelated process. */
+static void test_reused_pid_not_signalled(void **state)
 {
     struct cluster cluster;
     struct tg_errmsg msg;
@@ -176,7 +176,7 @@ static void a_stranger_s_process_is_never_touched(void **state)
     (void)state;
     make("c", &cluster);
     cluster.nodes[0].pid = getpid();
-    assert_false(cluster_node_runs(&cluster, &cluster.nodes[0]));
+    assert_false(cluster_node_is_running(&cluster, &cluster.nodes[0]));
     assert_int_equal(cluster_node_kill(&cluster, &cluster.nodes[0], &msg), TG_NOT_FOUND);
     assert_int_equal(cluster_node_stop(&cluster, &cluster.nodes[0], &killed, &msg), 0);
     assert_false(killed);
@@ -189,12 +189,12 @@ static void a_stranger_s_process_is_never_touched(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        DIR_TEST(a_cluster_reads_back_as_it_was_written),
-        DIR_TEST(configuration_files_name_all_nodes_and_share_a_secret),
-        DIR_TEST(what_is_not_ours_is_left_alone),
-        DIR_TEST(damaged_descriptions_are_refused),
-        DIR_TEST(a_port_in_use_is_named),
-        DIR_TEST(a_stranger_s_process_is_never_touched),
+        DIR_TEST(test_round_trip),
+        DIR_TEST(test_generated_configuration),
+        DIR_TEST(test_unrelated_directory_untouched),
+        DIR_TEST(test_corrupt_cluster_json),
+        DIR_TEST(test_port_in_use),
+        DIR_TEST(test_reused_pid_not_signalled),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

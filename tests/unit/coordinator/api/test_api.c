@@ -14,8 +14,8 @@
 
 #include <pthread.h>
 
-#include "common/base/base64.h"
 #include "client/client.h"
+#include "common/base/base64.h"
 #include "tests/lib/coordinator_scene.h"
 
 #define PASSWORD "p@s:s/w%rd#1"
@@ -105,7 +105,8 @@ static int open_fixture(void **state, bool strict)
     f->step = loop_timer_open(f->loop, step, f);
     loop_timer_start(f->step, 1, 1);
     snprintf(address, sizeof address, "127.0.0.1:%u", http_server_port(f->http));
-    struct client_options client_options = {.url = address, .timeout_ms = 5000, .no_redirects = true};
+    struct client_options client_options = {
+        .url = address, .timeout_ms = 5000, .no_redirects = true};
     assert_int_equal(client_open(&client_options, &f->client, &msg), 0);
     make_auth(f, "root:" PASSWORD);
     assert_int_equal(pthread_create(&f->thread, NULL, run_loop, f), 0);
@@ -168,7 +169,7 @@ static const char *ask(struct fixture *f, const char *method, const char *target
     memset(&f->reply, 0, sizeof f->reply);
     snprintf(all, sizeof all, "%s%s", f->auth, headers);
     if (client_request(f->client, method, target, all, body, body != NULL ? strlen(body) : 0,
-                            &f->reply, &msg) != 0)
+                       &f->reply, &msg) != 0)
         return NULL;
     return buf_cstr(&f->reply.body);
 }

@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Any bytes as a server's answer to the command line tool: refused with a sentence, or an envelope
- * whose result set is printed and whose members are read. */
+/* Fuzzes the client's parsing and printing of server responses. */
 #include <stdint.h>
 #include <stdio.h>
 
-#include "client/coordinator_admin.h"
 #include "client/cli/table_print.h"
 #include "client/client.h"
+#include "client/coordinator_admin.h"
 #include "common/base/check.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
