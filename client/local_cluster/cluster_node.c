@@ -17,7 +17,7 @@
 
 #include "client/local_cluster/cluster_json.h"
 
-enum { CMDLINE_BYTES = 4096, CHILD_FD_MAX = 1024, EXEC_STEPS_MAX = 2000 };
+enum { PROC_FILE_BYTES = 4096, CHILD_FD_MAX = 1024, EXEC_STEPS_MAX = 2000 };
 
 static const char *program_of(const struct cluster_node *node)
 {
@@ -43,16 +43,17 @@ static bool has_program(long pid, const char *program)
     return name != NULL && strcmp(name + 1, program) == 0;
 }
 
-/* The process's command line: its bytes, 0 while there is none, below 0 where there is no process. */
-static ssize_t read_cmdline(long pid, char line[CMDLINE_BYTES])
+/* Reads /proc/PID/NAME, NUL-terminated. Returns its length, or -1 if there is no such process. */
+static ssize_t read_proc(long pid, const char *name, char text[PROC_FILE_BYTES])
 {
     char path[64];
 
-    snprintf(path, sizeof path, "/proc/%ld/cmdline", pid);
+    snprintf(path, sizeof path, "/proc/%ld/%s", pid, name);
     int fd = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t n = fd < 0 ? -1 : read(fd, line, CMDLINE_BYTES - 1);
+    ssize_t n = fd < 0 ? -1 : read(fd, text, PROC_FILE_BYTES - 1);
     if (fd >= 0)
         close(fd);
+    text[n > 0 ? n : 0] = '\0';
     return n;
 }
 
@@ -65,11 +66,11 @@ static bool has_argument(const char *line, ssize_t n, const char *argument)
     return found;
 }
 
-bool cluster_node_is_running(const struct cluster *cluster, const struct cluster_node *node)
+static bool is_node_process(const struct cluster *cluster, const struct cluster_node *node)
 {
     const struct timespec step = {.tv_nsec = 1000000L};
     char conf[CLUSTER_PATH_BYTES];
-    char line[CMDLINE_BYTES];
+    char line[PROC_FILE_BYTES];
     ssize_t n = 0;
 
     cluster_dir_conf_path(cluster, node, conf);
@@ -79,12 +80,52 @@ bool cluster_node_is_running(const struct cluster *cluster, const struct cluster
             nanosleep(&step, NULL);
         if (node->pid <= 1 || !has_program(node->pid, program_of(node)))
             return false;
-        n = read_cmdline(node->pid, line);
+        n = read_proc(node->pid, "cmdline", line);
     }
-    if (n <= 0)
-        return false;
-    line[n] = '\0';
-    return has_argument(line, n, conf);
+    return n > 0 && has_argument(line, n, conf);
+}
+
+/* Whether the process is a server that was killed or has begun to exit. By then its executable
+ * and arguments may be unreadable, which leaves only its name (15 bytes) to identify it. */
+static bool is_exiting(const struct cluster_node *node)
+{
+    static const char pending_key[] = "\nShdPnd:";
+    char status[PROC_FILE_BYTES];
+    char name[32];
+
+    snprintf(name, sizeof name, "Name:\t%.15s\n", program_of(node));
+    read_proc(node->pid, "status", status);
+    const char *pending = strstr(status, pending_key);
+    uint64_t signals = pending != NULL ? strtoull(pending + strlen(pending_key), NULL, 16) : 0;
+    return strstr(status, name) != NULL &&
+           ((signals & 1u << (SIGKILL - 1)) != 0 || strstr(status, "\nVmSize:") == NULL);
+}
+
+/* A pidfd becomes readable once all threads have exited and their files are closed. */
+static bool poll_exit(int fd, int timeout_ms)
+{
+    struct pollfd poll_fd = {.fd = fd, .events = POLLIN};
+    int rc;
+
+    do
+        rc = poll(&poll_fd, 1, timeout_ms);
+    while (rc < 0 && errno == EINTR);
+    return rc > 0;
+}
+
+bool cluster_node_is_running(const struct cluster *cluster, const struct cluster_node *node)
+{
+    /* In this order, because the process may begin to exit between the two checks. */
+    bool running = is_node_process(cluster, node);
+
+    if (!is_exiting(node))
+        return running && kill((pid_t)node->pid, 0) == 0;
+    int fd = pidfd_open((pid_t)node->pid, 0);
+    if (fd >= 0) {
+        poll_exit(fd, CLUSTER_KILL_MS);
+        close(fd);
+    }
+    return false;
 }
 
 /* Returns a pidfd, or -1 if the node is not running. Opening it before the identity check protects
@@ -102,15 +143,10 @@ static int open_pidfd(const struct cluster *cluster, const struct cluster_node *
 
 static bool wait_exit(int fd, const struct cluster_node *node, int timeout_ms)
 {
-    struct pollfd poll_fd = {.fd = fd, .events = POLLIN};
-    int rc;
-
-    do
-        rc = poll(&poll_fd, 1, timeout_ms);
-    while (rc < 0 && errno == EINTR);
-    if (rc > 0)
-        waitpid((pid_t)node->pid, NULL, WNOHANG); /* reap it if it is our child */
-    return rc > 0;
+    if (!poll_exit(fd, timeout_ms))
+        return false;
+    waitpid((pid_t)node->pid, NULL, WNOHANG); /* reap it if it is our child */
+    return true;
 }
 
 static void clear_pid(const struct cluster *cluster, struct cluster_node *node)

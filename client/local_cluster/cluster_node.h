@@ -9,7 +9,7 @@
 
 enum {
     CLUSTER_STOP_MS = 10000, /* after SIGTERM, before SIGKILL */
-    CLUSTER_KILL_MS = 5000,  /* after SIGKILL */
+    CLUSTER_KILL_MS = 30000, /* after SIGKILL */
     CLUSTER_LOG_TAIL_BYTES = 3000
 };
 
@@ -18,7 +18,9 @@ enum {
  * Errors: TG_NOT_FOUND (no executable), TG_IO. */
 int cluster_node_start(const struct cluster *cluster, struct cluster_node *node, const char *flag,
                        struct tg_errmsg *msg);
-/* Whether node->pid is a living process of this node. */
+/* Whether node->pid is a live process of this node. An exiting process keeps its data directory
+ * lock and its ports until the kernel has torn it down, so this waits for it (up to
+ * CLUSTER_KILL_MS): once it returns false, the node can be started. */
 bool cluster_node_is_running(const struct cluster *cluster, const struct cluster_node *node);
 /* Sends SIGTERM, then SIGKILL after CLUSTER_STOP_MS (setting *killed), and clears the pid. Succeeds
  * if the node is not running; returns TG_IO if it does not exit. */

@@ -12,7 +12,7 @@
 #include "client/local_cluster/cluster_node.h"
 #include "common/base/clock.h"
 
-enum { STATUS_FENCED = 3, END_STEPS_MAX = 1000 };
+enum { STATUS_FENCED = 3 };
 
 static int http_get(const struct cluster *cluster, const struct cluster_node *node,
                     const char *path, struct http_reply *reply)
@@ -137,17 +137,9 @@ static bool is_selected(const struct cluster *cluster, unsigned i, const struct 
  * This works only for our own children. */
 static bool was_refused(const struct cluster_node *node)
 {
-    const struct timespec step = {.tv_nsec = 1000000L};
     int status = 0;
-    pid_t ended = 0;
 
-    /* /proc/PID/exe disappears shortly before the process can be reaped. */
-    for (int i = 0; i < END_STEPS_MAX && ended == 0 && node->pid > 1; i++) {
-        if (i > 0)
-            nanosleep(&step, NULL);
-        ended = waitpid((pid_t)node->pid, &status, WNOHANG);
-    }
-    return ended > 0 && WIFEXITED(status) &&
+    return node->pid > 1 && waitpid((pid_t)node->pid, &status, WNOHANG) > 0 && WIFEXITED(status) &&
            WEXITSTATUS(status) == (node->is_coordinator ? 0 : STATUS_FENCED);
 }
 
