@@ -43,7 +43,7 @@ static void store_uint(void *value, size_t size, uint64_t number)
 
 static bool is_allocated(const struct record_field *field)
 {
-    return field->shape == RECORD_LIST || field->shape == RECORD_BYTES;
+    return field->shape == RECORD_LIST || field->shape == RECORD_BIN;
 }
 
 static uint32_t value_count(const struct record_field *field, const char *record)
@@ -156,7 +156,7 @@ static void write_field(const struct record_field *field, const char *record, st
 {
     const char *values = values_of(field, record);
     uint32_t count = value_count(field, record);
-    if (field->shape == RECORD_BYTES) {
+    if (field->shape == RECORD_BIN) {
         mp_bin(out, values, count);
         return;
     }
@@ -264,6 +264,7 @@ static bool make_values(const struct record_field *field, struct cursor *cursor,
             return false;
         }
         memcpy(record + field->offset, &values, sizeof values);
+        /* cppcheck-suppress memleak ; the record owns it */
     }
     store_uint(record + field->count_offset, field->count_size, count);
     return true;
@@ -272,7 +273,7 @@ static bool make_values(const struct record_field *field, struct cursor *cursor,
 static void read_field(const struct record_field *field, bool skip_unknown, struct cursor *cursor,
                        char *record)
 {
-    if (field->shape == RECORD_BYTES) {
+    if (field->shape == RECORD_BIN) {
         struct slice bytes = mp_read_bin(cursor, field->count_max);
         if (make_values(field, cursor, record, bytes.len))
             memcpy(values_of(field, record), bytes.data, bytes.len);

@@ -115,7 +115,7 @@ enum record_kind {
     RECORD_BOOL, RECORD_UINT, RECORD_INT, RECORD_CHARS, RECORD_TEXT, RECORD_RAW, RECORD_BUF,
     RECORD_NESTED, RECORD_INLINE, RECORD_CUSTOM, RECORD_COMPUTED
 };
-enum record_shape { RECORD_SINGLE, RECORD_LIST, RECORD_ARRAY, RECORD_BYTES };
+enum record_shape { RECORD_SINGLE, RECORD_LIST, RECORD_ARRAY, RECORD_BIN };
 
 struct record_field {
     size_t offset;
@@ -146,11 +146,13 @@ struct record_field {
 #define RECORD_F_INLINE(tag)         RECORD_VALUE(struct tag, , RECORD_INLINE), .nested = tag##_record
 #define RECORD_F_CUSTOM(T, h)        RECORD_VALUE(T, , RECORD_CUSTOM), .hooks = &(h)
 #define RECORD_F_COMPUTED(T, h)      RECORD_VALUE(T, , RECORD_COMPUTED), .hooks = &(h)
-#define RECORD_F_BYTES(c, n)         RECORD_MANY(RECORD_BYTES, *, , c, n, RECORD_F_UINT(uint8_t))
+#define RECORD_F_BYTES(c, n)         RECORD_MANY(RECORD_BIN, *, , c, n, RECORD_F_UINT(uint8_t))
 #define RECORD_F_LIST(type, c, n)    RECORD_MANY(RECORD_LIST, *, , c, n, RECORD_F_##type)
 #define RECORD_F_ARRAY(type, c, n)   RECORD_MANY(RECORD_ARRAY, , [n], c, n, RECORD_F_##type)
-#define RECORD_F_ADDED(type)         RECORD_F_##type, .added = true
+#define RECORD_F_ADDED(type)         RECORD_ADDED(RECORD_F_##type)
 
+#define RECORD_ADDED(...) RECORD_ADDED_(__VA_ARGS__)
+#define RECORD_ADDED_(extra, T, dims, ...) extra, T, dims, __VA_ARGS__, .added = true
 #define RECORD_MANY(...) RECORD_MANY_(__VA_ARGS__)
 #define RECORD_MANY_(s, pointer, bound, count, n, extra, T, dims, ...)                 \
     uint32_t count;, T pointer, bound dims, __VA_ARGS__, .shape = s, .count_max = (n), \

@@ -7,9 +7,10 @@
 
 #include "common/base/err.h"
 #include "common/codec/msgpack.h"
+#include "common/codec/record.h"
 #include "common/model/rowset_block.h"
 
-enum { META_VERSION = 1, META_FIELDS = 12, BLOCK_FIELDS = 5, BLOCKS_FIRST_CAPACITY = 8 };
+enum { BLOCK_FIELDS = 5, BLOCKS_FIRST_CAPACITY = 8 };
 
 void rowset_meta_init(struct rowset_meta *meta)
 {
@@ -97,20 +98,9 @@ int rowset_meta_add_block(struct rowset_meta *meta, uint64_t offset, uint32_t le
 }
 
 /* Offsets are not written: each block begins where the one before ends. */
-void rowset_meta_encode(const struct rowset_meta *meta, struct buf *out)
+static void encode_blocks(const void *record, struct buf *out)
 {
-    mp_array(out, META_FIELDS);
-    mp_uint(out, META_VERSION);
-    mp_uint(out, meta->tablet);
-    mp_uint(out, meta->rowset);
-    mp_uint(out, meta->table);
-    mp_uint(out, meta->txn);
-    mp_uint(out, meta->schema_id);
-    mp_uint(out, meta->load_no);
-    mp_uint(out, meta->rows);
-    mp_uint(out, meta->delete_rows);
-    mp_uint(out, meta->bytes);
-    mp_bin(out, meta->digest.bytes, sizeof meta->digest.bytes);
+    const struct rowset_meta *meta = record;
     mp_array(out, meta->block_count);
     for (uint32_t i = 0; i < meta->block_count; i++) {
         const struct rowset_block_ref *block = &meta->blocks[i];
@@ -140,48 +130,56 @@ static void decode_block(struct cursor *cursor, struct rowset_meta *meta, uint64
         cursor_fail(cursor, err == TG_NOMEM ? TG_NOMEM : TG_CORRUPT);
 }
 
-static void decode_fields(struct cursor *cursor, struct rowset_meta *meta)
+static void decode_blocks(struct cursor *cursor, void *record)
 {
-    meta->tablet = mp_read_uint(cursor);
-    meta->rowset = mp_read_uint(cursor);
-    meta->table = mp_read_uint(cursor);
-    meta->txn = mp_read_uint(cursor);
-    meta->schema_id = (uint32_t)mp_read_uint_max(cursor, UINT32_MAX);
-    meta->load_no = (uint32_t)mp_read_uint_max(cursor, UINT32_MAX);
-    meta->rows = mp_read_uint(cursor);
-    meta->delete_rows = mp_read_uint_max(cursor, meta->rows);
-    meta->bytes = mp_read_uint(cursor);
-    struct slice digest = mp_read_bin(cursor, sizeof meta->digest.bytes);
-    if (digest.len == sizeof meta->digest.bytes)
-        memcpy(meta->digest.bytes, digest.data, sizeof meta->digest.bytes);
-    else
-        cursor_fail(cursor, TG_CORRUPT);
-
+    struct rowset_meta *meta = record;
     uint32_t count = mp_read_array(cursor, ROWSET_BLOCKS_MAX);
-    uint64_t offset = 0;
-    uint64_t rows = 0;
-    for (uint32_t i = 0; i < count && cursor->err == 0; i++) {
-        decode_block(cursor, meta, offset);
-        if (cursor->err != 0)
-            break;
-        offset += meta->blocks[i].len;
+    for (uint32_t i = 0; i < count && cursor->err == 0; i++)
+        decode_block(cursor, meta,
+                     i == 0 ? 0 : meta->blocks[i - 1].offset + meta->blocks[i - 1].len);
+}
+
+static void close_blocks(void *record)
+{
+    rowset_meta_close(record);
+}
+
+static const struct record_hooks block_hooks = {encode_blocks, decode_blocks, close_blocks};
+
+static bool validate_meta(void *record)
+{
+    const struct rowset_meta *meta = record;
+    uint64_t bytes = 0, rows = 0;
+    for (uint32_t i = 0; i < meta->block_count; i++) {
+        bytes += meta->blocks[i].len;
         rows += meta->blocks[i].rows;
     }
-    if (offset != meta->bytes || rows != meta->rows)
-        cursor_fail(cursor, TG_CORRUPT);
+    return bytes == meta->bytes && rows == meta->rows && meta->delete_rows <= rows;
+}
+
+#define META_FIELDS(F)             \
+    F(UINT(tablet_id), tablet)     \
+    F(UINT(rowset_id), rowset)     \
+    F(UINT(table_id), table)       \
+    F(UINT(txn_id), txn)           \
+    F(UINT(uint32_t), schema_id)   \
+    F(UINT(uint32_t), load_no)     \
+    F(UINT(uint64_t), rows)        \
+    F(UINT(uint64_t), delete_rows) \
+    F(UINT(uint64_t), bytes)       \
+    F(RAW(struct digest), digest)  \
+    F(COMPUTED(struct rowset_block_ref *, block_hooks), blocks)
+RECORD_DEFINE(rowset_meta, META_FIELDS, .version = 1, .validate = validate_meta);
+
+void rowset_meta_encode(const struct rowset_meta *meta, struct buf *out)
+{
+    record_encode(rowset_meta_record, meta, out);
 }
 
 int rowset_meta_decode(struct cursor *cursor, struct rowset_meta *meta)
 {
     rowset_meta_close(meta);
-    uint32_t fields = mp_read_array(cursor, UINT32_MAX);
-    uint64_t version = mp_read_uint(cursor);
-    if (cursor->err == 0 && version != META_VERSION)
-        cursor_fail(cursor, TG_UNSUPPORTED);
-    if (fields != META_FIELDS)
-        cursor_fail(cursor, TG_CORRUPT);
-    if (cursor->err == 0)
-        decode_fields(cursor, meta);
+    record_read(rowset_meta_record, cursor, meta);
     if (cursor->err != 0)
         rowset_meta_close(meta);
     return cursor->err;

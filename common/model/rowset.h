@@ -58,4 +58,6 @@ void rowset_meta_encode(const struct rowset_meta *meta, struct buf *out); /* msg
  * the description are left for the caller. */
 int rowset_meta_decode(struct cursor *cursor, struct rowset_meta *meta);
 
+const struct record_layout *rowset_meta_record(void); /* for RECORD(rowset_meta) in a field list */
+
 #endif

@@ -1,36 +1,65 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The list of message types between the programs. A head is a msgpack array whose first element is
- * MESSAGE_VERSION (an unknown one is refused); an answer's verdict travels in the RPC frame as an
- * enum tg_err with a sentence. */
+/* The table of RPCs. Requests and replies are records (common/codec/record.h) in the header section
+ * of a frame; the error code and message travel in the frame itself. Enum values that appear in a
+ * record are part of the wire format.
+ *
+ * To add an RPC, declare its records in a msg_*.h, define them in message.c, and add a row below.
+ * The round-trip test, the fuzzer and the coordinator's request decoding follow from the row. */
 #ifndef TG_COMMON_PROTO_MESSAGE_H
 #define TG_COMMON_PROTO_MESSAGE_H
 
-enum { MESSAGE_VERSION = 1 };
+#include "common/codec/record.h"
+
+/* Changes only for an incompatible change; appending a field is not one. */
+enum { MESSAGE_VERSION = 2 };
+
+/* X(name, id, request, reply). NULL stands for an empty header. Ids are never reused. */
+#define MESSAGES(X)                                                             \
+    /* To any coordinator. */                                                   \
+    X(STATUS, 1, NULL, msg_status_reply_record)                                 \
+    /* To the leader. */                                                        \
+    X(REGISTER, 10, msg_register_record, msg_register_reply_record)             \
+    X(HEARTBEAT, 11, msg_heartbeat_record, msg_heartbeat_reply_record)          \
+    X(COORDINATOR, 12, msg_coordinator_record, msg_coordinator_reply_record)    \
+    X(NODE_ADMIN, 13, msg_node_admin_record, msg_node_admin_reply_record)       \
+    X(DECLARE_LOST, 14, msg_declare_lost_record, msg_declare_lost_reply_record) \
+    X(BACKENDS, 15, NULL, msg_backends_reply_record)                            \
+    X(TXN_BEGIN, 20, msg_txn_begin_record, msg_txn_begin_reply_record)          \
+    X(LOAD_DONE, 21, msg_load_done_record, msg_txn_reply_record)                \
+    X(LOAD_FAILED, 22, msg_load_failed_record, msg_txn_reply_record)            \
+    X(TXN_2PC, 23, msg_txn_2pc_record, msg_txn_2pc_reply_record)                \
+    X(READ_POINT, 30, msg_read_point_record, msg_read_point_reply_record)       \
+    X(QUERY, 31, msg_query_record, msg_query_reply_record)                      \
+    /* From the leader to a participant. */                                     \
+    X(PUBLISH, 50, msg_publish_record, msg_publish_reply_record)                \
+    X(CLONE, 51, msg_clone_record, msg_clone_reply_record)                      \
+    /* Between participants. */                                                 \
+    X(REPLICATE, 60, msg_replicate_record, NULL)                                \
+    X(READ_TABLET, 61, msg_read_tablet_record, msg_read_tablet_reply_record)    \
+    X(CLONE_LIST, 62, msg_clone_list_record, msg_clone_list_reply_record)       \
+    X(CLONE_READ, 63, msg_clone_read_record, msg_clone_read_reply_record)
 
 enum message_type {
-    /* anybody → a coordinator: who are you, who leads (msg_status.h) */
-    MSG_STATUS = 1,
-    /* participant → leading coordinator (msg_member.h) */
-    MSG_REGISTER = 10,
-    MSG_HEARTBEAT = 11,
-    /* coordinator → leading coordinator: its membership, an operator's orders (msg_coordinator.h) */
-    MSG_COORDINATOR = 12,
-    /* participant or coordinator → leading coordinator (msg_txn.h) */
-    MSG_TXN_BEGIN = 20,
-    MSG_LOAD_DONE = 21,
-    MSG_LOAD_FAILED = 22,
-    MSG_TXN_2PC = 23,
-    /* the same (msg_read.h, msg_query.h) */
-    MSG_READ_POINT = 30,
-    MSG_QUERY = 31,
-    /* leading coordinator → participant (msg_publish.h) */
-    MSG_PUBLISH = 50,
-    MSG_CLONE = 51, /* msg_clone.h */
-    /* participant → participant (msg_replicate.h, msg_read.h) */
-    MSG_REPLICATE = 60,
-    MSG_READ_TABLET = 61,
-    MSG_CLONE_LIST = 62, /* msg_clone.h */
-    MSG_CLONE_READ = 63
+#define MESSAGE_ENUM(name, id, request, reply) MSG_##name = id,
+    MESSAGES(MESSAGE_ENUM)
+#undef MESSAGE_ENUM
 };
+
+struct message_info {
+    const char *name;
+    record_type *request;
+    record_type *reply;
+};
+
+/* Returns NULL for an unknown type. */
+const struct message_info *message_find(uint16_t type);
+
+/* Declares struct <tag> and type-safe <tag>_encode, <tag>_decode and <tag>_close, which behave like
+ * their record_* counterparts. A message without lists, buffers or a schema need not be closed. */
+#define MESSAGE_DECLARE(tag, FIELDS)                               \
+    RECORD_DECLARE(tag, FIELDS);                                   \
+    void tag##_encode(const struct tag *message, struct buf *out); \
+    int tag##_decode(struct slice header, struct tag *message);    \
+    void tag##_close(struct tag *message)
 
 #endif

@@ -1,55 +1,49 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* MSG_COORDINATOR: who the coordinators are and how they fare; an operator's orders to add, drop or
- * let lead; and the question of one with an empty directory whether the log has admitted it. */
+/* MSG_COORDINATOR: lists the coordinators, changes their membership or transfers leadership. */
 #ifndef TG_COMMON_PROTO_MSG_COORDINATOR_H
 #define TG_COMMON_PROTO_MSG_COORDINATOR_H
 
-#include <stdbool.h>
-
-#include "common/base/buf.h"
+#include "common/model/ids.h"
+#include "common/proto/message.h"
 #include "common/proto/msg_status.h"
 
 enum coordinator_admin {
     COORDINATOR_ADMIN_LIST = 1,
-    COORDINATOR_ADMIN_ADD = 2,      /* id and addresses: it must run and wait to be added */
+    COORDINATOR_ADMIN_ADD = 2,      /* id and addresses; the node must be waiting to join */
     COORDINATOR_ADMIN_DROP = 3,     /* id */
-    COORDINATOR_ADMIN_TRANSFER = 4, /* id, 0 = to whom it fits best: begun when answered */
-    COORDINATOR_ADMIN_JOIN = 5      /* id and nonce: am I admitted? */
+    COORDINATOR_ADMIN_TRANSFER = 4, /* id, or 0 for the best candidate; replies once started */
+    COORDINATOR_ADMIN_JOIN = 5      /* id and nonce; a joining node polls for its admission */
 };
 
-struct msg_coordinator {
-    enum coordinator_admin order;
-    uint64_t id;
-    uint64_t nonce;
-    char raft[ADDRESS_BYTES];
-    char rpc[ADDRESS_BYTES];
-    char http[ADDRESS_BYTES];
-};
+#define MSG_COORDINATOR_FIELDS(F)                                      \
+    F(RANGE(enum coordinator_admin, 0, COORDINATOR_ADMIN_JOIN), order) \
+    F(RANGE(uint64_t, 0, UINT32_MAX), id)                              \
+    F(UINT(uint64_t), nonce)                                           \
+    F(CHARS(ADDRESS_BYTES), raft)                                      \
+    F(CHARS(ADDRESS_BYTES), rpc)                                       \
+    F(CHARS(ADDRESS_BYTES), http)
+MESSAGE_DECLARE(msg_coordinator, MSG_COORDINATOR_FIELDS);
 
-/* How one of the list fares, as the leader sees it. */
-struct coordinator_fare {
-    uint32_t role; /* enum consensus_role, 0: raft's configuration does not have it */
-    bool alive;    /* answered within the last seconds */
-    uint64_t match_index;
-    int64_t ahead_us; /* its clock less the leader's, about; 0 if it has not been heard */
-    enum status_room room;
-    uint64_t disk_free_bytes;
-};
-/* Verdicts: 0; TG_REFUSED (another change is under way, it would cost the majority; ADD: nobody
- * waits there to be added; JOIN: this directory may not come back), TG_EXISTS (id or address in
- * use, id used before), TG_NOT_FOUND. */
-struct msg_coordinator_reply {
-    bool admitted; /* JOIN: start with raft now */
-    uint64_t leader;
-    uint64_t last_index; /* of the leader's log */
-    char cluster_uuid[37];
-    struct coordinator_infos coordinators;
-    struct coordinator_fare fares[COORDINATORS_MAX]; /* one for each */
-};
+/* The leader's view of one coordinator. */
+#define COORDINATOR_FARE_FIELDS(F)                                                          \
+    F(RANGE(uint32_t, 0, 3), role) /* enum consensus_role; 0 if not in the configuration */ \
+    F(BOOL, alive)                 /* responded in the last few seconds */                  \
+    F(UINT(uint64_t), match_index)                                                          \
+    F(INT(int64_t), ahead_us) /* estimated clock offset from the leader; 0 if unknown */    \
+    F(RANGE(enum status_room, 0, STATUS_ROOM_NONE), room)                                   \
+    F(UINT(uint64_t), disk_free_bytes)
+RECORD_DECLARE(coordinator_fare, COORDINATOR_FARE_FIELDS);
 
-void msg_coordinator_encode(const struct msg_coordinator *message, struct buf *out);
-int msg_coordinator_decode(struct slice head, struct msg_coordinator *message);
-void msg_coordinator_reply_encode(const struct msg_coordinator_reply *reply, struct buf *out);
-int msg_coordinator_reply_decode(struct slice head, struct msg_coordinator_reply *reply);
+/* Errors: TG_REFUSED (another change is in flight, the quorum would be lost, the node to add is not
+ * waiting, or its data directory may not rejoin), TG_EXISTS (id or address taken), TG_NOT_FOUND. */
+#define MSG_COORDINATOR_REPLY_FIELDS(F)                     \
+    F(BOOL, admitted) /* JOIN: the node may start Raft */   \
+    F(UINT(uint64_t), leader)                               \
+    F(UINT(uint64_t), last_index) /* of the leader's log */ \
+    F(CHARS(UUID_BYTES), cluster_uuid)                      \
+    F(RECORD(coordinator_infos), coordinators)              \
+    /* Parallel to coordinators.list. */                    \
+    F(ARRAY(RECORD(coordinator_fare), fare_count, COORDINATORS_MAX), fares)
+MESSAGE_DECLARE(msg_coordinator_reply, MSG_COORDINATOR_REPLY_FIELDS);
 
 #endif

@@ -1,37 +1,35 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* MSG_REGISTER and MSG_HEARTBEAT: a participant joins, proves its identity (rule 13), says what it
- * holds, and is told what it may drop (rule 10). */
+/* MSG_REGISTER and MSG_HEARTBEAT: a participant proves its identity (rule 13), reports what it
+ * stores, and learns what it may delete (rule 10). */
 #ifndef TG_COMMON_PROTO_MSG_MEMBER_H
 #define TG_COMMON_PROTO_MSG_MEMBER_H
 
-#include <stdbool.h>
-
-#include "common/base/buf.h"
 #include "common/model/ids.h"
+#include "common/proto/message.h"
 
 enum { UUID_BYTES = 37 };
 
-struct msg_register {
-    node_id wanted; /* 0 = any */
-    char node_uuid[UUID_BYTES];
-    char cluster_uuid[UUID_BYTES]; /* "" on an empty directory */
-    uint64_t previous_nonce;       /* 0 on an empty directory */
-    uint64_t new_nonce;            /* persisted before this is sent */
-    char http[ADDRESS_BYTES];
-    char rpc[ADDRESS_BYTES];
-    bool rejoin; /* the directory is empty, or an old one, or a copy: what it holds counts only once
-                    it was compared */
-};
-/* The sentence of a TG_REFUSED that ends once the cluster is formed; what has an empty directory asks
- * again. */
+#define MSG_REGISTER_FIELDS(F)                                               \
+    F(UINT(node_id), wanted) /* 0 for any id */                              \
+    F(CHARS(UUID_BYTES), node_uuid)                                          \
+    F(CHARS(UUID_BYTES), cluster_uuid) /* "" if the data directory is new */ \
+    F(UINT(uint64_t), previous_nonce)  /* 0 if the data directory is new */  \
+    F(UINT(uint64_t), new_nonce)       /* persisted before sending */        \
+    F(CHARS(ADDRESS_BYTES), http)                                            \
+    F(CHARS(ADDRESS_BYTES), rpc)                                             \
+    F(BOOL, rejoin) /* the directory is empty, stale or a copy: its replicas need verifying */
+MESSAGE_DECLARE(msg_register, MSG_REGISTER_FIELDS);
+
+/* The message of the one TG_REFUSED that a participant with a new data directory retries. */
 #define REGISTER_NOT_FORMED "the cluster is not formed yet"
-/* Verdicts: 0; TG_BUSY (rejoin: the one that is to be replaced is alive); TG_FENCED (another process registered with that directory, or a stale copy);
- * TG_REFUSED (other cluster, id taken). */
-struct msg_register_reply {
-    node_id node;
-    uint64_t epoch; /* grows with each accepted registration of any node; goes with every call */
-    char cluster_uuid[UUID_BYTES];
-};
+
+/* Errors: TG_BUSY (rejoin while the node to be replaced is alive), TG_FENCED (another process has
+ * registered this directory, or it is a stale copy), TG_REFUSED (wrong cluster, or id taken). */
+#define MSG_REGISTER_REPLY_FIELDS(F)                                                               \
+    F(UINT(node_id), node)                                                                         \
+    F(UINT(uint64_t), epoch) /* increases with every registration; sent with each later request */ \
+    F(CHARS(UUID_BYTES), cluster_uuid)
+MESSAGE_DECLARE(msg_register_reply, MSG_REGISTER_REPLY_FIELDS);
 
 enum {
     HEARTBEAT_LIVE_MAX = 8192,
@@ -40,53 +38,38 @@ enum {
     HEARTBEAT_DAMAGED_MAX = 64
 };
 
-struct damaged_version {
-    tablet_id tablet;
-    version_t version;
-};
+#define DAMAGED_VERSION_FIELDS(F) \
+    F(UINT(tablet_id), tablet)    \
+    F(UINT(version_t), version)
+RECORD_DECLARE(damaged_version, DAMAGED_VERSION_FIELDS);
 
-struct msg_heartbeat {
-    node_id node;
-    uint64_t epoch;
-    uint64_t request_high; /* the largest request id this epoch has given out so far … */
-    uint64_t *live;        /* … and those of them whose load is still under way (rule 7): owned */
-    uint32_t live_count;
-    txn_id *staged; /* some transactions with staged, unbound rowsets here (in turn, if there are
-                       many): owned */
-    uint32_t staged_count;
-    tablet_id *tablets; /* some tablets held here (in turn): owned */
-    uint32_t tablet_count;
-    uint64_t disk_free_bytes;
-    uint64_t disk_total_bytes;
-    struct damaged_version *damaged; /* bound versions whose data cannot be read here: owned */
-    uint32_t damaged_count;
-};
-struct msg_heartbeat_reply {
-    txn_id *dead; /* of the staged ones: ABORTED in the applied log, or below txn_low_water: drop
-                     their rowsets. owned */
-    uint32_t dead_count;
-    uint64_t
-        *stopped; /* of the live requests: their transaction is over; the load must stop. owned */
-    uint32_t stopped_count;
-    tablet_id *dropped; /* of the tablets: no longer in the catalog: drop them. owned */
-    uint32_t dropped_count;
-    txn_id txn_low_water;
-    uint64_t closed_us;       /* no completion will ever have a time at or below this … */
-    uint64_t closed_position; /* … as of this applied index */
-    /* RPC addresses of the coordinators, as the log has them; none: it does not say. */
-    uint32_t coordinator_count;
-    char coordinators[COORDINATORS_MAX][ADDRESS_BYTES];
-};
+#define MSG_HEARTBEAT_FIELDS(F)                                                         \
+    F(UINT(node_id), node)                                                              \
+    F(UINT(uint64_t), epoch)                                                            \
+    F(UINT(uint64_t), request_high) /* highest request id issued in this epoch */       \
+    /* Request ids of the loads in flight (rule 7). */                                  \
+    F(LIST(UINT(uint64_t), live_count, HEARTBEAT_LIVE_MAX), live)                       \
+    /* Rotating subsets of the transactions with staged rowsets, and of the tablets. */ \
+    F(LIST(UINT(txn_id), staged_count, HEARTBEAT_STAGED_MAX), staged)                   \
+    F(LIST(UINT(tablet_id), tablet_count, HEARTBEAT_TABLETS_MAX), tablets)              \
+    F(UINT(uint64_t), disk_free_bytes)                                                  \
+    F(UINT(uint64_t), disk_total_bytes)                                                 \
+    /* Bound versions whose data is corrupt. */                                         \
+    F(LIST(RECORD(damaged_version), damaged_count, HEARTBEAT_DAMAGED_MAX), damaged)
+MESSAGE_DECLARE(msg_heartbeat, MSG_HEARTBEAT_FIELDS);
 
-void msg_register_encode(const struct msg_register *message, struct buf *out);
-int msg_register_decode(struct slice head, struct msg_register *message);
-void msg_register_reply_encode(const struct msg_register_reply *reply, struct buf *out);
-int msg_register_reply_decode(struct slice head, struct msg_register_reply *reply);
-void msg_heartbeat_encode(const struct msg_heartbeat *message, struct buf *out);
-int msg_heartbeat_decode(struct slice head, struct msg_heartbeat *message);
-void msg_heartbeat_close(struct msg_heartbeat *message);
-void msg_heartbeat_reply_encode(const struct msg_heartbeat_reply *reply, struct buf *out);
-int msg_heartbeat_reply_decode(struct slice head, struct msg_heartbeat_reply *reply);
-void msg_heartbeat_reply_close(struct msg_heartbeat_reply *reply);
+#define MSG_HEARTBEAT_REPLY_FIELDS(F)                                                         \
+    /* Staged transactions that are aborted or below txn_low_water: delete their rowsets. */  \
+    F(LIST(UINT(txn_id), dead_count, HEARTBEAT_STAGED_MAX), dead)                             \
+    /* Live requests whose transaction has ended: stop their loads. */                        \
+    F(LIST(UINT(uint64_t), stopped_count, HEARTBEAT_LIVE_MAX), stopped)                       \
+    /* Tablets no longer in the catalog: delete them. */                                      \
+    F(LIST(UINT(tablet_id), dropped_count, HEARTBEAT_TABLETS_MAX), dropped)                   \
+    F(UINT(txn_id), txn_low_water)                                                            \
+    F(UINT(uint64_t), closed_us)       /* nothing more can complete at or before this time */ \
+    F(UINT(uint64_t), closed_position) /* applied index at which closed_us holds */           \
+    /* RPC addresses of the coordinators; empty if the log does not record them. */           \
+    F(ARRAY(CHARS(ADDRESS_BYTES), coordinator_count, COORDINATORS_MAX), coordinators)
+MESSAGE_DECLARE(msg_heartbeat_reply, MSG_HEARTBEAT_REPLY_FIELDS);
 
 #endif

@@ -1,69 +1,55 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* MSG_PUBLISH: bind staged rowsets to versions. Binding alone makes nothing readable
- * (rule 2). */
+/* MSG_PUBLISH: binds staged rowsets to versions. Binding alone makes nothing readable (rule 2). */
 #ifndef TG_COMMON_PROTO_MSG_PUBLISH_H
 #define TG_COMMON_PROTO_MSG_PUBLISH_H
 
-#include <stdbool.h>
-
-#include "common/base/buf.h"
 #include "common/base/checksum.h"
 #include "common/model/ids.h"
+#include "common/proto/message.h"
 
 enum {
     PUBLISH_BINDS_MAX = 16384,
-    PUBLISH_ROWSETS_MAX = 65536, /* of all binds of a message that is sent */
-    /* What such a message has at most: it must fit into a frame. */
+    PUBLISH_ROWSETS_MAX = 65536, /* per message, enforced by the sender */
+    /* Upper bound on the encoded size, which must fit in one frame. */
     PUBLISH_BYTES_MAX = PUBLISH_BINDS_MAX * 56 + PUBLISH_ROWSETS_MAX * 28 + 64
 };
 
-struct publish_rowset {
-    rowset_id rowset;
-    struct digest digest;
-};
-/* One tablet's part of one version. Binds of a message are applied in order, all that succeed in
- * one storage transaction. */
-struct publish_bind {
-    tablet_id tablet;
-    table_id table;
-    version_t version;
-    version_t prev; /* the last version that touched this tablet, 0 if none (rule 1) */
-    txn_id txn;
-    bool replace; /* everything below this version is replaced (TRUNCATE): reads at it see only
-                     these rowsets */
-    uint32_t rowset_count;          /* ascending rowset ids: the newest load last */
-    struct publish_rowset *rowsets; /* owned by the message */
-};
-struct cursor;
-void publish_bind_encode(const struct publish_bind *bind, struct buf *out);
-/* Into a zeroed bind; errors are the cursor's. What it owns is rowsets, also then. */
-void publish_bind_decode(struct cursor *cursor, struct publish_bind *bind);
+#define PUBLISH_ROWSET_FIELDS(F) \
+    F(UINT(rowset_id), rowset)   \
+    F(RAW(struct digest), digest)
+RECORD_DECLARE(publish_rowset, PUBLISH_ROWSET_FIELDS);
 
-struct msg_publish {
-    node_id node; /* to whom, … */
-    uint64_t
-        epoch; /* … in which registration: a participant in another one refuses with TG_FENCED */
-    uint32_t bind_count;
-    struct publish_bind *binds; /* owned */
-};
+/* One tablet's part of one version. */
+#define PUBLISH_BIND_FIELDS(F)                                                            \
+    F(UINT(tablet_id), tablet)                                                            \
+    F(UINT(table_id), table)                                                              \
+    F(UINT(version_t), version)                                                           \
+    F(UINT(version_t), prev) /* previous version that wrote this tablet, or 0 (rule 1) */ \
+    F(UINT(txn_id), txn)                                                                  \
+    F(BOOL, replace) /* TRUNCATE: hides all earlier versions */                           \
+    /* In ascending id order, so the newest load is last. */                              \
+    F(LIST(RECORD(publish_rowset), rowset_count, LOADS_PER_TXN_MAX), rowsets)
+RECORD_DECLARE(publish_bind, PUBLISH_BIND_FIELDS);
 
-/* The numbers travel. */
+/* Binds are applied in order, in one storage transaction. Fails with TG_FENCED unless node and
+ * epoch are the receiver's. */
+#define MSG_PUBLISH_FIELDS(F) \
+    F(UINT(node_id), node)    \
+    F(UINT(uint64_t), epoch)  \
+    F(LIST(RECORD(publish_bind), bind_count, PUBLISH_BINDS_MAX), binds)
+MESSAGE_DECLARE(msg_publish, MSG_PUBLISH_FIELDS);
+
 enum publish_status {
-    PUBLISH_BOUND = 0,   /* now or already, durable */
-    PUBLISH_BEHIND = 1,  /* the tablet's last bound version here is not prev */
-    PUBLISH_MISSING = 2, /* a rowset is not here, or not sealed */
-    PUBLISH_DIGEST = 3,  /* a rowset here has another digest */
-    PUBLISH_FAILED = 4   /* storage error: ask again */
+    PUBLISH_BOUND = 0,   /* durably bound, now or earlier */
+    PUBLISH_BEHIND = 1,  /* the replica's last bound version is not prev */
+    PUBLISH_MISSING = 2, /* a rowset is missing or unsealed */
+    PUBLISH_DIGEST = 3,  /* a rowset's digest does not match */
+    PUBLISH_FAILED = 4   /* storage error; retry */
 };
-struct msg_publish_reply {
-    uint32_t count;  /* = bind_count */
-    uint8_t *status; /* enum publish_status, owned */
-};
-void msg_publish_encode(const struct msg_publish *message, struct buf *out);
-int msg_publish_decode(struct slice head, struct msg_publish *message);
-void msg_publish_close(struct msg_publish *message);
-void msg_publish_reply_encode(const struct msg_publish_reply *reply, struct buf *out);
-int msg_publish_reply_decode(struct slice head, struct msg_publish_reply *reply);
-void msg_publish_reply_close(struct msg_publish_reply *reply);
+
+/* One enum publish_status per bind. */
+#define MSG_PUBLISH_REPLY_FIELDS(F) \
+    F(LIST(RANGE(uint8_t, 0, PUBLISH_FAILED), count, PUBLISH_BINDS_MAX), status)
+MESSAGE_DECLARE(msg_publish_reply, MSG_PUBLISH_REPLY_FIELDS);
 
 #endif

@@ -1,114 +1,115 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* MSG_READ_POINT: which version a read sees, and who holds it. MSG_READ_TABLET: rows of one tablet
- * at that version, from a replica. */
+/* MSG_READ_POINT resolves the version that a read sees and the replicas that hold it.
+ * MSG_READ_TABLET fetches one tablet's rows at that version from a replica. */
 #ifndef TG_COMMON_PROTO_MSG_READ_H
 #define TG_COMMON_PROTO_MSG_READ_H
 
-#include <stdbool.h>
-
-#include "common/base/buf.h"
 #include "common/model/ids.h"
+#include "common/model/row_key.h"
 #include "common/model/schema.h"
+#include "common/proto/message.h"
+
+/* ---- MSG_READ_POINT ---- */
 
 enum read_at {
     READ_LATEST = 0,
     READ_VERSION = 1,
-    READ_TIME = 2 /* the newest version with completion time ≤ the microsecond */
+    READ_TIME = 2 /* the newest version completed at or before the time */
 };
-struct read_bound {
-    enum read_at at;
-    uint64_t value; /* version, or microseconds since the epoch */
-};
+
+#define READ_BOUND_FIELDS(F)                 \
+    F(RANGE(enum read_at, 0, READ_TIME), at) \
+    F(UINT(uint64_t), value) /* a version, or microseconds since the epoch */
+RECORD_DECLARE(read_bound, READ_BOUND_FIELDS);
 
 enum { READ_VERSIONS_MAX = 100000 };
 
-struct msg_read_point {
-    char db[NAME_BYTES];
-    char table[NAME_BYTES];
-    struct read_bound bound;
-    bool with_changes; /* also: the versions in (after, bound] */
-    struct read_bound after;
-    bool local; /* consistency=local: the asked coordinator's applied state will do */
-};
-/* Verdicts: 0; TG_NOT_FOUND; TG_NOT_YET (version beyond the newest); TG_FUTURE (more than 500 ms
- * ahead); TG_EXPIRED. */
-struct read_point_tablet {
-    tablet_id tablet;
-    version_t need;        /* the last version ≤ the read's that touched the tablet: rule 1 */
-    uint8_t replica_count; /* those that are not behind first; ready says how many */
-    uint8_t ready;
-    node_id replicas[REPLICAS_MAX];
-};
-struct read_point_node {
-    node_id node;
-    uint64_t epoch;
-    char rpc[ADDRESS_BYTES];
-};
-struct read_point_version {
-    version_t version;
-    uint64_t time_us; /* completion */
-    txn_id txn;
-    bool replace; /* TRUNCATE: everything before is gone at this version */
-};
-struct msg_read_point_reply {
-    table_id table;
-    version_t version;
-    uint64_t time_us;     /* completion of that version; the creation's for 0 */
-    version_t after;      /* with_changes: the resolved exclusive bound */
-    struct schema schema; /* owned */
-    uint32_t distribution_count;
-    uint32_t *distribution;            /* owned */
-    uint32_t tablet_count;             /* bucket order */
-    struct read_point_tablet *tablets; /* owned */
-    uint32_t node_count;
-    struct read_point_node *nodes; /* owned */
-    uint32_t version_count; /* with_changes: at most READ_VERSIONS_MAX; if there are more, `version`
-                               is the last one listed */
-    struct read_point_version *versions; /* owned */
-};
-void msg_read_point_encode(const struct msg_read_point *message, struct buf *out);
-int msg_read_point_decode(struct slice head, struct msg_read_point *message);
-void msg_read_point_reply_init(struct msg_read_point_reply *reply);
-void msg_read_point_reply_encode(const struct msg_read_point_reply *reply, struct buf *out);
-int msg_read_point_reply_decode(struct slice head, struct msg_read_point_reply *reply);
-void msg_read_point_reply_close(struct msg_read_point_reply *reply);
+#define MSG_READ_POINT_FIELDS(F)                                         \
+    F(CHARS(NAME_BYTES), db)                                             \
+    F(CHARS(NAME_BYTES), table)                                          \
+    F(RECORD(read_bound), bound)                                         \
+    F(BOOL, with_changes) /* also list the versions in (after, bound] */ \
+    F(RECORD(read_bound), after)                                         \
+    F(BOOL, local) /* consistency=local: the receiver's applied state is good enough */
+MESSAGE_DECLARE(msg_read_point, MSG_READ_POINT_FIELDS);
 
-enum { READ_POSITION_MAX = 256 * 1024 + 64 }; /* bytes of a position: a key and a little more */
+#define READ_POINT_TABLET_FIELDS(F)                                                             \
+    F(UINT(tablet_id), tablet)                                                                  \
+    F(UINT(version_t), need) /* last version up to the read's that wrote the tablet (rule 1) */ \
+    F(UINT(uint32_t), ready) /* number of replicas that are not lagging; they come first */     \
+    F(ARRAY(UINT(node_id), replica_count, REPLICAS_MAX), replicas)
+RECORD_DECLARE(read_point_tablet, READ_POINT_TABLET_FIELDS);
+
+#define READ_POINT_NODE_FIELDS(F) \
+    F(UINT(node_id), node)        \
+    F(UINT(uint64_t), epoch)      \
+    F(CHARS(ADDRESS_BYTES), rpc)
+RECORD_DECLARE(read_point_node, READ_POINT_NODE_FIELDS);
+
+#define READ_POINT_VERSION_FIELDS(F)                 \
+    F(UINT(version_t), version)                      \
+    F(UINT(uint64_t), time_us) /* completion time */ \
+    F(UINT(txn_id), txn)                             \
+    F(BOOL, replace) /* TRUNCATE: hides all earlier versions */
+RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
+
+/* Errors: TG_NOT_FOUND, TG_NOT_YET (no such version yet), TG_FUTURE (more than 500 ms ahead),
+ * TG_EXPIRED. */
+#define MSG_READ_POINT_REPLY_FIELDS(F)                                                    \
+    F(UINT(table_id), table)                                                              \
+    F(UINT(version_t), version)                                                           \
+    F(UINT(uint64_t), time_us) /* its completion time; the creation time for version 0 */ \
+    F(UINT(version_t), after)  /* with_changes: the resolved exclusive lower bound */     \
+    F(RECORD(schema), schema)                                                             \
+    F(LIST(UINT(uint32_t), distribution_count, COLUMNS_MAX), distribution)                \
+    /* Indexed by bucket. */                                                              \
+    F(LIST(RECORD(read_point_tablet), tablet_count, BUCKETS_MAX), tablets)                \
+    F(LIST(RECORD(read_point_node), node_count, NODES_MAX), nodes)                        \
+    /* with_changes only. If the list is truncated, `version` is its last entry. */       \
+    F(LIST(RECORD(read_point_version), version_count, READ_VERSIONS_MAX), versions)
+MESSAGE_DECLARE(msg_read_point_reply, MSG_READ_POINT_REPLY_FIELDS);
+
+/* Required before encoding: a zeroed schema is not a valid one. */
+void msg_read_point_reply_init(struct msg_read_point_reply *reply);
+
+/* ---- MSG_READ_TABLET ---- */
+
+enum {
+    READ_POSITION_MAX = ROW_KEY_BYTES_MAX + 64, /* bytes: a key plus a small header */
+    READ_TABLET_COLUMNS_MAX = COLUMNS_MAX + 8   /* including hidden columns */
+};
 
 enum read_tablet_mode {
-    READ_TABLET_ROWS = 0,   /* the visible rows at `version`, in key order */
+    READ_TABLET_ROWS = 0,   /* the rows visible at `version` */
     READ_TABLET_CHANGES = 1 /* every row written in (after, version], in version order */
 };
-struct msg_read_tablet {
-    tablet_id tablet;
-    version_t version;
-    version_t need;
-    version_t after; /* READ_TABLET_CHANGES */
-    enum read_tablet_mode mode;
-    struct schema schema; /* owned: what the reader wants to see */
-    uint32_t column_count;
-    uint32_t *columns;    /* stored column ids to return, in order: owned */
-    bool include_deleted; /* READ_TABLET_ROWS: rows with the delete sign too */
-    bool in_key_order;   /* READ_TABLET_ROWS of a table that keeps every row: sorted all the same */
-    struct buf from;     /* encoded key, inclusive; empty = from the start */
-    struct buf to;       /* encoded key, exclusive; empty = to the end */
-    uint64_t row_limit;  /* 0 = as many as fit one answer */
-    struct buf position; /* where to go on: as the last answer said; empty at the start */
-};
-/* Verdict: 0; TG_BEHIND (this replica has not bound `need`); TG_CORRUPT; TG_NOT_FOUND.
- * payload: one block (rowset_block.h) with the columns, plus COLUMN_ID_VERSION (BIGINT) for
- * changes; empty when there are no more rows. */
+
+#define MSG_READ_TABLET_FIELDS(F)                                                        \
+    F(UINT(tablet_id), tablet)                                                           \
+    F(UINT(version_t), version)                                                          \
+    F(UINT(version_t), need)                                                             \
+    F(UINT(version_t), after)                                                            \
+    F(RANGE(enum read_tablet_mode, 0, READ_TABLET_CHANGES), mode)                        \
+    F(RECORD(schema), schema)                                                            \
+    /* Ids of the columns to return, in order. */                                        \
+    F(LIST(UINT(uint32_t), column_count, READ_TABLET_COLUMNS_MAX), columns)              \
+    F(BOOL, include_deleted)            /* ROWS: include rows with the delete sign */    \
+    F(BOOL, in_key_order)               /* ROWS: sort a DUPLICATE table too */           \
+    F(BUF(ROW_KEY_BYTES_MAX), from)     /* encoded key, inclusive; empty for no bound */ \
+    F(BUF(ROW_KEY_BYTES_MAX), to)       /* encoded key, exclusive; empty for no bound */ \
+    F(UINT(uint64_t), row_limit)        /* 0 for as many as fit in one reply */          \
+    F(BUF(READ_POSITION_MAX), position) /* from the previous reply; empty at first */
+MESSAGE_DECLARE(msg_read_tablet, MSG_READ_TABLET_FIELDS);
+
+/* The BIGINT column that READ_TABLET_CHANGES adds. */
 #define COLUMN_ID_VERSION 0xFFFFFF03u
-struct msg_read_tablet_reply {
-    uint64_t rows;
-    bool done;
-    struct buf position; /* owned */
-};
-void msg_read_tablet_encode(const struct msg_read_tablet *message, struct buf *out);
-int msg_read_tablet_decode(struct slice head, struct msg_read_tablet *message);
-void msg_read_tablet_close(struct msg_read_tablet *message);
-void msg_read_tablet_reply_encode(const struct msg_read_tablet_reply *reply, struct buf *out);
-int msg_read_tablet_reply_decode(struct slice head, struct msg_read_tablet_reply *reply);
-void msg_read_tablet_reply_close(struct msg_read_tablet_reply *reply);
+
+/* The payload is one block (rowset_block.h), or empty if no rows remain. Errors: TG_BEHIND (the
+ * replica has not bound the required version), TG_CORRUPT, TG_NOT_FOUND. */
+#define MSG_READ_TABLET_REPLY_FIELDS(F) \
+    F(UINT(uint64_t), rows)             \
+    F(BOOL, done)                       \
+    F(BUF(READ_POSITION_MAX), position)
+MESSAGE_DECLARE(msg_read_tablet_reply, MSG_READ_TABLET_REPLY_FIELDS);
 
 #endif

@@ -1,38 +1,34 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* MSG_REPLICATE: pieces of rowsets, and their seals, from the ingest node to a replica. Pieces of
- * one rowset come in order of offset on one connection. With a seal the answer means: everything of
- * that rowset is durable here, counted and digested right (rule 6). */
+/* MSG_REPLICATE: rowset data and seals, from the loading node to a replica. The pieces of a rowset
+ * arrive in offset order on one connection. Acknowledging a seal means that the whole rowset is
+ * durable and matches its counts and digest (rule 6). */
 #ifndef TG_COMMON_PROTO_MSG_REPLICATE_H
 #define TG_COMMON_PROTO_MSG_REPLICATE_H
 
-#include "common/base/buf.h"
 #include "common/model/ids.h"
 #include "common/model/rowset.h"
+#include "common/proto/message.h"
 
 enum { REPLICATE_PIECES_MAX = 4096, REPLICATE_SEALS_MAX = 4096 };
 
-struct replicate_piece {
-    tablet_id tablet;
-    uint64_t offset; /* in the rowset's content */
-    uint32_t len;    /* its bytes follow in the payload, pieces one after another */
-};
-struct msg_replicate {
-    node_id sender;
-    uint64_t sender_epoch;
-    node_id receiver;
-    txn_id txn;
-    rowset_id rowset;
-    table_id table;
-    uint32_t piece_count;
-    struct replicate_piece *pieces; /* owned */
-    uint32_t seal_count;
-    struct rowset_meta *seals; /* owned, each closed with the message */
-};
-/* Verdict: 0; TG_NOSPACE; TG_DIGEST (bytes, block count or digest differ: that seal is nothing);
- * TG_STALE (offset does not follow: pieces were lost); TG_REFUSED (the transaction is known to be
- * dead here). */
-void msg_replicate_encode(const struct msg_replicate *message, struct buf *out);
-int msg_replicate_decode(struct slice head, struct msg_replicate *message);
-void msg_replicate_close(struct msg_replicate *message);
+/* The bytes of all pieces are concatenated in the payload. */
+#define REPLICATE_PIECE_FIELDS(F)                                    \
+    F(UINT(tablet_id), tablet)                                       \
+    F(RANGE(uint64_t, 0, INT64_MAX), offset) /* within the rowset */ \
+    F(UINT(uint32_t), len)
+RECORD_DECLARE(replicate_piece, REPLICATE_PIECE_FIELDS);
+
+/* Errors: TG_NOSPACE, TG_DIGEST (the data does not match a seal), TG_STALE (a gap in the offsets),
+ * TG_REFUSED (the transaction is known to be aborted). */
+#define MSG_REPLICATE_FIELDS(F)                                                 \
+    F(UINT(node_id), sender)                                                    \
+    F(UINT(uint64_t), sender_epoch)                                             \
+    F(UINT(node_id), receiver)                                                  \
+    F(UINT(txn_id), txn)                                                        \
+    F(UINT(rowset_id), rowset)                                                  \
+    F(UINT(table_id), table)                                                    \
+    F(LIST(RECORD(replicate_piece), piece_count, REPLICATE_PIECES_MAX), pieces) \
+    F(LIST(RECORD(rowset_meta), seal_count, REPLICATE_SEALS_MAX), seals)
+MESSAGE_DECLARE(msg_replicate, MSG_REPLICATE_FIELDS);
 
 #endif

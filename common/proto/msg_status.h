@@ -1,66 +1,55 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* MSG_STATUS: a coordinator tells who it is, who leads as far as it knows, and how far it has
- * applied. */
+/* MSG_STATUS: a coordinator reports its identity, the leader it knows and its progress. */
 #ifndef TG_COMMON_PROTO_MSG_STATUS_H
 #define TG_COMMON_PROTO_MSG_STATUS_H
 
-#include <stdbool.h>
-
-#include "common/base/buf.h"
 #include "common/model/ids.h"
+#include "common/proto/msg_member.h"
 
-/* How far a coordinator is with its start. The numbers travel. */
+/* Startup phase. All but STATUS_SERVES imply an empty data directory. */
 enum status_phase {
-    STATUS_SERVES = 0, /* takes part in the log */
-    STATUS_LOOKS = 1,  /* its directory is empty; it asks the others whether there is a cluster */
-    STATUS_READY = 2,  /* it has heard from all of them that there is none */
-    STATUS_JOINS = 3   /* its directory is empty; it waits to be added to the cluster there is */
+    STATUS_SERVES = 0, /* running Raft */
+    STATUS_LOOKS = 1,  /* asking its peers whether a cluster exists */
+    STATUS_READY = 2,  /* every peer has confirmed that none does */
+    STATUS_JOINS = 3   /* waiting to be added to an existing cluster */
 };
 
-/* How much room the disk of a coordinator's log has. The numbers travel. */
+/* Free space on the disk that holds the Raft log. */
 enum status_room {
     STATUS_ROOM_FREE = 0,
-    STATUS_ROOM_RESERVE = 1, /* no new work is begun (rule 19) */
+    STATUS_ROOM_RESERVE = 1, /* only the reserve is left: new work is rejected (rule 19) */
     STATUS_ROOM_NONE = 2
 };
 
-/* One of the cluster's coordinators. */
-struct coordinator_info {
-    uint64_t id;
-    uint32_t standing; /* enum coordinator_standing of the replicated state */
-    char raft[ADDRESS_BYTES];
-    char rpc[ADDRESS_BYTES];
-    char http[ADDRESS_BYTES];
-};
-struct coordinator_infos {
-    uint64_t next_id; /* ids below were given; those that are not in the list are gone */
-    uint32_t count;
-    struct coordinator_info list[COORDINATORS_MAX];
-};
+#define COORDINATOR_INFO_FIELDS(F)                                     \
+    F(UINT(uint64_t), id)                                              \
+    F(RANGE(uint32_t, 0, 3), standing) /* enum coordinator_standing */ \
+    F(CHARS(ADDRESS_BYTES), raft)                                      \
+    F(CHARS(ADDRESS_BYTES), rpc)                                       \
+    F(CHARS(ADDRESS_BYTES), http)
+RECORD_DECLARE(coordinator_info, COORDINATOR_INFO_FIELDS);
 
-struct msg_status_reply {
-    uint64_t coordinator;           /* its raft id */
-    uint64_t leader;                /* raft id of the leader it knows, 0 if none */
-    char leader_rpc[ADDRESS_BYTES]; /* "" if none */
-    char leader_http[ADDRESS_BYTES];
-    char cluster_uuid[37]; /* "" before the cluster was formed */
-    uint64_t term;
-    uint64_t applied_index;
-    uint64_t last_stamp_us;
-    enum status_phase phase;
-    bool of_cluster; /* it is of a cluster whose uuid it has not applied yet: "" is no word on it */
-    uint64_t nonce;  /* of its directory, while it waits to be added; else 0 */
-    uint64_t wall_us; /* its clock as it answers */
-    enum status_room room;
-    uint64_t disk_free_bytes;
-    struct coordinator_infos coordinators; /* as it has applied them */
-};
+#define COORDINATOR_INFOS_FIELDS(F)                                                    \
+    F(UINT(uint64_t), next_id) /* lower ids missing from the list have been dropped */ \
+    F(ARRAY(RECORD(coordinator_info), count, COORDINATORS_MAX), list)
+RECORD_DECLARE(coordinator_infos, COORDINATOR_INFOS_FIELDS);
 
-/* The list as a part of a message. */
-void coordinator_infos_encode(const struct coordinator_infos *infos, struct buf *out);
-void coordinator_infos_decode(struct cursor *cursor, struct coordinator_infos *infos);
-
-void msg_status_reply_encode(const struct msg_status_reply *reply, struct buf *out);
-int msg_status_reply_decode(struct slice head, struct msg_status_reply *reply);
+#define MSG_STATUS_REPLY_FIELDS(F)                                                         \
+    F(UINT(uint64_t), coordinator)      /* Raft id of the sender */                        \
+    F(UINT(uint64_t), leader)           /* 0 if unknown */                                 \
+    F(CHARS(ADDRESS_BYTES), leader_rpc) /* "" if unknown */                                \
+    F(CHARS(ADDRESS_BYTES), leader_http)                                                   \
+    F(CHARS(UUID_BYTES), cluster_uuid) /* "" until the cluster is formed */                \
+    F(UINT(uint64_t), term)                                                                \
+    F(UINT(uint64_t), applied_index)                                                       \
+    F(UINT(uint64_t), last_stamp_us)                                                       \
+    F(RANGE(enum status_phase, 0, STATUS_JOINS), phase)                                    \
+    F(BOOL, of_cluster)        /* belongs to a cluster but has not applied its uuid yet */ \
+    F(UINT(uint64_t), nonce)   /* identifies the data directory while joining, else 0 */   \
+    F(UINT(uint64_t), wall_us) /* the sender's clock */                                    \
+    F(RANGE(enum status_room, 0, STATUS_ROOM_NONE), room)                                  \
+    F(UINT(uint64_t), disk_free_bytes)                                                     \
+    F(RECORD(coordinator_infos), coordinators) /* as applied by the sender */
+MESSAGE_DECLARE(msg_status_reply, MSG_STATUS_REPLY_FIELDS);
 
 #endif

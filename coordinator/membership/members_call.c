@@ -122,6 +122,7 @@ static void answer(struct call *call, bool admitted)
     members_infos(&state->coordinators, &reply.coordinators);
     for (uint32_t i = 0; i < reply.coordinators.count; i++)
         fill_fare(calls, &servers, reply.coordinators.list[i].id, &reply.fares[i]);
+    reply.fare_count = reply.coordinators.count;
     msg_coordinator_reply_encode(&reply, &head);
     finish(call, head.err, "", slice_of(head.data, head.len));
     buf_close(&head);

@@ -252,6 +252,7 @@ void query_run(const struct query_context *context, const struct msg_query *mess
     case QUERY_REPLICAS:
         query_read(call, query_print_replicas);
         return;
+    case QUERY_KIND_END:
     case QUERY_DECLARE_LOST:
         break; /* the dispatcher's */
     }

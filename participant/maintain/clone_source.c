@@ -75,7 +75,10 @@ int clone_source_read(struct store *store, const struct msg_clone_read *message,
 
         if (len > message->len)
             len = message->len;
-        msg_clone_read_reply_encode(message->offset == 0 ? reader.meta : NULL, head);
+        struct msg_clone_read_reply reply = {.with_meta = message->offset == 0};
+        if (reply.with_meta)
+            reply.meta = *reader.meta; /* borrowed */
+        msg_clone_read_reply_encode(&reply, head);
         if (len > 0)
             err = rowset_reader_bytes(&reader, message->offset, len, payload);
         if (err == 0)

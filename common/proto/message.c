@@ -1,0 +1,214 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Record layouts of all RPCs, with the checks that span several fields. */
+#include "common/proto/message.h"
+
+#include "common/proto/msg_admin.h"
+#include "common/proto/msg_clone.h"
+#include "common/proto/msg_coordinator.h"
+#include "common/proto/msg_member.h"
+#include "common/proto/msg_publish.h"
+#include "common/proto/msg_query.h"
+#include "common/proto/msg_read.h"
+#include "common/proto/msg_replicate.h"
+#include "common/proto/msg_status.h"
+#include "common/proto/msg_txn.h"
+
+/* A record nested in a message. */
+#define PART_DEFINE(tag, FIELDS, ...) RECORD_DEFINE(tag, FIELDS, .skip_unknown = true, __VA_ARGS__)
+
+#define MESSAGE_DEFINE(tag, FIELDS, ...)                          \
+    void tag##_encode(const struct tag *message, struct buf *out) \
+    {                                                             \
+        record_encode(tag##_record, message, out);                \
+    }                                                             \
+    int tag##_decode(struct slice header, struct tag *message)    \
+    {                                                             \
+        return record_decode(tag##_record, header, message);      \
+    }                                                             \
+    void tag##_close(struct tag *message)                         \
+    {                                                             \
+        record_close(tag##_record, message);                      \
+    }                                                             \
+    PART_DEFINE(tag, FIELDS, .version = MESSAGE_VERSION, __VA_ARGS__)
+
+const struct message_info *message_find(uint16_t type)
+{
+#define MESSAGE_ROW(name, id, request, reply) [id] = {#name, request, reply},
+    static const struct message_info table[] = {MESSAGES(MESSAGE_ROW)};
+    return type < sizeof table / sizeof table[0] && table[type].name != NULL ? &table[type] : NULL;
+}
+
+static bool columns_exist(const struct schema *schema, const uint32_t *indexes, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (indexes[i] >= schema->column_count)
+            return false;
+    }
+    return true;
+}
+
+/* ---- msg_admin.h ---- */
+
+MESSAGE_DEFINE(msg_node_admin, MSG_NODE_ADMIN_FIELDS);
+MESSAGE_DEFINE(msg_node_admin_reply, MSG_NODE_ADMIN_REPLY_FIELDS);
+MESSAGE_DEFINE(msg_declare_lost, MSG_DECLARE_LOST_FIELDS);
+PART_DEFINE(lost_tablet, LOST_TABLET_FIELDS);
+MESSAGE_DEFINE(msg_declare_lost_reply, MSG_DECLARE_LOST_REPLY_FIELDS);
+PART_DEFINE(backend, BACKEND_FIELDS);
+MESSAGE_DEFINE(msg_backends_reply, MSG_BACKENDS_REPLY_FIELDS);
+
+/* ---- msg_clone.h ---- */
+
+static bool validate_clone_reply(void *record)
+{
+    const struct msg_clone_reply *reply = record;
+    return reply->err <= 0 && reply->err >= INT16_MIN;
+}
+
+static bool validate_clone_list_reply(void *record)
+{
+    const struct msg_clone_list_reply *reply = record;
+    for (uint32_t i = 0; i < reply->count; i++) {
+        if (reply->binds[i].version > reply->last ||
+            (i > 0 && reply->binds[i].prev != reply->binds[i - 1].version))
+            return false;
+    }
+    return reply->at <= reply->last;
+}
+
+MESSAGE_DEFINE(msg_clone, MSG_CLONE_FIELDS);
+MESSAGE_DEFINE(msg_clone_reply, MSG_CLONE_REPLY_FIELDS, .validate = validate_clone_reply);
+MESSAGE_DEFINE(msg_clone_list, MSG_CLONE_LIST_FIELDS);
+MESSAGE_DEFINE(msg_clone_list_reply, MSG_CLONE_LIST_REPLY_FIELDS,
+               .validate = validate_clone_list_reply);
+MESSAGE_DEFINE(msg_clone_read, MSG_CLONE_READ_FIELDS);
+MESSAGE_DEFINE(msg_clone_read_reply, MSG_CLONE_READ_REPLY_FIELDS);
+
+/* ---- msg_coordinator.h ---- */
+
+static bool validate_coordinator_reply(void *record)
+{
+    const struct msg_coordinator_reply *reply = record;
+    return reply->fare_count == reply->coordinators.count;
+}
+
+MESSAGE_DEFINE(msg_coordinator, MSG_COORDINATOR_FIELDS);
+PART_DEFINE(coordinator_fare, COORDINATOR_FARE_FIELDS);
+MESSAGE_DEFINE(msg_coordinator_reply, MSG_COORDINATOR_REPLY_FIELDS,
+               .validate = validate_coordinator_reply);
+
+/* ---- msg_member.h ---- */
+
+MESSAGE_DEFINE(msg_register, MSG_REGISTER_FIELDS);
+MESSAGE_DEFINE(msg_register_reply, MSG_REGISTER_REPLY_FIELDS);
+PART_DEFINE(damaged_version, DAMAGED_VERSION_FIELDS);
+MESSAGE_DEFINE(msg_heartbeat, MSG_HEARTBEAT_FIELDS);
+MESSAGE_DEFINE(msg_heartbeat_reply, MSG_HEARTBEAT_REPLY_FIELDS);
+
+/* ---- msg_publish.h ---- */
+
+static bool validate_publish_bind(void *record)
+{
+    const struct publish_bind *bind = record;
+    for (uint32_t i = 1; i < bind->rowset_count; i++) {
+        if (bind->rowsets[i].rowset <= bind->rowsets[i - 1].rowset)
+            return false;
+    }
+    return bind->version > bind->prev;
+}
+
+PART_DEFINE(publish_rowset, PUBLISH_ROWSET_FIELDS);
+PART_DEFINE(publish_bind, PUBLISH_BIND_FIELDS, .validate = validate_publish_bind);
+MESSAGE_DEFINE(msg_publish, MSG_PUBLISH_FIELDS);
+MESSAGE_DEFINE(msg_publish_reply, MSG_PUBLISH_REPLY_FIELDS);
+
+/* ---- msg_query.h ---- */
+
+MESSAGE_DEFINE(msg_query, MSG_QUERY_FIELDS);
+MESSAGE_DEFINE(msg_query_reply, MSG_QUERY_REPLY_FIELDS);
+
+/* ---- msg_read.h ---- */
+
+static bool validate_read_point_tablet(void *record)
+{
+    const struct read_point_tablet *tablet = record;
+    return tablet->ready <= tablet->replica_count;
+}
+
+static bool validate_read_point_reply(void *record)
+{
+    const struct msg_read_point_reply *reply = record;
+    return columns_exist(&reply->schema, reply->distribution, reply->distribution_count);
+}
+
+void msg_read_point_reply_init(struct msg_read_point_reply *reply)
+{
+    *reply = (struct msg_read_point_reply){0};
+    schema_init(&reply->schema);
+}
+
+PART_DEFINE(read_bound, READ_BOUND_FIELDS);
+MESSAGE_DEFINE(msg_read_point, MSG_READ_POINT_FIELDS);
+PART_DEFINE(read_point_tablet, READ_POINT_TABLET_FIELDS, .validate = validate_read_point_tablet);
+PART_DEFINE(read_point_node, READ_POINT_NODE_FIELDS);
+PART_DEFINE(read_point_version, READ_POINT_VERSION_FIELDS);
+MESSAGE_DEFINE(msg_read_point_reply, MSG_READ_POINT_REPLY_FIELDS,
+               .validate = validate_read_point_reply);
+MESSAGE_DEFINE(msg_read_tablet, MSG_READ_TABLET_FIELDS);
+MESSAGE_DEFINE(msg_read_tablet_reply, MSG_READ_TABLET_REPLY_FIELDS);
+
+/* ---- msg_replicate.h ---- */
+
+static bool validate_replicate(void *record)
+{
+    const struct msg_replicate *message = record;
+    for (uint32_t i = 0; i < message->seal_count; i++) {
+        const struct rowset_meta *seal = &message->seals[i];
+        if (seal->rowset != message->rowset || seal->table != message->table ||
+            seal->txn != message->txn)
+            return false;
+    }
+    return true;
+}
+
+PART_DEFINE(replicate_piece, REPLICATE_PIECE_FIELDS);
+MESSAGE_DEFINE(msg_replicate, MSG_REPLICATE_FIELDS, .validate = validate_replicate);
+
+/* ---- msg_status.h ---- */
+
+PART_DEFINE(coordinator_info, COORDINATOR_INFO_FIELDS);
+PART_DEFINE(coordinator_infos, COORDINATOR_INFOS_FIELDS);
+MESSAGE_DEFINE(msg_status_reply, MSG_STATUS_REPLY_FIELDS);
+
+/* ---- msg_txn.h ---- */
+
+static bool validate_load_plan_tablet(void *record)
+{
+    const struct load_plan_tablet *tablet = record;
+    return tablet->behind >> tablet->replica_count == 0 &&
+           (tablet->catching & ~tablet->behind) == 0;
+}
+
+static bool validate_txn_begin_reply(void *record)
+{
+    const struct msg_txn_begin_reply *reply = record;
+    return columns_exist(&reply->schema, reply->distribution, reply->distribution_count);
+}
+
+void msg_txn_begin_reply_init(struct msg_txn_begin_reply *reply)
+{
+    *reply = (struct msg_txn_begin_reply){0};
+    schema_init(&reply->schema);
+}
+
+MESSAGE_DEFINE(msg_txn_begin, MSG_TXN_BEGIN_FIELDS);
+PART_DEFINE(load_plan_tablet, LOAD_PLAN_TABLET_FIELDS, .validate = validate_load_plan_tablet);
+PART_DEFINE(load_plan_node, LOAD_PLAN_NODE_FIELDS);
+MESSAGE_DEFINE(msg_txn_begin_reply, MSG_TXN_BEGIN_REPLY_FIELDS,
+               .validate = validate_txn_begin_reply);
+PART_DEFINE(load_report_tablet, LOAD_REPORT_TABLET_FIELDS);
+MESSAGE_DEFINE(msg_load_done, MSG_LOAD_DONE_FIELDS);
+MESSAGE_DEFINE(msg_txn_reply, MSG_TXN_REPLY_FIELDS);
+MESSAGE_DEFINE(msg_load_failed, MSG_LOAD_FAILED_FIELDS);
+MESSAGE_DEFINE(msg_txn_2pc, MSG_TXN_2PC_FIELDS);
+MESSAGE_DEFINE(msg_txn_2pc_reply, MSG_TXN_2PC_REPLY_FIELDS);

@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Admin requests, forwarded to the leader by the coordinator that received them over HTTP. */
+#ifndef TG_COMMON_PROTO_MSG_ADMIN_H
+#define TG_COMMON_PROTO_MSG_ADMIN_H
+
+#include "common/model/ids.h"
+#include "common/proto/message.h"
+
+/* ---- MSG_NODE_ADMIN: change a participant's membership ---- */
+
+enum node_action { NODE_DECOMMISSION, NODE_RECOMMISSION, NODE_DROP };
+
+#define MSG_NODE_ADMIN_FIELDS(F)                     \
+    F(RANGE(enum node_action, 0, NODE_DROP), action) \
+    F(UINT(node_id), node)
+MESSAGE_DECLARE(msg_node_admin, MSG_NODE_ADMIN_FIELDS);
+
+/* Errors: TG_NOT_FOUND, TG_REFUSED (a table would be left with too few replicas). */
+#define MSG_NODE_ADMIN_REPLY_FIELDS(F) \
+    F(UINT(node_id), node)             \
+    F(CHARS(32), state) /* as in GET /api/nodes, or "dropped" */
+MESSAGE_DECLARE(msg_node_admin_reply, MSG_NODE_ADMIN_REPLY_FIELDS);
+
+/* ---- MSG_DECLARE_LOST: give up versions of which no copy is left (rule 4) ---- */
+
+#define MSG_DECLARE_LOST_FIELDS(F)                                                \
+    F(CHARS(NAME_BYTES), db)                                                      \
+    F(CHARS(NAME_BYTES), table)                                                   \
+    F(UINT(tablet_id), tablet) /* 0 for every tablet without a healthy replica */ \
+    F(BOOL, force)             /* do not wait for replicas that have not reported */
+MESSAGE_DECLARE(msg_declare_lost, MSG_DECLARE_LOST_FIELDS);
+
+#define LOST_TABLET_FIELDS(F)                                            \
+    F(UINT(tablet_id), tablet)                                           \
+    F(UINT(version_t), kept) /* last version that a replica still has */ \
+    F(BOOL, lost)            /* whether any version was given up */
+RECORD_DECLARE(lost_tablet, LOST_TABLET_FIELDS);
+
+/* Errors: TG_NOT_FOUND, TG_REFUSED (nothing is lost), and those of lost_plan(). */
+#define MSG_DECLARE_LOST_REPLY_FIELDS(F) F(LIST(RECORD(lost_tablet), count, BUCKETS_MAX), tablets)
+MESSAGE_DECLARE(msg_declare_lost_reply, MSG_DECLARE_LOST_REPLY_FIELDS);
+
+/* ---- MSG_BACKENDS: the participants that clients may use; draining ones are omitted ---- */
+
+#define BACKEND_FIELDS(F)         \
+    F(CHARS(ADDRESS_BYTES), http) \
+    F(BOOL, alive)
+RECORD_DECLARE(backend, BACKEND_FIELDS);
+
+#define MSG_BACKENDS_REPLY_FIELDS(F) F(ARRAY(RECORD(backend), count, NODES_MAX), list)
+MESSAGE_DECLARE(msg_backends_reply, MSG_BACKENDS_REPLY_FIELDS);
+
+#endif
