@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The HTTP side of loads: heads of requests, opening and closing. */
+/* Translates between the Stream Load HTTP protocol and participant/ingest. */
 #include "participant/api/api_load.h"
 
 #include <stdatomic.h>
@@ -7,17 +7,37 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
+#include "common/base/metrics.h"
 #include "common/base/uuid.h"
 #include "common/net/auth.h"
-#include "participant/api/api_load_internal.h"
-#include "participant/api/api_upload.h"
+#include "common/proto/message.h"
+#include "common/proto/txn_2pc_response.h"
+#include "participant/api/load_response.h"
+#include "participant/ingest/body_queue.h"
+#include "participant/ingest/load.h"
 
-#define INVALID "[INVALID_ARGUMENT]"
+#define INVALID   "[INVALID_ARGUMENT]"
+#define JSON_TYPE "application/json;charset=utf-8"
 
-/* ---- the head, on the loop ---- */
+enum {
+    PREFETCH_BYTES_MAX = 256 * 1024,
+    TXN_2PC_TIMEOUT_MS = 30000,
+    TXN_2PC_SLACK_MS = 3000 /* per attempt, on top of the wait for visibility */
+};
 
-int api_load_authenticate(const struct api_load *api, const struct http_request *request,
-                          char user[NAME_BYTES], struct tg_errmsg *msg)
+struct api_load {
+    struct api_load_options options;
+    struct load_world world;
+    struct load_calls calls;
+    struct load_context context;
+    char address[ADDRESS_BYTES];
+};
+
+/* ---- Request validation ---- */
+
+static int authenticate(const struct api_load *api, const struct http_request *request,
+                        char user[NAME_BYTES], struct tg_errmsg *msg)
 {
     const char *password = api->options.root_password;
     struct auth_basic basic;
@@ -47,7 +67,7 @@ static int check_framing(const struct http_request *request, struct tg_errmsg *m
     return 0;
 }
 
-/* Doris's sentences. A body without a length is measured as it comes. */
+/* The messages are Doris's. The load checks a chunked body as it arrives. */
 static int check_length(const struct api_load *api, const struct http_request *request,
                         const struct load_options *options, struct tg_errmsg *msg)
 {
@@ -71,7 +91,7 @@ static int check_length(const struct api_load *api, const struct http_request *r
 
 struct header_lookup {
     const struct http_request *request;
-    const char *contradicted; /* the first one that came with two values; NULL if none */
+    const char *contradicted; /* first header with conflicting values, or NULL */
 };
 
 static const char *lookup(void *ctx, const char *name)
@@ -83,7 +103,7 @@ static const char *lookup(void *ctx, const char *name)
     return http_request_header(headers->request, name);
 }
 
-/* Only headers that a load goes by can contradict themselves: those that it asks for. */
+/* Conflicting duplicates are an error only for headers that the load uses. */
 static int read_options(const struct http_request *request, const char *default_label,
                         struct load_options *options, struct tg_errmsg *msg)
 {
@@ -96,56 +116,324 @@ static int read_options(const struct http_request *request, const char *default_
                    headers.contradicted);
 }
 
-/* This node as the client reached it. */
+/* Picks the authority for ErrorURL: the advertised address, or else a valid Host header. */
 static void choose_address(const struct api_load *api, const struct http_request *request,
                            char address[ADDRESS_BYTES])
 {
-    static const char GOOD[] =
+    static const char HOST_CHARS[] =
         ".-:[]0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
     const char *host = http_request_header(request, "host");
 
     if (api->address[0] != 0 || host == NULL || strlen(host) >= ADDRESS_BYTES ||
-        strspn(host, GOOD) != strlen(host))
+        strspn(host, HOST_CHARS) != strlen(host))
         host = api->address;
     snprintf(address, ADDRESS_BYTES, "%s", host);
 }
 
-void api_load_stream_load(struct api_load *api, struct http_exchange *exchange,
-                          const struct http_params *params)
+/* ---- _stream_load ---- */
+
+/* Feeds a request body to a load. Lives until the load is done. */
+struct upload {
+    struct loop *loop;
+    struct http_exchange *exchange; /* NULL once closed */
+    struct load *load;
+    bool receiving; /* the exchange is delivering the body */
+    struct body_queue queue;
+    struct load_source source;
+    struct loop_call accept_call;
+    struct loop_call resume_call;
+    atomic_bool resume_posted;
+    struct load_options options;
+    char db[HTTP_PARAM_BYTES];
+    char table[HTTP_PARAM_BYTES];
+    char user[NAME_BYTES];
+    char address[ADDRESS_BYTES];
+};
+
+static void on_body(void *data, const uint8_t *bytes, size_t len)
 {
-    const struct http_request *http = http_exchange_request(exchange);
-    struct upload_head head = {.length = http->framing == HTTP_BODY_LENGTH ? http->content_length
-                                                                           : UPLOAD_LENGTH_UNKNOWN,
-                               .expects_continue = http->expect_continue};
-    struct tg_errmsg msg = {{0}};
-    struct tg_errmsg first = {{0}};
+    struct upload *upload = data;
+
+    if (body_queue_push(&upload->queue, bytes, len))
+        http_exchange_pause(upload->exchange);
+}
+
+static void on_body_end(void *data)
+{
+    struct upload *upload = data;
+
+    upload->receiving = false;
+    body_queue_end(&upload->queue);
+    load_input_ready(upload->load);
+}
+
+static void on_body_abort(void *data, int err, const char *reason)
+{
+    struct upload *upload = data;
+    struct tg_errmsg msg;
+
+    tg_fail(&msg, err, "receive body don't equal with body bytes: sender is gone (%s)", reason);
+    body_queue_break(&upload->queue, TG_CLOSED, msg.text);
+    load_input_ready(upload->load);
+}
+
+static void on_upload_close(void *data)
+{
+    struct upload *upload = data;
+
+    upload->exchange = NULL;
+    body_queue_break(&upload->queue, TG_CLOSED, "sender is gone");
+    load_cancel(upload->load);
+}
+
+static void receive_body(void *data)
+{
+    struct upload *upload = data;
+    struct http_body_sink sink = {
+        .on_body = on_body, .on_end = on_body_end, .on_abort = on_body_abort, .data = upload};
+
+    upload->receiving = true;
+    if (upload->exchange != NULL)
+        http_exchange_read_body(upload->exchange, &sink);
+}
+
+static void on_accept(struct loop_call *call)
+{
+    receive_body(call->data);
+}
+
+static void on_resume(struct loop_call *call)
+{
+    struct upload *upload = call->data;
+
+    atomic_store(&upload->resume_posted, false);
+    if (upload->exchange != NULL)
+        http_exchange_resume(upload->exchange);
+}
+
+/* Worker thread. */
+static void post_accept(struct load_source *source)
+{
+    struct upload *upload = source->ctx;
+
+    loop_post(upload->loop, &upload->accept_call);
+}
+
+/* Worker thread. */
+static void post_resume(void *data)
+{
+    struct upload *upload = data;
+
+    if (!atomic_exchange(&upload->resume_posted, true))
+        loop_post(upload->loop, &upload->resume_call);
+}
+
+/* Worker thread. */
+static int read_source(struct load_source *source, uint8_t *out, size_t cap, uint64_t deadline_ms,
+                       size_t *n, struct tg_errmsg *msg)
+{
+    struct upload *upload = source->ctx;
+    int err = body_queue_read(&upload->queue, out, cap, deadline_ms, n, msg);
+
+    source->received += *n;
+    return err;
+}
+
+static void interrupt_source(void *data)
+{
+    struct upload *upload = data;
+
+    body_queue_stop(&upload->queue);
+}
+
+static void respond_load(struct upload *upload, const struct load_result *result)
+{
+    struct metric_label label = {"status", load_status_name(result->status)};
+    struct buf body = BUF_INIT;
+
+    metric_add(metric_counter("tidegate_loads_total", "load responses sent", &label, 1), 1);
+    metric_add(metric_counter("tidegate_load_rows_total", "rows loaded successfully", NULL, 0),
+               result->loaded_rows);
+    metric_add(metric_counter("tidegate_load_bytes_total", "load body bytes received", NULL, 0),
+               result->bytes);
+    load_response_print(&upload->options, result, upload->address, &body);
+    http_exchange_respond(upload->exchange, 200, JSON_TYPE, NULL, body.data, body.len);
+    buf_close(&body);
+}
+
+static void finish_upload(void *data, const struct load_result *result)
+{
+    struct upload *upload = data;
+
+    if (upload->exchange != NULL) {
+        http_exchange_on_close(upload->exchange, NULL, NULL);
+        if (upload->receiving)
+            http_exchange_drop_body(upload->exchange);
+        if (result->status == LOAD_UNKNOWN)
+            http_exchange_abort(upload->exchange);
+        else
+            respond_load(upload, result);
+    }
+    body_queue_free(&upload->queue);
+    load_options_close(&upload->options);
+    free(upload);
+}
+
+static int parse_upload(const struct api_load *api, const struct http_request *http,
+                        struct upload *upload, struct tg_errmsg *msg)
+{
     char label[UUID_TEXT_SIZE];
     uint8_t bytes[16];
 
     random_fill(api->options.random, bytes, sizeof bytes);
     struct uuid uuid = uuid_v4(bytes);
     uuid_print(&uuid, label);
-    memcpy(head.db, params->value[0], sizeof head.db);
-    memcpy(head.table, params->value[1], sizeof head.table);
-    choose_address(api, http, head.address);
-    /* The headers are read first, because every answer echoes some of them. */
-    int bad_headers = read_options(http, label, &head.options, &msg);
-    int err = api_load_authenticate(api, http, head.user, &first);
+    choose_address(api, http, upload->address);
+    /* Parse the options first because every response echoes some, but report their errors last. */
+    int options_err = read_options(http, label, &upload->options, msg);
+    int err = authenticate(api, http, upload->user, msg);
     if (err == 0)
-        err = check_framing(http, &first);
-    if (err == 0 && bad_headers == 0)
-        err = check_length(api, http, &head.options, &first);
-    if (err == 0 && bad_headers != 0)
-        first = msg;
-    if (err != 0 || bad_headers != 0) {
-        api_upload_refuse(exchange, &head.options, first.text);
-        load_options_close(&head.options);
-        return;
-    }
-    api_upload_start(api, exchange, &head);
+        err = check_framing(http, msg);
+    if (err == 0)
+        err = options_err;
+    return err != 0 ? err : check_length(api, http, &upload->options, msg);
 }
 
-/* ---- opening and closing ---- */
+void api_load_stream_load(struct api_load *api, struct http_exchange *exchange,
+                          const struct http_params *params)
+{
+    const struct http_request *http = http_exchange_request(exchange);
+    bool has_length = http->framing == HTTP_BODY_LENGTH;
+    struct upload *upload = tg_must_calloc(1, sizeof *upload);
+    struct load_request request = {.db = upload->db,
+                                   .table = upload->table,
+                                   .user = upload->user,
+                                   .options = &upload->options,
+                                   .source = &upload->source,
+                                   .size_hint = has_length ? http->content_length : 0,
+                                   .interrupt = interrupt_source,
+                                   .done = finish_upload,
+                                   .data = upload};
+    struct tg_errmsg msg = {{0}};
+
+    upload->loop = api->options.loop;
+    upload->exchange = exchange;
+    upload->source = (struct load_source){.read = read_source, .ctx = upload};
+    upload->accept_call = (struct loop_call){.run = on_accept, .data = upload};
+    upload->resume_call = (struct loop_call){.run = on_resume, .data = upload};
+    body_queue_init(&upload->queue, api->options.clock, request.size_hint, post_resume, upload);
+    memcpy(upload->db, params->value[0], sizeof upload->db);
+    memcpy(upload->table, params->value[1], sizeof upload->table);
+    if (parse_upload(api, http, upload, &msg) != 0) {
+        struct load_result result = {.status = LOAD_FAIL};
+
+        memcpy(result.message, msg.text, sizeof result.message);
+        finish_upload(upload, &result);
+        return;
+    }
+    /* 100 Continue is withheld until the worker has validated the column mapping. */
+    if (has_length && http->content_length <= PREFETCH_BYTES_MAX && !http->expect_continue)
+        request.prefetch = receive_body;
+    else
+        upload->source.accept = post_accept;
+    upload->load = load_start(&api->context, &request);
+    http_exchange_on_close(exchange, on_upload_close, upload);
+}
+
+/* ---- _stream_load_2pc: forwarded to the leader ---- */
+
+struct txn_request {
+    struct http_exchange *exchange; /* NULL once closed */
+    struct msg_txn_2pc message;
+};
+
+static void on_2pc_close(void *data)
+{
+    struct txn_request *pending = data;
+    pending->exchange = NULL;
+}
+
+static void respond_2pc(struct http_exchange *exchange, const struct msg_txn_2pc *message,
+                        const struct msg_txn_2pc_reply *reply)
+{
+    struct buf body = BUF_INIT;
+
+    txn_2pc_print(message, reply, &body);
+    http_exchange_respond(exchange, 200, JSON_TYPE, NULL, body.data, body.len);
+    buf_close(&body);
+}
+
+static void on_2pc_reply(void *data, const struct rpc_reply *response)
+{
+    struct txn_request *pending = data;
+    struct http_exchange *exchange = pending->exchange;
+    struct msg_txn_2pc_reply reply = {0};
+    int err = response->err;
+
+    if (err == 0 && msg_txn_2pc_reply_decode(response->head, &reply) != 0)
+        err = TG_UNKNOWN_OUTCOME;
+    if (exchange != NULL) {
+        http_exchange_on_close(exchange, NULL, NULL);
+        if (tg_err_retry_at_leader(err)) { /* no decision: the client must retry */
+            http_exchange_abort(exchange);
+        } else {
+            if (err != 0)
+                txn_2pc_refuse(&reply, "INTERNAL_ERROR",
+                               response->message[0] != 0 ? response->message
+                                                         : tg_err_sentence(err));
+            respond_2pc(exchange, &pending->message, &reply);
+        }
+    }
+    free(pending);
+}
+
+void api_load_2pc(struct api_load *api, struct http_exchange *exchange,
+                  const struct http_params *params)
+{
+    const struct http_request *http = http_exchange_request(exchange);
+    struct txn_2pc_headers headers = {.operation = http_request_header(http, "txn_operation"),
+                                      .txn_id = http_request_header(http, "txn_id"),
+                                      .label = http_request_header(http, "label"),
+                                      .timeout = http_request_header(http, "timeout"),
+                                      .contradicted = http_request_contradiction(
+                                          http, txn_2pc_header_names, TXN_2PC_HEADER_COUNT)};
+    struct msg_txn_2pc_reply refusal = {0};
+    struct tg_errmsg msg = {{0}};
+    char user[NAME_BYTES] = "";
+    struct buf head = BUF_INIT;
+    struct txn_request *pending = calloc(1, sizeof *pending);
+
+    if (pending == NULL) {
+        http_exchange_abort(exchange);
+        return;
+    }
+    bool valid = txn_2pc_request(params->value[0], user, &headers, &pending->message, &refusal);
+    if (authenticate(api, http, user, &msg) != 0) {
+        const char *text = strchr(msg.text, ']'); /* skip the [STATUS] prefix */
+        txn_2pc_refuse(&refusal, "ANALYSIS_ERROR", text != NULL ? text + 1 : msg.text);
+        valid = false;
+    }
+    if (!valid) {
+        respond_2pc(exchange, &pending->message, &refusal);
+        free(pending);
+        return;
+    }
+    memcpy(pending->message.user, user, sizeof user);
+    /* A nonzero random request key makes retries idempotent. */
+    do {
+        pending->message.request_hi = random_u64(api->options.random);
+        pending->message.request_lo = random_u64(api->options.random);
+    } while (pending->message.request_hi == 0 || pending->message.request_lo == 0);
+    pending->message.wait_visible_ms = api->options.commit_visible_wait_ms;
+    msg_txn_2pc_encode(&pending->message, &head);
+    pending->exchange = exchange;
+    http_exchange_on_close(exchange, on_2pc_close, pending);
+    coordinator_client_call(api->options.coordinators, MSG_TXN_2PC, &head, TXN_2PC_TIMEOUT_MS,
+                            api->options.commit_visible_wait_ms + TXN_2PC_SLACK_MS, on_2pc_reply,
+                            pending);
+}
+
+/* ---- Lifecycle and error logs ---- */
 
 int api_load_open(const struct api_load_options *options, struct api_load **api,
                   struct tg_errmsg *msg)
@@ -153,31 +441,30 @@ int api_load_open(const struct api_load_options *options, struct api_load **api,
     struct api_load *a = calloc(1, sizeof *a);
 
     if (a == NULL)
-        return tg_fail(msg, TG_NOMEM, "no memory for loads");
+        return tg_fail(msg, TG_NOMEM, "could not create the load API: out of memory");
     a->options = *options;
-    pthread_mutex_init(&a->lock, NULL);
-    pthread_cond_init(&a->ended, NULL);
     a->world = (struct load_world){
         .coordinators = options->coordinators, .peers = options->peers, .store = options->store};
     load_calls_init(&a->calls, &a->world);
-    int err =
-        error_logs_open(options->error_log_dir, options->clock, options->random, &a->errors, msg);
-    if (err == 0 && (err = load_pool_open((uint32_t)options->loads_max, &a->pool)) != 0)
-        tg_fail(msg, err, "no threads for loads");
+    a->context = (struct load_context){.calls = &a->calls,
+                                       .clock = options->clock,
+                                       .live = options->requests,
+                                       .identity = options->identity,
+                                       .loop = options->loop,
+                                       .loads_max = (unsigned)options->loads_max,
+                                       .memory_bytes = options->load_memory_bytes,
+                                       .memory_total_bytes = 2 * options->load_memory_bytes,
+                                       .memory.limit = options->loads_memory_bytes,
+                                       .body_bytes_max = options->body_bytes_max,
+                                       .publish_wait_ms = options->publish_timeout_ms};
+    int err = error_logs_open(options->error_log_dir, options->clock, options->random,
+                              &a->context.errors, msg);
+    if (err == 0 && (err = load_context_open(&a->context)) != 0)
+        tg_fail(msg, err, "could not create the load thread pool: %s", tg_err_sentence(err));
     if (err != 0) {
         api_load_close(a);
         return err;
     }
-    a->context = (struct stream_load_context){.calls = &a->calls,
-                                              .clock = options->clock,
-                                              .live = options->requests,
-                                              .identity = options->identity,
-                                              .errors = a->errors,
-                                              .memory_bytes = options->load_memory_bytes,
-                                              .memory_total_bytes = 2 * options->load_memory_bytes,
-                                              .memory.limit = options->loads_memory_bytes,
-                                              .body_bytes_max = options->body_bytes_max,
-                                              .publish_wait_ms = options->publish_timeout_ms};
     *api = a;
     return 0;
 }
@@ -186,16 +473,8 @@ void api_load_close(struct api_load *api)
 {
     if (api == NULL)
         return;
-    atomic_store(&api->context.closing, true);
-    live_requests_stop_all(api->options.requests);
-    pthread_mutex_lock(&api->lock);
-    while (api->uploads > 0)
-        pthread_cond_wait(&api->ended, &api->lock);
-    pthread_mutex_unlock(&api->lock);
-    load_pool_close(api->pool);
-    error_logs_close(api->errors);
-    pthread_cond_destroy(&api->ended);
-    pthread_mutex_destroy(&api->lock);
+    load_context_close(&api->context);
+    error_logs_close(api->context.errors);
     free(api);
 }
 
@@ -212,17 +491,17 @@ void api_load_set_address(struct api_load *api, const char *address)
 void api_load_error_log(struct api_load *api, struct http_exchange *exchange,
                         const struct http_params *params)
 {
-    static const char GONE[] = "no such error log\n";
+    static const char NOT_FOUND[] = "no such error log\n";
     char name[ERROR_LOG_NAME_BYTES];
     struct buf text = BUF_INIT;
 
     (void)params;
     int err = http_request_query(http_exchange_request(exchange), "file", 0, name, sizeof name);
     if (err == 0)
-        err = error_logs_read(api->errors, name, &text);
+        err = error_logs_read(api->context.errors, name, &text);
     if (err == 0)
         http_exchange_respond(exchange, 200, "text/plain;charset=utf-8", NULL, text.data, text.len);
     else
-        http_exchange_respond(exchange, 404, "text/plain", NULL, GONE, sizeof GONE - 1);
+        http_exchange_respond(exchange, 404, "text/plain", NULL, NOT_FOUND, sizeof NOT_FOUND - 1);
     buf_close(&text);
 }

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* From the body's bytes to sealed rowsets. */
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "common/base/failpoint.h"
 #include "participant/format/csv_splitter.h"
 #include "participant/format/decompressor.h"
@@ -9,6 +12,7 @@
 #include "participant/ingest/body_queue.h"
 #include "participant/ingest/load_run.h"
 
+enum { LOAD_SHARE_MIN = 4 * 1024 * 1024 /* memtable bytes, however many loads are active */ };
 enum { CHUNK_SLACK = 64 /* a small body fits its first chunk, and its end is seen */ };
 
 /* Either of the two readers. */
@@ -71,6 +75,37 @@ static int reader_split(struct reader *reader, bool final, struct field_rows *ro
 {
     return reader->csv != NULL ? csv_splitter_split(reader->csv, final, rows)
                                : json_parser_split(reader->json, final, rows);
+}
+
+int load_run_check(struct load_run *run, struct tg_errmsg *msg)
+{
+    if (atomic_load(&run->live.stopped))
+        return tg_fail(msg, TG_CANCELED,
+                       "[CANCELLED]the load was stopped: its transaction was aborted or the "
+                       "participant is shutting down");
+    if (clock_monotonic_ms(run->context->clock) >= run->deadline_ms)
+        return tg_fail(msg, TG_TIMEOUT, "[TIMEOUT]load timed out after %" PRIu64 " ms",
+                       run->options->timeout_ms);
+    return 0;
+}
+
+static int check_worker(struct load_run *run, struct tg_errmsg *msg)
+{
+    if (atomic_load(&run->canceled))
+        return tg_fail(msg, TG_CANCELED, "[CANCELLED]sender is gone");
+    return load_run_check(run, msg);
+}
+
+int load_run_no_memory(struct load_run *run, size_t want)
+{
+    struct load_memory *memory = &run->context->memory;
+
+    atomic_fetch_add(&memory->refused, 1);
+    return tg_fail(&run->msg, TG_NOMEM,
+                   "[INTERNAL_ERROR]memory limit exceeded: loads on this node use %llu of %" PRIu64
+                   " bytes and this load needs %zu more; retry later or raise loads_memory_bytes",
+                   atomic_load(&memory->used), memory->limit,
+                   want > run->held ? want - run->held : want);
 }
 
 static int internal_error(struct load_run *run, int err)
@@ -201,7 +236,7 @@ static int take_rows(struct load_run *run, struct reader *reader, bool final)
         if (err == 0)
             err = check_quality(run, false);
         if (err == 0)
-            err = load_run_check(run, &run->msg);
+            err = check_worker(run, &run->msg);
     } while (err == 0 && !rows.done);
     return err;
 }
@@ -231,7 +266,7 @@ static int emit(void *ctx, uint32_t bucket, uint64_t offset, struct slice conten
 
 static bool must_stop(void *ctx, struct tg_errmsg *msg)
 {
-    return load_run_check(ctx, msg) != 0;
+    return check_worker(ctx, msg) != 0;
 }
 
 static int seal(struct load_run *run)
@@ -276,7 +311,7 @@ static int prepare(struct load_run *run)
     return err == 0 ? 0 : internal_error(run, err);
 }
 
-int load_body_run(struct load_run *run)
+static int write_rows(struct load_run *run)
 {
     struct decompressor *decompressor = NULL;
     struct load_source *source = run->source;
@@ -304,16 +339,50 @@ int load_body_run(struct load_run *run)
     return err == 0 ? seal(run) : err;
 }
 
-void load_body_close(struct load_run *run)
+static int make_report(struct load_run *run, struct msg_load_done *message)
 {
-    if (run->converter.total > 0) {
-        run->result->total_rows = run->converter.total;
-        run->result->filtered_rows = run->converter.filtered;
+    struct tablet_router *router = &run->router;
+
+    message->rows = router->rows;
+    message->bytes = run->source->received;
+    message->tablets = calloc((size_t)router->touched_count + 1, sizeof *message->tablets);
+    if (message->tablets == NULL)
+        return internal_error(run, TG_NOMEM);
+    for (uint32_t i = 0; i < router->touched_count; i++) {
+        uint32_t bucket = router->touched[i];
+        const struct rowset_meta *meta = tablet_router_meta(router, bucket);
+        message->tablets[message->tablet_count++] =
+            (struct load_report_tablet){.tablet = meta->tablet,
+                                        .sealed = replicator_sealed(run->replicator, bucket),
+                                        .rows = meta->rows,
+                                        .bytes = meta->bytes,
+                                        .digest = meta->digest};
     }
+    return 0;
+}
+
+int load_body_run(struct load_run *run)
+{
+    struct load_result *result = run->result;
+
+    TG_CHECK(!loop_is_here(run->context->loop));
+    error_log_init(&run->log, run->context->errors);
+    int err = write_rows(run);
+    if (err == 0)
+        err = make_report(run, &run->report);
+
+    const char *file = error_log_finish(&run->log);
+    snprintf(result->error_file, sizeof result->error_file, "%s", file != NULL ? file : "");
+    snprintf(result->first_error, sizeof result->first_error, "%s", run->log.first);
+    result->total_rows = run->converter.total;
+    result->filtered_rows = run->converter.filtered;
+    result->bytes = run->source->received;
+
     (void)load_memory_change(&run->context->memory, &run->held, 0);
     replicator_close(run->replicator);
-    run->replicator = NULL;
     tablet_router_close(&run->router);
     row_converter_close(&run->converter);
     row_mapping_close(&run->mapping);
+    error_log_close(&run->log);
+    return err;
 }

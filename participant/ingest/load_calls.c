@@ -5,12 +5,11 @@
 #include "participant/link/coordinator_client.h"
 #include "participant/store/rowset_store.h"
 
-static int call_coordinator(void *ctx, uint16_t type, struct buf *head, uint64_t timeout_ms,
-                            uint64_t attempt_ms, struct buf *reply_head, struct tg_errmsg *msg)
+static void call_leader(void *ctx, uint16_t type, struct buf *head, uint64_t timeout_ms,
+                        rpc_done *done, void *data)
 {
     struct load_world *world = ctx;
-    return coordinator_client_call_wait(world->coordinators, type, head, timeout_ms, attempt_ms,
-                                        reply_head, msg);
+    coordinator_client_call(world->coordinators, type, head, timeout_ms, timeout_ms, done, data);
 }
 
 static void call_store(void *ctx, const struct msg_replicate *message, struct slice payload,
@@ -29,5 +28,5 @@ static void call_peer(void *ctx, struct peer_call *call)
 void load_calls_init(struct load_calls *calls, struct load_world *world)
 {
     *calls = (struct load_calls){
-        .ctx = world, .coordinator = call_coordinator, .store = call_store, .peer = call_peer};
+        .ctx = world, .leader = call_leader, .store = call_store, .peer = call_peer};
 }

@@ -12,9 +12,9 @@
 
 struct load_calls {
     void *ctx;
-    /* As coordinator_client_call_wait. */
-    int (*coordinator)(void *ctx, uint16_t type, struct buf *head, uint64_t timeout_ms,
-                       uint64_t attempt_ms, struct buf *reply_head, struct tg_errmsg *msg);
+    /* See coordinator_client_call(). Called on the loop; must not call done before returning. */
+    void (*leader)(void *ctx, uint16_t type, struct buf *head, uint64_t timeout_ms, rpc_done *done,
+                   void *data);
     /* As rowset_store_replicate: the own replica. */
     void (*store)(void *ctx, const struct msg_replicate *message, struct slice payload,
                   void (*done)(void *data, int err), void *data);

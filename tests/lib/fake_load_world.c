@@ -17,6 +17,35 @@ static void encode_state(const struct fake_load_world *w, struct buf *out)
     msg_txn_reply_encode(&reply, out);
 }
 
+void fake_load_world_plan(const struct fake_load_world *w, struct msg_txn_begin_reply *plan)
+{
+    plan->txn = FAKE_TXN;
+    plan->state = TXN_PREPARE;
+    plan->rowset = FAKE_ROWSET;
+    plan->load_no = 1;
+    plan->table = 7;
+    plan->timeout_ms = 1000000;
+    plan->write_all = w->write_all;
+    schema_copy(&w->schema, &plan->schema);
+    plan->bucket_count = w->buckets;
+    plan->tablets = calloc(w->buckets, sizeof *plan->tablets);
+    for (uint32_t b = 0; b < w->buckets; b++) {
+        plan->tablets[b].tablet = 100 + b;
+        plan->tablets[b].replica_count = (uint8_t)w->replicas;
+        plan->tablets[b].quorum = (uint8_t)(w->write_all ? w->replicas : w->replicas / 2 + 1);
+        for (uint32_t i = 0; i < w->replicas; i++)
+            plan->tablets[b].replicas[i] = i + 1;
+    }
+    plan->distribution_count = 1;
+    plan->distribution = calloc(1, sizeof *plan->distribution);
+    plan->node_count = w->replicas;
+    plan->nodes = calloc(w->replicas, sizeof *plan->nodes);
+    for (uint32_t i = 0; i < w->replicas; i++) {
+        plan->nodes[i].node = i + 1;
+        snprintf(plan->nodes[i].rpc, sizeof plan->nodes[i].rpc, "127.0.0.1:%u", 8060 + i);
+    }
+}
+
 static int on_begin(struct fake_load_world *w, struct buf *head, struct buf *out)
 {
     struct msg_txn_begin_reply reply;
@@ -34,30 +63,7 @@ static int on_begin(struct fake_load_world *w, struct buf *head, struct buf *out
         return w->begin_err;
     }
     w->state = TXN_PREPARE;
-    reply.state = TXN_PREPARE;
-    reply.rowset = FAKE_ROWSET;
-    reply.load_no = 1;
-    reply.table = 7;
-    reply.timeout_ms = 1000000;
-    reply.write_all = w->write_all;
-    schema_copy(&w->schema, &reply.schema);
-    reply.bucket_count = w->buckets;
-    reply.tablets = calloc(w->buckets, sizeof *reply.tablets);
-    for (uint32_t b = 0; b < w->buckets; b++) {
-        reply.tablets[b].tablet = 100 + b;
-        reply.tablets[b].replica_count = (uint8_t)w->replicas;
-        reply.tablets[b].quorum = (uint8_t)(w->write_all ? w->replicas : w->replicas / 2 + 1);
-        for (uint32_t i = 0; i < w->replicas; i++)
-            reply.tablets[b].replicas[i] = i + 1;
-    }
-    reply.distribution_count = 1;
-    reply.distribution = calloc(1, sizeof *reply.distribution);
-    reply.node_count = w->replicas;
-    reply.nodes = calloc(w->replicas, sizeof *reply.nodes);
-    for (uint32_t i = 0; i < w->replicas; i++) {
-        reply.nodes[i].node = i + 1;
-        snprintf(reply.nodes[i].rpc, sizeof reply.nodes[i].rpc, "127.0.0.1:%u", 8060 + i);
-    }
+    fake_load_world_plan(w, &reply);
     msg_txn_begin_reply_encode(&reply, out);
     msg_txn_begin_reply_close(&reply);
     return 0;
@@ -68,11 +74,13 @@ static int on_done(struct fake_load_world *w, struct buf *head, struct buf *out)
     static const enum txn_state STATES[] = {[LOAD_FINISH_NONE] = TXN_PREPARE,
                                             [LOAD_FINISH_PRECOMMIT] = TXN_PRECOMMITTED,
                                             [LOAD_FINISH_COMMIT] = TXN_COMMITTED};
-    int err = w->dones == 0 ? w->done_err : 0;
+    int err = w->dones == 0 ? w->done_err : w->done_retry_err;
 
     msg_load_done_close(&w->done);
     TG_CHECK(msg_load_done_decode(slice_of(head->data, head->len), &w->done) == 0);
     w->dones++;
+    if (w->state == TXN_COMMITTED && w->dones == w->visible_at)
+        w->state = TXN_VISIBLE;
     if (w->state == TXN_PREPARE && (err == 0 || w->done_applies)) {
         w->state = STATES[w->done.finish];
         if (w->state == TXN_COMMITTED)
@@ -94,26 +102,42 @@ static int on_failed(struct fake_load_world *w, struct buf *head, struct buf *ou
     return 0;
 }
 
-static int call_coordinator(void *ctx, uint16_t type, struct buf *head, uint64_t timeout_ms,
-                            uint64_t attempt_ms, struct buf *reply_head, struct tg_errmsg *msg)
+struct response {
+    struct loop_call post;
+    int err;
+    struct buf head;
+    rpc_done *done;
+    void *data;
+};
+
+static void deliver(struct loop_call *post)
+{
+    struct response *r = post->data;
+
+    r->done(r->data, &(struct rpc_reply){.err = r->err,
+                                         .head = slice_of(r->head.data, r->head.len),
+                                         .message = ""});
+    buf_close(&r->head);
+    free(r);
+}
+
+static void call_leader(void *ctx, uint16_t type, struct buf *head, uint64_t timeout_ms,
+                        rpc_done *done, void *data)
 {
     struct fake_load_world *w = ctx;
-    int err = TG_INVALID;
+    struct response *r = malloc(sizeof *r);
 
-    (void)timeout_ms;
-    (void)attempt_ms;
-    pthread_mutex_lock(&w->lock);
+    *r = (struct response){.post = {.run = deliver, .data = r}, .done = done, .data = data};
     if (type == MSG_TXN_BEGIN)
-        err = on_begin(w, head, reply_head);
+        r->err = on_begin(w, head, &r->head);
     else if (type == MSG_LOAD_DONE)
-        err = on_done(w, head, reply_head);
-    else if (type == MSG_LOAD_FAILED)
-        err = on_failed(w, head, reply_head);
-    pthread_mutex_unlock(&w->lock);
+        r->err = on_done(w, head, &r->head);
+    else
+        r->err = on_failed(w, head, &r->head);
+    if (tg_err_retry_at_leader(r->err))
+        fake_clock_advance_ms(w->clock, timeout_ms);
     buf_close(head);
-    if (err != 0)
-        tg_fail(msg, err, "%s", tg_err_sentence(err));
-    return err;
+    loop_post(w->loop, &r->post);
 }
 
 static int take_message(struct fake_load_world *w, node_id node,
@@ -235,7 +259,7 @@ void fake_load_world_init(struct fake_load_world *world, uint8_t key_model, uint
     world->committed = TXN_VISIBLE;
     pthread_mutex_init(&world->lock, NULL);
     world->calls = (struct load_calls){
-        .ctx = world, .coordinator = call_coordinator, .store = call_store, .peer = call_peer};
+        .ctx = world, .leader = call_leader, .store = call_store, .peer = call_peer};
     for (uint32_t n = 0; n <= FAKE_NODES_MAX; n++)
         for (uint32_t b = 0; b < FAKE_BUCKETS_MAX; b++)
             rowset_meta_init(&world->tablets[n][b].meta);

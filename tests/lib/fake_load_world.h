@@ -8,6 +8,7 @@
 
 #include "common/proto/msg_txn.h"
 #include "participant/ingest/load_calls.h"
+#include "tests/lib/fake_clock.h"
 
 enum { FAKE_BUCKETS_MAX = 64, FAKE_NODES_MAX = 3, FAKE_TXN = 1001, FAKE_ROWSET = 501 };
 
@@ -18,16 +19,20 @@ struct fake_replica {
 };
 
 struct fake_load_world {
-    struct load_calls calls; /* hand out &world.calls */
+    struct load_calls calls;  /* hand out &world.calls */
+    struct loop *loop;        /* delivers the leader's responses */
+    struct fake_clock *clock; /* advanced when a call to the leader times out */
     struct schema schema;
     uint32_t buckets;
     uint32_t replicas; /* nodes 1 … replicas; the load runs on node 1 */
     bool write_all;
     /* What goes wrong. */
     int begin_err;
-    int done_err;                          /* the first answer to LOAD_DONE … */
-    bool done_applies;                     /* … though the log has it */
-    int fail_err;                          /* of LOAD_FAILED, always */
+    int done_err;        /* the first answer to LOAD_DONE … */
+    bool done_applies;   /* … though the log has it */
+    int done_retry_err;  /* result of later reports */
+    unsigned visible_at; /* number of the report at which COMMITTED becomes VISIBLE */
+    int fail_err;        /* of LOAD_FAILED, always */
     int replicate_err[FAKE_NODES_MAX + 1]; /* by node */
     bool silent[FAKE_NODES_MAX + 1];       /* a node that never answers */
     enum txn_state existing;               /* of the label, for TG_LABEL_EXISTS */
@@ -55,6 +60,8 @@ struct fake_load_world {
 void fake_load_world_init(struct fake_load_world *world, uint8_t key_model, uint32_t keys,
                           const char *columns, uint32_t buckets);
 void fake_load_world_close(struct fake_load_world *world);
+/* Fills an initialized plan as a successful begin would. */
+void fake_load_world_plan(const struct fake_load_world *w, struct msg_txn_begin_reply *plan);
 /* Forgets what earlier loads left; what goes wrong stays as it is set. */
 void fake_load_world_reset(struct fake_load_world *world);
 /* All rows of a node's sealed rowsets, one a line, "1|abc|\N", lines sorted; the delete sign of

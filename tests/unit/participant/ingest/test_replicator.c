@@ -47,21 +47,12 @@ static bool stopped(void *ctx, struct tg_errmsg *msg)
 
 static void setup(struct fixture *f, bool write_all)
 {
-    struct tg_errmsg msg = {{0}};
-    struct buf head = BUF_INIT;
-    struct buf reply = BUF_INIT;
-    struct msg_txn_begin begin = {.node = 1, .epoch = 1, .request_id = 1, .label = "L"};
-
     memset(f, 0, sizeof *f);
     fake_load_world_init(&f->world, KEY_DUPLICATE, 1, "k INT", BUCKETS);
     f->world.replicas = 3;
     f->world.write_all = write_all;
-    msg_txn_begin_encode(&begin, &head);
-    assert_int_equal(f->world.calls.coordinator(f->world.calls.ctx, 20, &head, 0, 0, &reply, &msg),
-                     0);
     msg_txn_begin_reply_init(&f->plan);
-    assert_int_equal(msg_txn_begin_reply_decode(slice_of(reply.data, reply.len), &f->plan), 0);
-    buf_close(&reply);
+    fake_load_world_plan(&f->world, &f->plan);
     struct replicator_options options = {.calls = &f->world.calls,
                                          .clock = &fast,
                                          .plan = &f->plan,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The answer's text, byte for byte. */
-#include "participant/ingest/load_response.h"
+#include "participant/api/load_response.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -26,7 +26,7 @@ static void test_a_success_has_all_fields_in_order_and_no_error_url(void **state
                                  .commit_ms = 91};
     struct buf out = BUF_INIT;
     (void)state;
-    load_answer_print(&options, &result, "h:8040", &out);
+    load_response_print(&options, &result, "h:8040", &out);
     assert_string_equal(buf_cstr(&out), "{\n"
                                         "    \"TxnId\": 1003,\n"
                                         "    \"Label\": \"L\",\n"
@@ -57,7 +57,7 @@ static void test_a_used_label_is_told_with_its_state(void **state)
         .status = LOAD_LABEL_EXISTS, .existing = TXN_PRECOMMITTED, .message = "m"};
     struct buf out = BUF_INIT;
     (void)state;
-    load_answer_print(&options, &result, "", &out);
+    load_response_print(&options, &result, "", &out);
     assert_non_null(strstr(buf_cstr(&out), "    \"TxnId\": -1,\n"));
     assert_non_null(strstr(buf_cstr(&out), "    \"TwoPhaseCommit\": \"true\",\n"
                                            "    \"Status\": \"Label Already Exists\",\n"
@@ -73,7 +73,7 @@ static void test_kept_rows_give_an_error_url(void **state)
         .status = LOAD_FAIL, .error_file = "f", .first_error = "bad", .load_ms = 1ull << 40};
     struct buf out = BUF_INIT;
     (void)state;
-    load_answer_print(&options, &result, "h:8040", &out);
+    load_response_print(&options, &result, "h:8040", &out);
     assert_non_null(strstr(buf_cstr(&out),
                            "    \"ErrorURL\": \"http://h:8040/api/_load_error_log?file=f\",\n"
                            "    \"FirstErrorMsg\": \"bad\"\n}\n"));

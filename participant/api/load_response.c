@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Printing the answer of a load. */
-#include "participant/ingest/load_response.h"
+#include "participant/api/load_response.h"
 
 #include <stdio.h>
 
@@ -42,8 +42,8 @@ static void text(struct json_writer *json, const char *key, const char *value)
     json_writer_str(json, value);
 }
 
-void load_answer_print(const struct load_options *options, const struct load_result *result,
-                       const char *address, struct buf *out)
+void load_response_print(const struct load_options *options, const struct load_result *result,
+                         const char *address, struct buf *out)
 {
     struct json_writer json;
     char url[256];

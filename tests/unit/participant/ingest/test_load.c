@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Whole loads in a fake world: what is stored, what is told, and what happens when things go wrong.
  */
-#include "participant/ingest/stream_load.h"
+#include "participant/ingest/load.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -25,7 +25,9 @@ struct fixture {
     struct node_identity identity;
     struct test_dir dir;
     struct error_logs *errors;
-    struct stream_load_context context;
+    struct load_context context;
+    struct load *load;
+    void (*prefetch)(void *data);
     struct load_result result;
     const char *headers; /* "name: value; name: value" */
     const char *body;
@@ -52,21 +54,28 @@ static void setup(struct fixture *f, uint8_t key_model, uint32_t keys, const cha
     test_dir_make(&f->dir);
     assert_int_equal(
         error_logs_open(f->dir.path, &f->clock.clock, random_system(), &f->errors, NULL), 0);
-    f->context = (struct stream_load_context){.calls = &f->world.calls,
-                                              .clock = &f->clock.clock,
-                                              .live = f->live,
-                                              .identity = &f->identity,
-                                              .errors = f->errors,
-                                              .memory_bytes = 64 << 20,
-                                              .memory_total_bytes = 128 << 20,
-                                              .memory.limit = 256 << 20,
-                                              .body_bytes_max = 1 << 30,
-                                              .publish_wait_ms = 10};
+    f->context = (struct load_context){.calls = &f->world.calls,
+                                       .clock = &f->clock.clock,
+                                       .live = f->live,
+                                       .identity = &f->identity,
+                                       .errors = f->errors,
+                                       .memory_bytes = 64 << 20,
+                                       .memory_total_bytes = 128 << 20,
+                                       .memory.limit = 256 << 20,
+                                       .body_bytes_max = 1 << 30,
+                                       .publish_wait_ms = 10};
+    assert_int_equal(loop_open(&f->context.loop, NULL), 0);
+    f->context.loads_max = 1;
+    assert_int_equal(load_context_open(&f->context), 0);
+    f->world.loop = f->context.loop;
+    f->world.clock = &f->clock;
     f->piece = 1000;
 }
 
 static void teardown(struct fixture *f)
 {
+    load_context_close(&f->context);
+    loop_close(f->context.loop);
     fake_load_world_close(&f->world);
     live_requests_close(f->live);
     error_logs_close(f->errors);
@@ -122,6 +131,14 @@ static void accept_body(struct load_source *source)
     f->accepted = true;
 }
 
+static void on_done(void *data, const struct load_result *result)
+{
+    struct fixture *f = data;
+
+    f->result = *result;
+    loop_stop(f->context.loop);
+}
+
 static enum load_status load(struct fixture *f, const char *headers, const char *body)
 {
     struct load_options options;
@@ -137,11 +154,18 @@ static enum load_status load(struct fixture *f, const char *headers, const char 
     int err = load_options_parse(lookup, f, "made-up-label", &options, &msg);
     if (err != 0)
         fail_msg("%s", msg.text);
-    struct load_request request = {.db = "d", .table = "t", .user = "root", .options = &options};
-    enum load_status status =
-        stream_load_run(&f->context, &request, &source, NULL, NULL, &f->result);
+    struct load_request request = {.db = "d",
+                                   .table = "t",
+                                   .user = "root",
+                                   .options = &options,
+                                   .source = &source,
+                                   .prefetch = f->prefetch,
+                                   .done = on_done,
+                                   .data = f};
+    f->load = load_start(&f->context, &request);
+    loop_run(f->context.loop);
     load_options_close(&options);
-    return status;
+    return f->result.status;
 }
 
 static void check_counts(const struct fixture *f, uint64_t total, uint64_t loaded,
@@ -167,7 +191,7 @@ static void check_errors(struct fixture *f, const char *expected)
     buf_close(&text);
 }
 
-static void test_rows_of_a_csv_load_are_stored_sorted_and_reported(void **state)
+static void test_csv_load(void **state)
 {
     struct fixture f;
     (void)state;
@@ -189,7 +213,7 @@ static void test_rows_of_a_csv_load_are_stored_sorted_and_reported(void **state)
     teardown(&f);
 }
 
-static void test_the_newest_row_of_a_unique_key_stays(void **state)
+static void test_unique_key_keeps_last_row(void **state)
 {
     struct fixture f;
     (void)state;
@@ -203,7 +227,7 @@ static void test_the_newest_row_of_a_unique_key_stays(void **state)
     teardown(&f);
 }
 
-static void test_rows_go_to_the_buckets_of_their_keys(void **state)
+static void test_rows_are_routed_by_key(void **state)
 {
     struct fixture f;
     struct buf body = BUF_INIT;
@@ -231,7 +255,7 @@ static void test_rows_go_to_the_buckets_of_their_keys(void **state)
     teardown(&f);
 }
 
-static void test_little_memory_gives_more_segments_and_the_same_rows(void **state)
+static void test_low_memory_flushes_segments(void **state)
 {
     struct fixture f;
     struct buf body = BUF_INIT;
@@ -256,7 +280,7 @@ static void test_little_memory_gives_more_segments_and_the_same_rows(void **stat
 }
 
 /* Other loads hold all that loads may hold. */
-static void test_memory_that_is_used_up_refuses_a_large_load_and_leaves_nothing(void **state)
+static void test_memory_limit(void **state)
 {
     struct fixture f;
     struct buf body = BUF_INIT;
@@ -278,7 +302,7 @@ static void test_memory_that_is_used_up_refuses_a_large_load_and_leaves_nothing(
     teardown(&f);
 }
 
-static void test_bad_rows_within_the_ratio_are_left_out(void **state)
+static void test_max_filter_ratio(void **state)
 {
     struct fixture f;
     (void)state;
@@ -303,7 +327,7 @@ static void test_bad_rows_within_the_ratio_are_left_out(void **state)
     teardown(&f);
 }
 
-static void test_an_early_bad_row_is_reported_with_counts_and_log(void **state)
+static void test_bad_row_is_counted_and_logged(void **state)
 {
     struct fixture f;
     struct buf body = BUF_INIT;
@@ -324,7 +348,7 @@ static void test_an_early_bad_row_is_reported_with_counts_and_log(void **state)
     teardown(&f);
 }
 
-static void test_zero_tolerance_stops_after_fifty_bad_rows(void **state)
+static void test_zero_tolerance_stops_early(void **state)
 {
     struct fixture f;
     struct buf body = BUF_INIT;
@@ -338,7 +362,7 @@ static void test_zero_tolerance_stops_after_fifty_bad_rows(void **state)
     teardown(&f);
 }
 
-static void test_wide_numbers_in_json_stay_exact(void **state)
+static void test_json_wide_numbers(void **state)
 {
     struct fixture f;
     (void)state;
@@ -352,7 +376,7 @@ static void test_wide_numbers_in_json_stay_exact(void **state)
     teardown(&f);
 }
 
-static void test_an_object_without_any_wanted_key_is_filtered(void **state)
+static void test_json_without_matching_keys(void **state)
 {
     struct fixture f;
     (void)state;
@@ -370,7 +394,7 @@ static void test_an_object_without_any_wanted_key_is_filtered(void **state)
     teardown(&f);
 }
 
-static void test_an_absent_key_gets_the_default_and_null_stays_null(void **state)
+static void test_json_missing_key_uses_default(void **state)
 {
     struct fixture f;
     (void)state;
@@ -382,7 +406,7 @@ static void test_an_absent_key_gets_the_default_and_null_stays_null(void **state
     teardown(&f);
 }
 
-static void test_a_bad_document_spoils_its_line_but_a_whole_array(void **state)
+static void test_json_malformed_document(void **state)
 {
     struct fixture f;
     (void)state;
@@ -407,7 +431,7 @@ static void test_a_bad_document_spoils_its_line_but_a_whole_array(void **state)
     teardown(&f);
 }
 
-static void test_listed_columns_pick_fields_and_others_get_defaults(void **state)
+static void test_column_list(void **state)
 {
     struct fixture f;
     (void)state;
@@ -418,7 +442,7 @@ static void test_listed_columns_pick_fields_and_others_get_defaults(void **state
     teardown(&f);
 }
 
-static void test_two_phase_loads_are_precommitted_and_joined_ones_left_open(void **state)
+static void test_two_phase_and_joined_loads(void **state)
 {
     struct fixture f;
     (void)state;
@@ -434,7 +458,7 @@ static void test_two_phase_loads_are_precommitted_and_joined_ones_left_open(void
     teardown(&f);
 }
 
-static void test_a_used_label_is_told_with_its_transaction(void **state)
+static void test_duplicate_label(void **state)
 {
     struct fixture f;
     (void)state;
@@ -451,7 +475,7 @@ static void test_a_used_label_is_told_with_its_transaction(void **state)
     teardown(&f);
 }
 
-static void test_a_sender_that_leaves_aborts_the_load(void **state)
+static void test_disconnect_aborts(void **state)
 {
     struct fixture f;
     (void)state;
@@ -464,7 +488,7 @@ static void test_a_sender_that_leaves_aborts_the_load(void **state)
     teardown(&f);
 }
 
-static void test_the_timeout_bounds_the_whole_load(void **state)
+static void test_load_timeout(void **state)
 {
     struct fixture f;
     (void)state;
@@ -478,7 +502,7 @@ static void test_the_timeout_bounds_the_whole_load(void **state)
     teardown(&f);
 }
 
-static void test_an_abort_from_elsewhere_stops_the_load(void **state)
+static void test_stop_request_aborts(void **state)
 {
     struct fixture f;
     (void)state;
@@ -489,7 +513,7 @@ static void test_an_abort_from_elsewhere_stops_the_load(void **state)
     teardown(&f);
 }
 
-static void test_what_cannot_be_learned_stays_unknown(void **state)
+static void test_unconfirmed_abort_is_unknown(void **state)
 {
     struct fixture f;
     (void)state; /* rule 11 */
@@ -500,7 +524,7 @@ static void test_what_cannot_be_learned_stays_unknown(void **state)
     teardown(&f);
 }
 
-static void test_a_lost_answer_to_the_report_does_not_lose_the_load(void **state)
+static void test_lost_report_response(void **state)
 {
     struct fixture f;
     (void)state;
@@ -513,7 +537,7 @@ static void test_a_lost_answer_to_the_report_does_not_lose_the_load(void **state
     teardown(&f);
 }
 
-static void test_a_commit_that_is_not_visible_in_time_is_a_publish_timeout(void **state)
+static void test_publish_timeout(void **state)
 {
     struct fixture f;
     (void)state;
@@ -526,7 +550,7 @@ static void test_a_commit_that_is_not_visible_in_time_is_a_publish_timeout(void 
     teardown(&f);
 }
 
-static void test_one_dead_replica_of_three_is_dropped_and_two_are_too_many(void **state)
+static void test_write_quorum(void **state)
 {
     struct fixture f;
     (void)state;
@@ -543,31 +567,114 @@ static void test_one_dead_replica_of_three_is_dropped_and_two_are_too_many(void 
     teardown(&f);
 }
 
+/* Every way in which the leader's responses can be lost or negative. */
+static void test_outcomes(void **state)
+{
+    enum { LOST = TG_UNKNOWN_OUTCOME };
+    static const struct {
+        int begin, report, retry, abort;
+        bool report_applies;
+        enum load_status expected;
+        bool sends_abort;
+    } cases[] = {
+        {TG_NOT_FOUND, 0, 0, 0, false, LOAD_FAIL, false},
+        {LOST, 0, 0, 0, false, LOAD_FAIL, true},
+        {LOST, 0, 0, TG_UNREACHABLE, false, LOAD_UNKNOWN, true},
+        {0, TG_QUORUM, 0, 0, false, LOAD_FAIL, true},
+        {0, TG_BUSY, 0, 0, false, LOAD_SUCCESS, false},
+        {0, LOST, LOST, 0, false, LOAD_FAIL, true},
+        {0, LOST, LOST, 0, true, LOAD_SUCCESS, true},
+        {0, LOST, TG_NOSPACE, 0, true, LOAD_SUCCESS, true},
+        {0, LOST, TG_NOSPACE, TG_NOSPACE, true, LOAD_UNKNOWN, true},
+        {0, LOST, TG_UNREACHABLE, TG_UNREACHABLE, true, LOAD_UNKNOWN, true},
+        {0, TG_CANCELED, TG_CANCELED, TG_CANCELED, true, LOAD_UNKNOWN, true},
+        {0, LOST, TG_TXN_NOT_FOUND, TG_TXN_NOT_FOUND, true, LOAD_UNKNOWN, true},
+        {0, TG_TXN_NOT_FOUND, 0, TG_TXN_NOT_FOUND, false, LOAD_FAIL, true},
+    };
+    struct fixture f;
+    (void)state;
+    setup(&f, KEY_DUPLICATE, 1, "k INT", 1);
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        f.world.begin_err = cases[i].begin;
+        f.world.done_err = cases[i].report;
+        f.world.done_retry_err = cases[i].retry;
+        f.world.fail_err = cases[i].abort;
+        f.world.done_applies = cases[i].report_applies;
+        if (load(&f, "timeout: 5", "1\n") != cases[i].expected ||
+            (f.world.fails > 0) != cases[i].sends_abort)
+            fail_msg("case %zu: %s, %u aborts", i, load_status_name(f.result.status),
+                     f.world.fails);
+    }
+    teardown(&f);
+}
+
+static void test_publish_polling(void **state)
+{
+    struct fixture f;
+    (void)state;
+    setup(&f, KEY_DUPLICATE, 1, "k INT", 1);
+    f.world.committed = TXN_COMMITTED;
+    f.world.visible_at = 3;
+    assert_int_equal(load(&f, "", "1\n"), LOAD_SUCCESS);
+    assert_int_equal(f.world.dones, 3);
+    f.world.done_retry_err = TG_UNREACHABLE;
+    assert_int_equal(load(&f, "", "1\n"), LOAD_PUBLISH_TIMEOUT);
+    assert_int_equal(f.world.fails, 0);
+    teardown(&f);
+}
+
+static void never_ready(void *data)
+{
+    (void)data;
+}
+
+static void cancel_load(void *data)
+{
+    load_cancel(((struct fixture *)data)->load);
+}
+
+static void test_prefetch_timeout_and_cancel(void **state)
+{
+    struct fixture f;
+    (void)state;
+    setup(&f, KEY_DUPLICATE, 1, "k INT", 1);
+    f.prefetch = never_ready;
+    assert_int_equal(load(&f, "", "1\n"), LOAD_SUCCESS);
+    f.prefetch = cancel_load;
+    assert_int_equal(load(&f, "", "1\n"), LOAD_FAIL);
+    assert_int_equal(f.world.state, TXN_ABORTED);
+    check_rows(&f, "");
+    teardown(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_rows_of_a_csv_load_are_stored_sorted_and_reported),
-        cmocka_unit_test(test_the_newest_row_of_a_unique_key_stays),
-        cmocka_unit_test(test_rows_go_to_the_buckets_of_their_keys),
-        cmocka_unit_test(test_little_memory_gives_more_segments_and_the_same_rows),
-        cmocka_unit_test(test_memory_that_is_used_up_refuses_a_large_load_and_leaves_nothing),
-        cmocka_unit_test(test_bad_rows_within_the_ratio_are_left_out),
-        cmocka_unit_test(test_an_early_bad_row_is_reported_with_counts_and_log),
-        cmocka_unit_test(test_zero_tolerance_stops_after_fifty_bad_rows),
-        cmocka_unit_test(test_wide_numbers_in_json_stay_exact),
-        cmocka_unit_test(test_an_object_without_any_wanted_key_is_filtered),
-        cmocka_unit_test(test_an_absent_key_gets_the_default_and_null_stays_null),
-        cmocka_unit_test(test_a_bad_document_spoils_its_line_but_a_whole_array),
-        cmocka_unit_test(test_listed_columns_pick_fields_and_others_get_defaults),
-        cmocka_unit_test(test_two_phase_loads_are_precommitted_and_joined_ones_left_open),
-        cmocka_unit_test(test_a_used_label_is_told_with_its_transaction),
-        cmocka_unit_test(test_a_sender_that_leaves_aborts_the_load),
-        cmocka_unit_test(test_the_timeout_bounds_the_whole_load),
-        cmocka_unit_test(test_an_abort_from_elsewhere_stops_the_load),
-        cmocka_unit_test(test_what_cannot_be_learned_stays_unknown),
-        cmocka_unit_test(test_a_lost_answer_to_the_report_does_not_lose_the_load),
-        cmocka_unit_test(test_a_commit_that_is_not_visible_in_time_is_a_publish_timeout),
-        cmocka_unit_test(test_one_dead_replica_of_three_is_dropped_and_two_are_too_many),
+        cmocka_unit_test(test_csv_load),
+        cmocka_unit_test(test_unique_key_keeps_last_row),
+        cmocka_unit_test(test_rows_are_routed_by_key),
+        cmocka_unit_test(test_low_memory_flushes_segments),
+        cmocka_unit_test(test_memory_limit),
+        cmocka_unit_test(test_max_filter_ratio),
+        cmocka_unit_test(test_bad_row_is_counted_and_logged),
+        cmocka_unit_test(test_zero_tolerance_stops_early),
+        cmocka_unit_test(test_json_wide_numbers),
+        cmocka_unit_test(test_json_without_matching_keys),
+        cmocka_unit_test(test_json_missing_key_uses_default),
+        cmocka_unit_test(test_json_malformed_document),
+        cmocka_unit_test(test_column_list),
+        cmocka_unit_test(test_two_phase_and_joined_loads),
+        cmocka_unit_test(test_duplicate_label),
+        cmocka_unit_test(test_disconnect_aborts),
+        cmocka_unit_test(test_load_timeout),
+        cmocka_unit_test(test_stop_request_aborts),
+        cmocka_unit_test(test_unconfirmed_abort_is_unknown),
+        cmocka_unit_test(test_lost_report_response),
+        cmocka_unit_test(test_publish_timeout),
+        cmocka_unit_test(test_write_quorum),
+        cmocka_unit_test(test_outcomes),
+        cmocka_unit_test(test_publish_polling),
+        cmocka_unit_test(test_prefetch_timeout_and_cancel),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,568 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The load state machine.
+ *
+ * A load waits for exactly one event at a time: a response from the leader, its worker or its timer.
+ * Each event ends in enter(), which starts the action of the next state. Requests to the leader are
+ * idempotent, so retrying one means entering the same state again. */
+#include "participant/ingest/load.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/check.h"
+#include "common/base/log.h"
+#include "common/base/mutant.h"
+#include "common/base/thread_pool.h"
+#include "common/proto/message.h"
+#include "participant/ingest/load_run.h"
+
+/* Doris's prefix for errors that come from its frontend. */
+#define FROM_LEADER "TStatus: errCode = 2, detailMessage = "
+
+enum {
+    CALL_MS = 2000,         /* calls are short so that a stop request is noticed between them */
+    VISIBLE_WAIT_MS = 1000, /* how long the leader may hold one call while publishing */
+    ABORT_GRACE_MS = 2000,  /* to confirm the abort after a stop request or the deadline */
+    RETRY_MS = 5,
+    PREFETCH_MS = 20,
+    WORKER_STACK_BYTES = 512 * 1024
+};
+
+enum load_phase { BEGINNING, PREFETCHING, WRITING, REPORTING, PUBLISHING, ABORTING, DONE };
+
+struct load {
+    enum load_phase state;
+    struct load_run run;
+    struct load_request request;
+    struct load_result result;
+    uint64_t started_ms;
+    uint64_t written_ms;        /* 0 until the rowsets are sealed */
+    uint64_t state_deadline_ms; /* when to stop retrying the current request */
+    bool report_may_have_applied;
+    int worker_err;
+    struct thread_pool_job job;
+    struct loop_call post;
+    struct loop_timer *timer; /* created on first use */
+};
+
+static void enter(struct load *load, enum load_phase state);
+
+static uint64_t now_ms(const struct load *load)
+{
+    return clock_monotonic_ms(load->run.context->clock);
+}
+
+/* Returns the time until the state's deadline, at most limit_ms. */
+static uint64_t time_left(const struct load *load, uint64_t limit_ms)
+{
+    uint64_t now = now_ms(load);
+    uint64_t left = load->state_deadline_ms > now ? load->state_deadline_ms - now : 0;
+
+    return left < limit_ms ? left : limit_ms;
+}
+
+static void copy_text(char *to, size_t size, const char *from)
+{
+    size_t len = strnlen(from, size - 1);
+
+    memcpy(to, from, len);
+    to[len] = 0;
+}
+
+static void on_timer(void *data)
+{
+    struct load *load = data;
+
+    enter(load, load->state == PREFETCHING ? WRITING : load->state);
+}
+
+static void start_timer(struct load *load, uint64_t ms)
+{
+    if (load->timer == NULL)
+        load->timer = loop_timer_open(load->run.context->loop, on_timer, load);
+    TG_CHECK_MEMORY(load->timer != NULL);
+    loop_timer_start(load->timer, ms, 0);
+}
+
+static void call_leader(struct load *load, uint16_t type, struct buf *head, rpc_done *done)
+{
+    const struct load_calls *calls = load->run.context->calls;
+
+    /* The timeout must exceed the wait that a publish poll asks for. */
+    uint64_t timeout_ms = load->state == PUBLISHING ? CALL_MS : time_left(load, CALL_MS);
+    calls->leader(calls->ctx, type, head, timeout_ms, done, load);
+}
+
+/* Schedules a retry and returns true if err is transient and the load may keep trying. */
+static bool retry(struct load *load, int err)
+{
+    if (!tg_err_retry_at_leader(err) || err == TG_CANCELED /* shutdown */)
+        return false;
+    /* A stopped load still has to learn its outcome. */
+    bool stoppable = load->state == BEGINNING || load->state == REPORTING;
+    if (stoppable ? load_run_check(&load->run, &load->run.msg) != 0 : time_left(load, 1) == 0)
+        return false;
+    start_timer(load, RETRY_MS);
+    return true;
+}
+
+/* ---- Outcomes ---- */
+
+/* Formats an error from the leader as Doris would. */
+static int set_leader_error(struct load *load, int err, const char *text)
+{
+    struct tg_errmsg *msg = &load->run.msg;
+
+    if (tg_err_retry_at_leader(err) && load_run_check(&load->run, msg) != 0)
+        return err;
+    if (text[0] == 0)
+        text = tg_err_sentence(err);
+    if (text[0] == '[')
+        return tg_fail(msg, err, "%s", text);
+    if (err == TG_NOT_FOUND)
+        return tg_fail(msg, err, "[NOT_FOUND]TStatus: errCode = 7, detailMessage = %.400s", text);
+    if (err == TG_NOMEM)
+        return tg_fail(msg, err, "[INTERNAL_ERROR]out of memory");
+    return tg_fail(msg, err, "[ANALYSIS_ERROR]" FROM_LEADER "%.400s", text);
+}
+
+static void finish(struct load *load, enum load_status status, const char *message)
+{
+    load->result.status = status;
+    copy_text(load->result.message, sizeof load->result.message, message);
+    enter(load, DONE);
+}
+
+static bool is_success(const struct load *load, enum txn_state state)
+{
+    enum load_finish goal = load->run.report.finish;
+
+    return state == TXN_VISIBLE || state == TXN_COMMITTED ||
+           (state == TXN_PRECOMMITTED && goal != LOAD_FINISH_COMMIT) ||
+           (state == TXN_PREPARE && goal == LOAD_FINISH_NONE);
+}
+
+static bool awaits_publish(const struct load *load, enum txn_state state)
+{
+    return state == TXN_COMMITTED && load->run.report.finish == LOAD_FINISH_COMMIT;
+}
+
+static void succeed(struct load *load, enum txn_state state)
+{
+    load->result.loaded_rows = load->run.report.rows;
+    if (!load->request.options->two_phase_commit)
+        load->result.commit_ms = now_ms(load) - load->written_ms;
+    if (awaits_publish(load, state))
+        finish(load, LOAD_PUBLISH_TIMEOUT,
+               "[PUBLISH_TIMEOUT]TStatus: transaction commit successfully, BUT data will be "
+               "visible later");
+    else
+        finish(load, LOAD_SUCCESS, "OK");
+}
+
+static int decode_txn_reply(const struct rpc_reply *reply, struct msg_txn_reply *txn)
+{
+    if (reply->err != 0)
+        return reply->err;
+    return msg_txn_reply_decode(reply->head, txn) == 0 ? 0 : TG_UNKNOWN_OUTCOME;
+}
+
+/* ---- ABORTING: abort the transaction, or learn that it is too late ---- */
+
+/* run.msg holds the reason. */
+static void start_abort(struct load *load)
+{
+    uint64_t grace_end = now_ms(load) + ABORT_GRACE_MS;
+
+    if (atomic_load(&load->run.live.stopped) || load->state_deadline_ms < grace_end)
+        load->state_deadline_ms = grace_end;
+    enter(load, ABORTING);
+}
+
+static void on_abort_reply(void *data, const struct rpc_reply *reply)
+{
+    struct load *load = data;
+    struct msg_txn_reply txn = {0};
+
+    if (retry(load, reply->err))
+        return;
+    int err = decode_txn_reply(reply, &txn);
+    if (err == 0 && load->written_ms != 0 && is_success(load, txn.state)) {
+        succeed(load, txn.state); /* the report was applied but its response was lost */
+        return;
+    }
+    bool aborted = err == TG_TXN_ABORTED || (err == 0 && txn.state == TXN_ABORTED) || MUTANT(4);
+    /* A transaction that the leader has evicted may have committed first. */
+    bool missing = err == TG_TXN_NOT_FOUND || (err == 0 && txn.state == TXN_UNKNOWN);
+    bool failed = aborted || (missing && !load->report_may_have_applied);
+    if (!failed)
+        log_warn("load", "outcome unknown txn=%" PRIu64 " label=%s error=%s", load->result.txn,
+                 load->request.options->label, tg_err_name(err));
+    finish(load, failed ? LOAD_FAIL : LOAD_UNKNOWN, load->run.msg.text);
+}
+
+/* Without a transaction id, the leader goes by the request key and fences a begin still in flight. */
+static void send_abort(struct load *load)
+{
+    const struct load_run *run = &load->run;
+    struct msg_load_failed message = {.node = run->node,
+                                      .epoch = run->epoch,
+                                      .request_id = run->live.id,
+                                      .txn = run->report.txn,
+                                      .rowset = run->report.rowset};
+    struct buf head = BUF_INIT;
+
+    copy_text(message.reason, sizeof message.reason, run->msg.text);
+    msg_load_failed_encode(&message, &head);
+    call_leader(load, MSG_LOAD_FAILED, &head, on_abort_reply);
+}
+
+/* ---- BEGINNING: get the transaction, the schema and the tablet placement ---- */
+
+static void accept_plan(struct load *load)
+{
+    struct load_run *run = &load->run;
+
+    load->result.txn = run->plan.txn;
+    copy_text(load->result.label, sizeof load->result.label, run->plan.label);
+    run->report = (struct msg_load_done){.node = run->node,
+                                         .epoch = run->epoch,
+                                         .request_id = run->live.id,
+                                         .txn = run->plan.txn,
+                                         .rowset = run->plan.rowset,
+                                         .placement_epoch = run->plan.placement_epoch,
+                                         .finish = LOAD_FINISH_COMMIT};
+    if (run->options->join != 0)
+        run->report.finish = LOAD_FINISH_NONE;
+    else if (run->options->two_phase_commit)
+        run->report.finish = LOAD_FINISH_PRECOMMIT;
+    enter(load, load->request.prefetch != NULL ? PREFETCHING : WRITING);
+}
+
+static void on_begin_reply(void *data, const struct rpc_reply *reply)
+{
+    struct load *load = data;
+    struct load_run *run = &load->run;
+    int err = reply->err;
+
+    if (retry(load, err))
+        return;
+    load->result.begin_ms = now_ms(load) - load->started_ms;
+    if (err == 0 || err == TG_LABEL_EXISTS) {
+        int decode_err = msg_txn_begin_reply_decode(reply->head, &run->plan);
+        err = decode_err != 0 ? decode_err : err;
+    }
+    if (err == 0) {
+        accept_plan(load);
+    } else if (err == TG_LABEL_EXISTS) {
+        load->result.existing = run->plan.state;
+        tg_fail(&run->msg, err,
+                "[LABEL_ALREADY_EXISTS]" FROM_LEADER
+                "Label [%s] has already been used, relate to txn [%" PRIu64 "], status [%s].",
+                run->options->label, run->plan.txn, txn_state_name(run->plan.state));
+        finish(load, LOAD_LABEL_EXISTS, run->msg.text);
+    } else {
+        set_leader_error(load, err, reply->message);
+        if (reply->err == 0 || tg_err_retry_at_leader(err)) /* a transaction may exist */
+            start_abort(load);
+        else
+            finish(load, LOAD_FAIL, run->msg.text);
+    }
+}
+
+static void send_begin(struct load *load)
+{
+    const struct load_options *options = load->request.options;
+    struct msg_txn_begin message = {.node = load->run.node,
+                                    .epoch = load->run.epoch,
+                                    .request_id = load->run.live.id,
+                                    .join = options->join,
+                                    .two_phase = options->two_phase_commit,
+                                    .timeout_ms = options->timeout_ms};
+    struct buf head = BUF_INIT;
+
+    copy_text(message.db, sizeof message.db, load->request.db);
+    copy_text(message.table, sizeof message.table, load->request.table);
+    copy_text(message.label, sizeof message.label, options->label);
+    copy_text(message.user, sizeof message.user, load->request.user);
+    msg_txn_begin_encode(&message, &head);
+    call_leader(load, MSG_TXN_BEGIN, &head, on_begin_reply);
+}
+
+/* ---- PREFETCHING and WRITING: turn the input into sealed rowsets ---- */
+
+static void prefetch(struct load *load)
+{
+    load->request.prefetch(load->request.data);
+    if (load->state == PREFETCHING) /* the callback may have ended the wait */
+        start_timer(load, PREFETCH_MS);
+}
+
+static void run_worker(void *data)
+{
+    struct load *load = data;
+    uint64_t start = now_ms(load);
+
+    load->worker_err = load_body_run(&load->run);
+    load->result.write_ms = now_ms(load) - start - load->result.read_ms;
+    loop_post(load->run.context->loop, &load->post);
+}
+
+static void on_worker_done(struct loop_call *post)
+{
+    struct load *load = post->data;
+
+    if (load->worker_err != 0) {
+        start_abort(load);
+        return;
+    }
+    load->written_ms = now_ms(load);
+    enter(load, REPORTING);
+}
+
+static void start_worker(struct load *load)
+{
+    load->job = (struct thread_pool_job){.run = run_worker, .data = load};
+    load->post = (struct loop_call){.run = on_worker_done, .data = load};
+    int err = thread_pool_submit(load->run.context->workers, &load->job);
+    if (err != 0) {
+        tg_fail(&load->run.msg, err, "[INTERNAL_ERROR]could not start a load worker: %s",
+                tg_err_sentence(err));
+        start_abort(load);
+    }
+}
+
+/* ---- REPORTING and PUBLISHING: report the rowsets, which also commits or precommits ---- */
+
+static void on_report_reply(void *data, const struct rpc_reply *reply)
+{
+    struct load *load = data;
+    struct msg_txn_reply txn = {0};
+    int err = decode_txn_reply(reply, &txn);
+    uint64_t publish_wait_ms = load->run.context->publish_wait_ms;
+
+    load->report_may_have_applied |= tg_err_may_have_applied(err);
+    if (retry(load, reply->err))
+        return;
+    if (err != 0) {
+        set_leader_error(load, err, reply->message);
+        start_abort(load);
+    } else if (awaits_publish(load, txn.state) && publish_wait_ms > 0) {
+        load->state_deadline_ms = now_ms(load) + time_left(load, publish_wait_ms);
+        enter(load, PUBLISHING);
+    } else if (is_success(load, txn.state)) {
+        succeed(load, txn.state);
+    } else {
+        tg_fail(&load->run.msg, TG_TXN_STATE,
+                "[ANALYSIS_ERROR]" FROM_LEADER "transaction [%" PRIu64 "] is %s", load->result.txn,
+                txn_state_name(txn.state));
+        start_abort(load);
+    }
+}
+
+/* The transaction has committed, so no error can fail the load any more. */
+static void on_publish_reply(void *data, const struct rpc_reply *reply)
+{
+    struct load *load = data;
+    struct msg_txn_reply txn = {0};
+    int err = decode_txn_reply(reply, &txn);
+
+    if (err == 0 && txn.state == TXN_VISIBLE)
+        succeed(load, TXN_VISIBLE);
+    else if (err != TG_CANCELED && time_left(load, 1) > 0)
+        start_timer(load, RETRY_MS);
+    else
+        succeed(load, TXN_COMMITTED);
+}
+
+/* Repeating the report returns the transaction's current state, so it also polls for visibility. */
+static void send_report(struct load *load)
+{
+    struct msg_load_done *report = &load->run.report;
+    struct buf head = BUF_INIT;
+
+    if (report->finish == LOAD_FINISH_COMMIT && load->run.context->publish_wait_ms > 0)
+        report->wait_visible_ms = time_left(load, VISIBLE_WAIT_MS);
+    msg_load_done_encode(report, &head);
+    call_leader(load, MSG_LOAD_DONE, &head,
+                load->state == REPORTING ? on_report_reply : on_publish_reply);
+}
+
+/* ---- DONE ---- */
+
+const char *load_status_name(enum load_status status)
+{
+    static const char *const names[] = {[LOAD_SUCCESS] = "success",
+                                        [LOAD_PUBLISH_TIMEOUT] = "publish_timeout",
+                                        [LOAD_LABEL_EXISTS] = "label_exists",
+                                        [LOAD_FAIL] = "fail",
+                                        [LOAD_UNKNOWN] = "unknown"};
+
+    return names[status];
+}
+
+static void complete(struct load *load)
+{
+    struct load_context *context = load->run.context;
+    const struct load_request *request = &load->request;
+    struct load_result *r = &load->result;
+
+    if (load->run.live.id != 0)
+        live_requests_end(context->live, &load->run.live);
+    r->load_ms = now_ms(load) - load->started_ms;
+    log_info("load",
+             "end status=%s txn=%" PRIu64 " label=%s table=%s.%s rows=%" PRIu64 " filtered=%" PRIu64
+             " bytes=%" PRIu64 " ms=%" PRIu64 " message=%s",
+             load_status_name(r->status), r->txn, request->options->label, request->db,
+             request->table, r->loaded_rows, r->filtered_rows, r->bytes, r->load_ms,
+             log_quote(r->message));
+    request->done(request->data, r);
+
+    if (load->timer != NULL)
+        loop_timer_close(load->timer);
+    msg_load_done_close(&load->run.report);
+    msg_txn_begin_reply_close(&load->run.plan);
+    free(load);
+    pthread_mutex_lock(&context->lock);
+    if (atomic_fetch_sub(&context->active, 1) == 1)
+        pthread_cond_signal(&context->idle);
+    pthread_mutex_unlock(&context->lock);
+}
+
+/* ---- Transitions ---- */
+
+static const struct {
+    void (*action)(struct load *load);
+    unsigned successors; /* bit set of states */
+} states[] = {
+    [BEGINNING] = {send_begin,
+                   1 << BEGINNING | 1 << PREFETCHING | 1 << WRITING | 1 << ABORTING | 1 << DONE},
+    [PREFETCHING] = {prefetch, 1 << WRITING},
+    [WRITING] = {start_worker, 1 << REPORTING | 1 << ABORTING},
+    [REPORTING] = {send_report, 1 << REPORTING | 1 << PUBLISHING | 1 << ABORTING | 1 << DONE},
+    [PUBLISHING] = {send_report, 1 << PUBLISHING | 1 << DONE},
+    [ABORTING] = {send_abort, 1 << ABORTING | 1 << DONE},
+    [DONE] = {complete, 0},
+};
+
+static void enter(struct load *load, enum load_phase state)
+{
+    TG_CHECK(loop_is_here(load->run.context->loop));
+    TG_CHECK(states[load->state].successors & 1u << state);
+    if (load->timer != NULL)
+        loop_timer_stop(load->timer);
+    load->state = state;
+    states[state].action(load);
+}
+
+static void on_stop(struct live_request *live)
+{
+    const struct load_request *request = live->data;
+
+    if (request->interrupt != NULL)
+        request->interrupt(request->data);
+}
+
+static int admit(struct load *load)
+{
+    struct load_run *run = &load->run;
+    struct load_context *context = run->context;
+    const struct load_request *request = &load->request;
+    bool may_be_large = request->size_hint == 0 || request->size_hint > LOAD_MEMORY_ALWAYS / 8;
+
+    if (run->node == 0)
+        return tg_fail(&run->msg, TG_BUSY, "[INTERNAL_ERROR]node has not joined the cluster yet");
+    int err = atomic_load(&context->active) > context->loads_max
+                  ? TG_LIMIT
+                  : live_requests_begin(context->live, &run->live);
+    if (err == TG_CLOSED)
+        return tg_fail(&run->msg, err, "[INTERNAL_ERROR]node is shutting down");
+    if (err != 0)
+        return tg_fail(&run->msg, err,
+                       "[INTERNAL_ERROR]too many loads are running on this node; retry later or "
+                       "raise loads_max");
+    if (may_be_large && !load_memory_has_room(&context->memory))
+        return load_run_no_memory(run, LOAD_MEMORY_ALWAYS);
+    if (strlen(request->db) >= NAME_BYTES || strlen(request->table) >= NAME_BYTES) {
+        tg_fail(&run->msg, TG_NOT_FOUND, "table not found, tableName=%.100s", request->table);
+        return set_leader_error(load, TG_NOT_FOUND, run->msg.text);
+    }
+    return 0;
+}
+
+static void on_rejected(struct loop_call *post)
+{
+    struct load *load = post->data;
+
+    finish(load, LOAD_FAIL, load->run.msg.text);
+}
+
+struct load *load_start(struct load_context *context, const struct load_request *request)
+{
+    struct load *load = tg_must_calloc(1, sizeof *load);
+
+    load->request = *request;
+    load->started_ms = clock_monotonic_ms(context->clock);
+    load->state_deadline_ms = load->started_ms + request->options->timeout_ms;
+    load->run = (struct load_run){.context = context,
+                                  .request = &load->request,
+                                  .options = request->options,
+                                  .source = request->source,
+                                  .result = &load->result,
+                                  .live = {.on_stop = on_stop, .data = &load->request},
+                                  .deadline_ms = load->state_deadline_ms};
+    load->run.node = atomic_load(&context->identity->node);
+    load->run.epoch = atomic_load(&context->identity->epoch);
+    msg_txn_begin_reply_init(&load->run.plan);
+    atomic_fetch_add(&context->active, 1);
+    if (admit(load) == 0) {
+        enter(load, BEGINNING);
+    } else {
+        load->post = (struct loop_call){.run = on_rejected, .data = load};
+        loop_post(context->loop, &load->post);
+    }
+    return load;
+}
+
+void load_input_ready(struct load *load)
+{
+    if (load->state == PREFETCHING)
+        enter(load, WRITING);
+}
+
+void load_cancel(struct load *load)
+{
+    atomic_store(&load->run.canceled, true);
+    load_input_ready(load);
+}
+
+int load_context_open(struct load_context *context)
+{
+    /* One thread per load, so that a slow sender delays no other load. The queue covers the moment
+     * between a worker's last post and its return to the pool. */
+    struct thread_pool_options options = {.threads_max = context->loads_max,
+                                          .queue_max = context->loads_max,
+                                          .stack_bytes = WORKER_STACK_BYTES};
+    int err = thread_pool_open(&options, &context->workers);
+
+    if (err == 0) {
+        pthread_mutex_init(&context->lock, NULL);
+        pthread_cond_init(&context->idle, NULL);
+    }
+    return err;
+}
+
+void load_context_close(struct load_context *context)
+{
+    if (context->workers == NULL)
+        return;
+    live_requests_stop_all(context->live);
+    pthread_mutex_lock(&context->lock);
+    while (atomic_load(&context->active) > 0)
+        pthread_cond_wait(&context->idle, &context->lock);
+    pthread_mutex_unlock(&context->lock);
+    thread_pool_close(context->workers);
+    pthread_cond_destroy(&context->idle);
+    pthread_mutex_destroy(&context->lock);
+}

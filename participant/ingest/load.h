@@ -1,0 +1,124 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Loads one stream of rows into one table. Independent of where the input comes from.
+ *
+ * A load is a state machine on the event loop. Only WRITING runs on a worker thread.
+ *
+ *   BEGINNING -> [PREFETCHING] -> WRITING -> REPORTING -> [PUBLISHING] -> DONE
+ *       |                            |           |                         ^
+ *       +----------------------------+-----------+------> ABORTING --------+
+ *
+ * Once its transaction has begun, a load fails only if the leader confirms the abort. Otherwise its
+ * status is LOAD_UNKNOWN (rule 11 in docs/transactions.md). */
+#ifndef TG_PARTICIPANT_INGEST_LOAD_H
+#define TG_PARTICIPANT_INGEST_LOAD_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/base/clock.h"
+#include "common/model/txn.h"
+#include "participant/format/error_log.h"
+#include "participant/format/load_options.h"
+#include "participant/format/load_source.h"
+#include "participant/ingest/load_calls.h"
+#include "participant/ingest/load_memory.h"
+#include "participant/link/live_requests.h"
+#include "participant/link/node_identity.h"
+
+/* Doris's message for an oversized body. Arguments: size and limit in bytes. */
+#define LOAD_TOO_LARGE                                                                         \
+    "[E-217]body size %llu exceed BE's conf `streaming_load_max_mb` %llu. increase it if you " \
+    "are sure this load is reasonable"
+
+/* Shared by all loads on a node. The pointers are borrowed. */
+struct load_context {
+    struct loop *loop;
+    const struct load_calls *calls;
+    struct clock *clock;
+    struct live_requests *live;
+    const struct node_identity *identity;
+    struct error_logs *errors;   /* may be NULL */
+    unsigned loads_max;          /* concurrent loads */
+    uint64_t memory_bytes;       /* memtable limit of one load */
+    uint64_t memory_total_bytes; /* memtable limit, divided evenly among active loads */
+    struct load_memory memory;   /* hard limit on memtables and buffers together */
+    uint64_t body_bytes_max;
+    uint64_t publish_wait_ms; /* how long a committed load waits to become visible */
+    size_t chunk_bytes;       /* parser buffer size; 0 for the format's default */
+
+    /* Set by load_context_open(). */
+    struct thread_pool *workers;
+    atomic_uint active;
+    pthread_mutex_t lock;
+    pthread_cond_t idle; /* signaled when active drops to 0 */
+};
+
+enum load_status {
+    LOAD_SUCCESS,
+    LOAD_PUBLISH_TIMEOUT, /* committed but not yet visible */
+    LOAD_LABEL_EXISTS,
+    LOAD_FAIL,
+    LOAD_UNKNOWN /* may have committed; must not be reported as a failure */
+};
+
+struct load_result {
+    enum load_status status;
+    txn_id txn;              /* 0 if none began */
+    char label[LABEL_BYTES]; /* of the transaction */
+    enum txn_state existing; /* LOAD_LABEL_EXISTS: state of the label's transaction */
+    char message[TG_ERRMSG_MAX];
+    char first_error[256];
+    char error_file[ERROR_LOG_NAME_BYTES]; /* "" if there is no error log */
+    uint64_t total_rows;
+    uint64_t loaded_rows;
+    uint64_t filtered_rows;
+    uint64_t bytes; /* received, before decompression */
+    uint64_t load_ms;
+    uint64_t begin_ms;
+    uint64_t read_ms;   /* waiting for input */
+    uint64_t write_ms;  /* parsing, encoding and replicating */
+    uint64_t commit_ms; /* committing and publishing; 0 with two-phase commit */
+};
+
+/* Everything that a request points to must stay valid until done is called. */
+struct load_request {
+    const char *db;
+    const char *table;
+    const char *user;
+    const struct load_options *options;
+    struct load_source *source; /* read by the worker */
+    uint64_t size_hint;         /* input bytes, or 0 if unknown */
+
+    /* Optional; called on the loop after begin. Asks the caller to buffer the input and then call
+     * load_input_ready(), which saves a small load the cost of a worker blocking for it. */
+    void (*prefetch)(void *data);
+    /* Optional; called on any thread. Must make source->read fail instead of block. */
+    void (*interrupt)(void *data);
+    /* Called once on the loop, never from within a function below, and after everything that the
+     * source posted to the loop. The load and the result are freed when it returns. */
+    void (*done)(void *data, const struct load_result *result);
+    void *data;
+};
+
+struct load;
+
+/* Completes a context whose settings the caller has filled in. Returns 0 or TG_NOMEM. */
+int load_context_open(struct load_context *context);
+/* Stops all loads and waits for them. Call from another thread while the loop runs, and shut down
+ * the leader client first, or loads may keep retrying until their deadlines. */
+void load_context_close(struct load_context *context);
+
+/* Starts a load and copies *request. All errors are reported through done. Loop only. */
+struct load *load_start(struct load_context *context, const struct load_request *request);
+/* Ends the prefetch wait, if any, because the input is complete or has failed. Loop only. */
+void load_input_ready(struct load *load);
+/* Aborts the load unless its rows are already written. The caller must also unblock the source.
+ * done is still called. Loop only. */
+void load_cancel(struct load *load);
+
+/* "success", "fail", ..., for logs and metrics. */
+const char *load_status_name(enum load_status status);
+
+#endif
