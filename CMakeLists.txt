@@ -30,7 +30,8 @@ tidegate_module(common/proto USES common/model)
 tidegate_module(common/net   USES common/base FOREIGN dep_uv dep_crypto dep_sodium)
 tidegate_module(common/http  USES common/net FOREIGN dep_uv dep_llhttp)
 tidegate_module(common/rpc   USES common/net common/codec FOREIGN dep_uv)
-set(COMMON common/proto common/http common/rpc)
+tidegate_module(common/leader USES common/proto common/rpc)
+set(COMMON common/leader common/proto common/http common/rpc)
 
 # ---- coordinator -------------------------------------------------------------------------------
 tidegate_module(coordinator/sql        USES common/model)

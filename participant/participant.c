@@ -38,7 +38,7 @@ struct participant {
     struct tablet_set *tablets;
     struct node_identity identity;
     struct live_requests *requests;
-    struct coordinator_client *coordinators;
+    struct leader_client *coordinators;
     struct known_coordinators known; /* membership's hooks never run at the same time */
     struct peer_clients *peers;
     struct membership *membership;
@@ -197,8 +197,8 @@ static int open_store(struct participant *p, struct tg_errmsg *msg)
 
 static int open_links(struct participant *p, struct tg_errmsg *msg)
 {
-    int err = coordinator_client_open(p->loop, p->options->coordinators, p->options->cluster_secret,
-                                      &p->coordinators, msg);
+    int err = leader_client_open(p->loop, p->options->coordinators, p->options->cluster_secret,
+                                 &p->coordinators, msg);
 
     if (err == 0)
         err = peer_clients_open(p->loop, p->options->cluster_secret, &p->peers, msg);
@@ -377,7 +377,7 @@ static int open_membership(struct participant *p, struct tg_errmsg *msg)
     if (err != 0)
         return tg_fail(msg, err, "the node's identity cannot be read");
     known_coordinators_load(&p->known, p->options->data_dir);
-    coordinator_client_learn(p->coordinators, p->known.list, p->known.count);
+    leader_client_learn(p->coordinators, p->known.list, p->known.count);
     if (snprintf(options.http, sizeof options.http, "%s:%u", host, http_server_port(p->http)) >=
             (int)sizeof options.http ||
         snprintf(options.rpc, sizeof options.rpc, "%s:%u", host, rpc_server_port(p->rpc)) >=
@@ -410,7 +410,7 @@ static void rpc_closed(void *data)
 
     p->rpc = NULL;
     membership_close(p->membership, left_cluster, p);
-    coordinator_client_close(p->coordinators); /* ends what membership waits for */
+    leader_client_close(p->coordinators); /* ends what membership waits for */
     p->coordinators = NULL;
 }
 
@@ -445,7 +445,7 @@ static void http_closed(void *data)
     p->handlers.cloner = NULL;
     p->handlers.source = NULL;
     p->handlers.gc = NULL;
-    coordinator_client_end(p->coordinators); /* what threads wait for, for hours if nobody leads */
+    leader_client_shutdown(p->coordinators); /* what threads wait for, for hours if nobody leads */
     p->closing = (struct loop_work){.work = close_workers, .done = workers_closed, .data = p};
     loop_work_start(p->loop, &p->closing);
 }
@@ -472,7 +472,7 @@ static void close_rest(struct participant *p)
 {
     peer_clients_close(p->peers);
     if (p->coordinators != NULL)
-        coordinator_client_close(p->coordinators);
+        leader_client_close(p->coordinators);
     store_close(p->store);
     loop_close(p->loop);
     live_requests_close(p->requests);

@@ -9,7 +9,7 @@
 
 #include "common/base/random.h"
 #include "common/http/http_server.h"
-#include "coordinator/api/leader_call.h"
+#include "coordinator/api/leader_link.h"
 
 struct api_options {
     const char *root_password;

@@ -109,13 +109,12 @@ static void on_own_status(void *data, int err, const char *sentence, struct slic
     word->answered = err == 0 && msg_status_reply_decode(head, &word->status) == 0;
 }
 
-static void on_cluster(void *data, int err, const char *sentence, struct slice head)
+static void on_cluster(void *data, const struct rpc_reply *response)
 {
     struct gather *gather = data;
     struct msg_query_reply reply = {0};
 
-    (void)sentence;
-    if (err == 0 && msg_query_reply_decode(head, &reply) == 0)
+    if (response->err == 0 && msg_query_reply_decode(response->head, &reply) == 0)
         buf_append(&gather->cluster, reply.data.data, reply.data.len);
     msg_query_reply_close(&reply);
     one_came(gather);
@@ -162,5 +161,6 @@ void api_cluster(struct api_request *request)
     api_request_hold(request);
     ask_peers(gather, link);
     msg_query_encode(&message, &head);
-    leader_call_start(link, MSG_QUERY, &head, CLUSTER_LEADER_MS, on_cluster, gather);
+    leader_client_call(link->client, MSG_QUERY, &head, CLUSTER_LEADER_MS, CLUSTER_LEADER_MS,
+                       on_cluster, gather);
 }

@@ -47,12 +47,12 @@ struct api_request *api_request_open(struct api *api, struct http_exchange *exch
 
 /* ---- asking the leader ---- */
 
-static void call_ended(void *data, int err, const char *sentence, struct slice head)
+static void call_ended(void *data, const struct rpc_reply *response)
 {
     struct api_request *request = data;
 
     if (request->exchange != NULL)
-        request->called(request, err, sentence, head);
+        request->called(request, response->err, response->message, response->head);
     api_request_release(request);
 }
 
@@ -63,7 +63,8 @@ void api_request_call(struct api_request *request, uint16_t type, struct buf *he
 {
     request->called = called;
     api_request_hold(request);
-    leader_call_start(request->api->link, type, head, timeout_ms, call_ended, request);
+    leader_client_call(request->api->link->client, type, head, timeout_ms, timeout_ms, call_ended,
+                       request);
 }
 
 static void query_answered(struct api_request *request, int err, const char *sentence,
@@ -241,17 +242,11 @@ void api_answer_verdict(struct api_request *request, int err, const char *senten
 
     if (sentence[0] == '\0')
         sentence = tg_err_sentence(err);
-    switch (err) {
-    case TG_UNREACHABLE:
-    case TG_UNKNOWN_OUTCOME:
-    case TG_CANCELED:
-    case TG_BUSY:
+    if (tg_err_retry_at_leader(err)) {
         answer_error(request, 503, 500, sentence);
-        return;
-    default:
+    } else {
         tg_fail(&text, err, "errCode = 2, detailMessage = %s", sentence);
         answer_error(request, 200, 1, text.text);
-        return;
     }
 }
 

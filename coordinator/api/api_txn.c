@@ -21,11 +21,11 @@ static void decided(struct api_request *request, int err, const char *sentence, 
 {
     struct msg_txn_2pc_reply reply;
 
-    if (err == 0)
-        err = msg_txn_2pc_reply_decode(head, &reply);
+    if (err == 0 && msg_txn_2pc_reply_decode(head, &reply) != 0)
+        err = TG_UNKNOWN_OUTCOME;
     if (err == 0) {
         answer(request, 200, &reply);
-    } else if (err == TG_UNKNOWN_OUTCOME || err == TG_CANCELED) {
+    } else if (tg_err_may_have_applied(err)) {
         http_exchange_abort(request->exchange);
     } else {
         txn_2pc_refuse(&reply, "INTERNAL_ERROR",

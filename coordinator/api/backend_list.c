@@ -92,16 +92,15 @@ static int take_answer(struct backend_list *list, struct slice head)
     return err;
 }
 
-static void told(void *data, int err, const char *sentence, struct slice head)
+static void told(void *data, const struct rpc_reply *response)
 {
     struct backend_list *list = data;
     struct backend_wait *waiting = list->waiting;
 
-    (void)sentence;
     list->asking = false;
     list->waiting = NULL;
     list->waiting_count = 0;
-    if (err == 0 && take_answer(list, head) == 0) {
+    if (response->err == 0 && take_answer(list, response->head) == 0) {
         list->known = true;
         list->told_ms = loop_now_ms(list->link->loop);
     } else if (!list->known) {
@@ -122,7 +121,8 @@ static void ask(struct backend_list *list)
 
     list->asking = true;
     msg_query_encode(&message, &head);
-    leader_call_start(list->link, MSG_QUERY, &head, BACKEND_LIST_ASK_MS, told, list);
+    leader_client_call(list->link->client, MSG_QUERY, &head, BACKEND_LIST_ASK_MS,
+                       BACKEND_LIST_ASK_MS, told, list);
 }
 
 void backend_list_choose(struct backend_list *list, struct backend_wait *wait)

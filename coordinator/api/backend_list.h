@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 #include "common/model/ids.h"
-#include "coordinator/api/leader_call.h"
+#include "coordinator/api/leader_link.h"
 
 enum {
     BACKEND_LIST_KEEP_MS = 1000, /* an answer of the leader is good for so long */

@@ -150,8 +150,8 @@ static void get_timeline(void *ctx, struct http_exchange *exchange,
     TG_CHECK_MEMORY(call != NULL);
     call->exchange = exchange;
     http_exchange_on_close(exchange, timeline_closed, call);
-    coordinator_client_call(api->coordinators, MSG_QUERY, &head, TIMELINE_TIMEOUT_MS, 0,
-                            on_timeline, call);
+    leader_client_call(api->coordinators, MSG_QUERY, &head, TIMELINE_TIMEOUT_MS, 0, on_timeline,
+                       call);
 }
 
 /* ---- the rest ---- */

@@ -6,14 +6,14 @@
 #include <stdbool.h>
 
 #include "common/http/http_server.h"
+#include "common/leader/leader_client.h"
 #include "participant/api/api_load.h"
 #include "participant/api/api_read.h"
 #include "participant/api/api_rowsets.h"
-#include "participant/link/coordinator_client.h"
 #include "participant/tablet/tablet_set.h"
 
 struct api {
-    struct coordinator_client *coordinators;
+    struct leader_client *coordinators;
     struct api_load *load;
     struct api_read *read;
     struct tablet_set *tablets;

@@ -428,9 +428,9 @@ void api_load_2pc(struct api_load *api, struct http_exchange *exchange,
     msg_txn_2pc_encode(&pending->message, &head);
     pending->exchange = exchange;
     http_exchange_on_close(exchange, on_2pc_close, pending);
-    coordinator_client_call(api->options.coordinators, MSG_TXN_2PC, &head, TXN_2PC_TIMEOUT_MS,
-                            api->options.commit_visible_wait_ms + TXN_2PC_SLACK_MS, on_2pc_reply,
-                            pending);
+    leader_client_call(api->options.coordinators, MSG_TXN_2PC, &head, TXN_2PC_TIMEOUT_MS,
+                       api->options.commit_visible_wait_ms + TXN_2PC_SLACK_MS, on_2pc_reply,
+                       pending);
 }
 
 /* ---- Lifecycle and error logs ---- */

@@ -13,8 +13,8 @@
 #include "common/base/clock.h"
 #include "common/base/random.h"
 #include "common/http/http_router.h"
+#include "common/leader/leader_client.h"
 #include "common/net/loop.h"
-#include "participant/link/coordinator_client.h"
 #include "participant/link/live_requests.h"
 #include "participant/link/node_identity.h"
 #include "participant/link/peer_client.h"
@@ -28,7 +28,7 @@ struct api_load_options {
     struct loop *loop;
     struct clock *clock;
     struct random_source *random;
-    struct coordinator_client *coordinators;
+    struct leader_client *coordinators;
     struct peer_clients *peers;
     struct store *store;
     struct live_requests *requests;

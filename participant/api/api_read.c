@@ -21,7 +21,7 @@ struct api_read {
     atomic_uint references; /* the owner, each job */
     atomic_bool closing;
     struct loop *loop;
-    struct coordinator_client *coordinators;
+    struct leader_client *coordinators;
     struct table_reader_context context;
     struct read_queue queue;
     pthread_mutex_t lock;
@@ -210,7 +210,7 @@ static bool parks(void *data, bool parked)
 
 /* ---- on the loop ---- */
 
-int api_read_open(struct loop *loop, struct coordinator_client *coordinators,
+int api_read_open(struct loop *loop, struct leader_client *coordinators,
                   const struct table_reader_context *context, unsigned threads,
                   struct api_read **api)
 {
@@ -341,8 +341,8 @@ static void on_point(void *data, const struct rpc_reply *reply)
 
 static void ask_leader(struct read_job *job, struct buf *head)
 {
-    coordinator_client_call(job->api->coordinators, MSG_READ_POINT, head, READ_POINT_TIMEOUT_MS, 0,
-                            on_point, job);
+    leader_client_call(job->api->coordinators, MSG_READ_POINT, head, READ_POINT_TIMEOUT_MS, 0,
+                       on_point, job);
 }
 
 static void encode_point(const struct read_job *job, struct msg_read_point *message,
@@ -350,22 +350,6 @@ static void encode_point(const struct read_job *job, struct msg_read_point *mess
 {
     read_request_point(&job->request, message);
     msg_read_point_encode(message, head);
-}
-
-/* Nobody could answer without a leader: then it is a question for one. */
-static void on_anybodys_point(void *data, const struct rpc_reply *reply)
-{
-    struct read_job *job = data;
-    struct msg_read_point message;
-    struct buf head = BUF_INIT;
-
-    if (reply->err != TG_NOT_LEADER && reply->err != TG_UNREACHABLE && reply->err != TG_CLOSED &&
-        reply->err != TG_TIMEOUT && reply->err != TG_BUSY && reply->err != TG_UNKNOWN_OUTCOME) {
-        on_point(data, reply);
-        return;
-    }
-    encode_point(job, &message, &head);
-    ask_leader(job, &head);
 }
 
 /* What asks for no more than a coordinator may have applied already is asked of all of them, so that
@@ -378,8 +362,8 @@ static void ask_point(struct read_job *job)
     job->asking = true;
     encode_point(job, &message, &head);
     if (message.local || message.bound.at != READ_LATEST)
-        coordinator_client_ask_any(job->api->coordinators, MSG_READ_POINT, &head, on_anybodys_point,
-                                   job);
+        leader_client_call_any(job->api->coordinators, MSG_READ_POINT, &head, READ_POINT_TIMEOUT_MS,
+                               on_point, job);
     else
         ask_leader(job, &head);
 }

@@ -8,8 +8,8 @@
 #define TG_PARTICIPANT_API_API_READ_H
 
 #include "common/http/http_router.h"
+#include "common/leader/leader_client.h"
 #include "common/net/loop.h"
-#include "participant/link/coordinator_client.h"
 #include "participant/read/table_reader.h"
 
 enum {
@@ -22,7 +22,7 @@ struct api_read;
 
 /* threads: reads that run at once, without READ_QUICK_THREADS and without those, up to as many
  * again, that wait for their clients. */
-int api_read_open(struct loop *loop, struct coordinator_client *coordinators,
+int api_read_open(struct loop *loop, struct leader_client *coordinators,
                   const struct table_reader_context *context, unsigned threads,
                   struct api_read **api);
 /* After the HTTP server closed, on any thread (the loop goes on where it is another one): waits for

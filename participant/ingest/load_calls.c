@@ -2,14 +2,14 @@
 /* The calls of a load in a real participant. */
 #include "participant/ingest/load_calls.h"
 
-#include "participant/link/coordinator_client.h"
+#include "common/leader/leader_client.h"
 #include "participant/store/rowset_store.h"
 
 static void call_leader(void *ctx, uint16_t type, struct buf *head, uint64_t timeout_ms,
                         rpc_done *done, void *data)
 {
     struct load_world *world = ctx;
-    coordinator_client_call(world->coordinators, type, head, timeout_ms, timeout_ms, done, data);
+    leader_client_call(world->coordinators, type, head, timeout_ms, timeout_ms, done, data);
 }
 
 static void call_store(void *ctx, const struct msg_replicate *message, struct slice payload,

@@ -12,7 +12,7 @@
 
 struct load_calls {
     void *ctx;
-    /* See coordinator_client_call(). Called on the loop; must not call done before returning. */
+    /* See leader_client_call(). Called on the loop; must not call done before returning. */
     void (*leader)(void *ctx, uint16_t type, struct buf *head, uint64_t timeout_ms, rpc_done *done,
                    void *data);
     /* As rowset_store_replicate: the own replica. */
@@ -22,12 +22,12 @@ struct load_calls {
     void (*peer)(void *ctx, struct peer_call *call);
 };
 
-struct coordinator_client;
+struct leader_client;
 struct store;
 
 /* What the calls of a real participant go to. */
 struct load_world {
-    struct coordinator_client *coordinators;
+    struct leader_client *coordinators;
     struct peer_clients *peers;
     struct store *store;
 };

@@ -20,7 +20,7 @@ enum {
 
 struct membership {
     struct loop *loop;
-    struct coordinator_client *coordinators;
+    struct leader_client *coordinators;
     struct membership_options options;
     struct membership_record record;
     struct membership_hooks hooks;
@@ -45,7 +45,7 @@ static void save_then(struct membership *m, void (*then)(struct loop_work *work)
 static void send_registration(struct membership *m);
 static void on_timer(void *data);
 
-int membership_open(struct loop *loop, struct coordinator_client *coordinators,
+int membership_open(struct loop *loop, struct leader_client *coordinators,
                     const struct membership_options *options,
                     const struct membership_record *record, const struct membership_hooks *hooks,
                     struct random_source *random, struct node_identity *identity,
@@ -252,8 +252,8 @@ static void send_registration(struct membership *m)
     memcpy(message.rpc, m->options.rpc, sizeof message.rpc);
     msg_register_encode(&message, &head);
     m->busy = true;
-    coordinator_client_call(m->coordinators, MSG_REGISTER, &head, REGISTER_TIMEOUT_MS, 0,
-                            on_registered, m);
+    leader_client_call(m->coordinators, MSG_REGISTER, &head, REGISTER_TIMEOUT_MS, 0, on_registered,
+                       m);
 }
 
 void membership_start(struct membership *m)
@@ -296,8 +296,7 @@ static void on_heartbeat_answer(void *data, const struct rpc_reply *reply)
     }
     if (err == 0) {
         if (answer.coordinator_count > 0)
-            coordinator_client_learn(m->coordinators, answer.coordinators,
-                                     answer.coordinator_count);
+            leader_client_learn(m->coordinators, answer.coordinators, answer.coordinator_count);
         m->hooks.answered(m->hooks.data, &answer); /* may close */
     } else
         log_warn("membership", "no_heartbeat_answer err=%s reason=%s", tg_err_name(err),
@@ -332,8 +331,8 @@ static void heartbeat_filled(struct loop_work *work)
         return;
     }
     m->busy = true;
-    coordinator_client_call(m->coordinators, MSG_HEARTBEAT, &head, HEARTBEAT_TIMEOUT_MS,
-                            HEARTBEAT_ATTEMPT_MS, on_heartbeat_answer, m);
+    leader_client_call(m->coordinators, MSG_HEARTBEAT, &head, HEARTBEAT_TIMEOUT_MS,
+                       HEARTBEAT_ATTEMPT_MS, on_heartbeat_answer, m);
 }
 
 static void on_timer(void *data)

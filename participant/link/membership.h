@@ -16,9 +16,9 @@
 #define TG_PARTICIPANT_LINK_MEMBERSHIP_H
 
 #include "common/base/random.h"
+#include "common/leader/leader_client.h"
 #include "common/net/loop.h"
 #include "common/proto/msg_member.h"
-#include "participant/link/coordinator_client.h"
 #include "participant/link/node_identity.h"
 
 /* As it is kept on disk. */
@@ -58,7 +58,7 @@ struct membership_options {
 struct membership;
 
 /* record: from disk; an empty node_uuid is made up from random. identity is set on acceptance. */
-int membership_open(struct loop *loop, struct coordinator_client *coordinators,
+int membership_open(struct loop *loop, struct leader_client *coordinators,
                     const struct membership_options *options,
                     const struct membership_record *record, const struct membership_hooks *hooks,
                     struct random_source *random, struct node_identity *identity,

@@ -236,7 +236,7 @@ def test_quorum_loss_and_recovery(cluster):
         {"txn_id": str(open_txn), "txn_operation": "commit"},
         timeout=60,
     ).json()
-    assert response["status"] != "Success" and "no leading coordinator" in response["msg"], response
+    assert response["status"] != "Success" and "coordinator leader" in response["msg"], response
 
     # Recovery from the one survivor requires --accept-loss.
     survivor.kill()

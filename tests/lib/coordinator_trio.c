@@ -31,16 +31,16 @@ static void open_client(void *data)
 
     snprintf(addresses, sizeof addresses, "%s, %s,%s", f->coordinators[0].address,
              f->coordinators[1].address, f->coordinators[2].address);
-    assert_int_equal(coordinator_client_open(f->thread.loop, addresses, FAKE_COORDINATOR_SECRET,
-                                             &f->client, NULL),
-                     0);
+    assert_int_equal(
+        leader_client_open(f->thread.loop, addresses, FAKE_COORDINATOR_SECRET, &f->client, NULL),
+        0);
 }
 
 static void close_client(void *data)
 {
     struct coordinator_trio *f = data;
 
-    coordinator_client_close(f->client);
+    leader_client_close(f->client);
     f->client = NULL;
 }
 

@@ -7,7 +7,7 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 
-#include "participant/link/coordinator_client.h"
+#include "common/leader/leader_client.h"
 #include "tests/lib/fake_coordinator.h"
 
 enum { COORDINATOR_TRIO = 3, COORDINATOR_TRIO_HELD_MAX = 64 };
@@ -15,7 +15,7 @@ enum { COORDINATOR_TRIO = 3, COORDINATOR_TRIO_HELD_MAX = 64 };
 struct coordinator_trio {
     struct loop_thread thread;
     struct fake_coordinator coordinators[COORDINATOR_TRIO];
-    struct coordinator_client *client;
+    struct leader_client *client;
     /* What calls are answered with first, before they are answered well; or kept. */
     int errors[8];
     atomic_uint error_count, errors_given;

@@ -112,8 +112,8 @@ static void open_on_loop(void *data)
     struct http_server_options options = {.host = "127.0.0.1"};
     struct http_server_handlers handlers = {.on_request = on_request, .ctx = api};
 
-    TG_CHECK(coordinator_client_open(api->thread.loop, api->coordinator.address,
-                                     FAKE_COORDINATOR_SECRET, &api->client, NULL) == 0);
+    TG_CHECK(leader_client_open(api->thread.loop, api->coordinator.address, FAKE_COORDINATOR_SECRET,
+                                &api->client, NULL) == 0);
     TG_CHECK(http_server_open(api->thread.loop, &options, &handlers, &api->server, NULL) == 0);
     api->port = http_server_port(api->server);
 }
@@ -177,7 +177,7 @@ static void close_client(void *data)
 {
     struct read_api *api = data;
 
-    coordinator_client_close(api->client);
+    leader_client_close(api->client);
     api->client = NULL;
 }
 

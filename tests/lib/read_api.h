@@ -13,7 +13,7 @@ enum { READ_API_HELD_MAX = 64 };
 struct read_api {
     struct loop_thread thread;
     struct fake_coordinator coordinator;
-    struct coordinator_client *client;
+    struct leader_client *client;
     struct read_node nodes[2];
     struct api_read *api;
     struct http_server *server;

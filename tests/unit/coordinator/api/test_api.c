@@ -328,7 +328,7 @@ static void test_without_a_leader_it_is_503(void **state)
     assert_int_equal(f->reply.status, 503);
     assert_non_null(strstr(
         ask(f, "PUT", "/api/d/_stream_load_2pc", "txn_operation: commit\r\ntxn_id: 1\r\n", NULL),
-        "no leading coordinator"));
+        "coordinator leader"));
     assert_int_equal(f->reply.status, 503);
     assert_non_null(strstr(ask(f, "GET", "/api/bootstrap", "", NULL), "not ready"));
     assert_non_null(strstr(ask(f, "GET", "/api/cluster", "", NULL), "\"cluster\":null"));

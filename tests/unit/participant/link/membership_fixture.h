@@ -25,7 +25,7 @@ static const char CLUSTER[] = "11111111-2222-4333-8444-555555555555";
 struct fixture {
     struct loop_thread thread;
     struct fake_coordinator coordinator;
-    struct coordinator_client *client;
+    struct leader_client *client;
     struct random_seeded random;
     struct node_identity identity;
     struct membership *membership;
@@ -195,8 +195,8 @@ static inline void open_all(void *data)
 
     strcpy(options.http, "127.0.0.1:8040");
     strcpy(options.rpc, "127.0.0.1:8060");
-    assert_int_equal(coordinator_client_open(f->thread.loop, f->coordinator.address,
-                                             FAKE_COORDINATOR_SECRET, &f->client, NULL),
+    assert_int_equal(leader_client_open(f->thread.loop, f->coordinator.address,
+                                        FAKE_COORDINATOR_SECRET, &f->client, NULL),
                      0);
     assert_int_equal(membership_open(f->thread.loop, f->client, &options, &f->record, &hooks,
                                      &f->random.source, &f->identity, &f->membership),
@@ -221,7 +221,7 @@ static inline void close_client(void *data)
 {
     struct fixture *f = data;
 
-    coordinator_client_close(f->client);
+    leader_client_close(f->client);
     f->client = NULL;
 }
 

@@ -26,11 +26,11 @@ static void start_call(void *data)
     struct buf head = BUF_INIT;
 
     buf_append_str(&head, "x");
-    coordinator_client_call(calling->fixture->client, MSG_QUERY, &head, CALL_MS, 0, rpc_answer_done,
-                            &calling->answer);
+    leader_client_call(calling->fixture->client, MSG_QUERY, &head, CALL_MS, 0, rpc_answer_done,
+                       &calling->answer);
 }
 
-static int ask(struct coordinator_trio *f, void (*start)(void *data))
+static int run_call(struct coordinator_trio *f, void (*start)(void *data))
 {
     struct calling calling = {.fixture = f};
 
@@ -47,19 +47,19 @@ static void open_client_of_one(void *data)
 {
     struct coordinator_trio *f = data;
 
-    coordinator_client_close(f->client);
-    assert_int_equal(coordinator_client_open(f->thread.loop, f->coordinators[0].address,
-                                             FAKE_COORDINATOR_SECRET, &f->client, NULL),
+    leader_client_close(f->client);
+    assert_int_equal(leader_client_open(f->thread.loop, f->coordinators[0].address,
+                                        FAKE_COORDINATOR_SECRET, &f->client, NULL),
                      0);
 }
 
-static void test_a_leader_that_only_another_one_names_is_found(void **state)
+static void test_follows_hint_to_unknown_peer(void **state)
 {
     struct coordinator_trio *f = *state;
 
     loop_thread_do(&f->thread, open_client_of_one, f);
     coordinator_trio_follow(f, 2);
-    assert_int_equal(ask(f, start_call), 0);
+    assert_int_equal(run_call(f, start_call), 0);
     assert_int_equal(atomic_load(&f->coordinators[2].calls), 1);
 }
 
@@ -70,11 +70,11 @@ static void learn_two(void *data)
 
     for (int i = 0; i < 2; i++)
         snprintf(addresses[i], ADDRESS_BYTES, "%s", f->coordinators[i + 1].address);
-    assert_true(coordinator_client_learn(f->client, addresses, 2));
-    assert_false(coordinator_client_learn(f->client, addresses, 2)); /* nothing new */
+    assert_true(leader_client_learn(f->client, addresses, 2));
+    assert_false(leader_client_learn(f->client, addresses, 2)); /* nothing new */
 }
 
-static void test_those_that_were_told_of_are_asked_when_the_named_are_gone(void **state)
+static void test_uses_learned_peers(void **state)
 {
     struct coordinator_trio *f = *state;
 
@@ -82,7 +82,7 @@ static void test_those_that_were_told_of_are_asked_when_the_named_are_gone(void 
     loop_thread_do(&f->thread, learn_two, f);
     coordinator_trio_follow(f, 1);
     fake_coordinator_close(&f->coordinators[0]);
-    assert_int_equal(ask(f, start_call), 0);
+    assert_int_equal(run_call(f, start_call), 0);
     fake_coordinator_open(&f->coordinators[0], &f->thread, 1);
 }
 
@@ -94,38 +94,38 @@ static void learn_many(void *data)
     for (unsigned round = 0; round < 5; round++) {
         for (unsigned i = 0; i < COORDINATORS_MAX; i++)
             snprintf(addresses[i], ADDRESS_BYTES, "127.0.0.1:%u", 1 + round * 20 + i);
-        coordinator_client_learn(f->client, addresses, COORDINATORS_MAX);
+        leader_client_learn(f->client, addresses, COORDINATORS_MAX);
     }
     snprintf(addresses[0], ADDRESS_BYTES, "%s", f->coordinators[2].address);
-    coordinator_client_learn(f->client, addresses, 1);
+    leader_client_learn(f->client, addresses, 1);
 }
 
-static void test_however_many_come_and_go_the_newest_are_known(void **state)
+static void test_peer_eviction(void **state)
 {
     struct coordinator_trio *f = *state;
 
     loop_thread_do(&f->thread, open_client_of_one, f);
     loop_thread_do(&f->thread, learn_many, f);
     coordinator_trio_follow(f, 2);
-    assert_int_equal(ask(f, start_call), 0);
+    assert_int_equal(run_call(f, start_call), 0);
 }
 
 /* ---- questions for any of them ---- */
 
-static void start_question(void *data)
+static void start_call_any(void *data)
 {
     struct calling *calling = data;
     struct buf head = BUF_INIT;
 
     buf_append_str(&head, "x");
-    coordinator_client_ask_any(calling->fixture->client, MSG_READ_POINT, &head, rpc_answer_done,
-                               &calling->answer);
+    leader_client_call_any(calling->fixture->client, MSG_READ_POINT, &head, 50, rpc_answer_done,
+                           &calling->answer);
     assert_int_equal(calling->answer.times, 0);
 }
 
-static int question(struct coordinator_trio *f)
+static int call_any(struct coordinator_trio *f)
 {
-    return ask(f, start_question);
+    return run_call(f, start_call_any);
 }
 
 /* Each takes calls. */
@@ -135,7 +135,7 @@ static void all_lead(struct coordinator_trio *f)
         fake_coordinator_follow(&f->coordinators[i], &f->coordinators[i]);
 }
 
-static void answer_with(struct coordinator_trio *f, int first, int second, int third)
+static void respond_with(struct coordinator_trio *f, int first, int second, int third)
 {
     f->errors[0] = first;
     f->errors[1] = second;
@@ -144,30 +144,30 @@ static void answer_with(struct coordinator_trio *f, int first, int second, int t
     f->error_count = COORDINATOR_TRIO;
 }
 
-static void test_one_after_the_other_is_asked_until_one_knows(void **state)
+static void test_call_any_tries_each_peer(void **state)
 {
     struct coordinator_trio *f = *state;
 
     coordinator_trio_follow(f, 1);
-    assert_int_equal(question(f), 0);
-    coordinator_trio_follow(f, -1);
-    assert_int_equal(question(f), TG_NOT_LEADER);
+    assert_int_equal(call_any(f), 0);
     all_lead(f);
-    answer_with(f, TG_NOT_LEADER, TG_NOT_FOUND, 0);
+    respond_with(f, TG_NOT_LEADER, TG_NOT_FOUND, 0);
     f->error_count = 2;
-    assert_int_equal(question(f), 0); /* the third one knows */
-    answer_with(f, TG_UNREACHABLE, TG_NOT_FOUND, TG_NOT_LEADER);
-    assert_int_equal(question(f), TG_NOT_FOUND); /* more than nothing */
+    assert_int_equal(call_any(f), 0); /* the third one knows */
+    respond_with(f, TG_UNREACHABLE, TG_NOT_FOUND, TG_NOT_LEADER);
+    assert_int_equal(call_any(f), TG_NOT_FOUND);
+    coordinator_trio_follow(f, -1);
+    assert_int_equal(call_any(f), TG_UNREACHABLE);
 }
 
-static void test_a_verdict_of_any_is_final(void **state)
+static void test_call_any_final_error(void **state)
 {
     struct coordinator_trio *f = *state;
 
     all_lead(f);
-    answer_with(f, TG_FUTURE, 0, 0);
+    respond_with(f, TG_FUTURE, 0, 0);
     f->error_count = 1;
-    assert_int_equal(question(f), TG_FUTURE);
+    assert_int_equal(call_any(f), TG_FUTURE);
 }
 
 #define TEST(name) \
@@ -176,11 +176,11 @@ static void test_a_verdict_of_any_is_final(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_a_leader_that_only_another_one_names_is_found),
-        TEST(test_those_that_were_told_of_are_asked_when_the_named_are_gone),
-        TEST(test_however_many_come_and_go_the_newest_are_known),
-        TEST(test_one_after_the_other_is_asked_until_one_knows),
-        TEST(test_a_verdict_of_any_is_final),
+        TEST(test_follows_hint_to_unknown_peer),
+        TEST(test_uses_learned_peers),
+        TEST(test_peer_eviction),
+        TEST(test_call_any_tries_each_peer),
+        TEST(test_call_any_final_error),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

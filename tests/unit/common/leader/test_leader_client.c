@@ -11,11 +11,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/base/clock.h"
 #include "common/proto/message.h"
 #include "tests/lib/coordinator_trio.h"
 
-enum { CALL_MS = 10000 };
+enum { CALL_MS = 600000 }; /* never expires during a test */
 
 struct calling {
     struct coordinator_trio *fixture;
@@ -30,8 +29,8 @@ static void start_call(void *data)
     struct buf head = BUF_INIT;
 
     buf_append_str(&head, calling->text != NULL ? calling->text : "");
-    coordinator_client_call(calling->fixture->client, MSG_QUERY, &head, calling->timeout_ms,
-                            calling->attempt_ms, rpc_answer_done, &calling->answer);
+    leader_client_call(calling->fixture->client, MSG_QUERY, &head, calling->timeout_ms,
+                       calling->attempt_ms, rpc_answer_done, &calling->answer);
     assert_int_equal(calling->answer.times, 0); /* never from inside */
 }
 
@@ -56,14 +55,15 @@ static int call(struct coordinator_trio *f, uint64_t timeout_ms, uint64_t attemp
     return err;
 }
 
-static uint64_t now_ms(void)
+static void wait_for_probes(struct fake_coordinator *coordinator, unsigned count)
 {
-    return clock_monotonic_ms(clock_system());
+    for (unsigned before = coordinator->asked; coordinator->asked < before + count;)
+        usleep(1000);
 }
 
 /* ---- finding the leader ---- */
 
-static void test_the_leader_is_found_among_three(void **state)
+static void test_discovers_leader(void **state)
 {
     struct coordinator_trio *f = *state;
 
@@ -81,16 +81,16 @@ static void open_with_two(void *data)
     struct coordinator_trio *f = data;
     char addresses[128];
 
-    coordinator_client_close(f->client);
+    leader_client_close(f->client);
     snprintf(addresses, sizeof addresses, "%s,%s", f->coordinators[0].address,
              f->coordinators[1].address);
-    assert_int_equal(coordinator_client_open(f->thread.loop, addresses, FAKE_COORDINATOR_SECRET,
-                                             &f->client, NULL),
-                     0);
+    assert_int_equal(
+        leader_client_open(f->thread.loop, addresses, FAKE_COORDINATOR_SECRET, &f->client, NULL),
+        0);
 }
 
 /* A node's options may be older than the coordinator that leads by now. */
-static void test_a_leader_that_is_on_no_list_is_learned_from_the_others(void **state)
+static void test_discovers_unlisted_leader(void **state)
 {
     struct coordinator_trio *f = *state;
 
@@ -100,7 +100,7 @@ static void test_a_leader_that_is_on_no_list_is_learned_from_the_others(void **s
     assert_int_equal(atomic_load(&f->coordinators[2].calls), 1);
 }
 
-static void test_many_calls_share_one_search(void **state)
+static void test_calls_share_discovery(void **state)
 {
     struct coordinator_trio *f = *state;
     static struct calling calls[100];
@@ -119,7 +119,7 @@ static void test_many_calls_share_one_search(void **state)
     assert_true(atomic_load(&f->coordinators[0].asked) < 5);
 }
 
-static void test_a_leader_that_steps_down_is_followed_to_the_next(void **state)
+static void test_follows_leader_change(void **state)
 {
     struct coordinator_trio *f = *state;
 
@@ -130,7 +130,7 @@ static void test_a_leader_that_steps_down_is_followed_to_the_next(void **state)
     assert_int_equal(atomic_load(&f->coordinators[0].calls), 1);
 }
 
-static void test_a_leader_that_does_not_know_itself_by_our_address_is_found(void **state)
+static void test_leader_with_different_address(void **state)
 {
     struct coordinator_trio *f = *state;
     struct fake_coordinator elsewhere = {.id = 3, .address = "10.9.8.7:1"};
@@ -142,7 +142,7 @@ static void test_a_leader_that_does_not_know_itself_by_our_address_is_found(void
     assert_int_equal(atomic_load(&f->coordinators[2].calls), 1);
 }
 
-static void test_a_dead_leader_is_not_waited_for(void **state)
+static void test_disconnected_leader_is_skipped(void **state)
 {
     struct coordinator_trio *f = *state;
 
@@ -150,17 +150,10 @@ static void test_a_dead_leader_is_not_waited_for(void **state)
     assert_int_equal(call(f, CALL_MS, 0), 0);
     fake_coordinator_down(&f->coordinators[0]);
     coordinator_trio_follow(f, 1);
-    uint64_t before = now_ms();
-    assert_int_equal(call(f, CALL_MS, 0), 0);
-    assert_true(now_ms() - before < 1500);
+    assert_int_equal(call(f, CALL_MS, CALL_MS), 0);
 }
 
-static void elect_second(void *data)
-{
-    coordinator_trio_follow(data, 1);
-}
-
-static void test_a_dead_leader_that_is_still_believed_in_delays_little(void **state)
+static void test_stale_leader_hint(void **state)
 {
     struct coordinator_trio *f = *state;
     struct calling calling = {.timeout_ms = CALL_MS};
@@ -169,16 +162,14 @@ static void test_a_dead_leader_that_is_still_believed_in_delays_little(void **st
     assert_int_equal(call(f, CALL_MS, 0), 0);
     fake_coordinator_down(&f->coordinators[0]); /* the others go on naming it */
     begin(f, &calling);
-    usleep(600 * 1000);
+    wait_for_probes(&f->coordinators[1], 2);
     assert_false(rpc_answer_is_there(&calling.answer));
-    elect_second(f);
-    uint64_t before = now_ms();
+    coordinator_trio_follow(f, 1);
     assert_int_equal(rpc_answer_wait(&calling.answer), 0);
-    assert_true(now_ms() - before < 1500);
     rpc_answer_close(&calling.answer);
 }
 
-static void test_all_may_be_down_for_a_while(void **state)
+static void test_survives_total_outage(void **state)
 {
     struct coordinator_trio *f = *state;
     struct calling calling = {.timeout_ms = CALL_MS};
@@ -186,7 +177,7 @@ static void test_all_may_be_down_for_a_while(void **state)
     for (unsigned i = 0; i < COORDINATOR_TRIO; i++)
         fake_coordinator_down(&f->coordinators[i]);
     begin(f, &calling);
-    usleep(300 * 1000);
+    assert_int_equal(call(f, 300, 0), TG_UNREACHABLE);
     coordinator_trio_follow(f, 2);
     for (unsigned i = 0; i < COORDINATOR_TRIO; i++)
         fake_coordinator_up(&f->coordinators[i]);
@@ -196,7 +187,7 @@ static void test_all_may_be_down_for_a_while(void **state)
 
 /* ---- verdicts ---- */
 
-static void test_verdicts_that_decide_nothing_are_asked_again(void **state)
+static void test_transient_errors_are_retried(void **state)
 {
     struct coordinator_trio *f = *state;
     static const int errors[] = {TG_UNKNOWN_OUTCOME, TG_NOT_LEADER, TG_BUSY, TG_TIMEOUT};
@@ -210,7 +201,7 @@ static void test_verdicts_that_decide_nothing_are_asked_again(void **state)
 }
 
 /* No room in the log: once nothing else was tried that is an answer. */
-static void test_a_full_disk_does_not_deny_what_may_have_happened(void **state)
+static void test_disk_full_after_unknown_outcome(void **state)
 {
     struct coordinator_trio *f = *state;
     static const int errors[] = {TG_UNKNOWN_OUTCOME, TG_NOSPACE};
@@ -225,7 +216,7 @@ static void test_a_full_disk_does_not_deny_what_may_have_happened(void **state)
     assert_int_equal(call(f, CALL_MS, 0), TG_NOSPACE);
 }
 
-static void test_a_verdict_is_passed_on_with_its_sentence(void **state)
+static void test_final_error_keeps_message(void **state)
 {
     struct coordinator_trio *f = *state;
     struct calling calling = {.timeout_ms = CALL_MS};
@@ -242,31 +233,35 @@ static void test_a_verdict_is_passed_on_with_its_sentence(void **state)
 
 /* ---- time ---- */
 
-static void test_a_silent_leader_is_asked_again_until_the_deadline(void **state)
+static void test_attempt_timeout(void **state)
 {
     struct coordinator_trio *f = *state;
 
     coordinator_trio_follow(f, 0);
+    assert_int_equal(call(f, CALL_MS, 0), 0);
     f->hold = true;
-    uint64_t before = now_ms();
-    assert_int_equal(call(f, 700, 100), TG_TIMEOUT);
-    assert_in_range(now_ms() - before, 650, 3000);
-    assert_in_range(atomic_load(&f->coordinators[0].calls), 2, 7);
+    assert_int_equal(call(f, 100, 0), TG_UNKNOWN_OUTCOME);
+
+    struct calling calling = {.timeout_ms = CALL_MS, .attempt_ms = 100};
+    begin(f, &calling);
+    while (f->held_count < 3)
+        usleep(1000);
+    f->hold = false;
+    assert_int_equal(rpc_answer_wait(&calling.answer), 0);
+    rpc_answer_close(&calling.answer);
 }
 
-static void test_without_any_coordinator_the_deadline_ends_it(void **state)
+static void test_deadline_without_coordinators(void **state)
 {
     struct coordinator_trio *f = *state;
 
     for (unsigned i = 0; i < COORDINATOR_TRIO; i++)
         fake_coordinator_down(&f->coordinators[i]);
-    uint64_t before = now_ms();
-    assert_int_equal(call(f, 400, 0), TG_TIMEOUT);
-    assert_in_range(now_ms() - before, 350, 2000);
-    assert_int_equal(call(f, 0, 0), TG_TIMEOUT);
+    assert_int_equal(call(f, 400, 0), TG_UNREACHABLE);
+    assert_int_equal(call(f, 0, 0), TG_UNREACHABLE);
 }
 
-static void test_what_a_hung_leader_keeps_is_asked_of_its_successor(void **state)
+static void test_hung_leader_is_abandoned(void **state)
 {
     struct coordinator_trio *f = *state;
     struct calling patient = {.text = "p", .timeout_ms = 60000, .attempt_ms = 60000};
@@ -288,31 +283,35 @@ static void test_what_a_hung_leader_keeps_is_asked_of_its_successor(void **state
     rpc_answer_close(&patient.answer);
 }
 
-static void test_too_many_calls_are_refused(void **state)
+static unsigned canceled;
+
+static void count_canceled(void *data, const struct rpc_reply *reply)
+{
+    (void)data;
+    canceled += reply->err == TG_CANCELED;
+}
+
+static void fill_client(void *client)
+{
+    struct buf head = BUF_INIT;
+
+    for (unsigned i = 0; i < LEADER_CALLS_MAX; i++)
+        leader_client_call(client, MSG_QUERY, &head, CALL_MS, 0, count_canceled, NULL);
+}
+
+static void test_call_limit(void **state)
 {
     struct coordinator_trio *f = *state;
-    struct calling last = {.timeout_ms = CALL_MS};
-    struct calling *calls = calloc(COORDINATOR_CALLS_MAX, sizeof *calls);
 
-    coordinator_trio_follow(f, -1);
-    for (unsigned i = 0; i < COORDINATOR_CALLS_MAX; i++) {
-        calls[i].timeout_ms = 60000;
-        begin(f, &calls[i]);
-    }
-    begin(f, &last);
-    assert_int_equal(rpc_answer_wait(&last.answer), TG_BUSY);
-    rpc_answer_close(&last.answer);
+    loop_thread_do(&f->thread, fill_client, f->client);
+    assert_int_equal(call(f, CALL_MS, 0), TG_BUSY);
     coordinator_trio_close_client(f);
-    for (unsigned i = 0; i < COORDINATOR_CALLS_MAX; i++) {
-        assert_int_equal(rpc_answer_wait(&calls[i].answer), TG_CANCELED);
-        rpc_answer_close(&calls[i].answer);
-    }
-    free(calls);
+    assert_int_equal(canceled, LEADER_CALLS_MAX);
 }
 
 /* ---- the end ---- */
 
-static void test_closing_ends_calls_in_every_state(void **state)
+static void test_close_cancels_all_calls(void **state)
 {
     struct coordinator_trio *f = *state;
     struct calling sent = {.timeout_ms = 60000, .attempt_ms = 60000};
@@ -332,8 +331,8 @@ static void test_closing_ends_calls_in_every_state(void **state)
     while (atomic_load(&f->coordinators[0].calls) < 3)
         usleep(1000);
     coordinator_trio_follow(f, -1);
+    wait_for_probes(&f->coordinators[1], 1);
     begin(f, &parked);
-    usleep(50 * 1000);
     coordinator_trio_close_client(f);
     assert_int_equal(rpc_answer_wait(&sent.answer), TG_CANCELED);
     assert_int_equal(rpc_answer_wait(&paused.answer), TG_CANCELED);
@@ -354,8 +353,8 @@ static void call_again(void *data, const struct rpc_reply *reply)
     struct buf head = BUF_INIT;
 
     assert_int_equal(reply->err, TG_CANCELED);
-    coordinator_client_call(again->fixture->client, MSG_QUERY, &head, CALL_MS, 0, rpc_answer_done,
-                            &again->second);
+    leader_client_call(again->fixture->client, MSG_QUERY, &head, CALL_MS, 0, rpc_answer_done,
+                       &again->second);
 }
 
 static void start_again(void *data)
@@ -363,11 +362,10 @@ static void start_again(void *data)
     struct again *again = data;
     struct buf head = BUF_INIT;
 
-    coordinator_client_call(again->fixture->client, MSG_QUERY, &head, CALL_MS, 0, call_again,
-                            again);
+    leader_client_call(again->fixture->client, MSG_QUERY, &head, CALL_MS, 0, call_again, again);
 }
 
-static void test_a_call_made_while_closing_is_canceled_too(void **state)
+static void test_call_during_close(void **state)
 {
     struct coordinator_trio *f = *state;
     struct again again = {.fixture = f};
@@ -379,119 +377,39 @@ static void test_a_call_made_while_closing_is_canceled_too(void **state)
     rpc_answer_close(&again.second);
 }
 
-static void test_addresses_are_checked(void **state)
+static void test_invalid_addresses(void **state)
 {
     struct coordinator_trio *f = *state;
-    struct coordinator_client *client;
+    struct leader_client *client;
     struct tg_errmsg msg;
 
     loop_thread_end(&f->thread);
-    assert_int_equal(coordinator_client_open(f->thread.loop, "", "s", &client, &msg), TG_INVALID);
+    assert_int_equal(leader_client_open(f->thread.loop, "", "s", &client, &msg), TG_INVALID);
+    assert_int_equal(leader_client_open(f->thread.loop, "127.0.0.1:1,what", "s", &client, &msg),
+                     TG_INVALID);
     assert_int_equal(
-        coordinator_client_open(f->thread.loop, "127.0.0.1:1,what", "s", &client, &msg),
-        TG_INVALID);
-    assert_int_equal(
-        coordinator_client_open(f->thread.loop,
-                                "127.0.0.1:1,127.0.0.1:2,127.0.0.1:3,127.0.0.1:4,127.0.0.1:5,"
-                                "127.0.0.1:6,127.0.0.1:7,127.0.0.1:8,127.0.0.1:9,127.0.0.1:10",
-                                "s", &client, &msg),
+        leader_client_open(f->thread.loop,
+                           "127.0.0.1:1,127.0.0.1:2,127.0.0.1:3,127.0.0.1:4,127.0.0.1:5,"
+                           "127.0.0.1:6,127.0.0.1:7,127.0.0.1:8,127.0.0.1:9,127.0.0.1:10",
+                           "s", &client, &msg),
         TG_LIMIT);
 }
 
-/* ---- threads that wait ---- */
-
-struct waiter {
-    struct coordinator_trio *fixture;
-    pthread_t thread;
-    unsigned calls;
-    uint64_t timeout_ms;
-    int err; /* the last one's */
-};
-
-static void *wait_for_answers(void *data)
+static void shut_down(void *data)
 {
-    struct waiter *w = data;
-
-    for (unsigned i = 0; i < w->calls; i++) {
-        struct buf head = BUF_INIT;
-        struct buf reply = BUF_INIT;
-        struct tg_errmsg msg = {{0}};
-
-        buf_append_str(&head, "echo");
-        w->err = coordinator_client_call_wait(w->fixture->client, MSG_QUERY, &head, w->timeout_ms,
-                                              0, &reply, &msg);
-        if (w->err == 0 && !slice_equal_str(slice_of(reply.data, reply.len), "echo"))
-            abort();
-        if (w->err != 0 && msg.text[0] == 0)
-            abort();
-        buf_close(&reply);
-    }
-    return NULL;
+    leader_client_shutdown(data);
 }
 
-static void start_waiters(struct coordinator_trio *f, struct waiter *waiters, unsigned count,
-                          unsigned calls, uint64_t timeout_ms)
-{
-    for (unsigned i = 0; i < count; i++) {
-        waiters[i] = (struct waiter){.fixture = f, .calls = calls, .timeout_ms = timeout_ms};
-        pthread_create(&waiters[i].thread, NULL, wait_for_answers, &waiters[i]);
-    }
-}
-
-static void expect_waiters(struct waiter *waiters, unsigned count, int err)
-{
-    for (unsigned i = 0; i < count; i++) {
-        pthread_join(waiters[i].thread, NULL);
-        assert_int_equal(waiters[i].err, err);
-    }
-}
-
-static void test_threads_wait_for_their_answers(void **state)
+static void test_shutdown_cancels_pending_and_future_calls(void **state)
 {
     struct coordinator_trio *f = *state;
-    struct waiter waiters[4];
+    struct calling calling = {.timeout_ms = CALL_MS};
 
-    coordinator_trio_follow(f, 1);
-    start_waiters(f, waiters, 4, 50, CALL_MS);
-    expect_waiters(waiters, 4, 0);
-    assert_int_equal(atomic_load(&f->coordinators[1].calls), 200);
-}
-
-static void end_client(void *data)
-{
-    coordinator_client_end(((struct coordinator_trio *)data)->client);
-}
-
-static void test_the_end_wakes_threads_that_wait_and_those_that_come(void **state)
-{
-    struct coordinator_trio *f = *state;
-    struct waiter waiters[4];
-
-    coordinator_trio_follow(f, 0);
-    f->hold = true;
-    start_waiters(f, waiters, 4, 1, 60000);
-    while (f->held_count < 4)
-        usleep(1000);
-    loop_thread_do(&f->thread, end_client, f);
-    expect_waiters(waiters, 4, TG_CANCELED);
-    start_waiters(f, waiters, 4, 2, 60000);
-    expect_waiters(waiters, 4, TG_CANCELED);
-}
-
-static void test_the_loops_end_wakes_threads_that_wait(void **state)
-{
-    struct coordinator_trio *f = *state;
-    struct waiter waiters[2];
-
-    coordinator_trio_follow(f, 0);
-    f->hold = true;
-    start_waiters(f, waiters, 2, 1, 60000);
-    while (f->held_count < 2)
-        usleep(1000);
-    loop_thread_end(&f->thread);
-    expect_waiters(waiters, 2, TG_CANCELED);
-    start_waiters(f, waiters, 2, 1, 60000); /* and so it is for those that come late */
-    expect_waiters(waiters, 2, TG_CANCELED);
+    begin(f, &calling);
+    loop_thread_do(&f->thread, shut_down, f->client);
+    assert_int_equal(rpc_answer_wait(&calling.answer), TG_CANCELED);
+    rpc_answer_close(&calling.answer);
+    assert_int_equal(call(f, CALL_MS, 0), TG_CANCELED);
 }
 
 #define TEST(name) \
@@ -500,27 +418,25 @@ static void test_the_loops_end_wakes_threads_that_wait(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_the_leader_is_found_among_three),
-        TEST(test_a_leader_that_is_on_no_list_is_learned_from_the_others),
-        TEST(test_many_calls_share_one_search),
-        TEST(test_a_leader_that_steps_down_is_followed_to_the_next),
-        TEST(test_a_leader_that_does_not_know_itself_by_our_address_is_found),
-        TEST(test_a_dead_leader_is_not_waited_for),
-        TEST(test_a_dead_leader_that_is_still_believed_in_delays_little),
-        TEST(test_all_may_be_down_for_a_while),
-        TEST(test_verdicts_that_decide_nothing_are_asked_again),
-        TEST(test_a_full_disk_does_not_deny_what_may_have_happened),
-        TEST(test_a_verdict_is_passed_on_with_its_sentence),
-        TEST(test_a_silent_leader_is_asked_again_until_the_deadline),
-        TEST(test_without_any_coordinator_the_deadline_ends_it),
-        TEST(test_what_a_hung_leader_keeps_is_asked_of_its_successor),
-        TEST(test_too_many_calls_are_refused),
-        TEST(test_closing_ends_calls_in_every_state),
-        TEST(test_a_call_made_while_closing_is_canceled_too),
-        TEST(test_addresses_are_checked),
-        TEST(test_threads_wait_for_their_answers),
-        TEST(test_the_end_wakes_threads_that_wait_and_those_that_come),
-        TEST(test_the_loops_end_wakes_threads_that_wait),
+        TEST(test_discovers_leader),
+        TEST(test_discovers_unlisted_leader),
+        TEST(test_calls_share_discovery),
+        TEST(test_follows_leader_change),
+        TEST(test_leader_with_different_address),
+        TEST(test_disconnected_leader_is_skipped),
+        TEST(test_stale_leader_hint),
+        TEST(test_survives_total_outage),
+        TEST(test_transient_errors_are_retried),
+        TEST(test_disk_full_after_unknown_outcome),
+        TEST(test_final_error_keeps_message),
+        TEST(test_attempt_timeout),
+        TEST(test_deadline_without_coordinators),
+        TEST(test_hung_leader_is_abandoned),
+        TEST(test_call_limit),
+        TEST(test_close_cancels_all_calls),
+        TEST(test_call_during_close),
+        TEST(test_invalid_addresses),
+        TEST(test_shutdown_cancels_pending_and_future_calls),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

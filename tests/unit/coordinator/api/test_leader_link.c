@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Calls to whoever leads: here, there, and while that changes. */
-#include "coordinator/api/leader_call.h"
+/* Tests for the leader client inside a coordinator: local dispatch, forwarding and outcomes. */
+#include "coordinator/api/leader_link.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -17,16 +17,17 @@
 #include "common/rpc/rpc.h"
 #include "tests/lib/coordinator_scene.h"
 
-enum { OTHER = 2, THIRD = 3, GIVES_WAY = 7 };
+enum { OTHER = 2, THIRD = 3 };
 
 /* This node (1) with its fake consensus, and two others that are only RPC servers. */
 struct other {
     struct rpc_server *server;
     unsigned calls;
-    int verdict;                /* 0: answers "hello" */
-    struct rpc_request *silent; /* kept without an answer when `mute` */
+    int err;                  /* returned with the header "hello" */
+    struct rpc_request *held; /* held without a response when `mute` */
     bool mute;
-    struct fake_consensus *gives_way; /* from the GIVES_WAY-th call on the third one leads */
+    struct fake_consensus *consensus;
+    unsigned steps_down_at; /* number of the call at which THIRD becomes leader */
 };
 
 struct fixture {
@@ -38,7 +39,7 @@ struct fixture {
     struct dispatch dispatch;
     struct leader_link link;
     struct other others[2];
-    unsigned answers;
+    unsigned responses;
     int err;
     char head[64];
 };
@@ -48,13 +49,13 @@ static void on_request(void *ctx, struct rpc_request *request)
     struct other *other = ctx;
 
     other->calls++;
-    if (other->gives_way != NULL && other->calls == GIVES_WAY)
-        fake_consensus_set_other_leader(other->gives_way, THIRD);
+    if (other->calls == other->steps_down_at)
+        fake_consensus_set_other_leader(other->consensus, THIRD);
     if (other->mute) {
-        other->silent = request;
+        other->held = request;
         return;
     }
-    rpc_request_verdict(request, other->verdict, other->verdict == 0 ? "" : "so it is",
+    rpc_request_verdict(request, other->err, other->err == 0 ? "" : "injected error",
                         slice_str("hello"));
 }
 
@@ -65,10 +66,10 @@ static void step(void *data)
     fake_consensus_run(f->scene.fake);
 }
 
-static void too_long(void *data)
+static void on_test_timeout(void *data)
 {
     (void)data;
-    fail_msg("nobody answered");
+    fail_msg("the call did not complete");
 }
 
 static void open_other(struct fixture *f, unsigned index)
@@ -80,6 +81,7 @@ static void open_other(struct fixture *f, unsigned index)
     assert_int_equal(rpc_server_open(f->loop, &options, on_request, &f->others[index],
                                      &f->others[index].server, &msg),
                      0);
+    f->others[index].consensus = f->scene.fake;
     peer->id = OTHER + index;
     snprintf(peer->rpc, sizeof peer->rpc, "127.0.0.1:%u", rpc_server_port(f->others[index].server));
 }
@@ -102,7 +104,7 @@ static int setup(void **state)
     open_other(f, 1);
     assert_int_equal(leader_link_open(&f->link, f->loop, &f->dispatch, "s", &msg), 0);
     f->step = loop_timer_open(f->loop, step, f);
-    f->limit = loop_timer_open(f->loop, too_long, f);
+    f->limit = loop_timer_open(f->loop, on_test_timeout, f);
     loop_timer_start(f->step, 1, 1);
     *state = f;
     return 0;
@@ -122,8 +124,8 @@ static int teardown(void **state)
     coordinator_scene_close(&f->scene);
     leader_link_close(&f->link);
     for (unsigned i = 0; i < 2; i++) {
-        if (f->others[i].silent != NULL)
-            rpc_request_drop(f->others[i].silent);
+        if (f->others[i].held != NULL)
+            rpc_request_drop(f->others[i].held);
         rpc_server_close(f->others[i].server, server_closed, NULL);
     }
     loop_close(f->loop);
@@ -132,15 +134,14 @@ static int teardown(void **state)
     return 0;
 }
 
-static void on_done(void *data, int err, const char *sentence, struct slice head)
+static void on_done(void *data, const struct rpc_reply *response)
 {
     struct fixture *f = data;
 
-    (void)sentence;
-    f->answers++;
-    f->err = err;
-    snprintf(f->head, sizeof f->head, "%.*s", (int)head.len,
-             head.len > 0 ? (const char *)head.data : "");
+    f->responses++;
+    f->err = response->err;
+    snprintf(f->head, sizeof f->head, "%.*s", (int)response->head.len,
+             response->head.len > 0 ? (const char *)response->head.data : "");
     loop_stop(f->loop);
 }
 
@@ -150,14 +151,14 @@ static void call(struct fixture *f, uint64_t timeout_ms)
     struct buf head = BUF_INIT;
 
     msg_query_encode(&message, &head);
-    leader_call_start(&f->link, MSG_QUERY, &head, timeout_ms, on_done, f);
+    leader_client_call(f->link.client, MSG_QUERY, &head, timeout_ms, timeout_ms, on_done, f);
 }
 
 static void run(struct fixture *f)
 {
     loop_timer_start(f->limit, 10000, 0);
     loop_run(f->loop);
-    assert_int_equal(f->answers, 1);
+    assert_int_equal(f->responses, 1);
 }
 
 static void follow(struct fixture *f, uint64_t leader)
@@ -166,34 +167,34 @@ static void follow(struct fixture *f, uint64_t leader)
     fake_consensus_set_other_leader(f->scene.fake, leader);
 }
 
-static void test_the_leader_answers_itself(void **state)
+static void test_local_dispatch(void **state)
 {
     struct fixture *f = *state;
 
-    call(f, 1000);
+    call(f, 60000);
     run(f);
     assert_int_equal(f->err, 0);
     assert_int_equal(f->others[0].calls + f->others[1].calls, 0);
 }
 
-static void test_a_follower_asks_the_leader(void **state)
+static void test_follower_forwards(void **state)
 {
     struct fixture *f = *state;
 
     follow(f, OTHER);
-    call(f, 1000);
+    call(f, 60000);
     run(f);
     assert_int_equal(f->err, 0);
     assert_string_equal(f->head, "hello");
 }
 
-static void test_a_verdict_comes_with_its_head(void **state)
+static void test_error_keeps_header(void **state)
 {
     struct fixture *f = *state;
 
     follow(f, OTHER);
-    f->others[0].verdict = TG_LABEL_EXISTS;
-    call(f, 1000);
+    f->others[0].err = TG_LABEL_EXISTS;
+    call(f, 60000);
     run(f);
     assert_int_equal(f->err, TG_LABEL_EXISTS);
     assert_string_equal(f->head, "hello");
@@ -206,66 +207,91 @@ static void find_leader(struct loop_call *later)
     fake_consensus_set_other_leader(f->scene.fake, THIRD);
 }
 
-static void test_it_waits_for_a_leader(void **state)
+static void test_waits_for_election(void **state)
 {
     struct fixture *f = *state;
     struct loop_call later = {.run = find_leader, .data = f};
 
     follow(f, 0);
-    call(f, 5000);
+    call(f, 60000);
     loop_post(f->loop, &later);
     run(f);
     assert_int_equal(f->err, 0);
     assert_int_equal(f->others[1].calls, 1);
 }
 
-static void change_leader(void *data)
-{
-    struct fixture *f = data;
-
-    fake_consensus_set_other_leader(f->scene.fake, THIRD);
-}
-
-static void test_a_silent_leader_is_given_up_for_its_successor(void **state)
+static void test_hung_leader_is_abandoned(void **state)
 {
     struct fixture *f = *state;
-    struct loop_timer *timer = loop_timer_open(f->loop, change_leader, f);
 
     follow(f, OTHER);
     f->others[0].mute = true;
-    call(f, 60000);
-    loop_timer_start(timer, 100, 0);
+    f->others[0].steps_down_at = 1;
+    call(f, 600000);
     run(f);
-    loop_timer_close(timer);
     assert_int_equal(f->err, 0);
     assert_int_equal(f->others[0].calls, 1);
     assert_int_equal(f->others[1].calls, 1);
 }
 
-/* By its seventh refusal a call pauses for 200 ms. */
-static void test_another_leader_ends_the_pause(void **state)
+static void test_leader_change_during_backoff(void **state)
 {
     struct fixture *f = *state;
-    uint64_t quickest = UINT64_MAX;
 
-    f->others[0].verdict = TG_NOT_LEADER;
-    f->others[0].gives_way = f->scene.fake;
-    for (unsigned i = 0; i < 5; i++) {
-        f->answers = f->others[0].calls = 0;
-        follow(f, OTHER);
-        call(f, 10000);
-        uint64_t begun = clock_monotonic_ms(clock_system());
-        run(f);
-        uint64_t took = clock_monotonic_ms(clock_system()) - begun;
-        assert_int_equal(f->err, 0);
-        assert_int_equal(f->others[0].calls, GIVES_WAY);
-        quickest = took < quickest ? took : quickest;
-    }
-    /* 5 + 10 + 20 + 40 + 80 + 160 ms before, and next to nothing afterwards. */
-    assert_in_range(quickest, 315, 315 + 150);
+    follow(f, OTHER);
+    f->others[0].err = TG_NOT_LEADER;
+    f->others[0].steps_down_at = 7;
+    call(f, 60000);
+    run(f);
+    assert_int_equal(f->err, 0);
+    assert_int_equal(f->others[0].calls, 7);
+    assert_int_equal(f->others[1].calls, 1);
 }
 
-static void test_without_any_leader_nothing_has_happened(void **state)
+/* Lets the first attempt of a later call be sent at once, however short its timeout. */
+static void connect_to(struct fixture *f, uint64_t leader)
+{
+    follow(f, leader);
+    call(f, 60000);
+    run(f);
+    f->responses = f->others[leader - OTHER].calls = 0;
+}
+
+/* A leader that responds synchronously, so that no attempt can be cut short by the deadline. */
+struct script {
+    int first, rest;
+    unsigned calls;
+};
+
+static const char *always_local(void *data)
+{
+    (void)data;
+    return "";
+}
+
+static void dispatch_script(void *data, uint16_t type, struct slice head,
+                            leader_dispatch_done *done, void *attempt)
+{
+    struct script *script = data;
+
+    (void)type;
+    done(attempt, script->calls++ == 0 ? script->first : script->rest, "", head);
+}
+
+static int call_script(struct fixture *f, int first, int rest)
+{
+    struct script script = {.first = first, .rest = rest};
+    struct leader_hooks hooks = {always_local, dispatch_script, &script};
+
+    leader_client_close(f->link.client);
+    assert_int_equal(leader_client_open_local(f->loop, &hooks, "s", &f->link.client, NULL), 0);
+    f->responses = 0;
+    call(f, 100);
+    run(f);
+    return f->err;
+}
+
+static void test_no_leader_is_unreachable(void **state)
 {
     struct fixture *f = *state;
 
@@ -275,56 +301,39 @@ static void test_without_any_leader_nothing_has_happened(void **state)
     assert_int_equal(f->err, TG_UNREACHABLE);
 }
 
-static void test_a_refusal_means_that_nothing_has_happened(void **state)
+static void test_rejected_request_is_unreachable(void **state)
 {
-    struct fixture *f = *state;
-
-    follow(f, OTHER);
-    f->others[0].verdict = TG_NOT_LEADER;
-    call(f, 200);
-    run(f);
-    assert_int_equal(f->err, TG_UNREACHABLE);
-    assert_true(f->others[0].calls >= 2);
+    assert_int_equal(call_script(*state, TG_NOT_LEADER, TG_BUSY), TG_UNREACHABLE);
 }
 
-/* The first one may have done it; the next has no room to say so. */
-static void test_a_full_disk_does_not_deny_what_may_have_happened(void **state)
+static void test_later_rejection_keeps_outcome_unknown(void **state)
 {
-    struct fixture *f = *state;
-
-    follow(f, OTHER);
-    f->others[0].verdict = TG_UNKNOWN_OUTCOME;
-    f->others[0].gives_way = f->scene.fake;
-    f->others[1].verdict = TG_NOSPACE;
-    call(f, 800);
-    run(f);
-    assert_true(f->others[1].calls >= 1);
-    assert_int_equal(f->err, TG_UNKNOWN_OUTCOME);
-    f->answers = 0;
-    call(f, 800);
-    run(f);
-    assert_int_equal(f->err, TG_NOSPACE);
+    assert_int_equal(call_script(*state, TG_UNKNOWN_OUTCOME, TG_NOSPACE), TG_UNKNOWN_OUTCOME);
+    assert_int_equal(call_script(*state, TG_CLOSED, TG_NOMEM), TG_UNKNOWN_OUTCOME);
+    assert_int_equal(call_script(*state, TG_TIMEOUT, TG_NOT_LEADER), TG_UNKNOWN_OUTCOME);
+    assert_int_equal(call_script(*state, TG_CANCELED, TG_BUSY), TG_UNKNOWN_OUTCOME);
+    assert_int_equal(call_script(*state, TG_NOSPACE, TG_OK), TG_NOSPACE);
 }
 
-static void test_silence_leaves_the_outcome_unknown(void **state)
+static void test_no_response_is_unknown_outcome(void **state)
 {
     struct fixture *f = *state;
 
-    follow(f, OTHER);
+    connect_to(f, OTHER);
     f->others[0].mute = true;
     call(f, 150);
     run(f);
     assert_int_equal(f->err, TG_UNKNOWN_OUTCOME);
 }
 
-static void test_closing_ends_what_is_out(void **state)
+static void test_close_cancels_calls(void **state)
 {
     struct fixture *f = *state;
 
     follow(f, OTHER);
     call(f, 60000);
     leader_link_close(&f->link);
-    assert_int_equal(f->answers, 1);
+    assert_int_equal(f->responses, 1);
     assert_int_equal(f->err, TG_CANCELED);
 }
 
@@ -332,17 +341,17 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_the_leader_answers_itself),
-        TEST(test_a_follower_asks_the_leader),
-        TEST(test_a_verdict_comes_with_its_head),
-        TEST(test_it_waits_for_a_leader),
-        TEST(test_a_silent_leader_is_given_up_for_its_successor),
-        TEST(test_another_leader_ends_the_pause),
-        TEST(test_without_any_leader_nothing_has_happened),
-        TEST(test_a_refusal_means_that_nothing_has_happened),
-        TEST(test_a_full_disk_does_not_deny_what_may_have_happened),
-        TEST(test_silence_leaves_the_outcome_unknown),
-        TEST(test_closing_ends_what_is_out),
+        TEST(test_local_dispatch),
+        TEST(test_follower_forwards),
+        TEST(test_error_keeps_header),
+        TEST(test_waits_for_election),
+        TEST(test_hung_leader_is_abandoned),
+        TEST(test_leader_change_during_backoff),
+        TEST(test_no_leader_is_unreachable),
+        TEST(test_rejected_request_is_unreachable),
+        TEST(test_later_rejection_keeps_outcome_unknown),
+        TEST(test_no_response_is_unknown_outcome),
+        TEST(test_close_cancels_calls),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Sends requests to the coordinator leader and retries them across leader changes. Requests must be
+ * idempotent (see the request keys in docs/transactions.md).
+ *
+ * A participant discovers the leader by probing the coordinators. A coordinator supplies hooks that
+ * name the leader and bypass the network when it is the leader itself.
+ *
+ * All functions and callbacks run on the event loop, or while it is not running. */
+#ifndef TG_COMMON_LEADER_LEADER_CLIENT_H
+#define TG_COMMON_LEADER_LEADER_CLIENT_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/base/buf.h"
+#include "common/base/err.h"
+#include "common/model/ids.h"
+#include "common/net/loop.h"
+#include "common/rpc/rpc.h"
+
+enum { LEADER_CALLS_MAX = 65536, LEADER_ATTEMPT_MS = 5000 };
+
+struct leader_client;
+
+typedef void leader_dispatch_done(void *attempt, int err, const char *message, struct slice head);
+
+struct leader_hooks {
+    /* Returns the leader's RPC address, "" if this node is the leader, or NULL if none is known. */
+    const char *(*leader)(void *data);
+    /* Handles a request in this process. Must call done exactly once, even if leadership is lost:
+     * local attempts have no timeout. */
+    void (*dispatch)(void *data, uint16_t type, struct slice head, leader_dispatch_done *done,
+                     void *attempt);
+    void *data;
+};
+
+/* addresses is a comma-separated list of coordinator RPC addresses. Returns TG_INVALID, TG_LIMIT or
+ * TG_NOMEM on failure. */
+int leader_client_open(struct loop *loop, const char *addresses, const char *secret,
+                       struct leader_client **client, struct tg_errmsg *msg);
+/* Opens a client inside a coordinator. Copies hooks. Returns 0 or TG_NOMEM. */
+int leader_client_open_local(struct loop *loop, const struct leader_hooks *hooks,
+                             const char *secret, struct leader_client **client,
+                             struct tg_errmsg *msg);
+/* Completes all pending and future calls with TG_CANCELED. */
+void leader_client_shutdown(struct leader_client *client);
+/* Shuts down and frees the client. Accepts NULL. */
+void leader_client_close(struct leader_client *client);
+
+/* Adds coordinators. Known ones that are not listed are kept until their slot is needed. Returns
+ * true if any address was new. */
+bool leader_client_learn(struct leader_client *client, const char (*addresses)[ADDRESS_BYTES],
+                         uint32_t count);
+
+/* Sends a request to the leader, retrying for up to timeout_ms. Takes ownership of head. attempt_ms
+ * bounds each attempt (0: LEADER_ATTEMPT_MS) and must exceed any wait that the request asks for.
+ *
+ * done is called exactly once, with the leader's response or:
+ *   TG_UNREACHABLE      timed out; the request was not applied
+ *   TG_BUSY, TG_NOMEM   too many calls, or head is incomplete; the request was not sent
+ *   TG_UNKNOWN_OUTCOME  timed out; the request may have been applied
+ *   TG_CANCELED         shut down; the request may have been applied
+ * It runs before this function returns only if the dispatch hook completes synchronously. */
+void leader_client_call(struct leader_client *client, uint16_t type, struct buf *head,
+                        uint64_t timeout_ms, uint64_t attempt_ms, rpc_done *done, void *data);
+
+/* For read-only requests that a follower may be able to serve. Tries each coordinator once, leader
+ * first; if none can serve the request, continues as leader_client_call(). */
+void leader_client_call_any(struct leader_client *client, uint16_t type, struct buf *head,
+                            uint64_t timeout_ms, rpc_done *done, void *data);
+
+#endif
