@@ -10,9 +10,9 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "common/base/check.h"
+#include "common/base/cond.h"
 
 enum { HEADERS_BYTES = 512, CONTENT_TYPE_BYTES = 64 };
 
@@ -85,7 +85,6 @@ static void on_close(void *data)
 struct read_stream *read_stream_open(struct loop *loop, struct http_exchange *exchange)
 {
     struct read_stream *s = calloc(1, sizeof *s);
-    pthread_condattr_t attributes;
 
     if (s == NULL)
         return NULL;
@@ -94,10 +93,7 @@ struct read_stream *read_stream_open(struct loop *loop, struct http_exchange *ex
     atomic_init(&s->stop, false);
     atomic_init(&s->references, 2);
     pthread_mutex_init(&s->lock, NULL);
-    pthread_condattr_init(&attributes);
-    pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
-    pthread_cond_init(&s->moved, &attributes);
-    pthread_condattr_destroy(&attributes);
+    cond_init(&s->moved);
     http_exchange_on_close(exchange, on_close, s);
     return s;
 }
@@ -221,20 +217,6 @@ static void post_piece(struct read_stream *s, enum piece_kind kind, int status, 
     loop_post(s->loop, &piece->post);
 }
 
-static struct timespec in_ms(uint64_t ms)
-{
-    struct timespec at;
-
-    clock_gettime(CLOCK_MONOTONIC, &at);
-    at.tv_sec += (time_t)(ms / 1000);
-    at.tv_nsec += (long)(ms % 1000) * 1000000;
-    if (at.tv_nsec >= 1000000000) {
-        at.tv_sec++;
-        at.tv_nsec -= 1000000000;
-    }
-    return at;
-}
-
 void read_stream_on_park(struct read_stream *stream, bool (*parks)(void *data, bool parked),
                          void *data)
 {
@@ -254,7 +236,7 @@ static bool wait_for_client(struct read_stream *s, size_t ahead_max, uint64_t st
         uint64_t left = stall_ms - waited_ms;
         uint64_t slice = left < READ_PARK_MS ? left : READ_PARK_MS;
         size_t before = s->ahead;
-        struct timespec until = in_ms(slice);
+        struct timespec until = cond_deadline(slice);
         int waited = pthread_cond_timedwait(&s->moved, &s->lock, &until);
         if (s->ahead < before)
             waited_ms = 0;

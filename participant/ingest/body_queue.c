@@ -6,24 +6,20 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
+
+#include "common/base/cond.h"
 
 enum { WAIT_MS_MAX = 1000 /* longer waits are made of several */ };
 
 void body_queue_init(struct body_queue *queue, struct clock *clock, uint64_t size_hint,
                      void (*on_room)(void *ctx), void *ctx)
 {
-    pthread_condattr_t attr;
-
     *queue = (struct body_queue){.clock = clock, .on_room = on_room, .ctx = ctx};
     queue->chunk_bytes = BODY_CHUNK_BYTES;
     if (size_hint > 0 && size_hint < BODY_CHUNK_BYTES)
         queue->chunk_bytes = size_hint < BODY_CHUNK_BYTES_MIN ? BODY_CHUNK_BYTES_MIN : size_hint;
     pthread_mutex_init(&queue->lock, NULL);
-    pthread_condattr_init(&attr);
-    pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
-    pthread_cond_init(&queue->changed, &attr);
-    pthread_condattr_destroy(&attr);
+    cond_init(&queue->changed);
 }
 
 void body_queue_free(struct body_queue *queue)
@@ -127,18 +123,11 @@ static size_t take(struct body_queue *q, uint8_t *out, size_t cap)
 static bool wait_for_change(struct body_queue *q, uint64_t deadline_ms)
 {
     uint64_t now = clock_monotonic_ms(q->clock);
-    struct timespec until;
 
     if (now >= deadline_ms)
         return false;
     uint64_t wait = deadline_ms - now < WAIT_MS_MAX ? deadline_ms - now : WAIT_MS_MAX;
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_sec += (time_t)(wait / 1000);
-    until.tv_nsec += (long)(wait % 1000) * 1000000;
-    if (until.tv_nsec >= 1000000000) {
-        until.tv_nsec -= 1000000000;
-        until.tv_sec++;
-    }
+    struct timespec until = cond_deadline(wait);
     pthread_cond_timedwait(&q->changed, &q->lock, &until);
     return true;
 }

@@ -8,15 +8,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "common/base/check.h"
+#include "common/base/cond.h"
 #include "common/base/log.h"
 #include "common/proto/message.h"
 
 enum {
     PIECES_FIRST = 16,                 /* of a message, before its list grows */
-    WAIT_SLICE_MS = 100,               /* how often a waiting load looks whether it must stop */
+    POLL_MS = 100,                     /* how often a waiting load looks whether it must stop */
     SEAL_HEAD_BYTES = 2 * 1024 * 1024, /* descriptions in one message, about */
     BLOCK_REF_BYTES = 160,             /* of a block in an encoded description, at most about */
     NO_LINK = UINT8_MAX                /* of a place in the plan that no node holds */
@@ -91,15 +91,11 @@ static void core_release(struct core *core)
 static struct core *core_open(const struct msg_txn_begin_reply *plan)
 {
     struct core *core = calloc(1, sizeof *core);
-    pthread_condattr_t attr;
 
     if (core == NULL)
         return NULL;
     pthread_mutex_init(&core->lock, NULL);
-    pthread_condattr_init(&attr);
-    pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
-    pthread_cond_init(&core->changed, &attr);
-    pthread_condattr_destroy(&attr);
+    cond_init(&core->changed);
     core->users = 1;
     core->links = calloc((size_t)plan->node_count + 1, sizeof *core->links);
     core->sealed = calloc(plan->bucket_count, 1);
@@ -110,15 +106,12 @@ static struct core *core_open(const struct msg_txn_begin_reply *plan)
     return core;
 }
 
-/* With the lock held. */
-static void wait_a_little(struct core *core)
+/* Requires the lock. */
+static void wait_for_change(struct replicator *r)
 {
-    struct timespec until;
+    struct timespec until = cond_deadline(r->options.poll_ms != 0 ? r->options.poll_ms : POLL_MS);
 
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    long ns = until.tv_nsec + WAIT_SLICE_MS * 1000000L;
-    until = (struct timespec){until.tv_sec + ns / 1000000000L, ns % 1000000000L};
-    pthread_cond_timedwait(&core->changed, &core->lock, &until);
+    pthread_cond_timedwait(&r->core->changed, &r->core->lock, &until);
 }
 
 static void answered(struct sent *sent, int err)
@@ -135,7 +128,7 @@ static void answered(struct sent *sent, int err)
     for (uint32_t i = 0; err == 0 && i < sent->seal_count; i++)
         core->sealed[sent->buckets[i]] |= sent->bits[i];
     /* To wake the load for each of its last answers would cost more than they do; how many make a
-     * quorum it looks at every WAIT_SLICE_MS. */
+     * quorum it looks at every POLL_MS. */
     bool wake = !core->sealing || core->unanswered == 0 || err != 0;
     pthread_mutex_unlock(&core->lock);
     /* Without the lock, which the woken thread takes first. The core is still ours. */
@@ -325,7 +318,7 @@ static int wait_for_room(struct replicator *r, struct link *link, struct tg_errm
             link->err = TG_TIMEOUT;
             break;
         }
-        wait_a_little(core);
+        wait_for_change(r);
         if (r->options.stopped(r->options.ctx, msg))
             err = TG_CANCELED;
     }
@@ -575,7 +568,7 @@ int replicator_seal(struct replicator *replicator, const uint32_t *buckets,
         err = check_quorums(r, msg);
         if (progress == 2 || err != 0 || now >= deadline)
             break;
-        wait_a_little(core);
+        wait_for_change(r);
         if (r->options.stopped(r->options.ctx, msg)) {
             err = TG_CANCELED;
             break;

@@ -31,7 +31,8 @@ struct replicator_options {
     const struct msg_txn_begin_reply *plan; /* needed until replicator_close */
     node_id node;                           /* this one */
     uint64_t epoch;
-    uint64_t backlog_bytes;                            /* 0: REPLICATOR_BACKLOG_BYTES */
+    uint64_t backlog_bytes; /* 0: REPLICATOR_BACKLOG_BYTES */
+    uint64_t poll_ms;       /* how often a wait checks the clock and stopped; 0: default */
     bool (*stopped)(void *ctx, struct tg_errmsg *msg); /* the load must end: why in msg */
     void *ctx;
 };

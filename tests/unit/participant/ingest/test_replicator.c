@@ -59,6 +59,7 @@ static void setup(struct fixture *f, bool write_all)
                                          .node = 1,
                                          .epoch = 1,
                                          .backlog_bytes = 3 * REPLICATOR_MESSAGE_BYTES,
+                                         .poll_ms = 1,
                                          .stopped = stopped,
                                          .ctx = f};
     assert_int_equal(replicator_open(&options, &f->replicator), 0);
@@ -219,12 +220,11 @@ static void test_a_replica_that_is_behind_is_neither_sent_to_nor_waited_for(void
     setup(&f, false);
     for (uint32_t b = 0; b < BUCKETS; b++)
         f.plan.tablets[b].behind = 2;
-    f.world.silent[2] = true; /* waiting for it would cost the whole grace time */
+    f.world.silent[2] = true;
     for (uint32_t b = 0; b < BUCKETS; b++)
         assert_int_equal(put(&f, b, PIECE, &msg), 0);
-    uint64_t began = clock_monotonic_ms(clock_system());
+    f.stop_after = 1; /* any wait would cancel the seal */
     assert_int_equal(seal(&f, &msg), 0);
-    assert_true(clock_monotonic_ms(clock_system()) - began < REPLICATOR_GRACE_MS / 2);
     assert_int_equal(f.world.tablets[2][0].content.len, 0);
     teardown(&f);
 
