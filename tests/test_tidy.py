@@ -1,0 +1,64 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Runs tidy.py on the repository, and on small trees that each break one rule."""
+
+import pytest
+import tidy
+
+CMAKE = """
+tidegate_module(common/base FOREIGN dep_lz4)
+tidegate_module(common/net USES common/base)
+tidegate_module(client USES common/net)
+"""
+SPDX = "/* SPDX-License-Identifier: Apache-2.0 */\n"
+
+
+def function(name, calls, lines=3):
+    return f"int {name}(void)\n{{\n" + f"    {calls}();\n" * (lines - 2) + "}\n"
+
+
+def errors(files):
+    return "\n".join(tidy.check({path: SPDX + text for path, text in files.items()}, CMAKE))
+
+
+def test_repository():
+    assert tidy.check_repository() == []
+
+
+def test_valid_tree():
+    assert not errors(
+        {
+            "common/base/a.c": '#include <lz4.h>\n/*\n#include "client/a.h"\n*/\n',
+            "common/base/long.c": "\n" * (tidy.FILE_LINES_MAX - 1),
+            "client/a.c": '#include "common/base/a.h"\n' + function("a", "b"),
+            "client/b.c": function("b", "hooks->a", tidy.FUNCTION_LINES_MAX),
+            "tests/a.c": '#include <cmocka.h>\n#include "client/a.h"\n',
+        }
+    )
+
+
+VIOLATIONS = {
+    'may not include "common/net': {"common/base/a.c": '#include "common/net/a.h"\n'},
+    'may not include "tests': {"client/a.c": '#include "tests/lib/a.h"\n'},
+    "library of <lz4.h>": {"client/a.c": "#include <lz4.h>\n"},
+    "library of <cmocka.h>": {"client/a.c": "#include <cmocka.h>\n"},
+    "not declared": {"client/new/a.c": ""},
+    "repository root": {"tests/a.c": '#include "a.h"\n'},
+    "open an issue": {"client/a.c": "/* TODO */\n"},
+    "file has": {"client/a.c": "\n" * tidy.FILE_LINES_MAX},
+    "function a has": {"client/a.c": function("a", "b", tidy.FUNCTION_LINES_MAX + 1)},
+    "TG_CHECK_MEMORY": {"client/a.c": "x->a = calloc(1, 2);\nTG_CHECK(x->a != NULL);\n"},
+    "call cycle": {"client/a.c": function("a", "b"), "client/b.c": function("b", "a")},
+    "include cycle": {
+        "client/a.h": '#include "client/b.h"\n',
+        "client/b.h": '#include "client/a.h"\n',
+    },
+}
+
+
+@pytest.mark.parametrize("message", VIOLATIONS)
+def test_violation(message):
+    assert message in errors(VIOLATIONS[message])
+
+
+def test_missing_license():
+    assert "SPDX" in next(tidy.check({"client/a.c": "int a;\n"}, CMAKE))
