@@ -171,12 +171,12 @@ uint64_t txn_record_bytes(const struct txn *txn);
 void txn_table_add_finished(struct txn_table *txns, struct txn *txn);
 /* ---- transactions: finished ones, kept encoded (txn_shelf.c) ---- */
 /* The transaction was just appended to the finished list. */
-void txn_shelf_add(struct txn_table *txns, struct txn *txn);
+void txn_chunks_add(struct txn_table *txns, struct txn *txn);
 /* It is about to leave that list. */
-void txn_shelf_remove(struct txn_table *txns, struct txn *txn);
+void txn_chunks_remove(struct txn_table *txns, struct txn *txn);
 /* All finished transactions in their order, one after another. */
-void txn_shelves_encode(const struct txn_table *txns, struct buf *out);
-void txn_shelves_close(struct txn_table *txns);
+void txn_chunks_encode(const struct txn_table *txns, struct buf *out);
+void txn_chunks_close(struct txn_table *txns);
 
 /* ---- transactions: commands ---- */
 int txn_begin(struct state *state, const struct command_begin *command,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Databases and tables: finding, creating and dropping them. */
+/* Indexes of databases, tables and tablets. */
 #include "coordinator/state/catalog.h"
 
 #include <inttypes.h>
@@ -66,7 +66,7 @@ void catalog_add_database(struct catalog *catalog, struct database *database)
     HASH_ADD(hh_id, catalog->databases_by_id, id, sizeof database->id, database);
 }
 
-/* Dropped tables have no name in their database any more. */
+/* A dropped table is indexed by id only, so that its name can be reused. */
 void catalog_add_table(struct catalog *catalog, struct table *table)
 {
     HASH_ADD(hh, catalog->tables, id, sizeof table->id, table);
@@ -134,7 +134,7 @@ void catalog_table_unref(struct catalog *catalog, struct table *table)
         remove_table(catalog, table);
 }
 
-/* Also for what a failed decode left: then not every tablet is in the index. */
+/* Also frees a partly decoded catalog. */
 void catalog_close(struct catalog *catalog)
 {
     struct database *database;
@@ -163,7 +163,7 @@ int catalog_create_db(struct state *state, const struct command_name *command,
 {
     struct catalog *catalog = &state->catalog;
     if (command->db[0] == '\0')
-        return tg_fail(&result->msg, TG_INVALID, "a database needs a name");
+        return tg_fail(&result->msg, TG_INVALID, "database name must not be empty");
     if (catalog_database(catalog, command->db) != NULL) {
         result->repeated = true;
         if (command->if_exists)
@@ -172,8 +172,7 @@ int catalog_create_db(struct state *state, const struct command_name *command,
                        command->db);
     }
     if (HASH_CNT(hh, catalog->databases) >= DATABASES_MAX)
-        return tg_fail(&result->msg, TG_LIMIT,
-                       "there are %d databases already, more is not allowed", DATABASES_MAX);
+        return tg_fail(&result->msg, TG_LIMIT, "too many databases (limit %d)", DATABASES_MAX);
 
     struct database *database = state_alloc(1, sizeof *database);
     database->id = state->next_db++;
@@ -187,7 +186,7 @@ static void drop_table(struct state *state, struct database *database, struct ta
 {
     HASH_DELETE(hh_name, database->tables, table);
     table->dropped = true;
-    catalog_table_ref(table); /* holds it while its waiting transactions let go of it */
+    catalog_table_ref(table); /* keeps the table alive while transactions release it */
     txn_table_gone(state, table);
     catalog_table_unref(&state->catalog, table);
 }
@@ -206,7 +205,7 @@ int catalog_drop_db(struct state *state, const struct command_name *command,
     }
     if (database->tables != NULL && !command->force)
         return tg_fail(&result->msg, TG_REFUSED,
-                       "Can't drop database '%s'; it still has %u tables: drop them first, or say "
+                       "Can't drop database '%s'; it still has %u tables: drop them first, or use "
                        "DROP DATABASE %s FORCE",
                        command->db, HASH_CNT(hh_name, database->tables), command->db);
 
@@ -221,19 +220,19 @@ int catalog_drop_db(struct state *state, const struct command_name *command,
     return 0;
 }
 
-/* The candidates that are members and not on their way out, each once. */
-static uint32_t known_candidates(const struct state *state,
-                                 const struct command_create_table *command,
-                                 node_id known[NODES_MAX])
+/* Selects the distinct candidates that are registered and not draining. Returns their number. */
+static uint32_t eligible_candidates(const struct state *state,
+                                    const struct command_create_table *command,
+                                    node_id eligible[NODES_MAX])
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < command->candidate_count && i < NODES_MAX; i++) {
         const struct member *member = members_find(&state->members, command->candidates[i]);
         bool is_new = member != NULL && !member->draining;
         for (uint32_t j = 0; j < count; j++)
-            is_new = is_new && known[j] != command->candidates[i];
+            is_new = is_new && eligible[j] != command->candidates[i];
         if (is_new)
-            known[count++] = command->candidates[i];
+            eligible[count++] = command->candidates[i];
     }
     return count;
 }
@@ -242,13 +241,13 @@ static int check_table(const struct state *state, const struct command_create_ta
                        uint32_t available, struct tg_errmsg *msg)
 {
     if (command->table[0] == '\0' || command->schema.column_count == 0)
-        return tg_fail(msg, TG_INVALID, "a table needs a name and columns");
+        return tg_fail(msg, TG_INVALID, "a table must have a name and at least one column");
     if (command->bucket_count == 0 || command->bucket_count > BUCKETS_MAX)
-        return tg_fail(msg, TG_INVALID, "the number of buckets must be in 1..%d, it is %u",
+        return tg_fail(msg, TG_INVALID, "the number of buckets must be in 1..%d, got %u",
                        BUCKETS_MAX, command->bucket_count);
     if (command->replication == 0 || command->replication > REPLICATION_MAX)
-        return tg_fail(msg, TG_INVALID, "replication_num must be in 1..%d, it is %u",
-                       REPLICATION_MAX, command->replication);
+        return tg_fail(msg, TG_INVALID, "replication_num must be in 1..%d, got %u", REPLICATION_MAX,
+                       command->replication);
     for (uint32_t i = 0; i < command->distribution_count; i++) {
         if (command->distribution[i] >= command->schema.column_count)
             return tg_fail(msg, TG_INVALID, "a distribution column does not exist");
@@ -260,7 +259,7 @@ static int check_table(const struct state *state, const struct command_create_ta
                        command->replication, available);
     if (HASH_CNT(hh, state->catalog.tables) >= TABLES_MAX ||
         HASH_CNT(hh, state->catalog.tablets) + command->bucket_count > TABLETS_MAX)
-        return tg_fail(msg, TG_LIMIT, "the cluster may have %d tables and %d tablets, not more",
+        return tg_fail(msg, TG_LIMIT, "too many tables or tablets (limits: %d tables, %d tablets)",
                        TABLES_MAX, TABLETS_MAX);
     return 0;
 }
@@ -314,7 +313,7 @@ int catalog_create_table(struct state *state, const struct command_create_table 
         return tg_fail(&result->msg, TG_EXISTS, "Table '%s' already exists", command->table);
     }
     node_id candidates[NODES_MAX];
-    uint32_t available = known_candidates(state, command, candidates);
+    uint32_t available = eligible_candidates(state, command, candidates);
     err = check_table(state, command, available, &result->msg);
     if (err != 0)
         return err;

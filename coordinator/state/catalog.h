@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Databases, tables, tablets and their replicas, and each table's versions. */
+/* The catalog: databases, tables, tablets, replicas and table versions. */
 #ifndef TG_COORDINATOR_STATE_CATALOG_H
 #define TG_COORDINATOR_STATE_CATALOG_H
 
@@ -14,54 +14,52 @@
 
 enum { DATABASES_MAX = 4096, TABLES_MAX = 65536, TABLETS_MAX = 1 << 20 };
 
-/* A replica is good, or behind: it missed a write or a publish, or its data is damaged; then it
- * counts for no quorum and is not read at versions it lacks. One that is behind is written to again
- * while its repair comes to an end: then it is also catching (DESIGN.md 2.4, rule 3). One that was
- * added to a tablet that has its number is joining, until it is good for the first time. */
+/* A replica is healthy, or lagging because it missed a write or a publish or its data is corrupt. A
+ * lagging replica counts for no quorum (rule 3) and cannot serve the versions it lacks. Near the
+ * end of its repair loads write to it again; it is then also catching up. A newly added replica is
+ * joining until it first becomes healthy. replica.h has the state diagram. */
 struct replica {
-    node_id node; /* 0: nobody holds this slot, and nothing below is set */
+    node_id node; /* 0: the slot is free and all other fields are zero */
     bool behind;
-    bool catching;            /* only with behind */
-    bool joining;             /* only with behind: never was good, so nothing is lost without it */
-    version_t behind_version; /* the first version that it lacks, 0 if it is good */
-    version_t missed_version; /* catching: the last version that it lacks; what touched the tablet
-                                 later it has written itself. Else 0 */
-    /* The tablet's chain up to missed_version, if it was known then: what it has to prove. */
+    bool catching;            /* implies lagging */
+    bool joining;             /* implies lagging; was never healthy, so holds no unique data */
+    version_t behind_version; /* first version it lacks; 0 if healthy */
+    version_t missed_version; /* last version it must fetch; 0 unless catching up */
+    /* The tablet's chain up to missed_version, if known; the repaired replica must match it. */
     bool missed_known;
     struct digest missed_chain;
-    rowset_id written_from; /* the plans of loads from this rowset id on had it (again) */
+    rowset_id written_from; /* loads with this rowset id or higher have it in their plan */
 };
-enum { REPLICA_CATCHING_VERSIONS_MAX = 4096 /* written and not bound; more: just behind again */ };
+enum { REPLICA_CATCHING_VERSIONS_MAX = 4096 /* backlog at which catching up is abandoned */ };
 
 struct tablet {
     tablet_id id;
     struct table *table;
     uint32_t bucket;
-    uint8_t replica_count;                 /* slots in use, those that nobody holds included */
-    struct replica replicas[REPLICAS_MAX]; /* who is where does not change; who leaves frees his */
-    version_t *touched; /* every version that touched this tablet, COMMITTED ones included,
-                           ascending (rule 1): owned */
+    uint8_t replica_count;                 /* number of slots, including free ones */
+    struct replica replicas[REPLICAS_MAX]; /* a replica never changes its slot */
+    version_t *touched; /* committed versions that wrote this tablet, ascending (rule 1); owned */
     uint32_t touched_count, touched_capacity;
-    /* Digest over all of those with their rowsets (common/model/version_chain.h). Not known after a
-     * snapshot of an older format, or when a part was lost: until a replica is healed. */
+    /* Digest of those versions and their rowsets (common/model/version_chain.h). Unknown from
+     * DECLARE_LOST until a replica is verified. */
     bool chain_known;
     struct digest chain;
-    /* Times that a part was declared lost or a replica came, applied by this process: what was
-     * learned of its replicas before is void. Not in snapshots. */
+    /* Incremented by DECLARE_LOST and REPLICA_ADD, to invalidate what the leader has cached about
+     * the replicas. Local to this process; not in snapshots. */
     uint32_t generation;
-    struct tablet *behind_prev, *behind_next; /* catalog.behind, if a replica is behind */
+    struct tablet *behind_prev, *behind_next; /* catalog's list of lagging tablets */
     UT_hash_handle hh;                        /* catalog.tablets by id */
 };
 
 enum version_action { VERSION_LOAD = 1, VERSION_TRUNCATE = 2 };
 
 struct version_record {
-    uint64_t time_us; /* completion; 0 while COMMITTED only */
+    uint64_t time_us; /* completion time; 0 until VISIBLE */
     uint64_t commit_us;
-    txn_id txn;     /* TRUNCATE has one of its own too */
-    uint64_t rows;  /* loaded by it */
+    txn_id txn;     /* TRUNCATE also runs as a transaction */
+    uint64_t rows;  /* rows loaded */
     uint8_t action; /* enum version_action */
-    bool lost;      /* an operator declared that no copy of a part of it is left: it is without */
+    bool lost;      /* an operator declared the rows of some tablet lost */
 };
 
 struct table {
@@ -76,16 +74,16 @@ struct table {
     uint8_t replication;
     bool write_all;
     bool occ;
-    bool dropped; /* no longer in its database; kept while unfinished transactions name it */
+    bool dropped;           /* kept while unfinished transactions reference it */
     partition_id partition; /* the one implicit partition */
     uint64_t created_us;
     uint64_t placement_epoch;
     struct tablet **tablets;         /* bucket order, owned */
-    version_t committed;             /* newest version given out */
-    version_t visible;               /* newest visible one; all up to it are */
+    version_t committed;             /* latest committed version */
+    version_t visible;               /* latest visible version; all earlier ones are visible */
     struct version_record *versions; /* versions[v - 1]: owned */
     uint64_t version_capacity;
-    /* Unfinished transactions that name it: a dropped table goes with the last. */
+    /* Unfinished transactions that reference it. A dropped table is freed when this reaches 0. */
     uint32_t txn_refs;
     uint64_t row_estimate;  /* rows loaded and visible since the last TRUNCATE */
     UT_hash_handle hh;      /* catalog.tables by id */
@@ -97,7 +95,7 @@ struct database {
     char name[NAME_BYTES];
     uint64_t created_us;
     uint32_t running_txns;
-    struct table *tables; /* by name (hh_name), not dropped ones only */
+    struct table *tables; /* by name (hh_name); excludes dropped tables */
     UT_hash_handle hh;    /* catalog.databases by name */
     UT_hash_handle hh_id; /* catalog.databases_by_id */
 };
@@ -105,12 +103,11 @@ struct database {
 struct catalog {
     struct database *databases;
     struct database *databases_by_id;
-    struct table *tables; /* all, dropped ones in wait included */
+    struct table *tables; /* includes dropped tables that are still referenced */
     struct tablet *tablets;
-    uint32_t behind_count; /* replicas that are behind, of all tablets here … */
-    struct tablet *behind; /* … and those tablets */
-    uint64_t moves;        /* changes of placement applied by this process: what was remembered by
-                              slots is void after one. Not in snapshots */
+    uint32_t behind_count; /* lagging replicas in all tablets */
+    struct tablet *behind; /* tablets with a lagging replica */
+    uint64_t moves; /* counts placement changes, to invalidate caches by slot; not in snapshots */
 };
 
 struct database *catalog_database(const struct catalog *catalog, const char *name);
@@ -119,37 +116,35 @@ struct table *catalog_table(const struct database *database, const char *name);
 struct table *catalog_table_by_id(const struct catalog *catalog, table_id id);
 struct tablet *catalog_tablet(const struct catalog *catalog, tablet_id id);
 
-/* A replica of some tablet on that node is behind. */
+/* True if the node has any lagging replica. */
 bool catalog_has_behind(const struct catalog *catalog, node_id node);
 
-/* Bit i: replica slot i is behind. */
+/* The following return a bit mask of replica slots. */
 uint8_t tablet_behind(const struct tablet *tablet);
-/* Bit i: replica slot i is catching. */
 uint8_t tablet_catching(const struct tablet *tablet);
-/* Bit i: replica slot i is still to bind this version of the tablet by publishing: the good ones,
- * and those that are catching and have written it. */
+/* Replicas that must bind this version through publishing: healthy ones, and those that wrote it
+ * while catching up. */
 uint8_t tablet_awaited(const struct tablet *tablet, version_t version);
-/* Bits of all slots that somebody holds. */
+/* Occupied slots. */
 uint8_t tablet_all(const struct tablet *tablet);
-/* Bit i: replica slot i is good. */
 uint8_t tablet_good(const struct tablet *tablet);
-/* Bit i: replica slot i is joining. */
 uint8_t tablet_joining(const struct tablet *tablet);
-/* How many sealed replicas a load needs: the majority of the table's replication_num, also while
- * there is one more or fewer; with write_quorum = all that number itself, or what is left of it. */
+/* Sealed replicas that a load needs: a majority of replication_num, even while the tablet has more
+ * or fewer replicas. With write_quorum = all, every replica that is not joining, up to
+ * replication_num. */
 uint32_t tablet_write_quorum(const struct tablet *tablet);
-/* Enough to become visible: a majority of replication_num, counting those that are not behind; or
- * just one of those. */
+/* True if `confirmed` has enough healthy replicas for a version to become visible: a majority of
+ * replication_num, or one if one_is_enough. */
 bool tablet_published(const struct tablet *tablet, uint8_t confirmed, bool one_is_enough);
 /* Slot of the node, -1 if it has no replica of this tablet. */
 int tablet_slot(const struct tablet *tablet, node_id node);
 
-/* Bits of the slots that publishing sends to: the good ones. If there is none, all: each may have
- * what the others lack, and nobody can be cloned from before somebody has bound it. */
+/* Slots to publish to: the healthy ones, or all if none is healthy, because a version must be bound
+ * somewhere before it can be cloned. */
 uint8_t tablet_published_to(const struct tablet *tablet);
-/* max{v ≤ at that touched the tablet}, 0 if none. */
+/* The version required for a read at `at`: the latest one <= at that touched the tablet, or 0. */
 version_t tablet_need(const struct tablet *tablet, version_t at);
-/* max{v visible : completion ≤ us}; 0 = before the first. */
+/* The latest visible version that completed at or before `us`, or 0. */
 version_t table_version_at(const struct table *table, uint64_t us);
 /* Fills an initialised read point (schema, tablets, needs, versions of (after, bound]) but not its
  * nodes; the caller closes it in any case. Verdicts as in msg_read.h. now_us: the larger of wall

@@ -8,7 +8,7 @@
 #include "common/base/mutant.h"
 #include "common/base/time_text.h"
 
-enum { FUTURE_US = 500000 }; /* a reader's clock may be ahead by this much */
+enum { FUTURE_US = 500000 }; /* tolerated skew of a reader's clock */
 
 version_t table_add_version(struct table *table, const struct version_record *record)
 {
@@ -34,7 +34,7 @@ void tablet_touch(struct tablet *tablet, version_t version)
 
 version_t tablet_need(const struct tablet *tablet, version_t at)
 {
-    uint32_t low = 0; /* touched below low are ≤ at, from high on they are above */
+    uint32_t low = 0; /* touched[..low) <= at < touched[high..) */
     uint32_t high = tablet->touched_count;
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
@@ -48,7 +48,7 @@ version_t tablet_need(const struct tablet *tablet, version_t at)
 
 version_t table_version_at(const struct table *table, uint64_t us)
 {
-    version_t low = 0; /* versions up to low are complete at us, those above high are not */
+    version_t low = 0; /* versions up to low completed by `us`; those above high did not */
     version_t high = table->visible;
     while (low < high) {
         version_t middle = low + (high - low + 1) / 2;
@@ -113,8 +113,8 @@ uint8_t tablet_awaited(const struct tablet *tablet, version_t version)
 uint8_t tablet_published_to(const struct tablet *tablet)
 {
     uint8_t all = tablet_all(tablet);
-    uint8_t good = (uint8_t)(all & ~tablet_behind(tablet));
-    return good != 0 ? good : all;
+    uint8_t healthy = (uint8_t)(all & ~tablet_behind(tablet));
+    return healthy != 0 ? healthy : all;
 }
 
 static uint32_t majority(const struct tablet *tablet)
@@ -126,16 +126,16 @@ uint32_t tablet_write_quorum(const struct tablet *tablet)
 {
     if (!tablet->table->write_all)
         return majority(tablet);
-    unsigned there = tablet_all(tablet) & (unsigned)~tablet_joining(tablet);
-    uint32_t count = (uint32_t)__builtin_popcount(there);
+    unsigned present = tablet_all(tablet) & (unsigned)~tablet_joining(tablet);
+    uint32_t count = (uint32_t)__builtin_popcount(present);
     return count < tablet->table->replication ? count : tablet->table->replication;
 }
 
 bool tablet_published(const struct tablet *tablet, uint8_t confirmed, bool one_is_enough)
 {
-    unsigned good = confirmed & tablet_good(tablet);
+    unsigned healthy = confirmed & tablet_good(tablet);
     uint32_t needed = one_is_enough ? 1 : majority(tablet);
-    return (uint32_t)__builtin_popcount(good) >= needed;
+    return (uint32_t)__builtin_popcount(healthy) >= needed;
 }
 
 int tablet_slot(const struct tablet *tablet, node_id node)
@@ -147,8 +147,8 @@ int tablet_slot(const struct tablet *tablet, node_id node)
     return -1;
 }
 
-/* Both as texts: who gave seconds where microseconds are meant sees 1970. */
-static int not_created(const struct table *table, uint64_t us, struct tg_errmsg *msg)
+/* Prints both times as dates, so that a client that sent seconds for microseconds sees 1970. */
+static int fail_before_creation(const struct table *table, uint64_t us, struct tg_errmsg *msg)
 {
     char asked[TIME_TEXT_SIZE];
     char created[TIME_TEXT_SIZE];
@@ -159,8 +159,8 @@ static int not_created(const struct table *table, uint64_t us, struct tg_errmsg 
                    table->name, asked, created);
 }
 
-/* One end of a read. A time before the table's creation has no answer, except as the exclusive
- * lower end of a range of changes: nothing happened before, so everything is meant. */
+/* Resolves one bound of a read to a version. A time before the table's creation is an error, except
+ * as the lower bound of a change range, where it means "from the beginning". */
 static int resolve(const struct state *state, const struct table *table, struct read_bound bound,
                    bool is_lower_end, uint64_t now_us, version_t *version, struct tg_errmsg *msg)
 {
@@ -171,23 +171,23 @@ static int resolve(const struct state *state, const struct table *table, struct 
     case READ_VERSION:
         if (bound.value > table->visible)
             return tg_fail(msg, TG_NOT_YET,
-                           "version %" PRIu64 " of table %s does not exist yet, the newest is "
-                           "%" PRIu64,
+                           "version %" PRIu64
+                           " of table %s does not exist yet; the latest is %" PRIu64,
                            bound.value, table->name, table->visible);
         *version = bound.value;
         return 0;
     case READ_TIME:
         if (bound.value > now_us && bound.value - now_us > FUTURE_US)
             return tg_fail(msg, TG_FUTURE,
-                           "the time %" PRIu64 " us lies %" PRIu64 " us in the future", bound.value,
+                           "timestamp %" PRIu64 " us is %" PRIu64 " us in the future", bound.value,
                            bound.value - now_us);
         if (bound.value > (MUTANT(17) ? now_us : state->stamp_us))
             return tg_fail(msg, TG_NOT_YET,
-                           "the time %" PRIu64 " us is not closed yet: more may still become "
-                           "visible at it",
+                           "timestamp %" PRIu64
+                           " us is not closed yet: transactions may still complete at or before it",
                            bound.value);
         if (bound.value < table->created_us && !is_lower_end)
-            return not_created(table, bound.value, msg);
+            return fail_before_creation(table, bound.value, msg);
         *version = table_version_at(table, bound.value);
         return 0;
     }
@@ -199,8 +199,8 @@ static uint64_t version_time(const struct table *table, version_t version)
     return version == 0 ? table->created_us : table->versions[version - 1].time_us;
 }
 
-/* Replicas in the order in which they should be asked: those that are not behind, then those that
- * lack only newer versions than the read needs, then the rest. A replica checks `need` itself. */
+/* Lists replicas in order of preference: healthy ones, lagging ones that have the required version,
+ * then the rest. This is only a hint; each replica checks the required version itself. */
 static void fill_tablet(const struct tablet *tablet, version_t version,
                         struct read_point_tablet *out)
 {
@@ -229,7 +229,7 @@ static int fill_versions(const struct table *table, struct msg_read_point_reply 
         return TG_NOMEM;
     for (uint64_t i = 0; i < count; i++) {
         const struct version_record *record = &table->versions[reply->after + i];
-        if (MUTANT(15) && (i ^ 1) < count) { /* in the order in which they began, by pairs */
+        if (MUTANT(15) && (i ^ 1) < count) { /* swaps pairs into begin order */
             const struct version_record *other = &table->versions[reply->after + (i ^ 1)];
             record = (other->txn < record->txn) == ((i & 1) == 0) ? other : record;
         }

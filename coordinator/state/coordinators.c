@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who is a coordinator: one change at a time, ids never twice. */
+/* Lookups in the list of coordinators. */
 #include "coordinator/state/coordinators.h"
 
 #include "coordinator/state/apply.h"
@@ -54,22 +54,23 @@ static void insert(struct coordinators *coordinators, const struct command_coord
         coordinators->next_id = command->id + 1;
 }
 
-static int check_room(const struct coordinators *coordinators, struct tg_errmsg *msg)
+static int check_capacity(const struct coordinators *coordinators, struct tg_errmsg *msg)
 {
     if (coordinators->count < COORDINATORS_MAX)
         return 0;
-    return tg_fail(msg, TG_LIMIT, "the cluster has %d coordinators already", COORDINATORS_MAX);
+    return tg_fail(msg, TG_LIMIT, "too many coordinators (limit %d)", COORDINATORS_MAX);
 }
 
-/* Two changes at once could need two majorities that do not meet. */
-static int check_rest(const struct coordinators *coordinators, uint64_t but, struct tg_errmsg *msg)
+/* Allows one membership change at a time: two concurrent ones could produce disjoint majorities. */
+static int check_no_other_change(const struct coordinators *coordinators, uint64_t except,
+                                 struct tg_errmsg *msg)
 {
     const struct coordinator_record *busy = coordinators_changing(coordinators);
-    if (busy == NULL || busy->id == but)
+    if (busy == NULL || busy->id == except)
         return 0;
-    return tg_fail(msg, TG_REFUSED, "coordinator %lu is still %s: one change at a time",
-                   (unsigned long)busy->id,
-                   busy->standing == COORDINATOR_JOINS ? "joining" : "leaving");
+    return tg_fail(
+        msg, TG_REFUSED, "coordinator %lu is still %s; only one change at a time is allowed",
+        (unsigned long)busy->id, busy->standing == COORDINATOR_JOINS ? "joining" : "leaving");
 }
 
 static int check_addresses(const struct coordinators *coordinators,
@@ -82,7 +83,7 @@ static int check_addresses(const struct coordinators *coordinators,
         if (strcmp(other->raft, command->raft) == 0 || strcmp(other->rpc, command->rpc) == 0 ||
             strcmp(other->http, command->http) == 0)
             return tg_fail(msg, TG_EXISTS,
-                           "coordinator %lu has one of these addresses: drop it first",
+                           "coordinator %lu already uses one of these addresses; drop it first",
                            (unsigned long)other->id);
     }
     return 0;
@@ -92,13 +93,13 @@ int coordinators_found(struct state *state, const struct command_coordinator *co
                        struct apply_result *result)
 {
     if (command->id == 0 || command->id >= UINT32_MAX)
-        return tg_fail(&result->msg, TG_INVALID, "a coordinator's id is between 1 and %u",
+        return tg_fail(&result->msg, TG_INVALID, "coordinator id must be between 1 and %u",
                        UINT32_MAX - 1);
     if (coordinators_find(&state->coordinators, command->id) != NULL) {
         result->repeated = true;
         return 0;
     }
-    int err = check_room(&state->coordinators, &result->msg);
+    int err = check_capacity(&state->coordinators, &result->msg);
     if (err == 0)
         insert(&state->coordinators, command, COORDINATOR_VOTES);
     return err;
@@ -108,25 +109,25 @@ int coordinators_add(struct state *state, const struct command_coordinator *comm
                      struct apply_result *result)
 {
     struct coordinators *coordinators = &state->coordinators;
-    const struct coordinator_record *known = coordinators_find(coordinators, command->id);
-    if (known != NULL && known->nonce == command->nonce && command->nonce != 0 &&
-        known->standing != COORDINATOR_LEAVES) {
+    const struct coordinator_record *existing = coordinators_find(coordinators, command->id);
+    if (existing != NULL && existing->nonce == command->nonce && command->nonce != 0 &&
+        existing->standing != COORDINATOR_LEAVES) {
         result->repeated = true;
         return 0;
     }
     if (command->id >= UINT32_MAX || command->nonce == 0)
-        return tg_fail(&result->msg, TG_INVALID, "a coordinator joins with an id and a nonce");
+        return tg_fail(&result->msg, TG_INVALID,
+                       "a joining coordinator needs a valid id and a nonce");
     if (command->id < coordinators->next_id || command->id == 0)
         return tg_fail(
             &result->msg, TG_EXISTS,
-            "coordinator id %lu was given before and is never given again: the next free "
-            "one is %lu",
+            "coordinator id %lu has been used before and cannot be reused; the next free id is %lu",
             (unsigned long)command->id, (unsigned long)coordinators->next_id);
-    int err = check_rest(coordinators, 0, &result->msg);
+    int err = check_no_other_change(coordinators, 0, &result->msg);
     if (err == 0)
         err = check_addresses(coordinators, command, &result->msg);
     if (err == 0)
-        err = check_room(coordinators, &result->msg);
+        err = check_capacity(coordinators, &result->msg);
     if (err == 0)
         insert(coordinators, command, COORDINATOR_JOINS);
     return err;
@@ -168,11 +169,12 @@ int coordinators_drop(struct state *state, const struct command_coordinator *com
     }
     int err = find(state, command->id, &record, &result->msg);
     if (err == 0)
-        err = check_rest(&state->coordinators, command->id, &result->msg);
+        err = check_no_other_change(&state->coordinators, command->id, &result->msg);
     if (err != 0)
         return err;
     if (record->standing == COORDINATOR_VOTES && voters(&state->coordinators) == 1)
-        return tg_fail(&result->msg, TG_REFUSED, "coordinator %lu is the only one that votes",
+        return tg_fail(&result->msg, TG_REFUSED,
+                       "cannot drop coordinator %lu: it is the only voter",
                        (unsigned long)command->id);
     result->repeated = record->standing == COORDINATOR_LEAVES;
     if (!result->repeated)

@@ -14,34 +14,34 @@
 
 #include "common/model/ids.h"
 
-/* The numbers are kept in snapshots. */
+/* These values are stored in snapshots. */
 enum coordinator_standing {
-    COORDINATOR_JOINS = 1, /* gets the log, does not vote: its directory may still be empty */
+    COORDINATOR_JOINS = 1, /* receives the log but does not vote yet */
     COORDINATOR_VOTES = 2,
-    COORDINATOR_LEAVES = 3 /* to be taken out of raft's configuration */
+    COORDINATOR_LEAVES = 3 /* to be removed from the Raft configuration */
 };
 
 struct coordinator_record {
     uint64_t id;
     enum coordinator_standing standing;
-    uint64_t nonce; /* of the directory that joined; 0: one that formed the cluster */
+    uint64_t nonce; /* identifies the directory that joined; 0 for a founding member */
     char raft[ADDRESS_BYTES];
     char rpc[ADDRESS_BYTES];
     char http[ADDRESS_BYTES];
 };
 
 struct coordinators {
-    uint64_t next_id; /* every id below was given; 0 before the first */
-    uint64_t changes; /* how often the list changed */
+    uint64_t next_id; /* all lower ids are used; 0 before the first coordinator */
+    uint64_t changes; /* incremented on every change of the list */
     uint32_t count;
     struct coordinator_record list[COORDINATORS_MAX]; /* ascending id */
 };
 
 const struct coordinator_record *coordinators_find(const struct coordinators *coordinators,
                                                    uint64_t id);
-/* The one that joins or leaves, NULL if the list is at rest. */
+/* The coordinator that is joining or leaving, or NULL. */
 const struct coordinator_record *coordinators_changing(const struct coordinators *coordinators);
-/* Had this id once and is in the list no longer. */
+/* True if the id is used up and not in the list. */
 bool coordinators_is_gone(const struct coordinators *coordinators, uint64_t id);
 
 #endif

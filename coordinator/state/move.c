@@ -1,16 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Replicas that move between participants, and participants that leave.
+/* Moving replicas between participants, and draining and dropping participants.
  *
- * A move is two commands, with a repair between them. REPLICA_ADD gives the tablet one replica more
- * than the table asks for: behind from zero, so it counts for nothing (rule 3), and it is cloned
- * like any other that is behind. Once it is good, REPLICA_REMOVE takes the old one out, if that
- * costs nothing: enough others are good, and no transaction begun under an older placement still
- * needs it (rule 17). Quorums stay those of replication_num all the time.
+ * A move is two commands with a repair in between. REPLICA_ADD gives the tablet one extra replica.
+ * It lags from the first version, so it counts for no quorum (rule 3) and is cloned like any other
+ * lagging replica. Once it is healthy, REPLICA_REMOVE removes the old replica, provided that enough
+ * others are healthy and no transaction planned under an older placement needs it (rule 17). Quorum
+ * sizes follow replication_num throughout.
  *
- * Reports, publishing and clients' plans name replicas by slot. So nobody changes his slot; who
- * leaves frees it, and his bits go from all unfinished transactions. A report planned with him may
- * still come, when somebody else holds the slot already: it is not counted for loads that began
- * before the new one was written to (tablet_planned). */
+ * Load plans, load reports and publishing identify replicas by slot, so a replica never changes its
+ * slot. Removing it clears the slot's bit in all unfinished transactions. A report for the removed
+ * replica may arrive after the slot was reused; tablet_planned filters it out. */
 #include <inttypes.h>
 
 #include "coordinator/state/apply.h"
@@ -29,7 +28,8 @@ static void clear_bits(struct txn *txn, tablet_id tablet, unsigned slot)
             txn->publish[i].confirmed &= (uint8_t) ~(1u << slot);
 }
 
-/* Nothing that was said of who held the slot is true of who holds it next. */
+/* Discards the seals and confirmations of a slot, so that its next replica does not inherit
+ * them. */
 static void clear_slot(struct state *state, const struct tablet *tablet, unsigned slot)
 {
     for (struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next)
@@ -38,14 +38,13 @@ static void clear_slot(struct state *state, const struct tablet *tablet, unsigne
         clear_bits(txn, tablet->id, slot);
 }
 
-static void count_move(struct state *state, struct tablet *tablet)
+static void bump_placement_epoch(struct state *state, struct tablet *tablet)
 {
     tablet->table->placement_epoch++;
     state->catalog.moves++;
 }
 
-/* Frees a slot. */
-static void leave(struct state *state, struct tablet *tablet, unsigned slot)
+static void remove_replica(struct state *state, struct tablet *tablet, unsigned slot)
 {
     state->catalog.behind_count -= tablet->replicas[slot].behind;
     tablet->replicas[slot] = (struct replica){0};
@@ -53,7 +52,7 @@ static void leave(struct state *state, struct tablet *tablet, unsigned slot)
     while (tablet->replica_count > 1 && tablet->replicas[tablet->replica_count - 1].node == 0)
         tablet->replica_count--;
     clear_slot(state, tablet, slot);
-    count_move(state, tablet);
+    bump_placement_epoch(state, tablet);
 }
 
 /* ---- ADD ---- */
@@ -63,7 +62,8 @@ static int find_tablet(const struct state *state, const struct command_move *com
 {
     *tablet = catalog_tablet(&state->catalog, command->tablet);
     if (*tablet == NULL || (*tablet)->table->dropped)
-        return tg_fail(msg, TG_NOT_FOUND, "there is no tablet %" PRIu64, command->tablet);
+        return tg_fail(msg, TG_NOT_FOUND, "tablet %" PRIu64 " does not exist" PRIu64,
+                       command->tablet);
     return 0;
 }
 
@@ -71,9 +71,9 @@ static int check_epoch(const struct tablet *tablet, const struct command_move *c
                        struct tg_errmsg *msg)
 {
     if (tablet->table->placement_epoch != command->placement_epoch)
-        return tg_fail(
-            msg, TG_STALE, "table %s has placement epoch %" PRIu64 " by now, not %" PRIu64,
-            tablet->table->name, tablet->table->placement_epoch, command->placement_epoch);
+        return tg_fail(msg, TG_STALE, "table %s has placement epoch %" PRIu64 ", expected %" PRIu64,
+                       tablet->table->name, tablet->table->placement_epoch,
+                       command->placement_epoch);
     return 0;
 }
 
@@ -89,9 +89,9 @@ int move_add(struct state *state, const struct command_move *command, struct app
     const struct member *member = members_find(&state->members, command->node);
     if (member == NULL || member->draining)
         return tg_fail(msg, TG_REFUSED, "participant %u %s", command->node,
-                       member == NULL ? "is not registered" : "is on its way out");
+                       member == NULL ? "is not registered" : "is draining");
     if (tablet_slot(tablet, command->node) >= 0)
-        return tg_fail(msg, TG_EXISTS, "participant %u has a replica of tablet %" PRIu64 " already",
+        return tg_fail(msg, TG_EXISTS, "participant %u already has a replica of tablet %" PRIu64,
                        command->node, tablet->id);
     unsigned slot = 0;
     while (slot < tablet->replica_count && tablet->replicas[slot].node != 0)
@@ -99,18 +99,18 @@ int move_add(struct state *state, const struct command_move *command, struct app
     if (tablet_joining(tablet) != 0 || slot == REPLICAS_MAX ||
         __builtin_popcount(tablet_all(tablet)) > tablet->table->replication)
         return tg_fail(
-            msg, TG_LIMIT, "tablet %" PRIu64 " has %d replicas for replication_num %u already",
+            msg, TG_LIMIT, "tablet %" PRIu64 " already has %d replicas for replication_num %u",
             tablet->id, __builtin_popcount(tablet_all(tablet)), tablet->table->replication);
 
     tablet->replicas[slot] = (struct replica){
         .node = command->node, .behind = true, .joining = true, .behind_version = 1};
-    tablet->generation++; /* it may have been here a moment ago, and has dropped what it had */
+    tablet->generation++; /* the node may have held, and since deleted, an earlier replica */
     if (slot == tablet->replica_count)
         tablet->replica_count++;
     state->catalog.behind_count++;
     catalog_note_behind(&state->catalog, tablet);
     clear_slot(state, tablet, slot);
-    count_move(state, tablet);
+    bump_placement_epoch(state, tablet);
     return 0;
 }
 
@@ -121,7 +121,8 @@ static int count(unsigned slots)
     return __builtin_popcount(slots);
 }
 
-/* Whether the load would have fewer copies, or fewer to write to, without the slot. */
+/* True if removing the slot would leave the load with fewer than replication_num copies or
+ * targets. */
 static bool load_needs(const struct txn_load *load, const struct tablet *tablet, unsigned slot)
 {
     unsigned bit = 1u << slot;
@@ -150,7 +151,7 @@ const struct txn *move_blocker(const struct state *state, const struct tablet *t
     return NULL;
 }
 
-/* What is COMMITTED every good replica has or gets; so of those only the number counts. */
+/* Committed versions reach every healthy replica, so for them it is enough to count replicas. */
 static int check_remove(const struct state *state, const struct tablet *tablet, unsigned slot,
                         struct tg_errmsg *msg)
 {
@@ -160,8 +161,8 @@ static int check_remove(const struct state *state, const struct tablet *tablet, 
         return 0;
     if (count(others) < tablet->table->replication)
         return tg_fail(msg, TG_REFUSED,
-                       "tablet %" PRIu64 " has %d good replicas without participant %u, it needs "
-                       "%u",
+                       "tablet %" PRIu64
+                       " has %d healthy replicas without participant %u, but needs %u",
                        tablet->id, count(others), replica->node, tablet->table->replication);
     const struct txn *txn = move_blocker(state, tablet, slot);
     if (txn != NULL)
@@ -188,7 +189,7 @@ int move_remove(struct state *state, const struct command_move *command,
         err = check_remove(state, tablet, (unsigned)slot, &result->msg);
     if (err != 0)
         return err;
-    leave(state, tablet, (unsigned)slot);
+    remove_replica(state, tablet, (unsigned)slot);
     txn_finish_complete(state);
     return 0;
 }
@@ -200,7 +201,7 @@ static int find_member(struct state *state, node_id node, struct member **member
 {
     *member = (struct member *)members_find(&state->members, node);
     if (*member == NULL)
-        return tg_fail(msg, TG_NOT_FOUND, "there is no participant %u", node);
+        return tg_fail(msg, TG_NOT_FOUND, "participant %u does not exist", node);
     return 0;
 }
 
@@ -237,7 +238,7 @@ int move_drain(struct state *state, const struct command_node *command, struct a
     return 0;
 }
 
-/* Data that only the replica in this slot has would be lost without it. */
+/* Fails if the replica in this slot holds the only copy of some data. */
 static int check_loss(const struct state *state, const struct tablet *tablet, unsigned slot,
                       struct tg_errmsg *msg)
 {
@@ -246,21 +247,22 @@ static int check_loss(const struct state *state, const struct tablet *tablet, un
     if (tablet->table->dropped || tablet->replicas[slot].joining)
         return 0;
     if ((tablet_good(tablet) & ~bit) == 0)
-        return tg_fail(msg, TG_REFUSED,
-                       "tablet %" PRIu64 " of table %s would be left without a good replica: "
-                       "participant %u has the last one",
-                       tablet->id, tablet->table->name, node);
+        return tg_fail(
+            msg, TG_REFUSED,
+            "tablet %" PRIu64
+            " of table %s would be left without a healthy replica: participant %u has the last one",
+            tablet->id, tablet->table->name, node);
     for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next)
         for (uint32_t i = 0; i < txn->load_count; i++)
             for (uint32_t j = 0; j < txn->loads[i].tablet_count; j++) {
                 const struct txn_load_tablet *load = &txn->loads[i].tablets[j];
                 if (load->tablet == tablet->id && (load->sealed & bit) != 0 &&
                     (load->sealed & ~bit & tablet_all(tablet)) == 0)
-                    return tg_fail(msg, TG_REFUSED,
-                                   "participant %u has the only copy of what transaction "
-                                   "[%" PRIu64 "] wrote into tablet %" PRIu64
-                                   ": commit or abort it first",
-                                   node, txn->id, tablet->id);
+                    return tg_fail(
+                        msg, TG_REFUSED,
+                        "participant %u has the only copy of the rows that transaction [%" PRIu64
+                        "] wrote to tablet %" PRIu64 "; commit or abort it first",
+                        node, txn->id, tablet->id);
             }
     return 0;
 }
@@ -291,7 +293,8 @@ int move_drop(struct state *state, const struct command_node *command, struct ap
     struct member *member;
     int err = find_member(state, command->node, &member, &result->msg);
     if (err == 0 && member->epoch != command->epoch)
-        err = tg_fail(&result->msg, TG_STALE, "participant %u has registered again meanwhile",
+        err = tg_fail(&result->msg, TG_STALE,
+                      "participant %u has registered again since the drop was requested",
                       command->node);
     if (err == 0)
         err = move_check_drop(state, command->node, &result->msg);
@@ -301,7 +304,7 @@ int move_drop(struct state *state, const struct command_node *command, struct ap
     for (struct tablet *tablet = state->catalog.tablets; tablet != NULL; tablet = tablet->hh.next) {
         int slot = tablet_slot(tablet, command->node);
         if (slot >= 0)
-            leave(state, tablet, (unsigned)slot);
+            remove_replica(state, tablet, (unsigned)slot);
     }
     txn_table_drop_fences(&state->txns, command->node, UINT64_MAX);
     members_remove(&state->members, command->node);

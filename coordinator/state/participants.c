@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who may be a participant: identity of a data directory, proven by the nonce of its last start. */
+/* The list of registered participants. */
 #include "coordinator/state/participants.h"
 
 #include "coordinator/state/apply.h"
@@ -43,8 +43,8 @@ uint32_t members_active(const struct members *members, node_id except)
     return active;
 }
 
-/* The smallest id that nobody has or had. */
-static node_id free_id(const struct members *members)
+/* Returns the smallest id that was never used. */
+static node_id next_free_id(const struct members *members)
 {
     node_id node = members->dropped_high + 1;
     for (uint32_t i = 0; i < members->count; i++)
@@ -56,12 +56,12 @@ void members_remove(struct members *members, node_id node)
 {
     struct member *member = (struct member *)members_find(members, node);
     TG_CHECK(member != NULL);
-    uint32_t place = (uint32_t)(member - members->list);
+    uint32_t position = (uint32_t)(member - members->list);
     memmove(members->gone[1], members->gone[0], sizeof members->gone - sizeof members->gone[0]);
     memcpy(members->gone[0], member->uuid, sizeof members->gone[0]);
     members->gone_count += members->gone_count < MEMBERS_GONE_KEPT;
     members->count--;
-    memmove(member, member + 1, (members->count - place) * sizeof *member);
+    memmove(member, member + 1, (members->count - position) * sizeof *member);
     memset(&members->list[members->count], 0, sizeof *member);
     if (node > members->dropped_high)
         members->dropped_high = node;
@@ -79,7 +79,7 @@ static struct member *insert(struct members *members, node_id node)
     return &members->list[at];
 }
 
-static bool is_gone(const struct members *members, const char *uuid)
+static bool was_dropped(const struct members *members, const char *uuid)
 {
     for (uint32_t i = 0; i < members->gone_count; i++) {
         if (strcmp(members->gone[i], uuid) == 0)
@@ -91,30 +91,30 @@ static bool is_gone(const struct members *members, const char *uuid)
 static int check_new(const struct state *state, const struct msg_register *message,
                      struct tg_errmsg *msg)
 {
-    if (is_gone(&state->members, message->node_uuid))
+    if (was_dropped(&state->members, message->node_uuid))
         return tg_fail(msg, TG_REFUSED,
                        "node %s was dropped from this cluster: start it with an empty directory",
                        message->node_uuid);
     if (message->cluster_uuid[0] != '\0')
         return tg_fail(msg, TG_REFUSED,
-                       "this cluster does not know node %s, although its directory names the "
-                       "cluster: start it with an empty directory",
+                       "node %s is not registered, although its data directory belongs to this "
+                       "cluster; start it with an empty directory",
                        message->node_uuid);
     if (message->wanted != 0 && members_find(&state->members, message->wanted) != NULL)
         return tg_fail(msg, TG_REFUSED,
-                       "participant id %u belongs to another data directory: if that one is lost, "
-                       "start with --rejoin, and its data is fetched from the other participants",
+                       "participant id %u belongs to another data directory; if that directory is "
+                       "lost, start with --rejoin to fetch its data from the other participants",
                        message->wanted);
     if (message->wanted > NODE_ID_MAX)
         return tg_fail(msg, TG_REFUSED, "participant id %u is larger than %d", message->wanted,
                        NODE_ID_MAX);
     if (state->members.count == NODES_MAX)
-        return tg_fail(msg, TG_LIMIT, "the cluster has %d participants already", NODES_MAX);
+        return tg_fail(msg, TG_LIMIT, "too many participants (limit %d)", NODES_MAX);
     return 0;
 }
 
-/* The one who presents the nonce that the log holds started from the newest copy of the directory.
- * A second process on it, or a copy made earlier, presents an older one. */
+/* Only the latest copy of a data directory holds the registered nonce. A second process on the same
+ * directory, or a restored backup, presents an older one. */
 static int check_known(const struct member *member, const struct msg_register *message,
                        struct tg_errmsg *msg)
 {
@@ -123,16 +123,16 @@ static int check_known(const struct member *member, const struct msg_register *m
                        member->node, message->wanted);
     if (message->previous_nonce != member->nonce && message->new_nonce != member->nonce)
         return tg_fail(msg, TG_FENCED,
-                       "another process registered as participant %u with this data directory, "
-                       "or the directory is an old copy: if the right one is lost, start with "
-                       "--rejoin, and what differs is fetched from the other participants",
+                       "another process registered as participant %u with this data directory, or "
+                       "the directory is an old copy; if the current one is lost, start with "
+                       "--rejoin to fetch the missing data from the other participants",
                        member->node);
     return 0;
 }
 
-/* A registration that was on its way while its sender was started again, or replaced. With --rejoin
- * it would take the place of the one that runs now. */
-static bool is_past(const struct member *member, uint64_t nonce)
+/* Detects a delayed registration from a process that has since been restarted or replaced. With
+ * --rejoin it would otherwise displace the running process. */
+static bool is_old_nonce(const struct member *member, uint64_t nonce)
 {
     for (uint32_t i = 0; i < member->past_count; i++)
         if (member->past[i] == nonce)
@@ -149,28 +149,29 @@ static void remember_nonce(struct member *member)
     member->past_count += member->past_count < MEMBER_STARTS_KEPT;
 }
 
-/* Whatever the directory is, an empty or an old one: who it replaces must be clear. */
+/* Finds the member that a rejoining participant replaces; *old is NULL if it registers as a new
+ * one. */
 static int check_rejoin(const struct state *state, const struct member *by_uuid,
                         const struct msg_register *message, const struct member **old,
                         struct tg_errmsg *msg)
 {
     *old = by_uuid;
     if (by_uuid != NULL && ((message->wanted != 0 && message->wanted != by_uuid->node) ||
-                            is_past(by_uuid, message->new_nonce)))
+                            is_old_nonce(by_uuid, message->new_nonce)))
         return check_known(by_uuid, message, msg);
     if (by_uuid != NULL)
         return 0;
     if (message->wanted == 0)
         return tg_fail(msg, TG_REFUSED,
-                       "the cluster does not know this data directory: say which participant it is "
-                       "to replace (participant_id)");
+                       "this data directory is not registered; set participant_id to the "
+                       "participant that it replaces");
     *old = members_find(&state->members, message->wanted);
-    if (*old != NULL && is_past(*old, message->new_nonce))
+    if (*old != NULL && is_old_nonce(*old, message->new_nonce))
         return check_known(*old, message, msg);
     if (*old == NULL && message->wanted <= state->members.dropped_high)
         return tg_fail(msg, TG_REFUSED,
-                       "participant %u was dropped, there is no place to take again: start it with "
-                       "an empty directory, without --rejoin",
+                       "participant %u was dropped and cannot rejoin; start it with an empty "
+                       "directory, without --rejoin",
                        message->wanted);
     return *old != NULL ? 0 : check_new(state, message, msg);
 }
@@ -184,7 +185,7 @@ int members_register(struct state *state, const struct command_register *command
         return tg_fail(&result->msg, TG_REFUSED, "%s", REGISTER_NOT_FORMED);
     if (message->cluster_uuid[0] != '\0' && strcmp(message->cluster_uuid, state->cluster_uuid) != 0)
         return tg_fail(&result->msg, TG_REFUSED,
-                       "this data directory belongs to cluster %s, this is cluster %s",
+                       "this data directory belongs to cluster %s, not to cluster %s",
                        message->cluster_uuid, state->cluster_uuid);
     if (message->node_uuid[0] == '\0' || message->new_nonce == 0)
         return tg_fail(&result->msg, TG_INVALID, "a registration needs a node uuid and a nonce");
@@ -205,7 +206,7 @@ int members_register(struct state *state, const struct command_register *command
         return 0;
     }
     if (old == NULL)
-        old = insert(members, message->wanted != 0 ? message->wanted : free_id(members));
+        old = insert(members, message->wanted != 0 ? message->wanted : next_free_id(members));
     member = &members->list[old - members->list];
     memcpy(member->uuid, message->node_uuid, sizeof member->uuid);
     if (rejoin) {

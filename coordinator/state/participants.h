@@ -13,37 +13,34 @@ enum { MEMBER_STARTS_KEPT = 8, MEMBERS_GONE_KEPT = 64 };
 
 struct member {
     node_id node;
-    uint64_t epoch; /* of the registration that is valid now */
+    uint64_t epoch; /* of the current registration */
     uint64_t nonce;
-    uint64_t
-        past[MEMBER_STARTS_KEPT]; /* nonces of earlier starts, whichever directory was there, the
-                                     latest first */
+    uint64_t past[MEMBER_STARTS_KEPT]; /* nonces of earlier starts, newest first */
     uint32_t past_count;
     char uuid[UUID_BYTES];
     char http[ADDRESS_BYTES];
     char rpc[ADDRESS_BYTES];
     uint64_t registered_us;
-    rowset_id lost_below; /* what it sealed of earlier rowsets is gone, or not proven to be there */
-    bool draining;        /* on its way out: gets no new replicas, those that it has move away */
+    rowset_id lost_below; /* its seals of lower rowset ids are void after a rejoin */
+    bool draining;        /* being decommissioned: its replicas are moving away */
 };
 
 struct members {
     uint32_t count;
     struct member list[NODES_MAX]; /* ascending node id */
     uint64_t next_epoch;
-    uint64_t placement_turn; /* where the next table's replicas begin: spreads them evenly */
-    node_id dropped_high;    /* the largest id of those that were dropped: up to it only who asks
-                                for an id gets it */
+    uint64_t placement_turn; /* round-robin position for the next table's replicas */
+    node_id dropped_high;    /* highest dropped id; automatic ids start above it */
     uint32_t gone_count;
-    /* Those that were dropped last, the latest first: no late copy of what they sent makes them
-     * members again. */
+    /* UUIDs of recently dropped participants, newest first, so that a delayed registration cannot
+     * bring one back. */
     char gone[MEMBERS_GONE_KEPT][UUID_BYTES];
 };
 
 const struct member *members_find(const struct members *members, node_id node);
-/* Members that may be given replicas, without `except` (0: none). */
+/* Counts members that are not draining, other than `except` (0: none). */
 uint32_t members_active(const struct members *members, node_id except);
-/* True if that epoch is the node's valid one. */
+/* True if `epoch` is the node's current registration. */
 bool members_is_current(const struct members *members, node_id node, uint64_t epoch);
 
 #endif

@@ -50,8 +50,8 @@ void replica_fall_behind(struct catalog *catalog, struct tablet *tablet, struct 
     catalog_note_behind(catalog, tablet);
 }
 
-/* It is catching, and lacks no more than what has touched the tablet up to now. */
-static void set_missed(const struct tablet *tablet, struct replica *replica)
+/* Marks the replica as catching up: it has to fetch the versions committed so far. */
+static void start_catch_up(const struct tablet *tablet, struct replica *replica)
 {
     replica->catching = true;
     replica->missed_version = tablet_last_touched(tablet);
@@ -80,7 +80,7 @@ bool replica_missed(struct catalog *catalog, struct tablet *tablet, uint8_t seal
         if ((sealed >> i & 1) != 0 && !replica->catching)
             continue;
         if ((sealed >> i & 1) != 0) {
-            /* What it wrote and cannot bind yet must not grow without end. */
+            /* Bound the backlog that the replica has written but cannot bind yet. */
             if (versions_above(tablet, replica->missed_version) <= REPLICA_CATCHING_VERSIONS_MAX)
                 continue;
             replica_fall_behind(catalog, tablet, replica, version);
@@ -89,7 +89,7 @@ bool replica_missed(struct catalog *catalog, struct tablet *tablet, uint8_t seal
         } else {
             rowset_id written_from = replica->written_from;
             replica_fall_behind(catalog, tablet, replica, version);
-            set_missed(tablet, replica);
+            start_catch_up(tablet, replica);
             replica->written_from = written_from;
         }
         changed = true;
@@ -109,9 +109,9 @@ static int find_replica(const struct state *state, tablet_id id, node_id node,
     return 0;
 }
 
-/* It said that it lacks what it should have: just behind, also if it was catching. */
-static void lack(struct state *state, struct tablet *tablet, struct replica *replica,
-                 version_t version, struct apply_result *result)
+/* The replica reported a missing version: it is lagging, even if it was catching up. */
+static void report_missing(struct state *state, struct tablet *tablet, struct replica *replica,
+                           version_t version, struct apply_result *result)
 {
     result->repeated = replica->behind && !replica->catching && replica->behind_version <= version;
     if (result->repeated)
@@ -136,7 +136,7 @@ int replica_behind(struct state *state, const struct command_behind *command,
         return tg_fail(&result->msg, TG_TXN_STATE,
                        "transaction [%" PRIu64 "] has no version of tablet %" PRIu64, txn->id,
                        tablet->id);
-    lack(state, tablet, replica, version, result);
+    report_missing(state, tablet, replica, version, result);
     return 0;
 }
 
@@ -152,7 +152,7 @@ int replica_lacks(struct state *state, const struct command_replica *command,
         return tg_fail(&result->msg, TG_NOT_FOUND,
                        "version %" PRIu64 " did not touch tablet %" PRIu64, command->version,
                        tablet->id);
-    lack(state, tablet, replica, command->version, result);
+    report_missing(state, tablet, replica, command->version, result);
     return 0;
 }
 
@@ -167,12 +167,12 @@ int replica_catch(struct state *state, const struct command_replica *command,
     result->repeated = !replica->behind || replica->catching;
     if (result->repeated)
         return 0;
-    set_missed(tablet, replica);
+    start_catch_up(tablet, replica);
     replica->written_from = state->next_rowset;
     return 0;
 }
 
-static void heal(struct state *state, struct tablet *tablet, struct replica *replica)
+static void mark_healthy(struct state *state, struct tablet *tablet, struct replica *replica)
 {
     state->catalog.behind_count--;
     replica->behind = false;
@@ -185,7 +185,7 @@ static void heal(struct state *state, struct tablet *tablet, struct replica *rep
     catalog_note_behind(&state->catalog, tablet);
 }
 
-/* The replica, which is behind; if it is not, the command is repeated. */
+/* Sets result->repeated if the replica is already healthy. */
 static int find_behind(const struct state *state, tablet_id id, node_id node,
                        struct tablet **tablet, struct replica **replica,
                        struct apply_result *result)
@@ -201,15 +201,14 @@ static int fail_lacking(const struct tablet *tablet, node_id node, version_t bou
                         struct tg_errmsg *msg)
 {
     return tg_fail(msg, TG_STALE,
-                   "participant %u has bound version %" PRIu64 " of tablet %" PRIu64
-                   ", it lacks more",
+                   "participant %u is still lagging at version %" PRIu64 " of tablet %" PRIu64,
                    node, bound, tablet->id);
 }
 
-/* Where the log knows what the replica has to hold, it must hold just that: the digest goes over
- * all that it has bound up to a version behind the last one that it missed and before the next one,
- * so that it has nothing in between, either. Where the log does not know, the first replica to be
- * good again says what it is from then on. */
+/* Marks a replica as healthy if its version chain matches. The digest must cover everything up to a
+ * version at or after the last missed one and before the tablet's next one, which also rules out
+ * extra versions in between. If the tablet's chain is unknown, the first verified replica defines
+ * it. */
 int replica_proven(struct state *state, const struct command_proven *command,
                    struct apply_result *result)
 {
@@ -224,14 +223,14 @@ int replica_proven(struct state *state, const struct command_proven *command,
     if (tablet_need(tablet, command->bound) != command->bound ||
         (replica->missed_known && !digest_equal(&command->chain, &replica->missed_chain)))
         return tg_fail(&result->msg, TG_DIGEST,
-                       "participant %u holds other versions of tablet %" PRIu64
-                       " up to version %" PRIu64 " than the log",
+                       "the replica on participant %u of tablet %" PRIu64
+                       " does not match the committed versions up to %" PRIu64,
                        command->node, tablet->id, command->bound);
     if (!tablet->chain_known && replica->missed_version == tablet_last_touched(tablet)) {
         tablet->chain_known = true;
         tablet->chain = command->chain;
     }
-    heal(state, tablet, replica);
+    mark_healthy(state, tablet, replica);
     return 0;
 }
 
@@ -249,6 +248,6 @@ int replica_healed(struct state *state, const struct command_replica *command,
                        tablet->id);
     if (!replica->catching || command->version < replica->missed_version)
         return fail_lacking(tablet, command->node, command->version, &result->msg);
-    heal(state, tablet, replica);
+    mark_healthy(state, tablet, replica);
     return 0;
 }

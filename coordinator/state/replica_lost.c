@@ -15,10 +15,8 @@ uint8_t replica_lost_slots(const struct state *state, const struct tablet *table
     return lost;
 }
 
-/* ---- a participant that has to prove what it holds ---- */
-
-/* Loads that are done and not bound yet: the node's word that it holds them is void. */
-static void forget_seals(const struct state *state, struct txn_list *list, node_id node)
+/* Discards the node's seals and confirmations in unfinished transactions. */
+static void clear_seals(const struct state *state, struct txn_list *list, node_id node)
 {
     for (struct txn *txn = list->first; txn != NULL; txn = txn->next) {
         for (uint32_t i = 0; i < txn->load_count; i++) {
@@ -40,8 +38,8 @@ static void forget_seals(const struct state *state, struct txn_list *list, node_
     }
 }
 
-/* A tablet that nothing has touched yet lacks nothing. But loads that run know the node as it was:
- * what they have not sealed here is missed like by one that they were not to write to. */
+/* A replica of an empty tablet stays healthy, but running loads may have written to the lost
+ * directory. Advancing written_from treats them as planned without this replica. */
 void replica_unproven(struct state *state, node_id node)
 {
     for (struct tablet *tablet = state->catalog.tablets; tablet != NULL; tablet = tablet->hh.next) {
@@ -54,12 +52,10 @@ void replica_unproven(struct state *state, node_id node)
         else
             tablet->replicas[slot].written_from = state->next_rowset;
     }
-    forget_seals(state, &state->txns.open, node);
-    forget_seals(state, &state->txns.publishing, node);
+    clear_seals(state, &state->txns.open, node);
+    clear_seals(state, &state->txns.publishing, node);
     txn_finish_complete(state);
 }
-
-/* ---- versions of which no copy is left ---- */
 
 static struct txn_publish_tablet *publish_of(struct txn *txn, tablet_id tablet)
 {
@@ -70,9 +66,9 @@ static struct txn_publish_tablet *publish_of(struct txn *txn, tablet_id tablet)
     return NULL;
 }
 
-/* Goes through the versions above `kept`: those that are lost are taken out of the tablet's, the
- * others move behind the last one that stays. */
-static uint32_t take_out(struct state *state, struct tablet *tablet, version_t kept)
+/* Removes the lost versions above `kept` from the tablet and relinks those that can still be
+ * published. Returns the number of lost versions. */
+static uint32_t remove_lost_versions(struct state *state, struct tablet *tablet, version_t kept)
 {
     uint32_t end = 0;
     uint32_t lost = 0;
@@ -103,12 +99,13 @@ int replica_declare_lost(struct state *state, const struct command_lost *command
 {
     struct tablet *tablet = catalog_tablet(&state->catalog, command->tablet);
     if (tablet == NULL || tablet->table->dropped)
-        return tg_fail(&result->msg, TG_NOT_FOUND, "there is no tablet %" PRIu64, command->tablet);
+        return tg_fail(&result->msg, TG_NOT_FOUND, "tablet %" PRIu64 " does not exist" PRIu64,
+                       command->tablet);
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         if (tablet->replicas[i].node != 0 && !tablet->replicas[i].behind)
             return tg_fail(&result->msg, TG_REFUSED,
-                           "participant %u has a good copy of tablet %" PRIu64
-                           ": nothing is lost that it has",
+                           "participant %u has a healthy replica of tablet %" PRIu64
+                           ", so no data is lost",
                            tablet->replicas[i].node, tablet->id);
     }
     if (tablet_need(tablet, command->kept) != command->kept)
@@ -121,13 +118,13 @@ int replica_declare_lost(struct state *state, const struct command_lost *command
         return 0;
     struct digest before = tablet->chain;
     tablet->chain = (struct digest){0};
-    result->repeated = take_out(state, tablet, command->kept) == 0;
+    result->repeated = remove_lost_versions(state, tablet, command->kept) == 0;
     if (result->repeated) {
         tablet->chain = before;
         return 0;
     }
     tablet->generation++;
-    /* What it was up to `kept` is not known, unless that is nothing. */
+    /* Only the final digest is stored, so the chain up to `kept` is unknown unless it is empty. */
     tablet->chain_known = command->kept == 0;
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         if (tablet->replicas[i].node == 0)

@@ -108,7 +108,7 @@ void txn_table_encode(const struct txn_table *txns, struct buf *out)
     encode_list(&txns->open, out);
     encode_list(&txns->publishing, out);
     mp_array(out, txns->finished.count);
-    txn_shelves_encode(txns, out);
+    txn_chunks_encode(txns, out);
     mp_array(out, txns->fence_count * FENCE_FIELDS);
     for (const struct txn_fence *fence = txns->first_fence; fence != NULL; fence = fence->next)
         encode_key(&fence->key, out);

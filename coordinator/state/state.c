@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The replicated state: time and order of batches, and the switch over commands. */
+/* Initialization, timestamps and the transaction low-water mark. */
 #include "coordinator/state/state.h"
 
 #include <inttypes.h>
@@ -7,8 +7,7 @@
 #include "common/base/mutant.h"
 #include "coordinator/state/apply.h"
 
-/* Times fit the upper 52 bits of a clock reading; a batch says how long it was since the last one.
- */
+/* Sanity limits for batch headers. Timestamps must fit the upper 52 bits of a clock reading. */
 #define STAMP_MAX            (UINT64_C(1) << 52)
 #define ELAPSED_DELTA_MAX_MS (UINT64_C(1) << 40)
 
@@ -47,22 +46,21 @@ uint64_t state_take_time(struct state *state)
     return time;
 }
 
-static bool is_over(const struct txn *txn)
+static bool is_finished(const struct txn *txn)
 {
     return txn == NULL || txn->state == TXN_ABORTED || txn->confirmed;
 }
 
-/* Each id is passed once in the life of the cluster. */
+/* Amortized constant time: each id is passed only once. */
 void state_raise_low_water(struct state *state)
 {
     while (state->txn_low_water < state->next_txn &&
-           is_over(txn_table_find(&state->txns, state->txn_low_water)))
+           is_finished(txn_table_find(&state->txns, state->txn_low_water)))
         state->txn_low_water++;
 }
 
-/* A node with a replica that is behind clones what transactions long over have written, and stages
- * it until it can be bound: for it only ABORTED is dead. What else it has staged goes when all its
- * replicas are good. */
+/* A clone stages rowsets of long finished transactions until it can bind them. So on a node with a
+ * lagging replica only aborted rowsets are garbage; the rest is collected after the repair. */
 bool state_staged_is_dead(const struct state *state, txn_id id, bool may_be_clone)
 {
     const struct txn *txn = id < state->next_txn ? txn_table_find(&state->txns, id) : NULL;
@@ -88,7 +86,7 @@ static int cluster_init(struct state *state, const struct command_cluster_init *
                         struct apply_result *result)
 {
     if (command->uuid[0] == '\0')
-        return tg_fail(&result->msg, TG_INVALID, "a cluster needs a uuid");
+        return tg_fail(&result->msg, TG_INVALID, "cluster uuid must not be empty");
     if (state->cluster_uuid[0] != '\0') {
         result->repeated = true;
         return 0;
@@ -97,7 +95,7 @@ static int cluster_init(struct state *state, const struct command_cluster_init *
     return 0;
 }
 
-/* NULL for commands that are no statements. */
+/* Returns NULL unless the command is a DDL statement. */
 static const struct request_key *statement_key(const struct command *command)
 {
     switch (command->type) {
@@ -113,8 +111,8 @@ static const struct request_key *statement_key(const struct command *command)
     }
 }
 
-static bool was_done(const struct state *state, const struct request_key *key,
-                     struct apply_result *result)
+static bool replay_statement(const struct state *state, const struct request_key *key,
+                             struct apply_result *result)
 {
     const struct done_statement *done = statements_find(&state->statements, key);
     if (done == NULL)
@@ -130,7 +128,7 @@ static int set_limits(struct state *state, const struct limits *limits, struct a
 {
     if (limits->running_txns_per_db_max == 0 || limits->unpublished_per_table_max == 0 ||
         limits->label_memory_max == 0)
-        return tg_fail(&result->msg, TG_INVALID, "a limit of 0 would end all work");
+        return tg_fail(&result->msg, TG_INVALID, "limits must be greater than 0");
     state->limits.running_txns_per_db_max = limits->running_txns_per_db_max;
     state->limits.unpublished_per_table_max = limits->unpublished_per_table_max;
     state->limits.label_memory_max = limits->label_memory_max;
@@ -217,7 +215,7 @@ void state_apply(struct state *state, const struct command *command, struct appl
     *result = (struct apply_result){0};
     state->seq++;
     const struct request_key *key = statement_key(command);
-    if (key != NULL && was_done(state, key, result))
+    if (key != NULL && replay_statement(state, key, result))
         return;
     result->err = apply(state, command, result);
     if (key != NULL && result->err == 0)

@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The replicated state: a deterministic function of the commands applied to it. It knows no clock,
- * socket, raft or randomness. It belongs to one thread; readers on that thread look at it directly
- * through the tables' headers. */
+/* The replicated state: a deterministic function of the commands applied to it, with no access to
+ * clocks, sockets or randomness. It belongs to the coordinator's loop thread, where any module may
+ * read it. Only coordinator/apply and coordinator/snapshot modify it.
+ *
+ * "Rule N" in these modules refers to the list in docs/transactions.md. */
 #ifndef TG_COORDINATOR_STATE_STATE_H
 #define TG_COORDINATOR_STATE_STATE_H
 
@@ -17,26 +19,25 @@
 #include "coordinator/state/statements.h"
 #include "coordinator/state/txn_table.h"
 
-/* Limits that apply decides by: data, equal on every coordinator. Those of struct limits are changed
- * by COMMAND_SET_LIMITS. */
+/* Limits that apply enforces; replicated, so that all coordinators decide alike. COMMAND_SET_LIMITS
+ * changes the first three. */
 struct state_limits {
     uint32_t running_txns_per_db_max;
     uint32_t unpublished_per_table_max;
     uint64_t label_memory_max;
-    uint64_t label_keep_ms;        /* 12 h of elapsed time */
-    uint64_t precommit_timeout_ms; /* 3 600 000 */
-    uint64_t prepare_timeout_ms;   /* default for begin without timeout: 259 200 000 */
+    uint64_t label_keep_ms; /* in elapsed time */
+    uint64_t precommit_timeout_ms;
+    uint64_t prepare_timeout_ms; /* for a begin without a timeout */
 };
 
 struct state {
     char cluster_uuid[UUID_BYTES];
     uint32_t feature_level;
     uint64_t seq;           /* commands applied so far; the command being applied has this number */
-    uint64_t stamp_us;      /* the last time used: also the closed timestamp C */
-    uint64_t batch_next_us; /* next time to hand out inside the batch being applied */
-    uint64_t elapsed_ms;    /* age clock: sum of the leaders' deltas */
-    txn_id txn_low_water;   /* every transaction below is final, confirmed everywhere it can be, and
-                               may be gone from memory */
+    uint64_t stamp_us;      /* last timestamp used; also the closed timestamp */
+    uint64_t batch_next_us; /* next timestamp to assign in the current batch */
+    uint64_t elapsed_ms;    /* sum of the batches' deltas; measures ages (rule 9) */
+    txn_id txn_low_water;   /* all lower transactions are finished and may be evicted */
     uint64_t next_db, next_table, next_partition, next_tablet, next_txn, next_rowset;
     struct state_limits limits;
     struct members members;
@@ -49,14 +50,13 @@ struct state {
 int state_init(struct state *state); /* 0 or TG_NOMEM */
 void state_close(struct state *state);
 
-/* What a command did, for whoever proposed it. */
+/* The outcome of a command, for its proposer. */
 struct apply_result {
-    /* 0 or why it was refused: then nothing changed. One exception: LOAD_FAILED in an explicit
-     * transaction always answers TG_TXN_ABORTED: that load is over for good, although its
-     * transaction waits for the client's abort. */
+    /* 0, or the reason why the command was refused and changed nothing. One exception: LOAD_FAILED
+     * in an explicit transaction takes effect and returns TG_TXN_ABORTED. */
     int err;
-    struct tg_errmsg msg; /* sentence for the client, in Doris's words where it has some */
-    bool repeated; /* nothing to do: the same request had done this before, or it was so already */
+    struct tg_errmsg msg; /* error message for the client; Doris's text where there is one */
+    bool repeated;        /* no effect: a retry, or the state was already as requested */
     txn_id txn;
     enum txn_state txn_state;
     rowset_id rowset; /* TXN_BEGIN, LOAD_START */
@@ -73,9 +73,9 @@ int state_begin_batch(struct state *state, const struct batch_header *header);
  */
 void state_apply(struct state *state, const struct command *command, struct apply_result *result);
 
-/* Rule 10: may a participant drop what it staged for this transaction and has not bound? Only if it
- * is ABORTED here; or forgotten or below txn_low_water, and it cannot be a clone on its way.
- * may_be_clone: a replica of the node is behind (catalog_has_behind). */
+/* True if a participant may delete the rowsets it has staged for this transaction (rule 10): the
+ * transaction is ABORTED, or it is finished and the rowsets cannot belong to a clone in progress.
+ * Pass may_be_clone if the node has a lagging replica. */
 bool state_staged_is_dead(const struct state *state, txn_id txn, bool may_be_clone);
 
 /* The whole state to bytes and back (rule 18). Decode needs an initialised, empty state. */

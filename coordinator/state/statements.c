@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The ring of statements done lately, and its part of a snapshot. */
+/* Ring buffer of recently applied statements. */
 #include "coordinator/state/statements.h"
 
 #include "common/codec/msgpack.h"
@@ -7,7 +7,7 @@
 
 enum { STATEMENT_FIELDS = 6 };
 
-static uint32_t place(const struct statements *statements, uint32_t i)
+static uint32_t position(const struct statements *statements, uint32_t i)
 {
     return (statements->oldest + i) % STATEMENTS_KEPT;
 }
@@ -17,9 +17,9 @@ const struct done_statement *statements_find(const struct statements *statements
 {
     if (request_key_is_zero(key))
         return NULL;
-    /* From the newest: whoever asks again does so soon. */
+    /* Newest first, because retries come soon. */
     for (uint32_t i = statements->count; i > 0; i--) {
-        const struct done_statement *done = &statements->list[place(statements, i - 1)];
+        const struct done_statement *done = &statements->list[position(statements, i - 1)];
         if (request_key_equal(&done->key, key))
             return done;
     }
@@ -29,10 +29,10 @@ const struct done_statement *statements_find(const struct statements *statements
 static struct done_statement *add(struct statements *statements)
 {
     if (statements->count == STATEMENTS_KEPT)
-        statements->oldest = place(statements, 1);
+        statements->oldest = position(statements, 1);
     else
         statements->count++;
-    return &statements->list[place(statements, statements->count - 1)];
+    return &statements->list[position(statements, statements->count - 1)];
 }
 
 void statements_add(struct statements *statements, const struct request_key *key,
@@ -48,7 +48,7 @@ void statements_encode(const struct statements *statements, struct buf *out)
 {
     mp_array(out, statements->count * STATEMENT_FIELDS);
     for (uint32_t i = 0; i < statements->count; i++) {
-        const struct done_statement *done = &statements->list[place(statements, i)];
+        const struct done_statement *done = &statements->list[position(statements, i)];
         mp_uint(out, done->key.node);
         mp_uint(out, done->key.epoch);
         mp_uint(out, done->key.request);

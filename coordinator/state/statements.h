@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Statements that were done lately, by the key of the request that asked for them: one whose answer
- * was lost with a leader is asked again, and gets the first answer instead of "already exists". */
+/* Recently applied DDL statements by request key. A statement that is retried after a leader change
+ * gets its original result instead of "already exists". */
 #ifndef TG_COORDINATOR_STATE_STATEMENTS_H
 #define TG_COORDINATOR_STATE_STATEMENTS_H
 
@@ -10,24 +10,24 @@
 #include "common/model/txn.h"
 #include "coordinator/state/command.h"
 
-/* The oldest goes first. A repetition comes within the deadline of a call, so this many statements
- * would have to be done in between for it to be taken for a new one. */
+/* A retry arrives within the request's deadline, so it is only mistaken for a new statement if this
+ * many others are applied in between. */
 enum { STATEMENTS_KEPT = 1024 };
 
 struct done_statement {
     struct request_key key;
-    table_id table; /* what its result said */
+    table_id table; /* this and the following fields are from the apply_result */
     txn_id txn;
     uint64_t time_us;
 };
 
 struct statements {
     uint32_t count;
-    uint32_t oldest; /* where list begins, once it is full */
+    uint32_t oldest; /* index of the oldest entry in the ring */
     struct done_statement list[STATEMENTS_KEPT];
 };
 
-/* NULL: not done, or too long ago, or the key is zero. */
+/* Returns NULL if the key is unknown, evicted or zero. */
 const struct done_statement *statements_find(const struct statements *statements,
                                              const struct request_key *key);
 

@@ -22,9 +22,9 @@ int txn_check_unpublished(const struct state *state, const struct table *table,
     if (waiting == 0 || waiting < state->limits.unpublished_per_table_max)
         return 0;
     return tg_fail(msg, TG_LIMIT,
-                   "table %s has %" PRIu64 " committed transactions that are not visible yet, the "
-                   "limit is %u; the first of them, which all others wait for, is transaction "
-                   "[%" PRIu64 "]",
+                   "table %s has %" PRIu64 " committed transactions that are not visible yet "
+                                           "(limit %u); they are waiting for transaction [%" PRIu64
+                   "]",
                    table->name, waiting, state->limits.unpublished_per_table_max,
                    table->versions[table->visible].txn);
 }
@@ -32,7 +32,7 @@ int txn_check_unpublished(const struct state *state, const struct table *table,
 static int check_label(const struct state *state, db_id db, const char *label,
                        struct apply_result *result)
 {
-    /* The older ones were ABORTED before the newest could begin, and there may be many. */
+    /* Checking the newest is enough: it could only begin after all older ones were aborted. */
     const struct txn *txn = txn_table_find_label(&state->txns, db, label);
     if (txn == NULL || txn->state == TXN_ABORTED)
         return 0;
@@ -52,16 +52,16 @@ static int check_limits(const struct state *state, const struct database *databa
                        database->id, database->running_txns, limits->running_txns_per_db_max);
     if (state->txns.finished_bytes >= limits->label_memory_max)
         return tg_fail(msg, TG_LIMIT,
-                       "the labels of %u finished transactions fill the memory kept for them "
-                       "(%" PRIu64 " bytes); a label is forgotten %" PRIu64 " s after its end",
+                       "label memory is full with %u finished transactions (limit %" PRIu64
+                       " bytes); labels expire %" PRIu64 " s after their transaction ends",
                        state->txns.finished.count, limits->label_memory_max,
                        limits->label_keep_ms / 1000);
     return 0;
 }
 
-/* True if this request came before: then the result says what it did. */
-static bool answer_repeated(const struct state *state, const struct request_key *key,
-                            struct apply_result *result)
+/* If the request was applied before, fills in its original result and returns true. */
+static bool replay_result(const struct state *state, const struct request_key *key,
+                          struct apply_result *result)
 {
     const struct txn *txn = txn_table_find_request(&state->txns, key);
     if (txn == NULL)
@@ -80,7 +80,7 @@ static int check_not_fenced(const struct state *state, const struct request_key 
                             struct tg_errmsg *msg)
 {
     if (txn_table_is_fenced(&state->txns, key))
-        return tg_fail(msg, TG_REFUSED, "this request was given up before it arrived");
+        return tg_fail(msg, TG_REFUSED, "the request was cancelled before it arrived");
     return 0;
 }
 
@@ -116,7 +116,7 @@ struct txn_load *txn_add_load(struct state *state, struct txn *txn, struct table
 int txn_begin(struct state *state, const struct command_begin *command, struct apply_result *result)
 {
     struct tg_errmsg *msg = &result->msg;
-    if (answer_repeated(state, &command->key, result))
+    if (replay_result(state, &command->key, result))
         return 0;
     int err = check_not_fenced(state, &command->key, msg);
     if (err == 0)
@@ -128,7 +128,7 @@ int txn_begin(struct state *state, const struct command_begin *command, struct a
     if (err == 0 && command->table[0] != '\0')
         err = catalog_find_table(database, command->table, &table, msg);
     if (err == 0 && command->label[0] == '\0')
-        err = tg_fail(msg, TG_INVALID, "a transaction needs a label");
+        err = tg_fail(msg, TG_INVALID, "transaction label must not be empty");
     if (err == 0 && !MUTANT(8))
         err = check_label(state, database->id, command->label, result);
     if (err == 0)
@@ -155,7 +155,7 @@ int txn_begin(struct state *state, const struct command_begin *command, struct a
     return 0;
 }
 
-/* May a further load start in this transaction? */
+/* Checks that another load may start in this transaction. */
 static int check_join(const struct state *state, const struct txn *txn, const struct table *table,
                       struct tg_errmsg *msg)
 {
@@ -163,19 +163,20 @@ static int check_join(const struct state *state, const struct txn *txn, const st
         return txn_fail_state(txn, msg);
     if (!txn->explicit_begin)
         return tg_fail(msg, TG_TXN_STATE,
-                       "transaction [%" PRIu64 "] is that of a single load, others cannot join it",
+                       "transaction [%" PRIu64
+                       "] belongs to a single load; other loads cannot join it",
                        txn->id);
     if (txn->failed)
         return txn_fail_state(txn, msg);
     if (txn->load_count >= LOADS_PER_TXN_MAX)
-        return tg_fail(msg, TG_LIMIT, "transaction [%" PRIu64 "] has %d loads already", txn->id,
-                       LOADS_PER_TXN_MAX);
+        return tg_fail(msg, TG_LIMIT, "transaction [%" PRIu64 "] has too many loads (limit %d)",
+                       txn->id, LOADS_PER_TXN_MAX);
     bool known = false;
     for (uint32_t i = 0; i < txn->table_count; i++)
         known = known || txn->tables[i].table == table->id;
     if (!known && txn->table_count >= TABLES_PER_TXN_MAX)
-        return tg_fail(msg, TG_LIMIT, "transaction [%" PRIu64 "] writes %d tables already", txn->id,
-                       TABLES_PER_TXN_MAX);
+        return tg_fail(msg, TG_LIMIT, "transaction [%" PRIu64 "] writes too many tables (limit %d)",
+                       txn->id, TABLES_PER_TXN_MAX);
     return txn_check_unpublished(state, table, msg);
 }
 
@@ -183,7 +184,7 @@ int txn_load_start(struct state *state, const struct command_load_start *command
                    struct apply_result *result)
 {
     struct tg_errmsg *msg = &result->msg;
-    if (!MUTANT(22) && answer_repeated(state, &command->key, result))
+    if (!MUTANT(22) && replay_result(state, &command->key, result))
         return result->txn == command->txn
                    ? 0
                    : tg_fail(msg, TG_INVALID, "this request belongs to transaction [%" PRIu64 "]",
@@ -214,19 +215,20 @@ int txn_load_start(struct state *state, const struct command_load_start *command
     return 0;
 }
 
-/* Who is asked to forget too early says so: the ages are looked at again here. */
+/* Evicts expired transactions. Ages are checked again here, so a premature request has no
+ * effect. */
 int txn_forget(struct state *state, const struct command_forget *command,
                struct apply_result *result)
 {
-    uint32_t forgotten = 0;
+    uint32_t evicted = 0;
     for (uint32_t i = 0; i < command->count; i++) {
         struct txn *txn = txn_table_find(&state->txns, command->txns[i]);
         if (txn == NULL || !(txn->state == TXN_ABORTED || txn->confirmed) ||
             state->elapsed_ms - txn->final_elapsed_ms < state->limits.label_keep_ms)
             continue;
         txn_table_forget(&state->txns, txn);
-        forgotten++;
+        evicted++;
     }
-    result->repeated = forgotten == 0;
+    result->repeated = evicted == 0;
     return 0;
 }

@@ -52,13 +52,12 @@ static int find(const struct state *state, const struct command_finish *command,
     if (*txn == NULL || (command->db != 0 && (*txn)->db != command->db))
         return txn_fail_not_found(command->txn, &result->msg);
     txn_report(*txn, result);
-    /* Compare and set (rule 8): somebody saw the transaction in a state and decided on that alone.
-     */
+    /* Compare-and-set (rule 8): the proposer decided on a state that may have changed since. */
     if (command->expect_state != TXN_UNKNOWN &&
         ((*txn)->state != command->expect_state || (*txn)->state_seq != command->expect_seq))
         return tg_fail(&result->msg, TG_TXN_STATE,
-                       "transaction [%" PRIu64 "] is %s by now, no longer as it was seen",
-                       command->txn, txn_state_name((*txn)->state));
+                       "transaction [%" PRIu64 "] changed concurrently and is now %s", command->txn,
+                       txn_state_name((*txn)->state));
     return 0;
 }
 
@@ -80,7 +79,7 @@ int txn_check_tables(const struct state *state, const struct txn *txn, struct tg
     return 0;
 }
 
-/* The version of the table that the transaction saw when its first load of it started. */
+/* The table's visible version when the transaction first started a load into it. */
 static version_t seen_version(const struct txn *txn, table_id table)
 {
     for (uint32_t i = 0; i < txn->load_count; i++) {
@@ -111,8 +110,8 @@ int txn_check_conflicts(const struct state *state, const struct txn *txn, struct
     return 0;
 }
 
-/* An explicit transaction leaves PREPARE when each of its loads is done; that of a single load does
- * so with its load's report, never by a request from outside. */
+/* An explicit transaction may leave PREPARE once all its loads are done. A single-load transaction
+ * leaves it only through LOAD_DONE. */
 static int check_loads(const struct txn *txn, struct tg_errmsg *msg)
 {
     if (!txn->explicit_begin || txn->failed)
@@ -120,8 +119,8 @@ static int check_loads(const struct txn *txn, struct tg_errmsg *msg)
     for (uint32_t i = 0; i < txn->load_count; i++) {
         if (txn->loads[i].state != LOAD_DONE)
             return tg_fail(msg, TG_TXN_STATE,
-                           "transaction [%" PRIu64 "] is prepare, not pre-committed: its load %u "
-                           "still runs",
+                           "transaction [%" PRIu64
+                           "] is prepare, not pre-committed: load %u is still running",
                            txn->id, txn->loads[i].load_no);
     }
     return 0;
@@ -171,7 +170,7 @@ int txn_commit(struct state *state, const struct command_finish *command,
         err = txn_fail_state(txn, &result->msg);
     if (err == 0)
         err = txn_check_tables(state, txn, &result->msg);
-    /* Precommitted with a quorum, it may be committed whatever became of its replicas since. */
+    /* A precommitted transaction had its quorum, and may commit even if replicas failed since. */
     if (err == 0 && txn->state == TXN_PREPARE)
         err = txn_check_quorum(state, txn, &result->msg);
     if (err == 0)

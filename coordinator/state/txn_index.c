@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Pages of transactions by id, and chains by hash that split one at a time. */
+/* A paged array by transaction id, and a linear hash table. */
 #include "coordinator/state/txn_index.h"
 
 #include "coordinator/state/apply.h"
@@ -21,7 +21,7 @@ struct txn *txn_ids_find(const struct txn_ids *ids, txn_id id)
     return at == NULL ? NULL : at->txns[id % TXN_PAGE];
 }
 
-/* Makes the directory reach from page `from` on over `count` pages. */
+/* Extends the page directory to cover [from, from + count). */
 static void cover(struct txn_ids *ids, uint64_t from, uint64_t count)
 {
     TG_CHECK(count <= UINT32_MAX / 2);
@@ -90,8 +90,8 @@ void txn_index_close(struct txn_index *index)
     *index = (struct txn_index){0};
 }
 
-/* With n chains, p the largest power of two in n: chains below n - p are already split, so that one
- * more bit of the hash decides for them and for their other halves. */
+/* With n chains and p the largest power of two <= n, chains below n - p have been split and use one
+ * more bit of the hash. */
 static uint64_t power_below(uint64_t chains)
 {
     return UINT64_C(1) << (63 - __builtin_clzll(chains));

@@ -12,7 +12,7 @@ static int compare_tablets(const void *a, const void *b)
     return (left > right) - (left < right);
 }
 
-/* What the ingest node says about the request must be what the log says. */
+/* The report must come from the request that started the load. */
 static int check_request(const struct state *state, const struct txn_load *load,
                          const struct msg_load_done *message, struct tg_errmsg *msg)
 {
@@ -31,13 +31,14 @@ static int check_finish(const struct txn *txn, enum load_finish finish, struct t
                               : txn->two_phase    ? LOAD_FINISH_PRECOMMIT
                                                   : LOAD_FINISH_COMMIT;
     if (finish != wanted)
-        return tg_fail(msg, TG_INVALID, "a load of transaction [%" PRIu64 "] must not end with %d",
-                       txn->id, (int)finish);
+        return tg_fail(msg, TG_INVALID,
+                       "invalid finish mode for a load of transaction [%" PRIu64 "]: %d", txn->id,
+                       (int)finish);
     return 0;
 }
 
-/* One tablet of the report; `sealed` gets what counts of it. Who left the tablet since the load was
- * planned counts no more, and who holds its slot now is not meant (rule 17). */
+/* Validates one tablet of the report and sets *sealed to the seals that count. Slots that were
+ * freed or reused since the load was planned do not (rule 17). */
 static int check_tablet(const struct state *state, const struct txn *txn,
                         const struct txn_load *load, const struct table *table,
                         const struct load_report_tablet *report, uint8_t *sealed,
@@ -54,17 +55,17 @@ static int check_tablet(const struct state *state, const struct txn *txn,
     if (report->rows == 0)
         return tg_fail(msg, TG_INVALID, "tablet %" PRIu64 " is reported without rows",
                        report->tablet);
-    /* One that is catching may have it, and counts for nothing. */
+    /* The seal of a replica that is catching up is recorded, but does not count for the quorum. */
     unsigned held = report->sealed & tablet_planned(tablet, load->rowset) &
                     ~(unsigned)replica_lost_slots(state, tablet, load->rowset);
-    uint8_t good = (uint8_t)(held & (unsigned)~tablet_behind(tablet));
-    *sealed = (uint8_t)(held & (good | tablet_catching(tablet)));
-    if ((uint32_t)__builtin_popcount(good) < tablet_write_quorum(tablet))
-        return txn_fail_quorum(txn, tablet, good, msg);
+    uint8_t healthy = (uint8_t)(held & (unsigned)~tablet_behind(tablet));
+    *sealed = (uint8_t)(held & (healthy | tablet_catching(tablet)));
+    if ((uint32_t)__builtin_popcount(healthy) < tablet_write_quorum(tablet))
+        return txn_fail_quorum(txn, tablet, healthy, msg);
     return 0;
 }
 
-/* The report as the state keeps it, checked; the caller owns *tablets. */
+/* Validates the report and converts it to the stored form. The caller owns *tablets. */
 static int check_report(const struct state *state, const struct txn *txn,
                         const struct txn_load *load, const struct table *table,
                         const struct msg_load_done *message, struct txn_load_tablet **tablets,
@@ -98,24 +99,23 @@ static int check_report(const struct state *state, const struct txn *txn,
     return 0;
 }
 
-/* A report that came before, or one for a transaction that is past it. Sets *answered if there is
- * nothing more to do. */
-static int answer_past(const struct txn *txn, const struct txn_load *load, enum load_finish finish,
-                       struct apply_result *result, bool *answered)
+/* Handles a duplicate report, or one that arrives too late. Sets *handled in both cases. */
+static int handle_late_report(const struct txn *txn, const struct txn_load *load,
+                              enum load_finish finish, struct apply_result *result, bool *handled)
 {
-    *answered = true;
+    *handled = true;
     if (txn->state == TXN_ABORTED)
         return txn_fail_state(txn, &result->msg);
     if (load->state == LOAD_DONE) {
-        bool is_past = finish == LOAD_FINISH_NONE || txn->state == TXN_COMMITTED ||
-                       txn->state == TXN_VISIBLE ||
-                       (finish == LOAD_FINISH_PRECOMMIT && txn->state == TXN_PRECOMMITTED);
-        result->repeated = is_past;
-        return is_past ? 0 : txn_fail_state(txn, &result->msg);
+        bool is_duplicate = finish == LOAD_FINISH_NONE || txn->state == TXN_COMMITTED ||
+                            txn->state == TXN_VISIBLE ||
+                            (finish == LOAD_FINISH_PRECOMMIT && txn->state == TXN_PRECOMMITTED);
+        result->repeated = is_duplicate;
+        return is_duplicate ? 0 : txn_fail_state(txn, &result->msg);
     }
     if (load->state == LOAD_FAILED || txn->failed || txn->state != TXN_PREPARE)
         return txn_fail_state(txn, &result->msg);
-    *answered = false;
+    *handled = false;
     return 0;
 }
 
@@ -146,9 +146,9 @@ int txn_load_done(struct state *state, const struct command_load_done *command,
                        message->rowset);
     result->rowset = load->rowset;
     result->table = load->table;
-    bool answered;
-    int err = answer_past(txn, load, message->finish, result, &answered);
-    if (answered)
+    bool handled;
+    int err = handle_late_report(txn, load, message->finish, result, &handled);
+    if (handled)
         return err;
 
     const struct table *table = catalog_table_by_id(&state->catalog, load->table);
@@ -185,13 +185,13 @@ int txn_load_done(struct state *state, const struct command_load_done *command,
     return 0;
 }
 
-/* A begin whose outcome nobody knows: what it made is given up, and if it has made nothing yet it
- * never will. A key of an older registration needs no fence, since that registration is over. */
+/* Fences a request that has not been applied, so that it cannot begin a transaction if it arrives
+ * later. A request from an expired registration is refused anyway and needs no fence. */
 static int fence(struct state *state, const struct command_load_failed *command,
                  struct apply_result *result)
 {
     if (command->key.node == 0)
-        return tg_fail(&result->msg, TG_INVALID, "only a participant's request can be given up");
+        return tg_fail(&result->msg, TG_INVALID, "only a participant's request can be fenced");
     result->txn_state = TXN_ABORTED;
     if (txn_table_is_fenced(&state->txns, &command->key) ||
         !members_is_current(&state->members, command->key.node, command->key.epoch)) {
@@ -199,13 +199,14 @@ static int fence(struct state *state, const struct command_load_failed *command,
         return 0;
     }
     if (state->txns.fence_count >= TXN_FENCES_MAX)
-        return tg_fail(&result->msg, TG_LIMIT, "%d requests are given up already", TXN_FENCES_MAX);
+        return tg_fail(&result->msg, TG_LIMIT, "too many fenced requests (limit %d)",
+                       TXN_FENCES_MAX);
     txn_table_add_fence(&state->txns, &command->key);
     return 0;
 }
 
-/* In an explicit transaction a failed load does not end it: the client has other loads under way
- * and decides itself. But its rows may or may not be known to the client, so committing is over. */
+/* A failed load does not abort an explicit transaction, because the client may have other loads in
+ * flight. It makes it abort-only, because a commit would silently omit the load's rows. */
 static void fail_explicit(struct txn *txn, struct txn_load *load, const char *reason)
 {
     load->state = LOAD_FAILED;
@@ -231,13 +232,13 @@ int txn_load_failed(struct state *state, const struct command_load_failed *comma
                                 : txn_table_find_request_load(&state->txns, &command->key);
     if (load == NULL || !request_key_equal(&load->key, &command->key))
         return tg_fail(&result->msg, TG_INVALID,
-                       "that request has no load in transaction [%" PRIu64 "]", txn->id);
+                       "the request has no load in transaction [%" PRIu64 "]", txn->id);
     result->rowset = load->rowset;
     result->table = load->table;
     txn_report(txn, result);
     result->repeated = txn->state != TXN_PREPARE || load->state == LOAD_FAILED;
     if (txn->state != TXN_PREPARE)
-        return 0; /* decided already: the answer says how */
+        return 0; /* already decided; the result carries the state */
     if (txn->explicit_begin) {
         fail_explicit(txn, load, command->reason);
         return tg_fail(&result->msg, TG_TXN_ABORTED,

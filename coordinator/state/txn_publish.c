@@ -57,19 +57,19 @@ int txn_check_copies(const struct txn *txn, struct tg_errmsg *msg)
         for (uint32_t j = 0; j < load->tablet_count; j++) {
             if (load->tablets[j].sealed == 0)
                 return tg_fail(msg, TG_QUORUM,
-                               "every copy of what transaction [%" PRIu64
-                               "] wrote into tablet %" PRIu64 " is lost: it can only be aborted",
+                               "every copy of the rows that transaction [%" PRIu64
+                               "] wrote to tablet %" PRIu64 " is lost; it can only be aborted",
                                txn->id, load->tablets[j].tablet);
         }
     }
     return 0;
 }
 
-/* What the loads of a transaction did to one bucket. */
+/* Summary of a transaction's writes to one bucket. */
 struct written {
     bool any;
     uint8_t sealed;  /* slots that hold every load's rowset */
-    uint8_t planned; /* slots that a load was to write to and that do not hold its rowset */
+    uint8_t planned; /* slots that were in some load's plan but do not hold its rowset */
 };
 
 uint8_t tablet_planned(const struct tablet *tablet, rowset_id rowset)
@@ -83,9 +83,9 @@ uint8_t tablet_planned(const struct tablet *tablet, rowset_id rowset)
     return planned;
 }
 
-/* Per bucket what was written. Returns how many buckets got rows, and the rows. */
-static uint32_t gather(const struct state *state, const struct txn *txn, const struct table *table,
-                       struct written *written, uint64_t *rows)
+/* Fills written[bucket] and *rows. Returns the number of buckets that received rows. */
+static uint32_t summarize_writes(const struct state *state, const struct txn *txn,
+                                 const struct table *table, struct written *written, uint64_t *rows)
 {
     uint32_t count = 0;
     *rows = 0;
@@ -108,7 +108,7 @@ static uint32_t gather(const struct state *state, const struct txn *txn, const s
     return count;
 }
 
-int txn_fail_quorum(const struct txn *txn, const struct tablet *tablet, uint8_t good,
+int txn_fail_quorum(const struct txn *txn, const struct tablet *tablet, uint8_t healthy,
                     struct tg_errmsg *msg)
 {
     char detail[REPLICAS_MAX * 48] = "";
@@ -118,8 +118,8 @@ int txn_fail_quorum(const struct txn *txn, const struct tablet *tablet, uint8_t 
             continue;
         int n = snprintf(detail + at, sizeof detail - at, "%sparticipant %u %s",
                          at == 0 ? "" : ", ", tablet->replicas[i].node,
-                         (good >> i & 1) != 0         ? "succeeded"
-                         : tablet->replicas[i].behind ? "is behind"
+                         (healthy >> i & 1) != 0      ? "succeeded"
+                         : tablet->replicas[i].behind ? "is lagging"
                                                       : "failed");
         at += (size_t)n < sizeof detail - at ? (size_t)n : sizeof detail - 1 - at;
     }
@@ -127,7 +127,7 @@ int txn_fail_quorum(const struct txn *txn, const struct tablet *tablet, uint8_t 
                    "Failed to commit txn %" PRIu64 ", cause tablet %" PRIu64
                    " succ replica num %d < load required replica num %u. table %s, partition: "
                    "[id=%" PRIu64 "], this tablet detail: %s",
-                   txn->id, tablet->id, __builtin_popcount(good), tablet_write_quorum(tablet),
+                   txn->id, tablet->id, __builtin_popcount(healthy), tablet_write_quorum(tablet),
                    tablet->table->name, tablet->table->partition, detail);
 }
 
@@ -137,12 +137,13 @@ int txn_check_quorum(const struct state *state, const struct txn *txn, struct tg
         const struct table *table = catalog_table_by_id(&state->catalog, txn->tables[i].table);
         struct written written[BUCKETS_MAX];
         uint64_t rows;
-        gather(state, txn, table, written, &rows);
+        summarize_writes(state, txn, table, written, &rows);
         for (uint32_t j = 0; j < table->bucket_count; j++) {
             const struct tablet *tablet = table->tablets[j];
-            uint8_t good = (uint8_t)(written[j].sealed & ~tablet_behind(tablet));
-            if (written[j].any && (uint32_t)__builtin_popcount(good) < tablet_write_quorum(tablet))
-                return txn_fail_quorum(txn, tablet, good, msg);
+            uint8_t healthy = (uint8_t)(written[j].sealed & ~tablet_behind(tablet));
+            if (written[j].any &&
+                (uint32_t)__builtin_popcount(healthy) < tablet_write_quorum(tablet))
+                return txn_fail_quorum(txn, tablet, healthy, msg);
         }
     }
     return 0;
@@ -154,7 +155,7 @@ static bool commit_table(struct state *state, struct txn *txn, uint32_t table_in
     struct table *table = catalog_table_by_id(&state->catalog, ref->table);
     struct written buckets[BUCKETS_MAX];
     uint64_t rows;
-    uint32_t written = gather(state, txn, table, buckets, &rows);
+    uint32_t written = summarize_writes(state, txn, table, buckets, &rows);
     ref->version = table_add_version(table, &(struct version_record){.commit_us = txn->commit_us,
                                                                      .txn = txn->id,
                                                                      .rows = rows,
@@ -175,7 +176,7 @@ static bool commit_table(struct state *state, struct txn *txn, uint32_t table_in
     return marked;
 }
 
-/* True once no replica is left that could still bind something of it. */
+/* True if the transaction is visible and every awaited replica has bound it. */
 static bool is_complete(const struct state *state, const struct txn *txn)
 {
     if (txn->state != TXN_VISIBLE)
@@ -225,7 +226,6 @@ bool txn_finish_if_complete(struct state *state, struct txn *txn)
     return true;
 }
 
-/* After replicas fell behind or a table went: those that waited for nothing else are complete. */
 void txn_finish_complete(struct state *state)
 {
     for (struct txn *txn = state->txns.publishing.first, *next; txn != NULL; txn = next) {
@@ -263,7 +263,7 @@ void txn_set_committed(struct state *state, struct txn *txn, const struct reques
         txn_finish_complete(state);
 }
 
-/* A label that nobody has. Clients may use the plain form themselves. */
+/* Generates an unused label; a client may have taken "truncate_<id>". */
 static void truncate_label(const struct state *state, db_id db, char label[LABEL_BYTES])
 {
     txn_id id = state->next_txn;

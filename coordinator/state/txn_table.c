@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The table of transactions: creating and forgetting them, and finding them by id, label and
- * request. */
+/* The transaction table and its indexes by id, label and request key. */
 #include "coordinator/state/txn_table.h"
 
 #include "coordinator/state/apply.h"
@@ -13,10 +12,10 @@ struct txn_request {
     uint32_t load_index; /* TXN_NO_LOAD: begun without a load */
 };
 
-/* What a finished record counts for. Numbers of the format, not sizeof: the limit on them must be
- * reached at the same command by every coordinator. */
+/* Bytes charged for a finished transaction. These are constants rather than sizeof, because every
+ * coordinator must reach label_memory_max at the same command. */
 enum {
-    RECORD_BYTES = 400, /* the transaction, its label's link, its request, its share of the pages */
+    RECORD_BYTES = 400, /* the transaction and its index entries */
     RECORD_LOAD_BYTES = 200,
     RECORD_TABLE_BYTES = 24
 };
@@ -117,7 +116,7 @@ void txn_table_add_request(struct txn_table *txns, const struct request_key *key
     txn_index_add(&txns->by_request, &request->link, key_hash(key));
 }
 
-/* Only if the request is this transaction's: a key belongs to whom it was first given. */
+/* A key belongs to the first transaction that used it, so others must not remove it. */
 static void remove_request(struct txn_table *txns, const struct request_key *key,
                            const struct txn *txn)
 {
@@ -174,7 +173,7 @@ void txn_table_drop_fences(struct txn_table *txns, node_id node, uint64_t epoch)
     }
 }
 
-/* Names are few, since only users that may log in appear: never freed one by one. */
+/* Only authenticated users appear here, so the list is short and is never pruned. */
 const char *txn_table_user(struct txn_table *txns, const char *name)
 {
     for (struct txn_user *user = txns->users; user != NULL; user = user->next) {
@@ -188,7 +187,7 @@ const char *txn_table_user(struct txn_table *txns, const char *name)
     return user->name;
 }
 
-/* The newest of a label is in the index, older ones hang behind it. */
+/* The index holds the newest transaction of a label; older ones are chained from it. */
 static void add_label(struct txn_table *txns, struct txn *txn)
 {
     struct txn *head = txn_table_find_label(txns, txn->db, txn->label);
@@ -271,13 +270,13 @@ uint64_t txn_record_bytes(const struct txn *txn)
 void txn_table_add_finished(struct txn_table *txns, struct txn *txn)
 {
     txn_list_append(&txns->finished, txn);
-    txn_shelf_add(txns, txn);
+    txn_chunks_add(txns, txn);
     txns->finished_bytes += txn_record_bytes(txn);
 }
 
 void txn_table_forget(struct txn_table *txns, struct txn *txn)
 {
-    txn_shelf_remove(txns, txn);
+    txn_chunks_remove(txns, txn);
     txn_list_remove(&txns->finished, txn);
     txns->finished_bytes -= txn_record_bytes(txn);
     remove_label(txns, txn);
@@ -313,7 +312,7 @@ void txn_table_close(struct txn_table *txns)
         next = user->next;
         free(user);
     }
-    txn_shelves_close(txns);
+    txn_chunks_close(txns);
     free_list(&txns->open);
     free_list(&txns->publishing);
     free_list(&txns->finished);

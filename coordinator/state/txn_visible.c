@@ -61,50 +61,50 @@ static void set_visible(struct state *state, struct txn *txn)
         database->running_txns--;
 }
 
-/* One named transaction that is VISIBLE already: what it says of replicas still counts. */
-static int confirm(struct state *state, const struct visible_txn *named, struct tg_errmsg *msg)
+/* Records further confirmations for a transaction that is already VISIBLE. */
+static int confirm(struct state *state, const struct visible_txn *entry, struct tg_errmsg *msg)
 {
-    struct txn *txn = txn_table_find(&state->txns, named->txn);
+    struct txn *txn = txn_table_find(&state->txns, entry->txn);
     if (txn == NULL)
-        return txn_fail_not_found(named->txn, msg);
+        return txn_fail_not_found(entry->txn, msg);
     if (txn->confirmed)
         return 0;
     if (txn->state != TXN_VISIBLE)
         return tg_fail(msg, TG_TXN_STATE, "transaction [%" PRIu64 "] is %s, not visible", txn->id,
                        txn_state_name(txn->state));
-    if (named->tablet_count != txn->publish_count)
+    if (entry->tablet_count != txn->publish_count)
         return tg_fail(msg, TG_INVALID, "transaction [%" PRIu64 "] publishes %u tablets", txn->id,
                        txn->publish_count);
-    merge_confirmed(state, txn, named->confirmed);
+    merge_confirmed(state, txn, entry->confirmed);
     txn_finish_if_complete(state, txn);
     return 0;
 }
 
-static int make_visible(struct state *state, const struct visible_txn *named, struct tg_errmsg *msg)
+static int make_visible(struct state *state, const struct visible_txn *entry, struct tg_errmsg *msg)
 {
-    struct txn *txn = txn_table_find(&state->txns, named->txn);
+    struct txn *txn = txn_table_find(&state->txns, entry->txn);
     if (txn == NULL || txn->state != TXN_COMMITTED)
-        return confirm(state, named, msg);
-    if (named->tablet_count != txn->publish_count)
+        return confirm(state, entry, msg);
+    if (entry->tablet_count != txn->publish_count)
         return tg_fail(msg, TG_INVALID, "transaction [%" PRIu64 "] publishes %u tablets", txn->id,
                        txn->publish_count);
-    int err = txn_may_become_visible(state, txn, named->confirmed, named->one_is_enough);
+    int err = txn_may_become_visible(state, txn, entry->confirmed, entry->one_is_enough);
     if (err == TG_STALE)
         return tg_fail(msg, err,
                        "an older version of a table of transaction [%" PRIu64 "] is not visible",
                        txn->id);
     if (err != 0)
         return tg_fail(msg, err,
-                       "too few good replicas have bound a tablet of transaction [%" PRIu64 "]",
+                       "too few healthy replicas have bound a tablet of transaction [%" PRIu64 "]",
                        txn->id);
-    merge_confirmed(state, txn, named->confirmed);
+    merge_confirmed(state, txn, entry->confirmed);
     set_visible(state, txn);
     txn_finish_if_complete(state, txn);
     return 0;
 }
 
-/* Each named transaction for itself, in order: one that is not ready must not hold up the others.
- * The command is refused if none could be helped; then nothing has changed. */
+/* Applies each entry independently, so that one that is not ready does not block the others. The
+ * command fails, having changed nothing, only if all entries fail. */
 static int for_each(struct state *state, const struct command_visible *command,
                     int (*apply)(struct state *, const struct visible_txn *, struct tg_errmsg *),
                     struct apply_result *result)

@@ -90,7 +90,7 @@ def test_label_memory_limit(cluster):
     assert_load_failed(
         response, "[ANALYSIS_ERROR]TStatus: errCode = 2, detailMessage = the labels of "
     )
-    assert "fill the memory kept for them (65536 bytes)" in response["Message"], response
+    assert "finished transactions (limit 65536 bytes)" in response["Message"], response
     assert len(c.scan("t")) == rows
     assert c.coordinators[0].metric("tidegate_labels_bytes") < 70000
 

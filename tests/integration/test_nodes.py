@@ -363,7 +363,7 @@ def test_unsafe_drop_is_rejected(cluster):
     c.load_ok("one", b"".join(b"%d\n" % k for k in range(50)))
     by_id(c)[3].kill()
     wait_until("it counts as dead", lambda: not nodes(c)[0][3]["alive"])
-    assert "without a good replica" in admin(c, "drop", 3, fails=True)
+    assert "without a healthy replica" in admin(c, "drop", 3, fails=True)
     c.sql("DROP TABLE one", "d")
     admin(c, "drop", 3)
     wait_until("every tablet is under-replicated", lambda: nodes(c)[1]["tablets_low"] == BUCKETS)

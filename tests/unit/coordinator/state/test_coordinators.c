@@ -79,7 +79,7 @@ static void test_an_id_is_given_once(void **state)
     assert_int_equal(order(COMMAND_COORDINATOR_DROP, 2, 0), 0);
     assert_int_equal(order(COMMAND_COORDINATOR_GONE, 2, 0), 0);
     assert_int_equal(order(COMMAND_COORDINATOR_ADD, 2, 77), TG_EXISTS);
-    assert_non_null(strstr(b.last.msg.text, "the next free one is 4"));
+    assert_non_null(strstr(b.last.msg.text, "the next free id is 4"));
     assert_true(coordinators_is_gone(&b.state.coordinators, 2));
     assert_int_equal(order(COMMAND_COORDINATOR_ADD, 9, 77), 0); /* ids may be left out … */
     assert_int_equal(order(COMMAND_COORDINATOR_PROMOTE, 9, 0), 0);

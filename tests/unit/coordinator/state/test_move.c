@@ -332,7 +332,7 @@ static void test_the_last_good_replica_is_not_dropped(void **state)
     assert_int_equal(replica(b, COMMAND_REPLICA_LACKS, 1, 1), 0);
     assert_int_equal(replica(b, COMMAND_REPLICA_LACKS, 2, 1), 0);
     assert_int_equal(drop(b, 3), TG_REFUSED);
-    assert_non_null(strstr(b->last.msg.text, "without a good replica"));
+    assert_non_null(strstr(b->last.msg.text, "without a healthy replica"));
     assert_int_equal(drop(b, 2), 0);
     assert_int_equal(drop(b, 3), TG_REFUSED);
 }

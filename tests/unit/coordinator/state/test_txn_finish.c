@@ -204,7 +204,7 @@ static void test_an_explicit_transaction_commits_from_prepare_when_its_loads_are
     assert_int_equal(state_builder_load_start(b, 1, txn, "d", "t"), 0);
     rowset_id rowset = b->last.rowset;
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, txn), TG_TXN_STATE);
-    expect_msg(b, "transaction [%llu] is prepare, not pre-committed: its load 1 still runs", txn);
+    expect_msg(b, "transaction [%llu] is prepare, not pre-committed: load 1 is still running", txn);
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_PRECOMMIT, txn), TG_TXN_STATE);
     assert_int_equal(state_builder_done(b, txn, rowset, 1, 7), 0);
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, txn), 0);

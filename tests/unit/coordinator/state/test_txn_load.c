@@ -157,7 +157,7 @@ static void test_a_replica_that_is_behind_counts_for_no_quorum(void **state)
 
     struct txn *second = begin(b, "t", "b", false);
     assert_int_equal(state_builder_done(b, second->id, second->loads[0].rowset, 1, 5), TG_QUORUM);
-    assert_non_null(strstr(b->last.msg.text, "is behind"));
+    assert_non_null(strstr(b->last.msg.text, "is lagging"));
     assert_int_equal(state_builder_done(b, second->id, second->loads[0].rowset, 2, 5), 0);
 }
 

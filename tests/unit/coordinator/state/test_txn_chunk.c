@@ -41,7 +41,7 @@ static void check_bytes(const struct state *state)
     struct buf kept = BUF_INIT;
     struct buf fresh = BUF_INIT;
 
-    txn_shelves_encode(&state->txns, &kept);
+    txn_chunks_encode(&state->txns, &kept);
     for (const struct txn *txn = state->txns.finished.first; txn != NULL; txn = txn->next)
         txn_encode(txn, &fresh);
     assert_int_equal(kept.len, fresh.len);
