@@ -90,8 +90,6 @@ int replica_lacks(struct state *state, const struct command_replica *command,
                   struct apply_result *result);
 int replica_catch(struct state *state, const struct command_replica *command,
                   struct apply_result *result);
-int replica_healed(struct state *state, const struct command_replica *command,
-                   struct apply_result *result);
 int replica_proven(struct state *state, const struct command_proven *command,
                    struct apply_result *result);
 int replica_declare_lost(struct state *state, const struct command_lost *command,
@@ -248,22 +246,11 @@ int txn_fail_not_found(txn_id txn, struct tg_errmsg *msg);
 int txn_fail_state(const struct txn *txn, struct tg_errmsg *msg);
 
 /* ---- snapshot parts ---- */
-/* Formats that are read; the last one is written. 1 had no catching replicas, 2 no statements, 3 no
- * coordinators, 4 no chains and nothing lost, 5 no joining replicas and no members on their way
- * out, 6 no nonces of earlier starts. */
-enum {
-    SNAPSHOT_FORMAT_V1 = 1,
-    SNAPSHOT_FORMAT_V2 = 2,
-    SNAPSHOT_FORMAT_V3 = 3,
-    SNAPSHOT_FORMAT_V4 = 4,
-    SNAPSHOT_FORMAT_V5 = 5,
-    SNAPSHOT_FORMAT_V6 = 6,
-    SNAPSHOT_FORMAT = 7
-};
+enum { SNAPSHOT_FORMAT = 7 };
 void catalog_encode(const struct catalog *catalog, struct buf *out);
-int catalog_decode(struct cursor *cursor, uint32_t format, struct catalog *catalog);
+int catalog_decode(struct cursor *cursor, struct catalog *catalog);
 void txn_encode(const struct txn *txn, struct buf *out);
 void txn_table_encode(const struct txn_table *txns, struct buf *out);
-int txn_table_decode(struct cursor *cursor, uint32_t format, struct state *state);
+int txn_table_decode(struct cursor *cursor, struct state *state);
 
 #endif

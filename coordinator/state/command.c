@@ -71,8 +71,7 @@ static void encode_register(const struct msg_register *message, struct buf *out)
 
 static void encode_create_table(const struct command_create_table *command, struct buf *out)
 {
-    bool has_key = !request_key_is_zero(&command->key);
-    mp_array(out, has_key ? 11 + REQUEST_KEY_FIELDS : 11);
+    mp_array(out, 11 + REQUEST_KEY_FIELDS);
     mp_str(out, command->db);
     mp_str(out, command->table);
     mp_bool(out, command->if_not_exists);
@@ -91,20 +90,17 @@ static void encode_create_table(const struct command_create_table *command, stru
     mp_array(out, command->candidate_count);
     for (uint32_t i = 0; i < command->candidate_count; i++)
         mp_uint(out, command->candidates[i]);
-    if (has_key)
-        encode_key(&command->key, out);
+    encode_key(&command->key, out);
 }
 
 static void encode_name(const struct command_name *command, struct buf *out)
 {
-    bool has_key = !request_key_is_zero(&command->key);
-    mp_array(out, has_key ? 4 + REQUEST_KEY_FIELDS : 4);
+    mp_array(out, 4 + REQUEST_KEY_FIELDS);
     mp_str(out, command->db);
     mp_str(out, command->table);
     mp_bool(out, command->if_exists);
     mp_bool(out, command->force);
-    if (has_key)
-        encode_key(&command->key, out);
+    encode_key(&command->key, out);
 }
 
 static void encode_begin(const struct command_begin *command, struct buf *out)
@@ -307,7 +303,6 @@ void command_encode(const struct command *command, struct buf *out)
         return;
     case COMMAND_REPLICA_LACKS:
     case COMMAND_REPLICA_CATCH:
-    case COMMAND_REPLICA_HEALED:
         encode_replica(&command->replica, out);
         return;
     case COMMAND_REPLICA_PROVEN:

@@ -52,8 +52,6 @@ enum command_type {
     COMMAND_REPLICA_LACKS = 31,  /* the same as BEHIND, by the version: data that was bound is
                                     damaged or gone */
     COMMAND_REPLICA_CATCH = 32,  /* a replica that is behind is written to again */
-    COMMAND_REPLICA_HEALED = 33, /* a replica that is catching has bound all it missed. No longer
-                                    written: PROVEN is */
     /* The coordinators themselves (coordinators.h). */
     COMMAND_COORDINATOR_FOUND = 40, /* one that raft's configuration has is written into the list */
     COMMAND_COORDINATOR_ADD = 41,
@@ -164,10 +162,10 @@ struct command_behind {
     node_id node;
     txn_id txn; /* what it lacks */
 };
-struct command_replica { /* REPLICA_LACKS, REPLICA_CATCH, REPLICA_HEALED */
+struct command_replica { /* REPLICA_LACKS, REPLICA_CATCH, REPLICA_PROVEN */
     tablet_id tablet;
     node_id node;
-    version_t version; /* LACKS: that it lacks; HEALED: its last bound one; CATCH: 0 */
+    version_t version; /* LACKS: that it lacks; PROVEN: its last bound one; CATCH: 0 */
 };
 struct command_proven { /* REPLICA_PROVEN */
     tablet_id tablet;

@@ -6,11 +6,11 @@
  *       ▲ │                                                            │       │ the same
  *       │ │ missed a load that was planned without it            CATCH │       │
  *       │ └───────────────────────────────────────────────────┐        ▼       │
- *       └──────────────────────────────────────────── HEALED ─┴──── CATCHING ──┘
+ *       └──────────────────────────────────────────── PROVEN ─┴──── CATCHING ──┘
  *
  * Under a steady load a replica would never be done if it had to have bound the last version at the
- * very moment of HEALED: there is always one more under way. So from CATCH on loads write to it
- * again, and HEALED asks only for the versions up to the last one that it lacks the rowsets of
+ * very moment of PROVEN: there is always one more under way. So from CATCH on loads write to it
+ * again, and PROVEN asks only for the versions up to the last one that it lacks the rowsets of
  * (missed_version). What comes after that it holds, and it is published to it like to any good
  * replica: transactions await a catching replica for those versions, so their publish lists, and
  * what is staged for them, stay.
@@ -185,26 +185,6 @@ static void mark_healthy(struct state *state, struct tablet *tablet, struct repl
     catalog_note_behind(&state->catalog, tablet);
 }
 
-/* Sets result->repeated if the replica is already healthy. */
-static int find_behind(const struct state *state, tablet_id id, node_id node,
-                       struct tablet **tablet, struct replica **replica,
-                       struct apply_result *result)
-{
-    *replica = NULL;
-    int err = find_replica(state, id, node, tablet, replica, &result->msg);
-    if (err == 0)
-        result->repeated = !(*replica)->behind;
-    return err;
-}
-
-static int fail_lacking(const struct tablet *tablet, node_id node, version_t bound,
-                        struct tg_errmsg *msg)
-{
-    return tg_fail(msg, TG_STALE,
-                   "participant %u is still lagging at version %" PRIu64 " of tablet %" PRIu64,
-                   node, bound, tablet->id);
-}
-
 /* Marks a replica as healthy if its version chain matches. The digest must cover everything up to a
  * version at or after the last missed one and before the tablet's next one, which also rules out
  * extra versions in between. If the tablet's chain is unknown, the first verified replica defines
@@ -213,13 +193,18 @@ int replica_proven(struct state *state, const struct command_proven *command,
                    struct apply_result *result)
 {
     struct tablet *tablet;
-    struct replica *replica;
-    int err = find_behind(state, command->tablet, command->node, &tablet, &replica, result);
-    if (err != 0 || result->repeated)
+    struct replica *replica = NULL;
+    int err = find_replica(state, command->tablet, command->node, &tablet, &replica, &result->msg);
+    if (err != 0)
         return err;
+    result->repeated = !replica->behind;
+    if (result->repeated)
+        return 0;
     if (!replica->catching || command->bound < replica->missed_version ||
         tablet_need(tablet, command->version) != replica->missed_version)
-        return fail_lacking(tablet, command->node, command->bound, &result->msg);
+        return tg_fail(&result->msg, TG_STALE,
+                       "participant %u is still lagging at version %" PRIu64 " of tablet %" PRIu64,
+                       command->node, command->bound, tablet->id);
     if (tablet_need(tablet, command->bound) != command->bound ||
         (replica->missed_known && !digest_equal(&command->chain, &replica->missed_chain)))
         return tg_fail(&result->msg, TG_DIGEST,
@@ -230,24 +215,6 @@ int replica_proven(struct state *state, const struct command_proven *command,
         tablet->chain_known = true;
         tablet->chain = command->chain;
     }
-    mark_healthy(state, tablet, replica);
-    return 0;
-}
-
-int replica_healed(struct state *state, const struct command_replica *command,
-                   struct apply_result *result)
-{
-    struct tablet *tablet;
-    struct replica *replica;
-    int err = find_behind(state, command->tablet, command->node, &tablet, &replica, result);
-    if (err != 0 || result->repeated)
-        return err;
-    if (tablet_need(tablet, command->version) != command->version)
-        return tg_fail(&result->msg, TG_INVALID,
-                       "version %" PRIu64 " did not touch tablet %" PRIu64, command->version,
-                       tablet->id);
-    if (!replica->catching || command->version < replica->missed_version)
-        return fail_lacking(tablet, command->node, command->version, &result->msg);
     mark_healthy(state, tablet, replica);
     return 0;
 }

@@ -7,14 +7,9 @@
 
 enum {
     SNAPSHOT_PARTS = 7,
-    SNAPSHOT_PARTS_V3 = 6,
-    SNAPSHOT_PARTS_V2 = 5,
     HEAD_FIELDS = 14,
     LIMIT_FIELDS = 6,
     MEMBER_FIELDS = 10,
-    MEMBER_FIELDS_V6 = 9,
-    MEMBER_FIELDS_V5 = 8,
-    MEMBER_FIELDS_V4 = 7,
     COORDINATOR_FIELDS = 6
 };
 
@@ -112,24 +107,18 @@ static void decode_gone(struct cursor *cursor, struct members *members)
     members->gone_count = count;
 }
 
-static void decode_members(struct cursor *cursor, uint32_t format, struct members *members)
+static void decode_members(struct cursor *cursor, struct members *members)
 {
-    bool old = format <= SNAPSHOT_FORMAT_V5;
-    uint32_t head = old ? 1 : format <= SNAPSHOT_FORMAT_V6 ? 2 : 3;
+    uint32_t head = 3;
     uint32_t items = mp_read_array(cursor, NODES_MAX + head);
     if (items < head)
         cursor_fail(cursor, TG_CORRUPT);
     members->placement_turn = mp_read_uint(cursor);
-    if (!old)
-        members->dropped_high = (node_id)mp_read_uint_max(cursor, UINT32_MAX - 1);
-    if (format > SNAPSHOT_FORMAT_V6)
-        decode_gone(cursor, members);
+    members->dropped_high = (node_id)mp_read_uint_max(cursor, UINT32_MAX - 1);
+    decode_gone(cursor, members);
     for (uint32_t i = head; cursor->err == 0 && i < items; i++) {
         struct member *member = &members->list[members->count];
-        mp_expect_array(cursor, format <= SNAPSHOT_FORMAT_V4   ? MEMBER_FIELDS_V4
-                                : format <= SNAPSHOT_FORMAT_V5 ? MEMBER_FIELDS_V5
-                                : format <= SNAPSHOT_FORMAT_V6 ? MEMBER_FIELDS_V6
-                                                               : MEMBER_FIELDS);
+        mp_expect_array(cursor, MEMBER_FIELDS);
         member->node = (node_id)mp_read_uint_max(cursor, UINT32_MAX);
         member->epoch = mp_read_uint(cursor);
         member->nonce = mp_read_uint(cursor);
@@ -137,10 +126,9 @@ static void decode_members(struct cursor *cursor, uint32_t format, struct member
         mp_read_cstr(cursor, member->http, sizeof member->http);
         mp_read_cstr(cursor, member->rpc, sizeof member->rpc);
         member->registered_us = mp_read_uint(cursor);
-        member->lost_below = format > SNAPSHOT_FORMAT_V4 ? mp_read_uint(cursor) : 0;
-        member->draining = !old && mp_read_bool(cursor);
-        if (format > SNAPSHOT_FORMAT_V6)
-            decode_past(cursor, member);
+        member->lost_below = mp_read_uint(cursor);
+        member->draining = mp_read_bool(cursor);
+        decode_past(cursor, member);
         if (members->count > 0 && member[-1].node >= member->node)
             cursor_fail(cursor, TG_CORRUPT);
         members->count++;
@@ -199,34 +187,25 @@ void state_encode(const struct state *state, struct buf *out)
     encode_coordinators(&state->coordinators, out);
 }
 
-static uint32_t parts_of(uint64_t format)
-{
-    return format <= SNAPSHOT_FORMAT_V2   ? SNAPSHOT_PARTS_V2
-           : format <= SNAPSHOT_FORMAT_V3 ? SNAPSHOT_PARTS_V3
-                                          : SNAPSHOT_PARTS;
-}
-
 int state_decode(struct state *state, struct slice bytes, struct tg_errmsg *msg)
 {
     struct cursor cursor;
     cursor_init(&cursor, bytes.data, bytes.len);
     uint32_t parts = mp_read_array(&cursor, UINT16_MAX);
     uint64_t format = mp_read_uint(&cursor);
-    if (cursor.err == 0 &&
-        (format < SNAPSHOT_FORMAT_V1 || format > SNAPSHOT_FORMAT || parts != parts_of(format)))
-        return tg_fail(msg, TG_UNSUPPORTED,
-                       "the snapshot has format %llu, this program knows %d to %d",
-                       (unsigned long long)format, SNAPSHOT_FORMAT_V1, SNAPSHOT_FORMAT);
+    if (cursor.err == 0 && (format != SNAPSHOT_FORMAT || parts != SNAPSHOT_PARTS))
+        return tg_fail(msg, TG_UNSUPPORTED, "unsupported snapshot format %llu (expected %d)",
+                       (unsigned long long)format, SNAPSHOT_FORMAT);
     decode_head(&cursor, state);
     if (cursor.err == 0)
-        decode_members(&cursor, (uint32_t)format, &state->members);
+        decode_members(&cursor, &state->members);
     if (cursor.err == 0)
-        cursor_fail(&cursor, catalog_decode(&cursor, (uint32_t)format, &state->catalog));
+        cursor_fail(&cursor, catalog_decode(&cursor, &state->catalog));
     if (cursor.err == 0)
-        cursor_fail(&cursor, txn_table_decode(&cursor, (uint32_t)format, state));
-    if (cursor.err == 0 && format > SNAPSHOT_FORMAT_V2)
+        cursor_fail(&cursor, txn_table_decode(&cursor, state));
+    if (cursor.err == 0)
         statements_decode(&cursor, &state->statements);
-    if (cursor.err == 0 && format > SNAPSHOT_FORMAT_V3)
+    if (cursor.err == 0)
         decode_coordinators(&cursor, &state->coordinators);
     int err = cursor_finish(&cursor);
     if (err != 0)

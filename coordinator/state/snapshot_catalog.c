@@ -7,12 +7,8 @@ enum {
     DATABASE_FIELDS = 3,
     TABLE_FIELDS = 19,
     TABLET_FIELDS = 4,
-    TABLET_FIELDS_V4 = 3,
     REPLICA_FIELDS = 6,
-    REPLICA_FIELDS_V4 = 5,
-    REPLICA_FIELDS_V1 = 3, /* node, behind or not, the first version that it lacks */
     VERSION_FIELDS = 6,
-    VERSION_FIELDS_V4 = 5,
     COMMENT_MAX = BATCH_BYTES_MAX
 };
 
@@ -135,10 +131,10 @@ static void decode_database(struct cursor *cursor, struct catalog *catalog)
         catalog_add_database(catalog, database);
 }
 
-static void decode_chain(struct cursor *cursor, uint32_t format, bool *known, struct digest *chain)
+static void decode_chain(struct cursor *cursor, bool *known, struct digest *chain)
 {
     *known = false;
-    if (format <= SNAPSHOT_FORMAT_V4 || mp_read_nil(cursor))
+    if (mp_read_nil(cursor))
         return;
     struct slice bytes = mp_read_bin(cursor, sizeof chain->bytes);
     *known = bytes.len == sizeof chain->bytes;
@@ -148,28 +144,22 @@ static void decode_chain(struct cursor *cursor, uint32_t format, bool *known, st
         cursor_fail(cursor, TG_CORRUPT);
 }
 
-static void decode_standing(struct cursor *cursor, uint32_t format, struct replica *replica)
+static void decode_standing(struct cursor *cursor, struct replica *replica)
 {
-    if (format == SNAPSHOT_FORMAT_V1) {
-        replica->behind = mp_read_bool(cursor);
-        replica->behind_version = mp_read_uint(cursor);
-        return;
-    }
-    uint64_t standing = mp_read_uint_max(
-        cursor, format <= SNAPSHOT_FORMAT_V5 ? STANDING_CATCHING : STANDING_JOINING_CATCHING);
+    uint64_t standing = mp_read_uint_max(cursor, STANDING_JOINING_CATCHING);
     replica->behind = standing != STANDING_GOOD;
     replica->catching = standing == STANDING_CATCHING || standing == STANDING_JOINING_CATCHING;
     replica->joining = standing >= STANDING_JOINING;
     replica->behind_version = mp_read_uint(cursor);
     replica->missed_version = mp_read_uint(cursor);
     replica->written_from = mp_read_uint(cursor);
-    decode_chain(cursor, format, &replica->missed_known, &replica->missed_chain);
+    decode_chain(cursor, &replica->missed_known, &replica->missed_chain);
 }
 
-static void decode_replica(struct cursor *cursor, uint32_t format, struct replica *replica)
+static void decode_replica(struct cursor *cursor, struct replica *replica)
 {
     replica->node = (node_id)mp_read_uint_max(cursor, UINT32_MAX);
-    decode_standing(cursor, format, replica);
+    decode_standing(cursor, replica);
     /* A slot that nobody holds. */
     if (replica->node == 0 && (replica->behind || replica->behind_version != 0 ||
                                replica->missed_version != 0 || replica->written_from != 0))
@@ -187,16 +177,14 @@ static bool is_placed(const struct tablet *tablet)
     return (there > 0 || tablet->table->dropped) && there <= tablet->table->replication + 1;
 }
 
-static void decode_replicas(struct cursor *cursor, uint32_t format, struct tablet *tablet)
+static void decode_replicas(struct cursor *cursor, struct tablet *tablet)
 {
-    uint32_t fields = format == SNAPSHOT_FORMAT_V1   ? REPLICA_FIELDS_V1
-                      : format <= SNAPSHOT_FORMAT_V4 ? REPLICA_FIELDS_V4
-                                                     : REPLICA_FIELDS;
+    uint32_t fields = REPLICA_FIELDS;
     uint32_t items = mp_read_array(cursor, REPLICAS_MAX * fields);
     if (items == 0 || items % fields != 0)
         cursor_fail(cursor, TG_CORRUPT);
     for (uint32_t i = 0; cursor->err == 0 && i < items / fields; i++)
-        decode_replica(cursor, format, &tablet->replicas[tablet->replica_count++]);
+        decode_replica(cursor, &tablet->replicas[tablet->replica_count++]);
     if (cursor->err == 0 && !is_placed(tablet))
         cursor_fail(cursor, TG_CORRUPT);
 }
@@ -216,7 +204,7 @@ static void decode_touched(struct cursor *cursor, struct tablet *tablet)
     }
 }
 
-static void decode_tablets(struct cursor *cursor, uint32_t format, const struct catalog *catalog,
+static void decode_tablets(struct cursor *cursor, const struct catalog *catalog,
                            struct table *table)
 {
     mp_expect_array(cursor, table->bucket_count);
@@ -227,20 +215,20 @@ static void decode_tablets(struct cursor *cursor, uint32_t format, const struct 
         struct tablet *tablet = table->tablets[i] = state_alloc(1, sizeof *tablet);
         tablet->table = table;
         tablet->bucket = i;
-        mp_expect_array(cursor, format > SNAPSHOT_FORMAT_V4 ? TABLET_FIELDS : TABLET_FIELDS_V4);
+        mp_expect_array(cursor, TABLET_FIELDS);
         tablet->id = mp_read_uint(cursor);
-        decode_replicas(cursor, format, tablet);
+        decode_replicas(cursor, tablet);
         decode_touched(cursor, tablet);
-        decode_chain(cursor, format, &tablet->chain_known, &tablet->chain);
+        decode_chain(cursor, &tablet->chain_known, &tablet->chain);
         if (cursor->err == 0 && (catalog_tablet(catalog, tablet->id) != NULL ||
                                  (i > 0 && table->tablets[i - 1]->id >= tablet->id)))
             cursor_fail(cursor, TG_CORRUPT);
     }
 }
 
-static void decode_versions(struct cursor *cursor, uint32_t format, struct table *table)
+static void decode_versions(struct cursor *cursor, struct table *table)
 {
-    uint32_t fields = format > SNAPSHOT_FORMAT_V4 ? VERSION_FIELDS : VERSION_FIELDS_V4;
+    uint32_t fields = VERSION_FIELDS;
     uint64_t committed = mp_read_uint_max(cursor, UINT32_MAX / VERSION_FIELDS);
     table->visible = mp_read_uint_max(cursor, committed);
     table->row_estimate = mp_read_uint(cursor);
@@ -252,7 +240,7 @@ static void decode_versions(struct cursor *cursor, uint32_t format, struct table
         record.txn = mp_read_uint(cursor);
         record.rows = mp_read_uint(cursor);
         record.action = (uint8_t)mp_read_uint_max(cursor, VERSION_TRUNCATE);
-        record.lost = format > SNAPSHOT_FORMAT_V4 && mp_read_bool(cursor);
+        record.lost = mp_read_bool(cursor);
         table_add_version(table, &record);
         if (i < table->visible && record.time_us <= last_us)
             cursor_fail(cursor, TG_CORRUPT);
@@ -299,15 +287,15 @@ static bool fits_catalog(const struct catalog *catalog, const struct table *tabl
     return table->dropped || (database != NULL && catalog_table(database, table->name) == NULL);
 }
 
-static void decode_table(struct cursor *cursor, uint32_t format, struct catalog *catalog)
+static void decode_table(struct cursor *cursor, struct catalog *catalog)
 {
     struct table *table = state_alloc(1, sizeof *table);
     schema_init(&table->schema);
     mp_expect_array(cursor, TABLE_FIELDS);
     decode_properties(cursor, table);
-    decode_tablets(cursor, format, catalog, table);
+    decode_tablets(cursor, catalog, table);
     if (cursor->err == 0)
-        decode_versions(cursor, format, table);
+        decode_versions(cursor, table);
     if (cursor->err == 0 && !fits_catalog(catalog, table))
         cursor_fail(cursor, TG_CORRUPT);
     if (cursor->err != 0) {
@@ -319,7 +307,7 @@ static void decode_table(struct cursor *cursor, uint32_t format, struct catalog 
         catalog_add_tablet(catalog, table->tablets[i]);
 }
 
-int catalog_decode(struct cursor *cursor, uint32_t format, struct catalog *catalog)
+int catalog_decode(struct cursor *cursor, struct catalog *catalog)
 {
     mp_expect_array(cursor, 2);
     uint32_t databases = mp_read_array(cursor, DATABASES_MAX);
@@ -327,6 +315,6 @@ int catalog_decode(struct cursor *cursor, uint32_t format, struct catalog *catal
         decode_database(cursor, catalog);
     uint32_t tables = mp_read_array(cursor, TABLES_MAX);
     for (uint32_t i = 0; cursor->err == 0 && i < tables; i++)
-        decode_table(cursor, format, catalog);
+        decode_table(cursor, catalog);
     return cursor->err;
 }

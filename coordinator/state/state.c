@@ -180,8 +180,6 @@ static int apply(struct state *state, const struct command *command, struct appl
         return replica_lacks(state, &command->replica, result);
     case COMMAND_REPLICA_CATCH:
         return replica_catch(state, &command->replica, result);
-    case COMMAND_REPLICA_HEALED:
-        return replica_healed(state, &command->replica, result);
     case COMMAND_REPLICA_PROVEN:
         return replica_proven(state, &command->proven, result);
     case COMMAND_DECLARE_LOST:

@@ -23,8 +23,7 @@ int txn_check_unpublished(const struct state *state, const struct table *table,
         return 0;
     return tg_fail(msg, TG_LIMIT,
                    "table %s has %" PRIu64 " committed transactions that are not visible yet "
-                                           "(limit %u); they are waiting for transaction [%" PRIu64
-                   "]",
+                   "(limit %u); they are waiting for transaction [%" PRIu64 "]",
                    table->name, waiting, state->limits.unpublished_per_table_max,
                    table->versions[table->visible].txn);
 }

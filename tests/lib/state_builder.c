@@ -292,6 +292,21 @@ int state_builder_publish(struct state_builder *builder, enum command_type type,
     return err;
 }
 
+struct command state_builder_replica_command(enum command_type type, const struct tablet *tablet,
+                                             node_id node, version_t version)
+{
+    if (type != COMMAND_REPLICA_PROVEN)
+        return (struct command){.type = type, .replica = {tablet->id, node, version}};
+    struct command command = {.type = type,
+                              .proven = {.tablet = tablet->id, .node = node, .bound = version}};
+    int slot = tablet_slot(tablet, node);
+    if (slot >= 0) {
+        command.proven.version = tablet->replicas[slot].missed_version;
+        command.proven.chain = tablet->replicas[slot].missed_chain;
+    }
+    return command;
+}
+
 int state_builder_forget(struct state_builder *builder, txn_id txn)
 {
     struct command command = {.type = COMMAND_FORGET};

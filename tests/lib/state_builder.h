@@ -70,6 +70,10 @@ int state_builder_finish(struct state_builder *builder, enum command_type type, 
 /* TXN_VISIBLE or TXN_CONFIRM: these slots have bound every tablet. */
 int state_builder_publish(struct state_builder *builder, enum command_type type, txn_id txn,
                           uint8_t confirmed);
+/* Returns a REPLICA_LACKS, REPLICA_CATCH or REPLICA_PROVEN command. For the last, `version` is the
+ * replica's last bound version, and the digest is the one that the state expects. */
+struct command state_builder_replica_command(enum command_type type, const struct tablet *tablet,
+                                             node_id node, version_t version);
 int state_builder_forget(struct state_builder *builder, txn_id txn);
 /* A whole plain load into all buckets, on all replicas, VISIBLE and confirmed everywhere. */
 txn_id state_builder_load(struct state_builder *builder, const char *db, const char *table,

@@ -12,6 +12,7 @@
 
 #include "coordinator/state/move.h"
 #include "tests/lib/coordinator_scene.h"
+#include "tests/lib/state_builder.h"
 
 enum { LEASE_MS = 2000, BUCKETS = 6 };
 
@@ -75,7 +76,7 @@ static void heal(struct fixture *f, node_id node)
         struct command command = {.type = COMMAND_REPLICA_CATCH,
                                   .replica = {table->tablets[i]->id, node, 0}};
         assert_int_equal(fake_consensus_do(f->scene.fake, &command).err, 0);
-        command.type = COMMAND_REPLICA_HEALED;
+        command = state_builder_replica_command(COMMAND_REPLICA_PROVEN, table->tablets[i], node, 0);
         assert_int_equal(fake_consensus_do(f->scene.fake, &command).err, 0);
     }
 }

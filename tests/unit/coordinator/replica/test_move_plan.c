@@ -77,7 +77,8 @@ static void pass(struct fixture *f, uint64_t ms, node_id silent)
 
 static void apply_replica(struct fixture *f, enum command_type type, tablet_id tablet, node_id node)
 {
-    struct command command = {.type = type, .replica = {tablet, node, 0}};
+    struct command command =
+        state_builder_replica_command(type, catalog_tablet(&f->b.state.catalog, tablet), node, 0);
 
     assert_int_equal(state_builder_apply(&f->b, &command), 0);
 }
@@ -93,7 +94,7 @@ static int carry_out(struct fixture *f, const struct move_step *step)
 
     if (err == 0 && step->act == MOVE_ADD) {
         apply_replica(f, COMMAND_REPLICA_CATCH, tablet, step->node);
-        apply_replica(f, COMMAND_REPLICA_HEALED, tablet, step->node);
+        apply_replica(f, COMMAND_REPLICA_PROVEN, tablet, step->node);
     }
     return err;
 }

@@ -102,8 +102,7 @@ static void test_every_small_command_comes_back(void **state)
                                                       .http = "10.0.0.4:8030"}};
         check_round_trip(&coordinator);
     }
-    const enum command_type replicas[] = {COMMAND_REPLICA_LACKS, COMMAND_REPLICA_CATCH,
-                                          COMMAND_REPLICA_HEALED};
+    const enum command_type replicas[] = {COMMAND_REPLICA_LACKS, COMMAND_REPLICA_CATCH};
     for (size_t i = 0; i < sizeof replicas / sizeof replicas[0]; i++) {
         struct command replica = {.type = replicas[i], .replica = {1, 2, UINT64_MAX}};
         check_round_trip(&replica);

@@ -52,8 +52,7 @@ static int move(struct state_builder *b, enum command_type type, node_id node)
 
 static int replica(struct state_builder *b, enum command_type type, node_id node, version_t version)
 {
-    struct command command = {.type = type};
-    command.replica = (struct command_replica){tablet_of(b)->id, node, version};
+    struct command command = state_builder_replica_command(type, tablet_of(b), node, version);
     return state_builder_apply(b, &command);
 }
 
@@ -77,7 +76,7 @@ static void join(struct state_builder *b, node_id node)
     assert_int_equal(move(b, COMMAND_REPLICA_ADD, node), 0);
     assert_int_equal(replica(b, COMMAND_REPLICA_CATCH, node, 0), 0);
     version_t last = tablet->touched_count > 0 ? tablet->touched[tablet->touched_count - 1] : 0;
-    assert_int_equal(replica(b, COMMAND_REPLICA_HEALED, node, last), 0);
+    assert_int_equal(replica(b, COMMAND_REPLICA_PROVEN, node, last), 0);
 }
 
 static txn_id begin(struct state_builder *b, const char *label, rowset_id *rowset)
@@ -105,10 +104,10 @@ static void test_a_new_replica_counts_for_nothing_until_it_is_good(void **state)
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, txn), 0);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, txn, 8 | 1), TG_QUORUM);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, txn, 2 | 1), 0);
-    assert_int_equal(replica(b, COMMAND_REPLICA_HEALED, 4, 2), TG_STALE);
+    assert_int_equal(replica(b, COMMAND_REPLICA_PROVEN, 4, 2), TG_STALE);
     assert_int_equal(replica(b, COMMAND_REPLICA_CATCH, 4, 0), 0);
-    assert_int_equal(replica(b, COMMAND_REPLICA_HEALED, 4, 1), TG_STALE);
-    assert_int_equal(replica(b, COMMAND_REPLICA_HEALED, 4, 2), 0);
+    assert_int_equal(replica(b, COMMAND_REPLICA_PROVEN, 4, 1), TG_STALE);
+    assert_int_equal(replica(b, COMMAND_REPLICA_PROVEN, 4, 2), 0);
     assert_int_equal(tablet_joining(tablet_of(b)), 0);
     assert_int_equal(tablet_good(tablet_of(b)), 8 | 2 | 1); /* 3 missed a write of its own */
 }
@@ -143,7 +142,7 @@ static void test_a_replica_leaves_only_when_enough_others_are_good(void **state)
     assert_int_equal(move(b, COMMAND_REPLICA_ADD, 4), 0);
     assert_int_equal(move(b, COMMAND_REPLICA_REMOVE, 1), TG_REFUSED);
     assert_int_equal(replica(b, COMMAND_REPLICA_CATCH, 4, 0), 0);
-    assert_int_equal(replica(b, COMMAND_REPLICA_HEALED, 4, 1), 0);
+    assert_int_equal(replica(b, COMMAND_REPLICA_PROVEN, 4, 1), 0);
     assert_int_equal(replica(b, COMMAND_REPLICA_LACKS, 3, 1), 0);
     assert_int_equal(move(b, COMMAND_REPLICA_REMOVE, 1), TG_REFUSED);
     assert_int_equal(move(b, COMMAND_REPLICA_REMOVE, 3), 0); /* the one that is behind */
@@ -174,7 +173,7 @@ static void test_a_replica_stays_while_an_older_transaction_needs_it(void **stat
     /* 4 was not written to by it, so it lacks it. */
     assert_int_equal(move(b, COMMAND_REPLICA_REMOVE, 1), TG_REFUSED);
     assert_true(tablet_of(b)->replicas[3].catching);
-    assert_int_equal(replica(b, COMMAND_REPLICA_HEALED, 4, 1), 0);
+    assert_int_equal(replica(b, COMMAND_REPLICA_PROVEN, 4, 1), 0);
     assert_int_equal(move(b, COMMAND_REPLICA_REMOVE, 1), 0);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, running, 2), TG_QUORUM);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, running, 8 | 2), 0);
@@ -218,10 +217,10 @@ static void test_a_report_never_counts_for_the_next_holder_of_a_slot(void **stat
     assert_int_equal(replica(b, COMMAND_REPLICA_CATCH, 5, 0), 0);
     assert_int_equal(state_builder_done(b, txn, rowset, 1, 15), 0);
     assert_int_equal(txn_table_find(&b->state.txns, txn)->loads[0].tablets[0].sealed, 14);
-    assert_int_equal(replica(b, COMMAND_REPLICA_HEALED, 5, 1), 0);
+    assert_int_equal(replica(b, COMMAND_REPLICA_PROVEN, 5, 1), 0);
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, txn), 0);
     assert_int_equal(tablet_behind(tablet_of(b)), 1); /* 5 lacks it, as it must */
-    assert_int_equal(replica(b, COMMAND_REPLICA_HEALED, 5, 2), 0);
+    assert_int_equal(replica(b, COMMAND_REPLICA_PROVEN, 5, 2), 0);
 }
 
 static void test_confirmations_go_with_who_gave_them(void **state)
@@ -251,7 +250,7 @@ static void test_write_quorum_all_means_replication_num_during_a_move(void **sta
     assert_int_equal(move(b, COMMAND_REPLICA_ADD, 4), 0);
     assert_int_equal(tablet_write_quorum(tablet_of(b)), 3);
     assert_int_equal(replica(b, COMMAND_REPLICA_CATCH, 4, 0), 0);
-    assert_int_equal(replica(b, COMMAND_REPLICA_HEALED, 4, 0), 0);
+    assert_int_equal(replica(b, COMMAND_REPLICA_PROVEN, 4, 0), 0);
     assert_int_equal(tablet_write_quorum(tablet_of(b)), 3);
     table->write_all = false; /* as the log has it */
 }

@@ -39,9 +39,9 @@ static int teardown(void **state)
 
 static int apply(struct state_builder *b, enum command_type type, unsigned slot, version_t version)
 {
-    struct command command = {.type = type};
     const struct tablet *tablet = tablet_of(b);
-    command.replica = (struct command_replica){tablet->id, tablet->replicas[slot].node, version};
+    struct command command =
+        state_builder_replica_command(type, tablet, tablet->replicas[slot].node, version);
     return state_builder_apply(b, &command);
 }
 
@@ -74,15 +74,15 @@ static void test_behind_then_written_to_again_then_healed(void **state)
     visible(b, "a", 3);
     is(b, 2, true, false);
     assert_int_equal(tablet_of(b)->replicas[2].behind_version, 1);
-    assert_int_equal(apply(b, COMMAND_REPLICA_HEALED, 2, 1), TG_STALE);
+    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 1), TG_STALE);
     assert_int_equal(apply(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
     is(b, 2, true, true);
     assert_int_equal(apply(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
     assert_true(b->last.repeated);
-    assert_int_equal(apply(b, COMMAND_REPLICA_HEALED, 2, 1), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 1), 0);
     is(b, 2, false, false);
     assert_int_equal(tablet_of(b)->replicas[2].behind_version, 0);
-    assert_int_equal(apply(b, COMMAND_REPLICA_HEALED, 2, 1), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 1), 0);
     assert_true(b->last.repeated);
 }
 
@@ -99,8 +99,8 @@ static void test_healed_is_refused_when_it_misses_more_by_then(void **state)
     assert_int_equal(apply(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
     assert_int_equal(state_builder_done(b, old, rowset, 1, 3), 0);
     is(b, 2, true, true); /* still written to: it failed at nothing */
-    assert_int_equal(apply(b, COMMAND_REPLICA_HEALED, 2, 1), TG_STALE);
-    assert_int_equal(apply(b, COMMAND_REPLICA_HEALED, 2, 2), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 1), TG_STALE);
+    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 2), 0);
     is(b, 2, false, false);
 }
 
@@ -117,7 +117,7 @@ static void test_a_replica_heals_while_further_versions_are_under_way(void **sta
     /* They are not over before it has bound them: what it staged for them stays, and so does the
      * list of what is to be published. */
     assert_false(second->confirmed);
-    assert_int_equal(apply(b, COMMAND_REPLICA_HEALED, 2, 1), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 1), 0);
     is(b, 2, false, false);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_CONFIRM, second->id, 4), 0);
     assert_true(second->confirmed);
@@ -148,10 +148,10 @@ static void test_a_failed_write_puts_a_catching_replica_back(void **state)
     is(b, 2, true, false);
     assert_int_equal(tablet_of(b)->replicas[2].behind_version, 1);
     assert_true(second->confirmed); /* nobody waits for it any more */
-    assert_int_equal(apply(b, COMMAND_REPLICA_HEALED, 2, 3), TG_STALE);
+    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 3), TG_STALE);
 }
 
-/* A load from before CATCH that ends after HEALED: at once catching again, so that loads that begin
+/* A load from before CATCH that ends after PROVEN: at once catching again, so that loads that begin
  * now have it in their plans. */
 static void test_an_old_load_after_healed_does_not_start_it_all_over(void **state)
 {
@@ -161,14 +161,14 @@ static void test_an_old_load_after_healed_does_not_start_it_all_over(void **stat
     txn_id old = b->last.txn;
     rowset_id rowset = b->last.rowset;
     assert_int_equal(apply(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
-    assert_int_equal(apply(b, COMMAND_REPLICA_HEALED, 2, 1), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 1), 0);
     is(b, 2, false, false);
     assert_int_equal(state_builder_done(b, old, rowset, 1, 3), 0);
     is(b, 2, true, true);
     assert_int_equal(tablet_of(b)->replicas[2].behind_version, 2);
     struct txn *next = committed(b, "next", 7);
     is(b, 2, true, true);
-    assert_int_equal(apply(b, COMMAND_REPLICA_HEALED, 2, 2), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 2), 0);
     assert_int_equal(next->loads[0].tablets[0].sealed, 7);
     is(b, 2, false, false);
 }
@@ -187,10 +187,10 @@ static void test_damage_is_told_by_the_version(void **state)
     assert_int_equal(apply(b, COMMAND_REPLICA_LACKS, 1, 1), 0);
     is(b, 1, true, false);
     assert_int_equal(tablet_of(b)->replicas[1].behind_version, 1);
-    assert_int_equal(apply(b, COMMAND_REPLICA_HEALED, 1, 2), TG_STALE);
+    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 1, 2), TG_STALE);
     assert_int_equal(apply(b, COMMAND_REPLICA_CATCH, 1, 0), 0);
-    assert_int_equal(apply(b, COMMAND_REPLICA_HEALED, 1, 2), 0);
-    assert_int_equal(apply(b, COMMAND_REPLICA_HEALED, 1, 77), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 1, 2), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 1, 77), 0);
     assert_true(b->last.repeated);
 }
 
@@ -203,7 +203,7 @@ static void test_a_truncate_is_missed_by_nobody_who_catches(void **state)
     struct txn *txn = txn_table_find(&b->state.txns, b->last.txn);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, txn->id, 3), 0);
     assert_false(txn->confirmed);
-    assert_int_equal(apply(b, COMMAND_REPLICA_HEALED, 2, 1), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 1), 0);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_CONFIRM, txn->id, 4), 0);
     assert_true(txn->confirmed);
 }
@@ -236,7 +236,7 @@ static void test_a_clone_under_way_is_not_called_dead(void **state)
     assert_false(is_dead(b, id, node));
     assert_int_equal(apply(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
     assert_false(is_dead(b, id, node));
-    assert_int_equal(apply(b, COMMAND_REPLICA_HEALED, 2, 1), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 1), 0);
     assert_true(is_dead(b, id, node));
 }
 
@@ -258,11 +258,11 @@ static void test_nobody_knows_a_replica_that_is_not_there(void **state)
 {
     struct state_builder *b = *state;
     const enum command_type types[] = {COMMAND_REPLICA_LACKS, COMMAND_REPLICA_CATCH,
-                                       COMMAND_REPLICA_HEALED};
+                                       COMMAND_REPLICA_PROVEN};
     for (size_t i = 0; i < 3; i++) {
-        struct command command = {.type = types[i], .replica = {tablet_of(b)->id, 77, 1}};
+        struct command command = state_builder_replica_command(types[i], tablet_of(b), 77, 1);
         assert_int_equal(state_builder_apply(b, &command), TG_NOT_FOUND);
-        command.replica = (struct command_replica){77, 1, 1};
+        command = state_builder_replica_command(types[i], &(struct tablet){.id = 77}, 1, 1);
         assert_int_equal(state_builder_apply(b, &command), TG_NOT_FOUND);
     }
 }

@@ -187,13 +187,16 @@ static void repair_one(struct story *story)
 {
     struct state_builder *b = &story->builder;
     const enum command_type types[] = {COMMAND_REPLICA_LACKS, COMMAND_REPLICA_CATCH,
-                                       COMMAND_REPLICA_HEALED};
-    struct command command = {.type = types[pick(story, 3)]};
-    command.replica.tablet = pick(story, b->state.next_tablet + 1);
-    command.replica.node = 1 + (node_id)pick(story, NODES);
-    const struct tablet *tablet = catalog_tablet(&b->state.catalog, command.replica.tablet);
-    if (tablet != NULL && tablet->touched_count > 0)
-        command.replica.version = tablet->touched[pick(story, tablet->touched_count)];
+                                       COMMAND_REPLICA_PROVEN};
+    enum command_type type = types[pick(story, 3)];
+    struct tablet missing = {.id = pick(story, b->state.next_tablet + 1)};
+    node_id node = 1 + (node_id)pick(story, NODES);
+    const struct tablet *tablet = catalog_tablet(&b->state.catalog, missing.id);
+    if (tablet == NULL)
+        tablet = &missing;
+    version_t version =
+        tablet->touched_count > 0 ? tablet->touched[pick(story, tablet->touched_count)] : 0;
+    struct command command = state_builder_replica_command(type, tablet, node, version);
     state_builder_apply(b, &command);
 }
 

@@ -14,6 +14,7 @@
 
 #include "common/base/check.h"
 #include "tests/lib/coordinator_scene.h"
+#include "tests/lib/state_builder.h"
 
 enum { CALLS_MAX = 64 };
 
@@ -402,8 +403,7 @@ static void heal(struct fixture *f, const struct tablet *tablet, node_id node, v
     struct command command = {.type = COMMAND_REPLICA_CATCH, .replica = {tablet->id, node, 0}};
 
     assert_int_equal(fake_consensus_do(f->scene.fake, &command).err, 0);
-    command.type = COMMAND_REPLICA_HEALED;
-    command.replica.version = version;
+    command = state_builder_replica_command(COMMAND_REPLICA_PROVEN, tablet, node, version);
     assert_int_equal(fake_consensus_do(f->scene.fake, &command).err, 0);
 }
 
