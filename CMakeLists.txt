@@ -36,7 +36,10 @@ set(COMMON common/leader common/proto common/http common/rpc)
 # ---- coordinator -------------------------------------------------------------------------------
 tidegate_module(coordinator/sql        USES common/model)
 tidegate_module(coordinator/state      USES common/proto)
-tidegate_module(coordinator/consensus  USES coordinator/state ${COMMON} FOREIGN dep_raft dep_uv)
+tidegate_module(coordinator/apply      USES coordinator/state)
+tidegate_module(coordinator/snapshot   USES coordinator/state)
+tidegate_module(coordinator/consensus  USES coordinator/apply coordinator/snapshot ${COMMON}
+                                       FOREIGN dep_raft dep_uv)
 tidegate_module(coordinator/cluster    USES coordinator/state ${COMMON})
 tidegate_module(coordinator/membership USES coordinator/consensus coordinator/cluster)
 tidegate_module(coordinator/txn        USES coordinator/consensus coordinator/cluster)

@@ -10,6 +10,7 @@
 #include "common/base/json.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_coordinator.h"
+#include "coordinator/snapshot/snapshot.h"
 
 enum { COORDINATORS_CALL_MS = 15000, ID_TEXT_BYTES = 24 };
 

@@ -9,7 +9,8 @@
 #include <stdint.h>
 
 #include "common/model/ids.h"
-#include "coordinator/state/command.h"
+#include "coordinator/apply/apply.h"
+#include "coordinator/apply/command.h"
 #include "coordinator/state/state.h"
 
 /* A proposal on its way. Owned by the caller, must live until done. */

@@ -15,8 +15,8 @@
 #include <stdint.h>
 
 #include "common/base/buf.h"
+#include "coordinator/apply/command.h"
 #include "coordinator/consensus/consensus.h"
-#include "coordinator/state/command.h"
 #include "coordinator/state/state.h"
 
 enum {

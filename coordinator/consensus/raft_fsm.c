@@ -10,8 +10,9 @@
 #include "common/base/endian.h"
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
-#include "coordinator/consensus/batch.h"
+#include "coordinator/apply/batch.h"
 #include "coordinator/consensus/raft_guard.h"
+#include "coordinator/snapshot/snapshot.h"
 
 enum {
     SNAPSHOT_MAGIC = 0x4e534754, /* "TGSN" */

@@ -17,6 +17,7 @@
 #include "common/base/mutant.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_read.h"
+#include "coordinator/state/read_point.h"
 
 enum { READ_AHEAD_US_MAX = 500000 };
 

@@ -1,11 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Indexes of databases, tables and tablets. */
+/* Catalog indexes, version lookups and replica slot masks. */
 #include "coordinator/state/catalog.h"
 
-#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
 #include <utlist.h>
 
-#include "coordinator/state/apply.h"
+#include "common/base/check.h"
+#include "common/base/log.h"
+#include "common/base/mutant.h"
+#include "coordinator/state/alloc.h"
 
 struct database *catalog_database(const struct catalog *catalog, const char *name)
 {
@@ -79,10 +83,10 @@ void catalog_add_tablet(struct catalog *catalog, struct tablet *tablet)
 {
     HASH_ADD(hh, catalog->tablets, id, sizeof tablet->id, tablet);
     catalog->behind_count += (uint32_t)__builtin_popcount(tablet_behind(tablet));
-    catalog_note_behind(catalog, tablet);
+    catalog_update_lagging(catalog, tablet);
 }
 
-void catalog_note_behind(struct catalog *catalog, struct tablet *tablet)
+void catalog_update_lagging(struct catalog *catalog, struct tablet *tablet)
 {
     bool is_listed = tablet->behind_prev != NULL;
     if (is_listed == (tablet_behind(tablet) != 0))
@@ -158,192 +162,165 @@ void catalog_close(struct catalog *catalog)
     *catalog = (struct catalog){0};
 }
 
-int catalog_create_db(struct state *state, const struct command_name *command,
-                      struct apply_result *result)
+bool catalog_has_behind(const struct catalog *catalog, node_id node)
 {
-    struct catalog *catalog = &state->catalog;
-    if (command->db[0] == '\0')
-        return tg_fail(&result->msg, TG_INVALID, "database name must not be empty");
-    if (catalog_database(catalog, command->db) != NULL) {
-        result->repeated = true;
-        if (command->if_exists)
-            return 0;
-        return tg_fail(&result->msg, TG_EXISTS, "Can't create database '%s'; database exists",
-                       command->db);
+    for (const struct tablet *tablet = catalog->behind; tablet != NULL;
+         tablet = tablet->behind_next) {
+        int slot = tablet_slot(tablet, node);
+        if (slot >= 0 && tablet->replicas[slot].behind)
+            return true;
     }
-    if (HASH_CNT(hh, catalog->databases) >= DATABASES_MAX)
-        return tg_fail(&result->msg, TG_LIMIT, "too many databases (limit %d)", DATABASES_MAX);
-
-    struct database *database = state_alloc(1, sizeof *database);
-    database->id = state->next_db++;
-    memcpy(database->name, command->db, sizeof database->name);
-    database->created_us = result->time_us = state_take_time(state);
-    catalog_add_database(catalog, database);
-    return 0;
+    return false;
 }
 
-static void drop_table(struct state *state, struct database *database, struct table *table)
+/* ---- Versions ---- */
+
+version_t table_add_version(struct table *table, const struct version_record *record)
 {
-    HASH_DELETE(hh_name, database->tables, table);
-    table->dropped = true;
-    catalog_table_ref(table); /* keeps the table alive while transactions release it */
-    txn_table_gone(state, table);
-    catalog_table_unref(&state->catalog, table);
+    if (table->committed == table->version_capacity) {
+        uint64_t capacity = table->version_capacity > 0 ? table->version_capacity * 2 : 8;
+        table->versions = state_realloc(table->versions, capacity, sizeof *table->versions);
+        table->version_capacity = capacity;
+    }
+    table->versions[table->committed] = *record;
+    return ++table->committed;
 }
 
-int catalog_drop_db(struct state *state, const struct command_name *command,
-                    struct apply_result *result)
+void tablet_touch(struct tablet *tablet, version_t version)
 {
-    struct catalog *catalog = &state->catalog;
-    struct database *database = catalog_database(catalog, command->db);
-    if (database == NULL) {
-        result->repeated = true;
-        if (command->if_exists)
-            return 0;
-        return tg_fail(&result->msg, TG_NOT_FOUND,
-                       "Can't drop database '%s'; database doesn't exist", command->db);
+    if (tablet->touched_count == tablet->touched_capacity) {
+        uint32_t capacity = tablet->touched_capacity > 0 ? tablet->touched_capacity * 2 : 4;
+        tablet->touched = state_realloc(tablet->touched, capacity, sizeof *tablet->touched);
+        tablet->touched_capacity = capacity;
     }
-    if (database->tables != NULL && !command->force)
-        return tg_fail(&result->msg, TG_REFUSED,
-                       "Can't drop database '%s'; it still has %u tables: drop them first, or use "
-                       "DROP DATABASE %s FORCE",
-                       command->db, HASH_CNT(hh_name, database->tables), command->db);
-
-    result->time_us = state_take_time(state);
-    struct table *table;
-    struct table *next;
-    HASH_ITER(hh_name, database->tables, table, next)
-    drop_table(state, database, table);
-    HASH_DELETE(hh_id, catalog->databases_by_id, database);
-    HASH_DELETE(hh, catalog->databases, database);
-    free(database);
-    return 0;
+    TG_CHECK(tablet_last_touched(tablet) < version);
+    tablet->touched[tablet->touched_count++] = version;
 }
 
-/* Selects the distinct candidates that are registered and not draining. Returns their number. */
-static uint32_t eligible_candidates(const struct state *state,
-                                    const struct command_create_table *command,
-                                    node_id eligible[NODES_MAX])
+version_t tablet_need(const struct tablet *tablet, version_t at)
 {
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < command->candidate_count && i < NODES_MAX; i++) {
-        const struct member *member = members_find(&state->members, command->candidates[i]);
-        bool is_new = member != NULL && !member->draining;
-        for (uint32_t j = 0; j < count; j++)
-            is_new = is_new && eligible[j] != command->candidates[i];
-        if (is_new)
-            eligible[count++] = command->candidates[i];
+    uint32_t low = 0; /* touched[..low) <= at < touched[high..) */
+    uint32_t high = tablet->touched_count;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (tablet->touched[middle] <= at)
+            low = middle + 1;
+        else
+            high = middle;
     }
-    return count;
+    return low == 0 ? 0 : tablet->touched[low - 1];
 }
 
-static int check_table(const struct state *state, const struct command_create_table *command,
-                       uint32_t available, struct tg_errmsg *msg)
+version_t table_version_at(const struct table *table, uint64_t us)
 {
-    if (command->table[0] == '\0' || command->schema.column_count == 0)
-        return tg_fail(msg, TG_INVALID, "a table must have a name and at least one column");
-    if (command->bucket_count == 0 || command->bucket_count > BUCKETS_MAX)
-        return tg_fail(msg, TG_INVALID, "the number of buckets must be in 1..%d, got %u",
-                       BUCKETS_MAX, command->bucket_count);
-    if (command->replication == 0 || command->replication > REPLICATION_MAX)
-        return tg_fail(msg, TG_INVALID, "replication_num must be in 1..%d, got %u", REPLICATION_MAX,
-                       command->replication);
-    for (uint32_t i = 0; i < command->distribution_count; i++) {
-        if (command->distribution[i] >= command->schema.column_count)
-            return tg_fail(msg, TG_INVALID, "a distribution column does not exist");
+    version_t low = 0; /* versions up to low completed by `us`; those above high did not */
+    version_t high = table->visible;
+    while (low < high) {
+        version_t middle = low + (high - low + 1) / 2;
+        if (table->versions[middle - 1].time_us + MUTANT(18) <= us)
+            low = middle;
+        else
+            high = middle - 1;
     }
-    if (available < command->replication)
-        return tg_fail(msg, TG_REFUSED,
-                       "Failed to find enough backend, please check the replication num, "
-                       "replication num: %u, available backends: %u",
-                       command->replication, available);
-    if (HASH_CNT(hh, state->catalog.tables) >= TABLES_MAX ||
-        HASH_CNT(hh, state->catalog.tablets) + command->bucket_count > TABLETS_MAX)
-        return tg_fail(msg, TG_LIMIT, "too many tables or tablets (limits: %d tables, %d tablets)",
-                       TABLES_MAX, TABLETS_MAX);
-    return 0;
+    return low;
 }
 
-static struct table *build_table(struct state *state, const struct database *database,
-                                 const struct command_create_table *command)
+/* ---- Replica slots ---- */
+
+uint8_t tablet_all(const struct tablet *tablet)
 {
-    struct table *table = state_alloc(1, sizeof *table);
-    table->id = state->next_table++;
-    table->db = database->id;
-    memcpy(table->name, command->table, sizeof table->name);
-    schema_init(&table->schema);
-    TG_CHECK_MEMORY(schema_copy(&command->schema, &table->schema) == 0);
-    table->comment = command->comment != NULL ? state_strdup(command->comment) : NULL;
-    table->distribution_count = command->distribution_count;
-    table->distribution = state_alloc(command->distribution_count, sizeof *table->distribution);
-    memcpy(table->distribution, command->distribution,
-           command->distribution_count * sizeof *table->distribution);
-    table->bucket_count = command->bucket_count;
-    table->replication = command->replication;
-    table->write_all = command->write_all;
-    table->occ = command->occ;
-    table->partition = state->next_partition++;
-    table->created_us = state_take_time(state);
-    table->placement_epoch = 1;
-    table->tablets = state_alloc(table->bucket_count, sizeof(struct tablet *));
-    for (uint32_t i = 0; i < table->bucket_count; i++) {
-        struct tablet *tablet = state_alloc(1, sizeof *tablet);
-        tablet->id = state->next_tablet++;
-        tablet->table = table;
-        tablet->bucket = i;
-        tablet->chain_known = true;
-        table->tablets[i] = tablet;
-    }
-    return table;
+    uint8_t all = 0;
+    for (unsigned i = 0; i < tablet->replica_count && i < REPLICAS_MAX; i++)
+        all |= (uint8_t)((unsigned)(tablet->replicas[i].node != 0) << i);
+    return all;
 }
 
-int catalog_create_table(struct state *state, const struct command_create_table *command,
-                         struct apply_result *result)
+uint8_t tablet_good(const struct tablet *tablet)
 {
-    struct database *database;
-    int err = catalog_find_db(&state->catalog, command->db, &database, &result->msg);
-    if (err != 0)
-        return err;
-    struct table *table = catalog_table(database, command->table);
-    if (table != NULL) {
-        result->repeated = true;
-        result->table = table->id;
-        if (command->if_not_exists)
-            return 0;
-        return tg_fail(&result->msg, TG_EXISTS, "Table '%s' already exists", command->table);
-    }
-    node_id candidates[NODES_MAX];
-    uint32_t available = eligible_candidates(state, command, candidates);
-    err = check_table(state, command, available, &result->msg);
-    if (err != 0)
-        return err;
-
-    table = build_table(state, database, command);
-    placement_spread(&state->members.placement_turn, candidates, available, table);
-    catalog_add_table(&state->catalog, table);
-    for (uint32_t i = 0; i < table->bucket_count; i++)
-        catalog_add_tablet(&state->catalog, table->tablets[i]);
-    result->table = table->id;
-    result->time_us = table->created_us;
-    return 0;
+    return (uint8_t)(tablet_all(tablet) & (unsigned)~tablet_behind(tablet));
 }
 
-int catalog_drop_table(struct state *state, const struct command_name *command,
-                       struct apply_result *result)
+uint8_t tablet_joining(const struct tablet *tablet)
 {
-    struct database *database;
-    int err = catalog_find_db(&state->catalog, command->db, &database, &result->msg);
-    if (err != 0)
-        return err;
-    struct table *table = catalog_table(database, command->table);
-    if (table == NULL) {
-        result->repeated = true;
-        if (command->if_exists)
-            return 0;
-        return tg_fail(&result->msg, TG_NOT_FOUND, "Unknown table '%s'", command->table);
+    uint8_t joining = 0;
+    for (unsigned i = 0; i < tablet->replica_count && i < REPLICAS_MAX; i++)
+        joining |= (uint8_t)((unsigned)tablet->replicas[i].joining << i);
+    return joining;
+}
+
+uint8_t tablet_behind(const struct tablet *tablet)
+{
+    uint8_t behind = 0;
+    for (unsigned i = 0; i < tablet->replica_count && i < REPLICAS_MAX; i++)
+        behind |= (uint8_t)((unsigned)tablet->replicas[i].behind << i);
+    return behind;
+}
+
+uint8_t tablet_catching(const struct tablet *tablet)
+{
+    uint8_t catching = 0;
+    for (unsigned i = 0; i < tablet->replica_count && i < REPLICAS_MAX; i++)
+        catching |= (uint8_t)((unsigned)tablet->replicas[i].catching << i);
+    return catching;
+}
+
+uint8_t tablet_awaited(const struct tablet *tablet, version_t version)
+{
+    uint8_t awaited = 0;
+    for (unsigned i = 0; i < tablet->replica_count && i < REPLICAS_MAX; i++) {
+        const struct replica *replica = &tablet->replicas[i];
+        bool awaits =
+            replica->node != 0 &&
+            (!replica->behind || (replica->catching && version > replica->missed_version));
+        awaited |= (uint8_t)((unsigned)awaits << i);
     }
-    result->table = table->id;
-    result->time_us = state_take_time(state);
-    drop_table(state, database, table);
-    return 0;
+    return awaited;
+}
+
+uint8_t tablet_published_to(const struct tablet *tablet)
+{
+    uint8_t all = tablet_all(tablet);
+    uint8_t healthy = (uint8_t)(all & ~tablet_behind(tablet));
+    return healthy != 0 ? healthy : all;
+}
+
+static uint32_t majority(const struct tablet *tablet)
+{
+    return tablet->table->replication / 2u + 1;
+}
+
+uint32_t tablet_write_quorum(const struct tablet *tablet)
+{
+    if (!tablet->table->write_all)
+        return majority(tablet);
+    unsigned present = tablet_all(tablet) & (unsigned)~tablet_joining(tablet);
+    uint32_t count = (uint32_t)__builtin_popcount(present);
+    return count < tablet->table->replication ? count : tablet->table->replication;
+}
+
+bool tablet_published(const struct tablet *tablet, uint8_t confirmed, bool one_is_enough)
+{
+    unsigned healthy = confirmed & tablet_good(tablet);
+    uint32_t needed = one_is_enough ? 1 : majority(tablet);
+    return (uint32_t)__builtin_popcount(healthy) >= needed;
+}
+
+int tablet_slot(const struct tablet *tablet, node_id node)
+{
+    for (int i = 0; i < tablet->replica_count; i++) {
+        if (node != 0 && tablet->replicas[i].node == node)
+            return i;
+    }
+    return -1;
+}
+
+uint8_t tablet_planned(const struct tablet *tablet, rowset_id rowset)
+{
+    uint8_t planned = 0;
+    for (unsigned i = 0; i < tablet->replica_count; i++) {
+        const struct replica *replica = &tablet->replicas[i];
+        bool had = replica->node != 0 && rowset >= replica->written_from;
+        planned |= (uint8_t)((unsigned)had << i);
+    }
+    return planned;
 }

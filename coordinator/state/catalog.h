@@ -110,11 +110,18 @@ struct catalog {
     uint64_t moves; /* counts placement changes, to invalidate caches by slot; not in snapshots */
 };
 
+/* Lookups return NULL if there is no match. Pointers are valid until the next batch is applied. */
 struct database *catalog_database(const struct catalog *catalog, const char *name);
 struct database *catalog_database_by_id(const struct catalog *catalog, db_id id);
 struct table *catalog_table(const struct database *database, const char *name);
 struct table *catalog_table_by_id(const struct catalog *catalog, table_id id);
 struct tablet *catalog_tablet(const struct catalog *catalog, tablet_id id);
+
+/* Lookups by name that fail with TG_NOT_FOUND and Doris's error message. */
+int catalog_find_db(const struct catalog *catalog, const char *name, struct database **found,
+                    struct tg_errmsg *msg);
+int catalog_find_table(const struct database *database, const char *name, struct table **found,
+                       struct tg_errmsg *msg);
 
 /* True if the node has any lagging replica. */
 bool catalog_has_behind(const struct catalog *catalog, node_id node);
@@ -125,6 +132,8 @@ uint8_t tablet_catching(const struct tablet *tablet);
 /* Replicas that must bind this version through publishing: healthy ones, and those that wrote it
  * while catching up. */
 uint8_t tablet_awaited(const struct tablet *tablet, version_t version);
+/* Replicas that were in the plan of the load with this rowset. Only their seals count for it. */
+uint8_t tablet_planned(const struct tablet *tablet, rowset_id rowset);
 /* Occupied slots. */
 uint8_t tablet_all(const struct tablet *tablet);
 uint8_t tablet_good(const struct tablet *tablet);
@@ -146,12 +155,28 @@ uint8_t tablet_published_to(const struct tablet *tablet);
 version_t tablet_need(const struct tablet *tablet, version_t at);
 /* The latest visible version that completed at or before `us`, or 0. */
 version_t table_version_at(const struct table *table, uint64_t us);
-/* Fills an initialised read point (schema, tablets, needs, versions of (after, bound]) but not its
- * nodes; the caller closes it in any case. Verdicts as in msg_read.h. now_us: the larger of wall
- * clock and last stamp, for FUTURE. A time above the state's closed timestamp is TG_NOT_YET: the
- * caller closes it through the log first. */
-struct state;
-int catalog_read_point(const struct state *state, const struct msg_read_point *message,
-                       uint64_t now_us, struct msg_read_point_reply *reply, struct tg_errmsg *msg);
+
+static inline version_t tablet_last_touched(const struct tablet *tablet)
+{
+    return tablet->touched_count > 0 ? tablet->touched[tablet->touched_count - 1] : 0;
+}
+
+/* ---- Modification, for coordinator/apply and coordinator/snapshot ---- */
+
+/* Index an object and take ownership of it. A tablet is owned through its table. */
+void catalog_add_database(struct catalog *catalog, struct database *database);
+void catalog_add_table(struct catalog *catalog, struct table *table);
+void catalog_add_tablet(struct catalog *catalog, struct tablet *tablet);
+void catalog_close(struct catalog *catalog);
+/* References from unfinished transactions. Releasing the last one frees a dropped table. */
+void catalog_table_ref(struct table *table);
+void catalog_table_unref(struct catalog *catalog, struct table *table);
+/* Updates the list of lagging tablets; call it after changing a replica's status. */
+void catalog_update_lagging(struct catalog *catalog, struct tablet *tablet);
+/* Frees a table that is not indexed. */
+void table_free(struct table *table);
+/* Appends a committed version and returns its number. */
+version_t table_add_version(struct table *table, const struct version_record *record);
+void tablet_touch(struct tablet *tablet, version_t version);
 
 #endif

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The coordinators as the log knows them: who is one, where it is reached, and what it shall become
- * in raft's configuration, which the leader then changes step by step (coordinator/members).
+/* The replicated list of coordinators, with their addresses and intended roles. The leader brings
+ * the Raft configuration in line with it, one step at a time (coordinator/membership).
  *
  *   ADD ──▶ JOINS ──PROMOTE──▶ VOTES ──DROP──▶ LEAVES ──GONE──▶ not in the list
  *             └───────────────────DROP────────────▲
  *
- * An id is given once in the life of the cluster (rule 12). */
+ * Ids are never reused (rule 12). */
 #ifndef TG_COORDINATOR_STATE_COORDINATORS_H
 #define TG_COORDINATOR_STATE_COORDINATORS_H
 

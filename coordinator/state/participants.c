@@ -2,7 +2,9 @@
 /* The list of registered participants. */
 #include "coordinator/state/participants.h"
 
-#include "coordinator/state/apply.h"
+#include <string.h>
+
+#include "common/base/check.h"
 
 const struct member *members_find(const struct members *members, node_id node)
 {
@@ -26,30 +28,12 @@ bool members_is_current(const struct members *members, node_id node, uint64_t ep
     return member != NULL && member->epoch == epoch;
 }
 
-static struct member *find_uuid(struct members *members, const char *uuid)
-{
-    for (uint32_t i = 0; i < members->count; i++) {
-        if (strcmp(members->list[i].uuid, uuid) == 0)
-            return &members->list[i];
-    }
-    return NULL;
-}
-
 uint32_t members_active(const struct members *members, node_id except)
 {
     uint32_t active = 0;
     for (uint32_t i = 0; i < members->count; i++)
         active += !members->list[i].draining && members->list[i].node != except;
     return active;
-}
-
-/* Returns the smallest id that was never used. */
-static node_id next_free_id(const struct members *members)
-{
-    node_id node = members->dropped_high + 1;
-    for (uint32_t i = 0; i < members->count; i++)
-        node += members->list[i].node == node;
-    return node;
 }
 
 void members_remove(struct members *members, node_id node)
@@ -65,162 +49,4 @@ void members_remove(struct members *members, node_id node)
     memset(&members->list[members->count], 0, sizeof *member);
     if (node > members->dropped_high)
         members->dropped_high = node;
-}
-
-static struct member *insert(struct members *members, node_id node)
-{
-    uint32_t at = members->count;
-    while (at > 0 && members->list[at - 1].node > node)
-        at--;
-    memmove(&members->list[at + 1], &members->list[at],
-            (members->count - at) * sizeof members->list[0]);
-    members->count++;
-    members->list[at] = (struct member){.node = node};
-    return &members->list[at];
-}
-
-static bool was_dropped(const struct members *members, const char *uuid)
-{
-    for (uint32_t i = 0; i < members->gone_count; i++) {
-        if (strcmp(members->gone[i], uuid) == 0)
-            return true;
-    }
-    return false;
-}
-
-static int check_new(const struct state *state, const struct msg_register *message,
-                     struct tg_errmsg *msg)
-{
-    if (was_dropped(&state->members, message->node_uuid))
-        return tg_fail(msg, TG_REFUSED,
-                       "node %s was dropped from this cluster: start it with an empty directory",
-                       message->node_uuid);
-    if (message->cluster_uuid[0] != '\0')
-        return tg_fail(msg, TG_REFUSED,
-                       "node %s is not registered, although its data directory belongs to this "
-                       "cluster; start it with an empty directory",
-                       message->node_uuid);
-    if (message->wanted != 0 && members_find(&state->members, message->wanted) != NULL)
-        return tg_fail(msg, TG_REFUSED,
-                       "participant id %u belongs to another data directory; if that directory is "
-                       "lost, start with --rejoin to fetch its data from the other participants",
-                       message->wanted);
-    if (message->wanted > NODE_ID_MAX)
-        return tg_fail(msg, TG_REFUSED, "participant id %u is larger than %d", message->wanted,
-                       NODE_ID_MAX);
-    if (state->members.count == NODES_MAX)
-        return tg_fail(msg, TG_LIMIT, "too many participants (limit %d)", NODES_MAX);
-    return 0;
-}
-
-/* Only the latest copy of a data directory holds the registered nonce. A second process on the same
- * directory, or a restored backup, presents an older one. */
-static int check_known(const struct member *member, const struct msg_register *message,
-                       struct tg_errmsg *msg)
-{
-    if (message->wanted != 0 && message->wanted != member->node)
-        return tg_fail(msg, TG_REFUSED, "this data directory belongs to participant %u, not to %u",
-                       member->node, message->wanted);
-    if (message->previous_nonce != member->nonce && message->new_nonce != member->nonce)
-        return tg_fail(msg, TG_FENCED,
-                       "another process registered as participant %u with this data directory, or "
-                       "the directory is an old copy; if the current one is lost, start with "
-                       "--rejoin to fetch the missing data from the other participants",
-                       member->node);
-    return 0;
-}
-
-/* Detects a delayed registration from a process that has since been restarted or replaced. With
- * --rejoin it would otherwise displace the running process. */
-static bool is_old_nonce(const struct member *member, uint64_t nonce)
-{
-    for (uint32_t i = 0; i < member->past_count; i++)
-        if (member->past[i] == nonce)
-            return true;
-    return false;
-}
-
-static void remember_nonce(struct member *member)
-{
-    if (member->nonce == 0)
-        return;
-    memmove(member->past + 1, member->past, sizeof member->past - sizeof member->past[0]);
-    member->past[0] = member->nonce;
-    member->past_count += member->past_count < MEMBER_STARTS_KEPT;
-}
-
-/* Finds the member that a rejoining participant replaces; *old is NULL if it registers as a new
- * one. */
-static int check_rejoin(const struct state *state, const struct member *by_uuid,
-                        const struct msg_register *message, const struct member **old,
-                        struct tg_errmsg *msg)
-{
-    *old = by_uuid;
-    if (by_uuid != NULL && ((message->wanted != 0 && message->wanted != by_uuid->node) ||
-                            is_old_nonce(by_uuid, message->new_nonce)))
-        return check_known(by_uuid, message, msg);
-    if (by_uuid != NULL)
-        return 0;
-    if (message->wanted == 0)
-        return tg_fail(msg, TG_REFUSED,
-                       "this data directory is not registered; set participant_id to the "
-                       "participant that it replaces");
-    *old = members_find(&state->members, message->wanted);
-    if (*old != NULL && is_old_nonce(*old, message->new_nonce))
-        return check_known(*old, message, msg);
-    if (*old == NULL && message->wanted <= state->members.dropped_high)
-        return tg_fail(msg, TG_REFUSED,
-                       "participant %u was dropped and cannot rejoin; start it with an empty "
-                       "directory, without --rejoin",
-                       message->wanted);
-    return *old != NULL ? 0 : check_new(state, message, msg);
-}
-
-int members_register(struct state *state, const struct command_register *command, bool rejoin,
-                     struct apply_result *result)
-{
-    const struct msg_register *message = &command->message;
-    struct members *members = &state->members;
-    if (state->cluster_uuid[0] == '\0')
-        return tg_fail(&result->msg, TG_REFUSED, "%s", REGISTER_NOT_FORMED);
-    if (message->cluster_uuid[0] != '\0' && strcmp(message->cluster_uuid, state->cluster_uuid) != 0)
-        return tg_fail(&result->msg, TG_REFUSED,
-                       "this data directory belongs to cluster %s, not to cluster %s",
-                       message->cluster_uuid, state->cluster_uuid);
-    if (message->node_uuid[0] == '\0' || message->new_nonce == 0)
-        return tg_fail(&result->msg, TG_INVALID, "a registration needs a node uuid and a nonce");
-
-    struct member *member = find_uuid(members, message->node_uuid);
-    bool repeated = member != NULL && message->new_nonce == member->nonce;
-    const struct member *old = member;
-    int err = rejoin && !repeated ? check_rejoin(state, member, message, &old, &result->msg)
-              : member == NULL    ? check_new(state, message, &result->msg)
-                                  : check_known(member, message, &result->msg);
-    if (err != 0)
-        return err;
-
-    if (repeated) {
-        result->repeated = true;
-        result->node = member->node;
-        result->epoch = member->epoch;
-        return 0;
-    }
-    if (old == NULL)
-        old = insert(members, message->wanted != 0 ? message->wanted : next_free_id(members));
-    member = &members->list[old - members->list];
-    memcpy(member->uuid, message->node_uuid, sizeof member->uuid);
-    if (rejoin) {
-        member->lost_below = state->next_rowset;
-        replica_unproven(state, member->node);
-    }
-    member->epoch = members->next_epoch++;
-    remember_nonce(member);
-    member->nonce = message->new_nonce;
-    memcpy(member->http, message->http, sizeof member->http);
-    memcpy(member->rpc, message->rpc, sizeof member->rpc);
-    member->registered_us = result->time_us = state_take_time(state);
-    txn_table_drop_fences(&state->txns, member->node, member->epoch);
-    result->node = member->node;
-    result->epoch = member->epoch;
-    return 0;
 }

@@ -43,4 +43,7 @@ uint32_t members_active(const struct members *members, node_id except);
 /* True if `epoch` is the node's current registration. */
 bool members_is_current(const struct members *members, node_id node, uint64_t epoch);
 
+/* Removes a member permanently and remembers its UUID. */
+void members_remove(struct members *members, node_id node);
+
 #endif

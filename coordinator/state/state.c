@@ -2,14 +2,10 @@
 /* Initialization, timestamps and the transaction low-water mark. */
 #include "coordinator/state/state.h"
 
-#include <inttypes.h>
+#include <string.h>
 
+#include "common/base/log.h"
 #include "common/base/mutant.h"
-#include "coordinator/state/apply.h"
-
-/* Sanity limits for batch headers. Timestamps must fit the upper 52 bits of a clock reading. */
-#define STAMP_MAX            (UINT64_C(1) << 52)
-#define ELAPSED_DELTA_MAX_MS (UINT64_C(1) << 40)
 
 int state_init(struct state *state)
 {
@@ -71,152 +67,27 @@ bool state_staged_is_dead(const struct state *state, txn_id id, bool may_be_clon
     return !may_be_clone;
 }
 
-int state_begin_batch(struct state *state, const struct batch_header *header)
+int txn_may_become_visible(const struct state *state, const struct txn *txn,
+                           const uint8_t *confirmed, bool one_is_enough)
 {
-    if ((header->stamp_us <= state->stamp_us && !MUTANT(9)) || header->stamp_us >= STAMP_MAX ||
-        header->elapsed_delta_ms > ELAPSED_DELTA_MAX_MS)
-        return TG_INVALID;
-    state->stamp_us = header->stamp_us;
-    state->batch_next_us = header->stamp_us;
-    state->elapsed_ms += header->elapsed_delta_ms;
-    return 0;
-}
-
-static int cluster_init(struct state *state, const struct command_cluster_init *command,
-                        struct apply_result *result)
-{
-    if (command->uuid[0] == '\0')
-        return tg_fail(&result->msg, TG_INVALID, "cluster uuid must not be empty");
-    if (state->cluster_uuid[0] != '\0') {
-        result->repeated = true;
-        return 0;
+    if (txn->state != TXN_COMMITTED)
+        return TG_TXN_STATE;
+    for (uint32_t i = 0; i < txn->table_count; i++) {
+        const struct txn_table_ref *ref = &txn->tables[i];
+        if (ref->gone)
+            continue;
+        const struct table *table = catalog_table_by_id(&state->catalog, ref->table);
+        if (ref->version != table->visible + 1)
+            return TG_STALE;
     }
-    memcpy(state->cluster_uuid, command->uuid, sizeof state->cluster_uuid);
-    return 0;
-}
-
-/* Returns NULL unless the command is a DDL statement. */
-static const struct request_key *statement_key(const struct command *command)
-{
-    switch (command->type) {
-    case COMMAND_CREATE_TABLE:
-        return &command->create_table.key;
-    case COMMAND_CREATE_DB:
-    case COMMAND_DROP_DB:
-    case COMMAND_DROP_TABLE:
-    case COMMAND_TRUNCATE_TABLE:
-        return &command->name.key;
-    default:
-        return NULL;
+    for (uint32_t i = 0; i < txn->publish_count; i++) {
+        const struct txn_publish_tablet *publish = &txn->publish[i];
+        if (txn->tables[publish->table_index].gone || publish->lost)
+            continue;
+        const struct tablet *tablet = catalog_tablet(&state->catalog, publish->tablet);
+        uint8_t bits = (uint8_t)(publish->confirmed | (confirmed != NULL ? confirmed[i] : 0));
+        if (!tablet_published(tablet, bits, one_is_enough))
+            return TG_QUORUM;
     }
-}
-
-static bool replay_statement(const struct state *state, const struct request_key *key,
-                             struct apply_result *result)
-{
-    const struct done_statement *done = statements_find(&state->statements, key);
-    if (done == NULL)
-        return false;
-    result->repeated = true;
-    result->table = done->table;
-    result->txn = done->txn;
-    result->time_us = done->time_us;
-    return true;
-}
-
-static int set_limits(struct state *state, const struct limits *limits, struct apply_result *result)
-{
-    if (limits->running_txns_per_db_max == 0 || limits->unpublished_per_table_max == 0 ||
-        limits->label_memory_max == 0)
-        return tg_fail(&result->msg, TG_INVALID, "limits must be greater than 0");
-    state->limits.running_txns_per_db_max = limits->running_txns_per_db_max;
-    state->limits.unpublished_per_table_max = limits->unpublished_per_table_max;
-    state->limits.label_memory_max = limits->label_memory_max;
     return 0;
-}
-
-static int apply(struct state *state, const struct command *command, struct apply_result *result)
-{
-    switch (command->type) {
-    case COMMAND_CLUSTER_INIT:
-        return cluster_init(state, &command->cluster_init, result);
-    case COMMAND_MEMBER_REGISTER:
-        return members_register(state, &command->member, false, result);
-    case COMMAND_MEMBER_REJOIN:
-        return members_register(state, &command->member, true, result);
-    case COMMAND_CREATE_DB:
-        return catalog_create_db(state, &command->name, result);
-    case COMMAND_DROP_DB:
-        return catalog_drop_db(state, &command->name, result);
-    case COMMAND_CREATE_TABLE:
-        return catalog_create_table(state, &command->create_table, result);
-    case COMMAND_DROP_TABLE:
-        return catalog_drop_table(state, &command->name, result);
-    case COMMAND_TRUNCATE_TABLE:
-        return txn_truncate(state, &command->name, result);
-    case COMMAND_TXN_BEGIN:
-        return txn_begin(state, &command->begin, result);
-    case COMMAND_SET_LIMITS:
-        return set_limits(state, &command->limits.limits, result);
-    case COMMAND_LOAD_START:
-        return txn_load_start(state, &command->load_start, result);
-    case COMMAND_LOAD_DONE:
-        return txn_load_done(state, &command->load_done, result);
-    case COMMAND_LOAD_FAILED:
-        return txn_load_failed(state, &command->load_failed, result);
-    case COMMAND_TXN_PRECOMMIT:
-        return txn_precommit(state, &command->finish, result);
-    case COMMAND_TXN_COMMIT:
-        return txn_commit(state, &command->finish, result);
-    case COMMAND_TXN_ABORT:
-        return txn_abort(state, &command->finish, result);
-    case COMMAND_TXN_VISIBLE:
-        return txn_visible(state, &command->visible, result);
-    case COMMAND_TXN_CONFIRM:
-        return txn_confirm(state, &command->visible, result);
-    case COMMAND_REPLICA_BEHIND:
-        return replica_behind(state, &command->behind, result);
-    case COMMAND_REPLICA_LACKS:
-        return replica_lacks(state, &command->replica, result);
-    case COMMAND_REPLICA_CATCH:
-        return replica_catch(state, &command->replica, result);
-    case COMMAND_REPLICA_PROVEN:
-        return replica_proven(state, &command->proven, result);
-    case COMMAND_DECLARE_LOST:
-        return replica_declare_lost(state, &command->lost, result);
-    case COMMAND_FORGET:
-        return txn_forget(state, &command->forget, result);
-    case COMMAND_COORDINATOR_FOUND:
-        return coordinators_found(state, &command->coordinator, result);
-    case COMMAND_COORDINATOR_ADD:
-        return coordinators_add(state, &command->coordinator, result);
-    case COMMAND_COORDINATOR_PROMOTE:
-        return coordinators_promote(state, &command->coordinator, result);
-    case COMMAND_COORDINATOR_DROP:
-        return coordinators_drop(state, &command->coordinator, result);
-    case COMMAND_COORDINATOR_GONE:
-        return coordinators_gone(state, &command->coordinator, result);
-    case COMMAND_NODE_DRAIN:
-        return move_drain(state, &command->node, result);
-    case COMMAND_NODE_DROP:
-        return move_drop(state, &command->node, result);
-    case COMMAND_REPLICA_ADD:
-        return move_add(state, &command->move, result);
-    case COMMAND_REPLICA_REMOVE:
-        return move_remove(state, &command->move, result);
-    }
-    return tg_fail(&result->msg, TG_UNSUPPORTED, "unknown command %d", (int)command->type);
-}
-
-void state_apply(struct state *state, const struct command *command, struct apply_result *result)
-{
-    *result = (struct apply_result){0};
-    state->seq++;
-    const struct request_key *key = statement_key(command);
-    if (key != NULL && replay_statement(state, key, result))
-        return;
-    result->err = apply(state, command, result);
-    if (key != NULL && result->err == 0)
-        statements_add(&state->statements, key, result);
-    state_raise_low_water(state);
 }

@@ -13,7 +13,6 @@
 #include "common/base/buf.h"
 #include "common/base/err.h"
 #include "coordinator/state/catalog.h"
-#include "coordinator/state/command.h"
 #include "coordinator/state/coordinators.h"
 #include "coordinator/state/participants.h"
 #include "coordinator/state/statements.h"
@@ -50,38 +49,22 @@ struct state {
 int state_init(struct state *state); /* 0 or TG_NOMEM */
 void state_close(struct state *state);
 
-/* The outcome of a command, for its proposer. */
-struct apply_result {
-    /* 0, or the reason why the command was refused and changed nothing. One exception: LOAD_FAILED
-     * in an explicit transaction takes effect and returns TG_TXN_ABORTED. */
-    int err;
-    struct tg_errmsg msg; /* error message for the client; Doris's text where there is one */
-    bool repeated;        /* no effect: a retry, or the state was already as requested */
-    txn_id txn;
-    enum txn_state txn_state;
-    rowset_id rowset; /* TXN_BEGIN, LOAD_START */
-    table_id table;   /* TXN_BEGIN, LOAD_START, CREATE_TABLE */
-    node_id node;     /* MEMBER_REGISTER */
-    uint64_t epoch;
-    uint64_t time_us;
-};
-
-/* Begins a batch: advances stamp and elapsed time. A stamp that does not grow is refused with
- * TG_INVALID (rule 14): the whole batch is then void, on every coordinator alike. */
-int state_begin_batch(struct state *state, const struct batch_header *header);
-/* Applies one command. Running out of memory here ends the process: a coordinator must not diverge.
- */
-void state_apply(struct state *state, const struct command *command, struct apply_result *result);
-
 /* True if a participant may delete the rowsets it has staged for this transaction (rule 10): the
  * transaction is ABORTED, or it is finished and the rowsets cannot belong to a clone in progress.
  * Pass may_be_clone if the node has a lagging replica. */
 bool state_staged_is_dead(const struct state *state, txn_id txn, bool may_be_clone);
 
-/* The whole state to bytes and back (rule 18). Decode needs an initialised, empty state. */
-void state_encode(const struct state *state, struct buf *out);
-int state_decode(struct state *state, struct slice bytes, struct tg_errmsg *msg);
-/* XXH3 of the encoding: equal on all coordinators at the same applied index. */
-uint64_t state_hash(const struct state *state);
+/* The precondition of TXN_VISIBLE. `confirmed` has one slot mask per publish tablet, or is NULL.
+ * Dropped tables count as published. Returns 0, TG_TXN_STATE (not COMMITTED), TG_STALE (an earlier
+ * version of one of its tables is not visible) or TG_QUORUM. */
+int txn_may_become_visible(const struct state *state, const struct txn *txn,
+                           const uint8_t *confirmed, bool one_is_enough);
+
+/* ---- Modification, for coordinator/apply and coordinator/snapshot ---- */
+
+/* Returns the next unique timestamp of the current batch and closes it. */
+uint64_t state_take_time(struct state *state);
+/* Advances txn_low_water past finished transactions. */
+void state_raise_low_water(struct state *state);
 
 #endif

@@ -8,7 +8,7 @@
 
 #include "common/model/ids.h"
 #include "common/model/txn.h"
-#include "coordinator/state/command.h"
+#include "coordinator/state/request_key.h"
 
 /* A retry arrives within the request's deadline, so it is only mistaken for a new statement if this
  * many others are applied in between. */
@@ -30,5 +30,10 @@ struct statements {
 /* Returns NULL if the key is unknown, evicted or zero. */
 const struct done_statement *statements_find(const struct statements *statements,
                                              const struct request_key *key);
+
+/* The i-th oldest statement. */
+const struct done_statement *statements_at(const struct statements *statements, uint32_t i);
+/* Appends an entry for the caller to fill, evicting the oldest if the ring is full. */
+struct done_statement *statements_add(struct statements *statements);
 
 #endif

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finished transactions, grouped into chunks that are encoded once, when they fill up.
- *
- * Taking a snapshot blocks the coordinator while the state is encoded, and most of the state is
- * finished transactions, which are immutable. Encoding them incrementally lets a snapshot just copy
- * bytes. A partly evicted chunk is encoded again by each snapshot; eviction goes oldest first, so
- * there are only one or two of those. */
-#include "coordinator/state/apply.h"
+/* Snapshot chunks of finished transactions. */
+#include "coordinator/state/txn_chunk.h"
+
+#include <stdlib.h>
+
+#include "common/base/check.h"
+#include "coordinator/state/alloc.h"
 
 enum { CHUNK_TXNS = 256 };
 
@@ -24,14 +24,14 @@ static void encode(const struct txn_chunk *chunk, struct buf *out)
         txn_encode(txn, out);
 }
 
-void txn_chunks_add(struct txn_table *txns, struct txn *txn)
+void txn_chunks_add(struct txn_chunks *chunks, struct txn *txn)
 {
-    struct txn_chunk *chunk = txns->last_chunk;
+    struct txn_chunk *chunk = chunks->last;
     if (chunk == NULL || chunk->added == CHUNK_TXNS) {
         chunk = state_alloc(1, sizeof *chunk);
-        chunk->prev = txns->last_chunk;
-        *(chunk->prev != NULL ? &chunk->prev->next : &txns->first_chunk) = chunk;
-        txns->last_chunk = chunk;
+        chunk->prev = chunks->last;
+        *(chunk->prev != NULL ? &chunk->prev->next : &chunks->first) = chunk;
+        chunks->last = chunk;
     }
     if (chunk->count == 0)
         chunk->first = txn;
@@ -46,7 +46,7 @@ void txn_chunks_add(struct txn_table *txns, struct txn *txn)
     buf_close(&bytes);
 }
 
-void txn_chunks_remove(struct txn_table *txns, struct txn *txn)
+void txn_chunks_remove(struct txn_chunks *chunks, struct txn *txn)
 {
     struct txn_chunk *chunk = txn->chunk;
     buf_close(&chunk->bytes);
@@ -55,18 +55,18 @@ void txn_chunks_remove(struct txn_table *txns, struct txn *txn)
     txn->chunk = NULL;
     if (--chunk->count > 0 || chunk->added < CHUNK_TXNS)
         return;
-    *(chunk->prev != NULL ? &chunk->prev->next : &txns->first_chunk) = chunk->next;
-    *(chunk->next != NULL ? &chunk->next->prev : &txns->last_chunk) = chunk->prev;
+    *(chunk->prev != NULL ? &chunk->prev->next : &chunks->first) = chunk->next;
+    *(chunk->next != NULL ? &chunk->next->prev : &chunks->last) = chunk->prev;
     free(chunk);
 }
 
-void txn_chunks_encode(const struct txn_table *txns, struct buf *out)
+void txn_chunks_encode(const struct txn_chunks *chunks, struct buf *out)
 {
     size_t bytes = 0;
-    for (const struct txn_chunk *chunk = txns->first_chunk; chunk != NULL; chunk = chunk->next)
+    for (const struct txn_chunk *chunk = chunks->first; chunk != NULL; chunk = chunk->next)
         bytes += chunk->bytes.len;
     buf_reserve(out, bytes);
-    for (const struct txn_chunk *chunk = txns->first_chunk; chunk != NULL; chunk = chunk->next) {
+    for (const struct txn_chunk *chunk = chunks->first; chunk != NULL; chunk = chunk->next) {
         if (chunk->bytes.len > 0)
             buf_append(out, chunk->bytes.data, chunk->bytes.len);
         else
@@ -74,12 +74,12 @@ void txn_chunks_encode(const struct txn_table *txns, struct buf *out)
     }
 }
 
-void txn_chunks_close(struct txn_table *txns)
+void txn_chunks_close(struct txn_chunks *chunks)
 {
-    for (struct txn_chunk *chunk = txns->first_chunk, *next; chunk != NULL; chunk = next) {
+    for (struct txn_chunk *chunk = chunks->first, *next; chunk != NULL; chunk = next) {
         next = chunk->next;
         buf_close(&chunk->bytes);
         free(chunk);
     }
-    txns->first_chunk = txns->last_chunk = NULL;
+    chunks->first = chunks->last = NULL;
 }

@@ -2,7 +2,11 @@
 /* A paged array by transaction id, and a linear hash table. */
 #include "coordinator/state/txn_index.h"
 
-#include "coordinator/state/apply.h"
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/check.h"
+#include "coordinator/state/alloc.h"
 
 void txn_ids_close(struct txn_ids *ids)
 {

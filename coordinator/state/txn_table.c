@@ -2,7 +2,11 @@
 /* The transaction table and its indexes by id, label and request key. */
 #include "coordinator/state/txn_table.h"
 
-#include "coordinator/state/apply.h"
+#include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "coordinator/state/alloc.h"
 
 /* A request that began a transaction or started a load in one. */
 struct txn_request {
@@ -230,37 +234,7 @@ void txn_table_add(struct txn_table *txns, struct txn *txn)
     add_label(txns, txn);
 }
 
-struct txn *txn_table_create(struct state *state, struct database *database, const char *label,
-                             const char *user)
-{
-    struct txn *txn = state_alloc(1, sizeof *txn);
-    txn->id = state->next_txn++;
-    txn->db = database->id;
-    txn->label = state_strdup(label);
-    txn->user = txn_table_user(&state->txns, user);
-    txn->state = TXN_PREPARE;
-    txn->state_seq = state->seq;
-    txn->begin_elapsed_ms = state->elapsed_ms;
-    txn->begin_us = state_take_time(state);
-    database->running_txns++;
-    txn_table_add(&state->txns, txn);
-    txn_list_append(&state->txns.open, txn);
-    return txn;
-}
-
-void txn_free(struct txn *txn)
-{
-    for (uint32_t i = 0; i < txn->load_count; i++)
-        free(txn->loads[i].tablets);
-    free(txn->loads);
-    free(txn->tables);
-    free(txn->publish);
-    free(txn->label);
-    free(txn->reason);
-    free(txn);
-}
-
-uint64_t txn_record_bytes(const struct txn *txn)
+static uint64_t charged_bytes(const struct txn *txn)
 {
     return RECORD_BYTES + strlen(txn->label) + (txn->reason != NULL ? strlen(txn->reason) : 0) +
            (uint64_t)txn->load_count * RECORD_LOAD_BYTES +
@@ -270,15 +244,15 @@ uint64_t txn_record_bytes(const struct txn *txn)
 void txn_table_add_finished(struct txn_table *txns, struct txn *txn)
 {
     txn_list_append(&txns->finished, txn);
-    txn_chunks_add(txns, txn);
-    txns->finished_bytes += txn_record_bytes(txn);
+    txn_chunks_add(&txns->chunks, txn);
+    txns->finished_bytes += charged_bytes(txn);
 }
 
-void txn_table_forget(struct txn_table *txns, struct txn *txn)
+void txn_table_evict(struct txn_table *txns, struct txn *txn)
 {
-    txn_chunks_remove(txns, txn);
+    txn_chunks_remove(&txns->chunks, txn);
     txn_list_remove(&txns->finished, txn);
-    txns->finished_bytes -= txn_record_bytes(txn);
+    txns->finished_bytes -= charged_bytes(txn);
     remove_label(txns, txn);
     remove_request(txns, &txn->begin_key, txn);
     for (uint32_t i = 0; i < txn->load_count; i++)
@@ -312,7 +286,7 @@ void txn_table_close(struct txn_table *txns)
         next = user->next;
         free(user);
     }
-    txn_chunks_close(txns);
+    txn_chunks_close(&txns->chunks);
     free_list(&txns->open);
     free_list(&txns->publishing);
     free_list(&txns->finished);
@@ -321,34 +295,4 @@ void txn_table_close(struct txn_table *txns)
     txn_index_close(&txns->by_fence);
     txn_ids_close(&txns->by_id);
     *txns = (struct txn_table){0};
-}
-
-struct txn_load *txn_find_load(const struct txn *txn, rowset_id rowset)
-{
-    for (uint32_t i = 0; i < txn->load_count; i++) {
-        if (txn->loads[i].rowset == rowset)
-            return &txn->loads[i];
-    }
-    return NULL;
-}
-
-bool txn_can_be_bound(const struct txn *txn, tablet_id tablet)
-{
-    if (txn->state != TXN_COMMITTED)
-        return false;
-    for (uint32_t i = 0; i < txn->load_count; i++) {
-        const struct txn_load_tablet *part = txn_load_part(&txn->loads[i], tablet);
-        if (part != NULL && part->sealed == 0)
-            return false;
-    }
-    return true;
-}
-
-version_t txn_table_version(const struct txn *txn, table_id table)
-{
-    for (uint32_t i = 0; i < txn->table_count; i++) {
-        if (txn->tables[i].table == table)
-            return txn->tables[i].version;
-    }
-    return 0;
 }

@@ -1,89 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Transactions, their loads and labels. */
+/* All transactions in memory, indexed by id, label and request key. */
 #ifndef TG_COORDINATOR_STATE_TXN_TABLE_H
 #define TG_COORDINATOR_STATE_TXN_TABLE_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/base/checksum.h"
-#include "common/model/ids.h"
-#include "common/model/txn.h"
-#include "coordinator/state/command.h"
+#include "coordinator/state/txn.h"
+#include "coordinator/state/txn_chunk.h"
 #include "coordinator/state/txn_index.h"
-
-enum load_state { LOAD_RUNNING = 1, LOAD_DONE = 2, LOAD_FAILED = 3 };
-
-/* The rows that one load wrote to one tablet. */
-struct txn_load_tablet {
-    tablet_id tablet;
-    uint64_t rows;
-    uint64_t bytes;
-    struct digest digest;
-    uint8_t sealed; /* slots that hold the rowset and were healthy or catching up */
-};
-
-struct txn_load {
-    rowset_id rowset;
-    uint32_t load_no; /* from 1 */
-    uint8_t state;    /* enum load_state */
-    table_id table;
-    struct request_key key;
-    version_t seen_version; /* table version when the load started; for conflict detection */
-    uint64_t placement_epoch;
-    uint64_t rows;
-    uint64_t bytes;
-    uint32_t tablet_count;
-    /* Sorted by tablet id; owned; freed when the transaction is finished. */
-    struct txn_load_tablet *tablets;
-};
-
-struct txn_table_ref {
-    table_id table;
-    version_t version; /* from COMMITTED on */
-    bool gone;         /* dropped after COMMITTED: counts as published (rule 15) */
-    bool truncate;     /* a version that replaces everything before it */
-};
-
-/* A tablet to publish. The list is fixed at COMMITTED, in table and bucket order. */
-struct txn_publish_tablet {
-    tablet_id tablet;
-    uint32_t table_index; /* in tables */
-    version_t prev;       /* last version that touched the tablet before this one */
-    uint8_t confirmed;    /* slots that have durably bound the version */
-    bool lost;            /* declared lost by an operator; nothing to bind */
-};
-
-struct txn {
-    txn_id id;
-    db_id db;
-    char *label;      /* owned */
-    const char *user; /* interned in the transaction table */
-    uint8_t state;    /* enum txn_state */
-    bool two_phase;
-    bool explicit_begin; /* begun by _stream_load_2pc begin */
-    bool failed;         /* a load failed, so it can only be aborted; see reason */
-    struct request_key begin_key;
-    struct request_key finish_key; /* of the client's request that committed or aborted it */
-    uint64_t state_seq;            /* seq of the command that set the state (rule 8) */
-    uint64_t timeout_ms;           /* of PREPARE, from begin */
-    uint64_t begin_elapsed_ms, precommit_elapsed_ms, commit_elapsed_ms, final_elapsed_ms;
-    uint64_t begin_us, precommit_us, commit_us,
-        visible_us; /* visible_us is the time of completion or abort */
-    char *reason;   /* of an abort, or of the failed load: owned; NULL if none */
-    uint32_t load_count;
-    struct txn_load *loads; /* in order of load_no; owned */
-    uint32_t table_count;
-    struct txn_table_ref *tables; /* in the order of their first loads; owned */
-    uint32_t publish_count;
-    struct txn_publish_tablet *publish; /* owned; freed once complete */
-    bool confirmed;                     /* VISIBLE and bound by every awaited replica */
-    struct txn *same_label;             /* older transaction with the same (database, label) */
-    struct txn *newer_label;            /* the next newer one, NULL for the newest */
-    struct txn *prev, *next;            /* the open, publishing or finished list */
-    struct txn_chunk *chunk;            /* set once finished */
-    struct index_link label_link;       /* used only by the newest transaction of a label */
-};
 
 /* A cancelled request key: a begin that arrives with it later is refused. Kept until the
  * participant's registration ends. */
@@ -118,7 +43,7 @@ struct txn_table {
     struct txn_list publishing;
     /* ABORTED, or VISIBLE and confirmed; in the order in which they finished. */
     struct txn_list finished;
-    struct txn_chunk *first_chunk, *last_chunk; /* see txn_chunk.h */
+    struct txn_chunks chunks; /* cached encoding of the finished list */
     /* Estimated memory of the finished transactions; the same on every coordinator. */
     uint64_t finished_bytes;
 };
@@ -132,19 +57,26 @@ struct txn_load *txn_table_find_request_load(const struct txn_table *txns,
                                              const struct request_key *key);
 bool txn_table_is_fenced(const struct txn_table *txns, const struct request_key *key);
 
-struct txn_load *txn_find_load(const struct txn *txn, rowset_id rowset);
-/* The load's rows in the tablet, or NULL if it wrote none. */
-const struct txn_load_tablet *txn_load_part(const struct txn_load *load, tablet_id tablet);
-/* True if the transaction is COMMITTED and each of its rowsets in the tablet has a sealed copy. */
-bool txn_can_be_bound(const struct txn *txn, tablet_id tablet);
-/* The table version that the transaction created; 0 before COMMITTED or for another table. */
-version_t txn_table_version(const struct txn *txn, table_id table);
+/* ---- Modification, for coordinator/apply and coordinator/snapshot ---- */
 
-/* The precondition of TXN_VISIBLE. `confirmed` has one slot mask per publish tablet, or is NULL.
- * Dropped tables count as published. Returns 0, TG_TXN_STATE (not COMMITTED), TG_STALE (an earlier
- * version of one of its tables is not visible) or TG_QUORUM. */
-struct state;
-int txn_may_become_visible(const struct state *state, const struct txn *txn,
-                           const uint8_t *confirmed, bool one_is_enough);
+void txn_table_close(struct txn_table *txns);
+/* Indexes a transaction by id and label. The caller must put it on a list, which then owns it. */
+void txn_table_add(struct txn_table *txns, struct txn *txn);
+void txn_list_append(struct txn_list *list, struct txn *txn);
+void txn_list_remove(struct txn_list *list, struct txn *txn);
+/* Appends to the finished list. The transaction must not change afterwards. */
+void txn_table_add_finished(struct txn_table *txns, struct txn *txn);
+/* Removes a finished transaction and frees it. */
+void txn_table_evict(struct txn_table *txns, struct txn *txn);
+/* Interns a user name. The result lives as long as the table. */
+const char *txn_table_user(struct txn_table *txns, const char *name);
+
+#define TXN_NO_LOAD UINT32_MAX
+/* Indexes the request that began a transaction or started one of its loads. Ignores a zero key. */
+void txn_table_add_request(struct txn_table *txns, const struct request_key *key, struct txn *txn,
+                           uint32_t load_index);
+void txn_table_add_fence(struct txn_table *txns, const struct request_key *key);
+/* Drops the node's fences from registrations before `epoch`. */
+void txn_table_drop_fences(struct txn_table *txns, node_id node, uint64_t epoch);
 
 #endif

@@ -7,6 +7,7 @@
 
 #include <stdint.h>
 
+#include "coordinator/apply/command.h"
 #include "coordinator/cluster/health.h"
 #include "coordinator/state/state.h"
 

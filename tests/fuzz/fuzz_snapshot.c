@@ -6,6 +6,7 @@
 
 #include "common/base/check.h"
 #include "coordinator/consensus/raft_fsm.h"
+#include "coordinator/snapshot/snapshot.h"
 #include "coordinator/state/state.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

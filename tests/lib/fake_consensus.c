@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "coordinator/consensus/batch.h"
+#include "coordinator/apply/batch.h"
 #include "coordinator/consensus/proposer.h"
 
 enum { FAKE_CONSENSUS_STEPS_MAX = 10000 };

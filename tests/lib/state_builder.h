@@ -8,7 +8,9 @@
 #include <stdint.h>
 
 #include "common/base/buf.h"
-#include "coordinator/state/command.h"
+#include "coordinator/apply/apply.h"
+#include "coordinator/apply/command.h"
+#include "coordinator/snapshot/snapshot.h"
 #include "coordinator/state/state.h"
 
 struct state_builder {

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "coordinator/snapshot/snapshot.h"
 #include "tests/sim/sim_check_log.h"
 #include "tests/sim/sim_check_lost.h"
 

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "coordinator/snapshot/snapshot.h"
 #include "coordinator/state/move.h"
 #include "participant/store/lmdb_txn.h"
 #include "participant/store/rowset_drop.h"

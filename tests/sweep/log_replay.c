@@ -9,7 +9,8 @@
 #include <stdlib.h>
 #include <uv.h>
 
-#include "coordinator/consensus/batch.h"
+#include "coordinator/apply/batch.h"
+#include "coordinator/snapshot/snapshot.h"
 #include "coordinator/state/state.h"
 
 /* A coordinator applies what a majority has; its own disk may follow a moment later. */

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/consensus/batch.h"
+#include "coordinator/apply/batch.h"
 #include "coordinator/sql/ddl.h"
 #include "tests/lib/state_builder.h"
 #include "tests/sweep/memory_sweep.h"

@@ -11,8 +11,9 @@
 
 #include <cmocka.h>
 
-#include "coordinator/consensus/batch.h"
+#include "coordinator/apply/batch.h"
 #include "coordinator/consensus/proposer.h"
+#include "coordinator/snapshot/snapshot.h"
 
 struct outcome {
     struct consensus_request request;

@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "common/base/endian.h"
-#include "coordinator/consensus/batch.h"
+#include "coordinator/apply/batch.h"
 #include "coordinator/consensus/raft_fsm.h"
 #include "tests/lib/state_builder.h"
 

@@ -17,6 +17,7 @@
 #include <cmocka.h>
 #include <uv.h>
 
+#include "coordinator/snapshot/snapshot.h"
 #include "tests/lib/raft_cluster.h"
 
 enum { COMMANDS = 1000, HANGING = 16 /* at least as many as the pool has threads */ };

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 #include <stdio.h>
 
-#include "coordinator/state/apply.h"
+#include "coordinator/state/state.h"
 #include "tests/lib/state_builder.h"
 
 enum { TXNS = 1200 };
@@ -41,7 +41,7 @@ static void check_bytes(const struct state *state)
     struct buf kept = BUF_INIT;
     struct buf fresh = BUF_INIT;
 
-    txn_chunks_encode(&state->txns, &kept);
+    txn_chunks_encode(&state->txns.chunks, &kept);
     for (const struct txn *txn = state->txns.finished.first; txn != NULL; txn = txn->next)
         txn_encode(txn, &fresh);
     assert_int_equal(kept.len, fresh.len);

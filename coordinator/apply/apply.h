@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Applies commands to the replicated state. Equal logs give equal states on every coordinator. */
+#ifndef TG_COORDINATOR_APPLY_APPLY_H
+#define TG_COORDINATOR_APPLY_APPLY_H
+
+#include "coordinator/apply/command.h"
+#include "coordinator/state/state.h"
+
+/* The outcome of a command, for its proposer. */
+struct apply_result {
+    /* 0, or the reason why the command was refused and changed nothing. One exception: LOAD_FAILED
+     * in an explicit transaction takes effect and returns TG_TXN_ABORTED. */
+    int err;
+    struct tg_errmsg msg; /* error message for the client; Doris's text where there is one */
+    bool repeated;        /* no effect: a retry, or the state was already as requested */
+    txn_id txn;
+    enum txn_state txn_state;
+    rowset_id rowset; /* TXN_BEGIN, LOAD_START */
+    table_id table;   /* TXN_BEGIN, LOAD_START, CREATE_TABLE */
+    node_id node;     /* MEMBER_REGISTER */
+    uint64_t epoch;
+    uint64_t time_us;
+};
+
+/* Advances the timestamp and elapsed time for a new batch. Returns TG_INVALID unless the timestamp
+ * increases (rule 14); every coordinator then skips the whole batch. */
+int state_begin_batch(struct state *state, const struct batch_header *header);
+/* Applies one command of the current batch. Exits the process if memory runs out. */
+void state_apply(struct state *state, const struct command *command, struct apply_result *result);
+
+#endif

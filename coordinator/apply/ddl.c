@@ -1,0 +1,265 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* DDL statements: creating, dropping and truncating databases and tables. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/check.h"
+#include "common/base/log.h"
+#include "coordinator/apply/handlers.h"
+#include "coordinator/apply/txn_check.h"
+#include "coordinator/apply/txn_transition.h"
+#include "coordinator/state/alloc.h"
+
+int apply_create_db(struct state *state, const struct command_name *command,
+                    struct apply_result *result)
+{
+    struct catalog *catalog = &state->catalog;
+    if (command->db[0] == '\0')
+        return tg_fail(&result->msg, TG_INVALID, "database name must not be empty");
+    if (catalog_database(catalog, command->db) != NULL) {
+        result->repeated = true;
+        if (command->if_exists)
+            return 0;
+        return tg_fail(&result->msg, TG_EXISTS, "Can't create database '%s'; database exists",
+                       command->db);
+    }
+    if (HASH_CNT(hh, catalog->databases) >= DATABASES_MAX)
+        return tg_fail(&result->msg, TG_LIMIT, "too many databases (limit %d)", DATABASES_MAX);
+
+    struct database *database = state_alloc(1, sizeof *database);
+    database->id = state->next_db++;
+    memcpy(database->name, command->db, sizeof database->name);
+    database->created_us = result->time_us = state_take_time(state);
+    catalog_add_database(catalog, database);
+    return 0;
+}
+
+static void drop_table(struct state *state, struct database *database, struct table *table)
+{
+    HASH_DELETE(hh_name, database->tables, table);
+    table->dropped = true;
+    catalog_table_ref(table); /* keeps the table alive while transactions release it */
+    txn_skip_dropped_table(state, table);
+    catalog_table_unref(&state->catalog, table);
+}
+
+int apply_drop_db(struct state *state, const struct command_name *command,
+                  struct apply_result *result)
+{
+    struct catalog *catalog = &state->catalog;
+    struct database *database = catalog_database(catalog, command->db);
+    if (database == NULL) {
+        result->repeated = true;
+        if (command->if_exists)
+            return 0;
+        return tg_fail(&result->msg, TG_NOT_FOUND,
+                       "Can't drop database '%s'; database doesn't exist", command->db);
+    }
+    if (database->tables != NULL && !command->force)
+        return tg_fail(&result->msg, TG_REFUSED,
+                       "Can't drop database '%s'; it still has %u tables: drop them first, or use "
+                       "DROP DATABASE %s FORCE",
+                       command->db, HASH_CNT(hh_name, database->tables), command->db);
+
+    result->time_us = state_take_time(state);
+    struct table *table;
+    struct table *next;
+    HASH_ITER(hh_name, database->tables, table, next)
+    drop_table(state, database, table);
+    HASH_DELETE(hh_id, catalog->databases_by_id, database);
+    HASH_DELETE(hh, catalog->databases, database);
+    free(database);
+    return 0;
+}
+
+static uint32_t gcd(uint32_t a, uint32_t b)
+{
+    return b == 0 ? a : gcd(b, a % b);
+}
+
+/* Places replicas round-robin, continuing where the previous table ended, so that the candidates'
+ * counts differ by at most one. Whenever the same set of nodes recurs it is rotated by one, so that
+ * each node is equally often the first replica, which reads prefer. */
+static void place_replicas(uint64_t *turn, const node_id *candidates, uint32_t count,
+                           struct table *table)
+{
+    uint32_t copies = table->replication;
+    TG_CHECK(copies > 0 && copies <= count);
+    uint32_t round = count / gcd(count, copies); /* buckets until a set recurs */
+    for (uint32_t bucket = 0; bucket < table->bucket_count; bucket++) {
+        struct tablet *tablet = table->tablets[bucket];
+        tablet->replica_count = table->replication;
+        uint64_t rotation = *turn / copies / round;
+        for (uint32_t i = 0; i < copies; i++) {
+            uint64_t slot = (i + rotation) % copies;
+            tablet->replicas[slot] = (struct replica){.node = candidates[(*turn + i) % count]};
+        }
+        *turn += copies;
+    }
+}
+
+/* Selects the distinct candidates that are registered and not draining. Returns their number. */
+static uint32_t eligible_candidates(const struct state *state,
+                                    const struct command_create_table *command,
+                                    node_id eligible[NODES_MAX])
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < command->candidate_count && i < NODES_MAX; i++) {
+        const struct member *member = members_find(&state->members, command->candidates[i]);
+        bool is_new = member != NULL && !member->draining;
+        for (uint32_t j = 0; j < count; j++)
+            is_new = is_new && eligible[j] != command->candidates[i];
+        if (is_new)
+            eligible[count++] = command->candidates[i];
+    }
+    return count;
+}
+
+static int check_table(const struct state *state, const struct command_create_table *command,
+                       uint32_t available, struct tg_errmsg *msg)
+{
+    if (command->table[0] == '\0' || command->schema.column_count == 0)
+        return tg_fail(msg, TG_INVALID, "a table must have a name and at least one column");
+    if (command->bucket_count == 0 || command->bucket_count > BUCKETS_MAX)
+        return tg_fail(msg, TG_INVALID, "the number of buckets must be in 1..%d, got %u",
+                       BUCKETS_MAX, command->bucket_count);
+    if (command->replication == 0 || command->replication > REPLICATION_MAX)
+        return tg_fail(msg, TG_INVALID, "replication_num must be in 1..%d, got %u", REPLICATION_MAX,
+                       command->replication);
+    for (uint32_t i = 0; i < command->distribution_count; i++) {
+        if (command->distribution[i] >= command->schema.column_count)
+            return tg_fail(msg, TG_INVALID, "a distribution column does not exist");
+    }
+    if (available < command->replication)
+        return tg_fail(msg, TG_REFUSED,
+                       "Failed to find enough backend, please check the replication num, "
+                       "replication num: %u, available backends: %u",
+                       command->replication, available);
+    if (HASH_CNT(hh, state->catalog.tables) >= TABLES_MAX ||
+        HASH_CNT(hh, state->catalog.tablets) + command->bucket_count > TABLETS_MAX)
+        return tg_fail(msg, TG_LIMIT, "too many tables or tablets (limits: %d tables, %d tablets)",
+                       TABLES_MAX, TABLETS_MAX);
+    return 0;
+}
+
+static struct table *build_table(struct state *state, const struct database *database,
+                                 const struct command_create_table *command)
+{
+    struct table *table = state_alloc(1, sizeof *table);
+    table->id = state->next_table++;
+    table->db = database->id;
+    memcpy(table->name, command->table, sizeof table->name);
+    schema_init(&table->schema);
+    TG_CHECK_MEMORY(schema_copy(&command->schema, &table->schema) == 0);
+    table->comment = command->comment != NULL ? state_strdup(command->comment) : NULL;
+    table->distribution_count = command->distribution_count;
+    table->distribution = state_alloc(command->distribution_count, sizeof *table->distribution);
+    memcpy(table->distribution, command->distribution,
+           command->distribution_count * sizeof *table->distribution);
+    table->bucket_count = command->bucket_count;
+    table->replication = command->replication;
+    table->write_all = command->write_all;
+    table->occ = command->occ;
+    table->partition = state->next_partition++;
+    table->created_us = state_take_time(state);
+    table->placement_epoch = 1;
+    table->tablets = state_alloc(table->bucket_count, sizeof(struct tablet *));
+    for (uint32_t i = 0; i < table->bucket_count; i++) {
+        struct tablet *tablet = state_alloc(1, sizeof *tablet);
+        tablet->id = state->next_tablet++;
+        tablet->table = table;
+        tablet->bucket = i;
+        tablet->chain_known = true;
+        table->tablets[i] = tablet;
+    }
+    return table;
+}
+
+int apply_create_table(struct state *state, const struct command_create_table *command,
+                       struct apply_result *result)
+{
+    struct database *database;
+    int err = catalog_find_db(&state->catalog, command->db, &database, &result->msg);
+    if (err != 0)
+        return err;
+    struct table *table = catalog_table(database, command->table);
+    if (table != NULL) {
+        result->repeated = true;
+        result->table = table->id;
+        if (command->if_not_exists)
+            return 0;
+        return tg_fail(&result->msg, TG_EXISTS, "Table '%s' already exists", command->table);
+    }
+    node_id candidates[NODES_MAX];
+    uint32_t available = eligible_candidates(state, command, candidates);
+    err = check_table(state, command, available, &result->msg);
+    if (err != 0)
+        return err;
+
+    table = build_table(state, database, command);
+    place_replicas(&state->members.placement_turn, candidates, available, table);
+    catalog_add_table(&state->catalog, table);
+    for (uint32_t i = 0; i < table->bucket_count; i++)
+        catalog_add_tablet(&state->catalog, table->tablets[i]);
+    result->table = table->id;
+    result->time_us = table->created_us;
+    return 0;
+}
+
+int apply_drop_table(struct state *state, const struct command_name *command,
+                     struct apply_result *result)
+{
+    struct database *database;
+    int err = catalog_find_db(&state->catalog, command->db, &database, &result->msg);
+    if (err != 0)
+        return err;
+    struct table *table = catalog_table(database, command->table);
+    if (table == NULL) {
+        result->repeated = true;
+        if (command->if_exists)
+            return 0;
+        return tg_fail(&result->msg, TG_NOT_FOUND, "Unknown table '%s'", command->table);
+    }
+    result->table = table->id;
+    result->time_us = state_take_time(state);
+    drop_table(state, database, table);
+    return 0;
+}
+
+/* Generates an unused label; a client may have taken "truncate_<id>". */
+static void truncate_label(const struct state *state, db_id db, char label[LABEL_BYTES])
+{
+    txn_id id = state->next_txn;
+    snprintf(label, LABEL_BYTES, "truncate_%" PRIu64, id);
+    for (unsigned i = 2; txn_table_find_label(&state->txns, db, label) != NULL; i++)
+        snprintf(label, LABEL_BYTES, "truncate_%" PRIu64 "_%u", id, i);
+}
+
+int apply_truncate_table(struct state *state, const struct command_name *command,
+                         struct apply_result *result)
+{
+    struct database *database;
+    struct table *table = NULL;
+    int err = catalog_find_db(&state->catalog, command->db, &database, &result->msg);
+    if (err != 0)
+        return err;
+    err = catalog_find_table(database, command->table, &table, &result->msg);
+    if (err != 0) {
+        result->repeated = command->if_exists;
+        return command->if_exists ? 0 : err;
+    }
+    err = txn_check_unpublished(state, table, &result->msg);
+    if (err != 0)
+        return err;
+
+    char label[LABEL_BYTES];
+    truncate_label(state, database->id, label);
+    struct txn *txn = txn_create(state, database, label, "");
+    txn_commit_truncate(state, txn, table);
+    txn_report(txn, result);
+    result->table = table->id;
+    result->time_us = txn->commit_us;
+    return 0;
+}

@@ -1,0 +1,199 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Commands that change the status of replicas (see coordinator/state/replica.h). */
+#include <inttypes.h>
+
+#include "common/base/log.h"
+#include "coordinator/apply/handlers.h"
+#include "coordinator/apply/txn_check.h"
+#include "coordinator/apply/txn_transition.h"
+#include "coordinator/state/replica.h"
+
+static int find_replica(const struct state *state, tablet_id id, node_id node,
+                        struct tablet **tablet, struct replica **replica, struct tg_errmsg *msg)
+{
+    *tablet = catalog_tablet(&state->catalog, id);
+    int slot = *tablet == NULL ? -1 : tablet_slot(*tablet, node);
+    if (slot < 0)
+        return tg_fail(msg, TG_NOT_FOUND, "participant %u has no replica of tablet %" PRIu64, node,
+                       id);
+    *replica = &(*tablet)->replicas[slot];
+    return 0;
+}
+
+/* The replica reported a missing version: it is lagging, even if it was catching up. */
+static void report_missing(struct state *state, struct tablet *tablet, struct replica *replica,
+                           version_t version, struct apply_result *result)
+{
+    result->repeated = replica->behind && !replica->catching && replica->behind_version <= version;
+    if (result->repeated)
+        return;
+    replica_mark_lagging(&state->catalog, tablet, replica, version);
+    txn_finish_all_complete(state);
+}
+
+int apply_replica_behind(struct state *state, const struct command_behind *command,
+                         struct apply_result *result)
+{
+    struct tablet *tablet;
+    struct replica *replica = NULL;
+    int err = find_replica(state, command->tablet, command->node, &tablet, &replica, &result->msg);
+    if (err != 0)
+        return err;
+    const struct txn *txn = txn_table_find(&state->txns, command->txn);
+    if (txn == NULL)
+        return txn_fail_not_found(command->txn, &result->msg);
+    version_t version = txn_table_version(txn, tablet->table->id);
+    if (version == 0 || tablet_need(tablet, version) != version)
+        return tg_fail(&result->msg, TG_TXN_STATE,
+                       "transaction [%" PRIu64 "] has no version of tablet %" PRIu64, txn->id,
+                       tablet->id);
+    report_missing(state, tablet, replica, version, result);
+    return 0;
+}
+
+int apply_replica_lacks(struct state *state, const struct command_replica *command,
+                        struct apply_result *result)
+{
+    struct tablet *tablet;
+    struct replica *replica = NULL;
+    int err = find_replica(state, command->tablet, command->node, &tablet, &replica, &result->msg);
+    if (err != 0)
+        return err;
+    if (command->version == 0 || tablet_need(tablet, command->version) != command->version)
+        return tg_fail(&result->msg, TG_NOT_FOUND,
+                       "version %" PRIu64 " did not touch tablet %" PRIu64, command->version,
+                       tablet->id);
+    report_missing(state, tablet, replica, command->version, result);
+    return 0;
+}
+
+int apply_replica_catch(struct state *state, const struct command_replica *command,
+                        struct apply_result *result)
+{
+    struct tablet *tablet;
+    struct replica *replica = NULL;
+    int err = find_replica(state, command->tablet, command->node, &tablet, &replica, &result->msg);
+    if (err != 0)
+        return err;
+    result->repeated = !replica->behind || replica->catching;
+    if (result->repeated)
+        return 0;
+    replica_start_catch_up(tablet, replica);
+    replica->written_from = state->next_rowset;
+    return 0;
+}
+
+/* Marks a replica as healthy if its version chain matches. The digest must cover everything up to a
+ * version at or after the last missed one and before the tablet's next one, which also rules out
+ * extra versions in between. If the tablet's chain is unknown, the first verified replica defines
+ * it. */
+int apply_replica_proven(struct state *state, const struct command_proven *command,
+                         struct apply_result *result)
+{
+    struct tablet *tablet;
+    struct replica *replica = NULL;
+    int err = find_replica(state, command->tablet, command->node, &tablet, &replica, &result->msg);
+    if (err != 0)
+        return err;
+    result->repeated = !replica->behind;
+    if (result->repeated)
+        return 0;
+    if (!replica->catching || command->bound < replica->missed_version ||
+        tablet_need(tablet, command->version) != replica->missed_version)
+        return tg_fail(&result->msg, TG_STALE,
+                       "participant %u is still lagging at version %" PRIu64 " of tablet %" PRIu64,
+                       command->node, command->bound, tablet->id);
+    if (tablet_need(tablet, command->bound) != command->bound ||
+        (replica->missed_known && !digest_equal(&command->chain, &replica->missed_chain)))
+        return tg_fail(&result->msg, TG_DIGEST,
+                       "the replica on participant %u of tablet %" PRIu64
+                       " does not match the committed versions up to %" PRIu64,
+                       command->node, tablet->id, command->bound);
+    if (!tablet->chain_known && replica->missed_version == tablet_last_touched(tablet)) {
+        tablet->chain_known = true;
+        tablet->chain = command->chain;
+    }
+    replica_mark_healthy(&state->catalog, tablet, replica);
+    return 0;
+}
+
+/* ---- Versions with no copy left (rule 4) ---- */
+
+static struct txn_publish_tablet *publish_of(struct txn *txn, tablet_id tablet)
+{
+    for (uint32_t i = 0; txn != NULL && i < txn->publish_count; i++) {
+        if (txn->publish[i].tablet == tablet)
+            return &txn->publish[i];
+    }
+    return NULL;
+}
+
+/* Removes the lost versions above `kept` from the tablet and relinks those that can still be
+ * published. Returns the number of lost versions. */
+static uint32_t remove_lost_versions(struct state *state, struct tablet *tablet, version_t kept)
+{
+    uint32_t end = 0;
+    uint32_t lost = 0;
+    while (end < tablet->touched_count && tablet->touched[end] <= kept)
+        end++;
+    for (uint32_t i = end; i < tablet->touched_count; i++) {
+        version_t version = tablet->touched[i];
+        struct version_record *record = &tablet->table->versions[version - 1];
+        struct txn *txn = txn_table_find(&state->txns, record->txn);
+        struct txn_publish_tablet *publish = publish_of(txn, tablet->id);
+        if (publish != NULL && txn_can_be_bound(txn, tablet->id)) {
+            publish->prev = end > 0 ? tablet->touched[end - 1] : 0;
+            tablet->touched[end++] = version;
+            txn_chain_add(txn, publish, tablet);
+            continue;
+        }
+        record->lost = true;
+        lost++;
+        if (publish != NULL)
+            publish->lost = true;
+    }
+    tablet->touched_count = end;
+    return lost;
+}
+
+int apply_declare_lost(struct state *state, const struct command_lost *command,
+                       struct apply_result *result)
+{
+    struct tablet *tablet = catalog_tablet(&state->catalog, command->tablet);
+    if (tablet == NULL || tablet->table->dropped)
+        return tg_fail(&result->msg, TG_NOT_FOUND, "tablet %" PRIu64 " does not exist" PRIu64,
+                       command->tablet);
+    for (unsigned i = 0; i < tablet->replica_count; i++) {
+        if (tablet->replicas[i].node != 0 && !tablet->replicas[i].behind)
+            return tg_fail(&result->msg, TG_REFUSED,
+                           "participant %u has a healthy replica of tablet %" PRIu64
+                           ", so no data is lost",
+                           tablet->replicas[i].node, tablet->id);
+    }
+    if (tablet_need(tablet, command->kept) != command->kept)
+        return tg_fail(&result->msg, TG_NOT_FOUND,
+                       "version %" PRIu64 " did not touch tablet %" PRIu64, command->kept,
+                       tablet->id);
+    result->table = tablet->table->id;
+    result->repeated = tablet_last_touched(tablet) == command->kept;
+    if (result->repeated)
+        return 0;
+    struct digest before = tablet->chain;
+    tablet->chain = (struct digest){0};
+    result->repeated = remove_lost_versions(state, tablet, command->kept) == 0;
+    if (result->repeated) {
+        tablet->chain = before;
+        return 0;
+    }
+    tablet->generation++;
+    /* Only the final digest is stored, so the chain up to `kept` is unknown unless it is empty. */
+    tablet->chain_known = command->kept == 0;
+    for (unsigned i = 0; i < tablet->replica_count; i++) {
+        if (tablet->replicas[i].node == 0)
+            continue;
+        replica_mark_lagging(&state->catalog, tablet, &tablet->replicas[i],
+                             command->kept > 0 ? command->kept : 1);
+    }
+    txn_finish_all_complete(state);
+    return 0;
+}

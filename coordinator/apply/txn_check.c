@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Checks and error messages shared by the transaction commands. */
+#include "coordinator/apply/txn_check.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/log.h"
+
+void txn_report(const struct txn *txn, struct apply_result *result)
+{
+    result->txn = txn->id;
+    result->txn_state = txn->state;
+}
+
+int txn_fail_not_found(txn_id txn, struct tg_errmsg *msg)
+{
+    return tg_fail(msg, TG_TXN_NOT_FOUND, "transaction [%" PRIu64 "] not found", txn);
+}
+
+int txn_fail_state(const struct txn *txn, struct tg_errmsg *msg)
+{
+    switch ((enum txn_state)txn->state) {
+    case TXN_VISIBLE:
+        return tg_fail(msg, TG_TXN_STATE,
+                       "transaction [%" PRIu64 "] is already visible, not pre-committed.", txn->id);
+    case TXN_COMMITTED:
+        return tg_fail(msg, TG_TXN_STATE,
+                       "transaction [%" PRIu64 "] is already committed, not pre-committed.",
+                       txn->id);
+    case TXN_ABORTED:
+        return tg_fail(msg, TG_TXN_ABORTED,
+                       "transaction [%" PRIu64 "] is already aborted. abort reason: %s", txn->id,
+                       txn->reason != NULL ? txn->reason : "");
+    case TXN_PRECOMMITTED:
+        return tg_fail(msg, TG_TXN_STATE, "transaction [%" PRIu64 "] is already pre-committed.",
+                       txn->id);
+    case TXN_PREPARE:
+    case TXN_UNKNOWN:
+        break;
+    }
+    if (txn->failed)
+        return tg_fail(msg, TG_TXN_STATE, "transaction [%" PRIu64 "] can only be aborted, %s",
+                       txn->id, txn->reason);
+    return tg_fail(msg, TG_TXN_STATE, "transaction [%" PRIu64 "] is prepare, not pre-committed.",
+                   txn->id);
+}
+
+int txn_fail_quorum(const struct txn *txn, const struct tablet *tablet, uint8_t healthy,
+                    struct tg_errmsg *msg)
+{
+    char detail[REPLICAS_MAX * 48] = "";
+    size_t at = 0;
+    for (unsigned i = 0; i < tablet->replica_count; i++) {
+        if (tablet->replicas[i].node == 0)
+            continue;
+        int n = snprintf(detail + at, sizeof detail - at, "%sparticipant %u %s",
+                         at == 0 ? "" : ", ", tablet->replicas[i].node,
+                         (healthy >> i & 1) != 0      ? "succeeded"
+                         : tablet->replicas[i].behind ? "is lagging"
+                                                      : "failed");
+        at += (size_t)n < sizeof detail - at ? (size_t)n : sizeof detail - 1 - at;
+    }
+    return tg_fail(msg, TG_QUORUM,
+                   "Failed to commit txn %" PRIu64 ", cause tablet %" PRIu64
+                   " succ replica num %d < load required replica num %u. table %s, partition: "
+                   "[id=%" PRIu64 "], this tablet detail: %s",
+                   txn->id, tablet->id, __builtin_popcount(healthy), tablet_write_quorum(tablet),
+                   tablet->table->name, tablet->table->partition, detail);
+}
+
+int txn_check_epoch(const struct state *state, const struct request_key *key, struct tg_errmsg *msg)
+{
+    if (key->node != 0 && !members_is_current(&state->members, key->node, key->epoch))
+        return tg_fail(msg, TG_FENCED,
+                       "registration %" PRIu64 " of participant %u is no longer valid", key->epoch,
+                       key->node);
+    return 0;
+}
+
+int txn_check_unpublished(const struct state *state, const struct table *table,
+                          struct tg_errmsg *msg)
+{
+    version_t waiting = table->committed - table->visible;
+    if (waiting == 0 || waiting < state->limits.unpublished_per_table_max)
+        return 0;
+    return tg_fail(msg, TG_LIMIT,
+                   "table %s has %" PRIu64 " committed transactions that are not visible yet "
+                   "(limit %u); they are waiting for transaction [%" PRIu64 "]",
+                   table->name, waiting, state->limits.unpublished_per_table_max,
+                   table->versions[table->visible].txn);
+}
+
+/* The table's visible version when the transaction first started a load into it. */
+static version_t seen_version(const struct txn *txn, table_id table)
+{
+    for (uint32_t i = 0; i < txn->load_count; i++) {
+        if (txn->loads[i].table == table)
+            return txn->loads[i].seen_version;
+    }
+    return 0;
+}
+
+int txn_check_conflicts(const struct state *state, const struct txn *txn, struct tg_errmsg *msg)
+{
+    for (uint32_t i = 0; i < txn->load_count; i++) {
+        const struct txn_load *load = &txn->loads[i];
+        const struct table *table = catalog_table_by_id(&state->catalog, load->table);
+        if (!table->occ)
+            continue;
+        version_t seen = seen_version(txn, load->table);
+        for (uint32_t j = 0; j < load->tablet_count; j++) {
+            const struct tablet *tablet = catalog_tablet(&state->catalog, load->tablets[j].tablet);
+            if (tablet_last_touched(tablet) > seen)
+                return tg_fail(msg, TG_REFUSED,
+                               "transaction [%" PRIu64 "] conflicts with version %" PRIu64
+                               " of table %s, which wrote tablet %" PRIu64 " after version %" PRIu64
+                               " that this transaction saw",
+                               txn->id, tablet_last_touched(tablet), table->name, tablet->id, seen);
+        }
+    }
+    return 0;
+}
+
+uint32_t txn_summarize_writes(const struct state *state, const struct txn *txn,
+                              const struct table *table, struct bucket_writes *written,
+                              uint64_t *rows)
+{
+    uint32_t count = 0;
+    *rows = 0;
+    memset(written, 0, table->bucket_count * sizeof *written);
+    for (uint32_t i = 0; i < txn->load_count; i++) {
+        const struct txn_load *load = &txn->loads[i];
+        if (load->table != table->id)
+            continue;
+        *rows += load->rows;
+        for (uint32_t j = 0; j < load->tablet_count; j++) {
+            const struct tablet *tablet = catalog_tablet(&state->catalog, load->tablets[j].tablet);
+            struct bucket_writes *w = &written[tablet->bucket];
+            uint8_t sealed = load->tablets[j].sealed;
+            count += !w->any;
+            w->sealed = w->any ? w->sealed & sealed : sealed;
+            w->planned |= (uint8_t)(tablet_planned(tablet, load->rowset) & (unsigned)~sealed);
+            w->any = true;
+        }
+    }
+    return count;
+}
+
+int txn_check_quorum(const struct state *state, const struct txn *txn, struct tg_errmsg *msg)
+{
+    for (uint32_t i = 0; i < txn->table_count; i++) {
+        const struct table *table = catalog_table_by_id(&state->catalog, txn->tables[i].table);
+        struct bucket_writes written[BUCKETS_MAX];
+        uint64_t rows;
+        txn_summarize_writes(state, txn, table, written, &rows);
+        for (uint32_t j = 0; j < table->bucket_count; j++) {
+            const struct tablet *tablet = table->tablets[j];
+            uint8_t healthy = (uint8_t)(written[j].sealed & ~tablet_behind(tablet));
+            if (written[j].any &&
+                (uint32_t)__builtin_popcount(healthy) < tablet_write_quorum(tablet))
+                return txn_fail_quorum(txn, tablet, healthy, msg);
+        }
+    }
+    return 0;
+}

@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Checks and error messages shared by the transaction commands. None of them modifies the state. */
+#ifndef TG_COORDINATOR_APPLY_TXN_CHECK_H
+#define TG_COORDINATOR_APPLY_TXN_CHECK_H
+
+#include "coordinator/apply/apply.h"
+
+/* Copies the transaction's id and state into the result. */
+void txn_report(const struct txn *txn, struct apply_result *result);
+
+/* Doris's error messages. Connectors match on their text, so it must not change. */
+int txn_fail_not_found(txn_id txn, struct tg_errmsg *msg);
+int txn_fail_state(const struct txn *txn, struct tg_errmsg *msg);
+int txn_fail_quorum(const struct txn *txn, const struct tablet *tablet, uint8_t healthy,
+                    struct tg_errmsg *msg);
+
+/* TG_FENCED if a participant's request is not from its current registration. */
+int txn_check_epoch(const struct state *state, const struct request_key *key,
+                    struct tg_errmsg *msg);
+/* TG_LIMIT if the table has too many committed versions that are not visible (rule 16). */
+int txn_check_unpublished(const struct state *state, const struct table *table,
+                          struct tg_errmsg *msg);
+/* TG_REFUSED if a table with concurrency = occ had a concurrent write to one of the same tablets. */
+int txn_check_conflicts(const struct state *state, const struct txn *txn, struct tg_errmsg *msg);
+/* TG_QUORUM unless each written tablet has a quorum of healthy replicas that hold all its rowsets. */
+int txn_check_quorum(const struct state *state, const struct txn *txn, struct tg_errmsg *msg);
+
+/* Summary of a transaction's writes to one bucket. */
+struct bucket_writes {
+    bool any;
+    uint8_t sealed;  /* slots that hold every load's rowset */
+    uint8_t planned; /* slots that were in some load's plan but do not hold its rowset */
+};
+/* Fills written[bucket] and *rows for one table. Returns the number of buckets that received rows. */
+uint32_t txn_summarize_writes(const struct state *state, const struct txn *txn,
+                              const struct table *table, struct bucket_writes *written,
+                              uint64_t *rows);
+
+#endif

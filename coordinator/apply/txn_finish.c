@@ -1,0 +1,165 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Precommit, commit and abort. Most error messages here are Doris's, which connectors match. */
+#include <inttypes.h>
+
+#include "common/base/log.h"
+#include "common/base/mutant.h"
+#include "coordinator/apply/handlers.h"
+#include "coordinator/apply/txn_check.h"
+#include "coordinator/apply/txn_transition.h"
+
+static int find(const struct state *state, const struct command_finish *command, struct txn **txn,
+                struct apply_result *result)
+{
+    *txn = txn_table_find(&state->txns, command->txn);
+    if (*txn == NULL || (command->db != 0 && (*txn)->db != command->db))
+        return txn_fail_not_found(command->txn, &result->msg);
+    txn_report(*txn, result);
+    /* Compare-and-set (rule 8): the proposer decided on a state that may have changed since. */
+    if (command->expect_state != TXN_UNKNOWN &&
+        ((*txn)->state != command->expect_state || (*txn)->state_seq != command->expect_seq))
+        return tg_fail(&result->msg, TG_TXN_STATE,
+                       "transaction [%" PRIu64 "] changed concurrently and is now %s", command->txn,
+                       txn_state_name((*txn)->state));
+    return 0;
+}
+
+static bool is_same_request(const struct txn *txn, const struct request_key *key)
+{
+    return !request_key_is_zero(key) && request_key_equal(&txn->finish_key, key);
+}
+
+static int check_tables(const struct state *state, const struct txn *txn, struct tg_errmsg *msg)
+{
+    if (catalog_database_by_id(&state->catalog, txn->db) == NULL)
+        return tg_fail(msg, TG_NOT_FOUND, "unknown database, database id=%" PRIu64, txn->db);
+    for (uint32_t i = 0; i < txn->table_count; i++) {
+        const struct table *table = catalog_table_by_id(&state->catalog, txn->tables[i].table);
+        if (table == NULL || table->dropped)
+            return tg_fail(msg, TG_NOT_FOUND, "table not found, tableName=%s",
+                           table != NULL ? table->name : "");
+    }
+    return 0;
+}
+
+/* An explicit transaction may leave PREPARE once all its loads are done. A single-load transaction
+ * leaves it only through LOAD_DONE. */
+static int check_loads(const struct txn *txn, struct tg_errmsg *msg)
+{
+    if (!txn->explicit_begin || txn->failed)
+        return txn_fail_state(txn, msg);
+    for (uint32_t i = 0; i < txn->load_count; i++) {
+        if (txn->loads[i].state != LOAD_DONE)
+            return tg_fail(msg, TG_TXN_STATE,
+                           "transaction [%" PRIu64
+                           "] is prepare, not pre-committed: load %u is still running",
+                           txn->id, txn->loads[i].load_no);
+    }
+    return 0;
+}
+
+/* Every rowset must still have at least one sealed copy. */
+static int check_copies(const struct txn *txn, struct tg_errmsg *msg)
+{
+    for (uint32_t i = 0; i < txn->load_count; i++) {
+        const struct txn_load *load = &txn->loads[i];
+        for (uint32_t j = 0; j < load->tablet_count; j++) {
+            if (load->tablets[j].sealed == 0)
+                return tg_fail(msg, TG_QUORUM,
+                               "every copy of the rows that transaction [%" PRIu64
+                               "] wrote to tablet %" PRIu64 " is lost; it can only be aborted",
+                               txn->id, load->tablets[j].tablet);
+        }
+    }
+    return 0;
+}
+
+int apply_txn_precommit(struct state *state, const struct command_finish *command,
+                        struct apply_result *result)
+{
+    struct txn *txn;
+    int err = find(state, command, &txn, result);
+    if (err != 0)
+        return err;
+    if (txn->state == TXN_PRECOMMITTED) {
+        result->repeated = true;
+        return 0;
+    }
+    if (txn->state != TXN_PREPARE)
+        return txn_fail_state(txn, &result->msg);
+    err = check_loads(txn, &result->msg);
+    if (err == 0)
+        err = check_tables(state, txn, &result->msg);
+    if (err == 0)
+        err = txn_check_quorum(state, txn, &result->msg);
+    if (err != 0)
+        return err;
+    txn_set_precommitted(state, txn);
+    txn_report(txn, result);
+    result->time_us = txn->precommit_us;
+    return 0;
+}
+
+int apply_txn_commit(struct state *state, const struct command_finish *command,
+                     struct apply_result *result)
+{
+    struct txn *txn;
+    int err = find(state, command, &txn, result);
+    if (err != 0)
+        return err;
+    if ((txn->state == TXN_COMMITTED || txn->state == TXN_VISIBLE) &&
+        is_same_request(txn, &command->key)) {
+        result->repeated = true;
+        return 0;
+    }
+    if (txn->state == TXN_PREPARE)
+        err = check_loads(txn, &result->msg);
+    else if (txn->state != TXN_PRECOMMITTED)
+        err = txn_fail_state(txn, &result->msg);
+    if (err == 0)
+        err = check_tables(state, txn, &result->msg);
+    /* A precommitted transaction had its quorum, and may commit even if replicas failed since. */
+    if (err == 0 && txn->state == TXN_PREPARE)
+        err = txn_check_quorum(state, txn, &result->msg);
+    if (err == 0)
+        err = check_copies(txn, &result->msg);
+    if (err == 0)
+        err = txn_check_conflicts(state, txn, &result->msg);
+    if (err != 0)
+        return err;
+    txn_set_committed(state, txn, &command->key);
+    txn_report(txn, result);
+    result->time_us = txn->commit_us;
+    return 0;
+}
+
+int apply_txn_abort(struct state *state, const struct command_finish *command,
+                    struct apply_result *result)
+{
+    struct txn *txn;
+    int err = find(state, command, &txn, result);
+    if (err != 0)
+        return err;
+    switch (MUTANT(3) ? TXN_PREPARE : (enum txn_state)txn->state) {
+    case TXN_COMMITTED:
+    case TXN_VISIBLE:
+        return tg_fail(&result->msg, TG_TXN_STATE,
+                       "transaction [%" PRIu64 "] is already %s, could not abort.", txn->id,
+                       txn_state_name(txn->state));
+    case TXN_ABORTED:
+        result->repeated = is_same_request(txn, &command->key);
+        if (result->repeated)
+            return 0;
+        return tg_fail(&result->msg, TG_TXN_ABORTED,
+                       "transaction [%" PRIu64 "] is already aborted, abort reason: %s", txn->id,
+                       txn->reason != NULL ? txn->reason : "");
+    case TXN_PREPARE:
+    case TXN_PRECOMMITTED:
+    case TXN_UNKNOWN:
+        break;
+    }
+    txn_set_aborted(state, txn, &command->key, command->reason);
+    txn_report(txn, result);
+    result->time_us = txn->visible_us;
+    return 0;
+}

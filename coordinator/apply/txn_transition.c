@@ -1,0 +1,238 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Transaction state transitions and their effects on the catalog. */
+#include "coordinator/apply/txn_transition.h"
+
+#include <stdlib.h>
+
+#include "common/base/check.h"
+#include "common/base/log.h"
+#include "common/base/mutant.h"
+#include "common/model/version_chain.h"
+#include "coordinator/apply/txn_check.h"
+#include "coordinator/state/alloc.h"
+#include "coordinator/state/replica.h"
+
+struct txn *txn_create(struct state *state, struct database *database, const char *label,
+                       const char *user)
+{
+    struct txn *txn = state_alloc(1, sizeof *txn);
+    txn->id = state->next_txn++;
+    txn->db = database->id;
+    txn->label = state_strdup(label);
+    txn->user = txn_table_user(&state->txns, user);
+    txn->state = TXN_PREPARE;
+    txn->state_seq = state->seq;
+    txn->begin_elapsed_ms = state->elapsed_ms;
+    txn->begin_us = state_take_time(state);
+    database->running_txns++;
+    txn_table_add(&state->txns, txn);
+    txn_list_append(&state->txns.open, txn);
+    return txn;
+}
+
+void txn_set_precommitted(struct state *state, struct txn *txn)
+{
+    TG_CHECK(txn_state_may_move(txn->state, TXN_PRECOMMITTED));
+    txn->state = TXN_PRECOMMITTED;
+    txn->state_seq = state->seq;
+    txn->precommit_elapsed_ms = state->elapsed_ms;
+    txn->precommit_us = state_take_time(state);
+}
+
+void txn_chain_add(const struct txn *txn, const struct txn_publish_tablet *publish,
+                   struct tablet *tablet)
+{
+    const struct txn_table_ref *ref = &txn->tables[publish->table_index];
+    struct chain_version version = {
+        .version = ref->version, .prev = publish->prev, .txn = txn->id, .replace = ref->truncate};
+    for (uint32_t i = 0; i < txn->load_count; i++)
+        version.rowset_count += txn_load_part(&txn->loads[i], tablet->id) != NULL;
+    version_chain_add(&tablet->chain, &version);
+    for (uint32_t i = 0; i < txn->load_count; i++) {
+        const struct txn_load_tablet *part = txn_load_part(&txn->loads[i], tablet->id);
+        if (part != NULL)
+            version_chain_add_rowset(&tablet->chain, txn->loads[i].rowset, &part->digest);
+    }
+}
+
+static void add_publish(struct txn *txn, uint32_t table_index, struct tablet *tablet,
+                        version_t version)
+{
+    struct txn_publish_tablet *publish = &txn->publish[txn->publish_count++];
+    *publish = (struct txn_publish_tablet){
+        .tablet = tablet->id, .table_index = table_index, .prev = tablet_last_touched(tablet)};
+    tablet_touch(tablet, version);
+    txn_chain_add(txn, publish, tablet);
+}
+
+static bool commit_table(struct state *state, struct txn *txn, uint32_t table_index)
+{
+    struct txn_table_ref *ref = &txn->tables[table_index];
+    struct table *table = catalog_table_by_id(&state->catalog, ref->table);
+    struct bucket_writes buckets[BUCKETS_MAX];
+    uint64_t rows;
+    uint32_t written = txn_summarize_writes(state, txn, table, buckets, &rows);
+    ref->version = table_add_version(table, &(struct version_record){.commit_us = txn->commit_us,
+                                                                     .txn = txn->id,
+                                                                     .rows = rows,
+                                                                     .action = VERSION_LOAD});
+    if (MUTANT(10))
+        ref->version = table_add_version(table, &(struct version_record){.txn = txn->id});
+    bool marked = false;
+    txn->publish =
+        state_realloc(txn->publish, txn->publish_count + (size_t)written, sizeof *txn->publish);
+    for (uint32_t i = 0; written > 0 && i < table->bucket_count; i++) {
+        if (!buckets[i].any)
+            continue;
+        add_publish(txn, table_index, table->tablets[i], ref->version);
+        marked = replica_missed(&state->catalog, table->tablets[i], buckets[i].sealed,
+                                buckets[i].planned, ref->version) ||
+                 marked;
+    }
+    return marked;
+}
+
+void txn_set_committed(struct state *state, struct txn *txn, const struct request_key *key)
+{
+    TG_CHECK(txn_state_may_move(txn->state, TXN_COMMITTED));
+    txn->state = TXN_COMMITTED;
+    txn->state_seq = state->seq;
+    txn->commit_elapsed_ms = state->elapsed_ms;
+    txn->commit_us = state_take_time(state);
+    if (key != NULL)
+        txn->finish_key = *key;
+    bool marked = false;
+    for (uint32_t i = 0; i < txn->table_count; i++)
+        marked = commit_table(state, txn, i) || marked;
+    txn_list_remove(&state->txns.open, txn);
+    txn_list_append(&state->txns.publishing, txn);
+    if (marked)
+        txn_finish_all_complete(state);
+}
+
+void txn_commit_truncate(struct state *state, struct txn *txn, struct table *table)
+{
+    txn->state = TXN_COMMITTED;
+    txn->commit_us = txn->begin_us;
+    txn->commit_elapsed_ms = state->elapsed_ms;
+    txn->timeout_ms = state->limits.prepare_timeout_ms;
+    txn->tables = state_alloc(1, sizeof *txn->tables);
+    txn->table_count = 1;
+    catalog_table_ref(table);
+    version_t version = table_add_version(
+        table, &(struct version_record){
+                   .commit_us = txn->commit_us, .txn = txn->id, .action = VERSION_TRUNCATE});
+    txn->tables[0] =
+        (struct txn_table_ref){.table = table->id, .version = version, .truncate = true};
+    txn->publish = state_alloc(table->bucket_count, sizeof *txn->publish);
+    for (uint32_t i = 0; i < table->bucket_count; i++)
+        add_publish(txn, 0, table->tablets[i], version);
+    txn_list_remove(&state->txns.open, txn);
+    txn_list_append(&state->txns.publishing, txn);
+}
+
+void txn_set_visible(struct state *state, struct txn *txn)
+{
+    txn->state = TXN_VISIBLE;
+    txn->state_seq = state->seq;
+    txn->visible_us = state_take_time(state);
+    txn->final_elapsed_ms = state->elapsed_ms;
+    for (uint32_t i = 0; i < (MUTANT(6) ? 1 : txn->table_count); i++) {
+        const struct txn_table_ref *ref = &txn->tables[i];
+        if (ref->gone)
+            continue;
+        struct table *table = catalog_table_by_id(&state->catalog, ref->table);
+        struct version_record *record = &table->versions[ref->version - 1];
+        record->time_us = txn->visible_us;
+        table->visible = ref->version;
+        table->row_estimate = ref->truncate ? 0 : table->row_estimate + record->rows;
+    }
+    struct database *database = catalog_database_by_id(&state->catalog, txn->db);
+    if (database != NULL)
+        database->running_txns--;
+}
+
+/* Moves a transaction that is on no list to the finished list, and frees its publishing data. */
+static void set_finished(struct state *state, struct txn *txn)
+{
+    struct database *database = catalog_database_by_id(&state->catalog, txn->db);
+    if (txn->state == TXN_ABORTED) {
+        txn->final_elapsed_ms = state->elapsed_ms;
+        if (database != NULL)
+            database->running_txns--;
+    }
+    txn->confirmed = txn->state == TXN_VISIBLE;
+    for (uint32_t i = 0; i < txn->load_count; i++) {
+        free(txn->loads[i].tablets);
+        txn->loads[i].tablets = NULL;
+        txn->loads[i].tablet_count = 0;
+    }
+    free(txn->publish);
+    txn->publish = NULL;
+    txn->publish_count = 0;
+    for (uint32_t i = 0; i < txn->table_count; i++) {
+        struct table *table = catalog_table_by_id(&state->catalog, txn->tables[i].table);
+        catalog_table_unref(&state->catalog, table);
+    }
+    txn_table_add_finished(&state->txns, txn);
+}
+
+void txn_set_aborted(struct state *state, struct txn *txn, const struct request_key *key,
+                     const char *reason)
+{
+    TG_CHECK(txn_state_may_move(txn->state, TXN_ABORTED) || MUTANT(3));
+    txn->state = TXN_ABORTED;
+    txn->state_seq = state->seq;
+    txn->visible_us = state_take_time(state);
+    if (key != NULL)
+        txn->finish_key = *key;
+    free(txn->reason);
+    txn->reason = state_strdup(reason);
+    txn_list_remove(&state->txns.open, txn);
+    set_finished(state, txn);
+}
+
+/* True if the transaction is visible and every awaited replica has bound it. */
+static bool is_complete(const struct state *state, const struct txn *txn)
+{
+    if (txn->state != TXN_VISIBLE)
+        return false;
+    for (uint32_t i = 0; i < txn->publish_count; i++) {
+        const struct txn_publish_tablet *publish = &txn->publish[i];
+        if (txn->tables[publish->table_index].gone || publish->lost)
+            continue;
+        const struct tablet *tablet = catalog_tablet(&state->catalog, publish->tablet);
+        uint8_t awaited = tablet_awaited(tablet, txn->tables[publish->table_index].version);
+        if ((publish->confirmed & awaited) != awaited)
+            return false;
+    }
+    return true;
+}
+
+bool txn_finish_if_complete(struct state *state, struct txn *txn)
+{
+    if (!is_complete(state, txn))
+        return false;
+    txn_list_remove(&state->txns.publishing, txn);
+    set_finished(state, txn);
+    return true;
+}
+
+void txn_finish_all_complete(struct state *state)
+{
+    for (struct txn *txn = state->txns.publishing.first, *next; txn != NULL; txn = next) {
+        next = txn->next;
+        txn_finish_if_complete(state, txn);
+    }
+}
+
+void txn_skip_dropped_table(struct state *state, struct table *table)
+{
+    for (struct txn *txn = state->txns.publishing.first; txn != NULL; txn = txn->next) {
+        for (uint32_t i = 0; i < txn->table_count; i++) {
+            if (txn->tables[i].table == table->id)
+                txn->tables[i].gone = true;
+        }
+    }
+    txn_finish_all_complete(state);
+}

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Transaction state transitions. The caller has validated the command; these cannot fail.
+ *
+ * A transaction is on one of three lists: open (PREPARE, PRECOMMITTED), publishing (COMMITTED, or
+ * VISIBLE with replicas still to confirm) or finished. Where a function takes a key, it is that of
+ * the client's commit or abort request, or NULL. */
+#ifndef TG_COORDINATOR_APPLY_TXN_TRANSITION_H
+#define TG_COORDINATOR_APPLY_TXN_TRANSITION_H
+
+#include "coordinator/state/state.h"
+
+/* Creates a transaction in PREPARE with the next id. */
+struct txn *txn_create(struct state *state, struct database *database, const char *label,
+                       const char *user);
+void txn_set_precommitted(struct state *state, struct txn *txn);
+/* Assigns a version in every table, builds the publish list and marks replicas that missed it. */
+void txn_set_committed(struct state *state, struct txn *txn, const struct request_key *key);
+/* Commits a newly created transaction as a version that empties every tablet of the table. */
+void txn_commit_truncate(struct state *state, struct txn *txn, struct table *table);
+void txn_set_visible(struct state *state, struct txn *txn);
+void txn_set_aborted(struct state *state, struct txn *txn, const struct request_key *key,
+                     const char *reason);
+
+/* Finishes a publishing transaction, and returns true, if every awaited replica has bound it. */
+bool txn_finish_if_complete(struct state *state, struct txn *txn);
+/* The same for all publishing transactions. Call it whenever a replica stops being awaited. */
+void txn_finish_all_complete(struct state *state);
+/* Stops publishing to a dropped table, which counts as published (rule 15). */
+void txn_skip_dropped_table(struct state *state, struct table *table);
+/* Extends the tablet's version chain with the transaction's rowsets. */
+void txn_chain_add(const struct txn *txn, const struct txn_publish_tablet *publish,
+                   struct tablet *tablet);
+
+#endif

@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Serializes the whole replicated state (rule 18). See "Snapshot" in docs/formats.md. */
+#ifndef TG_COORDINATOR_SNAPSHOT_SNAPSHOT_H
+#define TG_COORDINATOR_SNAPSHOT_SNAPSHOT_H
+
+#include "coordinator/state/state.h"
+
+enum { SNAPSHOT_FORMAT = 7 };
+
+/* Appends the state to out. Equal states give equal bytes. Errors are sticky in out->err. */
+void state_encode(const struct state *state, struct buf *out);
+/* Decodes into an initialized, empty state, which the caller closes even on error. Returns 0,
+ * TG_CORRUPT, TG_UNSUPPORTED (written by an incompatible version) or TG_NOMEM. */
+int state_decode(struct state *state, struct slice bytes, struct tg_errmsg *msg);
+/* XXH3 of the encoding, for comparing coordinators at the same applied index. */
+uint64_t state_hash(const struct state *state);
+
+#endif

@@ -1,0 +1,11 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The transaction section of a snapshot. */
+#ifndef TG_COORDINATOR_SNAPSHOT_SNAPSHOT_TXN_H
+#define TG_COORDINATOR_SNAPSHOT_SNAPSHOT_TXN_H
+
+#include "coordinator/state/state.h"
+
+void txn_table_encode(const struct txn_table *txns, struct buf *out);
+int txn_table_decode(struct cursor *cursor, struct state *state);
+
+#endif

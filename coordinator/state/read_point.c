@@ -1,0 +1,155 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Resolves read requests against the catalog. */
+#include "coordinator/state/read_point.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/log.h"
+#include "common/base/mutant.h"
+#include "common/base/time_text.h"
+
+enum { FUTURE_US = 500000 }; /* tolerated skew of a reader's clock */
+
+/* Prints both times as dates, so that a client that sent seconds for microseconds sees 1970. */
+static int fail_before_creation(const struct table *table, uint64_t us, struct tg_errmsg *msg)
+{
+    char asked[TIME_TEXT_SIZE];
+    char created[TIME_TEXT_SIZE];
+
+    time_text_print(us, asked);
+    time_text_print(table->created_us, created);
+    return tg_fail(msg, TG_NOT_FOUND, "table %s did not exist at %s, it was created at %s",
+                   table->name, asked, created);
+}
+
+/* Resolves one bound of a read to a version. A time before the table's creation is an error, except
+ * as the lower bound of a change range, where it means "from the beginning". */
+static int resolve(const struct state *state, const struct table *table, struct read_bound bound,
+                   bool is_lower_end, uint64_t now_us, version_t *version, struct tg_errmsg *msg)
+{
+    switch (bound.at) {
+    case READ_LATEST:
+        *version = table->visible;
+        return 0;
+    case READ_VERSION:
+        if (bound.value > table->visible)
+            return tg_fail(msg, TG_NOT_YET,
+                           "version %" PRIu64
+                           " of table %s does not exist yet; the latest is %" PRIu64,
+                           bound.value, table->name, table->visible);
+        *version = bound.value;
+        return 0;
+    case READ_TIME:
+        if (bound.value > now_us && bound.value - now_us > FUTURE_US)
+            return tg_fail(msg, TG_FUTURE,
+                           "timestamp %" PRIu64 " us is %" PRIu64 " us in the future", bound.value,
+                           bound.value - now_us);
+        if (bound.value > (MUTANT(17) ? now_us : state->stamp_us))
+            return tg_fail(msg, TG_NOT_YET,
+                           "timestamp %" PRIu64
+                           " us is not closed yet: transactions may still complete at or before it",
+                           bound.value);
+        if (bound.value < table->created_us && !is_lower_end)
+            return fail_before_creation(table, bound.value, msg);
+        *version = table_version_at(table, bound.value);
+        return 0;
+    }
+    return tg_fail(msg, TG_INVALID, "unknown kind of read bound %d", (int)bound.at);
+}
+
+static uint64_t version_time(const struct table *table, version_t version)
+{
+    return version == 0 ? table->created_us : table->versions[version - 1].time_us;
+}
+
+/* Lists replicas in order of preference: healthy ones, lagging ones that have the required version,
+ * then the rest. This is only a hint; each replica checks the required version itself. */
+static void fill_tablet(const struct tablet *tablet, version_t version,
+                        struct read_point_tablet *out)
+{
+    *out = (struct read_point_tablet){.tablet = tablet->id, .need = tablet_need(tablet, version)};
+    for (int turn = 0; turn < 3; turn++) {
+        for (unsigned i = 0; i < tablet->replica_count && i < REPLICAS_MAX; i++) {
+            const struct replica *replica = &tablet->replicas[i];
+            int rank = !replica->behind ? 0 : replica->behind_version > out->need ? 1 : 2;
+            if (rank == turn && replica->node != 0)
+                out->replicas[out->replica_count++] = replica->node;
+        }
+        if (turn < 2)
+            out->ready = out->replica_count;
+    }
+}
+
+static int fill_versions(const struct table *table, struct msg_read_point_reply *reply)
+{
+    uint64_t count = reply->version - reply->after;
+    if (count > READ_VERSIONS_MAX) {
+        count = READ_VERSIONS_MAX;
+        reply->version = reply->after + count;
+    }
+    reply->versions = calloc(count > 0 ? count : 1, sizeof *reply->versions);
+    if (reply->versions == NULL)
+        return TG_NOMEM;
+    for (uint64_t i = 0; i < count; i++) {
+        const struct version_record *record = &table->versions[reply->after + i];
+        if (MUTANT(15) && (i ^ 1) < count) { /* swaps pairs into begin order */
+            const struct version_record *other = &table->versions[reply->after + (i ^ 1)];
+            record = (other->txn < record->txn) == ((i & 1) == 0) ? other : record;
+        }
+        reply->versions[i] =
+            (struct read_point_version){.version = reply->after + i + 1,
+                                        .time_us = record->time_us,
+                                        .txn = record->txn,
+                                        .replace = record->action == VERSION_TRUNCATE};
+    }
+    reply->version_count = (uint32_t)count;
+    return 0;
+}
+
+static int fill_table(const struct table *table, struct msg_read_point_reply *reply)
+{
+    reply->table = table->id;
+    reply->time_us = version_time(table, reply->version);
+    if (schema_copy(&table->schema, &reply->schema) != 0)
+        return TG_NOMEM;
+    reply->distribution =
+        calloc(table->distribution_count > 0 ? table->distribution_count : 1, sizeof(uint32_t));
+    reply->tablets = calloc(table->bucket_count, sizeof *reply->tablets);
+    if (reply->distribution == NULL || reply->tablets == NULL)
+        return TG_NOMEM;
+    reply->distribution_count = table->distribution_count;
+    memcpy(reply->distribution, table->distribution, table->distribution_count * sizeof(uint32_t));
+    reply->tablet_count = table->bucket_count;
+    for (uint32_t i = 0; i < table->bucket_count; i++)
+        fill_tablet(table->tablets[i], reply->version, &reply->tablets[i]);
+    return 0;
+}
+
+int catalog_read_point(const struct state *state, const struct msg_read_point *message,
+                       uint64_t now_us, struct msg_read_point_reply *reply, struct tg_errmsg *msg)
+{
+    struct database *database;
+    struct table *table;
+    int err = catalog_find_db(&state->catalog, message->db, &database, msg);
+    if (err == 0)
+        err = catalog_find_table(database, message->table, &table, msg);
+    if (err == 0)
+        err = resolve(state, table, message->bound, false, now_us, &reply->version, msg);
+    if (err == 0 && message->with_changes)
+        err = resolve(state, table, message->after, true, now_us, &reply->after, msg);
+    if (err != 0)
+        return err;
+    if (message->with_changes) {
+        if (reply->after > reply->version)
+            return tg_fail(msg, TG_INVALID,
+                           "the range of changes is empty: it starts after version %" PRIu64
+                           " and ends with version %" PRIu64,
+                           reply->after, reply->version);
+        err = fill_versions(table, reply);
+    }
+    if (err == 0)
+        err = fill_table(table, reply);
+    return err == 0 ? 0 : tg_fail(msg, err, "%s", tg_err_sentence(err));
+}

@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A read point: the version that a read sees, and the replicas that can serve it. */
+#ifndef TG_COORDINATOR_STATE_READ_POINT_H
+#define TG_COORDINATOR_STATE_READ_POINT_H
+
+#include "common/proto/msg_read.h"
+#include "coordinator/state/state.h"
+
+/* Fills an initialized reply, except for its node addresses. The caller closes the reply, also on
+ * error; msg_read.h lists the errors. now_us is the later of the wall clock and the last timestamp.
+ * A time above the closed timestamp gives TG_NOT_YET: close it through the log and retry. */
+int catalog_read_point(const struct state *state, const struct msg_read_point *message,
+                       uint64_t now_us, struct msg_read_point_reply *reply, struct tg_errmsg *msg);
+
+#endif

@@ -1,0 +1,106 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The record of one transaction and its loads. */
+#ifndef TG_COORDINATOR_STATE_TXN_H
+#define TG_COORDINATOR_STATE_TXN_H
+
+#include "common/base/buf.h"
+#include "common/base/checksum.h"
+#include "common/model/txn.h"
+#include "coordinator/state/request_key.h"
+#include "coordinator/state/txn_index.h"
+
+enum load_state { LOAD_RUNNING = 1, LOAD_DONE = 2, LOAD_FAILED = 3 };
+
+/* The rows that one load wrote to one tablet. */
+struct txn_load_tablet {
+    tablet_id tablet;
+    uint64_t rows;
+    uint64_t bytes;
+    struct digest digest;
+    uint8_t sealed; /* slots that hold the rowset and were healthy or catching up */
+};
+
+struct txn_load {
+    rowset_id rowset;
+    uint32_t load_no; /* from 1 */
+    uint8_t state;    /* enum load_state */
+    table_id table;
+    struct request_key key;
+    version_t seen_version; /* table version when the load started; for conflict detection */
+    uint64_t placement_epoch;
+    uint64_t rows;
+    uint64_t bytes;
+    uint32_t tablet_count;
+    /* Sorted by tablet id; owned; freed when the transaction is finished. */
+    struct txn_load_tablet *tablets;
+};
+
+struct txn_table_ref {
+    table_id table;
+    version_t version; /* from COMMITTED on */
+    bool gone;         /* dropped after COMMITTED: counts as published (rule 15) */
+    bool truncate;     /* a version that replaces everything before it */
+};
+
+/* A tablet to publish. The list is fixed at COMMITTED, in table and bucket order. */
+struct txn_publish_tablet {
+    tablet_id tablet;
+    uint32_t table_index; /* in tables */
+    version_t prev;       /* last version that touched the tablet before this one */
+    uint8_t confirmed;    /* slots that have durably bound the version */
+    bool lost;            /* declared lost by an operator; nothing to bind */
+};
+
+struct txn {
+    txn_id id;
+    db_id db;
+    char *label;      /* owned */
+    const char *user; /* interned in the transaction table */
+    uint8_t state;    /* enum txn_state */
+    bool two_phase;
+    bool explicit_begin; /* begun by _stream_load_2pc begin */
+    bool failed;         /* a load failed, so it can only be aborted; see reason */
+    struct request_key begin_key;
+    struct request_key finish_key; /* of the client's request that committed or aborted it */
+    uint64_t state_seq;            /* seq of the command that set the state (rule 8) */
+    uint64_t timeout_ms;           /* of PREPARE, from begin */
+    uint64_t begin_elapsed_ms, precommit_elapsed_ms, commit_elapsed_ms, final_elapsed_ms;
+    uint64_t begin_us, precommit_us, commit_us,
+        visible_us; /* visible_us is the time of completion or abort */
+    char *reason;   /* of an abort, or of the failed load: owned; NULL if none */
+    uint32_t load_count;
+    struct txn_load *loads; /* in order of load_no; owned */
+    uint32_t table_count;
+    struct txn_table_ref *tables; /* in the order of their first loads; owned */
+    uint32_t publish_count;
+    struct txn_publish_tablet *publish; /* owned; freed once complete */
+    bool confirmed;                     /* VISIBLE and bound by every awaited replica */
+    struct txn *same_label;             /* older transaction with the same (database, label) */
+    struct txn *newer_label;            /* the next newer one, NULL for the newest */
+    struct txn *prev, *next;            /* the open, publishing or finished list */
+    struct txn_chunk *chunk;            /* set once finished */
+    struct index_link label_link;       /* used only by the newest transaction of a label */
+};
+
+void txn_free(struct txn *txn);
+void txn_encode(const struct txn *txn, struct buf *out);
+struct txn_load *txn_find_load(const struct txn *txn, rowset_id rowset);
+/* The load's rows in the tablet, or NULL if it wrote none. */
+const struct txn_load_tablet *txn_load_part(const struct txn_load *load, tablet_id tablet);
+/* True if the transaction is COMMITTED and each of its rowsets in the tablet has a sealed copy. */
+bool txn_can_be_bound(const struct txn *txn, tablet_id tablet);
+/* The table version that the transaction created; 0 before COMMITTED or for another table. */
+version_t txn_table_version(const struct txn *txn, table_id table);
+
+enum {
+    TXN_FIELDS = 28,
+    LOAD_FIELDS = 11,
+    LOAD_TABLET_FIELDS = 5,
+    REF_FIELDS = 4,
+    PUBLISH_FIELDS = 5,
+    FENCE_FIELDS = 3,
+    TABLE_PARTS = 4,
+    REASON_MAX = 512
+};
+
+#endif
