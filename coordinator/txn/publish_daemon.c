@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Drives COMMITTED transactions to VISIBLE.
  *
- * What is known for sure is in the state: per publish tablet the replicas that the log has seen
- * confirmed. On top of it this daemon keeps what answers told since (struct progress). One
- * MSG_PUBLISH is in the air per participant; while it is, later commits gather, and the next
- * message takes them all. A participant binds a tablet's versions in order, so each message is
- * sorted by version; binding may run ahead of visibility. */
+ * The replicated state records which replicas have confirmed each tablet. The daemon adds what
+ * responses have shown since (struct progress). Each participant has one MSG_PUBLISH in flight;
+ * commits that arrive meanwhile are batched into the next. Participants bind a tablet's versions in
+ * order, so messages are sorted by version. Binding may run ahead of visibility. */
 #include "coordinator/txn/publish_daemon.h"
 
 #include <stdlib.h>
@@ -18,43 +17,43 @@
 #include "common/base/mutant.h"
 #include "coordinator/txn/publish_message.h"
 
-enum { VISIBLE_TXN_BYTES = 32 /* of a transaction in VISIBLE, beside a byte for each tablet */ };
+enum { VISIBLE_TXN_BYTES = 32 /* encoded size per transaction, plus one byte per tablet */ };
 _Static_assert(TABLES_PER_TXN_MAX *BUCKETS_MAX + VISIBLE_TXN_BYTES <= PUBLISH_VISIBLE_BYTES_MAX,
-               "any transaction fits into a command of its own");
+               "any single transaction must fit in one command");
 
-/* What answers told about one transaction. */
+/* Publish responses received for one transaction. */
 struct progress {
     txn_id txn;
     uint32_t tablet_count;
-    uint8_t *bound;         /* per publish tablet: replica slots that answered BOUND, … */
-    uint8_t *lacks;         /* … and those that have not got what is to be bound */
-    uint64_t moves;         /* of the catalog, when bound was begun */
-    bool proposed;          /* a VISIBLE or CONFIRM command with it is under way */
-    uint64_t confirm_by_ms; /* visible and complete: when CONFIRM goes out at the latest; 0: not */
+    uint8_t *bound;         /* per publish tablet: slots that have bound it */
+    uint8_t *missing;       /* per publish tablet: slots with a missing or corrupt rowset */
+    uint64_t moves;         /* catalog.moves for which the slot masks are valid */
+    bool proposed;          /* a TXN_VISIBLE or TXN_CONFIRM for it is in flight */
+    uint64_t confirm_by_ms; /* deadline for proposing TXN_CONFIRM; 0 if not ready */
     UT_hash_handle hh;
 };
 
-/* One participant's line. */
-struct line {
+/* Publishing state of one participant. */
+struct peer {
     node_id node;
-    uint64_t epoch;            /* of the registration that answered last */
-    struct publish_call *call; /* in the air, or NULL */
-    uint64_t not_before_ms;    /* after a failure */
+    uint64_t epoch;            /* of the registration that last responded */
+    struct publish_call *call; /* in flight, or NULL */
+    uint64_t not_before_ms;    /* backoff after a failure */
     uint64_t retry_ms;
 };
 
 struct publish_call {
-    struct publish_daemon *daemon; /* NULL once nobody waits for the answer */
+    struct publish_daemon *daemon; /* NULL after a reset: discard the response */
     node_id node;
     struct msg_publish message;
 };
 
 struct proposal {
     struct consensus_request request;
-    struct publish_daemon *daemon; /* NULL once nobody waits */
+    struct publish_daemon *daemon; /* NULL after a reset */
     struct proposal *next;
     struct command command;
-    size_t visible_bytes; /* of the transactions in command.visible, at most */
+    size_t visible_bytes; /* upper bound on the encoded size of command.visible */
 };
 
 struct publish_daemon {
@@ -63,8 +62,8 @@ struct publish_daemon {
     struct clock *clock;
     struct publish_daemon_options options;
     struct progress *progress;
-    struct line lines[NODES_MAX];
-    uint32_t line_count;
+    struct peer peers[NODES_MAX];
+    uint32_t peer_count;
     struct proposal *proposals;
     bool running;
 };
@@ -85,11 +84,11 @@ int publish_daemon_open(struct consensus *consensus, struct participants *partic
     return 0;
 }
 
-static void forget(struct publish_daemon *d, struct progress *p)
+static void free_progress(struct publish_daemon *d, struct progress *p)
 {
     HASH_DEL(d->progress, p);
     free(p->bound);
-    free(p->lacks);
+    free(p->missing);
     free(p);
 }
 
@@ -98,11 +97,11 @@ void publish_daemon_reset(struct publish_daemon *d)
     struct progress *p, *next;
 
     HASH_ITER(hh, d->progress, p, next)
-    forget(d, p);
-    for (uint32_t i = 0; i < d->line_count; i++)
-        if (d->lines[i].call != NULL)
-            d->lines[i].call->daemon = NULL;
-    d->line_count = 0;
+    free_progress(d, p);
+    for (uint32_t i = 0; i < d->peer_count; i++)
+        if (d->peers[i].call != NULL)
+            d->peers[i].call->daemon = NULL;
+    d->peer_count = 0;
     for (struct proposal *q = d->proposals; q != NULL; q = q->next)
         q->daemon = NULL;
     d->proposals = NULL;
@@ -125,11 +124,11 @@ static struct progress *progress_of(struct publish_daemon *d, const struct txn *
     if (p != NULL && p->moves == moves)
         return p;
     if (p != NULL) {
-        /* Another may hold a slot by now: what the log knows is right, the rest is asked again. */
+        /* Slots may have been reassigned. Fall back to the replicated state and publish again. */
         p->moves = moves;
         for (uint32_t i = 0; i < txn->publish_count; i++)
             p->bound[i] = txn->publish[i].confirmed;
-        memset(p->lacks, 0, txn->publish_count);
+        memset(p->missing, 0, txn->publish_count);
         return p;
     }
     p = calloc(1, sizeof *p);
@@ -138,39 +137,38 @@ static struct progress *progress_of(struct publish_daemon *d, const struct txn *
     p->moves = moves;
     p->tablet_count = txn->publish_count;
     p->bound = calloc(txn->publish_count + 1, 1);
-    p->lacks = calloc(txn->publish_count + 1, 1);
-    TG_CHECK_MEMORY(p->bound != NULL && p->lacks != NULL);
+    p->missing = calloc(txn->publish_count + 1, 1);
+    TG_CHECK_MEMORY(p->bound != NULL && p->missing != NULL);
     for (uint32_t i = 0; i < txn->publish_count; i++)
         p->bound[i] = txn->publish[i].confirmed;
     HASH_ADD(hh, d->progress, txn, sizeof p->txn, p);
     return p;
 }
 
-static struct line *line_of(struct publish_daemon *d, node_id node)
+static struct peer *peer_of(struct publish_daemon *d, node_id node)
 {
-    for (uint32_t i = 0; i < d->line_count; i++)
-        if (d->lines[i].node == node)
-            return &d->lines[i];
-    struct line *line = d->line_count < NODES_MAX ? &d->lines[d->line_count++] : NULL;
-    for (uint32_t i = 0; i < NODES_MAX && line == NULL; i++) /* one of a node that was dropped */
-        if (d->lines[i].call == NULL &&
-            members_find(&consensus_state(d->consensus)->members, d->lines[i].node) == NULL)
-            line = &d->lines[i];
-    if (line == NULL)
+    for (uint32_t i = 0; i < d->peer_count; i++)
+        if (d->peers[i].node == node)
+            return &d->peers[i];
+    struct peer *peer = d->peer_count < NODES_MAX ? &d->peers[d->peer_count++] : NULL;
+    for (uint32_t i = 0; i < NODES_MAX && peer == NULL; i++) /* reuse a dropped node's entry */
+        if (d->peers[i].call == NULL &&
+            members_find(&consensus_state(d->consensus)->members, d->peers[i].node) == NULL)
+            peer = &d->peers[i];
+    if (peer == NULL)
         return NULL;
-    *line = (struct line){.node = node, .retry_ms = PUBLISH_RETRY_MS_MIN};
-    return line;
+    *peer = (struct peer){.node = node, .retry_ms = PUBLISH_RETRY_MS_MIN};
+    return peer;
 }
 
-/* ---- answers ---- */
+/* ---- Responses ---- */
 
-/* A replica that says BEHIND although it has confirmed everything earlier, or lacks a rowset that
- * it once sealed, was wiped or damaged: that it is behind becomes part of the state, so that it
- * counts for no quorum. */
-static void declare_behind(struct publish_daemon *d, tablet_id tablet, node_id node, txn_id txn);
+/* A replica that lacks a rowset it sealed, or a predecessor it confirmed, has lost data. It is
+ * marked as lagging in the replicated state, so that it counts for no quorum. */
+static void propose_lagging(struct publish_daemon *d, tablet_id tablet, node_id node, txn_id txn);
 
-static bool earlier_is_open(const struct publish_daemon *d, const struct publish_bind *bind,
-                            unsigned slot)
+static bool predecessor_is_pending(const struct publish_daemon *d, const struct publish_bind *bind,
+                                   unsigned slot)
 {
     const struct state *state = consensus_state(d->consensus);
 
@@ -191,8 +189,8 @@ static bool earlier_is_open(const struct publish_daemon *d, const struct publish
     return false;
 }
 
-static void take_status(struct publish_daemon *d, node_id node, const struct publish_bind *bind,
-                        enum publish_status status)
+static void record_status(struct publish_daemon *d, node_id node, const struct publish_bind *bind,
+                          enum publish_status status)
 {
     const struct state *state = consensus_state(d->consensus);
     const struct txn *txn = txn_table_find(&state->txns, bind->txn);
@@ -205,20 +203,21 @@ static void take_status(struct publish_daemon *d, node_id node, const struct pub
         if (txn->publish[i].tablet != bind->tablet)
             continue;
         if (status == PUBLISH_MISSING || status == PUBLISH_DIGEST)
-            progress_of(d, txn)->lacks[i] |= (uint8_t)(1u << slot);
+            progress_of(d, txn)->missing[i] |= (uint8_t)(1u << slot);
         if (status == PUBLISH_BOUND || MUTANT(11)) {
             progress_of(d, txn)->bound[i] |= (uint8_t)(1u << slot);
         } else if (status == PUBLISH_MISSING || status == PUBLISH_DIGEST ||
-                   (status == PUBLISH_BEHIND && !earlier_is_open(d, bind, (unsigned)slot))) {
+                   (status == PUBLISH_BEHIND && !predecessor_is_pending(d, bind, (unsigned)slot))) {
             if (!tablet->replicas[slot].behind)
-                declare_behind(d, bind->tablet, node, bind->txn);
+                propose_lagging(d, bind->tablet, node, bind->txn);
         }
         return;
     }
 }
 
-/* The node has registered anew, and may have another directory: what it lacked is not known. */
-static void forget_lacks(struct publish_daemon *d, node_id node)
+/* The node registered again, possibly with another directory, so earlier failures no longer
+ * apply. */
+static void clear_missing(struct publish_daemon *d, node_id node)
 {
     const struct state *state = consensus_state(d->consensus);
 
@@ -230,7 +229,7 @@ static void forget_lacks(struct publish_daemon *d, node_id node)
             int slot = tablet != NULL ? tablet_slot(tablet, node) : -1;
 
             if (slot >= 0)
-                p->lacks[i] &= (uint8_t) ~(1u << slot);
+                p->missing[i] &= (uint8_t) ~(1u << slot);
         }
     }
 }
@@ -241,46 +240,46 @@ bool publish_daemon_lacks(const struct publish_daemon *d, const struct txn *txn,
     const struct state *state = consensus_state(d->consensus);
     const struct member *member = members_find(&state->members, node);
     int slot = tablet_slot(tablet, node);
-    bool answered = false;
+    bool responded = false;
     struct progress *p;
 
-    for (uint32_t i = 0; member != NULL && i < d->line_count; i++)
-        answered = answered || (d->lines[i].node == node && d->lines[i].epoch == member->epoch);
+    for (uint32_t i = 0; member != NULL && i < d->peer_count; i++)
+        responded = responded || (d->peers[i].node == node && d->peers[i].epoch == member->epoch);
     HASH_FIND(hh, d->progress, &txn->id, sizeof txn->id, p);
-    if (!answered || slot < 0 || p == NULL || p->moves != state->catalog.moves)
+    if (!responded || slot < 0 || p == NULL || p->moves != state->catalog.moves)
         return false;
     for (uint32_t i = 0; i < txn->publish_count; i++)
         if (txn->publish[i].tablet == tablet->id)
-            return (p->lacks[i] >> slot & 1) != 0;
+            return (p->missing[i] >> slot & 1) != 0;
     return false;
 }
 
-static void on_answer(void *data, int err, const struct msg_publish_reply *reply)
+static void on_response(void *data, int err, const struct msg_publish_reply *reply)
 {
     struct publish_call *call = data;
     struct publish_daemon *d = call->daemon;
 
     if (d != NULL) {
-        struct line *line = line_of(d, call->node);
+        struct peer *peer = peer_of(d, call->node);
         uint64_t now = clock_monotonic_ms(d->clock);
-        bool good = err == 0 && reply->count == call->message.bind_count;
+        bool ok = err == 0 && reply->count == call->message.bind_count;
 
-        line->call = NULL;
-        if (good) {
-            if (line->epoch != call->message.epoch)
-                forget_lacks(d, call->node);
-            line->epoch = call->message.epoch;
-            line->retry_ms = PUBLISH_RETRY_MS_MIN;
+        peer->call = NULL;
+        if (ok) {
+            if (peer->epoch != call->message.epoch)
+                clear_missing(d, call->node);
+            peer->epoch = call->message.epoch;
+            peer->retry_ms = PUBLISH_RETRY_MS_MIN;
             for (uint32_t i = 0; i < reply->count; i++) {
-                take_status(d, call->node, &call->message.binds[i], reply->status[i]);
-                good = good && reply->status[i] == PUBLISH_BOUND;
+                record_status(d, call->node, &call->message.binds[i], reply->status[i]);
+                ok = ok && reply->status[i] == PUBLISH_BOUND;
             }
         } else {
-            log_debug("publish", "no_answer node=%u err=%s", call->node, tg_err_name(err));
+            log_debug("publish", "request_failed node=%u error=%s", call->node, tg_err_name(err));
         }
-        if (!good) {
-            line->not_before_ms = now + line->retry_ms;
-            line->retry_ms = line->retry_ms * 2 < PUBLISH_RETRY_MS_MAX ? line->retry_ms * 2
+        if (!ok) {
+            peer->not_before_ms = now + peer->retry_ms;
+            peer->retry_ms = peer->retry_ms * 2 < PUBLISH_RETRY_MS_MAX ? peer->retry_ms * 2
                                                                        : PUBLISH_RETRY_MS_MAX;
         }
     }
@@ -290,7 +289,7 @@ static void on_answer(void *data, int err, const struct msg_publish_reply *reply
         publish_daemon_run(d);
 }
 
-/* ---- proposals ---- */
+/* ---- Proposals ---- */
 
 static void on_proposed(struct consensus_request *request, int err,
                         const struct apply_result *result)
@@ -313,7 +312,7 @@ static void on_proposed(struct consensus_request *request, int err,
                     p->proposed = false;
             }
         if (err == 0 && result->err != 0)
-            log_warn("publish", "proposal_refused err=%s reason=%s", tg_err_name(result->err),
+            log_warn("publish", "proposal_refused error=%s reason=%s", tg_err_name(result->err),
                      log_quote(result->msg.text));
     }
     command_close(&q->command);
@@ -339,26 +338,26 @@ static struct proposal *new_proposal(enum command_type type)
     return q;
 }
 
-static void declare_behind(struct publish_daemon *d, tablet_id tablet, node_id node, txn_id txn)
+static void propose_lagging(struct publish_daemon *d, tablet_id tablet, node_id node, txn_id txn)
 {
     for (struct proposal *q = d->proposals; q != NULL; q = q->next)
         if (q->command.type == COMMAND_REPLICA_BEHIND && q->command.behind.tablet == tablet &&
             q->command.behind.node == node)
             return;
-    log_warn("publish", "replica_behind tablet=%lu node=%u txn=%lu", tablet, node, txn);
+    log_warn("publish", "replica_lagging tablet=%lu node=%u txn=%lu", tablet, node, txn);
     struct proposal *q = new_proposal(COMMAND_REPLICA_BEHIND);
     q->command.behind = (struct command_behind){.tablet = tablet, .node = node, .txn = txn};
     propose(d, q);
 }
 
-/* A command has to fit into a batch, or it is refused for ever: 1024 transactions of tables with 1024
- * tablets do not. One transaction always fits. */
+/* A command that exceeds a batch could never be proposed, so its size is tracked. A single
+ * transaction always fits. */
 static size_t visible_bytes(const struct progress *p)
 {
     return p->tablet_count + (size_t)VISIBLE_TXN_BYTES;
 }
 
-static bool has_room(const struct proposal *q, const struct progress *p)
+static bool fits(const struct proposal *q, const struct progress *p)
 {
     return q == NULL || (q->command.visible.count < PUBLISH_VISIBLE_MAX &&
                          q->visible_bytes + visible_bytes(p) <= PUBLISH_VISIBLE_BYTES_MAX);
@@ -384,18 +383,19 @@ static void add_txn(struct proposal **q, enum command_type type, struct progress
     p->proposed = true;
 }
 
-/* How far each table will be visible once what is under way has been applied. */
-struct reach {
+/* A table's visible version once the proposals in flight are applied. */
+struct frontier {
     table_id table;
     version_t visible;
     UT_hash_handle hh;
 };
 
-static struct reach *reach_of(struct reach **reaches, const struct state *state, table_id id)
+static struct frontier *frontier_of(struct frontier **frontiers, const struct state *state,
+                                    table_id id)
 {
-    struct reach *r;
+    struct frontier *r;
 
-    HASH_FIND(hh, *reaches, &id, sizeof id, r);
+    HASH_FIND(hh, *frontiers, &id, sizeof id, r);
     if (r == NULL) {
         const struct table *table = catalog_table_by_id(&state->catalog, id);
 
@@ -403,22 +403,23 @@ static struct reach *reach_of(struct reach **reaches, const struct state *state,
         TG_CHECK_MEMORY(r != NULL);
         r->table = id;
         r->visible = table != NULL ? table->visible : 0;
-        HASH_ADD(hh, *reaches, table, sizeof r->table, r);
+        HASH_ADD(hh, *frontiers, table, sizeof r->table, r);
     }
     return r;
 }
 
-static bool is_next(struct reach **reaches, const struct state *state, const struct txn *txn)
+static bool is_next(struct frontier **frontiers, const struct state *state, const struct txn *txn)
 {
     for (uint32_t i = 0; i < txn->table_count; i++)
         if (!txn->tables[i].gone &&
-            reach_of(reaches, state, txn->tables[i].table)->visible + 1 != txn->tables[i].version)
+            frontier_of(frontiers, state, txn->tables[i].table)->visible + 1 !=
+                txn->tables[i].version)
             return false;
     return true;
 }
 
-/* Enough replicas of every tablet, not counting those that are behind (rule 3). Not the whole of
- * txn_may_become_visible: what is next in order is judged here by what is under way. */
+/* The quorum part of txn_may_become_visible (rule 3). Version order is checked separately, because
+ * it must allow for proposals in flight. */
 static bool has_quorum(const struct state *state, const struct txn *txn, const uint8_t *bound,
                        bool one_is_enough)
 {
@@ -434,8 +435,8 @@ static bool has_quorum(const struct state *state, const struct txn *txn, const u
     return true;
 }
 
-/* Whether a visible transaction's last straggler has answered, so that it can be confirmed. Nobody
- * waits for that: *urgent is set once one of them has waited long enough. */
+/* True if every awaited replica has bound a visible transaction. No client waits for the
+ * confirmation, so *urgent is only set after PUBLISH_CONFIRM_MS. */
 static bool can_confirm(const struct state *state, const struct txn *txn, struct progress *p,
                         uint64_t now_ms, bool *urgent)
 {
@@ -447,7 +448,6 @@ static bool can_confirm(const struct state *state, const struct txn *txn, struct
     return true;
 }
 
-/* Proposes CONFIRM for all that can be. */
 static void propose_confirm(struct publish_daemon *d)
 {
     const struct state *state = consensus_state(d->consensus);
@@ -458,7 +458,7 @@ static void propose_confirm(struct publish_daemon *d)
     for (const struct txn *txn = state->txns.publishing.first; txn != NULL; txn = txn->next) {
         struct progress *p = progress_of(d, txn);
 
-        if (!has_room(confirm, p))
+        if (!fits(confirm, p))
             break;
         if (txn->state == TXN_VISIBLE && can_confirm(state, txn, p, now, &urgent))
             add_txn(&confirm, COMMAND_TXN_CONFIRM, p, false);
@@ -467,9 +467,9 @@ static void propose_confirm(struct publish_daemon *d)
         propose(d, confirm);
 }
 
-/* Proposes VISIBLE for every transaction that has its quorum and whose versions are next in all its
- * tables. The publishing list is in order of commit, so one pass finds them all. CONFIRM rides in
- * the entry of the next VISIBLE, or goes alone after a short while. */
+/* Proposes TXN_VISIBLE for every transaction that has a quorum and is next in all its tables. The
+ * list is in commit order, so one pass finds them all. TXN_CONFIRM shares the log entry of the next
+ * TXN_VISIBLE, or is proposed alone after a short delay. */
 static void propose_progress(struct publish_daemon *d)
 {
     const struct state *state = consensus_state(d->consensus);
@@ -477,8 +477,8 @@ static void propose_progress(struct publish_daemon *d)
     uint64_t now = clock_monotonic_ms(d->clock);
     bool urgent = false;
     struct proposal *visible = NULL;
-    struct reach *reaches = NULL;
-    struct reach *r, *next;
+    struct frontier *frontiers = NULL;
+    struct frontier *r, *next;
 
     for (const struct txn *txn = state->txns.publishing.first; txn != NULL; txn = txn->next) {
         struct progress *p = progress_of(d, txn);
@@ -488,20 +488,20 @@ static void propose_progress(struct publish_daemon *d)
             (void)can_confirm(state, txn, p, now, &urgent);
             continue;
         }
-        if (!is_next(&reaches, state, txn))
+        if (!is_next(&frontiers, state, txn))
             continue;
         if (!p->proposed) {
-            if (!has_room(visible, p) || !has_quorum(state, txn, p->bound, one))
+            if (!fits(visible, p) || !has_quorum(state, txn, p->bound, one))
                 continue;
             add_txn(&visible, COMMAND_TXN_VISIBLE, p, one);
         }
         for (uint32_t i = 0; i < txn->table_count; i++)
             if (!txn->tables[i].gone)
-                reach_of(&reaches, state, txn->tables[i].table)->visible++;
+                frontier_of(&frontiers, state, txn->tables[i].table)->visible++;
     }
-    HASH_ITER(hh, reaches, r, next)
+    HASH_ITER(hh, frontiers, r, next)
     {
-        HASH_DEL(reaches, r);
+        HASH_DEL(frontiers, r);
         free(r);
     }
     if (visible != NULL) {
@@ -512,28 +512,28 @@ static void propose_progress(struct publish_daemon *d)
         propose_confirm(d);
 }
 
-/* ---- sending ---- */
+/* ---- Sending ---- */
 
-static void send_lines(struct publish_daemon *d)
+static void send_requests(struct publish_daemon *d)
 {
     const struct state *state = consensus_state(d->consensus);
     uint64_t now = clock_monotonic_ms(d->clock);
 
     for (uint32_t i = 0; i < state->members.count; i++) {
         const struct member *member = &state->members.list[i];
-        struct line *line = line_of(d, member->node);
+        struct peer *peer = peer_of(d, member->node);
         struct publish_call *call;
 
-        if (line == NULL || line->call != NULL || now < line->not_before_ms)
+        if (peer == NULL || peer->call != NULL || now < peer->not_before_ms)
             continue;
         call = calloc(1, sizeof *call);
         TG_CHECK_MEMORY(call != NULL);
         call->message.node = member->node;
         call->message.epoch = member->epoch;
-        uint32_t room = PUBLISH_ROWSETS_MAX;
+        uint32_t capacity = PUBLISH_ROWSETS_MAX;
         for (const struct txn *txn = state->txns.publishing.first;
              txn != NULL &&
-             publish_message_add(state, txn, progress_of(d, txn)->bound, &room, &call->message);
+             publish_message_add(state, txn, progress_of(d, txn)->bound, &capacity, &call->message);
              txn = txn->next)
             ;
         if (call->message.bind_count == 0) {
@@ -544,14 +544,13 @@ static void send_lines(struct publish_daemon *d)
         publish_message_sort(&call->message);
         call->daemon = d;
         call->node = member->node;
-        line->call = call;
+        peer->call = call;
         d->participants->ops->publish(d->participants, member->node, member->rpc, &call->message,
-                                      d->options.rpc_timeout_ms, on_answer, call);
+                                      d->options.rpc_timeout_ms, on_response, call);
     }
 }
 
-/* Progress of transactions that are over. */
-static void forget_finished(struct publish_daemon *d)
+static void free_finished(struct publish_daemon *d)
 {
     const struct state *state = consensus_state(d->consensus);
     struct progress *p, *next;
@@ -563,7 +562,7 @@ static void forget_finished(struct publish_daemon *d)
         const struct txn *txn = txn_table_find(&state->txns, p->txn);
 
         if (txn == NULL || txn->confirmed)
-            forget(d, p);
+            free_progress(d, p);
     }
 }
 
@@ -573,7 +572,7 @@ void publish_daemon_run(struct publish_daemon *d)
         return;
     d->running = true;
     propose_progress(d);
-    send_lines(d);
-    forget_finished(d);
+    send_requests(d);
+    free_finished(d);
     d->running = false;
 }

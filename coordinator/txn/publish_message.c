@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What of a transaction a participant still has to bind, and when its replicas suffice. */
+/* Builds MSG_PUBLISH requests. */
 #include "coordinator/txn/publish_message.h"
 
 #include <stdlib.h>
 
 #include "common/base/check.h"
 
-/* The tablet of a publish entry, NULL if its table was dropped since, or no copy is left. */
+/* Returns NULL if the table was dropped or the rows were declared lost. */
 static const struct tablet *live_tablet(const struct state *state, const struct txn *txn,
                                         const struct txn_publish_tablet *publish)
 {
@@ -45,8 +45,8 @@ static void add_bind(struct msg_publish *message, const struct txn *txn,
     const struct txn_table_ref *table = &txn->tables[publish->table_index];
 
     if ((message->bind_count & (message->bind_count - 1)) == 0) { /* grow at powers of two */
-        size_t room = message->bind_count == 0 ? 1 : message->bind_count * 2u;
-        struct publish_bind *binds = realloc(message->binds, room * sizeof *binds);
+        size_t capacity = message->bind_count == 0 ? 1 : message->bind_count * 2u;
+        struct publish_bind *binds = realloc(message->binds, capacity * sizeof *binds);
 
         TG_CHECK_MEMORY(binds != NULL);
         message->binds = binds;
@@ -64,7 +64,7 @@ static void add_bind(struct msg_publish *message, const struct txn *txn,
 }
 
 bool publish_message_add(const struct state *state, const struct txn *txn, const uint8_t *bound,
-                         uint32_t *room, struct msg_publish *message)
+                         uint32_t *capacity, struct msg_publish *message)
 {
     for (uint32_t i = 0; i < txn->publish_count; i++) {
         const struct tablet *tablet = live_tablet(state, txn, &txn->publish[i]);
@@ -73,10 +73,10 @@ bool publish_message_add(const struct state *state, const struct txn *txn, const
         if (slot < 0 || ((tablet_published_to(tablet) & ~bound[i]) >> slot & 1) == 0)
             continue;
         uint32_t rowsets = count_rowsets(txn, tablet->id);
-        if (message->bind_count == PUBLISH_BINDS_MAX || rowsets > *room)
+        if (message->bind_count == PUBLISH_BINDS_MAX || rowsets > *capacity)
             return false;
         add_bind(message, txn, &txn->publish[i], rowsets);
-        *room -= rowsets;
+        *capacity -= rowsets;
     }
     return true;
 }

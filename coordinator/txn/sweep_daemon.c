@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Runs the sweeper. */
+/* Proposes the aborts and evictions that txn_sweeper selects. */
 #include "coordinator/txn/sweep_daemon.h"
 
 #include <inttypes.h>
@@ -8,10 +8,10 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 
-/* One sweep on its way; outlives the daemon if that is closed meanwhile. */
+/* The proposals of one sweep. May outlive the daemon. */
 struct round {
-    struct sweep_daemon *daemon; /* NULL once nobody waits */
-    uint32_t under_way;
+    struct sweep_daemon *daemon; /* NULL once the daemon is closed */
+    uint32_t in_flight;
     struct consensus_request *requests;
 };
 
@@ -47,13 +47,14 @@ void sweep_daemon_close(struct sweep_daemon *daemon)
     free(daemon);
 }
 
-static void swept(struct consensus_request *request, int err, const struct apply_result *result)
+static void on_applied(struct consensus_request *request, int err,
+                       const struct apply_result *result)
 {
     struct round *round = request->data;
 
     if (err == 0 && result->err == 0 && result->txn != 0)
         log_info("sweeper", "aborted txn=%" PRIu64, result->txn);
-    if (--round->under_way > 0)
+    if (--round->in_flight > 0)
         return;
     if (round->daemon != NULL)
         round->daemon->round = NULL;
@@ -63,9 +64,9 @@ static void swept(struct consensus_request *request, int err, const struct apply
 
 static void propose(struct sweep_daemon *d, const struct command *command)
 {
-    struct consensus_request *request = &d->round->requests[d->round->under_way++];
+    struct consensus_request *request = &d->round->requests[d->round->in_flight++];
 
-    request->done = swept;
+    request->done = on_applied;
     request->data = d->round;
     consensus_propose(d->consensus, command, request);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Runs the sweeper: looks every SWEEP_MS, proposes what it plans, and looks again only once all of
- * that has ended. Does nothing on a follower. */
+/* Aborts timed-out transactions and evicts expired ones, one round of proposals at a time. Runs on
+ * the loop thread and does nothing on a follower. */
 #ifndef TG_COORDINATOR_TXN_SWEEP_DAEMON_H
 #define TG_COORDINATOR_TXN_SWEEP_DAEMON_H
 
@@ -10,12 +10,12 @@
 
 struct sweep_daemon;
 
-/* All pointers must outlive the daemon; options are copied. TG_NOMEM. */
+/* Copies the options; the other arguments must outlive the daemon. Returns 0 or TG_NOMEM. */
 int sweep_daemon_open(struct consensus *consensus, const struct health *health, struct clock *clock,
                       const struct txn_sweeper_options *options, struct sweep_daemon **daemon);
-/* Proposals under way keep their memory until they end. */
+/* Proposals in flight free themselves on completion. */
 void sweep_daemon_close(struct sweep_daemon *daemon);
-/* On a timer of SWEEP_MS. */
+/* Call every SWEEP_MS. */
 void sweep_daemon_run(struct sweep_daemon *daemon);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a client asked of _stream_load_2pc, and the words it is answered with. */
+/* Validates _stream_load_2pc requests and formats their responses. */
 #include "coordinator/txn/txn_2pc.h"
 
 #include <ctype.h>
@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Nobody asks the same again for longer than this. */
-enum { TXN_2PC_REPEATED_MS = 600000 };
+/* Upper bound on how long a request is retried. */
+enum { TXN_2PC_RETRY_WINDOW_MS = 600000 };
 
 static const char *const operation_names[] = {"begin", "precommit", "commit", "abort"};
 
@@ -58,8 +58,8 @@ static bool find_id(const struct msg_txn_2pc *message, struct txn_2pc_target *ta
     return true;
 }
 
-/* An abort may be asked for again when the first one was applied and its answer was lost. By then
- * somebody may have begun anew with the label: that one is not meant. */
+/* Finds the transaction that this same request already aborted. A retry after a lost response must
+ * not abort a newer transaction that has reused the label. */
 static const struct txn *aborted_by(const struct state *state, const struct txn *txn,
                                     const struct msg_txn_2pc *message)
 {
@@ -70,14 +70,14 @@ static const struct txn *aborted_by(const struct state *state, const struct txn 
             continue;
         if (request_key_equal(&txn->finish_key, &key))
             return txn;
-        if (state->elapsed_ms - txn->final_elapsed_ms > TXN_2PC_REPEATED_MS)
+        if (state->elapsed_ms - txn->final_elapsed_ms > TXN_2PC_RETRY_WINDOW_MS)
             break;
     }
     return NULL;
 }
 
-/* By label: commit wants PRECOMMITTED (or an explicitly begun PREPARE), abort PREPARE or
- * PRECOMMITTED. A commit of what is committed already goes to the log all the same, which tells the
+/* By label, commit needs PRECOMMITTED or an explicit PREPARE, and abort needs PREPARE or
+ * PRECOMMITTED. A commit of a committed transaction is still proposed, so that apply reports the
  * outcome with its id. */
 static bool find_label(const struct state *state, const struct msg_txn_2pc *message,
                        struct txn_2pc_target *target, struct msg_txn_2pc_reply *reply)
@@ -136,18 +136,19 @@ bool txn_2pc_resolve(const struct state *state, const struct msg_txn_2pc *messag
 }
 
 void txn_2pc_answer(const struct msg_txn_2pc *message, const struct txn_2pc_target *target, int err,
-                    const char *sentence, txn_id txn, struct msg_txn_2pc_reply *reply)
+                    const char *error_message, txn_id txn, struct msg_txn_2pc_reply *reply)
 {
     const char *operation = operation_names[target->operation];
 
     memset(reply, 0, sizeof *reply);
     reply->txn = txn;
     if (err == TG_LABEL_EXISTS) {
-        refuse(reply, "Label Already Exists", "[LABEL_ALREADY_EXISTS]" ANALYSIS "%s", sentence);
+        refuse(reply, "Label Already Exists", "[LABEL_ALREADY_EXISTS]" ANALYSIS "%s",
+               error_message);
         return;
     }
     if (err != 0) {
-        refuse(reply, "ANALYSIS_ERROR", ANALYSIS "%s", sentence);
+        refuse(reply, "ANALYSIS_ERROR", ANALYSIS "%s", error_message);
         return;
     }
     snprintf(reply->status, sizeof reply->status, "Success");

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a client asked of _stream_load_2pc, checked, and the words it is answered with, which
- * clients match by regular expressions. Pure. */
+/* Validates _stream_load_2pc requests and formats their responses. Pure functions. The texts are
+ * Doris's, and connectors match them with regular expressions. */
 #ifndef TG_COORDINATOR_TXN_TXN_2PC_H
 #define TG_COORDINATOR_TXN_TXN_2PC_H
 
@@ -15,15 +15,15 @@ struct txn_2pc_target {
     enum txn_2pc_operation operation;
     db_id db;
     bool by_id;
-    txn_id txn; /* 0 for begin, or when the label names none */
+    txn_id txn; /* 0 for begin, or if the label is unknown */
 };
 
-/* Finds the operation and the transaction. True if a command can be proposed; else reply holds the
- * refusal. */
+/* Resolves the operation and its transaction. Returns true if a command can be proposed; otherwise
+ * reply holds the error. */
 bool txn_2pc_resolve(const struct state *state, const struct msg_txn_2pc *message,
                      struct txn_2pc_target *target, struct msg_txn_2pc_reply *reply);
-/* The answer to a command that was applied with err and sentence (0 and "" for success). */
+/* Formats the response to an applied command. err and error_message are 0 and "" on success. */
 void txn_2pc_answer(const struct msg_txn_2pc *message, const struct txn_2pc_target *target, int err,
-                    const char *sentence, txn_id txn, struct msg_txn_2pc_reply *reply);
+                    const char *error_message, txn_id txn, struct msg_txn_2pc_reply *reply);
 
 #endif

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Transactions on the leader.
+/* Handles transaction requests on the leader.
  *
- * Every call becomes one command (a two-phase request that names no transaction becomes a barrier,
- * so that even "not found" is the log's word). When it was applied, the call is answered, or, for
- * commits that want it, joins the list of those that wait until their transaction is VISIBLE. */
+ * Each request becomes one command. A two-phase request that matches no transaction waits for a
+ * barrier instead, so that "not found" is linearizable too. The response is sent when the command
+ * is applied, or, for a commit, when the transaction is VISIBLE or the wait times out. */
 #include "coordinator/txn/txn_manager.h"
 
 #include <stdio.h>
@@ -17,17 +17,17 @@
 
 struct txn_call {
     struct consensus_request request;
-    struct txn_manager *manager; /* NULL once nobody may be told any more */
+    struct txn_manager *manager; /* NULL once the manager is closed */
     struct txn_call *prev, *next;
     txn_manager_done *done;
     void *data;
     struct command command;
     struct msg_txn_2pc message; /* of a two-phase call */
     struct txn_2pc_target target;
-    txn_id txn; /* waits for this one, … */
+    txn_id txn; /* the transaction to report or wait for */
     table_id table;
-    uint64_t until_ms; /* … until then */
-    bool waits;
+    uint64_t until_ms; /* deadline of the wait for VISIBLE */
+    bool waiting;
 };
 
 struct txn_manager {
@@ -49,8 +49,8 @@ int txn_manager_open(struct consensus *consensus, struct clock *clock, struct tx
     return 0;
 }
 
-/* The call leaves the list; its memory goes here. */
-static void end(struct txn_call *call, int err, const char *sentence, struct slice head)
+/* Invokes the callback and frees the call. */
+static void complete(struct txn_call *call, int err, const char *error_message, struct slice header)
 {
     struct txn_manager *m = call->manager;
 
@@ -61,14 +61,15 @@ static void end(struct txn_call *call, int err, const char *sentence, struct sli
     if (call->next != NULL)
         call->next->prev = call->prev;
     m->call_count--;
-    call->done(call->data, err, sentence, head);
+    call->done(call->data, err, error_message, header);
     command_close(&call->command);
     free(call);
 }
 
-static void end_plain(struct txn_call *call, int err, const char *sentence)
+static void fail_call(struct txn_call *call, int err, const char *error_message)
 {
-    end(call, err, sentence[0] != 0 ? sentence : tg_err_sentence(err), slice_of(NULL, 0));
+    complete(call, err, error_message[0] != 0 ? error_message : tg_err_sentence(err),
+             slice_of(NULL, 0));
 }
 
 static struct txn_call *new_call(struct txn_manager *m, txn_manager_done *done, void *data)
@@ -88,9 +89,9 @@ static struct txn_call *new_call(struct txn_manager *m, txn_manager_done *done, 
     return call;
 }
 
-/* Proposals own their requests until they are done, so a manager that closes leaves those calls to
- * end in silence. */
-static bool is_orphan(struct txn_call *call)
+/* A call with a proposal in flight outlives a closed manager. Frees such a call and returns
+ * true. */
+static bool free_if_orphaned(struct txn_call *call)
 {
     if (call->manager != NULL)
         return false;
@@ -107,11 +108,12 @@ void txn_manager_close(struct txn_manager *manager)
         return;
     for (struct txn_call *call = manager->calls; call != NULL; call = next) {
         next = call->next;
-        if (call->waits) {
-            end_plain(call, TG_NOT_LEADER, "the coordinator shuts down");
+        if (call->waiting) {
+            fail_call(call, TG_NOT_LEADER, "the coordinator is shutting down");
             continue;
         }
-        call->done(call->data, TG_UNKNOWN_OUTCOME, "the coordinator shuts down", slice_of(NULL, 0));
+        call->done(call->data, TG_UNKNOWN_OUTCOME, "the coordinator is shutting down",
+                   slice_of(NULL, 0));
         call->manager = NULL;
     }
     free(manager);
@@ -135,43 +137,44 @@ static uint64_t wait_until(const struct txn_manager *m, uint64_t wait_ms)
            (wait_ms < TXN_WAIT_VISIBLE_MS_MAX ? wait_ms : TXN_WAIT_VISIBLE_MS_MAX);
 }
 
-/* ---- begin ---- */
+/* ---- Begin ---- */
 
 static void begin_applied(struct consensus_request *request, int err,
                           const struct apply_result *result)
 {
     struct txn_call *call = request->data;
     struct msg_txn_begin_reply reply;
-    struct buf head = BUF_INIT;
-    const char *sentence = "";
+    struct buf header = BUF_INIT;
+    const char *error_message = "";
 
-    if (is_orphan(call))
+    if (free_if_orphaned(call))
         return;
     if (err != 0) {
-        end_plain(call, err, "");
+        fail_call(call, err, "");
         return;
     }
     msg_txn_begin_reply_init(&reply);
     reply.txn = result->txn;
     reply.state = result->txn_state;
     err = result->err;
-    sentence = result->msg.text;
+    error_message = result->msg.text;
     if (err == 0) {
         const struct txn *txn = txn_table_find(&state_of(call)->txns, result->txn);
 
-        /* A repeated begin whose transaction ended meanwhile has no plan any more. */
+        /* A retried begin may find that its transaction was aborted in the meantime. */
         if (txn == NULL || txn->state == TXN_ABORTED) {
             err = TG_TXN_ABORTED;
-            sentence = txn != NULL && txn->reason != NULL ? txn->reason : "transaction is aborted";
+            error_message =
+                txn != NULL && txn->reason != NULL ? txn->reason : "transaction is aborted";
         } else {
             err = txn_plan_fill(state_of(call), txn, result->rowset, &reply);
-            sentence = tg_err_sentence(err);
+            error_message = tg_err_sentence(err);
         }
     }
-    msg_txn_begin_reply_encode(&reply, &head);
-    end(call, err, err == 0 ? "" : sentence, slice_of(head.data, head.len));
+    msg_txn_begin_reply_encode(&reply, &header);
+    complete(call, err, err == 0 ? "" : error_message, slice_of(header.data, header.len));
     msg_txn_begin_reply_close(&reply);
-    buf_close(&head);
+    buf_close(&header);
 }
 
 static struct txn_call *open_call(struct txn_manager *m, txn_manager_done *done, void *data,
@@ -209,7 +212,7 @@ void txn_manager_begin(struct txn_manager *m, const struct msg_txn_begin *messag
     propose(call, begin_applied);
 }
 
-/* ---- outcomes ---- */
+/* ---- Responses ---- */
 
 static void fill_reply(const struct state *state, txn_id id, table_id table,
                        struct msg_txn_reply *reply)
@@ -225,30 +228,30 @@ static void fill_reply(const struct state *state, txn_id id, table_id table,
     reply->visible_us = txn->state == TXN_VISIBLE ? txn->visible_us : 0;
 }
 
-static void end_with_state(struct txn_call *call, int err, const char *sentence)
+static void respond_with_state(struct txn_call *call, int err, const char *error_message)
 {
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
 
     if (call->message.operation[0] != 0) {
         struct msg_txn_2pc_reply reply;
         const struct txn *txn = txn_table_find(&state_of(call)->txns, call->txn);
 
-        txn_2pc_answer(&call->message, &call->target, err, sentence, call->txn, &reply);
+        txn_2pc_answer(&call->message, &call->target, err, error_message, call->txn, &reply);
         reply.state = txn != NULL ? (enum txn_state)txn->state : TXN_UNKNOWN;
-        msg_txn_2pc_reply_encode(&reply, &head);
+        msg_txn_2pc_reply_encode(&reply, &header);
         err = 0;
-        sentence = "";
+        error_message = "";
     } else {
         struct msg_txn_reply reply;
 
         fill_reply(state_of(call), call->txn, call->table, &reply);
-        msg_txn_reply_encode(&reply, &head);
+        msg_txn_reply_encode(&reply, &header);
     }
-    end(call, err, sentence, slice_of(head.data, head.len));
-    buf_close(&head);
+    complete(call, err, error_message, slice_of(header.data, header.len));
+    buf_close(&header);
 }
 
-/* True if the answer is due: the transaction is not on its way to VISIBLE, or the time is over. */
+/* True if the transaction is no longer waiting to become VISIBLE, or the wait has timed out. */
 static bool is_due(const struct txn_call *call, uint64_t now_ms)
 {
     const struct txn *txn = txn_table_find(&state_of(call)->txns, call->txn);
@@ -256,12 +259,12 @@ static bool is_due(const struct txn_call *call, uint64_t now_ms)
     return txn == NULL || txn->state != TXN_COMMITTED || now_ms >= call->until_ms;
 }
 
-static void answer_or_wait(struct txn_call *call)
+static void respond_or_wait(struct txn_call *call)
 {
     if (is_due(call, clock_monotonic_ms(call->manager->clock)))
-        end_with_state(call, 0, "");
+        respond_with_state(call, 0, "");
     else
-        call->waits = true;
+        call->waiting = true;
 }
 
 void txn_manager_run(struct txn_manager *m)
@@ -271,8 +274,8 @@ void txn_manager_run(struct txn_manager *m)
 
     for (struct txn_call *call = m->calls; call != NULL; call = next) {
         next = call->next;
-        if (call->waits && is_due(call, now))
-            end_with_state(call, 0, "");
+        if (call->waiting && is_due(call, now))
+            respond_with_state(call, 0, "");
     }
 }
 
@@ -282,12 +285,12 @@ void txn_manager_lost(struct txn_manager *m)
 
     for (struct txn_call *call = m->calls; call != NULL; call = next) {
         next = call->next;
-        if (call->waits)
-            end_plain(call, TG_NOT_LEADER, "");
+        if (call->waiting)
+            fail_call(call, TG_NOT_LEADER, "");
     }
 }
 
-/* ---- loads ---- */
+/* ---- Loads ---- */
 
 static void load_applied(struct consensus_request *request, int err,
                          const struct apply_result *result)
@@ -297,17 +300,17 @@ static void load_applied(struct consensus_request *request, int err,
     FAILPOINT(call->command.load_done.message.finish == LOAD_FINISH_COMMIT
                   ? "coord.commit_applied_before_reply"
                   : "coord.precommit_applied");
-    if (is_orphan(call))
+    if (free_if_orphaned(call))
         return;
     if (err != 0)
-        end_plain(call, err, "");
+        fail_call(call, err, "");
     else if (result->err != 0)
-        end_with_state(call, result->err, result->msg.text);
+        respond_with_state(call, result->err, result->msg.text);
     else if (call->command.type == COMMAND_LOAD_DONE &&
              call->command.load_done.message.finish == LOAD_FINISH_COMMIT)
-        answer_or_wait(call);
+        respond_or_wait(call);
     else
-        end_with_state(call, 0, "");
+        respond_with_state(call, 0, "");
 }
 
 static void copy_report(const struct msg_load_done *from, struct msg_load_done *to)
@@ -347,7 +350,7 @@ void txn_manager_load_failed(struct txn_manager *m, const struct msg_load_failed
     propose(call, load_applied);
 }
 
-/* ---- two-phase requests of clients ---- */
+/* ---- Two-phase requests ---- */
 
 static void finish_applied(struct consensus_request *request, int err,
                            const struct apply_result *result)
@@ -356,18 +359,18 @@ static void finish_applied(struct consensus_request *request, int err,
 
     FAILPOINT(call->target.operation == TXN_2PC_COMMIT ? "coord.commit_applied_before_reply"
                                                        : "coord.precommit_applied");
-    if (is_orphan(call))
+    if (free_if_orphaned(call))
         return;
     if (err != 0) {
-        end_plain(call, err, "");
+        fail_call(call, err, "");
         return;
     }
     if (call->target.operation == TXN_2PC_BEGIN || result->txn != 0)
         call->txn = result->txn;
     if (result->err == 0 && call->target.operation == TXN_2PC_COMMIT)
-        answer_or_wait(call);
+        respond_or_wait(call);
     else
-        end_with_state(call, result->err, result->msg.text);
+        respond_with_state(call, result->err, result->msg.text);
 }
 
 static void propose_2pc(struct txn_call *call)
@@ -401,7 +404,7 @@ static void propose_2pc(struct txn_call *call)
     propose(call, finish_applied);
 }
 
-/* Behind a barrier: what the state says now is what the log says. */
+/* Runs after a barrier, so the state includes everything committed before the request. */
 static void resolve_again(struct consensus_request *request, int err,
                           const struct apply_result *result)
 {
@@ -409,20 +412,20 @@ static void resolve_again(struct consensus_request *request, int err,
     struct msg_txn_2pc_reply reply;
 
     (void)result;
-    if (is_orphan(call))
+    if (free_if_orphaned(call))
         return;
     if (err != 0) {
-        end_plain(call, err, "");
+        fail_call(call, err, "");
         return;
     }
     if (txn_2pc_resolve(state_of(call), &call->message, &call->target, &reply)) {
         propose_2pc(call);
         return;
     }
-    struct buf head = BUF_INIT;
-    msg_txn_2pc_reply_encode(&reply, &head);
-    end(call, 0, "", slice_of(head.data, head.len));
-    buf_close(&head);
+    struct buf header = BUF_INIT;
+    msg_txn_2pc_reply_encode(&reply, &header);
+    complete(call, 0, "", slice_of(header.data, header.len));
+    buf_close(&header);
 }
 
 void txn_manager_2pc(struct txn_manager *m, const struct msg_txn_2pc *message,

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Transactions on the leader: a message in, commands proposed, an answer out once the log has
- * decided. */
+/* Handles transaction requests on the leader by proposing commands. Runs on the loop thread. */
 #ifndef TG_COORDINATOR_TXN_TXN_MANAGER_H
 #define TG_COORDINATOR_TXN_TXN_MANAGER_H
 
@@ -17,18 +16,18 @@ enum {
 
 struct txn_manager;
 
-/* The end of a call: once, never from inside it. head is the encoded reply message; it stays the
- * manager's and may be empty for errors. */
-typedef void txn_manager_done(void *data, int err, const char *sentence, struct slice head);
+/* Called exactly once per request, never synchronously. `header` is the encoded response; it is
+ * valid only during the callback and may be empty on error. */
+typedef void txn_manager_done(void *data, int err, const char *error_message, struct slice header);
 
-/* Consensus and clock must outlive the manager. TG_NOMEM. */
+/* consensus and clock must outlive the manager. Returns 0 or TG_NOMEM. */
 int txn_manager_open(struct consensus *consensus, struct clock *clock,
                      struct txn_manager **manager);
-/* Calls under way are answered TG_NOT_LEADER. */
+/* Fails waiting calls with TG_NOT_LEADER and proposals in flight with TG_UNKNOWN_OUTCOME. */
 void txn_manager_close(struct txn_manager *manager);
 
-/* Verdicts: those of msg_txn.h, and TG_NOT_LEADER, TG_UNKNOWN_OUTCOME, TG_BUSY, TG_NOSPACE: then
- * the caller asks the leader again. The message stays the caller's. */
+/* These copy the message. Errors are those of msg_txn.h, and TG_NOT_LEADER, TG_UNKNOWN_OUTCOME,
+ * TG_BUSY or TG_NOSPACE from consensus. */
 void txn_manager_begin(struct txn_manager *manager, const struct msg_txn_begin *message,
                        txn_manager_done *done, void *data);
 void txn_manager_load_done(struct txn_manager *manager, const struct msg_load_done *message,
@@ -38,10 +37,10 @@ void txn_manager_load_failed(struct txn_manager *manager, const struct msg_load_
 void txn_manager_2pc(struct txn_manager *manager, const struct msg_txn_2pc *message,
                      txn_manager_done *done, void *data);
 
-/* After every applied batch and on a timer: answers those whose transaction became visible or whose
- * wait is over. */
+/* Call after every applied batch and on a timer. Completes the waits for VISIBLE that are due. */
 void txn_manager_run(struct txn_manager *manager);
-/* Leadership was lost: who waits for VISIBLE is answered TG_NOT_LEADER and asks the next leader. */
+/* Call when leadership is lost. Waiting calls fail with TG_NOT_LEADER and retry at the new
+ * leader. */
 void txn_manager_lost(struct txn_manager *manager);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The answer to a begin. */
+/* Builds the load plan. */
 #include "coordinator/txn/txn_plan.h"
 
 #include <stdio.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What has become too old. */
+/* Selects transactions to abort or evict. */
 #include "coordinator/txn/txn_sweeper.h"
 
 #include <stdio.h>
@@ -10,12 +10,12 @@
 #define REASON_GONE    "its database was dropped"
 #define REASON_LOST    "coordinate BE is down or was restarted: its load did not finish"
 
-/* Why the transaction has to go now, NULL if it may stay. */
+/* Returns NULL if the transaction may continue. */
 static const char *reason_to_abort(const struct state *state, const struct health *health,
                                    const struct txn *txn, uint64_t precommit_timeout_ms,
                                    uint64_t elapsed_ms, uint64_t now_ms)
 {
-    /* Nobody can name it any more, and until it ends the participants keep its tables' data. */
+    /* No client can address it any more, and it pins the data of its tables. */
     if (catalog_database_by_id(&state->catalog, txn->db) == NULL)
         return REASON_GONE;
     if (txn->state == TXN_PRECOMMITTED)
@@ -58,9 +58,8 @@ int txn_sweeper_plan(const struct state *state, const struct health *health,
         abort->expect_seq = txn->state_seq;
         snprintf(abort->reason, sizeof abort->reason, "%s", reason);
     }
-    /* In the order in which they finished: behind the first young one none is looked at, for there
-     * may be a million. One that became visible earlier but was confirmed later stays with its
-     * neighbours: labels are kept at least so long. */
+    /* The list may hold a million entries, so stop at the first that has not expired. A transaction
+     * that was confirmed late is then kept a little longer, which is harmless. */
     for (const struct txn *txn = state->txns.finished.first;
          txn != NULL && sweep->forget.count < SWEEP_FORGETS_MAX &&
          elapsed_ms - txn->final_elapsed_ms >= keep_ms;

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What has become too old: which transactions to abort, which finished ones to forget. A pure plan;
- * the decision is data in the log, as compare-and-set (rules 8 and 9). Run by the
- * leader every SWEEP_MS. */
+/* Selects transactions to abort or evict. A pure function; its decisions take effect through the
+ * log, the aborts as compare-and-set (rules 8 and 9). */
 #ifndef TG_COORDINATOR_TXN_TXN_SWEEPER_H
 #define TG_COORDINATOR_TXN_TXN_SWEEPER_H
 
@@ -19,15 +18,14 @@ struct txn_sweep {
     struct command_forget forget;  /* owned */
 };
 
-/* The leader's own settings: the decisions they lead to are data in the log. */
+/* The leader's local settings. */
 struct txn_sweeper_options {
-    uint64_t precommit_timeout_ms; /* of PRECOMMITTED, from its precommit */
-    uint64_t label_keep_ms; /* finished transactions are forgotten after it, but never before the
-                               state's own limit */
+    uint64_t precommit_timeout_ms; /* measured from the precommit */
+    uint64_t label_keep_ms;        /* raised to the replicated limit if it is lower */
 };
 
-/* elapsed_ms: the leader's age clock (consensus elapsed_ms); now_ms: its monotonic clock, for
- * leases. 0 or TG_NOMEM. */
+/* elapsed_ms is the replicated elapsed time; now_ms is the monotonic clock, for leases. Returns 0
+ * or TG_NOMEM. */
 int txn_sweeper_plan(const struct state *state, const struct health *health,
                      const struct txn_sweeper_options *options, uint64_t elapsed_ms,
                      uint64_t now_ms, struct txn_sweep *sweep);

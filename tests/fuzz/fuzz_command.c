@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Any bytes as commands of the raft log, or as a snapshot: decoded and applied, or refused; never a
- * crash, and the state keeps its invariants. The first byte says which. */
+/* Decodes arbitrary bytes as commands, a snapshot or a batch, selected by the first byte. Applying
+ * the commands must preserve the state's invariants. */
 #include <stddef.h>
 #include <stdint.h>
 
@@ -13,7 +13,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 enum { FUZZ_COMMANDS_MAX = 200 };
 
-/* What comes out of its own snapshot is the same. */
+/* The state must survive a snapshot round trip. */
 static void check_snapshot(const struct state *state)
 {
     struct buf bytes = BUF_INIT;

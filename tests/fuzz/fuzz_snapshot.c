@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Any bytes as a snapshot of the coordinators' state: refused, or a state that keeps its invariants
- * and comes out of its own snapshot again. A first byte of 'f' means the file with its head and
- * checksum, else the state inside. */
+/* Decodes arbitrary bytes as a snapshot; an accepted one must survive a round trip. If the first
+ * byte is 'f', the input includes the file header and checksum. */
 #include <stdint.h>
 
 #include "common/base/check.h"

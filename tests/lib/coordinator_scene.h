@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A leading coordinator for unit tests: a fake consensus on a fake clock, begun with a prepared
- * state, and the messages that participants would send. */
+/* A leader for unit tests: a fake consensus and clock over a prepared state, and builders for the
+ * requests that participants send. */
 #ifndef TG_TESTS_LIB_COORDINATOR_SCENE_H
 #define TG_TESTS_LIB_COORDINATOR_SCENE_H
 
@@ -18,7 +18,7 @@ struct coordinator_scene {
 
 /* Three participants, database "d", table "d.t" of two buckets on all three. */
 void coordinator_scene_open(struct coordinator_scene *scene);
-/* The same with the builder's state, which is taken over: the builder is closed. */
+/* The same with the builder's state. Closes the builder. */
 void coordinator_scene_open_with(struct coordinator_scene *scene, struct state_builder *builder);
 void coordinator_scene_close(struct coordinator_scene *scene);
 const struct state *coordinator_scene_state(const struct coordinator_scene *scene);

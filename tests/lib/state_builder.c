@@ -120,7 +120,7 @@ void state_builder_members(struct state_builder *builder, node_id first, node_id
         struct msg_register *message = &command.member.message;
         message->wanted = node;
         message->new_nonce = builder->next_nonce++;
-        /* The directory of one that was dropped is another one next time. */
+        /* A dropped participant returns with a new directory. */
         snprintf(message->node_uuid, sizeof message->node_uuid, "%08u-0000-4000-8000-%012u",
                  builder->state.members.gone_count, node);
         snprintf(message->http, sizeof message->http, "127.0.0.1:%u", 8039 + node);
@@ -338,7 +338,7 @@ static void check_table(const struct state *state, const struct table *table)
             TG_CHECK(record->time_us > last_us && record->time_us <= state->stamp_us);
             last_us = record->time_us;
         } else {
-            /* Committed and not visible: its transaction is there and says the same. */
+            /* A committed version that is not visible has a matching COMMITTED transaction. */
             const struct txn *txn = txn_table_find(&state->txns, record->txn);
             TG_CHECK(record->time_us == 0 || table->dropped);
             TG_CHECK(table->dropped || (txn != NULL && txn->state == TXN_COMMITTED &&
@@ -399,7 +399,7 @@ static void check_txn(const struct state *state, const struct txn *txn)
     TG_CHECK(txn->id < state->next_txn);
     bool is_over = txn->state == TXN_ABORTED || txn->confirmed;
     TG_CHECK(is_over || txn->id >= state->txn_low_water);
-    /* One live transaction a label. */
+    /* At most one live transaction per label. */
     uint32_t live = 0;
     const struct txn *same = txn_table_find_label(&state->txns, txn->db, txn->label);
     bool found = false;
@@ -412,7 +412,7 @@ static void check_txn(const struct state *state, const struct txn *txn)
     TG_CHECK(found && live <= 1);
     for (uint32_t i = 0; i < txn->load_count; i++) {
         const struct txn_load *load = txn_table_find_request_load(&state->txns, &txn->loads[i].key);
-        /* The zero key is no key: nobody can ask for it again. */
+        /* Zero keys are not indexed. */
         TG_CHECK(load == (request_key_is_zero(&txn->loads[i].key) ? NULL : &txn->loads[i]));
     }
 }

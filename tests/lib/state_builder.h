@@ -16,7 +16,7 @@
 struct state_builder {
     struct state state;
     struct apply_result last; /* of the last command */
-    uint64_t now_us;          /* stamps come from here; grows by a millisecond with each batch */
+    uint64_t now_us;          /* source of timestamps; advances 1 ms per batch */
     uint64_t next_request;
     uint64_t next_nonce;
     struct buf log; /* batches: length (u64le), bytes */
@@ -26,14 +26,14 @@ struct state_builder {
 void state_builder_init(struct state_builder *builder);
 void state_builder_close(struct state_builder *builder);
 
-/* One command as a batch of its own; returns and keeps the result's err. The command stays the
- * caller's. */
+/* Applies one command in its own batch and returns the result's err. The caller keeps the
+ * command. */
 int state_builder_apply(struct state_builder *builder, const struct command *command);
-/* An empty batch: that much time has passed on the leader. */
+/* Applies an empty batch that advances the elapsed time. */
 void state_builder_elapse(struct state_builder *builder, uint64_t ms);
-/* Applies a log to an initialised, empty state. Ends the test if a batch is refused. */
+/* Applies a log to an initialized, empty state. Aborts if a batch is refused. */
 void state_builder_replay(struct slice log, struct state *state);
-/* The state of the builder becomes what comes out of its own snapshot. */
+/* Replaces the state with the result of encoding and decoding it. */
 void state_builder_restore(struct state_builder *builder);
 
 /* Participants `first`..`last` register with fresh directories. */
@@ -81,10 +81,10 @@ int state_builder_forget(struct state_builder *builder, txn_id txn);
 txn_id state_builder_load(struct state_builder *builder, const char *db, const char *table,
                           const char *label);
 
-/* Ends the test, with a sentence, if the state breaks one of its invariants. */
+/* Aborts if the state violates an invariant. */
 void state_builder_check(const struct state *state);
-/* That, and that the log gives the same state, and so does the snapshot; ends the test if not. The
- * builder goes on with what the snapshot gave. */
+/* Also checks that replaying the log and restoring a snapshot give the same state. The builder
+ * continues with the restored state. */
 void state_builder_prove(struct state_builder *builder);
 
 #endif

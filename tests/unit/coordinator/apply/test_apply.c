@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The state as a whole: order of stamps, equal results of equal logs, and long random histories,
- * with and without snapshots in between. */
+/* Timestamp order, and determinism over random histories with and without snapshots. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,7 +12,7 @@
 #include "common/base/random.h"
 #include "tests/lib/state_builder.h"
 
-static void test_a_stamp_that_does_not_grow_is_refused(void **unused)
+static void test_timestamp_must_increase(void **unused)
 {
     (void)unused;
     struct state_builder b;
@@ -34,7 +33,7 @@ static void test_a_stamp_that_does_not_grow_is_refused(void **unused)
     state_builder_close(&b);
 }
 
-static void test_times_of_one_batch_are_distinct_and_below_the_next_stamp(void **unused)
+static void test_timestamps_in_batch_are_unique(void **unused)
 {
     (void)unused;
     struct state_builder b;
@@ -66,9 +65,9 @@ static void test_unknown_commands_are_refused(void **unused)
     state_builder_close(&b);
 }
 
-/* A commits, B aborts, another leader goes on with C; whoever replays the log has the same
- * state: A and C once each in order, B absent and its label free. */
-static void test_replaying_a_log_with_an_abort_gives_the_same_state(void **unused)
+/* A commits, B aborts, and a new leader commits C. A replay has A and C once each, in order, and
+ * B's label is free. */
+static void test_replay_with_abort(void **unused)
 {
     (void)unused;
     struct state_builder b;
@@ -103,44 +102,44 @@ static void test_replaying_a_log_with_an_abort_gives_the_same_state(void **unuse
 
 enum { NODES = 4, NAMES = 3, LABELS = 60, STEPS = 8000 };
 
-struct story {
+struct history {
     struct state_builder builder;
     struct random_seeded random;
 };
 
-static uint64_t pick(struct story *story, uint64_t below)
+static uint64_t pick(struct history *history, uint64_t below)
 {
-    return random_below(&story->random.source, below);
+    return random_below(&history->random.source, below);
 }
 
-static txn_id pick_txn(struct story *story)
+static txn_id pick_txn(struct history *history)
 {
-    /* Mostly a recent one, so that most commands find something to do. */
-    uint64_t next = story->builder.state.next_txn;
-    uint64_t back = pick(story, 20);
-    return next > back ? next - back : pick(story, next + 1);
+    /* Prefers recent transactions, so that most commands have an effect. */
+    uint64_t next = history->builder.state.next_txn;
+    uint64_t back = pick(history, 20);
+    return next > back ? next - back : pick(history, next + 1);
 }
 
-static rowset_id pick_rowset(struct story *story, txn_id id)
+static rowset_id pick_rowset(struct history *history, txn_id id)
 {
-    const struct txn *txn = txn_table_find(&story->builder.state.txns, id);
+    const struct txn *txn = txn_table_find(&history->builder.state.txns, id);
     if (txn == NULL || txn->load_count == 0)
-        return pick(story, 100);
-    return txn->loads[pick(story, txn->load_count)].rowset;
+        return pick(history, 100);
+    return txn->loads[pick(history, txn->load_count)].rowset;
 }
 
-static void make_things(struct story *story, const char *db, const char *name)
+static void random_ddl(struct history *history, const char *db, const char *name)
 {
-    struct state_builder *b = &story->builder;
-    switch (pick(story, 9)) {
+    struct state_builder *b = &history->builder;
+    switch (pick(history, 9)) {
     case 0:
         state_builder_db(b, db);
         break;
     case 1:
-        state_builder_name(b, COMMAND_DROP_DB, db, NULL, true, pick(story, 10) == 0);
+        state_builder_name(b, COMMAND_DROP_DB, db, NULL, true, pick(history, 10) == 0);
         break;
     case 2:
-        if (pick(story, 3) == 0)
+        if (pick(history, 3) == 0)
             state_builder_name(b, COMMAND_DROP_TABLE, db, name, true, false);
         break;
     case 3:
@@ -150,96 +149,96 @@ static void make_things(struct story *story, const char *db, const char *name)
         state_builder_table(
             b, &(struct state_builder_table){.db = db,
                                              .table = name,
-                                             .buckets = (uint32_t)pick(story, 5),
-                                             .replication = (uint8_t)(1 + pick(story, 3)),
-                                             .write_all = pick(story, 4) == 0,
-                                             .occ = pick(story, 4) == 0});
+                                             .buckets = (uint32_t)pick(history, 5),
+                                             .replication = (uint8_t)(1 + pick(history, 3)),
+                                             .write_all = pick(history, 4) == 0,
+                                             .occ = pick(history, 4) == 0});
     }
 }
 
-static void register_again(struct story *story)
+static void register_again(struct history *history)
 {
-    struct state_builder *b = &story->builder;
-    node_id node = 1 + (node_id)pick(story, NODES);
+    struct state_builder *b = &history->builder;
+    node_id node = 1 + (node_id)pick(history, NODES);
     const struct member *member = members_find(&b->state.members, node);
     struct command command = {.type = COMMAND_MEMBER_REGISTER};
-    if (member == NULL) { /* it was dropped, and comes with an empty directory */
+    if (member == NULL) { /* it was dropped and returns with an empty directory */
         state_builder_members(b, node, node);
         return;
     }
     memcpy(command.member.message.node_uuid, member->uuid, UUID_BYTES);
-    command.member.message.previous_nonce = member->nonce - (pick(story, 3) == 0);
+    command.member.message.previous_nonce = member->nonce - (pick(history, 3) == 0);
     command.member.message.new_nonce = b->next_nonce++;
     state_builder_apply(b, &command);
 }
 
-static void put_behind(struct story *story)
+static void mark_lagging(struct history *history)
 {
-    struct state_builder *b = &story->builder;
+    struct state_builder *b = &history->builder;
     struct command command = {.type = COMMAND_REPLICA_BEHIND};
-    command.behind.tablet = pick(story, b->state.next_tablet + 1);
-    command.behind.node = 1 + (node_id)pick(story, NODES);
-    command.behind.txn = pick_txn(story);
+    command.behind.tablet = pick(history, b->state.next_tablet + 1);
+    command.behind.node = 1 + (node_id)pick(history, NODES);
+    command.behind.txn = pick_txn(history);
     state_builder_apply(b, &command);
 }
 
-static void repair_one(struct story *story)
+static void repair_one(struct history *history)
 {
-    struct state_builder *b = &story->builder;
+    struct state_builder *b = &history->builder;
     const enum command_type types[] = {COMMAND_REPLICA_LACKS, COMMAND_REPLICA_CATCH,
                                        COMMAND_REPLICA_PROVEN};
-    enum command_type type = types[pick(story, 3)];
-    struct tablet missing = {.id = pick(story, b->state.next_tablet + 1)};
-    node_id node = 1 + (node_id)pick(story, NODES);
+    enum command_type type = types[pick(history, 3)];
+    struct tablet missing = {.id = pick(history, b->state.next_tablet + 1)};
+    node_id node = 1 + (node_id)pick(history, NODES);
     const struct tablet *tablet = catalog_tablet(&b->state.catalog, missing.id);
     if (tablet == NULL)
         tablet = &missing;
     version_t version =
-        tablet->touched_count > 0 ? tablet->touched[pick(story, tablet->touched_count)] : 0;
+        tablet->touched_count > 0 ? tablet->touched[pick(history, tablet->touched_count)] : 0;
     struct command command = state_builder_replica_command(type, tablet, node, version);
     state_builder_apply(b, &command);
 }
 
-/* Replicas move, nodes come and go. */
-static void move_one(struct story *story)
+/* Moves a replica, or drains or drops a node. */
+static void move_one(struct history *history)
 {
-    struct state_builder *b = &story->builder;
+    struct state_builder *b = &history->builder;
     const enum command_type types[] = {COMMAND_REPLICA_ADD,    COMMAND_REPLICA_ADD,
                                        COMMAND_REPLICA_REMOVE, COMMAND_REPLICA_REMOVE,
                                        COMMAND_REPLICA_REMOVE, COMMAND_NODE_DRAIN};
-    struct command command = {.type = types[pick(story, 6)]};
-    node_id node = 1 + (node_id)pick(story, NODES);
-    if (pick(story, 40) == 0)
+    struct command command = {.type = types[pick(history, 6)]};
+    node_id node = 1 + (node_id)pick(history, NODES);
+    if (pick(history, 40) == 0)
         command.type = COMMAND_NODE_DROP;
     if (command.type == COMMAND_NODE_DRAIN || command.type == COMMAND_NODE_DROP) {
         command.node = (struct command_node){node, state_builder_epoch(b, node), false};
-        command.node.drain = command.type == COMMAND_NODE_DRAIN && pick(story, 3) == 0;
+        command.node.drain = command.type == COMMAND_NODE_DRAIN && pick(history, 3) == 0;
     } else {
         const struct tablet *tablet = b->state.catalog.tablets;
-        for (uint64_t i = pick(story, 8); i > 0 && tablet != NULL; i--)
+        for (uint64_t i = pick(history, 8); i > 0 && tablet != NULL; i--)
             tablet = tablet->hh.next != NULL ? tablet->hh.next : tablet;
         command.move.node = node;
         if (tablet != NULL)
             command.move = (struct command_move){
-                tablet->id, node, tablet->table->placement_epoch - (pick(story, 8) == 0)};
+                tablet->id, node, tablet->table->placement_epoch - (pick(history, 8) == 0)};
     }
     state_builder_apply(b, &command);
 }
 
-static void give_up(struct story *story)
+static void cancel_request(struct history *history)
 {
-    struct state_builder *b = &story->builder;
+    struct state_builder *b = &history->builder;
     struct command command = {.type = COMMAND_LOAD_FAILED};
-    node_id node = 1 + (node_id)pick(story, NODES);
+    node_id node = 1 + (node_id)pick(history, NODES);
     command.load_failed.key = (struct request_key){node, state_builder_epoch(b, node),
-                                                   b->next_request + pick(story, 10) - 5};
+                                                   b->next_request + pick(history, 10) - 5};
     state_builder_apply(b, &command);
 }
 
-/* Publishes the oldest ones on the list, as a publisher would, with some replicas missing. */
-static void publish_some(struct story *story)
+/* Publishes the oldest committed transactions, leaving out some replicas. */
+static void publish_some(struct history *history)
 {
-    struct state_builder *b = &story->builder;
+    struct state_builder *b = &history->builder;
     txn_id ids[5];
     uint64_t count = 0;
     for (const struct txn *txn = b->state.txns.publishing.first; txn != NULL && count < 5;
@@ -249,47 +248,47 @@ static void publish_some(struct story *story)
         const struct txn *txn = txn_table_find(&b->state.txns, ids[i]);
         enum command_type type =
             txn->state == TXN_COMMITTED ? COMMAND_TXN_VISIBLE : COMMAND_TXN_CONFIRM;
-        state_builder_publish(b, type, ids[i], (uint8_t)(7 - pick(story, 4)));
+        state_builder_publish(b, type, ids[i], (uint8_t)(7 - pick(history, 4)));
     }
 }
 
-static void step(struct story *story)
+static void step(struct history *history)
 {
-    struct state_builder *b = &story->builder;
+    struct state_builder *b = &history->builder;
     static const char *const dbs[] = {"d", "e"};
     static const char *const names[NAMES] = {"t", "u", "v"};
-    const char *db = dbs[pick(story, 8) == 0];
-    const char *name = names[pick(story, NAMES)];
+    const char *db = dbs[pick(history, 8) == 0];
+    const char *name = names[pick(history, NAMES)];
     char label[16];
-    snprintf(label, sizeof label, "l%u", (unsigned)pick(story, LABELS));
-    node_id node = 1 + (node_id)pick(story, NODES);
-    txn_id txn = pick_txn(story);
+    snprintf(label, sizeof label, "l%u", (unsigned)pick(history, LABELS));
+    node_id node = 1 + (node_id)pick(history, NODES);
+    txn_id txn = pick_txn(history);
     static const enum command_type ends[] = {COMMAND_TXN_PRECOMMIT, COMMAND_TXN_COMMIT,
                                              COMMAND_TXN_COMMIT, COMMAND_TXN_ABORT};
-    switch (pick(story, 24)) {
+    switch (pick(history, 24)) {
     case 0:
-        make_things(story, db, name);
+        random_ddl(history, db, name);
         break;
     case 1:
-        register_again(story);
+        register_again(history);
         break;
     case 2:
-        if (pick(story, 10) == 0)
-            put_behind(story);
+        if (pick(history, 10) == 0)
+            mark_lagging(history);
         else
-            repair_one(story);
-        repair_one(story);
-        move_one(story);
-        move_one(story);
+            repair_one(history);
+        repair_one(history);
+        move_one(history);
+        move_one(history);
         break;
     case 3:
-        give_up(story);
+        cancel_request(history);
         break;
     case 4:
-        state_builder_elapse(b, pick(story, 2000));
+        state_builder_elapse(b, pick(history, 2000));
         break;
     case 5:
-        state_builder_forget(b, pick(story, b->state.next_txn + 1));
+        state_builder_forget(b, pick(history, b->state.next_txn + 1));
         break;
     case 6:
     case 7:
@@ -300,48 +299,48 @@ static void step(struct story *story)
         state_builder_load_start(b, node, txn, db, name);
         break;
     case 10:
-        state_builder_failed(b, txn, pick_rowset(story, txn), "said so");
+        state_builder_failed(b, txn, pick_rowset(history, txn), "said so");
         break;
     case 11:
     case 12:
-        state_builder_finish(b, ends[pick(story, 4)], txn);
+        state_builder_finish(b, ends[pick(history, 4)], txn);
         break;
     case 13:
     case 14:
-        publish_some(story);
+        publish_some(history);
         break;
     case 15:
     case 16:
     case 17:
     case 18:
     case 19:
-        state_builder_done(
-            b, txn, pick_rowset(story, txn), pick(story, 16),
-            (uint8_t)((pick(story, 4) == 0 ? 15 : 7) - (pick(story, 6) == 0 ? pick(story, 8) : 0)));
+        state_builder_done(b, txn, pick_rowset(history, txn), pick(history, 16),
+                           (uint8_t)((pick(history, 4) == 0 ? 15 : 7) -
+                                     (pick(history, 6) == 0 ? pick(history, 8) : 0)));
         break;
     default:
-        state_builder_begin(b, node, db, name, label, pick(story, 2) == 0);
+        state_builder_begin(b, node, db, name, label, pick(history, 2) == 0);
     }
 }
 
-static void begin_story(struct story *story, uint64_t seed)
+static void begin_history(struct history *history, uint64_t seed)
 {
-    random_seeded_init(&story->random, seed);
-    state_builder_init(&story->builder);
-    story->builder.state.limits.label_keep_ms = 5000;
-    state_builder_members(&story->builder, 1, NODES);
-    state_builder_db(&story->builder, "d");
-    state_builder_db(&story->builder, "e");
+    random_seeded_init(&history->random, seed);
+    state_builder_init(&history->builder);
+    history->builder.state.limits.label_keep_ms = 5000;
+    state_builder_members(&history->builder, 1, NODES);
+    state_builder_db(&history->builder, "d");
+    state_builder_db(&history->builder, "e");
 }
 
-/* Two states hear the same commands; one is turned into a snapshot and back at random points. A
- * third replays the log at the end. */
-static void tell(uint64_t seed, uint64_t *moves)
+/* Two states apply the same commands, and one is restored from a snapshot at random points. A third
+ * replays the log at the end. */
+static void run_history(uint64_t seed, uint64_t *moves)
 {
-    struct story straight;
-    struct story restored;
-    begin_story(&straight, seed);
-    begin_story(&restored, seed);
+    struct history straight;
+    struct history restored;
+    begin_history(&straight, seed);
+    begin_history(&restored, seed);
     for (int i = 0; i < STEPS; i++) {
         step(&straight);
         step(&restored);
@@ -364,30 +363,30 @@ static void tell(uint64_t seed, uint64_t *moves)
     assert_int_equal(state_hash(&replayed), state_hash(&straight.builder.state));
     assert_int_equal(replayed.txns.finished_bytes, straight.builder.state.txns.finished_bytes);
     state_close(&replayed);
-    /* The story was worth telling. */
+    /* Check that the history was not trivial. */
     assert_true(straight.builder.state.next_txn > 200);
     *moves += straight.builder.state.catalog.moves;
     state_builder_close(&straight.builder);
     state_builder_close(&restored.builder);
 }
 
-static void test_random_histories_are_the_same_with_snapshots_in_between(void **unused)
+static void test_random_histories_with_snapshots(void **unused)
 {
     (void)unused;
     uint64_t moves = 0;
     for (uint64_t seed = 1; seed <= 8; seed++)
-        tell(seed, &moves);
+        run_history(seed, &moves);
     assert_true(moves > 100);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_stamp_that_does_not_grow_is_refused),
-        cmocka_unit_test(test_times_of_one_batch_are_distinct_and_below_the_next_stamp),
+        cmocka_unit_test(test_timestamp_must_increase),
+        cmocka_unit_test(test_timestamps_in_batch_are_unique),
         cmocka_unit_test(test_unknown_commands_are_refused),
-        cmocka_unit_test(test_replaying_a_log_with_an_abort_gives_the_same_state),
-        cmocka_unit_test(test_random_histories_are_the_same_with_snapshots_in_between),
+        cmocka_unit_test(test_replay_with_abort),
+        cmocka_unit_test(test_random_histories_with_snapshots),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Commands and batches survive their bytes, and bad bytes are refused. */
+/* Encoding and decoding of commands and batches. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -25,7 +25,7 @@ static void encode_again(const struct command *command, struct buf *first, struc
     command_close(&decoded);
 }
 
-/* The same bytes come out again, and no shorter prefix decodes. Returns the size. */
+/* Checks that re-encoding gives the same bytes and that no prefix decodes. Returns the size. */
 static size_t check_round_trip(const struct command *command)
 {
     struct buf first = BUF_INIT;
@@ -47,7 +47,7 @@ static size_t check_round_trip(const struct command *command)
 
 static const struct request_key KEY = {3, 77, UINT64_C(0x123456789)};
 
-static void test_every_small_command_comes_back(void **state)
+static void test_simple_commands_round_trip(void **state)
 {
     (void)state;
     struct command init = {.type = COMMAND_CLUSTER_INIT};
@@ -121,7 +121,7 @@ static void test_every_small_command_comes_back(void **state)
     check_round_trip(&add);
 }
 
-static void test_load_commands_come_back_and_are_small(void **state)
+static void test_load_commands_round_trip(void **state)
 {
     (void)state;
     struct command begin = {.type = COMMAND_TXN_BEGIN};
@@ -158,7 +158,7 @@ static void test_load_commands_come_back_and_are_small(void **state)
     assert_true(check_round_trip(&done) < 200);
 }
 
-static void test_lists_come_back(void **state)
+static void test_list_commands_round_trip(void **state)
 {
     (void)state;
     uint8_t bits[3] = {7, 3, 6};
@@ -177,7 +177,7 @@ static void test_lists_come_back(void **state)
     check_round_trip(&forget);
 }
 
-static void test_create_table_comes_back_with_schema_and_comment(void **state)
+static void test_create_table_round_trip(void **state)
 {
     (void)state;
     struct command create = {.type = COMMAND_CREATE_TABLE};
@@ -200,7 +200,7 @@ static void test_create_table_comes_back_with_schema_and_comment(void **state)
     command_close(&create);
 }
 
-static void test_unknown_numbers_stop_the_reader(void **state)
+static void test_unknown_type_or_format_is_unsupported(void **state)
 {
     (void)state;
     struct buf bytes = BUF_INIT;
@@ -220,7 +220,7 @@ static void test_unknown_numbers_stop_the_reader(void **state)
     buf_close(&bytes);
 }
 
-static void test_a_batch_is_padded_and_its_padding_checked(void **state)
+static void test_batch_padding(void **state)
 {
     (void)state;
     struct buf bytes = BUF_INIT;
@@ -253,12 +253,12 @@ static void test_a_batch_is_padded_and_its_padding_checked(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_small_command_comes_back),
-        cmocka_unit_test(test_load_commands_come_back_and_are_small),
-        cmocka_unit_test(test_lists_come_back),
-        cmocka_unit_test(test_create_table_comes_back_with_schema_and_comment),
-        cmocka_unit_test(test_unknown_numbers_stop_the_reader),
-        cmocka_unit_test(test_a_batch_is_padded_and_its_padding_checked),
+        cmocka_unit_test(test_simple_commands_round_trip),
+        cmocka_unit_test(test_load_commands_round_trip),
+        cmocka_unit_test(test_list_commands_round_trip),
+        cmocka_unit_test(test_create_table_round_trip),
+        cmocka_unit_test(test_unknown_type_or_format_is_unsupported),
+        cmocka_unit_test(test_batch_padding),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

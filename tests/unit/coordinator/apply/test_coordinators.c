@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The replicated list of coordinators: one change at a time, and no id twice (rule 12). */
+/* The replicated list of coordinators (rule 12). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,7 +13,7 @@
 
 static struct state_builder b;
 
-static int order(enum command_type type, uint64_t id, uint64_t nonce)
+static int apply(enum command_type type, uint64_t id, uint64_t nonce)
 {
     struct command command = {.type = type};
 
@@ -39,7 +39,7 @@ static int begin(void **state)
     (void)state;
     state_builder_init(&b);
     for (uint64_t id = 1; id <= 3; id++)
-        assert_int_equal(order(COMMAND_COORDINATOR_FOUND, id, 0), 0);
+        assert_int_equal(apply(COMMAND_COORDINATOR_FOUND, id, 0), 0);
     return 0;
 }
 
@@ -50,68 +50,70 @@ static int end(void **state)
     return 0;
 }
 
-static void test_one_joins_and_then_votes(void **state)
+static void test_add_then_promote(void **state)
 {
     (void)state;
-    assert_int_equal(order(COMMAND_COORDINATOR_ADD, 4, 77), 0);
+    assert_int_equal(apply(COMMAND_COORDINATOR_ADD, 4, 77), 0);
     assert_int_equal(standing(4), COORDINATOR_JOINS);
-    assert_int_equal(order(COMMAND_COORDINATOR_PROMOTE, 4, 0), 0);
+    assert_int_equal(apply(COMMAND_COORDINATOR_PROMOTE, 4, 0), 0);
     assert_int_equal(standing(4), COORDINATOR_VOTES);
     assert_null(coordinators_changing(&b.state.coordinators));
 }
 
-static void test_a_repeated_order_changes_nothing(void **state)
+static void test_commands_are_idempotent(void **state)
 {
     (void)state;
-    assert_int_equal(order(COMMAND_COORDINATOR_ADD, 4, 77), 0);
+    assert_int_equal(apply(COMMAND_COORDINATOR_ADD, 4, 77), 0);
     uint64_t changes = b.state.coordinators.changes;
-    assert_int_equal(order(COMMAND_COORDINATOR_ADD, 4, 77), 0);
+    assert_int_equal(apply(COMMAND_COORDINATOR_ADD, 4, 77), 0);
     assert_true(b.last.repeated);
-    assert_int_equal(order(COMMAND_COORDINATOR_FOUND, 1, 0), 0);
+    assert_int_equal(apply(COMMAND_COORDINATOR_FOUND, 1, 0), 0);
     assert_true(b.last.repeated);
     assert_int_equal(b.state.coordinators.changes, changes);
 }
 
-static void test_an_id_is_given_once(void **state)
+static void test_ids_are_not_reused(void **state)
 {
     (void)state;
-    assert_int_equal(order(COMMAND_COORDINATOR_ADD, 2, 77), TG_EXISTS);
-    assert_int_equal(order(COMMAND_COORDINATOR_DROP, 2, 0), 0);
-    assert_int_equal(order(COMMAND_COORDINATOR_GONE, 2, 0), 0);
-    assert_int_equal(order(COMMAND_COORDINATOR_ADD, 2, 77), TG_EXISTS);
+    assert_int_equal(apply(COMMAND_COORDINATOR_ADD, 2, 77), TG_EXISTS);
+    assert_int_equal(apply(COMMAND_COORDINATOR_DROP, 2, 0), 0);
+    assert_int_equal(apply(COMMAND_COORDINATOR_GONE, 2, 0), 0);
+    assert_int_equal(apply(COMMAND_COORDINATOR_ADD, 2, 77), TG_EXISTS);
     assert_non_null(strstr(b.last.msg.text, "the next free id is 4"));
     assert_true(coordinators_is_gone(&b.state.coordinators, 2));
-    assert_int_equal(order(COMMAND_COORDINATOR_ADD, 9, 77), 0); /* ids may be left out … */
-    assert_int_equal(order(COMMAND_COORDINATOR_PROMOTE, 9, 0), 0);
-    assert_int_equal(order(COMMAND_COORDINATOR_ADD, 4, 77), TG_EXISTS); /* … for good */
+    assert_int_equal(apply(COMMAND_COORDINATOR_ADD, 9, 77), 0); /* ids may be skipped */
+    assert_int_equal(apply(COMMAND_COORDINATOR_PROMOTE, 9, 0), 0);
+    assert_int_equal(apply(COMMAND_COORDINATOR_ADD, 4, 77),
+                     TG_EXISTS); /* a skipped id is used up */
 }
 
-static void test_two_changes_at_once_are_refused(void **state)
+static void test_concurrent_changes_fail(void **state)
 {
     (void)state;
-    assert_int_equal(order(COMMAND_COORDINATOR_ADD, 4, 77), 0);
-    assert_int_equal(order(COMMAND_COORDINATOR_ADD, 5, 78), TG_REFUSED);
-    assert_int_equal(order(COMMAND_COORDINATOR_DROP, 1, 0), TG_REFUSED);
-    assert_int_equal(order(COMMAND_COORDINATOR_DROP, 4, 0), 0); /* but it may be given up */
+    assert_int_equal(apply(COMMAND_COORDINATOR_ADD, 4, 77), 0);
+    assert_int_equal(apply(COMMAND_COORDINATOR_ADD, 5, 78), TG_REFUSED);
+    assert_int_equal(apply(COMMAND_COORDINATOR_DROP, 1, 0), TG_REFUSED);
+    assert_int_equal(apply(COMMAND_COORDINATOR_DROP, 4, 0),
+                     0); /* a pending join can be cancelled */
     assert_int_equal(standing(4), COORDINATOR_LEAVES);
-    assert_int_equal(order(COMMAND_COORDINATOR_ADD, 5, 78), TG_REFUSED);
-    assert_int_equal(order(COMMAND_COORDINATOR_PROMOTE, 4, 0), TG_STALE);
-    assert_int_equal(order(COMMAND_COORDINATOR_GONE, 4, 0), 0);
-    assert_int_equal(order(COMMAND_COORDINATOR_ADD, 5, 78), 0);
+    assert_int_equal(apply(COMMAND_COORDINATOR_ADD, 5, 78), TG_REFUSED);
+    assert_int_equal(apply(COMMAND_COORDINATOR_PROMOTE, 4, 0), TG_STALE);
+    assert_int_equal(apply(COMMAND_COORDINATOR_GONE, 4, 0), 0);
+    assert_int_equal(apply(COMMAND_COORDINATOR_ADD, 5, 78), 0);
 }
 
-static void test_the_last_voter_stays(void **state)
+static void test_last_voter_cannot_be_dropped(void **state)
 {
     (void)state;
     for (uint64_t id = 1; id <= 2; id++) {
-        assert_int_equal(order(COMMAND_COORDINATOR_DROP, id, 0), 0);
-        assert_int_equal(order(COMMAND_COORDINATOR_GONE, id, 0), 0);
+        assert_int_equal(apply(COMMAND_COORDINATOR_DROP, id, 0), 0);
+        assert_int_equal(apply(COMMAND_COORDINATOR_GONE, id, 0), 0);
     }
-    assert_int_equal(order(COMMAND_COORDINATOR_DROP, 3, 0), TG_REFUSED);
-    assert_int_equal(order(COMMAND_COORDINATOR_DROP, 8, 0), TG_NOT_FOUND);
+    assert_int_equal(apply(COMMAND_COORDINATOR_DROP, 3, 0), TG_REFUSED);
+    assert_int_equal(apply(COMMAND_COORDINATOR_DROP, 8, 0), TG_NOT_FOUND);
 }
 
-static void test_an_address_is_one_coordinator_s(void **state)
+static void test_addresses_are_unique(void **state)
 {
     struct command command = {
         .type = COMMAND_COORDINATOR_ADD,
@@ -121,22 +123,22 @@ static void test_an_address_is_one_coordinator_s(void **state)
     assert_int_equal(state_builder_apply(&b, &command), TG_EXISTS);
 }
 
-static void test_there_is_a_limit(void **state)
+static void test_coordinator_limit(void **state)
 {
     (void)state;
     for (uint64_t id = 4; id <= COORDINATORS_MAX; id++) {
-        assert_int_equal(order(COMMAND_COORDINATOR_ADD, id, 7), 0);
-        assert_int_equal(order(COMMAND_COORDINATOR_PROMOTE, id, 0), 0);
+        assert_int_equal(apply(COMMAND_COORDINATOR_ADD, id, 7), 0);
+        assert_int_equal(apply(COMMAND_COORDINATOR_PROMOTE, id, 0), 0);
     }
-    assert_int_equal(order(COMMAND_COORDINATOR_ADD, COORDINATORS_MAX + 1, 7), TG_LIMIT);
+    assert_int_equal(apply(COMMAND_COORDINATOR_ADD, COORDINATORS_MAX + 1, 7), TG_LIMIT);
 }
 
-static void test_the_list_survives_a_snapshot(void **state)
+static void test_snapshot_round_trip(void **state)
 {
     (void)state;
-    assert_int_equal(order(COMMAND_COORDINATOR_DROP, 2, 0), 0);
-    assert_int_equal(order(COMMAND_COORDINATOR_GONE, 2, 0), 0);
-    assert_int_equal(order(COMMAND_COORDINATOR_ADD, 4, 77), 0);
+    assert_int_equal(apply(COMMAND_COORDINATOR_DROP, 2, 0), 0);
+    assert_int_equal(apply(COMMAND_COORDINATOR_GONE, 2, 0), 0);
+    assert_int_equal(apply(COMMAND_COORDINATOR_ADD, 4, 77), 0);
     struct coordinators before = b.state.coordinators;
     uint64_t hash = state_hash(&b.state);
     state_builder_restore(&b);
@@ -147,14 +149,14 @@ static void test_the_list_survives_a_snapshot(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_one_joins_and_then_votes, begin, end),
-        cmocka_unit_test_setup_teardown(test_a_repeated_order_changes_nothing, begin, end),
-        cmocka_unit_test_setup_teardown(test_an_id_is_given_once, begin, end),
-        cmocka_unit_test_setup_teardown(test_two_changes_at_once_are_refused, begin, end),
-        cmocka_unit_test_setup_teardown(test_the_last_voter_stays, begin, end),
-        cmocka_unit_test_setup_teardown(test_an_address_is_one_coordinator_s, begin, end),
-        cmocka_unit_test_setup_teardown(test_there_is_a_limit, begin, end),
-        cmocka_unit_test_setup_teardown(test_the_list_survives_a_snapshot, begin, end),
+        cmocka_unit_test_setup_teardown(test_add_then_promote, begin, end),
+        cmocka_unit_test_setup_teardown(test_commands_are_idempotent, begin, end),
+        cmocka_unit_test_setup_teardown(test_ids_are_not_reused, begin, end),
+        cmocka_unit_test_setup_teardown(test_concurrent_changes_fail, begin, end),
+        cmocka_unit_test_setup_teardown(test_last_voter_cannot_be_dropped, begin, end),
+        cmocka_unit_test_setup_teardown(test_addresses_are_unique, begin, end),
+        cmocka_unit_test_setup_teardown(test_coordinator_limit, begin, end),
+        cmocka_unit_test_setup_teardown(test_snapshot_round_trip, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Databases and tables come and go; replicas are spread evenly. */
+/* Creating and dropping databases and tables, and replica placement. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -28,27 +28,28 @@ static int teardown(void **state)
     return 0;
 }
 
-static int make(struct state_builder *b, const char *name, uint32_t buckets, uint8_t replication)
+static int create_table(struct state_builder *b, const char *name, uint32_t buckets,
+                        uint8_t replication)
 {
     return state_builder_table(
         b, &(struct state_builder_table){
                .db = "d", .table = name, .buckets = buckets, .replication = replication});
 }
 
-static void test_a_database_is_created_once(void **state)
+static void test_create_database(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(state_builder_db(b, "d"), TG_EXISTS);
     assert_string_equal(b->last.msg.text, "Can't create database 'd'; database exists");
     assert_int_equal(state_builder_name(b, COMMAND_CREATE_DB, "d", NULL, true, false), 0);
     assert_true(b->last.repeated);
-    assert_int_equal(state_builder_db(b, "D"), 0); /* names are told apart by case */
+    assert_int_equal(state_builder_db(b, "D"), 0); /* names are case-sensitive */
 }
 
-static void test_a_database_with_tables_is_dropped_by_force_only(void **state)
+static void test_drop_nonempty_database_needs_force(void **state)
 {
     struct state_builder *b = *state;
-    assert_int_equal(make(b, "t", 2, 1), 0);
+    assert_int_equal(create_table(b, "t", 2, 1), 0);
     assert_int_equal(state_builder_name(b, COMMAND_DROP_DB, "d", NULL, false, false), TG_REFUSED);
     assert_int_equal(state_builder_name(b, COMMAND_DROP_DB, "d", NULL, false, true), 0);
     assert_null(catalog_database(&b->state.catalog, "d"));
@@ -58,12 +59,12 @@ static void test_a_database_with_tables_is_dropped_by_force_only(void **state)
     assert_int_equal(state_builder_name(b, COMMAND_DROP_DB, "d", NULL, true, false), 0);
 }
 
-static void test_a_table_is_created_once(void **state)
+static void test_create_table(void **state)
 {
     struct state_builder *b = *state;
-    assert_int_equal(make(b, "t", 4, 3), 0);
+    assert_int_equal(create_table(b, "t", 4, 3), 0);
     table_id id = b->last.table;
-    assert_int_equal(make(b, "t", 4, 3), TG_EXISTS);
+    assert_int_equal(create_table(b, "t", 4, 3), TG_EXISTS);
     assert_string_equal(b->last.msg.text, "Table 't' already exists");
     const struct table *table = state_builder_find(b, "d", "t");
     assert_int_equal(table->id, id);
@@ -82,45 +83,45 @@ static void test_a_table_is_created_once(void **state)
     assert_string_equal(b->last.msg.text, "unknown database, database=nowhere");
 }
 
-static void test_bounds_of_a_table_are_checked(void **state)
+static void test_table_limits(void **state)
 {
     struct state_builder *b = *state;
-    assert_int_equal(make(b, "t", 0, 1), TG_INVALID);
-    assert_int_equal(make(b, "t", BUCKETS_MAX + 1, 1), TG_INVALID);
-    assert_int_equal(make(b, "t", 1, 0), TG_INVALID);
-    assert_int_equal(make(b, "t", 1, REPLICAS_MAX + 1), TG_INVALID);
-    assert_int_equal(make(b, "", 1, 1), TG_INVALID);
+    assert_int_equal(create_table(b, "t", 0, 1), TG_INVALID);
+    assert_int_equal(create_table(b, "t", BUCKETS_MAX + 1, 1), TG_INVALID);
+    assert_int_equal(create_table(b, "t", 1, 0), TG_INVALID);
+    assert_int_equal(create_table(b, "t", 1, REPLICAS_MAX + 1), TG_INVALID);
+    assert_int_equal(create_table(b, "", 1, 1), TG_INVALID);
     assert_null(b->state.catalog.tables);
     assert_int_equal(b->state.next_table, 1);
 }
 
-static void test_too_few_participants_refuse_a_table(void **state)
+static void test_too_few_participants(void **state)
 {
     (void)state;
     struct state_builder b;
     state_builder_init(&b);
     state_builder_members(&b, 1, 2);
     assert_int_equal(state_builder_db(&b, "d"), 0);
-    assert_int_equal(make(&b, "t", 1, 3), TG_REFUSED);
+    assert_int_equal(create_table(&b, "t", 1, 3), TG_REFUSED);
     assert_non_null(strstr(b.last.msg.text, "replication num: 3, available backends: 2"));
     state_builder_close(&b);
 }
 
-static void test_a_table_may_be_dropped_and_made_again(void **state)
+static void test_drop_and_recreate_table(void **state)
 {
     struct state_builder *b = *state;
-    assert_int_equal(make(b, "t", 1, 1), 0);
+    assert_int_equal(create_table(b, "t", 1, 1), 0);
     table_id first = b->last.table;
     assert_int_equal(state_builder_name(b, COMMAND_DROP_TABLE, "d", "t", false, false), 0);
     assert_int_equal(state_builder_name(b, COMMAND_DROP_TABLE, "d", "t", false, false),
                      TG_NOT_FOUND);
     assert_string_equal(b->last.msg.text, "Unknown table 't'");
     assert_int_equal(state_builder_name(b, COMMAND_DROP_TABLE, "d", "t", true, false), 0);
-    assert_int_equal(make(b, "t", 1, 1), 0);
+    assert_int_equal(create_table(b, "t", 1, 1), 0);
     assert_true(b->last.table > first);
 }
 
-/* How many replicas, and how many first replicas, each node has. */
+/* Counts each node's replicas and first replicas. */
 static void count_replicas(const struct table *table, uint32_t *all, uint32_t *first)
 {
     for (uint32_t i = 0; i < table->bucket_count; i++) {
@@ -148,7 +149,7 @@ static void test_replicas_are_spread_evenly(void **state)
             for (int t = 0; t < 10; t++) {
                 char name[16];
                 snprintf(name, sizeof name, "t%d", t);
-                assert_int_equal(make(&b, name, 5, replication), 0);
+                assert_int_equal(create_table(&b, name, 5, replication), 0);
                 count_replicas(state_builder_find(&b, "d", name), all, first);
             }
             for (node_id node = 1; node <= nodes; node++) {
@@ -166,12 +167,12 @@ static void test_replicas_are_spread_evenly(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_a_database_is_created_once),
-        TEST(test_a_database_with_tables_is_dropped_by_force_only),
-        TEST(test_a_table_is_created_once),
-        TEST(test_bounds_of_a_table_are_checked),
-        TEST(test_too_few_participants_refuse_a_table),
-        TEST(test_a_table_may_be_dropped_and_made_again),
+        TEST(test_create_database),
+        TEST(test_drop_nonempty_database_needs_force),
+        TEST(test_create_table),
+        TEST(test_table_limits),
+        TEST(test_too_few_participants),
+        TEST(test_drop_and_recreate_table),
         TEST(test_replicas_are_spread_evenly),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

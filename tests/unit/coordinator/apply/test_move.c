@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Replicas that move under open transactions (rule 17), and participants that leave. */
+/* Moving replicas under open transactions (rule 17), and removing participants. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,7 +12,7 @@
 #include "coordinator/state/move.h"
 #include "tests/lib/state_builder.h"
 
-/* Table t is on 1, 2 and 3, in slots of that order; 4 and 5 are spare. */
+/* Table t is on nodes 1, 2 and 3, in that slot order; 4 and 5 are spare. */
 static struct tablet *tablet_of(struct state_builder *b)
 {
     return state_builder_find(b, "d", "t")->tablets[0];
@@ -69,7 +69,7 @@ static int drop(struct state_builder *b, node_id node)
     return state_builder_apply(b, &command);
 }
 
-/* The whole way of a new replica. */
+/* Adds a replica and repairs it until it is healthy. */
 static void join(struct state_builder *b, node_id node)
 {
     const struct tablet *tablet = tablet_of(b);
@@ -86,7 +86,7 @@ static txn_id begin(struct state_builder *b, const char *label, rowset_id *rowse
     return b->last.txn;
 }
 
-static void test_a_new_replica_counts_for_nothing_until_it_is_good(void **state)
+static void test_joining_replica_is_not_in_quorum(void **state)
 {
     struct state_builder *b = *state;
     rowset_id rowset;
@@ -96,7 +96,7 @@ static void test_a_new_replica_counts_for_nothing_until_it_is_good(void **state)
     assert_int_equal(tablet_of(b)->table->placement_epoch, epoch + 1);
     assert_int_equal(tablet_joining(tablet_of(b)), 8);
     assert_int_equal(tablet_behind(tablet_of(b)), 8);
-    assert_int_equal(tablet_write_quorum(tablet_of(b)), 2); /* of three, not of four */
+    assert_int_equal(tablet_write_quorum(tablet_of(b)), 2); /* majority of three, not four */
 
     txn_id txn = begin(b, "too few", &rowset);
     assert_int_equal(state_builder_done(b, txn, rowset, 1, 8 | 1), TG_QUORUM);
@@ -109,10 +109,10 @@ static void test_a_new_replica_counts_for_nothing_until_it_is_good(void **state)
     assert_int_equal(replica(b, COMMAND_REPLICA_PROVEN, 4, 1), TG_STALE);
     assert_int_equal(replica(b, COMMAND_REPLICA_PROVEN, 4, 2), 0);
     assert_int_equal(tablet_joining(tablet_of(b)), 0);
-    assert_int_equal(tablet_good(tablet_of(b)), 8 | 2 | 1); /* 3 missed a write of its own */
+    assert_int_equal(tablet_good(tablet_of(b)), 8 | 2 | 1); /* node 3 missed a write */
 }
 
-static void test_additions_that_are_refused(void **state)
+static void test_invalid_add_fails(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(move(b, COMMAND_REPLICA_ADD, 9), TG_REFUSED);
@@ -126,7 +126,7 @@ static void test_additions_that_are_refused(void **state)
     assert_int_equal(state_builder_apply(b, &unknown), TG_NOT_FOUND);
     assert_int_equal(move(b, COMMAND_REPLICA_ADD, 4), 0);
     assert_int_equal(move(b, COMMAND_REPLICA_ADD, 5), TG_LIMIT);
-    /* One that never was good may go at any time. */
+    /* A joining replica can be removed at any time. */
     assert_int_equal(move(b, COMMAND_REPLICA_REMOVE, 4), 0);
     assert_int_equal(tablet_of(b)->replica_count, 3);
     assert_int_equal(b->state.catalog.behind_count, 0);
@@ -134,7 +134,7 @@ static void test_additions_that_are_refused(void **state)
     assert_true(b->last.repeated);
 }
 
-static void test_a_replica_leaves_only_when_enough_others_are_good(void **state)
+static void test_remove_needs_healthy_replicas(void **state)
 {
     struct state_builder *b = *state;
     state_builder_load(b, "d", "t", "a");
@@ -145,14 +145,14 @@ static void test_a_replica_leaves_only_when_enough_others_are_good(void **state)
     assert_int_equal(replica(b, COMMAND_REPLICA_PROVEN, 4, 1), 0);
     assert_int_equal(replica(b, COMMAND_REPLICA_LACKS, 3, 1), 0);
     assert_int_equal(move(b, COMMAND_REPLICA_REMOVE, 1), TG_REFUSED);
-    assert_int_equal(move(b, COMMAND_REPLICA_REMOVE, 3), 0); /* the one that is behind */
+    assert_int_equal(move(b, COMMAND_REPLICA_REMOVE, 3), 0); /* the lagging one */
     assert_int_equal(tablet_all(tablet_of(b)), 8 | 2 | 1);
     assert_int_equal(tablet_good(tablet_of(b)), 8 | 2 | 1);
     assert_int_equal(tablet_slot(tablet_of(b), 4), 3);
 }
 
 /* Rule 17. */
-static void test_a_replica_stays_while_an_older_transaction_needs_it(void **state)
+static void test_older_transaction_blocks_remove(void **state)
 {
     struct state_builder *b = *state;
     rowset_id running_rowset;
@@ -166,11 +166,11 @@ static void test_a_replica_stays_while_an_older_transaction_needs_it(void **stat
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_ABORT, done), 0);
     assert_int_equal(move(b, COMMAND_REPLICA_REMOVE, 1), TG_BUSY);
     assert_int_equal(move_blocker(&b->state, tablet_of(b), 0)->id, running);
-    /* Its report comes under an older placement, and is taken. */
+    /* A report planned under the older placement is accepted. */
     assert_int_equal(state_builder_done(b, running, running_rowset, 1, 7), 0);
     assert_int_equal(move(b, COMMAND_REPLICA_REMOVE, 1), TG_BUSY);
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, running), 0);
-    /* 4 was not written to by it, so it lacks it. */
+    /* That load did not write to node 4, which now lags. */
     assert_int_equal(move(b, COMMAND_REPLICA_REMOVE, 1), TG_REFUSED);
     assert_true(tablet_of(b)->replicas[3].catching);
     assert_int_equal(replica(b, COMMAND_REPLICA_PROVEN, 4, 1), 0);
@@ -179,7 +179,7 @@ static void test_a_replica_stays_while_an_older_transaction_needs_it(void **stat
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, running, 8 | 2), 0);
 }
 
-static void test_newer_transactions_do_not_hold_a_replica_up(void **state)
+static void test_newer_transaction_allows_remove(void **state)
 {
     struct state_builder *b = *state;
     rowset_id running_rowset;
@@ -192,7 +192,7 @@ static void test_newer_transactions_do_not_hold_a_replica_up(void **state)
     assert_int_equal(move(b, COMMAND_REPLICA_REMOVE, 1), 0);
     assert_int_equal(tablet_of(b)->replicas[0].node, 0);
     assert_int_equal(txn_table_find(&b->state.txns, done)->loads[0].tablets[0].sealed, 14);
-    /* Planned with four, one of them gone since: its word does not count, and does no harm. */
+    /* One of the four planned replicas was removed; its seal is ignored. */
     assert_int_equal(state_builder_done(b, running, running_rowset, 1, 8 | 1), TG_QUORUM);
     assert_int_equal(state_builder_done(b, running, running_rowset, 1, 15), 0);
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, running), 0);
@@ -203,8 +203,8 @@ static void test_newer_transactions_do_not_hold_a_replica_up(void **state)
     assert_int_equal(b->state.txns.publishing.count, 0);
 }
 
-/* Somebody else holds the slot by the time a report comes that names it. */
-static void test_a_report_never_counts_for_the_next_holder_of_a_slot(void **state)
+/* The slot has been reused by the time the report arrives. */
+static void test_reused_slot_ignores_old_report(void **state)
 {
     struct state_builder *b = *state;
     rowset_id rowset;
@@ -219,11 +219,11 @@ static void test_a_report_never_counts_for_the_next_holder_of_a_slot(void **stat
     assert_int_equal(txn_table_find(&b->state.txns, txn)->loads[0].tablets[0].sealed, 14);
     assert_int_equal(replica(b, COMMAND_REPLICA_PROVEN, 5, 1), 0);
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, txn), 0);
-    assert_int_equal(tablet_behind(tablet_of(b)), 1); /* 5 lacks it, as it must */
+    assert_int_equal(tablet_behind(tablet_of(b)), 1); /* node 5 lacks the version */
     assert_int_equal(replica(b, COMMAND_REPLICA_PROVEN, 5, 2), 0);
 }
 
-static void test_confirmations_go_with_who_gave_them(void **state)
+static void test_remove_clears_confirmations(void **state)
 {
     struct state_builder *b = *state;
     rowset_id rowset;
@@ -236,12 +236,12 @@ static void test_confirmations_go_with_who_gave_them(void **state)
     assert_int_equal(move(b, COMMAND_REPLICA_REMOVE, 1), 0);
     assert_int_equal(txn_table_find(&b->state.txns, txn)->publish[0].confirmed, 2 | 4);
     assert_int_equal(move(b, COMMAND_REPLICA_ADD, 5), 0);
-    /* A proposal that was made when 1 had the slot. */
+    /* Proposed while node 1 held the slot. */
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_CONFIRM, txn, 8), 0);
     assert_int_equal(b->state.txns.publishing.count, 0);
 }
 
-static void test_write_quorum_all_means_replication_num_during_a_move(void **state)
+static void test_write_quorum_all_during_move(void **state)
 {
     struct state_builder *b = *state;
     struct table *table = tablet_of(b)->table;
@@ -252,12 +252,12 @@ static void test_write_quorum_all_means_replication_num_during_a_move(void **sta
     assert_int_equal(replica(b, COMMAND_REPLICA_CATCH, 4, 0), 0);
     assert_int_equal(replica(b, COMMAND_REPLICA_PROVEN, 4, 0), 0);
     assert_int_equal(tablet_write_quorum(tablet_of(b)), 3);
-    table->write_all = false; /* as the log has it */
+    table->write_all = false; /* restore the replicated value */
 }
 
 /* ---- nodes ---- */
 
-static void test_draining_wants_enough_others(void **state)
+static void test_drain_needs_enough_participants(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(drain(b, 9, true), TG_NOT_FOUND);
@@ -270,7 +270,7 @@ static void test_draining_wants_enough_others(void **state)
     assert_int_equal(drain(b, 1, false), 0);
     assert_int_equal(drain(b, 2, true), 0);
     assert_true(members_find(&b->state.members, 2)->draining);
-    /* Its next registration changes nothing of that. */
+    /* The node is still draining after it registers again. */
     struct command again = {.type = COMMAND_MEMBER_REGISTER};
     memcpy(again.member.message.node_uuid, members_find(&b->state.members, 2)->uuid, UUID_BYTES);
     again.member.message.previous_nonce = members_find(&b->state.members, 2)->nonce;
@@ -288,30 +288,29 @@ static void test_draining_wants_enough_others(void **state)
     assert_int_not_equal(state_builder_table(b, &table), 0);
 }
 
-static void test_a_dropped_node_takes_its_replicas_along(void **state)
+static void test_drop_node_removes_replicas(void **state)
 {
     struct state_builder *b = *state;
     state_builder_load(b, "d", "t", "a");
     struct command stale = {.type = COMMAND_NODE_DROP, .node = {3, 1, false}};
-    assert_int_equal(state_builder_apply(b, &stale), TG_STALE); /* it came back meanwhile */
+    assert_int_equal(state_builder_apply(b, &stale), TG_STALE); /* it has registered again */
     assert_int_equal(drop(b, 9), TG_NOT_FOUND);
     assert_int_equal(move_replicas(&b->state, 3), 1);
     assert_int_equal(drop(b, 3), 0);
     assert_null(members_find(&b->state.members, 3));
     assert_int_equal(tablet_all(tablet_of(b)), 3);
     assert_int_equal(tablet_of(b)->replica_count, 2);
-    assert_int_equal(tablet_write_quorum(tablet_of(b)), 2); /* of three, still */
+    assert_int_equal(tablet_write_quorum(tablet_of(b)), 2); /* still a majority of three */
     assert_int_equal(move(b, COMMAND_REPLICA_ADD, 5), 0);
     assert_int_equal(tablet_slot(tablet_of(b), 5), 2);
-    /* Its id is not given to somebody else, its directory is not taken back, its uploads are over.
-     */
+    /* Its id is not reused, its directory is refused, and its loads are fenced. */
     struct command again = {.type = COMMAND_MEMBER_REGISTER};
     memcpy(again.member.message.node_uuid, "00000000-0000-4000-8000-000000000003", UUID_BYTES);
     memcpy(again.member.message.cluster_uuid, b->state.cluster_uuid, UUID_BYTES);
     again.member.message.previous_nonce = 3;
     again.member.message.new_nonce = 1000;
     assert_int_equal(state_builder_apply(b, &again), TG_REFUSED);
-    /* A late copy of what it sent first is no other start. */
+    /* A delayed duplicate of its first registration is refused. */
     again.member.message.cluster_uuid[0] = '\0';
     again.member.message.previous_nonce = 0;
     again.member.message.wanted = 3;
@@ -324,7 +323,7 @@ static void test_a_dropped_node_takes_its_replicas_along(void **state)
     assert_int_equal(state_builder_begin(b, 3, "d", "t", "b", false), TG_FENCED);
 }
 
-static void test_the_last_good_replica_is_not_dropped(void **state)
+static void test_drop_last_healthy_replica_fails(void **state)
 {
     struct state_builder *b = *state;
     state_builder_load(b, "d", "t", "a");
@@ -336,7 +335,7 @@ static void test_the_last_good_replica_is_not_dropped(void **state)
     assert_int_equal(drop(b, 3), TG_REFUSED);
 }
 
-static void test_the_only_copy_of_an_open_transaction_is_not_dropped(void **state)
+static void test_drop_only_copy_of_open_transaction_fails(void **state)
 {
     struct state_builder *b = *state;
     struct state_builder_table table = {.db = "d", .table = "one", .buckets = 5, .replication = 1};
@@ -357,18 +356,18 @@ int main(void)
 {
 #define STORY(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
-        STORY(test_a_new_replica_counts_for_nothing_until_it_is_good),
-        STORY(test_additions_that_are_refused),
-        STORY(test_a_replica_leaves_only_when_enough_others_are_good),
-        STORY(test_a_replica_stays_while_an_older_transaction_needs_it),
-        STORY(test_newer_transactions_do_not_hold_a_replica_up),
-        STORY(test_a_report_never_counts_for_the_next_holder_of_a_slot),
-        STORY(test_confirmations_go_with_who_gave_them),
-        STORY(test_write_quorum_all_means_replication_num_during_a_move),
-        STORY(test_draining_wants_enough_others),
-        STORY(test_a_dropped_node_takes_its_replicas_along),
-        STORY(test_the_last_good_replica_is_not_dropped),
-        STORY(test_the_only_copy_of_an_open_transaction_is_not_dropped),
+        STORY(test_joining_replica_is_not_in_quorum),
+        STORY(test_invalid_add_fails),
+        STORY(test_remove_needs_healthy_replicas),
+        STORY(test_older_transaction_blocks_remove),
+        STORY(test_newer_transaction_allows_remove),
+        STORY(test_reused_slot_ignores_old_report),
+        STORY(test_remove_clears_confirmations),
+        STORY(test_write_quorum_all_during_move),
+        STORY(test_drain_needs_enough_participants),
+        STORY(test_drop_node_removes_replicas),
+        STORY(test_drop_last_healthy_replica_fails),
+        STORY(test_drop_only_copy_of_open_transaction_fails),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A data directory proves who it is by the nonce of its last start (rule 13). */
+/* Participant registration and fencing (rule 13). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -25,8 +25,8 @@ static int teardown(void **state)
     return 0;
 }
 
-static int enter(struct state_builder *b, node_id wanted, const char *uuid, uint64_t previous,
-                 uint64_t nonce)
+static int register_node(struct state_builder *b, node_id wanted, const char *uuid,
+                         uint64_t previous, uint64_t nonce)
 {
     struct command command = {.type = COMMAND_MEMBER_REGISTER};
     struct msg_register *message = &command.member.message;
@@ -40,27 +40,27 @@ static int enter(struct state_builder *b, node_id wanted, const char *uuid, uint
     return state_builder_apply(b, &command);
 }
 
-static void test_new_directories_get_the_smallest_free_ids(void **state)
+static void test_new_nodes_get_lowest_free_id(void **state)
 {
     struct state_builder *b = *state;
-    assert_int_equal(enter(b, 2, "two", 0, 10), 0);
+    assert_int_equal(register_node(b, 2, "two", 0, 10), 0);
     assert_int_equal(b->last.node, 2);
-    assert_int_equal(enter(b, 0, "one", 0, 11), 0);
+    assert_int_equal(register_node(b, 0, "one", 0, 11), 0);
     assert_int_equal(b->last.node, 1);
-    assert_int_equal(enter(b, 0, "three", 0, 12), 0);
+    assert_int_equal(register_node(b, 0, "three", 0, 12), 0);
     assert_int_equal(b->last.node, 3);
-    assert_int_equal(enter(b, 2, "four", 0, 13), TG_REFUSED);
+    assert_int_equal(register_node(b, 2, "four", 0, 13), TG_REFUSED);
     assert_int_equal(b->state.members.count, 3);
 }
 
-static void test_a_restart_gets_a_larger_epoch_and_its_new_address(void **state)
+static void test_restart_updates_epoch_and_address(void **state)
 {
     struct state_builder *b = *state;
-    assert_int_equal(enter(b, 0, "a", 0, 10), 0);
+    assert_int_equal(register_node(b, 0, "a", 0, 10), 0);
     uint64_t first = b->last.epoch;
-    assert_int_equal(enter(b, 0, "b", 0, 20), 0);
+    assert_int_equal(register_node(b, 0, "b", 0, 20), 0);
     assert_true(b->last.epoch > first);
-    assert_int_equal(enter(b, 1, "a", 10, 11), 0);
+    assert_int_equal(register_node(b, 1, "a", 10, 11), 0);
     assert_int_equal(b->last.node, 1);
     assert_true(b->last.epoch > first + 1);
     assert_true(members_is_current(&b->state.members, 1, b->last.epoch));
@@ -68,22 +68,22 @@ static void test_a_restart_gets_a_larger_epoch_and_its_new_address(void **state)
     assert_string_equal(members_find(&b->state.members, 1)->rpc, "127.0.0.1:9011");
 }
 
-static void test_a_repeated_registration_changes_nothing(void **state)
+static void test_registration_is_idempotent(void **state)
 {
     struct state_builder *b = *state;
-    assert_int_equal(enter(b, 0, "a", 0, 10), 0);
+    assert_int_equal(register_node(b, 0, "a", 0, 10), 0);
     uint64_t epoch = b->last.epoch;
-    assert_int_equal(enter(b, 0, "a", 0, 10), 0);
+    assert_int_equal(register_node(b, 0, "a", 0, 10), 0);
     assert_true(b->last.repeated);
     assert_int_equal(b->last.epoch, epoch);
-    assert_int_equal(enter(b, 1, "a", 10, 11), 0);
+    assert_int_equal(register_node(b, 1, "a", 10, 11), 0);
     epoch = b->last.epoch;
-    assert_int_equal(enter(b, 1, "a", 10, 11), 0);
+    assert_int_equal(register_node(b, 1, "a", 10, 11), 0);
     assert_true(b->last.repeated);
     assert_int_equal(b->last.epoch, epoch);
 }
 
-static int enter_again(struct state_builder *b, node_id wanted, const char *uuid, uint64_t nonce)
+static int rejoin_node(struct state_builder *b, node_id wanted, const char *uuid, uint64_t nonce)
 {
     struct command command = {.type = COMMAND_MEMBER_REJOIN};
     struct msg_register *message = &command.member.message;
@@ -93,80 +93,80 @@ static int enter_again(struct state_builder *b, node_id wanted, const char *uuid
     return state_builder_apply(b, &command);
 }
 
-static void test_a_registration_of_an_earlier_start_comes_too_late(void **state)
+static void test_delayed_registration_is_fenced(void **state)
 {
     struct state_builder *b = *state;
-    assert_int_equal(enter(b, 0, "a", 0, 10), 0);
-    assert_int_equal(enter_again(b, 1, "a", 11), 0);
-    assert_int_equal(enter_again(b, 1, "a", 11), 0); /* an answer was lost */
+    assert_int_equal(register_node(b, 0, "a", 0, 10), 0);
+    assert_int_equal(rejoin_node(b, 1, "a", 11), 0);
+    assert_int_equal(rejoin_node(b, 1, "a", 11), 0); /* retry after a lost response */
     assert_true(b->last.repeated);
-    assert_int_equal(enter(b, 1, "a", 11, 12), 0);
+    assert_int_equal(register_node(b, 1, "a", 11, 12), 0);
     uint64_t epoch = b->last.epoch;
-    assert_int_equal(enter_again(b, 1, "a", 11), TG_FENCED);
-    assert_int_equal(enter_again(b, 0, "a", 10), TG_FENCED);
+    assert_int_equal(rejoin_node(b, 1, "a", 11), TG_FENCED);
+    assert_int_equal(rejoin_node(b, 0, "a", 10), TG_FENCED);
     assert_true(members_is_current(&b->state.members, 1, epoch));
-    /* Another directory has taken its place. */
-    assert_int_equal(enter_again(b, 1, "b", 20), 0);
+    /* Another directory has replaced it. */
+    assert_int_equal(rejoin_node(b, 1, "b", 20), 0);
     epoch = b->last.epoch;
-    assert_int_equal(enter_again(b, 1, "a", 11), TG_FENCED);
+    assert_int_equal(rejoin_node(b, 1, "a", 11), TG_FENCED);
     assert_true(members_is_current(&b->state.members, 1, epoch));
-    /* A new start of an old directory is nobody's past. */
-    assert_int_equal(enter_again(b, 1, "a", 13), 0);
+    /* A new start from the old directory has a new nonce, so it is not a delayed request. */
+    assert_int_equal(rejoin_node(b, 1, "a", 13), 0);
     for (uint64_t nonce = 100; nonce < 120; nonce++)
-        assert_int_equal(enter_again(b, 1, "a", nonce), 0);
+        assert_int_equal(rejoin_node(b, 1, "a", nonce), 0);
     assert_int_equal(members_find(&b->state.members, 1)->past_count, MEMBER_STARTS_KEPT);
     for (uint64_t nonce = 119 - MEMBER_STARTS_KEPT; nonce < 119; nonce++)
-        assert_int_equal(enter_again(b, 1, "a", nonce), TG_FENCED);
+        assert_int_equal(rejoin_node(b, 1, "a", nonce), TG_FENCED);
 }
 
-static void test_those_that_were_dropped_last_are_remembered(void **state)
+static void test_dropped_nodes_are_remembered(void **state)
 {
     struct state_builder *b = *state;
     char uuid[UUID_BYTES];
     for (unsigned i = 0; i <= MEMBERS_GONE_KEPT; i++) {
         snprintf(uuid, sizeof uuid, "dropped-%u", i);
-        assert_int_equal(enter(b, 0, uuid, 0, 10 + i), 0);
+        assert_int_equal(register_node(b, 0, uuid, 0, 10 + i), 0);
         members_remove(&b->state.members, b->last.node);
-        assert_int_equal(enter(b, 0, uuid, 0, 10 + i), TG_REFUSED);
+        assert_int_equal(register_node(b, 0, uuid, 0, 10 + i), TG_REFUSED);
     }
     assert_int_equal(b->state.members.gone_count, MEMBERS_GONE_KEPT);
-    assert_int_equal(enter(b, 0, "dropped-1", 0, 11), TG_REFUSED);
-    assert_int_equal(enter_again(b, 0, "dropped-1", 2000), TG_REFUSED);
-    /* Nor one that lost its directory, and was dropped before it could say so. */
-    assert_int_equal(enter_again(b, 1, "another", 2001), TG_REFUSED);
+    assert_int_equal(register_node(b, 0, "dropped-1", 0, 11), TG_REFUSED);
+    assert_int_equal(rejoin_node(b, 0, "dropped-1", 2000), TG_REFUSED);
+    /* A dropped participant cannot rejoin either. */
+    assert_int_equal(rejoin_node(b, 1, "another", 2001), TG_REFUSED);
     assert_non_null(strstr(b->last.msg.text, "was dropped"));
-    assert_int_equal(enter_again(b, MEMBERS_GONE_KEPT + 2, "new", 2002), 0);
-    assert_int_equal(enter(b, 0, "dropped-0", 0, 10), 0); /* the oldest is forgotten */
+    assert_int_equal(rejoin_node(b, MEMBERS_GONE_KEPT + 2, "new", 2002), 0);
+    assert_int_equal(register_node(b, 0, "dropped-0", 0, 10), 0); /* the oldest was evicted */
 }
 
-/* The highest id that there can be has a next one, which a snapshot can say as well. */
-static void test_the_highest_id_may_leave(void **state)
+/* Dropping the highest possible id must still give a valid snapshot. */
+static void test_drop_highest_id(void **state)
 {
     struct state_builder *b = *state;
     struct command drop = {.type = COMMAND_NODE_DROP, .node = {.node = NODE_ID_MAX}};
 
-    assert_int_equal(enter(b, UINT32_MAX, "u-last", 0, 7), TG_REFUSED);
-    assert_int_equal(enter(b, NODE_ID_MAX, "u-high", 0, 8), 0);
+    assert_int_equal(register_node(b, UINT32_MAX, "u-last", 0, 7), TG_REFUSED);
+    assert_int_equal(register_node(b, NODE_ID_MAX, "u-high", 0, 8), 0);
     drop.node.epoch = b->last.epoch;
     assert_int_equal(state_builder_apply(b, &drop), 0);
-    assert_int_equal(enter(b, 0, "u-next", 0, 9), 0);
+    assert_int_equal(register_node(b, 0, "u-next", 0, 9), 0);
     assert_int_equal(b->last.node, NODE_ID_MAX + 1);
     state_builder_restore(b);
 }
 
-static void test_a_copied_directory_is_fenced(void **state)
+static void test_copied_directory_is_fenced(void **state)
 {
     struct state_builder *b = *state;
-    assert_int_equal(enter(b, 0, "a", 0, 10), 0);
+    assert_int_equal(register_node(b, 0, "a", 0, 10), 0);
     /* Two processes start from the same directory: both present nonce 10. */
-    assert_int_equal(enter(b, 1, "a", 10, 11), 0);
-    assert_int_equal(enter(b, 1, "a", 10, 12), TG_FENCED);
+    assert_int_equal(register_node(b, 1, "a", 10, 11), 0);
+    assert_int_equal(register_node(b, 1, "a", 10, 12), TG_FENCED);
     assert_true(members_is_current(&b->state.members, 1, 2));
     /* An emptied directory with a copied uuid. */
-    assert_int_equal(enter(b, 1, "a", 0, 13), TG_FENCED);
+    assert_int_equal(register_node(b, 1, "a", 0, 13), TG_FENCED);
 }
 
-static void test_strangers_are_refused(void **state)
+static void test_unknown_directory_is_refused(void **state)
 {
     struct state_builder *b = *state;
     struct command command = {.type = COMMAND_MEMBER_REGISTER};
@@ -175,22 +175,22 @@ static void test_strangers_are_refused(void **state)
     command.member.message.new_nonce = 1;
     assert_int_equal(state_builder_apply(b, &command), TG_REFUSED);
     assert_non_null(strstr(b->last.msg.text, "another-cluster"));
-    /* A directory that names this cluster but that the log does not know. */
-    assert_int_equal(enter(b, 0, "a", 5, 6), TG_REFUSED);
-    /* A known directory under another number. */
-    assert_int_equal(enter(b, 1, "a", 0, 10), 0);
-    assert_int_equal(enter(b, 2, "a", 10, 11), TG_REFUSED);
+    /* An unregistered directory that claims to belong to this cluster. */
+    assert_int_equal(register_node(b, 0, "a", 5, 6), TG_REFUSED);
+    /* A registered directory with a different id. */
+    assert_int_equal(register_node(b, 1, "a", 0, 10), 0);
+    assert_int_equal(register_node(b, 2, "a", 10, 11), TG_REFUSED);
     assert_int_equal(b->state.members.count, 1);
 }
 
-static void test_there_is_a_limit_of_members(void **state)
+static void test_participant_limit(void **state)
 {
     struct state_builder *b = *state;
     state_builder_members(b, 1, NODES_MAX);
-    assert_int_equal(enter(b, 0, "one too many", 0, 10000), TG_LIMIT);
+    assert_int_equal(register_node(b, 0, "one too many", 0, 10000), TG_LIMIT);
 }
 
-static void test_nobody_registers_before_the_cluster_is_formed(void **state)
+static void test_register_before_cluster_init_fails(void **state)
 {
     struct state_builder *b = *state;
     struct state empty;
@@ -217,16 +217,16 @@ static void test_nobody_registers_before_the_cluster_is_formed(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_new_directories_get_the_smallest_free_ids),
-        TEST(test_a_restart_gets_a_larger_epoch_and_its_new_address),
-        TEST(test_a_repeated_registration_changes_nothing),
-        TEST(test_a_registration_of_an_earlier_start_comes_too_late),
-        TEST(test_those_that_were_dropped_last_are_remembered),
-        TEST(test_the_highest_id_may_leave),
-        TEST(test_a_copied_directory_is_fenced),
-        TEST(test_strangers_are_refused),
-        TEST(test_there_is_a_limit_of_members),
-        TEST(test_nobody_registers_before_the_cluster_is_formed),
+        TEST(test_new_nodes_get_lowest_free_id),
+        TEST(test_restart_updates_epoch_and_address),
+        TEST(test_registration_is_idempotent),
+        TEST(test_delayed_registration_is_fenced),
+        TEST(test_dropped_nodes_are_remembered),
+        TEST(test_drop_highest_id),
+        TEST(test_copied_directory_is_fenced),
+        TEST(test_unknown_directory_is_refused),
+        TEST(test_participant_limit),
+        TEST(test_register_before_cluster_init_fails),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

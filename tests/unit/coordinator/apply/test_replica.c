@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A replica falls behind, is written to again and is good again (DESIGN.md 2.4, rule 3), and what
- * its node may drop meanwhile (rule 10). */
+/* Replica status transitions (rule 3), and garbage collection during a repair (rule 10). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -45,7 +44,7 @@ static int apply(struct state_builder *b, enum command_type type, unsigned slot,
     return state_builder_apply(b, &command);
 }
 
-/* A committed load that these slots hold. */
+/* Commits a load that these slots have sealed. */
 static struct txn *committed(struct state_builder *b, const char *label, uint8_t sealed)
 {
     assert_int_equal(state_builder_begin(b, 1, "d", "t", label, false), 0);
@@ -61,51 +60,50 @@ static struct txn *visible(struct state_builder *b, const char *label, uint8_t s
     return txn;
 }
 
-static void is(struct state_builder *b, unsigned slot, bool behind, bool catching)
+static void assert_status(struct state_builder *b, unsigned slot, bool behind, bool catching)
 {
     assert_int_equal(tablet_of(b)->replicas[slot].behind, behind);
     assert_int_equal(tablet_of(b)->replicas[slot].catching, catching);
     assert_int_equal(b->state.catalog.behind_count, behind);
 }
 
-static void test_behind_then_written_to_again_then_healed(void **state)
+static void test_lag_catch_up_and_verify(void **state)
 {
     struct state_builder *b = *state;
     visible(b, "a", 3);
-    is(b, 2, true, false);
+    assert_status(b, 2, true, false);
     assert_int_equal(tablet_of(b)->replicas[2].behind_version, 1);
     assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 1), TG_STALE);
     assert_int_equal(apply(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
-    is(b, 2, true, true);
+    assert_status(b, 2, true, true);
     assert_int_equal(apply(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
     assert_true(b->last.repeated);
     assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 1), 0);
-    is(b, 2, false, false);
+    assert_status(b, 2, false, false);
     assert_int_equal(tablet_of(b)->replicas[2].behind_version, 0);
     assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 1), 0);
     assert_true(b->last.repeated);
 }
 
-/* What counts is said when the command is applied: a version that was missed in between is more
- * than the bound one. */
-static void test_healed_is_refused_when_it_misses_more_by_then(void **state)
+/* Verification is judged at apply time, when the replica may have missed another version. */
+static void test_verify_fails_after_another_miss(void **state)
 {
     struct state_builder *b = *state;
     visible(b, "a", 3);
-    /* Begun before CATCH: its plan did not have the replica. */
+    /* Begun before REPLICA_CATCH, so the replica is not in its plan. */
     assert_int_equal(state_builder_begin(b, 1, "d", "t", "old", false), 0);
     txn_id old = b->last.txn;
     rowset_id rowset = b->last.rowset;
     assert_int_equal(apply(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
     assert_int_equal(state_builder_done(b, old, rowset, 1, 3), 0);
-    is(b, 2, true, true); /* still written to: it failed at nothing */
+    assert_status(b, 2, true, true); /* still catching up: no write failed */
     assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 1), TG_STALE);
     assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 2), 0);
-    is(b, 2, false, false);
+    assert_status(b, 2, false, false);
 }
 
-/* It converges under a steady load: what it wrote itself need not be bound yet. */
-static void test_a_replica_heals_while_further_versions_are_under_way(void **state)
+/* Repair converges under steady load: versions that the replica wrote need not be bound yet. */
+static void test_verify_with_versions_in_flight(void **state)
 {
     struct state_builder *b = *state;
     visible(b, "a", 3);
@@ -113,12 +111,11 @@ static void test_a_replica_heals_while_further_versions_are_under_way(void **sta
     struct txn *second = visible(b, "b", 7);
     struct txn *third = committed(b, "c", 7);
     assert_int_equal(second->loads[0].tablets[0].sealed, 7);
-    is(b, 2, true, true);
-    /* They are not over before it has bound them: what it staged for them stays, and so does the
-     * list of what is to be published. */
+    assert_status(b, 2, true, true);
+    /* The transactions wait for the replica, which keeps their staged rowsets and publish lists. */
     assert_false(second->confirmed);
     assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 1), 0);
-    is(b, 2, false, false);
+    assert_status(b, 2, false, false);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_CONFIRM, second->id, 4), 0);
     assert_true(second->confirmed);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, third->id, 6), 0);
@@ -126,7 +123,7 @@ static void test_a_replica_heals_while_further_versions_are_under_way(void **sta
     assert_true(third->confirmed);
 }
 
-static void test_catching_counts_for_no_quorum(void **state)
+static void test_catching_up_is_not_in_quorum(void **state)
 {
     struct state_builder *b = *state;
     visible(b, "a", 3);
@@ -138,22 +135,22 @@ static void test_catching_counts_for_no_quorum(void **state)
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, txn->id, 3), 0);
 }
 
-static void test_a_failed_write_puts_a_catching_replica_back(void **state)
+static void test_failed_write_ends_catch_up(void **state)
 {
     struct state_builder *b = *state;
     visible(b, "a", 3);
     assert_int_equal(apply(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
     struct txn *second = visible(b, "b", 7);
-    visible(b, "c", 3); /* planned with it, and not sealed by it */
-    is(b, 2, true, false);
+    visible(b, "c", 3); /* the replica fails a planned write */
+    assert_status(b, 2, true, false);
     assert_int_equal(tablet_of(b)->replicas[2].behind_version, 1);
-    assert_true(second->confirmed); /* nobody waits for it any more */
+    assert_true(second->confirmed); /* the replica is no longer awaited */
     assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 3), TG_STALE);
 }
 
-/* A load from before CATCH that ends after PROVEN: at once catching again, so that loads that begin
- * now have it in their plans. */
-static void test_an_old_load_after_healed_does_not_start_it_all_over(void **state)
+/* An old load that commits after verification puts the replica straight back to catching up, so
+ * that new loads still write to it. */
+static void test_old_load_resumes_catch_up(void **state)
 {
     struct state_builder *b = *state;
     visible(b, "a", 3);
@@ -162,18 +159,18 @@ static void test_an_old_load_after_healed_does_not_start_it_all_over(void **stat
     rowset_id rowset = b->last.rowset;
     assert_int_equal(apply(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
     assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 1), 0);
-    is(b, 2, false, false);
+    assert_status(b, 2, false, false);
     assert_int_equal(state_builder_done(b, old, rowset, 1, 3), 0);
-    is(b, 2, true, true);
+    assert_status(b, 2, true, true);
     assert_int_equal(tablet_of(b)->replicas[2].behind_version, 2);
     struct txn *next = committed(b, "next", 7);
-    is(b, 2, true, true);
+    assert_status(b, 2, true, true);
     assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 2), 0);
     assert_int_equal(next->loads[0].tablets[0].sealed, 7);
-    is(b, 2, false, false);
+    assert_status(b, 2, false, false);
 }
 
-static void test_damage_is_told_by_the_version(void **state)
+static void test_corrupt_version_marks_lagging(void **state)
 {
     struct state_builder *b = *state;
     state_builder_load(b, "d", "t", "a");
@@ -181,11 +178,11 @@ static void test_damage_is_told_by_the_version(void **state)
     assert_int_equal(apply(b, COMMAND_REPLICA_LACKS, 1, 3), TG_NOT_FOUND);
     assert_int_equal(apply(b, COMMAND_REPLICA_LACKS, 1, 0), TG_NOT_FOUND);
     assert_int_equal(apply(b, COMMAND_REPLICA_LACKS, 1, 2), 0);
-    is(b, 1, true, false);
+    assert_status(b, 1, true, false);
     assert_int_equal(apply(b, COMMAND_REPLICA_CATCH, 1, 0), 0);
-    /* More damage found while it is repaired: from the beginning. */
+    /* More corruption found during the repair restarts it. */
     assert_int_equal(apply(b, COMMAND_REPLICA_LACKS, 1, 1), 0);
-    is(b, 1, true, false);
+    assert_status(b, 1, true, false);
     assert_int_equal(tablet_of(b)->replicas[1].behind_version, 1);
     assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 1, 2), TG_STALE);
     assert_int_equal(apply(b, COMMAND_REPLICA_CATCH, 1, 0), 0);
@@ -194,7 +191,7 @@ static void test_damage_is_told_by_the_version(void **state)
     assert_true(b->last.repeated);
 }
 
-static void test_a_truncate_is_missed_by_nobody_who_catches(void **state)
+static void test_truncate_during_catch_up(void **state)
 {
     struct state_builder *b = *state;
     visible(b, "a", 3);
@@ -213,8 +210,8 @@ static bool is_dead(struct state_builder *b, txn_id txn, node_id node)
     return state_staged_is_dead(&b->state, txn, catalog_has_behind(&b->state.catalog, node));
 }
 
-/* Rule 10: what a clone has staged belongs to transactions that are long over. */
-static void test_a_clone_under_way_is_not_called_dead(void **state)
+/* Rule 10: a clone stages rowsets of long finished transactions. */
+static void test_clone_in_progress_is_not_garbage(void **state)
 {
     struct state_builder *b = *state;
     struct txn *old = visible(b, "a", 3);
@@ -229,7 +226,7 @@ static void test_a_clone_under_way_is_not_called_dead(void **state)
     assert_false(is_dead(b, old->id, node));
     assert_true(is_dead(b, aborted, node));
     assert_false(is_dead(b, b->state.next_txn, node));
-    /* Not even when nobody knows it any more. */
+    /* The same holds after the transaction is evicted. */
     txn_id id = old->id;
     state_builder_elapse(b, UINT64_C(13) * 3600 * 1000);
     assert_int_equal(state_builder_forget(b, id), 0);
@@ -240,7 +237,7 @@ static void test_a_clone_under_way_is_not_called_dead(void **state)
     assert_true(is_dead(b, id, node));
 }
 
-static void test_a_dropped_table_takes_its_replicas_out_of_the_count(void **state)
+static void test_drop_table_updates_lagging_count(void **state)
 {
     struct state_builder *b = *state;
     struct state_builder_table table = {.db = "d", .table = "u", .buckets = 2, .replication = 3};
@@ -254,7 +251,7 @@ static void test_a_dropped_table_takes_its_replicas_out_of_the_count(void **stat
     assert_int_equal(b->state.catalog.behind_count, 0);
 }
 
-static void test_nobody_knows_a_replica_that_is_not_there(void **state)
+static void test_unknown_replica_fails(void **state)
 {
     struct state_builder *b = *state;
     const enum command_type types[] = {COMMAND_REPLICA_LACKS, COMMAND_REPLICA_CATCH,
@@ -271,17 +268,17 @@ int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_behind_then_written_to_again_then_healed),
-        TEST(test_healed_is_refused_when_it_misses_more_by_then),
-        TEST(test_a_replica_heals_while_further_versions_are_under_way),
-        TEST(test_catching_counts_for_no_quorum),
-        TEST(test_a_failed_write_puts_a_catching_replica_back),
-        TEST(test_an_old_load_after_healed_does_not_start_it_all_over),
-        TEST(test_damage_is_told_by_the_version),
-        TEST(test_a_truncate_is_missed_by_nobody_who_catches),
-        TEST(test_a_clone_under_way_is_not_called_dead),
-        TEST(test_a_dropped_table_takes_its_replicas_out_of_the_count),
-        TEST(test_nobody_knows_a_replica_that_is_not_there),
+        TEST(test_lag_catch_up_and_verify),
+        TEST(test_verify_fails_after_another_miss),
+        TEST(test_verify_with_versions_in_flight),
+        TEST(test_catching_up_is_not_in_quorum),
+        TEST(test_failed_write_ends_catch_up),
+        TEST(test_old_load_resumes_catch_up),
+        TEST(test_corrupt_version_marks_lagging),
+        TEST(test_truncate_during_catch_up),
+        TEST(test_clone_in_progress_is_not_garbage),
+        TEST(test_drop_table_updates_lagging_count),
+        TEST(test_unknown_replica_fails),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

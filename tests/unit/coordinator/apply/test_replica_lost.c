@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A participant whose directory is gone or old counts for nothing until it has proven what it
- * holds; versions of which no copy is left (DESIGN.md 2.4, rules 3, 4 and 13). */
+/* Rejoining with a lost or outdated directory, and DECLARE_LOST (rules 3, 4 and 13). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -71,8 +70,8 @@ static int on_replica(struct state_builder *b, enum command_type type, unsigned 
     return state_builder_apply(b, &command);
 }
 
-static int prove(struct state_builder *b, unsigned slot, version_t bound, version_t version,
-                 const struct digest *chain)
+static int verify(struct state_builder *b, unsigned slot, version_t bound, version_t version,
+                  const struct digest *chain)
 {
     struct command command = {.type = COMMAND_REPLICA_PROVEN};
     const struct tablet *tablet = tablet_of(b);
@@ -91,7 +90,7 @@ static int declare_lost(struct state_builder *b, version_t kept)
     return state_builder_apply(b, &command);
 }
 
-/* A load that these slots hold: precommitted or committed. */
+/* Precommits or commits a load that these slots have sealed. */
 static txn_id loaded(struct state_builder *b, const char *label, bool two_phase, uint8_t sealed)
 {
     assert_int_equal(state_builder_begin(b, 1, "d", "t", label, two_phase), 0);
@@ -112,9 +111,9 @@ static node_id node_of(struct state_builder *b, unsigned slot)
     return tablet_of(b)->replicas[slot].node;
 }
 
-/* ---- a participant that takes its place anew ---- */
+/* ---- Rejoin ---- */
 
-static void test_all_its_replicas_are_behind_from_the_first_version(void **state)
+static void test_rejoin_marks_replicas_lagging(void **state)
 {
     struct state_builder *b = *state;
     struct state_builder_table untouched = {
@@ -130,21 +129,21 @@ static void test_all_its_replicas_are_behind_from_the_first_version(void **state
     assert_int_equal(b->state.members.count, 3);
     assert_int_equal(tablet_behind(tablet_of(b)), 2);
     assert_int_equal(tablet_of(b)->replicas[1].behind_version, 1);
-    /* What nothing has touched lacks nothing. */
+    /* A replica of an empty tablet stays healthy. */
     assert_int_equal(tablet_behind(state_builder_find(b, "d", "u")->tablets[0]), 0);
-    /* The same registration again changes nothing. */
+    /* Repeating the registration changes nothing. */
     epoch = b->last.epoch;
     assert_int_equal(rejoin(b, node, "new", 900), 0);
     assert_true(b->last.repeated);
     assert_int_equal(b->last.epoch, epoch);
-    /* The one whose place it was is a stranger now. */
+    /* The replaced directory is refused from now on. */
     struct command old = {.type = COMMAND_MEMBER_REGISTER};
     snprintf(old.member.message.node_uuid, UUID_BYTES, "00000000-0000-4000-8000-%012u", node);
     old.member.message.wanted = node;
     old.member.message.previous_nonce = 1;
     old.member.message.new_nonce = 901;
     assert_int_equal(state_builder_apply(b, &old), TG_REFUSED);
-    /* And an ordinary start of the new one is an ordinary start. */
+    /* The new directory can restart without --rejoin. */
     struct command next = {.type = COMMAND_MEMBER_REGISTER};
     snprintf(next.member.message.node_uuid, UUID_BYTES, "new");
     next.member.message.previous_nonce = 900;
@@ -152,14 +151,14 @@ static void test_all_its_replicas_are_behind_from_the_first_version(void **state
     assert_int_equal(state_builder_apply(b, &next), 0);
 }
 
-static void test_whose_place_it_is_must_be_said(void **state)
+static void test_rejoin_needs_participant_id(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(rejoin(b, 0, "new", 900), TG_REFUSED);
     assert_int_equal(b->state.members.count, 3);
 }
 
-static void test_an_old_copy_with_the_flag_replaces_what_runs(void **state)
+static void test_rejoin_from_old_copy(void **state)
 {
     struct state_builder *b = *state;
     char uuid[UUID_BYTES];
@@ -169,31 +168,30 @@ static void test_an_old_copy_with_the_flag_replaces_what_runs(void **state)
     assert_int_equal(b->last.node, 2);
     int slot = tablet_slot(tablet_of(b), 2);
     assert_int_equal(tablet_behind(tablet_of(b)), 1 << slot);
-    assert_int_equal(rejoin(b, 3, uuid, 951), TG_REFUSED); /* it is 2's */
+    assert_int_equal(rejoin(b, 3, uuid, 951), TG_REFUSED); /* belongs to node 2 */
 }
 
-/* What it sealed of unfinished transactions is gone: neither a report that is still on its way nor
- * an earlier one makes a quorum with it. */
-static void test_its_seals_count_no_more(void **state)
+/* After a rejoin, the node's seals count for no quorum, whether reported before or after it. */
+static void test_rejoin_voids_seals(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(state_builder_begin(b, 1, "d", "t", "running", false), 0);
     txn_id running = b->last.txn;
     rowset_id rowset = b->last.rowset;
     txn_id pending = loaded(b, "pending", true, 3);
-    unsigned lost = node_of(b, 1) == 1 ? 0 : 1; /* the ingest node of both stays */
+    unsigned lost = node_of(b, 1) == 1 ? 0 : 1; /* not the ingest node of either load */
     assert_int_equal(rejoin(b, node_of(b, lost), "new", 900), 0);
     assert_int_equal(tablet_behind(tablet_of(b)), 0); /* nothing is committed yet */
     const struct txn *txn = txn_table_find(&b->state.txns, pending);
     assert_int_equal(txn->loads[0].tablets[0].sealed, 3 & ~(1 << lost));
     assert_int_equal(state_builder_done(b, running, rowset, 1, 3), TG_QUORUM);
     assert_int_equal(state_builder_done(b, running, rowset, 1, 7), 0);
-    /* It was precommitted: that is kept, as long as a copy is there. */
+    /* A precommitted transaction can commit as long as one copy exists. */
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, pending), 0);
     assert_int_equal(tablet_behind(tablet_of(b)) & (1 << lost), 1 << lost);
 }
 
-static void test_a_precommitted_transaction_without_any_copy_is_only_aborted(void **state)
+static void test_commit_without_any_copy_fails(void **state)
 {
     struct state_builder *b = *state;
     txn_id pending = loaded(b, "pending", true, 3);
@@ -204,9 +202,9 @@ static void test_a_precommitted_transaction_without_any_copy_is_only_aborted(voi
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_ABORT, pending), 0);
 }
 
-/* ---- proofs ---- */
+/* ---- Verification ---- */
 
-static void test_healed_is_only_who_holds_what_the_log_has(void **state)
+static void test_verify_needs_matching_chain(void **state)
 {
     struct state_builder *b = *state;
     static const struct digest other = {{1}};
@@ -214,34 +212,34 @@ static void test_healed_is_only_who_holds_what_the_log_has(void **state)
     visible(b, "b", 7);
     struct digest chain = tablet_of(b)->chain;
     assert_int_equal(rejoin(b, node_of(b, 2), "new", 900), 0);
-    assert_int_equal(prove(b, 2, 2, 2, &chain), TG_STALE); /* it is not written to */
+    assert_int_equal(verify(b, 2, 2, 2, &chain), TG_STALE); /* not catching up yet */
     assert_int_equal(on_replica(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
-    assert_int_equal(prove(b, 2, 1, 2, &chain), TG_STALE);
-    assert_int_equal(prove(b, 2, 2, 1, &chain), TG_STALE);
-    assert_int_equal(prove(b, 2, 2, 2, &other), TG_DIGEST);
-    assert_int_equal(prove(b, 2, 3, 2, &chain), TG_DIGEST); /* there is no third version */
+    assert_int_equal(verify(b, 2, 1, 2, &chain), TG_STALE);
+    assert_int_equal(verify(b, 2, 2, 1, &chain), TG_STALE);
+    assert_int_equal(verify(b, 2, 2, 2, &other), TG_DIGEST);
+    assert_int_equal(verify(b, 2, 3, 2, &chain), TG_DIGEST); /* there is no third version */
     assert_int_equal(tablet_behind(tablet_of(b)), 4);
-    assert_int_equal(prove(b, 2, 2, 2, &chain), 0);
+    assert_int_equal(verify(b, 2, 2, 2, &chain), 0);
     assert_int_equal(tablet_behind(tablet_of(b)), 0);
-    assert_int_equal(prove(b, 2, 2, 2, &other), 0);
+    assert_int_equal(verify(b, 2, 2, 2, &other), 0);
     assert_true(b->last.repeated);
 }
 
-/* What it has to prove is what it missed: what came later it has written itself. */
-static void test_a_proof_does_not_wait_for_what_is_under_way(void **state)
+/* The chain covers only the missed versions; the replica wrote the later ones itself. */
+static void test_verify_ignores_versions_in_flight(void **state)
 {
     struct state_builder *b = *state;
     visible(b, "a", 3);
     struct digest chain = tablet_of(b)->chain;
     assert_int_equal(on_replica(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
     visible(b, "b", 7);
-    assert_int_equal(prove(b, 2, 1, 1, &chain), 0);
+    assert_int_equal(verify(b, 2, 1, 1, &chain), 0);
     assert_int_equal(tablet_behind(tablet_of(b)), 0);
 }
 
-/* ---- no copy is left ---- */
+/* ---- DECLARE_LOST ---- */
 
-static void test_nothing_is_lost_while_a_copy_is_good(void **state)
+static void test_declare_lost_with_healthy_replica_fails(void **state)
 {
     struct state_builder *b = *state;
     visible(b, "a", 7);
@@ -252,7 +250,7 @@ static void test_nothing_is_lost_while_a_copy_is_good(void **state)
     assert_int_equal(tablet_of(b)->touched_count, 1);
 }
 
-static void test_the_only_copy_is_lost_and_later_transactions_go_on(void **state)
+static void test_declare_lost_unblocks_later_transactions(void **state)
 {
     struct state_builder *b = *state;
     static const struct digest empty;
@@ -266,23 +264,23 @@ static void test_the_only_copy_is_lost_and_later_transactions_go_on(void **state
     assert_true(table->versions[0].lost && table->versions[1].lost);
     assert_int_equal(tablet_of(b)->touched_count, 0);
     assert_int_equal(table->committed, 2);
-    /* It becomes visible without that part. */
+    /* The transaction becomes visible without the lost rows. */
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, stuck, 0), 0);
     assert_int_equal(table->visible, 2);
-    /* The empty replica is good. */
+    /* The empty replica passes verification. */
     assert_int_equal(on_replica(b, COMMAND_REPLICA_CATCH, 0, 0), 0);
-    assert_int_equal(prove(b, 0, 0, 2, &empty), 0);
+    assert_int_equal(verify(b, 0, 0, 2, &empty), 0);
     assert_int_equal(tablet_behind(tablet_of(b)), 0);
     visible(b, "c", 1);
     assert_int_equal(table->visible, 3);
     assert_int_equal(txn_table_find_label(&b->state.txns, table->db, "c")->state, TXN_VISIBLE);
 }
 
-static void test_what_lies_sealed_somewhere_is_kept(void **state)
+static void test_declare_lost_keeps_sealed_versions(void **state)
 {
     struct state_builder *b = *state;
     visible(b, "a", 7);
-    txn_id lost = loaded(b, "b", false, 3); /* the third lacks it */
+    txn_id lost = loaded(b, "b", false, 3); /* the third replica misses it */
     assert_int_equal(on_replica(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
     txn_id kept = loaded(b, "c", false, 7);
     assert_int_equal(rejoin(b, node_of(b, 0), "new-0", 900), 0);
@@ -295,19 +293,19 @@ static void test_what_lies_sealed_somewhere_is_kept(void **state)
     assert_false(tablet->table->versions[0].lost);
     assert_true(tablet->table->versions[1].lost);
     assert_false(tablet->table->versions[2].lost);
-    assert_false(tablet->chain_known); /* nobody remembers what it was at version 1 */
+    assert_false(tablet->chain_known); /* the chain at version 1 is not stored */
     const struct txn *txn = txn_table_find(&b->state.txns, kept);
     assert_int_equal(txn->publish[0].prev, 1);
     assert_int_equal(tablet_published_to(tablet), 7);
-    /* Who has it says what the chain is. */
+    /* The first verified replica defines the chain. */
     static const struct digest chain = {{9}};
     assert_int_equal(on_replica(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
-    assert_int_equal(prove(b, 2, 3, 3, &chain), 0);
+    assert_int_equal(verify(b, 2, 3, 3, &chain), 0);
     assert_true(tablet->chain_known);
     assert_int_equal(on_replica(b, COMMAND_REPLICA_CATCH, 1, 0), 0);
     static const struct digest other = {{8}};
-    assert_int_equal(prove(b, 1, 3, 3, &other), TG_DIGEST);
-    assert_int_equal(prove(b, 1, 3, 3, &chain), 0);
+    assert_int_equal(verify(b, 1, 3, 3, &other), TG_DIGEST);
+    assert_int_equal(verify(b, 1, 3, 3, &chain), 0);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, lost, 0), 0);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, kept, 6), 0);
 }
@@ -317,16 +315,16 @@ int main(void)
 #define TEST(name)        cmocka_unit_test_setup_teardown(name, setup, teardown)
 #define TEST_SINGLE(name) cmocka_unit_test_setup_teardown(name, setup_single, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_all_its_replicas_are_behind_from_the_first_version),
-        TEST(test_whose_place_it_is_must_be_said),
-        TEST(test_an_old_copy_with_the_flag_replaces_what_runs),
-        TEST(test_its_seals_count_no_more),
-        TEST(test_a_precommitted_transaction_without_any_copy_is_only_aborted),
-        TEST(test_healed_is_only_who_holds_what_the_log_has),
-        TEST(test_a_proof_does_not_wait_for_what_is_under_way),
-        TEST(test_nothing_is_lost_while_a_copy_is_good),
-        TEST_SINGLE(test_the_only_copy_is_lost_and_later_transactions_go_on),
-        TEST(test_what_lies_sealed_somewhere_is_kept),
+        TEST(test_rejoin_marks_replicas_lagging),
+        TEST(test_rejoin_needs_participant_id),
+        TEST(test_rejoin_from_old_copy),
+        TEST(test_rejoin_voids_seals),
+        TEST(test_commit_without_any_copy_fails),
+        TEST(test_verify_needs_matching_chain),
+        TEST(test_verify_ignores_versions_in_flight),
+        TEST(test_declare_lost_with_healthy_replica_fails),
+        TEST_SINGLE(test_declare_lost_unblocks_later_transactions),
+        TEST(test_declare_lost_keeps_sealed_versions),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A statement that is asked for again, because its answer was lost, is done once. */
+/* A retried DDL statement is applied only once. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,7 +12,7 @@
 #include "coordinator/state/state.h"
 #include "tests/lib/state_builder.h"
 
-static int start(void **state)
+static int setup(void **state)
 {
     static struct state_builder builder;
 
@@ -22,7 +22,7 @@ static int start(void **state)
     return 0;
 }
 
-static int end(void **state)
+static int teardown(void **state)
 {
     state_builder_close(*state);
     return 0;
@@ -33,9 +33,9 @@ static struct request_key key_of(uint64_t n)
     return (struct request_key){.epoch = 77, .request = n};
 }
 
-/* Node 0's statement number n, about a database or a table t of it. */
-static int ask(struct state_builder *b, enum command_type type, uint64_t n, const char *db,
-               const char *table)
+/* Applies client statement number n to a database or to its table t. */
+static int execute(struct state_builder *b, enum command_type type, uint64_t n, const char *db,
+                   const char *table)
 {
     struct command command = {.type = type};
 
@@ -52,63 +52,63 @@ static void make_table(struct state_builder *b)
     assert_int_equal(state_builder_table(b, &table), 0);
 }
 
-static void
-test_the_same_request_is_done_once_and_another_is_told_what_stands_against_it(void **state)
+static void test_retry_is_applied_once(void **state)
 {
     struct state_builder *b = *state;
 
-    assert_int_equal(ask(b, COMMAND_CREATE_DB, 1, "d", ""), 0);
+    assert_int_equal(execute(b, COMMAND_CREATE_DB, 1, "d", ""), 0);
     assert_false(b->last.repeated);
-    assert_int_equal(ask(b, COMMAND_CREATE_DB, 1, "d", ""), 0);
+    assert_int_equal(execute(b, COMMAND_CREATE_DB, 1, "d", ""), 0);
     assert_true(b->last.repeated);
-    assert_int_not_equal(ask(b, COMMAND_CREATE_DB, 2, "d", ""), 0);
-    assert_int_equal(state_builder_db(b, "e"), 0); /* without a key: never a repetition */
+    assert_int_not_equal(execute(b, COMMAND_CREATE_DB, 2, "d", ""), 0);
+    assert_int_equal(state_builder_db(b, "e"), 0); /* no key, so never a retry */
     assert_int_not_equal(state_builder_db(b, "e"), 0);
 }
 
-static void test_a_repeated_truncate_names_the_transaction_of_the_first(void **state)
+static void test_retried_truncate_returns_first_transaction(void **state)
 {
     struct state_builder *b = *state;
 
     assert_int_equal(state_builder_db(b, "d"), 0);
     make_table(b);
-    assert_int_equal(ask(b, COMMAND_TRUNCATE_TABLE, 1, "d", "t"), 0);
+    assert_int_equal(execute(b, COMMAND_TRUNCATE_TABLE, 1, "d", "t"), 0);
     txn_id txn = b->last.txn;
     assert_int_not_equal(txn, 0);
     version_t committed = state_builder_find(b, "d", "t")->committed;
-    assert_int_equal(ask(b, COMMAND_TRUNCATE_TABLE, 1, "d", "t"), 0);
+    assert_int_equal(execute(b, COMMAND_TRUNCATE_TABLE, 1, "d", "t"), 0);
     assert_int_equal(b->last.txn, txn);
     assert_int_equal(state_builder_find(b, "d", "t")->committed, committed);
 }
 
-static void test_a_repeated_drop_spares_the_table_made_since(void **state)
+static void test_retried_drop_keeps_new_table(void **state)
 {
     struct state_builder *b = *state;
 
     assert_int_equal(state_builder_db(b, "d"), 0);
     make_table(b);
-    assert_int_equal(ask(b, COMMAND_DROP_TABLE, 5, "d", "t"), 0);
+    assert_int_equal(execute(b, COMMAND_DROP_TABLE, 5, "d", "t"), 0);
     make_table(b);
-    assert_int_equal(ask(b, COMMAND_DROP_TABLE, 5, "d", "t"), 0);
+    assert_int_equal(execute(b, COMMAND_DROP_TABLE, 5, "d", "t"), 0);
     assert_non_null(state_builder_find(b, "d", "t"));
 }
 
-static void test_a_refused_statement_may_be_tried_again(void **state)
+static void test_failed_statement_can_be_retried(void **state)
 {
     struct state_builder *b = *state;
 
-    assert_int_not_equal(ask(b, COMMAND_DROP_DB, 1, "d", ""), 0);
+    assert_int_not_equal(execute(b, COMMAND_DROP_DB, 1, "d", ""), 0);
     assert_int_equal(state_builder_db(b, "d"), 0);
-    assert_int_equal(ask(b, COMMAND_DROP_DB, 1, "d", ""), 0);
+    assert_int_equal(execute(b, COMMAND_DROP_DB, 1, "d", ""), 0);
     assert_false(b->last.repeated);
 }
 
-static void test_snapshots_keep_the_newest_and_their_order(void **state)
+static void test_snapshot_keeps_recent_statements(void **state)
 {
     struct state_builder *b = *state;
 
     for (uint64_t i = 1; i <= STATEMENTS_KEPT + 3; i++)
-        assert_int_equal(ask(b, i % 2 == 1 ? COMMAND_CREATE_DB : COMMAND_DROP_DB, i, "d", ""), 0);
+        assert_int_equal(execute(b, i % 2 == 1 ? COMMAND_CREATE_DB : COMMAND_DROP_DB, i, "d", ""),
+                         0);
     uint64_t hash = state_hash(&b->state);
     state_builder_restore(b);
     assert_int_equal(state_hash(&b->state), hash);
@@ -118,20 +118,20 @@ static void test_snapshots_keep_the_newest_and_their_order(void **state)
     assert_null(statements_find(&b->state.statements, &gone));
     assert_non_null(statements_find(&b->state.statements, &kept));
     assert_non_null(statements_find(&b->state.statements, &newest));
-    /* After the next one the oldest is still the right one to go. */
-    assert_int_equal(ask(b, COMMAND_DROP_DB, STATEMENTS_KEPT + 4, "d", ""), 0);
+    /* The eviction order survives the snapshot. */
+    assert_int_equal(execute(b, COMMAND_DROP_DB, STATEMENTS_KEPT + 4, "d", ""), 0);
     assert_null(statements_find(&b->state.statements, &kept));
 }
 
 int main(void)
 {
-#define TEST(name) cmocka_unit_test_setup_teardown(name, start, end)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_the_same_request_is_done_once_and_another_is_told_what_stands_against_it),
-        TEST(test_a_repeated_truncate_names_the_transaction_of_the_first),
-        TEST(test_a_repeated_drop_spares_the_table_made_since),
-        TEST(test_a_refused_statement_may_be_tried_again),
-        TEST(test_snapshots_keep_the_newest_and_their_order),
+        TEST(test_retry_is_applied_once),
+        TEST(test_retried_truncate_returns_first_transaction),
+        TEST(test_retried_drop_keeps_new_table),
+        TEST(test_failed_statement_can_be_retried),
+        TEST(test_snapshot_keeps_recent_statements),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

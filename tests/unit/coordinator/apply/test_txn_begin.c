@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Beginning: labels, repeated requests, fences, limits, further loads, forgetting. */
+/* Beginning transactions and loads: labels, retries, fences, limits and eviction. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -50,7 +50,7 @@ static struct txn *find(struct state_builder *b, txn_id id)
     return txn_table_find(&b->state.txns, id);
 }
 
-static void test_a_begin_makes_a_transaction_and_its_first_load(void **state)
+static void test_begin_starts_first_load(void **state)
 {
     struct state_builder *b = *state;
     struct command command = begin_command(b, 2, 41, "l");
@@ -70,7 +70,7 @@ static void test_a_begin_makes_a_transaction_and_its_first_load(void **state)
     assert_int_equal(catalog_database(&b->state.catalog, "d")->running_txns, 1);
 }
 
-static void test_the_same_request_gets_the_same_transaction_in_any_state(void **state)
+static void test_begin_is_idempotent(void **state)
 {
     struct state_builder *b = *state;
     struct command command = begin_command(b, 2, 41, "l");
@@ -100,8 +100,8 @@ static void test_the_same_request_gets_the_same_transaction_in_any_state(void **
     assert_int_equal(b->state.next_txn, next + 1);
 }
 
-/* What a second load with a used label is told. */
-static void test_a_used_label_is_answered_with_its_transaction_and_state(void **state)
+/* The error names the transaction that has the label, and its state. */
+static void test_duplicate_label_fails(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(state_builder_begin(b, 1, "d", "t", "L", true), 0);
@@ -127,7 +127,7 @@ static void test_a_used_label_is_answered_with_its_transaction_and_state(void **
     assert_string_equal(txn_state_job_status(TXN_VISIBLE), "FINISHED");
 }
 
-static void test_an_aborted_label_is_free_again_and_old_ones_stay_known(void **state)
+static void test_aborted_label_is_reusable(void **state)
 {
     struct state_builder *b = *state;
     db_id db = catalog_database(&b->state.catalog, "d")->id;
@@ -142,7 +142,7 @@ static void test_an_aborted_label_is_free_again_and_old_ones_stay_known(void **s
     for (int i = 3; i >= 0; i--, txn = txn->same_label)
         assert_int_equal(txn->id, ids[i]);
     assert_null(txn);
-    /* The middle one goes first. */
+    /* Evict the middle one first. */
     b->state.limits.label_keep_ms = 0;
     assert_int_equal(state_builder_forget(b, ids[1]), 0);
     txn = txn_table_find_label(&b->state.txns, db, "L");
@@ -153,7 +153,7 @@ static void test_an_aborted_label_is_free_again_and_old_ones_stay_known(void **s
     assert_null(txn->same_label);
 }
 
-static void test_labels_of_two_databases_do_not_collide(void **state)
+static void test_labels_are_per_database(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(state_builder_db(b, "e"), 0);
@@ -164,7 +164,7 @@ static void test_labels_of_two_databases_do_not_collide(void **state)
     assert_int_equal(state_builder_begin(b, 1, "e", "t", "L", false), TG_LABEL_EXISTS);
 }
 
-static void test_unknown_names_are_told(void **state)
+static void test_unknown_names_fail(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(state_builder_begin(b, 1, "x", "t", "L", false), TG_NOT_FOUND);
@@ -175,7 +175,7 @@ static void test_unknown_names_are_told(void **state)
     assert_int_equal(b->state.next_txn, 1);
 }
 
-static void test_an_old_registration_is_fenced(void **state)
+static void test_old_epoch_is_fenced(void **state)
 {
     struct state_builder *b = *state;
     struct command command = begin_command(b, 1, 1, "l");
@@ -185,7 +185,7 @@ static void test_an_old_registration_is_fenced(void **state)
     assert_int_equal(state_builder_apply(b, &command), TG_FENCED);
 }
 
-static void test_the_limit_of_running_transactions_counts_a_database(void **state)
+static void test_running_transaction_limit(void **state)
 {
     struct state_builder *b = *state;
     b->state.limits.running_txns_per_db_max = 2;
@@ -201,7 +201,7 @@ static void test_the_limit_of_running_transactions_counts_a_database(void **stat
     assert_int_equal(state_builder_begin(b, 1, "d", "t", "c", false), 0);
 }
 
-static void test_too_many_unpublished_transactions_name_the_blocker(void **state)
+static void test_unpublished_transaction_limit(void **state)
 {
     struct state_builder *b = *state;
     b->state.limits.unpublished_per_table_max = 2;
@@ -216,7 +216,7 @@ static void test_too_many_unpublished_transactions_name_the_blocker(void **state
     snprintf(blocker, sizeof blocker, "waiting for transaction [%llu]", (unsigned long long)ids[0]);
     assert_int_equal(state_builder_begin(b, 1, "d", "t", "c", false), TG_LIMIT);
     assert_non_null(strstr(b->last.msg.text, blocker));
-    /* The other table is not concerned, and a begin without a table meets the limit at its load. */
+    /* Other tables are unaffected. An explicit transaction hits the limit when it starts a load. */
     assert_int_equal(state_builder_begin(b, 1, "d", "u", "c", false), 0);
     assert_int_equal(state_builder_begin(b, 0, "d", NULL, "e", false), 0);
     assert_int_equal(state_builder_load_start(b, 1, b->last.txn, "d", "t"), TG_LIMIT);
@@ -225,7 +225,7 @@ static void test_too_many_unpublished_transactions_name_the_blocker(void **state
     assert_int_equal(state_builder_begin(b, 1, "d", "t", "c2", false), 0);
 }
 
-static void test_full_label_memory_refuses_rather_than_forgets(void **state)
+static void test_label_memory_limit(void **state)
 {
     struct state_builder *b = *state;
     state_builder_load(b, "d", "t", "a");
@@ -237,8 +237,8 @@ static void test_full_label_memory_refuses_rather_than_forgets(void **state)
     assert_int_equal(state_builder_begin(b, 1, "d", "t", "b", false), 0);
 }
 
-/* A begin whose answer was lost is given up, and the label is free at once. */
-static void test_giving_up_an_unknown_begin_aborts_what_it_made(void **state)
+/* Cancelling a begin whose response was lost frees the label immediately. */
+static void test_cancel_after_begin_aborts(void **state)
 {
     struct state_builder *b = *state;
     struct command begin = begin_command(b, 1, 5, "l");
@@ -252,7 +252,7 @@ static void test_giving_up_an_unknown_begin_aborts_what_it_made(void **state)
     assert_int_equal(state_builder_begin(b, 1, "d", "t", "l", false), 0);
 }
 
-static void test_giving_up_a_begin_that_has_not_come_keeps_it_out_for_good(void **state)
+static void test_cancel_before_begin_fences(void **state)
 {
     struct state_builder *b = *state;
     struct command begin = begin_command(b, 1, 5, "l");
@@ -269,7 +269,7 @@ static void test_giving_up_a_begin_that_has_not_come_keeps_it_out_for_good(void 
     assert_int_equal(state_builder_apply(b, &begin), TG_REFUSED);
     assert_int_equal(b->state.next_txn, 1);
 
-    /* The fence goes with the registration, and then the epoch keeps the begin out. */
+    /* A new registration drops the fence; the epoch check then refuses the begin. */
     struct command again = {.type = COMMAND_MEMBER_REGISTER};
     const struct member *member = members_find(&b->state.members, 1);
     memcpy(again.member.message.node_uuid, member->uuid, UUID_BYTES);
@@ -282,7 +282,7 @@ static void test_giving_up_a_begin_that_has_not_come_keeps_it_out_for_good(void 
     assert_int_equal(b->state.txns.fence_count, 0);
 }
 
-static void test_loads_join_an_explicit_transaction(void **state)
+static void test_loads_join_explicit_transaction(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(state_builder_begin(b, 0, "d", NULL, "x", false), 0);
@@ -297,7 +297,7 @@ static void test_loads_join_an_explicit_transaction(void **state)
     assert_int_equal(find(b, txn)->loads[2].load_no, 3);
     assert_int_equal(find(b, txn)->table_count, 2);
 
-    /* Repeated: the same load. */
+    /* A retry returns the same load. */
     struct command start = {.type = COMMAND_LOAD_START};
     start.load_start.key = find(b, txn)->loads[1].key;
     start.load_start.txn = txn;
@@ -307,12 +307,12 @@ static void test_loads_join_an_explicit_transaction(void **state)
     assert_true(b->last.repeated);
     assert_int_equal(b->last.rowset, find(b, txn)->loads[1].rowset);
     assert_int_equal(find(b, txn)->load_count, 3);
-    /* The same key for another transaction is a mistake. */
+    /* Reusing the key in another transaction is an error. */
     start.load_start.txn = txn + 1;
     assert_int_equal(state_builder_apply(b, &start), TG_INVALID);
 }
 
-static void test_a_load_cannot_join_where_it_must_not(void **state)
+static void test_invalid_join_fails(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(state_builder_load_start(b, 1, 77, "d", "t"), TG_TXN_NOT_FOUND);
@@ -332,7 +332,7 @@ static void test_a_load_cannot_join_where_it_must_not(void **state)
     assert_non_null(strstr(b->last.msg.text, "abort reason: User Abort"));
 }
 
-static void test_a_transaction_holds_a_bounded_number_of_loads(void **state)
+static void test_load_limit(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(state_builder_begin(b, 0, "d", NULL, "x", false), 0);
@@ -342,7 +342,7 @@ static void test_a_transaction_holds_a_bounded_number_of_loads(void **state)
     assert_int_equal(state_builder_load_start(b, 1, txn, "d", "t"), TG_LIMIT);
 }
 
-static void test_finished_transactions_are_forgotten_after_their_time_only(void **state)
+static void test_eviction_waits_for_expiry(void **state)
 {
     struct state_builder *b = *state;
     b->state.limits.label_keep_ms = 1000;
@@ -361,7 +361,7 @@ static void test_finished_transactions_are_forgotten_after_their_time_only(void 
     state_builder_elapse(b, 100000);
     assert_int_equal(state_builder_forget(b, running), 0);
     assert_non_null(find(b, running));
-    /* What is forgotten was final everywhere: leftovers of it are dead. */
+    /* Rowsets staged for an evicted transaction are garbage. */
     assert_true(state_staged_is_dead(&b->state, done, false));
     assert_false(state_staged_is_dead(&b->state, running, false));
     assert_false(state_staged_is_dead(&b->state, b->state.next_txn, false));
@@ -372,22 +372,22 @@ static void test_finished_transactions_are_forgotten_after_their_time_only(void 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_a_begin_makes_a_transaction_and_its_first_load),
-        TEST(test_the_same_request_gets_the_same_transaction_in_any_state),
-        TEST(test_a_used_label_is_answered_with_its_transaction_and_state),
-        TEST(test_an_aborted_label_is_free_again_and_old_ones_stay_known),
-        TEST(test_labels_of_two_databases_do_not_collide),
-        TEST(test_unknown_names_are_told),
-        TEST(test_an_old_registration_is_fenced),
-        TEST(test_the_limit_of_running_transactions_counts_a_database),
-        TEST(test_too_many_unpublished_transactions_name_the_blocker),
-        TEST(test_full_label_memory_refuses_rather_than_forgets),
-        TEST(test_giving_up_an_unknown_begin_aborts_what_it_made),
-        TEST(test_giving_up_a_begin_that_has_not_come_keeps_it_out_for_good),
-        TEST(test_loads_join_an_explicit_transaction),
-        TEST(test_a_load_cannot_join_where_it_must_not),
-        TEST(test_a_transaction_holds_a_bounded_number_of_loads),
-        TEST(test_finished_transactions_are_forgotten_after_their_time_only),
+        TEST(test_begin_starts_first_load),
+        TEST(test_begin_is_idempotent),
+        TEST(test_duplicate_label_fails),
+        TEST(test_aborted_label_is_reusable),
+        TEST(test_labels_are_per_database),
+        TEST(test_unknown_names_fail),
+        TEST(test_old_epoch_is_fenced),
+        TEST(test_running_transaction_limit),
+        TEST(test_unpublished_transaction_limit),
+        TEST(test_label_memory_limit),
+        TEST(test_cancel_after_begin_aborts),
+        TEST(test_cancel_before_begin_fences),
+        TEST(test_loads_join_explicit_transaction),
+        TEST(test_invalid_join_fails),
+        TEST(test_load_limit),
+        TEST(test_eviction_waits_for_expiry),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

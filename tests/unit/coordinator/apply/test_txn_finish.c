@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Precommit, commit and abort: one wins, the others are told the real state in the words that
- * clients match. */
+/* Precommit, commit and abort, and the error messages that clients match. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -50,7 +49,7 @@ static void expect_msg(const struct state_builder *b, const char *format, txn_id
     assert_string_equal(b->last.msg.text, text);
 }
 
-static void test_commit_answers_in_every_state(void **state)
+static void test_commit_in_every_state(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, 99), TG_TXN_NOT_FOUND);
@@ -82,7 +81,7 @@ static void test_commit_answers_in_every_state(void **state)
     expect_msg(b, "transaction [%llu] is already aborted. abort reason: User Abort", prepare);
 }
 
-static void test_a_repeated_request_gets_the_same_answer(void **state)
+static void test_retry_gets_same_result(void **state)
 {
     struct state_builder *b = *state;
     const enum command_type types[] = {COMMAND_TXN_COMMIT, COMMAND_TXN_ABORT};
@@ -105,7 +104,7 @@ static void test_a_repeated_request_gets_the_same_answer(void **state)
     assert_int_equal(state_builder_find(b, "d", "t")->committed, 1);
 }
 
-static void test_a_transaction_of_another_database_is_not_found(void **state)
+static void test_wrong_database_is_not_found(void **state)
 {
     struct state_builder *b = *state;
     struct command command = {.type = COMMAND_TXN_COMMIT};
@@ -128,7 +127,7 @@ static void test_precommit_is_idempotent(void **state)
 }
 
 /* The age of a precommitted transaction counts from its precommit. */
-static void test_ages_are_elapsed_time_from_begin_and_from_precommit(void **state)
+static void test_ages_use_elapsed_time(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(state_builder_begin(b, 1, "d", "t", "a1", true), 0);
@@ -140,7 +139,7 @@ static void test_ages_are_elapsed_time_from_begin_and_from_precommit(void **stat
     assert_int_equal(b->state.elapsed_ms - txn->precommit_elapsed_ms, 0);
     state_builder_elapse(b, 3000);
     assert_int_equal(b->state.elapsed_ms - txn->precommit_elapsed_ms, 3000);
-    /* The sweeper's abort, and what the late commit hears. */
+    /* The sweeper aborts it, and a late commit gets the reason. */
     struct command sweep = {.type = COMMAND_TXN_ABORT};
     sweep.finish = (struct command_finish){.txn = txn->id,
                                            .expect_state = TXN_PRECOMMITTED,
@@ -155,8 +154,8 @@ static void test_ages_are_elapsed_time_from_begin_and_from_precommit(void **stat
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, txn->id), 0);
 }
 
-/* Commit and abort race; either order leaves one outcome, and both hear of it. */
-static void test_commit_and_abort_race_in_both_orders(void **state)
+/* In either order there is one outcome, and both requests report it. */
+static void test_commit_abort_race(void **state)
 {
     struct state_builder *b = *state;
     struct txn *txn = precommitted(b, "t", "a", 1);
@@ -178,8 +177,8 @@ static void test_commit_and_abort_race_in_both_orders(void **state)
     assert_int_equal(state_builder_find(b, "d", "t")->visible, 2);
 }
 
-/* Rule 8: what was decided on an old look does not apply. */
-static void test_an_automatic_abort_applies_only_to_what_was_seen(void **state)
+/* Rule 8: an abort based on an outdated state has no effect. */
+static void test_automatic_abort_is_compare_and_set(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(state_builder_begin(b, 1, "d", "t", "a", true), 0);
@@ -196,7 +195,7 @@ static void test_an_automatic_abort_applies_only_to_what_was_seen(void **state)
     assert_int_equal(state_builder_apply(b, &sweep), 0);
 }
 
-static void test_an_explicit_transaction_commits_from_prepare_when_its_loads_are_done(void **state)
+static void test_explicit_commit_from_prepare(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(state_builder_begin(b, 0, "d", NULL, "x", false), 0);
@@ -211,7 +210,7 @@ static void test_an_explicit_transaction_commits_from_prepare_when_its_loads_are
     assert_int_equal(b->last.txn_state, TXN_COMMITTED);
 }
 
-static void test_an_explicit_transaction_may_precommit_first(void **state)
+static void test_explicit_precommit(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(state_builder_begin(b, 0, "d", NULL, "x", false), 0);
@@ -223,10 +222,9 @@ static void test_an_explicit_transaction_may_precommit_first(void **state)
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, txn), 0);
 }
 
-/* Each load has its quorum, but only one replica holds both: committed like that, the version would
- * wait for copies that nobody has. */
-static void
-test_an_explicit_transaction_leaves_prepare_with_a_quorum_for_all_its_loads(void **state)
+/* Each load has a quorum, but only one replica holds both, so the version could never be published
+ * to a quorum. */
+static void test_quorum_must_hold_all_loads(void **state)
 {
     static const enum command_type ways[] = {COMMAND_TXN_PRECOMMIT, COMMAND_TXN_COMMIT};
     struct state_builder *b = *state;
@@ -245,8 +243,8 @@ test_an_explicit_transaction_leaves_prepare_with_a_quorum_for_all_its_loads(void
     }
 }
 
-/* A replica that fell behind after the load's report counts no more. */
-static void test_leaving_prepare_judges_replicas_as_they_are_then(void **state)
+/* A replica that started lagging after the report no longer counts. */
+static void test_quorum_uses_current_replica_status(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(state_builder_begin(b, 0, "d", NULL, "x", false), 0);
@@ -258,7 +256,7 @@ static void test_leaving_prepare_judges_replicas_as_they_are_then(void **state)
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, txn), TG_QUORUM);
 }
 
-static void test_an_explicit_transaction_without_loads_commits(void **state)
+static void test_empty_transaction_commits(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(state_builder_begin(b, 0, "d", NULL, "x", false), 0);
@@ -270,7 +268,7 @@ static void test_an_explicit_transaction_without_loads_commits(void **state)
 }
 
 /* Rule 15. */
-static void test_commit_of_a_dropped_table_fails_and_abort_works(void **state)
+static void test_commit_after_drop_table_fails(void **state)
 {
     struct state_builder *b = *state;
     struct txn *txn = precommitted(b, "t", "a", 1);
@@ -286,7 +284,7 @@ static void test_commit_of_a_dropped_table_fails_and_abort_works(void **state)
     assert_null(catalog_table_by_id(&b->state.catalog, table));
 }
 
-static void test_transactions_of_a_dropped_database_can_only_be_aborted(void **state)
+static void test_commit_after_drop_database_fails(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(state_builder_begin(b, 0, "d", NULL, "x", false), 0);
@@ -300,14 +298,14 @@ static void test_transactions_of_a_dropped_database_can_only_be_aborted(void **s
     assert_null(b->state.catalog.tables);
 }
 
-static void test_occ_refuses_what_was_written_since(void **state)
+static void test_occ_conflict_at_commit(void **state)
 {
     struct state_builder *b = *state;
     struct txn *first = precommitted(b, "occ", "a", 1);
     struct txn *second = precommitted(b, "occ", "b", 1);
     struct txn *elsewhere = precommitted(b, "occ", "c", 2);
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, first->id), 0);
-    /* Only COMMITTED, not yet visible: a conflict all the same. */
+    /* A version that is committed but not yet visible also conflicts. */
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, second->id), TG_REFUSED);
     assert_non_null(strstr(b->last.msg.text, "conflicts with version 1 of table occ"));
     assert_int_equal(second->state, TXN_PRECOMMITTED);
@@ -315,12 +313,12 @@ static void test_occ_refuses_what_was_written_since(void **state)
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_ABORT, second->id), 0);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, first->id, 7), 0);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, elsewhere->id, 7), 0);
-    /* One that began after it saw it. */
+    /* A transaction that began after it does not conflict. */
     assert_int_equal(
         state_builder_finish(b, COMMAND_TXN_COMMIT, precommitted(b, "occ", "d", 1)->id), 0);
 }
 
-static void test_occ_refuses_a_plain_load_as_a_whole(void **state)
+static void test_occ_conflict_in_single_load(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(state_builder_begin(b, 1, "d", "occ", "a", false), 0);
@@ -338,22 +336,22 @@ static void test_occ_refuses_a_plain_load_as_a_whole(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_commit_answers_in_every_state),
-        TEST(test_a_repeated_request_gets_the_same_answer),
-        TEST(test_a_transaction_of_another_database_is_not_found),
+        TEST(test_commit_in_every_state),
+        TEST(test_retry_gets_same_result),
+        TEST(test_wrong_database_is_not_found),
         TEST(test_precommit_is_idempotent),
-        TEST(test_ages_are_elapsed_time_from_begin_and_from_precommit),
-        TEST(test_commit_and_abort_race_in_both_orders),
-        TEST(test_an_automatic_abort_applies_only_to_what_was_seen),
-        TEST(test_an_explicit_transaction_commits_from_prepare_when_its_loads_are_done),
-        TEST(test_an_explicit_transaction_may_precommit_first),
-        TEST(test_an_explicit_transaction_leaves_prepare_with_a_quorum_for_all_its_loads),
-        TEST(test_leaving_prepare_judges_replicas_as_they_are_then),
-        TEST(test_an_explicit_transaction_without_loads_commits),
-        TEST(test_commit_of_a_dropped_table_fails_and_abort_works),
-        TEST(test_transactions_of_a_dropped_database_can_only_be_aborted),
-        TEST(test_occ_refuses_what_was_written_since),
-        TEST(test_occ_refuses_a_plain_load_as_a_whole),
+        TEST(test_ages_use_elapsed_time),
+        TEST(test_commit_abort_race),
+        TEST(test_automatic_abort_is_compare_and_set),
+        TEST(test_explicit_commit_from_prepare),
+        TEST(test_explicit_precommit),
+        TEST(test_quorum_must_hold_all_loads),
+        TEST(test_quorum_uses_current_replica_status),
+        TEST(test_empty_transaction_commits),
+        TEST(test_commit_after_drop_table_fails),
+        TEST(test_commit_after_drop_database_fails),
+        TEST(test_occ_conflict_at_commit),
+        TEST(test_occ_conflict_in_single_load),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

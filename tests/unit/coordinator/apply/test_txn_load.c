@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The end of a load: reports are checked, quorums counted, failures remembered. */
+/* Load reports and load failures. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -40,7 +40,7 @@ static struct txn *begin(struct state_builder *b, const char *table, const char 
     return txn_table_find(&b->state.txns, b->last.txn);
 }
 
-/* A report over one bucket, to be damaged by the test. */
+/* A valid report for one bucket, for the test to modify. */
 static struct command report(const struct state_builder *b, const struct txn *txn,
                              struct load_report_tablet *tablet)
 {
@@ -62,7 +62,7 @@ static struct command report(const struct state_builder *b, const struct txn *tx
     return command;
 }
 
-static void test_a_plain_load_commits_with_its_report(void **state)
+static void test_report_commits_single_load(void **state)
 {
     struct state_builder *b = *state;
     struct txn *txn = begin(b, "t", "l", false);
@@ -72,7 +72,7 @@ static void test_a_plain_load_commits_with_its_report(void **state)
     assert_int_equal(txn->loads[0].rows, 20);
     assert_int_equal(txn->loads[0].tablet_count, 2);
     assert_int_equal(txn_table_version(txn, txn->loads[0].table), 1);
-    /* Repeated: the same answer, nothing twice. */
+    /* A retry gets the same result and has no effect. */
     assert_int_equal(state_builder_done(b, txn->id, txn->loads[0].rowset, 3, 7), 0);
     assert_true(b->last.repeated);
     assert_int_equal(state_builder_find(b, "d", "t")->committed, 1);
@@ -81,7 +81,7 @@ static void test_a_plain_load_commits_with_its_report(void **state)
     assert_int_equal(b->last.txn_state, TXN_VISIBLE);
 }
 
-static void test_a_two_phase_load_precommits(void **state)
+static void test_report_precommits_two_phase_load(void **state)
 {
     struct state_builder *b = *state;
     struct txn *txn = begin(b, "t", "l", true);
@@ -92,7 +92,7 @@ static void test_a_two_phase_load_precommits(void **state)
     assert_true(b->last.repeated);
 }
 
-static void test_a_load_without_rows_commits_an_empty_version(void **state)
+static void test_empty_load_creates_version(void **state)
 {
     struct state_builder *b = *state;
     struct txn *txn = begin(b, "t", "l", false);
@@ -106,7 +106,7 @@ static void test_a_load_without_rows_commits_an_empty_version(void **state)
     assert_true(txn->confirmed);
 }
 
-static void test_a_majority_of_seals_is_needed_for_every_tablet(void **state)
+static void test_every_tablet_needs_quorum(void **state)
 {
     struct state_builder *b = *state;
     struct txn *txn = begin(b, "t", "l", false);
@@ -120,7 +120,7 @@ static void test_a_majority_of_seals_is_needed_for_every_tablet(void **state)
              "replica num 2. table t,",
              (unsigned long long)txn->id, (unsigned long long)tablet);
     assert_memory_equal(b->last.msg.text, text, strlen(text));
-    /* Nothing changed but time and the number of commands. */
+    /* Only the timestamp and the command count changed. */
     uint64_t after[] = {now->seq, now->stamp_us, now->batch_next_us};
     b->state.seq = before[0];
     b->state.stamp_us = before[1];
@@ -135,7 +135,7 @@ static void test_a_majority_of_seals_is_needed_for_every_tablet(void **state)
     assert_int_equal(state_builder_done(b, txn->id, txn->loads[0].rowset, 3, 5), 0);
 }
 
-static void test_write_quorum_all_wants_every_replica(void **state)
+static void test_write_quorum_all(void **state)
 {
     struct state_builder *b = *state;
     struct txn *txn = begin(b, "all", "l", false);
@@ -144,8 +144,8 @@ static void test_write_quorum_all_wants_every_replica(void **state)
     assert_int_equal(state_builder_done(b, txn->id, txn->loads[0].rowset, 1, 7), 0);
 }
 
-/* Rule 3: the replica that missed the first load counts for nothing in the second. */
-static void test_a_replica_that_is_behind_counts_for_no_quorum(void **state)
+/* Rule 3: the replica that missed the first load is not in the quorum of the second. */
+static void test_lagging_replica_is_not_in_quorum(void **state)
 {
     struct state_builder *b = *state;
     struct txn *first = begin(b, "t", "a", false);
@@ -161,7 +161,7 @@ static void test_a_replica_that_is_behind_counts_for_no_quorum(void **state)
     assert_int_equal(state_builder_done(b, second->id, second->loads[0].rowset, 2, 5), 0);
 }
 
-static void test_the_word_of_the_ingest_node_is_checked(void **state)
+static void test_invalid_report_fails(void **state)
 {
     struct state_builder *b = *state;
     struct txn *txn = begin(b, "t", "l", false);
@@ -216,7 +216,7 @@ static void test_the_word_of_the_ingest_node_is_checked(void **state)
     assert_int_equal(state_builder_apply(b, &good), 0);
 }
 
-static void test_a_node_that_registered_again_cannot_finish_its_old_load(void **state)
+static void test_report_from_old_epoch_fails(void **state)
 {
     struct state_builder *b = *state;
     struct txn *txn = begin(b, "t", "l", false);
@@ -229,7 +229,7 @@ static void test_a_node_that_registered_again_cannot_finish_its_old_load(void **
     assert_int_equal(state_builder_done(b, txn->id, txn->loads[0].rowset, 1, 7), TG_FENCED);
 }
 
-static void test_a_load_into_a_dropped_table_fails(void **state)
+static void test_report_after_drop_table_fails(void **state)
 {
     struct state_builder *b = *state;
     struct txn *txn = begin(b, "t", "l", false);
@@ -241,7 +241,7 @@ static void test_a_load_into_a_dropped_table_fails(void **state)
     assert_int_equal(HASH_CNT(hh, b->state.catalog.tables), 1);
 }
 
-static void test_a_failed_load_aborts_its_transaction(void **state)
+static void test_failed_load_aborts(void **state)
 {
     struct state_builder *b = *state;
     struct txn *txn = begin(b, "t", "l", true);
@@ -256,8 +256,8 @@ static void test_a_failed_load_aborts_its_transaction(void **state)
     assert_non_null(strstr(b->last.msg.text, "too many filtered rows"));
 }
 
-/* Rule 11: a failure that comes after the decision learns what was decided. */
-static void test_a_failure_that_is_too_late_learns_the_outcome(void **state)
+/* Rule 11: a failure reported after the commit returns the real outcome. */
+static void test_late_failure_returns_outcome(void **state)
 {
     struct state_builder *b = *state;
     struct txn *txn = begin(b, "t", "l", true);
@@ -270,7 +270,7 @@ static void test_a_failure_that_is_too_late_learns_the_outcome(void **state)
     assert_int_equal(b->last.txn_state, TXN_COMMITTED);
 }
 
-static void test_a_failed_load_makes_an_explicit_transaction_abort_only(void **state)
+static void test_failed_load_makes_abort_only(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(state_builder_begin(b, 0, "d", NULL, "x", false), 0);
@@ -281,7 +281,7 @@ static void test_a_failed_load_makes_an_explicit_transaction_abort_only(void **s
     rowset_id bad = b->last.rowset;
     assert_int_equal(state_builder_done(b, txn->id, good, 1, 7), 0);
     assert_int_equal(b->last.txn_state, TXN_PREPARE);
-    /* The load is over, which its node may tell its client; the transaction is not. */
+    /* The load has failed, but the transaction stays open until the client aborts it. */
     for (int i = 0; i < 2; i++) {
         assert_int_equal(state_builder_failed(b, txn->id, bad, "cut off"), TG_TXN_ABORTED);
         assert_int_equal(b->last.txn_state, TXN_PREPARE);
@@ -301,9 +301,9 @@ static void test_a_failed_load_makes_an_explicit_transaction_abort_only(void **s
     assert_int_equal(state_builder_begin(b, 0, "d", NULL, "x", false), 0);
 }
 
-/* The ingest node may not have learned that its report arrived; a client that is told Fail repeats
- * the load, so the first one must not count. */
-static void test_a_done_load_may_still_fail_in_an_explicit_transaction(void **state)
+/* The ingest node may not know that its report was applied. Its client then sees a failure and
+ * retries the load, so the first attempt must not commit. */
+static void test_done_load_can_still_fail(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(state_builder_begin(b, 0, "d", NULL, "x", false), 0);
@@ -321,19 +321,19 @@ static void test_a_done_load_may_still_fail_in_an_explicit_transaction(void **st
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_a_plain_load_commits_with_its_report),
-        TEST(test_a_two_phase_load_precommits),
-        TEST(test_a_load_without_rows_commits_an_empty_version),
-        TEST(test_a_majority_of_seals_is_needed_for_every_tablet),
-        TEST(test_write_quorum_all_wants_every_replica),
-        TEST(test_a_replica_that_is_behind_counts_for_no_quorum),
-        TEST(test_the_word_of_the_ingest_node_is_checked),
-        TEST(test_a_node_that_registered_again_cannot_finish_its_old_load),
-        TEST(test_a_load_into_a_dropped_table_fails),
-        TEST(test_a_failed_load_aborts_its_transaction),
-        TEST(test_a_failure_that_is_too_late_learns_the_outcome),
-        TEST(test_a_failed_load_makes_an_explicit_transaction_abort_only),
-        TEST(test_a_done_load_may_still_fail_in_an_explicit_transaction),
+        TEST(test_report_commits_single_load),
+        TEST(test_report_precommits_two_phase_load),
+        TEST(test_empty_load_creates_version),
+        TEST(test_every_tablet_needs_quorum),
+        TEST(test_write_quorum_all),
+        TEST(test_lagging_replica_is_not_in_quorum),
+        TEST(test_invalid_report_fails),
+        TEST(test_report_from_old_epoch_fails),
+        TEST(test_report_after_drop_table_fails),
+        TEST(test_failed_load_aborts),
+        TEST(test_late_failure_returns_outcome),
+        TEST(test_failed_load_makes_abort_only),
+        TEST(test_done_load_can_still_fail),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -33,7 +33,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* A plain load into these buckets, COMMITTED. */
+/* Commits a single load into these buckets. */
 static struct txn *committed(struct state_builder *b, const char *table, const char *label,
                              uint64_t buckets, uint8_t sealed)
 {
@@ -43,8 +43,8 @@ static struct txn *committed(struct state_builder *b, const char *table, const c
     return txn_table_find(&b->state.txns, id);
 }
 
-/* Rule 1: a version touches some tablets only, and publish says which version came before there. */
-static void test_prev_is_the_last_version_that_touched_the_tablet(void **state)
+/* Rule 1: a version touches only some tablets, and records its predecessor in each. */
+static void test_prev_links_tablet_versions(void **state)
 {
     struct state_builder *b = *state;
     struct txn *one = committed(b, "t", "a", 3, 7);   /* buckets 0, 1 */
@@ -67,7 +67,7 @@ static void test_prev_is_the_last_version_that_touched_the_tablet(void **state)
     assert_int_equal(tablet_need(table->tablets[2], 3), 0);
 }
 
-static void test_several_loads_of_one_transaction_make_one_version_of_each_table(void **state)
+static void test_one_version_per_table(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(state_builder_begin(b, 0, "d", NULL, "x", false), 0);
@@ -95,7 +95,7 @@ static void test_several_loads_of_one_transaction_make_one_version_of_each_table
     assert_int_equal(u->row_estimate, 30);
 }
 
-static void test_visible_needs_a_majority_of_every_tablet(void **state)
+static void test_visible_needs_quorum(void **state)
 {
     struct state_builder *b = *state;
     struct txn *txn = committed(b, "t", "a", 3, 7);
@@ -106,20 +106,20 @@ static void test_visible_needs_a_majority_of_every_tablet(void **state)
     assert_int_equal(state_builder_apply(b, &command), TG_QUORUM);
     assert_int_equal(txn->state, TXN_COMMITTED);
     assert_int_equal(txn->publish[0].confirmed, 0);
-    /* After publish_wait one good replica suffices, but one it must be. */
+    /* After publish_wait one healthy replica suffices, but zero does not. */
     named.one_is_enough = true;
     bits[1] = 0;
     assert_int_equal(state_builder_apply(b, &command), TG_QUORUM);
     bits[1] = 1;
     assert_int_equal(state_builder_apply(b, &command), 0);
     assert_int_equal(txn->state, TXN_VISIBLE);
-    /* A wrong number of tablets is a mistake of the publisher. */
+    /* The number of tablets must match. */
     txn = committed(b, "t", "b", 1, 7);
     named.txn = txn->id;
     assert_int_equal(state_builder_apply(b, &command), TG_INVALID);
 }
 
-static void test_versions_become_visible_in_order_only(void **state)
+static void test_visible_in_version_order(void **state)
 {
     struct state_builder *b = *state;
     struct txn *one = committed(b, "t", "a", 1, 7);
@@ -129,7 +129,7 @@ static void test_versions_become_visible_in_order_only(void **state)
     struct visible_txn named[2] = {{.txn = two->id, .tablet_count = 1, .confirmed = bits},
                                    {.txn = one->id, .tablet_count = 1, .confirmed = bits}};
     struct command command = {.type = COMMAND_TXN_VISIBLE, .visible = {2, named}};
-    /* In the wrong order the first is left out, the second goes through. */
+    /* Out of order, the first entry is skipped and the second applies. */
     assert_int_equal(state_builder_apply(b, &command), 0);
     assert_int_equal(one->state, TXN_VISIBLE);
     assert_int_equal(two->state, TXN_COMMITTED);
@@ -137,7 +137,7 @@ static void test_versions_become_visible_in_order_only(void **state)
     assert_int_equal(two->state, TXN_VISIBLE);
 }
 
-static void test_completions_of_one_command_take_following_microseconds(void **state)
+static void test_completion_times_are_consecutive(void **state)
 {
     struct state_builder *b = *state;
     struct visible_txn named[3];
@@ -155,7 +155,7 @@ static void test_completions_of_one_command_take_following_microseconds(void **s
     assert_int_equal(table->row_estimate, 30);
 }
 
-static void test_a_transaction_is_over_when_every_good_replica_confirmed(void **state)
+static void test_finished_when_all_confirm(void **state)
 {
     struct state_builder *b = *state;
     struct txn *txn = committed(b, "t", "a", 15, 7);
@@ -173,13 +173,13 @@ static void test_a_transaction_is_over_when_every_good_replica_confirmed(void **
     assert_int_equal(b->state.txn_low_water, txn->id + 1);
     assert_int_equal(b->state.txns.finished.count, 1);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_CONFIRM, txn->id, 4), 0);
-    /* Only what is VISIBLE can be confirmed. */
+    /* Only a VISIBLE transaction can be confirmed. */
     txn = committed(b, "t", "b", 1, 7);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_CONFIRM, txn->id, 4), TG_TXN_STATE);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_CONFIRM, 99, 4), TG_TXN_NOT_FOUND);
 }
 
-static void test_a_missed_write_puts_a_replica_behind_and_nobody_waits_for_it(void **state)
+static void test_missed_write_marks_lagging(void **state)
 {
     struct state_builder *b = *state;
     struct txn *txn = committed(b, "t", "a", 3, 6);
@@ -187,13 +187,13 @@ static void test_a_missed_write_puts_a_replica_behind_and_nobody_waits_for_it(vo
     assert_int_equal(tablet_behind(table->tablets[0]), 1);
     assert_int_equal(tablet_behind(table->tablets[1]), 1);
     assert_int_equal(tablet_behind(table->tablets[2]), 0);
-    /* The replica that is behind is no vote. */
+    /* The lagging replica does not count. */
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, txn->id, 3), TG_QUORUM);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, txn->id, 6), 0);
     assert_true(txn->confirmed);
 }
 
-static void test_one_missing_load_of_several_puts_a_replica_behind(void **state)
+static void test_one_missed_load_marks_lagging(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(state_builder_begin(b, 0, "d", NULL, "x", false), 0);
@@ -209,7 +209,7 @@ static void test_one_missing_load_of_several_puts_a_replica_behind(void **state)
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, txn, 5), 0);
 }
 
-static void test_a_replica_that_says_it_is_behind_is_believed(void **state)
+static void test_failed_publish_marks_lagging(void **state)
 {
     struct state_builder *b = *state;
     struct txn *one = committed(b, "t", "a", 1, 7);
@@ -222,7 +222,7 @@ static void test_a_replica_that_says_it_is_behind_is_believed(void **state)
     command.behind = (struct command_behind){tablet->id, tablet->replicas[2].node, two->id};
     assert_int_equal(state_builder_apply(b, &command), 0);
     assert_int_equal(tablet->replicas[2].behind_version, 2);
-    /* Nothing waits for it any more, so that leftovers can be collected. */
+    /* The transaction is finished, so its leftovers can be collected. */
     assert_true(one->confirmed);
     assert_true(two->confirmed);
     assert_int_equal(b->state.txn_low_water, b->state.next_txn);
@@ -237,12 +237,12 @@ static void test_a_replica_that_says_it_is_behind_is_believed(void **state)
     command.behind.node = tablet->replicas[1].node;
     command.behind.txn = 77;
     assert_int_equal(state_builder_apply(b, &command), TG_TXN_NOT_FOUND);
-    /* A version that did not touch the tablet is nothing it could lack. */
+    /* A replica cannot lack a version that did not touch its tablet. */
     command.behind.txn = committed(b, "t", "c", 2, 7)->id;
     assert_int_equal(state_builder_apply(b, &command), TG_TXN_STATE);
 }
 
-static void test_truncate_is_a_version_that_replaces_everything(void **state)
+static void test_truncate_creates_version(void **state)
 {
     struct state_builder *b = *state;
     state_builder_load(b, "d", "t", "a");
@@ -272,7 +272,7 @@ static void test_truncate_is_a_version_that_replaces_everything(void **state)
 }
 
 /* Rule 15: a dropped table counts as published. */
-static void test_a_dropped_table_holds_nobody_up(void **state)
+static void test_dropped_table_does_not_block(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(state_builder_begin(b, 0, "d", NULL, "x", false), 0);
@@ -300,8 +300,9 @@ static void test_a_dropped_table_holds_nobody_up(void **state)
     assert_null(b->state.catalog.tablets);
 }
 
-/* Rule 10: what is below low water is dead, and low water passes nothing unfinished. */
-static void test_low_water_stops_at_the_oldest_unfinished_transaction(void **state)
+/* Rule 10: rowsets staged below the low-water mark are garbage, so it must not pass an unfinished
+ * transaction. */
+static void test_low_water_stops_at_unfinished(void **state)
 {
     struct state_builder *b = *state;
     assert_int_equal(state_builder_begin(b, 1, "d", "t", "slow", true), 0);
@@ -325,7 +326,7 @@ static void test_low_water_stops_at_the_oldest_unfinished_transaction(void **sta
     assert_true(state_staged_is_dead(&b->state, slow, false));
 }
 
-static void test_the_publishing_list_is_in_the_order_of_commits(void **state)
+static void test_publishing_list_is_in_commit_order(void **state)
 {
     struct state_builder *b = *state;
     txn_id ids[3];
@@ -352,19 +353,19 @@ static void test_the_publishing_list_is_in_the_order_of_commits(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_prev_is_the_last_version_that_touched_the_tablet),
-        TEST(test_several_loads_of_one_transaction_make_one_version_of_each_table),
-        TEST(test_visible_needs_a_majority_of_every_tablet),
-        TEST(test_versions_become_visible_in_order_only),
-        TEST(test_completions_of_one_command_take_following_microseconds),
-        TEST(test_a_transaction_is_over_when_every_good_replica_confirmed),
-        TEST(test_a_missed_write_puts_a_replica_behind_and_nobody_waits_for_it),
-        TEST(test_one_missing_load_of_several_puts_a_replica_behind),
-        TEST(test_a_replica_that_says_it_is_behind_is_believed),
-        TEST(test_truncate_is_a_version_that_replaces_everything),
-        TEST(test_a_dropped_table_holds_nobody_up),
-        TEST(test_low_water_stops_at_the_oldest_unfinished_transaction),
-        TEST(test_the_publishing_list_is_in_the_order_of_commits),
+        TEST(test_prev_links_tablet_versions),
+        TEST(test_one_version_per_table),
+        TEST(test_visible_needs_quorum),
+        TEST(test_visible_in_version_order),
+        TEST(test_completion_times_are_consecutive),
+        TEST(test_finished_when_all_confirm),
+        TEST(test_missed_write_marks_lagging),
+        TEST(test_one_missed_load_marks_lagging),
+        TEST(test_failed_publish_marks_lagging),
+        TEST(test_truncate_creates_version),
+        TEST(test_dropped_table_does_not_block),
+        TEST(test_low_water_stops_at_unfinished),
+        TEST(test_publishing_list_is_in_commit_order),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

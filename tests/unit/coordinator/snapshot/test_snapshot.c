@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A snapshot holds everything, and a damaged one is refused without a crash. */
+/* Snapshots restore the whole state, and invalid ones are refused. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,8 +13,8 @@
 
 #include "tests/lib/state_builder.h"
 
-/* One transaction in each state, a failed explicit one, a fence, a dropped table in wait, a replica
- * that is behind, a TRUNCATE. */
+/* Builds a transaction in each state, a failed explicit one, a fence, a dropped table that is still
+ * referenced, a lagging replica and a TRUNCATE. */
 static void fill(struct state_builder *b)
 {
     state_builder_init(b);
@@ -53,7 +53,7 @@ static void fill(struct state_builder *b)
     b->state.limits.label_keep_ms = 99;
 }
 
-static void test_a_snapshot_gives_the_same_state_back(void **unused)
+static void test_round_trip(void **unused)
 {
     (void)unused;
     struct state_builder b;
@@ -85,7 +85,7 @@ static int decode(const uint8_t *bytes, size_t len)
     return err;
 }
 
-static void test_a_cut_snapshot_is_refused(void **unused)
+static void test_truncated_snapshot_fails(void **unused)
 {
     (void)unused;
     struct state_builder b;
@@ -93,7 +93,7 @@ static void test_a_cut_snapshot_is_refused(void **unused)
     struct buf bytes = BUF_INIT;
     state_encode(&b.state, &bytes);
     for (size_t len = 0; len < bytes.len; len++) {
-        uint8_t *copy = malloc(len + 1); /* so that a read behind it is found */
+        uint8_t *copy = malloc(len + 1); /* lets ASan detect an overread */
         memcpy(copy, bytes.data, len);
         assert_int_equal(decode(copy, len), TG_CORRUPT);
         free(copy);
@@ -106,7 +106,7 @@ static void test_a_cut_snapshot_is_refused(void **unused)
     state_builder_close(&b);
 }
 
-static void test_no_damaged_byte_crashes_the_reader(void **unused)
+static void test_corrupt_bytes_do_not_crash(void **unused)
 {
     (void)unused;
     struct state_builder b;
@@ -126,9 +126,8 @@ static void test_no_damaged_byte_crashes_the_reader(void **unused)
     state_builder_close(&b);
 }
 
-/* Labels are cheap: a thousand stay far below the 20 MB a coordinator may have, and many more fit.
- */
-static void test_many_finished_transactions_take_little_memory(void **unused)
+/* Bounds the memory and snapshot bytes per finished transaction. */
+static void test_finished_transaction_memory(void **unused)
 {
     (void)unused;
     enum { MANY = 20000 };
@@ -148,7 +147,7 @@ static void test_many_finished_transactions_take_little_memory(void **unused)
             before = mallinfo2().uordblks;
     }
     size_t each = (mallinfo2().uordblks - before) / (MANY - MANY / 4);
-    /* Sanitizers have an allocator of their own, which this cannot ask. */
+    /* mallinfo2 reports nothing under a sanitizer's allocator. */
     if (before > 0)
         assert_true(each < 900);
     assert_true(b.state.txns.finished_bytes / MANY < 800);
@@ -164,7 +163,7 @@ static void test_many_finished_transactions_take_little_memory(void **unused)
     state_builder_close(&b);
 }
 
-static void test_labels_are_taken_after_a_snapshot_too(void **unused)
+static void test_labels_survive_snapshot(void **unused)
 {
     (void)unused;
     static const char *const labels[] = {"visible",      "behind",  "unconfirmed",
@@ -181,11 +180,11 @@ static void test_labels_are_taken_after_a_snapshot_too(void **unused)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_labels_are_taken_after_a_snapshot_too),
-        cmocka_unit_test(test_a_snapshot_gives_the_same_state_back),
-        cmocka_unit_test(test_a_cut_snapshot_is_refused),
-        cmocka_unit_test(test_no_damaged_byte_crashes_the_reader),
-        cmocka_unit_test(test_many_finished_transactions_take_little_memory),
+        cmocka_unit_test(test_labels_survive_snapshot),
+        cmocka_unit_test(test_round_trip),
+        cmocka_unit_test(test_truncated_snapshot_fails),
+        cmocka_unit_test(test_corrupt_bytes_do_not_crash),
+        cmocka_unit_test(test_finished_transaction_memory),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Read points: the right version or an explicit error, never another version. */
+/* Resolving read points. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -38,13 +38,13 @@ struct answer {
     uint64_t time_us;
     uint32_t version_count;
     version_t needs[4];
-    txn_id first_txns[2]; /* of the changes */
+    txn_id first_txns[2]; /* first two of the change range */
     char text[TG_ERRMSG_MAX];
 };
 
-/* Asks for the version at `bound`; with changes if `after` is not NULL. */
-static struct answer ask(struct state_builder *b, struct read_bound bound,
-                         const struct read_bound *after)
+/* Resolves `bound`, with a change range if `after` is not NULL. */
+static struct answer resolve(struct state_builder *b, struct read_bound bound,
+                             const struct read_bound *after)
 {
     struct msg_read_point message = {.db = "d", .table = "t", .bound = bound};
     if (after != NULL) {
@@ -69,9 +69,9 @@ static struct answer ask(struct state_builder *b, struct read_bound bound,
     return answer;
 }
 
-static struct answer ask_time(struct state_builder *b, uint64_t us)
+static struct answer resolve_time(struct state_builder *b, uint64_t us)
 {
-    return ask(b, (struct read_bound){READ_TIME, us}, NULL);
+    return resolve(b, (struct read_bound){READ_TIME, us}, NULL);
 }
 
 static struct txn *precommitted(struct state_builder *b, const char *label)
@@ -88,8 +88,8 @@ static void publish(struct state_builder *b, const struct txn *txn)
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, txn->id, 7), 0);
 }
 
-/* A moment before the first version is the empty table, not the first version. */
-static void test_a_time_names_exactly_one_version(void **state)
+/* Just before the first version, the table is empty. */
+static void test_as_of_time_resolves_one_version(void **state)
 {
     struct state_builder *b = *state;
     const struct table *table = state_builder_find(b, "d", "t");
@@ -97,75 +97,75 @@ static void test_a_time_names_exactly_one_version(void **state)
     publish(b, precommitted(b, "b"));
     uint64_t t1 = table->versions[0].time_us;
     uint64_t t2 = table->versions[1].time_us;
-    assert_int_equal(ask_time(b, t1 - 1).version, 0);
-    assert_int_equal(ask_time(b, t1 - 1).time_us, table->created_us);
-    assert_int_equal(ask_time(b, t1).version, 1);
-    assert_int_equal(ask_time(b, t2 - 1).version, 1);
-    assert_int_equal(ask_time(b, t2).version, 2);
-    assert_int_equal(ask_time(b, t2).time_us, t2);
-    assert_int_equal(ask_time(b, table->created_us).version, 0);
+    assert_int_equal(resolve_time(b, t1 - 1).version, 0);
+    assert_int_equal(resolve_time(b, t1 - 1).time_us, table->created_us);
+    assert_int_equal(resolve_time(b, t1).version, 1);
+    assert_int_equal(resolve_time(b, t2 - 1).version, 1);
+    assert_int_equal(resolve_time(b, t2).version, 2);
+    assert_int_equal(resolve_time(b, t2).time_us, t2);
+    assert_int_equal(resolve_time(b, table->created_us).version, 0);
 
-    struct answer early = ask_time(b, table->created_us - 1);
+    struct answer early = resolve_time(b, table->created_us - 1);
     assert_int_equal(early.err, TG_NOT_FOUND);
     assert_non_null(strstr(early.text, "did not exist"));
-    /* Nothing of the first version is lost to a range that starts before it. */
+    /* A range that starts before the first version includes it. */
     struct read_bound after = {READ_TIME, t1 - 1};
-    struct answer changes = ask(b, (struct read_bound){READ_TIME, t2}, &after);
+    struct answer changes = resolve(b, (struct read_bound){READ_TIME, t2}, &after);
     assert_int_equal(changes.after, 0);
     assert_int_equal(changes.version_count, 2);
     after.value = 0;
-    assert_int_equal(ask(b, (struct read_bound){READ_TIME, t2}, &after).version_count, 2);
+    assert_int_equal(resolve(b, (struct read_bound){READ_TIME, t2}, &after).version_count, 2);
 }
 
-/* The order is that of becoming visible, so that no checkpoint jumps over a slow writer. */
-static void test_a_slow_writer_comes_after_a_fast_one_that_began_later(void **state)
+/* Changes are ordered by completion, so a consumer's checkpoint never skips a slow writer. */
+static void test_changes_are_in_completion_order(void **state)
 {
     struct state_builder *b = *state;
     struct txn *slow = precommitted(b, "slow");
     struct txn *fast = precommitted(b, "fast");
     publish(b, fast);
     struct read_bound from = {READ_VERSION, 0};
-    struct answer first = ask(b, (struct read_bound){READ_LATEST, 0}, &from);
+    struct answer first = resolve(b, (struct read_bound){READ_LATEST, 0}, &from);
     assert_int_equal(first.version, 1);
     assert_int_equal(first.version_count, 1);
     uint64_t checkpoint = b->state.stamp_us;
     publish(b, slow);
     from.value = first.version;
-    struct answer second = ask(b, (struct read_bound){READ_LATEST, 0}, &from);
+    struct answer second = resolve(b, (struct read_bound){READ_LATEST, 0}, &from);
     assert_int_equal(second.version, 2);
     assert_int_equal(second.version_count, 1);
     from.value = 0;
-    struct answer both = ask(b, (struct read_bound){READ_LATEST, 0}, &from);
+    struct answer both = resolve(b, (struct read_bound){READ_LATEST, 0}, &from);
     assert_int_equal(both.version_count, 2);
     assert_int_equal(both.first_txns[0], fast->id);
     assert_int_equal(both.first_txns[1], slow->id);
-    /* Also by time: the slow one completes above everything that was closed. */
+    /* The slow writer also completes after every closed timestamp. */
     assert_true(slow->visible_us > checkpoint);
-    assert_int_equal(ask_time(b, checkpoint).version, 1);
+    assert_int_equal(resolve_time(b, checkpoint).version, 1);
 }
 
-static void test_what_is_not_there_yet_is_an_error(void **state)
+static void test_future_bounds_fail(void **state)
 {
     struct state_builder *b = *state;
     publish(b, precommitted(b, "a"));
     struct txn *txn = precommitted(b, "b");
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, txn->id), 0);
     /* COMMITTED is not visible. */
-    assert_int_equal(ask(b, (struct read_bound){READ_VERSION, 2}, NULL).err, TG_NOT_YET);
-    assert_int_equal(ask(b, (struct read_bound){READ_VERSION, 1}, NULL).version, 1);
-    assert_int_equal(ask(b, (struct read_bound){READ_VERSION, 0}, NULL).version, 0);
-    assert_int_equal(ask(b, (struct read_bound){READ_LATEST, 0}, NULL).version, 1);
+    assert_int_equal(resolve(b, (struct read_bound){READ_VERSION, 2}, NULL).err, TG_NOT_YET);
+    assert_int_equal(resolve(b, (struct read_bound){READ_VERSION, 1}, NULL).version, 1);
+    assert_int_equal(resolve(b, (struct read_bound){READ_VERSION, 0}, NULL).version, 0);
+    assert_int_equal(resolve(b, (struct read_bound){READ_LATEST, 0}, NULL).version, 1);
     uint64_t now = b->state.stamp_us;
-    assert_int_equal(ask_time(b, now).err, 0);
-    assert_int_equal(ask_time(b, now + 1).err, TG_NOT_YET);
-    assert_int_equal(ask_time(b, now + 500000).err, TG_NOT_YET);
-    assert_int_equal(ask_time(b, now + 500001).err, TG_FUTURE);
+    assert_int_equal(resolve_time(b, now).err, 0);
+    assert_int_equal(resolve_time(b, now + 1).err, TG_NOT_YET);
+    assert_int_equal(resolve_time(b, now + 500000).err, TG_NOT_YET);
+    assert_int_equal(resolve_time(b, now + 500001).err, TG_FUTURE);
     struct read_bound after = {READ_VERSION, 1};
-    assert_int_equal(ask(b, (struct read_bound){READ_VERSION, 0}, &after).err, TG_INVALID);
-    assert_int_equal(ask(b, (struct read_bound){READ_VERSION, 1}, &after).version_count, 0);
+    assert_int_equal(resolve(b, (struct read_bound){READ_VERSION, 0}, &after).err, TG_INVALID);
+    assert_int_equal(resolve(b, (struct read_bound){READ_VERSION, 1}, &after).version_count, 0);
 }
 
-static void test_unknown_names_are_told(void **state)
+static void test_unknown_names_fail(void **state)
 {
     struct state_builder *b = *state;
     struct msg_read_point message = {.db = "x", .table = "t"};
@@ -181,8 +181,8 @@ static void test_unknown_names_are_told(void **state)
     msg_read_point_reply_close(&reply);
 }
 
-/* Rule 1: need is the last version that touched the tablet. */
-static void test_needs_and_replicas_of_each_tablet(void **state)
+/* Rule 1: the required version is the last one that touched the tablet. */
+static void test_required_versions_and_replica_order(void **state)
 {
     struct state_builder *b = *state;
     const uint64_t buckets[] = {3, 2, 8};
@@ -195,11 +195,11 @@ static void test_needs_and_replicas_of_each_tablet(void **state)
         assert_int_equal(state_builder_done(b, txn, b->last.rowset, buckets[i], sealed), 0);
         assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, txn, 7), 0);
     }
-    struct answer answer = ask(b, (struct read_bound){READ_LATEST, 0}, NULL);
+    struct answer answer = resolve(b, (struct read_bound){READ_LATEST, 0}, NULL);
     const version_t newest[] = {1, 2, 0, 3};
     const version_t second[] = {1, 2, 0, 0};
     assert_memory_equal(answer.needs, newest, sizeof newest);
-    answer = ask(b, (struct read_bound){READ_VERSION, 2}, NULL);
+    answer = resolve(b, (struct read_bound){READ_VERSION, 2}, NULL);
     assert_memory_equal(answer.needs, second, sizeof second);
 
     struct msg_read_point message = {.db = "d", .table = "t"};
@@ -214,7 +214,7 @@ static void test_needs_and_replicas_of_each_tablet(void **state)
     assert_int_equal(reply.schema.column_count, 2);
     assert_int_equal(reply.distribution_count, 1);
     msg_read_point_reply_close(&reply);
-    /* Behind since version 3: what came before it can still be read there. */
+    /* The replica lags from version 3, so it can still serve earlier versions. */
     msg_read_point_reply_init(&reply);
     message.bound = (struct read_bound){READ_VERSION, 2};
     assert_int_equal(catalog_read_point(&b->state, &message, b->now_us, &reply, NULL), 0);
@@ -222,7 +222,7 @@ static void test_needs_and_replicas_of_each_tablet(void **state)
     msg_read_point_reply_close(&reply);
 }
 
-static void test_truncate_shows_in_changes_and_old_versions_stay(void **state)
+static void test_truncate_keeps_history(void **state)
 {
     struct state_builder *b = *state;
     state_builder_load(b, "d", "t", "a");
@@ -238,14 +238,14 @@ static void test_truncate_shows_in_changes_and_old_versions_stay(void **state)
     assert_true(reply.versions[1].replace);
     assert_int_equal(reply.versions[1].version, 2);
     msg_read_point_reply_close(&reply);
-    assert_int_equal(ask(b, (struct read_bound){READ_VERSION, 1}, NULL).version, 1);
+    assert_int_equal(resolve(b, (struct read_bound){READ_VERSION, 1}, NULL).version, 1);
 }
 
-static void test_a_long_range_is_cut_and_says_where(void **state)
+static void test_long_change_range_is_truncated(void **state)
 {
     struct state_builder *b = *state;
     struct table *table = state_builder_find(b, "d", "t");
-    /* As many versions as no test wants to load. */
+    /* Fabricate more versions than one response can hold. */
     uint64_t count = READ_VERSIONS_MAX + 10;
     struct version_record *versions = calloc(count, sizeof *versions);
     for (uint64_t i = 0; i < count; i++)
@@ -254,7 +254,7 @@ static void test_a_long_range_is_cut_and_says_where(void **state)
     table->version_capacity = table->committed = table->visible = count;
     b->state.stamp_us = table->created_us + count + 1;
     struct read_bound after = {READ_VERSION, 5};
-    struct answer answer = ask(b, (struct read_bound){READ_LATEST, 0}, &after);
+    struct answer answer = resolve(b, (struct read_bound){READ_LATEST, 0}, &after);
     assert_int_equal(answer.version_count, READ_VERSIONS_MAX);
     assert_int_equal(answer.version, READ_VERSIONS_MAX + 5);
     for (uint64_t i = 0; i < count; i += 997)
@@ -267,13 +267,13 @@ static void test_a_long_range_is_cut_and_says_where(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_a_time_names_exactly_one_version),
-        TEST(test_a_slow_writer_comes_after_a_fast_one_that_began_later),
-        TEST(test_what_is_not_there_yet_is_an_error),
-        TEST(test_unknown_names_are_told),
-        TEST(test_needs_and_replicas_of_each_tablet),
-        TEST(test_truncate_shows_in_changes_and_old_versions_stay),
-        TEST(test_a_long_range_is_cut_and_says_where),
+        TEST(test_as_of_time_resolves_one_version),
+        TEST(test_changes_are_in_completion_order),
+        TEST(test_future_bounds_fail),
+        TEST(test_unknown_names_fail),
+        TEST(test_required_versions_and_replica_order),
+        TEST(test_truncate_keeps_history),
+        TEST(test_long_change_range_is_truncated),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

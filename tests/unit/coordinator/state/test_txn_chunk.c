@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finished transactions that are kept encoded are what an encoder would make of them now. */
+/* Snapshot chunks stay equal to a fresh encoding as transactions are added and evicted. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -51,13 +51,13 @@ static void check_bytes(const struct state *state)
     buf_close(&fresh);
 }
 
-static void forget(struct state_builder *b, txn_id txn)
+static void evict(struct state_builder *b, txn_id txn)
 {
     assert_int_equal(state_builder_forget(b, txn), 0);
     assert_null(txn_table_find(&b->state.txns, txn));
 }
 
-static void test_what_is_kept_encoded_is_what_the_list_holds(void **unused)
+static void test_cached_chunks_match_fresh_encoding(void **unused)
 {
     (void)unused;
     struct state_builder b;
@@ -67,23 +67,23 @@ static void test_what_is_kept_encoded_is_what_the_list_holds(void **unused)
         if (i % 100 == 99)
             check_bytes(&b.state);
     }
-    /* A whole shelf from its front, one in the middle from its end, some here and there. */
+    /* Evict one chunk front to back, one back to front, and some scattered transactions. */
     txn_id first = b.state.txns.finished.first->id;
     for (txn_id id = first; id < first + 300; id++)
-        forget(&b, id);
+        evict(&b, id);
     check_bytes(&b.state);
     for (txn_id id = first + 800; id > first + 500; id--)
-        forget(&b, id);
+        evict(&b, id);
     check_bytes(&b.state);
     for (txn_id id = first + 900; id < first + TXNS; id += 7)
-        forget(&b, id);
+        evict(&b, id);
     check_bytes(&b.state);
     uint64_t hash = state_hash(&b.state);
-    state_builder_restore(&b); /* whose shelves begin and end elsewhere */
+    state_builder_restore(&b); /* moves the chunk boundaries */
     assert_int_equal(state_hash(&b.state), hash);
     check_bytes(&b.state);
     while (b.state.txns.finished.first != NULL)
-        forget(&b, b.state.txns.finished.first->id);
+        evict(&b, b.state.txns.finished.first->id);
     check_bytes(&b.state);
     for (int i = 0; i < 300; i++)
         finish_one(&b, TXNS + i);
@@ -94,7 +94,7 @@ static void test_what_is_kept_encoded_is_what_the_list_holds(void **unused)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_what_is_kept_encoded_is_what_the_list_holds),
+        cmocka_unit_test(test_cached_chunks_match_fresh_encoding),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The two indexes keep what was put into them, through growth, removal and bad hashes. */
+/* The id and hash indexes under growth, removal and collisions. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -33,7 +33,7 @@ static struct item *find(const struct txn_index *index, uint64_t hash, uint64_t 
     return NULL;
 }
 
-static void test_items_are_found_while_the_index_grows(void **state)
+static void test_lookup_during_growth(void **state)
 {
     (void)state;
     struct txn_index index = {0};
@@ -66,7 +66,7 @@ static void test_items_are_found_while_the_index_grows(void **state)
     free(items);
 }
 
-static void test_equal_hashes_share_a_chain(void **state)
+static void test_hash_collisions(void **state)
 {
     (void)state;
     struct txn_index index = {0};
@@ -87,11 +87,11 @@ static void *const_of(uint64_t id)
     return (void *)(uintptr_t)(id * 16);
 }
 
-static void test_ids_are_found_in_any_order_of_coming_and_going(void **state)
+static void test_ids_in_any_order(void **state)
 {
     (void)state;
     struct txn_ids ids = {0};
-    /* As after a snapshot: not in the order of ids. */
+    /* Out of id order, as when restoring a snapshot. */
     for (uint64_t i = 0; i < ITEMS; i++) {
         uint64_t id = 1000000 + i * 7919 % ITEMS;
         txn_ids_add(&ids, id, const_of(id));
@@ -112,7 +112,7 @@ static void test_ids_are_found_in_any_order_of_coming_and_going(void **state)
     txn_ids_close(&ids);
 }
 
-static void test_pages_go_when_they_are_empty(void **state)
+static void test_empty_pages_are_freed(void **state)
 {
     (void)state;
     struct txn_ids ids = {0};
@@ -122,7 +122,7 @@ static void test_pages_go_when_they_are_empty(void **state)
         if (id != 4 * TXN_PAGE + 3)
             txn_ids_remove(&ids, id);
     }
-    /* An old unfinished one keeps the directory, but not the pages behind it. */
+    /* An old unfinished transaction pins the directory, but not the later pages. */
     assert_int_equal(ids.page_count, 6);
     assert_null(ids.pages[1]);
     txn_ids_remove(&ids, 4 * TXN_PAGE + 3);
@@ -133,10 +133,10 @@ static void test_pages_go_when_they_are_empty(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_items_are_found_while_the_index_grows),
-        cmocka_unit_test(test_equal_hashes_share_a_chain),
-        cmocka_unit_test(test_ids_are_found_in_any_order_of_coming_and_going),
-        cmocka_unit_test(test_pages_go_when_they_are_empty),
+        cmocka_unit_test(test_lookup_during_growth),
+        cmocka_unit_test(test_hash_collisions),
+        cmocka_unit_test(test_ids_in_any_order),
+        cmocka_unit_test(test_empty_pages_are_freed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The publisher: COMMITTED to VISIBLE, with participants that answer when the test says so. */
+/* The publish daemon, with participants whose responses the test controls. */
 #include "coordinator/txn/publish_daemon.h"
 
 #include <setjmp.h>
@@ -18,10 +18,10 @@
 
 enum { CALLS_MAX = 64 };
 
-/* A message on its way to a participant. */
+/* A request in flight to a participant. */
 struct call {
     node_id node;
-    struct msg_publish message; /* a copy by its encoding */
+    struct msg_publish message; /* copied through its encoding */
     participants_publish_done *done;
     void *data;
 };
@@ -57,7 +57,7 @@ static void publish(struct participants *base, node_id node, const char *address
 
 static const struct participants_ops fake_ops = {.publish = publish};
 
-/* The oldest call to the node, taken off; fails the test if there is none. */
+/* Removes and returns the oldest call to the node; fails if there is none. */
 static struct call take(struct fixture *f, node_id node)
 {
     struct fake_participants *fake = &f->participants;
@@ -75,7 +75,7 @@ static struct call take(struct fixture *f, node_id node)
     return (struct call){0};
 }
 
-static bool is_asked(const struct fixture *f, node_id node)
+static bool has_call(const struct fixture *f, node_id node)
 {
     for (unsigned i = 0; i < f->participants.count; i++)
         if (f->participants.calls[i].node == node)
@@ -83,7 +83,7 @@ static bool is_asked(const struct fixture *f, node_id node)
     return false;
 }
 
-static void answer_call(struct fixture *f, struct call *call, int err, uint8_t status)
+static void respond_to_call(struct fixture *f, struct call *call, int err, uint8_t status)
 {
     struct msg_publish_reply reply = {.count = call->message.bind_count};
     uint8_t statuses[256];
@@ -95,11 +95,11 @@ static void answer_call(struct fixture *f, struct call *call, int err, uint8_t s
     fake_consensus_run(f->scene.fake);
 }
 
-static void answer(struct fixture *f, node_id node, int err, uint8_t status)
+static void respond(struct fixture *f, node_id node, int err, uint8_t status)
 {
     struct call call = take(f, node);
 
-    answer_call(f, &call, err, status);
+    respond_to_call(f, &call, err, status);
 }
 
 static void on_applied(void *data)
@@ -141,7 +141,7 @@ static int teardown(void **state)
 
     publish_daemon_close(f->daemon);
     fake_consensus_set_observer(f->scene.fake, &(struct consensus_observer){0});
-    while (f->participants.count > 0) { /* late answers find nobody */
+    while (f->participants.count > 0) { /* late responses are discarded */
         struct call call = take(f, f->participants.calls[0].node);
 
         call.done(call.data, TG_CANCELED, NULL);
@@ -157,7 +157,7 @@ static enum txn_state state_of(const struct fixture *f, txn_id txn)
     return (enum txn_state)coordinator_scene_txn(&f->scene, txn)->state;
 }
 
-/* The time after which a confirmation goes out by itself. */
+/* Advances the clock until pending confirmations are proposed on their own. */
 static void confirm_late(struct fixture *f)
 {
     fake_clock_advance_ms(&f->scene.clock, PUBLISH_CONFIRM_MS);
@@ -165,7 +165,7 @@ static void confirm_late(struct fixture *f)
     fake_consensus_run(f->scene.fake);
 }
 
-static void test_a_majority_makes_it_visible_and_the_last_one_confirms(void **state)
+static void test_visible_at_quorum_then_confirmed(void **state)
 {
     struct fixture *f = *state;
     txn_id txn = coordinator_scene_load(&f->scene, 1, "l", LOAD_FINISH_COMMIT);
@@ -176,33 +176,33 @@ static void test_a_majority_makes_it_visible_and_the_last_one_confirms(void **st
     assert_int_equal(call.message.binds[0].prev, 0);
     assert_int_equal(call.message.binds[0].txn, txn);
     assert_int_equal(call.message.binds[0].rowset_count, 1);
-    answer_call(f, &call, 0, PUBLISH_BOUND);
+    respond_to_call(f, &call, 0, PUBLISH_BOUND);
     assert_int_equal(state_of(f, txn), TXN_COMMITTED);
-    answer(f, 2, 0, PUBLISH_BOUND);
+    respond(f, 2, 0, PUBLISH_BOUND);
     assert_int_equal(state_of(f, txn), TXN_VISIBLE);
     assert_false(coordinator_scene_txn(&f->scene, txn)->confirmed);
-    answer(f, 3, 0, PUBLISH_BOUND);
+    respond(f, 3, 0, PUBLISH_BOUND);
     confirm_late(f);
     assert_true(coordinator_scene_txn(&f->scene, txn)->confirmed);
-    assert_int_equal(f->participants.count, 0); /* nothing more to say */
+    assert_int_equal(f->participants.count, 0); /* nothing left to publish */
 }
 
-static void test_a_confirmation_rides_with_the_next_that_becomes_visible(void **state)
+static void test_confirm_is_batched_with_visible(void **state)
 {
     struct fixture *f = *state;
     txn_id first = coordinator_scene_load(&f->scene, 1, "a", LOAD_FINISH_COMMIT);
 
     for (node_id node = 1; node <= 3; node++)
-        answer(f, node, 0, PUBLISH_BOUND);
+        respond(f, node, 0, PUBLISH_BOUND);
     assert_int_equal(state_of(f, first), TXN_VISIBLE);
     assert_false(coordinator_scene_txn(&f->scene, first)->confirmed);
     txn_id second = coordinator_scene_load(&f->scene, 2, "b", LOAD_FINISH_COMMIT);
-    answer(f, 1, 0, PUBLISH_BOUND);
+    respond(f, 1, 0, PUBLISH_BOUND);
     assert_false(coordinator_scene_txn(&f->scene, first)->confirmed);
-    answer(f, 2, 0, PUBLISH_BOUND);
+    respond(f, 2, 0, PUBLISH_BOUND);
     assert_int_equal(state_of(f, second), TXN_VISIBLE);
     assert_true(coordinator_scene_txn(&f->scene, first)->confirmed);
-    answer(f, 3, 0, PUBLISH_BOUND);
+    respond(f, 3, 0, PUBLISH_BOUND);
     fake_clock_advance_ms(&f->scene.clock, PUBLISH_CONFIRM_MS - 1);
     publish_daemon_run(f->daemon);
     fake_consensus_run(f->scene.fake);
@@ -211,16 +211,16 @@ static void test_a_confirmation_rides_with_the_next_that_becomes_visible(void **
     assert_true(coordinator_scene_txn(&f->scene, second)->confirmed);
 }
 
-static void test_commits_gather_while_a_message_is_in_the_air(void **state)
+static void test_commits_batch_while_request_in_flight(void **state)
 {
     struct fixture *f = *state;
     txn_id first = coordinator_scene_load(&f->scene, 1, "a", LOAD_FINISH_COMMIT);
     txn_id second = coordinator_scene_load(&f->scene, 2, "b", LOAD_FINISH_COMMIT);
     txn_id third = coordinator_scene_load(&f->scene, 3, "c", LOAD_FINISH_COMMIT);
 
-    assert_int_equal(f->participants.count, 3); /* one to each */
+    assert_int_equal(f->participants.count, 3); /* one request per node */
     for (node_id node = 1; node <= 3; node++)
-        answer(f, node, 0, PUBLISH_BOUND);
+        respond(f, node, 0, PUBLISH_BOUND);
     assert_int_equal(state_of(f, first), TXN_VISIBLE);
     assert_int_equal(f->participants.count, 3);
     struct call call = take(f, 2);
@@ -229,86 +229,87 @@ static void test_commits_gather_while_a_message_is_in_the_air(void **state)
     assert_int_equal(call.message.binds[1].txn, second);
     assert_int_equal(call.message.binds[2].txn, third); /* in order of versions */
     assert_int_equal(call.message.binds[2].prev, 2);
-    answer_call(f, &call, 0, PUBLISH_BOUND);
-    answer(f, 1, 0, PUBLISH_BOUND);
+    respond_to_call(f, &call, 0, PUBLISH_BOUND);
+    respond(f, 1, 0, PUBLISH_BOUND);
     assert_int_equal(state_of(f, second), TXN_VISIBLE);
     assert_int_equal(state_of(f, third), TXN_VISIBLE);
     assert_true(coordinator_scene_txn(&f->scene, third)->visible_us >
                 coordinator_scene_txn(&f->scene, second)->visible_us);
 }
 
-static void test_a_participant_that_is_away_is_asked_again_with_pauses(void **state)
+static void test_retry_with_backoff(void **state)
 {
     struct fixture *f = *state;
     txn_id txn = coordinator_scene_load(&f->scene, 1, "l", LOAD_FINISH_COMMIT);
 
-    answer(f, 3, TG_UNREACHABLE, 0);
-    assert_false(is_asked(f, 3));
+    respond(f, 3, TG_UNREACHABLE, 0);
+    assert_false(has_call(f, 3));
     fake_clock_advance_ms(&f->scene.clock, PUBLISH_RETRY_MS_MIN - 1);
     publish_daemon_run(f->daemon);
-    assert_false(is_asked(f, 3));
+    assert_false(has_call(f, 3));
     fake_clock_advance_ms(&f->scene.clock, 1);
     publish_daemon_run(f->daemon);
-    answer(f, 3, TG_CLOSED, 0);
+    respond(f, 3, TG_CLOSED, 0);
     fake_clock_advance_ms(&f->scene.clock, PUBLISH_RETRY_MS_MIN);
     publish_daemon_run(f->daemon);
-    assert_false(is_asked(f, 3)); /* the pause has grown */
-    answer(f, 1, 0, PUBLISH_BOUND);
-    answer(f, 2, 0, PUBLISH_BOUND);
+    assert_false(has_call(f, 3)); /* the backoff has grown */
+    respond(f, 1, 0, PUBLISH_BOUND);
+    respond(f, 2, 0, PUBLISH_BOUND);
     assert_int_equal(state_of(f, txn), TXN_VISIBLE);
     fake_clock_advance_ms(&f->scene.clock, PUBLISH_RETRY_MS_MAX);
     publish_daemon_run(f->daemon);
-    answer(f, 3, 0, PUBLISH_BOUND);
+    respond(f, 3, 0, PUBLISH_BOUND);
     confirm_late(f);
     assert_true(coordinator_scene_txn(&f->scene, txn)->confirmed);
 }
 
-static void test_a_replica_without_its_rowset_is_declared_behind(void **state)
+static void test_missing_rowset_marks_lagging(void **state)
 {
     struct fixture *f = *state;
     txn_id txn = coordinator_scene_load(&f->scene, 1, "l", LOAD_FINISH_COMMIT);
     const struct table *table = coordinator_scene_table(&f->scene, "t");
 
-    answer(f, 2, 0, PUBLISH_MISSING);
+    respond(f, 2, 0, PUBLISH_MISSING);
     for (uint32_t i = 0; i < 2; i++)
         assert_true(table->tablets[i]->replicas[tablet_slot(table->tablets[i], 2)].behind);
-    answer(f, 1, 0, PUBLISH_BOUND);
-    assert_int_equal(state_of(f, txn), TXN_COMMITTED); /* one of three is no majority */
-    answer(f, 3, 0, PUBLISH_BOUND);
+    respond(f, 1, 0, PUBLISH_BOUND);
+    assert_int_equal(state_of(f, txn), TXN_COMMITTED); /* one of three is not a majority */
+    respond(f, 3, 0, PUBLISH_BOUND);
     assert_int_equal(state_of(f, txn), TXN_VISIBLE);
     confirm_late(f);
     assert_true(coordinator_scene_txn(&f->scene, txn)->confirmed);
 }
 
-/* Each replica lacks something else: what it holds it must bind, so that others can clone it. */
-static void test_a_tablet_without_a_good_replica_is_bound_where_it_can_be(void **state)
+/* Each replica lacks a different version. Each must bind what it has, so that the others can clone
+ * it. */
+static void test_publish_without_healthy_replica(void **state)
 {
     struct fixture *f = *state;
     txn_id txn = coordinator_scene_load(&f->scene, 1, "l", LOAD_FINISH_COMMIT);
 
-    answer(f, 2, 0, PUBLISH_MISSING);
+    respond(f, 2, 0, PUBLISH_MISSING);
     fake_clock_advance_ms(&f->scene.clock, PUBLISH_RETRY_MS_MAX);
     publish_daemon_run(f->daemon);
-    assert_false(is_asked(f, 2)); /* others are good */
-    answer(f, 1, 0, PUBLISH_MISSING);
-    answer(f, 3, 0, PUBLISH_MISSING);
+    assert_false(has_call(f, 2)); /* others are healthy */
+    respond(f, 1, 0, PUBLISH_MISSING);
+    respond(f, 3, 0, PUBLISH_MISSING);
     fake_clock_advance_ms(&f->scene.clock, PUBLISH_RETRY_MS_MAX);
     publish_daemon_run(f->daemon);
     for (node_id node = 1; node <= 3; node++)
-        assert_true(is_asked(f, node));
-    answer(f, 1, 0, PUBLISH_BOUND);
-    answer(f, 2, 0, PUBLISH_BOUND);
+        assert_true(has_call(f, node));
+    respond(f, 1, 0, PUBLISH_BOUND);
+    respond(f, 2, 0, PUBLISH_BOUND);
     assert_int_equal(state_of(f, txn), TXN_COMMITTED); /* none of them counts yet */
-    answer(f, 3, 0, PUBLISH_MISSING);
+    respond(f, 3, 0, PUBLISH_MISSING);
 }
 
-static void test_behind_while_an_earlier_version_is_still_out_is_only_order(void **state)
+static void test_pending_predecessor_is_not_lagging(void **state)
 {
     struct fixture *f = *state;
     const struct table *table = coordinator_scene_table(&f->scene, "t");
 
     coordinator_scene_load(&f->scene, 1, "a", LOAD_FINISH_COMMIT);
-    answer(f, 2, 0, PUBLISH_FAILED); /* the first version is still not bound there */
+    respond(f, 2, 0, PUBLISH_FAILED); /* the first version is still not bound there */
     coordinator_scene_load(&f->scene, 2, "b", LOAD_FINISH_COMMIT);
     fake_clock_advance_ms(&f->scene.clock, PUBLISH_RETRY_MS_MAX);
     publish_daemon_run(f->daemon);
@@ -322,14 +323,14 @@ static void test_behind_while_an_earlier_version_is_still_out_is_only_order(void
     assert_false(table->tablets[0]->replicas[tablet_slot(table->tablets[0], 2)].behind);
 }
 
-static void test_after_the_wait_one_good_replica_suffices(void **state)
+static void test_one_replica_suffices_after_wait(void **state)
 {
     struct fixture *f = *state;
     txn_id txn = coordinator_scene_load(&f->scene, 1, "l", LOAD_FINISH_COMMIT);
 
-    answer(f, 1, 0, PUBLISH_BOUND);
-    answer(f, 2, TG_UNREACHABLE, 0);
-    answer(f, 3, TG_UNREACHABLE, 0);
+    respond(f, 1, 0, PUBLISH_BOUND);
+    respond(f, 2, TG_UNREACHABLE, 0);
+    respond(f, 3, TG_UNREACHABLE, 0);
     fake_clock_advance_ms(&f->scene.clock, 299000);
     publish_daemon_run(f->daemon);
     fake_consensus_run(f->scene.fake);
@@ -340,7 +341,7 @@ static void test_after_the_wait_one_good_replica_suffices(void **state)
     assert_int_equal(state_of(f, txn), TXN_VISIBLE);
 }
 
-static void test_a_new_leader_finds_the_work_by_looking(void **state)
+static void test_new_leader_resumes_publishing(void **state)
 {
     struct fixture *f = *state;
     txn_id txn = coordinator_scene_load(&f->scene, 1, "l", LOAD_FINISH_COMMIT);
@@ -349,18 +350,18 @@ static void test_a_new_leader_finds_the_work_by_looking(void **state)
     fake_consensus_set_leader(f->scene.fake, false);
     publish_daemon_run(f->daemon); /* a follower sends nothing */
     while (f->participants.count > 0)
-        answer(f, f->participants.calls[0].node, 0, PUBLISH_BOUND);
+        respond(f, f->participants.calls[0].node, 0, PUBLISH_BOUND);
     assert_int_equal(f->participants.count, 0);
     fake_consensus_set_leader(f->scene.fake, true);
     assert_int_equal(f->participants.count, 3);
-    answer_call(f, &old, 0, PUBLISH_BOUND); /* of an earlier leadership: forgotten */
-    answer(f, 2, 0, PUBLISH_BOUND);
+    respond_to_call(f, &old, 0, PUBLISH_BOUND); /* from an earlier term: ignored */
+    respond(f, 2, 0, PUBLISH_BOUND);
     assert_int_equal(state_of(f, txn), TXN_COMMITTED);
-    answer(f, 3, 0, PUBLISH_BOUND);
+    respond(f, 3, 0, PUBLISH_BOUND);
     assert_int_equal(state_of(f, txn), TXN_VISIBLE);
 }
 
-static void test_a_dropped_table_counts_as_published(void **state)
+static void test_dropped_table_counts_as_published(void **state)
 {
     struct fixture *f = *state;
     txn_id txn = coordinator_scene_load(&f->scene, 1, "l", LOAD_FINISH_COMMIT);
@@ -374,7 +375,7 @@ static void test_a_dropped_table_counts_as_published(void **state)
     fake_consensus_run(f->scene.fake);
     assert_int_equal(state_of(f, txn), TXN_VISIBLE);
     for (node_id node = 1; node <= 3; node++)
-        answer(f, node, 0, PUBLISH_MISSING); /* dropped there too: no harm */
+        respond(f, node, 0, PUBLISH_MISSING); /* harmless: the table is dropped */
 }
 
 static void register_node(struct fixture *f, node_id node)
@@ -407,8 +408,8 @@ static void heal(struct fixture *f, const struct tablet *tablet, node_id node, v
     assert_int_equal(fake_consensus_do(f->scene.fake, &command).err, 0);
 }
 
-/* What was answered from a slot is void once the slot may be another's. */
-static void test_answers_do_not_count_for_the_next_holder_of_a_slot(void **state)
+/* Responses recorded by slot are discarded when the placement changes. */
+static void test_reused_slot_ignores_old_response(void **state)
 {
     struct fixture *f = *state;
     const struct table *table = coordinator_scene_table(&f->scene, "t");
@@ -420,7 +421,7 @@ static void test_answers_do_not_count_for_the_next_holder_of_a_slot(void **state
     }
     txn_id txn = coordinator_scene_load(&f->scene, 1, "l", LOAD_FINISH_COMMIT);
     node_id gone = table->tablets[0]->replicas[0].node;
-    answer(f, gone, 0, PUBLISH_BOUND);
+    respond(f, gone, 0, PUBLISH_BOUND);
     assert_int_equal(state_of(f, txn), TXN_COMMITTED);
     for (unsigned i = 0; i < 2; i++) {
         heal(f, table->tablets[i], 4, 1); /* the load was not sealed there */
@@ -435,27 +436,26 @@ static void test_answers_do_not_count_for_the_next_holder_of_a_slot(void **state
     }
     publish_daemon_run(f->daemon);
     fake_consensus_run(f->scene.fake);
-    /* One of the others and the words of the one that left are no majority. */
+    /* One current replica and the removed one are not a majority. */
     node_id other = gone == 2 ? 3 : 2;
-    answer(f, other, 0, PUBLISH_BOUND);
+    respond(f, other, 0, PUBLISH_BOUND);
     assert_int_equal(state_of(f, txn), TXN_COMMITTED);
-    assert_true(is_asked(f, 5));
-    while (is_asked(f, 5)) /* tablet by tablet, as it was healed */
-        answer(f, 5, 0, PUBLISH_BOUND);
+    assert_true(has_call(f, 5));
+    while (has_call(f, 5)) /* one tablet at a time, in repair order */
+        respond(f, 5, 0, PUBLISH_BOUND);
     assert_int_equal(state_of(f, txn), TXN_VISIBLE);
 }
 
-static void test_an_answer_of_the_wrong_length_is_no_answer(void **state)
+static void test_wrong_response_length_is_ignored(void **state)
 {
     struct fixture *f = *state;
     txn_id txn = coordinator_scene_load(&f->scene, 1, "l", LOAD_FINISH_COMMIT);
     struct call call = take(f, 1);
 
-    /* An answer of the wrong length is no answer. */
     struct msg_publish_reply reply = {.count = 1, .status = (uint8_t[]){PUBLISH_BOUND}};
     call.done(call.data, 0, &reply);
     msg_publish_close(&call.message);
-    answer(f, 2, 0, PUBLISH_BOUND);
+    respond(f, 2, 0, PUBLISH_BOUND);
     assert_int_equal(state_of(f, txn), TXN_COMMITTED);
 }
 
@@ -463,18 +463,18 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_a_majority_makes_it_visible_and_the_last_one_confirms),
-        TEST(test_answers_do_not_count_for_the_next_holder_of_a_slot),
-        TEST(test_a_confirmation_rides_with_the_next_that_becomes_visible),
-        TEST(test_commits_gather_while_a_message_is_in_the_air),
-        TEST(test_a_participant_that_is_away_is_asked_again_with_pauses),
-        TEST(test_a_replica_without_its_rowset_is_declared_behind),
-        TEST(test_a_tablet_without_a_good_replica_is_bound_where_it_can_be),
-        TEST(test_behind_while_an_earlier_version_is_still_out_is_only_order),
-        TEST(test_after_the_wait_one_good_replica_suffices),
-        TEST(test_a_new_leader_finds_the_work_by_looking),
-        TEST(test_a_dropped_table_counts_as_published),
-        TEST(test_an_answer_of_the_wrong_length_is_no_answer),
+        TEST(test_visible_at_quorum_then_confirmed),
+        TEST(test_reused_slot_ignores_old_response),
+        TEST(test_confirm_is_batched_with_visible),
+        TEST(test_commits_batch_while_request_in_flight),
+        TEST(test_retry_with_backoff),
+        TEST(test_missing_rowset_marks_lagging),
+        TEST(test_publish_without_healthy_replica),
+        TEST(test_pending_predecessor_is_not_lagging),
+        TEST(test_one_replica_suffices_after_wait),
+        TEST(test_new_leader_resumes_publishing),
+        TEST(test_dropped_table_counts_as_published),
+        TEST(test_wrong_response_length_is_ignored),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A backlog of publishing: whatever there is to say, it is said in messages and commands that are
- * let through. */
+/* A large publishing backlog is split into messages and commands that fit their size limits. */
 #include "coordinator/txn/publish_message.h"
 
 #include <setjmp.h>
@@ -17,15 +16,15 @@
 #include "coordinator/txn/publish_daemon.h"
 #include "tests/lib/coordinator_scene.h"
 
-/* One participant, which is asked one thing at a time. */
+/* One participant, with one request in flight at a time. */
 struct fixture {
-    struct participants participants; /* first */
+    struct participants participants; /* must be first */
     struct coordinator_scene scene;
     struct publish_daemon *daemon;
-    struct msg_publish message; /* a copy by its encoding */
+    struct msg_publish message; /* copied through its encoding */
     participants_publish_done *done;
     void *data;
-    size_t longest; /* message so far */
+    size_t longest; /* over all messages so far */
 };
 
 static void publish(struct participants *base, node_id node, const char *address,
@@ -53,7 +52,7 @@ static void on_applied(void *data)
     publish_daemon_run(((struct fixture *)data)->daemon);
 }
 
-/* With the builder's state, which is taken over. */
+/* Takes ownership of the builder's state. */
 static void open_fixture(struct fixture *f, struct state_builder *builder)
 {
     struct publish_daemon_options options = {.publish_wait_ms = 300000, .rpc_timeout_ms = 10000};
@@ -76,8 +75,8 @@ static void close_fixture(struct fixture *f)
     coordinator_scene_close(&f->scene);
 }
 
-/* Answers what was asked; binds of the tablet `slow` (0: none) fail. */
-static void answer(struct fixture *f, tablet_id slow)
+/* Responds to the pending request; binds of tablet `slow` (0: none) fail. */
+static void respond(struct fixture *f, tablet_id slow)
 {
     struct msg_publish message = f->message;
     participants_publish_done *done = f->done;
@@ -102,9 +101,9 @@ static void wait_ms(struct fixture *f, uint64_t ms)
     fake_consensus_run(f->scene.fake);
 }
 
-/* Versions of a table with many tablets are bound and wait for one that cannot be bound yet. Once it
- * can, they are all ready in the same moment, and together too large for one entry of the log. */
-static void test_what_waited_for_one_tablet_becomes_visible_together(void **state)
+/* Many versions of a wide table wait for one tablet. When it recovers, all become ready at once,
+ * and together they exceed one log entry. */
+static void test_large_backlog_is_split_into_commands(void **state)
 {
     enum { VERSIONS = 300, NO_ROOM = VERSIONS * BUCKETS_MAX > BATCH_BYTES_MAX };
     struct state_builder builder;
@@ -126,12 +125,12 @@ static void test_what_waited_for_one_tablet_becomes_visible_together(void **stat
     open_fixture(&f, &builder);
     const struct table *table = coordinator_scene_table(&f.scene, "t");
     tablet_id slow = table->tablets[0]->id;
-    while (f.message.bind_count != VERSIONS) { /* of the slow one alone */
-        answer(&f, slow);
+    while (f.message.bind_count != VERSIONS) { /* only the slow tablet */
+        respond(&f, slow);
         wait_ms(&f, PUBLISH_RETRY_MS_MAX);
     }
     assert_int_equal(table->visible, 0);
-    answer(&f, 0);
+    respond(&f, 0);
     assert_int_equal(table->visible, VERSIONS);
     for (int i = 0; i < VERSIONS; i++)
         wait_ms(&f, PUBLISH_CONFIRM_MS);
@@ -140,7 +139,7 @@ static void test_what_waited_for_one_tablet_becomes_visible_together(void **stat
 }
 
 /* An explicit transaction may have a thousand loads, each with rows in every tablet. */
-static void test_a_message_never_names_more_rowsets_than_a_frame_holds(void **state)
+static void test_message_rowset_limit(void **state)
 {
     enum { TXNS = 3, BUCKETS = 64 };
     struct state_builder builder;
@@ -174,7 +173,7 @@ static void test_a_message_never_names_more_rowsets_than_a_frame_holds(void **st
         assert_int_equal(table->visible, i);
         assert_int_equal(f.message.bind_count, BUCKETS);
         assert_int_equal(f.message.binds[0].rowset_count, LOADS_PER_TXN_MAX);
-        answer(&f, 0);
+        respond(&f, 0);
     }
     assert_int_equal(table->visible, TXNS);
     assert_true(f.longest <= PUBLISH_BYTES_MAX);
@@ -184,8 +183,8 @@ static void test_a_message_never_names_more_rowsets_than_a_frame_holds(void **st
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_what_waited_for_one_tablet_becomes_visible_together),
-        cmocka_unit_test(test_a_message_never_names_more_rowsets_than_a_frame_holds),
+        cmocka_unit_test(test_large_backlog_is_split_into_commands),
+        cmocka_unit_test(test_message_rowset_limit),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

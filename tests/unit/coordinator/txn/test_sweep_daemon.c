@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The sweeper at work on a log. */
+/* The sweep daemon on a fake consensus. */
 #include "coordinator/txn/sweep_daemon.h"
 
 #include <setjmp.h>
@@ -45,7 +45,7 @@ static int teardown(void **state)
     return 0;
 }
 
-static void test_a_precommit_that_nobody_commits_is_aborted(void **state)
+static void test_precommit_times_out(void **state)
 {
     struct fixture *f = *state;
     txn_id txn = coordinator_scene_load(&f->scene, 1, "l", LOAD_FINISH_PRECOMMIT);
@@ -55,12 +55,12 @@ static void test_a_precommit_that_nobody_commits_is_aborted(void **state)
     assert_int_equal(coordinator_scene_txn(&f->scene, txn)->state, TXN_PRECOMMITTED);
     fake_clock_advance_ms(&f->scene.clock, 3600000);
     sweep_daemon_run(f->daemon);
-    sweep_daemon_run(f->daemon); /* the round is under way: not proposed twice */
+    sweep_daemon_run(f->daemon); /* a round is in flight: no second proposal */
     assert_int_equal(fake_consensus_run(f->scene.fake), 1);
     assert_int_equal(coordinator_scene_txn(&f->scene, txn)->state, TXN_ABORTED);
 }
 
-static void test_a_jump_of_the_wall_clock_ages_nothing(void **state)
+static void test_wall_clock_jump_is_ignored(void **state)
 {
     struct fixture *f = *state;
     txn_id txn = coordinator_scene_load(&f->scene, 1, "l", LOAD_FINISH_PRECOMMIT);
@@ -71,7 +71,7 @@ static void test_a_jump_of_the_wall_clock_ages_nothing(void **state)
     assert_int_equal(coordinator_scene_txn(&f->scene, txn)->state, TXN_PRECOMMITTED);
 }
 
-static void test_a_follower_sweeps_nothing(void **state)
+static void test_follower_does_not_sweep(void **state)
 {
     struct fixture *f = *state;
     txn_id txn = coordinator_scene_load(&f->scene, 1, "l", LOAD_FINISH_PRECOMMIT);
@@ -86,7 +86,7 @@ static void test_a_follower_sweeps_nothing(void **state)
     assert_int_equal(coordinator_scene_txn(&f->scene, txn)->state, TXN_PRECOMMITTED);
 }
 
-static void test_a_lost_round_is_planned_again(void **state)
+static void test_lost_round_is_retried(void **state)
 {
     struct fixture *f = *state;
     txn_id txn = coordinator_scene_load(&f->scene, 1, "l", LOAD_FINISH_PRECOMMIT);
@@ -101,7 +101,7 @@ static void test_a_lost_round_is_planned_again(void **state)
     assert_int_equal(coordinator_scene_txn(&f->scene, txn)->state, TXN_ABORTED);
 }
 
-static void test_closing_leaves_a_round_to_end_alone(void **state)
+static void test_close_with_round_in_flight(void **state)
 {
     struct fixture *f = *state;
 
@@ -117,11 +117,9 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_a_precommit_that_nobody_commits_is_aborted),
-        TEST(test_a_jump_of_the_wall_clock_ages_nothing),
-        TEST(test_a_follower_sweeps_nothing),
-        TEST(test_a_lost_round_is_planned_again),
-        TEST(test_closing_leaves_a_round_to_end_alone),
+        TEST(test_precommit_times_out),        TEST(test_wall_clock_jump_is_ignored),
+        TEST(test_follower_does_not_sweep),    TEST(test_lost_round_is_retried),
+        TEST(test_close_with_round_in_flight),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

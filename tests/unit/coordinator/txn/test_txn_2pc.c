@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The words of _stream_load_2pc, which connectors match by regular expressions. */
+/* The responses of _stream_load_2pc, which connectors match with regular expressions. */
 #include "coordinator/txn/txn_2pc.h"
 
 #include <setjmp.h>
@@ -60,7 +60,7 @@ static void refused(const struct state_builder *b, struct msg_txn_2pc message, c
 
 #define FE "TStatus: errCode = 2, detailMessage = "
 
-static void test_refusals_have_their_words(void **state)
+static void test_error_messages(void **state)
 {
     struct state_builder *b = *state;
 
@@ -79,7 +79,7 @@ static void test_refusals_have_their_words(void **state)
     refused(b, make("d", "begin", "", ""), "ANALYSIS_ERROR", FE "begin needs a label");
 }
 
-static void test_a_label_names_its_newest_transaction(void **state)
+static void test_label_resolves_to_newest(void **state)
 {
     struct state_builder *b = *state;
     struct txn_2pc_target target;
@@ -89,7 +89,7 @@ static void test_a_label_names_its_newest_transaction(void **state)
     txn_id txn = b->last.txn;
     rowset_id rowset = b->last.rowset;
     refused(b, make("e", "abort", "", "l"), "ANALYSIS_ERROR", FE "transaction not found, label=l");
-    /* A single load that still runs cannot be committed by its label, but aborted. */
+    /* A running single load can be aborted by label, but not committed. */
     refused(b, make("d", "commit", "", "l"), "ANALYSIS_ERROR",
             FE "running transaction not found, label=l");
     struct msg_txn_2pc message = make("d", "abort", "", "l");
@@ -100,14 +100,14 @@ static void test_a_label_names_its_newest_transaction(void **state)
     assert_true(txn_2pc_resolve(&b->state, &message, &target, &reply));
     assert_int_equal(target.txn, txn);
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, txn), 0);
-    /* Committed already: the log will say so, with its id. An abort finds nothing that runs. */
+    /* Once committed, a commit resolves so that apply can report the state; an abort does not. */
     assert_true(txn_2pc_resolve(&b->state, &message, &target, &reply));
     refused(b, make("d", "abort", "", "l"), "ANALYSIS_ERROR",
             FE "running transaction not found, label=l");
 }
 
-/* The same request comes twice when its first answer was lost. */
-static void test_a_repeated_abort_never_meets_the_next_holder_of_the_label(void **state)
+/* A request is retried when its response was lost. */
+static void test_retried_abort_spares_reused_label(void **state)
 {
     struct state_builder *b = *state;
     struct msg_txn_2pc message = make("d", "abort", "", "l");
@@ -128,7 +128,7 @@ static void test_a_repeated_abort_never_meets_the_next_holder_of_the_label(void 
     assert_int_equal(target.txn, second);
 }
 
-static void test_an_id_decides_even_beside_a_label(void **state)
+static void test_id_overrides_label(void **state)
 {
     struct state_builder *b = *state;
     struct msg_txn_2pc message = make("d", "abort", "12ABC", "nonsense");
@@ -140,7 +140,7 @@ static void test_an_id_decides_even_beside_a_label(void **state)
     assert_int_equal(target.txn, 12); /* leading digits are enough, as in Doris */
 }
 
-static void test_success_names_what_was_asked_for(void **state)
+static void test_success_messages(void **state)
 {
     struct msg_txn_2pc by_id = make("d", "commit", "7", "");
     struct msg_txn_2pc by_label = make("d", "abort", "", "l");
@@ -167,11 +167,11 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_refusals_have_their_words),
-        TEST(test_a_label_names_its_newest_transaction),
-        TEST(test_a_repeated_abort_never_meets_the_next_holder_of_the_label),
-        TEST(test_an_id_decides_even_beside_a_label),
-        TEST(test_success_names_what_was_asked_for),
+        TEST(test_error_messages),
+        TEST(test_label_resolves_to_newest),
+        TEST(test_retried_abort_spares_reused_label),
+        TEST(test_id_overrides_label),
+        TEST(test_success_messages),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

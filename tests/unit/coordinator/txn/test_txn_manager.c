@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The transaction manager: messages to commands, outcomes to answers. */
+/* The transaction manager on a fake consensus. */
 #include "coordinator/txn/txn_manager.h"
 
 #include <setjmp.h>
@@ -19,8 +19,8 @@ struct fixture {
     struct txn_manager *txns;
 };
 
-/* The end of one call. */
-struct answer {
+/* The outcome of one call. */
+struct response {
     unsigned count;
     int err;
     char sentence[600];
@@ -29,18 +29,18 @@ struct answer {
 
 static void on_done(void *data, int err, const char *sentence, struct slice head)
 {
-    struct answer *answer = data;
+    struct response *response = data;
 
-    answer->count++;
-    answer->err = err;
-    snprintf(answer->sentence, sizeof answer->sentence, "%s", sentence);
-    buf_clear(&answer->head);
-    buf_append(&answer->head, head.data, head.len);
+    response->count++;
+    response->err = err;
+    snprintf(response->sentence, sizeof response->sentence, "%s", sentence);
+    buf_clear(&response->head);
+    buf_append(&response->head, head.data, head.len);
 }
 
-static struct slice head_of(const struct answer *answer)
+static struct slice header_of(const struct response *response)
 {
-    return slice_of(answer->head.data, answer->head.len);
+    return slice_of(response->head.data, response->head.len);
 }
 
 static void on_applied(void *data)
@@ -84,35 +84,35 @@ static int teardown(void **state)
 }
 
 static void begin(struct fixture *f, uint64_t request, const char *label, bool two_phase,
-                  struct answer *answer, struct msg_txn_begin_reply *reply)
+                  struct response *response, struct msg_txn_begin_reply *reply)
 {
     struct msg_txn_begin message;
 
     coordinator_scene_begin(&f->scene, 1, request, label, two_phase, &message);
-    txn_manager_begin(f->txns, &message, on_done, answer);
+    txn_manager_begin(f->txns, &message, on_done, response);
     fake_consensus_run(f->scene.fake);
-    assert_int_equal(answer->count, 1);
+    assert_int_equal(response->count, 1);
     msg_txn_begin_reply_init(reply);
-    assert_int_equal(msg_txn_begin_reply_decode(head_of(answer), reply), 0);
+    assert_int_equal(msg_txn_begin_reply_decode(header_of(response), reply), 0);
 }
 
 static void report(struct fixture *f, uint64_t request, const struct msg_txn_begin_reply *begun,
-                   enum load_finish finish, uint64_t wait_ms, struct answer *answer)
+                   enum load_finish finish, uint64_t wait_ms, struct response *response)
 {
     struct msg_load_done message;
 
     coordinator_scene_done(&f->scene, 1, request, begun->txn, begun->rowset, finish, 7, &message);
     message.wait_visible_ms = wait_ms;
-    txn_manager_load_done(f->txns, &message, on_done, answer);
+    txn_manager_load_done(f->txns, &message, on_done, response);
     msg_load_done_close(&message);
     fake_consensus_run(f->scene.fake);
 }
 
-static struct msg_txn_reply reply_of(const struct answer *answer)
+static struct msg_txn_reply reply_of(const struct response *response)
 {
     struct msg_txn_reply reply;
 
-    assert_int_equal(msg_txn_reply_decode(head_of(answer), &reply), 0);
+    assert_int_equal(msg_txn_reply_decode(header_of(response), &reply), 0);
     return reply;
 }
 
@@ -137,31 +137,31 @@ static struct msg_txn_2pc two_phase(const char *operation, txn_id txn, uint64_t 
     return message;
 }
 
-static struct msg_txn_2pc_reply ask_2pc(struct fixture *f, const struct msg_txn_2pc *message)
+static struct msg_txn_2pc_reply call_2pc(struct fixture *f, const struct msg_txn_2pc *message)
 {
     struct msg_txn_2pc_reply reply;
-    struct answer answer = {0};
+    struct response response = {0};
 
-    txn_manager_2pc(f->txns, message, on_done, &answer);
-    assert_int_equal(answer.count, 0); /* never from inside */
+    txn_manager_2pc(f->txns, message, on_done, &response);
+    assert_int_equal(response.count, 0); /* never called synchronously */
     fake_consensus_run(f->scene.fake);
-    assert_int_equal(answer.count, 1);
-    assert_int_equal(answer.err, 0);
-    assert_int_equal(msg_txn_2pc_reply_decode(head_of(&answer), &reply), 0);
-    buf_close(&answer.head);
+    assert_int_equal(response.count, 1);
+    assert_int_equal(response.err, 0);
+    assert_int_equal(msg_txn_2pc_reply_decode(header_of(&response), &reply), 0);
+    buf_close(&response.head);
     return reply;
 }
 
 /* ---- begin ---- */
 
-static void test_begin_answers_with_the_plan(void **state)
+static void test_begin_returns_plan(void **state)
 {
     struct fixture *f = *state;
     struct msg_txn_begin_reply reply;
-    struct answer answer = {0};
+    struct response response = {0};
 
-    begin(f, 1, "l", false, &answer, &reply);
-    assert_int_equal(answer.err, 0);
+    begin(f, 1, "l", false, &response, &reply);
+    assert_int_equal(response.err, 0);
     assert_int_equal(reply.txn, 1);
     assert_int_equal(reply.bucket_count, 2);
     assert_int_equal(reply.tablets[0].replica_count, 3);
@@ -170,16 +170,16 @@ static void test_begin_answers_with_the_plan(void **state)
     assert_int_equal(reply.distribution_count, 1);
     assert_int_equal(reply.schema.column_count, 2);
     msg_txn_begin_reply_close(&reply);
-    buf_close(&answer.head);
+    buf_close(&response.head);
 }
 
-static void test_the_same_begin_gives_the_same_transaction(void **state)
+static void test_begin_retry(void **state)
 {
     struct fixture *f = *state;
     struct msg_txn_begin_reply first;
     struct msg_txn_begin_reply again;
-    struct answer a = {0};
-    struct answer b = {0};
+    struct response a = {0};
+    struct response b = {0};
 
     begin(f, 1, "l", false, &a, &first);
     begin(f, 1, "l", false, &b, &again);
@@ -192,13 +192,13 @@ static void test_the_same_begin_gives_the_same_transaction(void **state)
     buf_close(&b.head);
 }
 
-static void test_a_used_label_is_told_with_transaction_and_state(void **state)
+static void test_duplicate_label_response(void **state)
 {
     struct fixture *f = *state;
     struct msg_txn_begin_reply first;
     struct msg_txn_begin_reply second;
-    struct answer a = {0};
-    struct answer b = {0};
+    struct response a = {0};
+    struct response b = {0};
 
     begin(f, 1, "l", false, &a, &first);
     begin(f, 2, "l", false, &b, &second);
@@ -215,128 +215,128 @@ static void test_a_used_label_is_told_with_transaction_and_state(void **state)
 
 /* ---- loads ---- */
 
-static void test_a_commit_waits_until_it_is_visible(void **state)
+static void test_commit_waits_for_visible(void **state)
 {
     struct fixture *f = *state;
     struct msg_txn_begin_reply begun;
-    struct answer answer = {0};
+    struct response response = {0};
 
-    begin(f, 1, "l", false, &answer, &begun);
-    answer.count = 0;
-    report(f, 1, &begun, LOAD_FINISH_COMMIT, 1000, &answer);
-    assert_int_equal(answer.count, 0);
+    begin(f, 1, "l", false, &response, &begun);
+    response.count = 0;
+    report(f, 1, &begun, LOAD_FINISH_COMMIT, 1000, &response);
+    assert_int_equal(response.count, 0);
     make_visible(f, begun.txn);
-    assert_int_equal(answer.count, 1);
-    assert_int_equal(answer.err, 0);
-    assert_int_equal(reply_of(&answer).state, TXN_VISIBLE);
-    assert_int_equal(reply_of(&answer).version, 1);
-    assert_true(reply_of(&answer).visible_us > 0);
+    assert_int_equal(response.count, 1);
+    assert_int_equal(response.err, 0);
+    assert_int_equal(reply_of(&response).state, TXN_VISIBLE);
+    assert_int_equal(reply_of(&response).version, 1);
+    assert_true(reply_of(&response).visible_us > 0);
     msg_txn_begin_reply_close(&begun);
-    buf_close(&answer.head);
+    buf_close(&response.head);
 }
 
-static void test_a_wait_that_is_over_answers_committed(void **state)
+static void test_wait_timeout_returns_committed(void **state)
 {
     struct fixture *f = *state;
     struct msg_txn_begin_reply begun;
-    struct answer answer = {0};
+    struct response response = {0};
 
-    begin(f, 1, "l", false, &answer, &begun);
-    answer.count = 0;
-    report(f, 1, &begun, LOAD_FINISH_COMMIT, 1000, &answer);
+    begin(f, 1, "l", false, &response, &begun);
+    response.count = 0;
+    report(f, 1, &begun, LOAD_FINISH_COMMIT, 1000, &response);
     fake_clock_advance_ms(&f->scene.clock, 999);
     txn_manager_run(f->txns);
-    assert_int_equal(answer.count, 0);
+    assert_int_equal(response.count, 0);
     fake_clock_advance_ms(&f->scene.clock, 1);
     txn_manager_run(f->txns);
-    assert_int_equal(answer.count, 1);
-    assert_int_equal(answer.err, 0);
-    assert_int_equal(reply_of(&answer).state, TXN_COMMITTED);
+    assert_int_equal(response.count, 1);
+    assert_int_equal(response.err, 0);
+    assert_int_equal(reply_of(&response).state, TXN_COMMITTED);
     msg_txn_begin_reply_close(&begun);
-    buf_close(&answer.head);
+    buf_close(&response.head);
 }
 
-static void test_who_waits_asks_the_next_leader(void **state)
+static void test_leadership_loss_ends_wait(void **state)
 {
     struct fixture *f = *state;
     struct msg_txn_begin_reply begun;
-    struct answer answer = {0};
+    struct response response = {0};
 
-    begin(f, 1, "l", false, &answer, &begun);
-    answer.count = 0;
-    report(f, 1, &begun, LOAD_FINISH_COMMIT, 1000, &answer);
+    begin(f, 1, "l", false, &response, &begun);
+    response.count = 0;
+    report(f, 1, &begun, LOAD_FINISH_COMMIT, 1000, &response);
     fake_consensus_set_leader(f->scene.fake, false);
-    assert_int_equal(answer.count, 1);
-    assert_int_equal(answer.err, TG_NOT_LEADER);
-    /* It asks again: the load is done already, so the answer is its outcome. */
+    assert_int_equal(response.count, 1);
+    assert_int_equal(response.err, TG_NOT_LEADER);
+    /* A retry finds the load done and returns its outcome. */
     fake_consensus_set_leader(f->scene.fake, true);
     make_visible(f, begun.txn);
-    answer.count = 0;
-    report(f, 1, &begun, LOAD_FINISH_COMMIT, 1000, &answer);
-    assert_int_equal(answer.err, 0);
-    assert_int_equal(reply_of(&answer).state, TXN_VISIBLE);
+    response.count = 0;
+    report(f, 1, &begun, LOAD_FINISH_COMMIT, 1000, &response);
+    assert_int_equal(response.err, 0);
+    assert_int_equal(reply_of(&response).state, TXN_VISIBLE);
     msg_txn_begin_reply_close(&begun);
-    buf_close(&answer.head);
+    buf_close(&response.head);
 }
 
-static void test_a_failed_load_is_aborted_and_read_from_the_log(void **state)
+static void test_failed_load_response(void **state)
 {
     struct fixture *f = *state;
     struct msg_txn_begin_reply begun;
     struct msg_load_failed message = {.node = 1, .request_id = 1, .reason = "too many bad rows"};
-    struct answer answer = {0};
+    struct response response = {0};
 
-    begin(f, 1, "l", false, &answer, &begun);
+    begin(f, 1, "l", false, &response, &begun);
     message.epoch = members_find(&coordinator_scene_state(&f->scene)->members, 1)->epoch;
     message.txn = begun.txn;
     message.rowset = begun.rowset;
-    txn_manager_load_failed(f->txns, &message, on_done, &answer);
+    txn_manager_load_failed(f->txns, &message, on_done, &response);
     fake_consensus_run(f->scene.fake);
-    assert_int_equal(answer.err, 0);
-    assert_int_equal(reply_of(&answer).state, TXN_ABORTED);
+    assert_int_equal(response.err, 0);
+    assert_int_equal(reply_of(&response).state, TXN_ABORTED);
     msg_txn_begin_reply_close(&begun);
-    buf_close(&answer.head);
+    buf_close(&response.head);
 }
 
-static void test_a_lost_proposal_is_unknown(void **state)
+static void test_lost_proposal_has_unknown_outcome(void **state)
 {
     struct fixture *f = *state;
     struct msg_txn_begin message;
-    struct answer answer = {0};
+    struct response response = {0};
 
     coordinator_scene_begin(&f->scene, 1, 1, "l", false, &message);
-    txn_manager_begin(f->txns, &message, on_done, &answer);
+    txn_manager_begin(f->txns, &message, on_done, &response);
     fake_consensus_lose(f->scene.fake, true);
-    assert_int_equal(answer.count, 1);
-    assert_int_equal(answer.err, TG_UNKNOWN_OUTCOME);
-    buf_close(&answer.head);
+    assert_int_equal(response.count, 1);
+    assert_int_equal(response.err, TG_UNKNOWN_OUTCOME);
+    buf_close(&response.head);
 }
 
 /* ---- two-phase ---- */
 
-static void test_two_phase_commit_says_what_clients_match(void **state)
+static void test_two_phase_commit_messages(void **state)
 {
     struct fixture *f = *state;
     txn_id txn = coordinator_scene_load(&f->scene, 1, "l", LOAD_FINISH_PRECOMMIT);
     struct msg_txn_2pc message = two_phase("commit", txn, 1);
-    struct msg_txn_2pc_reply reply = ask_2pc(f, &message);
+    struct msg_txn_2pc_reply reply = call_2pc(f, &message);
 
     assert_string_equal(reply.status, "Success");
     assert_string_equal(reply.msg, "transaction [1] commit successfully.");
     assert_int_equal(reply.state, TXN_COMMITTED);
-    reply = ask_2pc(f, &message); /* the same request, sent again: the same answer */
+    reply = call_2pc(f, &message); /* a retry gets the same response */
     assert_string_equal(reply.status, "Success");
-    message = two_phase("commit", txn, 2); /* another one */
-    reply = ask_2pc(f, &message);
+    message = two_phase("commit", txn, 2); /* a different request */
+    reply = call_2pc(f, &message);
     assert_string_equal(reply.status, "ANALYSIS_ERROR");
     assert_string_equal(reply.msg, "TStatus: errCode = 2, detailMessage = transaction [1] is "
                                    "already committed, not pre-committed.");
     make_visible(f, txn);
-    reply = ask_2pc(f, &message);
+    reply = call_2pc(f, &message);
     assert_string_equal(reply.msg, "TStatus: errCode = 2, detailMessage = transaction [1] is "
                                    "already visible, not pre-committed.");
     message = two_phase("abort", txn, 3);
-    reply = ask_2pc(f, &message);
+    reply = call_2pc(f, &message);
     assert_string_equal(reply.msg, "TStatus: errCode = 2, detailMessage = transaction [1] is "
                                    "already VISIBLE, could not abort.");
 }
@@ -347,54 +347,53 @@ static void test_two_phase_commit_waits_for_visible(void **state)
     txn_id txn = coordinator_scene_load(&f->scene, 1, "l", LOAD_FINISH_PRECOMMIT);
     struct msg_txn_2pc message = two_phase("commit", txn, 1);
     struct msg_txn_2pc_reply reply;
-    struct answer answer = {0};
+    struct response response = {0};
 
     message.wait_visible_ms = 2000;
-    txn_manager_2pc(f->txns, &message, on_done, &answer);
+    txn_manager_2pc(f->txns, &message, on_done, &response);
     fake_consensus_run(f->scene.fake);
-    assert_int_equal(answer.count, 0);
+    assert_int_equal(response.count, 0);
     make_visible(f, txn);
-    assert_int_equal(answer.count, 1);
-    assert_int_equal(msg_txn_2pc_reply_decode(head_of(&answer), &reply), 0);
+    assert_int_equal(response.count, 1);
+    assert_int_equal(msg_txn_2pc_reply_decode(header_of(&response), &reply), 0);
     assert_string_equal(reply.status, "Success");
     assert_int_equal(reply.state, TXN_VISIBLE);
-    buf_close(&answer.head);
+    buf_close(&response.head);
 }
 
-static void test_an_aborted_label_is_free_again(void **state)
+static void test_label_reuse_after_abort(void **state)
 {
     struct fixture *f = *state;
     struct msg_txn_2pc message = two_phase("begin", 0, 1);
     struct msg_txn_2pc_reply reply;
 
     strcpy(message.label, "l");
-    reply = ask_2pc(f, &message);
+    reply = call_2pc(f, &message);
     assert_string_equal(reply.msg, "transaction [1] begin successfully.");
     message = two_phase("abort", 1, 2);
-    reply = ask_2pc(f, &message);
+    reply = call_2pc(f, &message);
     assert_string_equal(reply.msg, "transaction [1] abort successfully.");
     assert_string_equal(coordinator_scene_txn(&f->scene, 1)->reason, "User Abort");
     message = two_phase("begin", 0, 3);
     strcpy(message.label, "l");
-    reply = ask_2pc(f, &message);
+    reply = call_2pc(f, &message);
     assert_string_equal(reply.msg, "transaction [2] begin successfully.");
     message.request_lo = 4;
-    reply = ask_2pc(f, &message);
+    reply = call_2pc(f, &message);
     assert_string_equal(reply.status, "Label Already Exists");
     assert_int_equal(reply.txn, 2);
 }
 
-static void test_what_is_not_found_is_looked_for_behind_a_barrier(void **state)
+static void test_not_found_needs_barrier(void **state)
 {
     struct fixture *f = *state;
     struct msg_txn_2pc lost = two_phase("commit", 0, 1);
     struct msg_txn_2pc begin_it = two_phase("begin", 0, 2);
     struct msg_txn_2pc_reply reply;
-    struct answer first = {0};
-    struct answer second = {0};
+    struct response first = {0};
+    struct response second = {0};
 
-    /* The begin is on its way into the log when the commit by label comes: it is not "not found".
-     */
+    /* A commit by label must find a transaction whose begin is still in flight. */
     strcpy(begin_it.label, "l");
     strcpy(lost.label, "l");
     txn_manager_2pc(f->txns, &begin_it, on_done, &first);
@@ -402,23 +401,23 @@ static void test_what_is_not_found_is_looked_for_behind_a_barrier(void **state)
     fake_consensus_run(f->scene.fake);
     assert_int_equal(first.count, 1);
     assert_int_equal(second.count, 1);
-    assert_int_equal(msg_txn_2pc_reply_decode(head_of(&second), &reply), 0);
+    assert_int_equal(msg_txn_2pc_reply_decode(header_of(&second), &reply), 0);
     assert_string_equal(reply.msg, "label [l] commit successfully.");
     strcpy(lost.label, "other");
-    reply = ask_2pc(f, &lost);
+    reply = call_2pc(f, &lost);
     assert_string_equal(reply.msg,
                         "TStatus: errCode = 2, detailMessage = transaction not found, label=other");
     buf_close(&first.head);
     buf_close(&second.head);
 }
 
-static void test_closing_answers_everybody(void **state)
+static void test_close_completes_all_calls(void **state)
 {
     struct fixture *f = *state;
     struct msg_txn_begin_reply begun;
     struct msg_txn_begin message;
-    struct answer waits = {0};
-    struct answer flies = {0};
+    struct response waits = {0};
+    struct response flies = {0};
 
     begin(f, 1, "l", false, &waits, &begun);
     waits.count = 0;
@@ -429,7 +428,7 @@ static void test_closing_answers_everybody(void **state)
     assert_int_equal(waits.err, TG_NOT_LEADER);
     assert_int_equal(flies.err, TG_UNKNOWN_OUTCOME);
     fake_consensus_set_observer(f->scene.fake, &(struct consensus_observer){0});
-    fake_consensus_run(f->scene.fake); /* its request ends in silence */
+    fake_consensus_run(f->scene.fake); /* the proposal completes without a callback */
     assert_int_equal(flies.count, 1);
     f->txns = NULL;
     msg_txn_begin_reply_close(&begun);
@@ -437,12 +436,12 @@ static void test_closing_answers_everybody(void **state)
     buf_close(&flies.head);
 }
 
-/* Both asked before either was in the log: only the log can tell who was first. */
-static void test_of_two_begins_at_once_one_gets_the_label(void **state)
+/* Both are proposed before either is applied, so apply must decide. */
+static void test_concurrent_begins_with_one_label(void **state)
 {
     struct fixture *f = *state;
     struct msg_txn_begin message;
-    struct answer answers[2] = {{0}, {0}};
+    struct response answers[2] = {{0}, {0}};
 
     for (unsigned i = 0; i < 2; i++) {
         coordinator_scene_begin(&f->scene, 1, 500 + i, "both", false, &message);
@@ -461,20 +460,20 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_begin_answers_with_the_plan),
-        TEST(test_the_same_begin_gives_the_same_transaction),
-        TEST(test_a_used_label_is_told_with_transaction_and_state),
-        TEST(test_a_commit_waits_until_it_is_visible),
-        TEST(test_a_wait_that_is_over_answers_committed),
-        TEST(test_who_waits_asks_the_next_leader),
-        TEST(test_a_failed_load_is_aborted_and_read_from_the_log),
-        TEST(test_a_lost_proposal_is_unknown),
-        TEST(test_two_phase_commit_says_what_clients_match),
+        TEST(test_begin_returns_plan),
+        TEST(test_begin_retry),
+        TEST(test_duplicate_label_response),
+        TEST(test_commit_waits_for_visible),
+        TEST(test_wait_timeout_returns_committed),
+        TEST(test_leadership_loss_ends_wait),
+        TEST(test_failed_load_response),
+        TEST(test_lost_proposal_has_unknown_outcome),
+        TEST(test_two_phase_commit_messages),
         TEST(test_two_phase_commit_waits_for_visible),
-        TEST(test_an_aborted_label_is_free_again),
-        TEST(test_what_is_not_found_is_looked_for_behind_a_barrier),
-        TEST(test_closing_answers_everybody),
-        TEST(test_of_two_begins_at_once_one_gets_the_label),
+        TEST(test_label_reuse_after_abort),
+        TEST(test_not_found_needs_barrier),
+        TEST(test_close_completes_all_calls),
+        TEST(test_concurrent_begins_with_one_label),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

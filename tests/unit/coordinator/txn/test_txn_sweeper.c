@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What has become too old. */
+/* Selection of transactions to abort or evict. */
 #include "coordinator/txn/txn_sweeper.h"
 
 #include <setjmp.h>
@@ -58,8 +58,8 @@ static const struct txn_sweep *plan(struct fixture *f, uint64_t now_ms)
     return &f->sweep;
 }
 
-static void hear(struct fixture *f, node_id node, uint64_t high, const uint64_t *live,
-                 uint32_t count, uint64_t now_ms)
+static void send_heartbeat(struct fixture *f, node_id node, uint64_t high, const uint64_t *live,
+                           uint32_t count, uint64_t now_ms)
 {
     struct msg_heartbeat message = {.node = node,
                                     .epoch = state_builder_epoch(&f->b, node),
@@ -79,7 +79,7 @@ static txn_id begin(struct fixture *f, node_id node, const char *table, const ch
     return f->b.last.txn;
 }
 
-static void test_nothing_is_planned_for_the_young(void **state)
+static void test_recent_transactions_are_kept(void **state)
 {
     struct fixture *f = *state;
 
@@ -89,8 +89,8 @@ static void test_nothing_is_planned_for_the_young(void **state)
     assert_int_equal(f->sweep.forget.count, 0);
 }
 
-/* An explicit one would keep the data of what was dropped for three days. */
-static void test_what_belongs_to_a_dropped_database_ends_with_it(void **state)
+/* Otherwise an explicit transaction would pin the dropped data for three days. */
+static void test_dropped_database_aborts(void **state)
 {
     struct fixture *f = *state;
     txn_id txn = begin(f, 0, NULL, "a");
@@ -106,7 +106,7 @@ static void test_what_belongs_to_a_dropped_database_ends_with_it(void **state)
     assert_null(catalog_tablet(&f->b.state.catalog, tablet));
 }
 
-static void test_prepare_ages_from_its_begin(void **state)
+static void test_prepare_timeout(void **state)
 {
     struct fixture *f = *state;
     txn_id txn = begin(f, 0, NULL, "a");
@@ -119,13 +119,13 @@ static void test_prepare_ages_from_its_begin(void **state)
     assert_int_equal(f->sweep.aborts[0].txn, txn);
     assert_int_equal(f->sweep.aborts[0].expect_state, TXN_PREPARE);
     assert_string_equal(f->sweep.aborts[0].reason, "timeout by txn manager");
-    /* It was precommitted meanwhile: the abort does not apply any more (rule 8). */
+    /* Precommitted in the meantime, so the abort no longer applies (rule 8). */
     struct command command = {.type = COMMAND_TXN_ABORT, .finish = f->sweep.aborts[0]};
     assert_int_equal(state_builder_finish(&f->b, COMMAND_TXN_PRECOMMIT, txn), 0);
     assert_int_equal(state_builder_apply(&f->b, &command), TG_TXN_STATE);
 }
 
-static void test_precommitted_ages_from_its_precommit(void **state)
+static void test_precommit_timeout(void **state)
 {
     struct fixture *f = *state;
     txn_id txn = begin(f, 0, NULL, "a");
@@ -139,32 +139,33 @@ static void test_precommitted_ages_from_its_precommit(void **state)
     assert_int_equal(f->sweep.aborts[0].expect_state, TXN_PRECOMMITTED);
 }
 
-static void test_a_load_whose_node_is_silent_is_lost(void **state)
+static void test_expired_lease_aborts_load(void **state)
 {
     struct fixture *f = *state;
     txn_id txn = begin(f, 1, "t", "a");
 
-    assert_int_equal(plan(f, NOW_MS + LEASE_MS)->abort_count, 0); /* a leadership's full lease */
+    assert_int_equal(plan(f, NOW_MS + LEASE_MS)->abort_count,
+                     0); /* a new leader grants a full lease */
     assert_int_equal(plan(f, NOW_MS + LEASE_MS + 1)->abort_count, 1);
     assert_int_equal(f->sweep.aborts[0].txn, txn);
     assert_non_null(strstr(f->sweep.aborts[0].reason, "coordinate BE"));
 }
 
-static void test_a_load_its_node_does_not_know_is_lost(void **state)
+static void test_unreported_load_is_aborted(void **state)
 {
     struct fixture *f = *state;
     txn_id txn = begin(f, 1, "t", "a");
     uint64_t request = txn_table_find(&f->b.state.txns, txn)->begin_key.request;
 
-    hear(f, 1, request - 1, NULL, 0, NOW_MS); /* made before the request was given out */
+    send_heartbeat(f, 1, request - 1, NULL, 0, NOW_MS); /* sent before the request was issued */
     assert_int_equal(plan(f, NOW_MS)->abort_count, 0);
-    hear(f, 1, request + 5, (uint64_t[]){request + 5, request}, 2, NOW_MS);
+    send_heartbeat(f, 1, request + 5, (uint64_t[]){request + 5, request}, 2, NOW_MS);
     assert_int_equal(plan(f, NOW_MS)->abort_count, 0);
-    hear(f, 1, request + 5, (uint64_t[]){request + 5}, 1, NOW_MS);
+    send_heartbeat(f, 1, request + 5, (uint64_t[]){request + 5}, 1, NOW_MS);
     assert_int_equal(plan(f, NOW_MS)->abort_count, 1);
 }
 
-static void test_a_new_registration_loses_the_loads_of_the_old(void **state)
+static void test_new_epoch_aborts_old_loads(void **state)
 {
     struct fixture *f = *state;
 
@@ -179,7 +180,7 @@ static void test_a_new_registration_loses_the_loads_of_the_old(void **state)
     assert_int_equal(plan(f, NOW_MS)->abort_count, 1);
 }
 
-static void test_a_done_load_needs_no_node(void **state)
+static void test_done_load_survives_node_failure(void **state)
 {
     struct fixture *f = *state;
     txn_id txn = begin(f, 1, "t", "a");
@@ -188,7 +189,7 @@ static void test_a_done_load_needs_no_node(void **state)
     assert_int_equal(plan(f, NOW_MS + 10 * LEASE_MS)->abort_count, 0);
 }
 
-static void test_finished_ones_are_forgotten_after_their_time(void **state)
+static void test_expired_transactions_are_evicted(void **state)
 {
     struct fixture *f = *state;
     txn_id txn = state_builder_load(&f->b, "d", "t", "a");
@@ -204,15 +205,15 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_nothing_is_planned_for_the_young),
-        TEST(test_what_belongs_to_a_dropped_database_ends_with_it),
-        TEST(test_prepare_ages_from_its_begin),
-        TEST(test_precommitted_ages_from_its_precommit),
-        TEST(test_a_load_whose_node_is_silent_is_lost),
-        TEST(test_a_load_its_node_does_not_know_is_lost),
-        TEST(test_a_new_registration_loses_the_loads_of_the_old),
-        TEST(test_a_done_load_needs_no_node),
-        TEST(test_finished_ones_are_forgotten_after_their_time),
+        TEST(test_recent_transactions_are_kept),
+        TEST(test_dropped_database_aborts),
+        TEST(test_prepare_timeout),
+        TEST(test_precommit_timeout),
+        TEST(test_expired_lease_aborts_load),
+        TEST(test_unreported_load_is_aborted),
+        TEST(test_new_epoch_aborts_old_loads),
+        TEST(test_done_load_survives_node_failure),
+        TEST(test_expired_transactions_are_evicted),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
