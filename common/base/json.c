@@ -74,6 +74,10 @@ static int pool_parse(struct json_pool *pool, char *text, size_t len, yyjson_rea
     if (!yyjson_alc_pool_init(&alc, pool->buffer, pool->size))
         return TG_NOMEM;
     pool->doc.doc = yyjson_read_opts(text, len, read_flags, &alc, failure);
+    /* The pool fits any valid document. Unclosed brackets take more, and must still be reported as a
+     * syntax error. */
+    if (pool->doc.doc == NULL && failure->code == YYJSON_READ_ERROR_MEMORY_ALLOCATION)
+        pool->doc.doc = yyjson_read_opts(text, len, read_flags, NULL, failure);
     return 0;
 }
 

@@ -27,7 +27,7 @@ struct convert {
     const uint32_t *ends;
     size_t stride;
     uint32_t count;
-    int64_t tz_offset_us;
+    const struct type_rules *rules;
     struct vector *out;
     uint8_t *bad;
     uint64_t flags;
@@ -83,10 +83,13 @@ static __attribute__((noinline)) void careful_field(struct convert *c, uint32_t 
     union type_value value;
     if (is_null_field(p, len)) {
         set_null(c, i);
-    } else if (type_parse(c->type, p, len, c->tz_offset_us, &value) == TYPE_PARSED) {
+        return;
+    }
+    enum type_parse_result result = type_parse(c->type, p, len, c->rules, &value);
+    if (result == TYPE_PARSED) {
         memcpy(c->out->fixed + (size_t)(c->out->rows + i) * c->out->width, &value, c->out->width);
     } else {
-        set_bad(c, i, CONVERT_BAD_VALUE);
+        set_bad(c, i, result == TYPE_INEXACT ? CONVERT_BAD_INEXACT : CONVERT_BAD_VALUE);
         set_null(c, i);
     }
 }
@@ -409,7 +412,7 @@ static void convert_all(struct convert *c)
 
 uint64_t type_convert_column(struct column_type type, const char *text, const uint32_t *begins,
                              const uint32_t *ends, size_t stride, uint32_t count,
-                             int64_t tz_offset_us, struct vector *out, uint8_t *bad)
+                             const struct type_rules *rules, struct vector *out, uint8_t *bad)
 {
     size_t bytes = 0;
     if (count == 0)
@@ -421,7 +424,7 @@ uint64_t type_convert_column(struct column_type type, const char *text, const ui
     int err = vector_reserve(out, count, bytes);
     if (err != 0)
         return err == TG_LIMIT ? CONVERT_LIMIT : CONVERT_NOMEM;
-    struct convert c = {type, text, begins, ends, stride, count, tz_offset_us, out, bad, 0};
+    struct convert c = {type, text, begins, ends, stride, count, rules, out, bad, 0};
     prepare_nulls(&c);
     convert_all(&c);
     if ((c.flags & CONVERT_NOMEM) == 0)

@@ -23,18 +23,19 @@ enum type_convert_flags {
 enum type_convert_bad {
     CONVERT_BAD_VALUE = 1, /* not a value of the type, or beyond its range: the row got null */
     /* Bytes beyond the type's length: cut at a UTF-8 border (JSON: null). */
-    CONVERT_BAD_TOO_LONG = 2
+    CONVERT_BAD_TOO_LONG = 2,
+    CONVERT_BAD_INEXACT = 3 /* see TYPE_INEXACT; the row is NULL */
 };
 
 /* Appends `count` rows to out, whose type is `type`. Row i's field is text[begins[i * stride] ..
  * ends[i * stride]): with a stride (in elements) a row-major table of separator positions is used
  * as it is. \N alone is null. An empty field is '' in a bytes column and a bad value elsewhere.
- *   tz_offset_us: see type_parse.
+ *   rules: see type_parse.
  *   bad: `count` bytes that the caller has zeroed; bytes of bad fields are set. May be NULL.
  * At least 16 bytes behind the last field must be readable. Answers with type_convert_flags; 0 =
  * all values are there. */
 uint64_t type_convert_column(struct column_type type, const char *text, const uint32_t *begins,
                              const uint32_t *ends, size_t stride, uint32_t count,
-                             int64_t tz_offset_us, struct vector *out, uint8_t *bad);
+                             const struct type_rules *rules, struct vector *out, uint8_t *bad);
 
 #endif

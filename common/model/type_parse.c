@@ -44,10 +44,11 @@ static bool try_fast(struct column_type type, const char *text, uint32_t len,
     }
 }
 
-static bool parse_integer(const char *text, size_t len, unsigned width, union type_value *value)
+static bool parse_integer(const char *text, size_t len, unsigned width, union type_value *value,
+                          bool *inexact)
 {
     __int128 integer;
-    if (!type_parse_integer(text, len, width * 8, &integer))
+    if (!type_parse_integer(text, len, width * 8, &integer, inexact))
         return false;
     switch (width) {
     case 1:
@@ -70,7 +71,7 @@ static bool parse_integer(const char *text, size_t len, unsigned width, union ty
 }
 
 static bool parse_carefully(struct column_type type, const char *text, size_t len,
-                            int64_t tz_offset_us, union type_value *value)
+                            const struct type_rules *rules, union type_value *value, bool *inexact)
 {
     switch (type.kind) {
     case TYPE_BOOLEAN:
@@ -80,14 +81,14 @@ static bool parse_carefully(struct column_type type, const char *text, size_t le
     case TYPE_INT:
     case TYPE_BIGINT:
     case TYPE_LARGEINT:
-        return parse_integer(text, len, type_width(type), value);
+        return parse_integer(text, len, type_width(type), value, inexact);
     case TYPE_FLOAT:
         return type_parse_float(text, len, &value->f32);
     case TYPE_DOUBLE:
         return type_parse_double(text, len, &value->f64);
     case TYPE_DECIMAL: {
         __int128 decimal;
-        if (!type_parse_decimal(text, len, type.precision, type.scale, &decimal))
+        if (!type_parse_decimal(text, len, type.precision, type.scale, &decimal, inexact))
             return false;
         if (type_width(type) == 8)
             value->i64 = (int64_t)decimal;
@@ -97,26 +98,33 @@ static bool parse_carefully(struct column_type type, const char *text, size_t le
     }
     case TYPE_DATE: {
         uint32_t date;
-        if (!type_parse_date(text, len, tz_offset_us, &date))
+        if (!type_parse_date(text, len, rules, &date, inexact))
             return false;
         value->i32 = (int32_t)date;
         return true;
     }
     case TYPE_DATETIME:
-        return type_parse_datetime(text, len, type.scale, tz_offset_us, &value->i64);
+        return type_parse_datetime(text, len, type.scale, rules, &value->i64, inexact);
     default:
         TG_UNREACHABLE();
     }
 }
 
 enum type_parse_result type_parse(struct column_type type, const char *text, size_t len,
-                                  int64_t tz_offset_us, union type_value *value)
+                                  const struct type_rules *rules, union type_value *value)
 {
+    static const struct type_rules LENIENT = {0};
+    bool inexact = false;
+
+    if (rules == NULL)
+        rules = &LENIENT;
     if (len == 0)
         return TYPE_BAD;
     if (len <= FAST_TEXT_MAX && try_fast(type, text, (uint32_t)len, value))
         return TYPE_PARSED;
-    return parse_carefully(type, text, len, tz_offset_us, value) ? TYPE_PARSED : TYPE_BAD;
+    if (!parse_carefully(type, text, len, rules, value, &inexact))
+        return TYPE_BAD;
+    return inexact && rules->exact ? TYPE_INEXACT : TYPE_PARSED;
 }
 
 static size_t bytes_limit(struct column_type type)

@@ -37,16 +37,19 @@ static inline void type_trim(const char **text, size_t *len)
 enum { TYPE_EXPONENT_CAP = 100000000 };
 bool type_parse_exponent(const char *text, size_t len, int64_t *exponent);
 
-/* Each: true with a value, false if the text is none or lies beyond the range. */
+/* These return false for malformed or out-of-range text. They set *inexact if information was
+ * lost, and never clear it. `rules` is not NULL. */
 bool type_parse_boolean(const char *text, size_t len, int8_t *value);
 /* bits: 8 … 128. */
-bool type_parse_integer(const char *text, size_t len, unsigned bits, __int128 *value);
+bool type_parse_integer(const char *text, size_t len, unsigned bits, __int128 *value,
+                        bool *inexact);
 bool type_parse_float(const char *text, size_t len, float *value);
 bool type_parse_double(const char *text, size_t len, double *value);
 bool type_parse_decimal(const char *text, size_t len, unsigned precision, unsigned scale,
-                        __int128 *value);
-bool type_parse_date(const char *text, size_t len, int64_t tz_offset_us, uint32_t *date);
-bool type_parse_datetime(const char *text, size_t len, unsigned scale, int64_t tz_offset_us,
-                         int64_t *datetime);
+                        __int128 *value, bool *inexact);
+bool type_parse_date(const char *text, size_t len, const struct type_rules *rules, uint32_t *date,
+                     bool *inexact);
+bool type_parse_datetime(const char *text, size_t len, unsigned scale,
+                         const struct type_rules *rules, int64_t *datetime, bool *inexact);
 
 #endif

@@ -5,6 +5,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/model/calendar.h"
+#include "common/model/time_zone.h"
 #include "common/model/type_fast.h"
 #include "common/model/type_parse.h"
 
@@ -12,8 +14,8 @@
 #define US_PER_DAY    (INT64_C(86400) * US_PER_SECOND)
 
 enum {
-    YEAR_PIVOT = 70,             /* two-digit years below are 20xx */
-    OFFSET_MINUTES_MAX = 14 * 60 /* the widest offset in use is +14:00 */
+    YEAR_PIVOT = 70,               /* two-digit years below are 20xx */
+    OFFSET_SECONDS_MAX = 14 * 3600 /* the widest offset in use is +14:00 */
 };
 
 /* What a text says, field by field. */
@@ -21,7 +23,9 @@ struct date_text {
     uint32_t year, month, day, hour, minute, second;
     uint32_t fraction; /* microseconds, rounded to the wanted scale: up to 1,000,000 */
     bool has_offset;
-    int32_t offset_minutes; /* east of UTC */
+    int32_t offset; /* seconds east of UTC */
+    bool rounded;   /* nonzero fraction digits were dropped */
+    bool ambiguous; /* two-digit year or mixed separators: it may not be year, month, day */
 };
 
 struct scanner {
@@ -62,9 +66,10 @@ static bool take_field(struct scanner *s, uint32_t *value)
     return true;
 }
 
-static bool take_separator(struct scanner *s)
+static bool take_separator(struct scanner *s, char *separator)
 {
-    if (!ispunct((unsigned char)peek(s)))
+    *separator = peek(s);
+    if (!ispunct((unsigned char)*separator))
         return false;
     s->at++;
     return true;
@@ -76,11 +81,13 @@ static void skip_blanks(struct scanner *s)
         s->at++;
 }
 
-static uint32_t full_year(uint32_t year, size_t digits)
+static void take_year(struct scanner *s, size_t digits, struct date_text *date)
 {
-    if (digits == 4)
-        return year;
-    return year < YEAR_PIVOT ? 2000 + year : 1900 + year;
+    date->year = take(s, digits);
+    if (digits == 2) {
+        date->year += date->year < YEAR_PIVOT ? 2000 : 1900;
+        date->ambiguous = true;
+    }
 }
 
 /* The fraction behind the dot, rounded half up at `scale` digits. */
@@ -92,11 +99,24 @@ static void take_fraction(struct scanner *s, unsigned scale, struct date_text *d
         value = value * 10 + (i < n ? (uint32_t)(s->text[s->at + i] - '0') : 0);
     if (n > scale && s->text[s->at + scale] >= '5')
         value++;
+    for (size_t i = scale; i < n; i++)
+        date->rounded |= s->text[s->at + i] != '0';
     date->fraction = value * (uint32_t)TYPE_POW10[DATETIME_SCALE_MAX - scale];
     s->at += n;
 }
 
-/* "Z", "UTC", "GMT", "+08:00", "+0800", "+8", "-05:30". */
+/* Consumes ":dd" if it is next; otherwise returns 0. */
+static uint32_t take_offset_part(struct scanner *s)
+{
+    struct scanner digits = {s->text, s->len, s->at + 1};
+
+    if (peek(s) != ':' || digit_run(&digits) != 2)
+        return 0;
+    s->at++;
+    return take(s, 2);
+}
+
+/* "Z", "UTC", "GMT", "+08:00", "+0800", "+8", "-05:30", "+00:53:28". */
 static bool take_offset(struct scanner *s, struct date_text *date)
 {
     date->has_offset = true;
@@ -112,24 +132,20 @@ static bool take_offset(struct scanner *s, struct date_text *date)
         return false;
     s->at++;
     size_t n = digit_run(s);
-    uint32_t hours, minutes = 0;
+    uint32_t hours, minutes, seconds = 0;
     if (n == 4) {
         hours = take(s, 2);
         minutes = take(s, 2);
     } else {
         if (!take_field(s, &hours))
             return false;
-        if (peek(s) == ':') {
-            s->at++;
-            if (digit_run(s) != 2)
-                return false;
-            minutes = take(s, 2);
-        }
+        minutes = take_offset_part(s);
+        seconds = take_offset_part(s);
     }
-    int32_t offset = (int32_t)(hours * 60 + minutes);
-    if (minutes > 59 || offset > OFFSET_MINUTES_MAX)
+    int32_t offset = (int32_t)(hours * 3600 + minutes * 60 + seconds);
+    if (minutes > 59 || seconds > 59 || offset > OFFSET_SECONDS_MAX)
         return false;
-    date->offset_minutes = sign == '-' ? -offset : offset;
+    date->offset = sign == '-' ? -offset : offset;
     return true;
 }
 
@@ -143,7 +159,8 @@ static bool take_time(struct scanner *s, unsigned scale, struct date_text *date)
         date->second = take(s, 2);
         seconds = true;
     } else {
-        if (!take_field(s, &date->hour))
+        /* "10-11" is more likely 10:11 than ten o'clock at UTC-11. */
+        if (!take_field(s, &date->hour) || peek(s) == '-')
             return false;
         if (peek(s) == ':') {
             s->at++;
@@ -157,7 +174,7 @@ static bool take_time(struct scanner *s, unsigned scale, struct date_text *date)
             }
         }
     }
-    if (seconds && peek(s) == '.') {
+    if (seconds && (peek(s) == '.' || peek(s) == ',')) {
         s->at++;
         take_fraction(s, scale, date);
     }
@@ -169,8 +186,7 @@ static bool take_time(struct scanner *s, unsigned scale, struct date_text *date)
 static bool take_compact(struct scanner *s, size_t digits, bool *time_follows,
                          struct date_text *date)
 {
-    size_t year_digits = digits == 8 || digits == 14 ? 4 : 2;
-    date->year = full_year(take(s, year_digits), year_digits);
+    take_year(s, digits == 8 || digits == 14 ? 4 : 2, date);
     date->month = take(s, 2);
     date->day = take(s, 2);
     *time_follows = digits >= 12;
@@ -179,9 +195,14 @@ static bool take_compact(struct scanner *s, size_t digits, bool *time_follows,
 
 static bool take_delimited(struct scanner *s, size_t digits, struct date_text *date)
 {
-    date->year = full_year(take(s, digits), digits);
-    return take_separator(s) && take_field(s, &date->month) && take_separator(s) &&
-           take_field(s, &date->day);
+    char first, second;
+
+    take_year(s, digits, date);
+    if (!take_separator(s, &first) || !take_field(s, &date->month) || !take_separator(s, &second) ||
+        !take_field(s, &date->day))
+        return false;
+    date->ambiguous |= first != second;
+    return digits == 4 || first != ':'; /* 10:11:12 is a time of day */
 }
 
 static bool take_all(struct scanner *s, unsigned scale, struct date_text *date)
@@ -207,84 +228,90 @@ static bool take_all(struct scanner *s, unsigned scale, struct date_text *date)
     return take_time(s, scale, date) && s->at == s->len;
 }
 
-static bool read_date_text(const char *text, size_t len, unsigned scale, struct date_text *date)
+static bool read_date_text(const char *text, size_t len, unsigned scale, bool strict,
+                           struct date_text *date)
 {
     memset(date, 0, sizeof *date);
     type_trim(&text, &len);
     struct scanner s = {text, len, 0};
-    return take_all(&s, scale, date) && s.at == s.len &&
+    return take_all(&s, scale, date) && s.at == s.len && !(strict && date->ambiguous) &&
            fast_day_exists(date->year, date->month, date->day) && date->hour < 24 &&
            date->minute < 60 && date->second < 60;
 }
 
-/* Days since 0000-03-01, a calendar in which the leap day comes last. */
-static int64_t day_number(uint32_t year, uint32_t month, uint32_t day)
+/* Packs local microseconds since 1970. False outside the years 0..9999. */
+static bool pack_local(int64_t us, int64_t *datetime)
 {
-    int64_t y = (int64_t)year - (month <= 2);
-    int64_t era = (y >= 0 ? y : y - 399) / 400;
-    int64_t year_of_era = y - era * 400;
-    int64_t m = (int64_t)month + (month > 2 ? -3 : 9);
-    int64_t day_of_year = (153 * m + 2) / 5 + (int64_t)day - 1;
-    return era * 146097 + year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year;
-}
+    int64_t days = calendar_floor_div(us, US_PER_DAY);
+    struct calendar_date date = calendar_date_of(days);
 
-/* And back; false outside of the years 0..9999. */
-static bool date_of_day_number(int64_t number, uint32_t *date)
-{
-    int64_t era = (number >= 0 ? number : number - 146096) / 146097;
-    int64_t day_of_era = number - era * 146097;
-    int64_t year_of_era =
-        (day_of_era - day_of_era / 1460 + day_of_era / 36524 - day_of_era / 146096) / 365;
-    int64_t day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    int64_t m = (5 * day_of_year + 2) / 153;
-    int64_t day = day_of_year - (153 * m + 2) / 5 + 1;
-    int64_t month = m + (m < 10 ? 3 : -9);
-    int64_t year = year_of_era + era * 400 + (month <= 2);
-    if (year < 0 || year > 9999)
+    if (date.year < 0 || date.year > 9999)
         return false;
-    *date = type_pack_date((uint32_t)year, (uint32_t)month, (uint32_t)day);
+    *datetime = type_pack_datetime(type_pack_date((uint32_t)date.year, date.month, date.day),
+                                   (uint64_t)(us - days * US_PER_DAY));
     return true;
 }
 
-/* The moment in the load's zone, carried over days where rounding or the zone moves it. */
-static bool resolve(const struct date_text *text, int64_t tz_offset_us, uint32_t *date,
-                    uint64_t *us_of_day)
+/* Applies the time zone and the carry from a rounded fraction. */
+static bool resolve(const struct date_text *text, const struct type_rules *rules, int64_t *datetime,
+                    bool *inexact)
 {
-    int64_t us = (int64_t)(text->hour * 3600 + text->minute * 60 + text->second) * US_PER_SECOND +
-                 text->fraction;
-    if (text->has_offset)
-        us += tz_offset_us - text->offset_minutes * 60 * US_PER_SECOND;
-    if (us >= 0 && us < US_PER_DAY) {
-        *date = type_pack_date(text->year, text->month, text->day);
-        *us_of_day = (uint64_t)us;
-        return true;
+    int64_t midnight = calendar_days(text->year, text->month, text->day) * SECONDS_PER_DAY;
+    int64_t seconds =
+        text->hour * 3600 + text->minute * 60 + text->second + text->fraction / US_PER_SECOND;
+
+    *inexact |= text->rounded;
+    if (text->has_offset) {
+        int64_t instant = midnight + seconds - text->offset;
+
+        seconds += time_zone_offset(rules->zone, instant) - text->offset;
+        *inexact |= rules->exact && time_zone_repeats(rules->zone, instant);
     }
-    int64_t days = us >= 0 ? us / US_PER_DAY : -((US_PER_DAY - 1 - us) / US_PER_DAY);
-    *us_of_day = (uint64_t)(us - days * US_PER_DAY);
-    return date_of_day_number(day_number(text->year, text->month, text->day) + days, date);
+    int64_t us = seconds * US_PER_SECOND + text->fraction % US_PER_SECOND;
+    if (us < 0 || us >= US_PER_DAY)
+        return pack_local(midnight * US_PER_SECOND + us, datetime);
+    *datetime =
+        type_pack_datetime(type_pack_date(text->year, text->month, text->day), (uint64_t)us);
+    return true;
 }
 
-bool type_parse_date(const char *text, size_t len, int64_t tz_offset_us, uint32_t *date)
+bool type_parse_date(const char *text, size_t len, const struct type_rules *rules, uint32_t *date,
+                     bool *inexact)
 {
-    /* Cut, not rounded: 23:59:59.99999999 is still that day. Rounding at six digits could carry, so
-     * the fraction is dropped. */
     struct date_text parts;
-    uint64_t us_of_day;
-    if (!read_date_text(text, len, DATETIME_SCALE_MAX, &parts))
+    int64_t datetime;
+
+    if (!read_date_text(text, len, DATETIME_SCALE_MAX, rules->strict, &parts))
         return false;
+    /* Drop the fraction: rounding 23:59:59.9999999 would carry into the next day. */
+    *inexact |= parts.fraction != 0;
     parts.fraction = 0;
-    return resolve(&parts, tz_offset_us, date, &us_of_day);
+    if (!resolve(&parts, rules, &datetime, inexact))
+        return false;
+    *inexact |= type_datetime_us(datetime) != 0;
+    *date = type_datetime_date(datetime);
+    return true;
 }
 
-bool type_parse_datetime(const char *text, size_t len, unsigned scale, int64_t tz_offset_us,
-                         int64_t *datetime)
+bool type_parse_datetime(const char *text, size_t len, unsigned scale,
+                         const struct type_rules *rules, int64_t *datetime, bool *inexact)
 {
     struct date_text parts;
-    uint32_t date;
-    uint64_t us_of_day;
-    if (!read_date_text(text, len, scale, &parts) ||
-        !resolve(&parts, tz_offset_us, &date, &us_of_day))
+
+    return read_date_text(text, len, scale, rules->strict, &parts) &&
+           resolve(&parts, rules, datetime, inexact);
+}
+
+bool type_from_instant(struct column_type type, int64_t unix_us, const struct time_zone *zone,
+                       union type_value *value)
+{
+    int64_t unit =
+        (int64_t)TYPE_POW10[DATETIME_SCALE_MAX - (type.kind == TYPE_DATE ? 0 : type.scale)];
+    int64_t offset = time_zone_offset(zone, calendar_floor_div(unix_us, US_PER_SECOND));
+
+    if (!pack_local(calendar_floor_div(unix_us, unit) * unit + offset * US_PER_SECOND, &value->i64))
         return false;
-    *datetime = type_pack_datetime(date, us_of_day);
+    if (type.kind == TYPE_DATE)
+        value->i32 = (int32_t)type_datetime_date(value->i64);
     return true;
 }

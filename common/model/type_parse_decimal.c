@@ -23,16 +23,20 @@ static unsigned next_digit(struct digit_reader *reader)
 /* The value is 0.d1d2d3… × 10^point with d1 ≠ 0, digits from `digits` on. All that is asked of it:
  * its first point + scale digits as an integer, and the digit behind them for rounding. */
 static bool round_to_scale(struct digit_reader digits, int64_t point, unsigned precision,
-                           unsigned scale, unsigned __int128 *magnitude)
+                           unsigned scale, unsigned __int128 *magnitude, bool *inexact)
 {
     int64_t keep = point + (int64_t)scale;
     *magnitude = 0;
-    if (keep < 0)
+    if (keep < 0) {
+        *inexact = true;
         return true;
+    }
     if (keep > (int64_t)precision) /* d1 alone is worth 10^precision or more */
         return false;
     for (int64_t i = 0; i < keep; i++)
         *magnitude = *magnitude * 10 + next_digit(&digits);
+    for (struct digit_reader rest = digits; rest.at < rest.len;)
+        *inexact |= next_digit(&rest) != 0;
     if (next_digit(&digits) >= 5)
         *magnitude += 1;
     unsigned __int128 limit = 1;
@@ -42,7 +46,7 @@ static bool round_to_scale(struct digit_reader digits, int64_t point, unsigned p
 }
 
 bool type_parse_decimal(const char *text, size_t len, unsigned precision, unsigned scale,
-                        __int128 *value)
+                        __int128 *value, bool *inexact)
 {
     type_trim(&text, &len);
     bool negative = len > 0 && text[0] == '-';
@@ -78,7 +82,8 @@ bool type_parse_decimal(const char *text, size_t len, unsigned precision, unsign
         return false;
     unsigned __int128 magnitude = 0;
     struct digit_reader digits = {text + first, i - first, 0};
-    if (significant && !round_to_scale(digits, point + exponent, precision, scale, &magnitude))
+    if (significant &&
+        !round_to_scale(digits, point + exponent, precision, scale, &magnitude, inexact))
         return false;
     *value = negative ? -(__int128)magnitude : (__int128)magnitude;
     return true;

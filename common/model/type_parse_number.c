@@ -40,10 +40,18 @@ static bool equals_word(const char *text, size_t len, const char *word)
 
 bool type_parse_boolean(const char *text, size_t len, int8_t *value)
 {
+    /* PostgreSQL's spellings, as pairs of false and true. */
+    static const char *const WORDS[] = {"false", "true", "f", "t", "0",   "1",
+                                        "no",    "yes",  "n", "y", "off", "on"};
+
     type_trim(&text, &len);
-    bool yes = equals_word(text, len, "true") || equals_word(text, len, "1");
-    *value = yes;
-    return yes || equals_word(text, len, "false") || equals_word(text, len, "0");
+    for (size_t i = 0; i < sizeof WORDS / sizeof WORDS[0]; i++) {
+        if (equals_word(text, len, WORDS[i])) {
+            *value = (int8_t)(i % 2);
+            return true;
+        }
+    }
+    return false;
 }
 
 bool type_parse_exponent(const char *text, size_t len, int64_t *exponent)
@@ -65,18 +73,19 @@ bool type_parse_exponent(const char *text, size_t len, int64_t *exponent)
 }
 
 /* ".", and digits if any, to the end: such a suffix of an integer is cut off, not rounded. */
-static bool is_fraction(const char *text, size_t len)
+static bool is_fraction(const char *text, size_t len, bool *inexact)
 {
     if (len == 0 || text[0] != '.')
         return false;
     for (size_t i = 1; i < len; i++) {
         if (!type_is_digit(text[i]))
             return false;
+        *inexact |= text[i] != '0';
     }
     return true;
 }
 
-bool type_parse_integer(const char *text, size_t len, unsigned bits, __int128 *value)
+bool type_parse_integer(const char *text, size_t len, unsigned bits, __int128 *value, bool *inexact)
 {
     type_trim(&text, &len);
     bool negative = len > 0 && text[0] == '-';
@@ -93,7 +102,7 @@ bool type_parse_integer(const char *text, size_t len, unsigned bits, __int128 *v
             return false;
         magnitude = magnitude * 10 + digit;
     }
-    if (i == 0 || (i < len && !is_fraction(text + i, len - i)))
+    if (i == 0 || (i < len && !is_fraction(text + i, len - i, inexact)))
         return false;
     *value = (__int128)(negative ? 0 - magnitude : magnitude);
     return true;

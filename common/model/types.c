@@ -79,7 +79,7 @@ const char *type_schema_name(struct column_type type)
         return ROWS[type.kind].schema_name;
     if (type.precision <= DECIMAL_PRECISION_32_MAX)
         return "DECIMAL32";
-    return type.precision <= DECIMAL_PRECISION_64_MAX ? "DECIMAL64" : "DECIMAL128I";
+    return type.precision <= DECIMAL_PRECISION_64_MAX ? "DECIMAL64" : "DECIMAL128";
 }
 
 static int validate_decimal(struct column_type type, struct tg_errmsg *msg)

@@ -101,14 +101,27 @@ enum type_parse_result {
     /* Not a value of the type, or beyond its range: NULL, in strict mode a filtered row. */
     TYPE_BAD,
     /* Bytes longer than the column allows: non-strict cuts (at a UTF-8 border), strict filters. */
-    TYPE_TOO_LONG
+    TYPE_TOO_LONG,
+    /* Only with type_rules.exact: the value is set, but it was rounded or truncated. */
+    TYPE_INEXACT
 };
 
-/* Text to a fixed-width value (surrounding blanks allowed as Doris does). tz_offset_us:
- * the load's time zone offset east of UTC in microseconds: a DATETIME or DATE text with an offset
- * of its own is converted into that zone. */
+struct time_zone;
+
+/* How text is converted. Passing NULL is the same as all zero: lenient, in UTC. */
+struct type_rules {
+    const struct time_zone *zone; /* dates and times with a UTC offset are converted to it */
+    bool strict;                  /* reject dates that need a guess, such as two-digit years */
+    bool exact;                   /* report lossy conversions, except to FLOAT and DOUBLE */
+};
+
+/* Parses a fixed-width value. Surrounding whitespace is ignored, as in Doris. */
 enum type_parse_result type_parse(struct column_type type, const char *text, size_t len,
-                                  int64_t tz_offset_us, union type_value *value);
+                                  const struct type_rules *rules, union type_value *value);
+/* The local DATE or DATETIME at `unix_us`, truncated to the type's precision. False if the year is
+ * outside 0..9999. */
+bool type_from_instant(struct column_type type, int64_t unix_us, const struct time_zone *zone,
+                       union type_value *value);
 /* Checks bytes for CHAR/VARCHAR (length), STRING (limit), JSON (well formed). */
 enum type_parse_result type_check_bytes(struct column_type type, const char *text, size_t len);
 /* How many of the bytes fit the column: len itself, or where to cut (at a UTF-8 border). */

@@ -2,7 +2,10 @@
 /* The careful way through a CSV row. */
 #include "participant/format/csv_row.h"
 
+#include <ctype.h>
 #include <string.h>
+
+#include "common/base/utf8.h"
 
 static bool matches(const struct load_separator *separator, const uint8_t *text, size_t at,
                     size_t len)
@@ -56,6 +59,7 @@ bool csv_row_split(const struct csv_format *format, const uint8_t *text, size_t 
     const size_t look_ahead = final ? 0 : (size_t)format->column.len + format->line.len - 2;
     const uint8_t column = format->column.bytes[0];
     const uint8_t line = format->line.bytes[0];
+    const int escape = format->escape != format->enclose ? format->escape : -1;
     size_t at = from;
     size_t begin = from;
 
@@ -71,7 +75,7 @@ bool csv_row_split(const struct csv_format *format, const uint8_t *text, size_t 
                 return false;
         }
         while (at < len && text[at] != column && text[at] != line)
-            at++;
+            at += text[at] == escape && at + 1 < len ? 2 : 1;
         if (!final && (at >= len || len - at <= look_ahead))
             return false;
         bool is_end = at >= len || matches(&format->line, text, at, len);
@@ -99,23 +103,59 @@ static bool is_null_text(const uint8_t *text, size_t len)
     return len == 2 && text[0] == '\\' && text[1] == 'N';
 }
 
-/* Copies from..from+len to `to`: an escape byte gives way to the byte behind it, a doubled quote
- * becomes one. Returns the new length. */
-static size_t undo_escapes(const uint8_t *from, size_t len, int escape, int doubled, uint8_t *to)
+/* Decodes up to `digits` digits at text[*at] and advances *at. */
+static uint8_t decode_digits(const uint8_t *text, size_t len, size_t *at, int base, int digits)
+{
+    int value = 0;
+
+    for (; digits > 0 && *at < len && isxdigit(text[*at]); digits--, (*at)++) {
+        int digit = isdigit(text[*at]) ? text[*at] - '0' : tolower(text[*at]) - 'a' + 10;
+        if (digit >= base)
+            break;
+        value = value * base + digit;
+    }
+    return (uint8_t)value;
+}
+
+/* Decodes the sequence at text[*at], just after an escape character, and advances *at. */
+static uint8_t decode_escape(const struct csv_format *format, const uint8_t *text, size_t len,
+                             size_t *at)
+{
+    static const char *const LETTERS[] = {[CSV_MYSQL] = "0bnrtZ", [CSV_POSTGRES] = "bfnrtv"};
+    static const char *const BYTES[] = {
+        [CSV_MYSQL] = "\0\b\n\r\t\x1A", [CSV_POSTGRES] = "\b\f\n\r\t\v"};
+    const enum csv_dialect dialect = format->dialect;
+    const uint8_t c = text[*at];
+
+    if (dialect == CSV_POSTGRES && c >= '0' && c <= '7')
+        return decode_digits(text, len, at, 8, 3);
+    (*at)++;
+    if (dialect == CSV_DORIS)
+        return c == '0' && format->escape == '\\' ? 0 : c;
+    if (dialect == CSV_POSTGRES && c == 'x' && *at < len && isxdigit(text[*at]))
+        return decode_digits(text, len, at, 16, 2);
+    const char *letter = strchr(LETTERS[dialect], c);
+    return letter != NULL ? (uint8_t)BYTES[dialect][letter - LETTERS[dialect]] : c;
+}
+
+/* Copies a field, decoding escape sequences and doubled quotes. Returns the new length. */
+static size_t unescape(const struct csv_format *format, const uint8_t *from, size_t len, int escape,
+                       int doubled, uint8_t *to)
 {
     size_t n = 0;
 
-    for (size_t i = 0; i < len; i++) {
-        int c = from[i];
-        bool more = i + 1 < len;
-        if (more && (c == escape || (c == doubled && from[i + 1] == doubled)))
+    for (size_t i = 0; i < len;) {
+        uint8_t c = from[i++];
+        if (i < len && c == escape)
+            c = decode_escape(format, from, len, &i);
+        else if (i < len && c == doubled && from[i] == doubled)
             i++;
-        to[n++] = from[i];
+        to[n++] = c;
     }
     return n;
 }
 
-void csv_field_finish(const struct csv_format *format, uint8_t *text, size_t *side,
+bool csv_field_finish(const struct csv_format *format, uint8_t *text, size_t *side,
                       struct csv_field *field)
 {
     const uint8_t *begin = text + field->begin;
@@ -137,17 +177,53 @@ void csv_field_finish(const struct csv_format *format, uint8_t *text, size_t *si
         field->begin++;
         field->end--;
     } else if (is_null_text(begin, len)) {
-        return; /* NULL is NULL before escapes are looked at */
+        return true; /* NULL is NULL before escapes are looked at */
     }
     bool rewrite = (escape >= 0 && memchr(begin, escape, len) != NULL) ||
                    (doubled >= 0 && memchr(begin, doubled, len) != NULL);
     if (rewrite) {
         uint8_t *to = text + *side;
-        len = undo_escapes(begin, len, escape, doubled, to);
+        len = unescape(format, begin, len, escape, doubled, to);
         field->begin = (uint32_t)*side;
         field->end = (uint32_t)(*side + len);
         *side += len;
         begin = to;
     }
     field->literal = is_null_text(begin, len);
+    return !rewrite || format->dialect != CSV_POSTGRES || utf8_valid(begin, len);
+}
+
+static bool is_line_break(uint8_t c)
+{
+    return c == '\n' || c == '\r';
+}
+
+const char *csv_header_error(const struct csv_format *format, struct slice line, bool open)
+{
+    bool quoted = false;
+    bool spans_lines = memmem(line.data, line.len, format->line.bytes, format->line.len) != NULL;
+
+    if (!utf8_valid(line.data, line.len) ||
+        (memchr(line.data, 0, line.len) != NULL && !load_separator_has(&format->column, 0)))
+        return "a skipped header line is not UTF-8 text; check the encoding and compress_type";
+    while (line.len > 0 && is_line_break(line.data[line.len - 1]))
+        line.len--;
+    for (size_t i = 0; i < line.len; i++) {
+        uint8_t c = line.data[i];
+
+        if (c == format->enclose) {
+            quoted = !quoted;
+        } else if (c == format->escape) {
+            i++;
+        } else if (is_line_break(c) && !load_separator_has(&format->column, c)) {
+            if (!quoted)
+                return "a skipped header line contains a line break, so rows would be skipped with "
+                       "it; check line_delimiter";
+            spans_lines = true;
+        }
+    }
+    if (open || (quoted && spans_lines))
+        return "a skipped header line has an unclosed quote, so rows would be skipped with it; "
+               "check enclose";
+    return NULL;
 }

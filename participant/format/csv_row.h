@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "participant/format/csv_splitter.h"
+#include "participant/format/csv_format.h"
 
 struct csv_row {
     size_t end;     /* of its text, before the delimiter (and before strip_cr) */
@@ -30,7 +30,11 @@ struct csv_field {
 };
 /* Strips quotes and undoes escapes of text[field->begin, field->end). A text that changes inside is
  * written to text + *side (room for its length), and *side moves on. */
-void csv_field_finish(const struct csv_format *format, uint8_t *text, size_t *side,
+bool csv_field_finish(const struct csv_format *format, uint8_t *text, size_t *side,
                       struct csv_field *field);
+
+/* Checks a line that is about to be skipped for signs that it hides rows or a wrong encoding.
+ * `open` is csv_row.open. Returns a static error message, or NULL. */
+const char *csv_header_error(const struct csv_format *format, struct slice line, bool open);
 
 #endif

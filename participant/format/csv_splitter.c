@@ -13,6 +13,7 @@
 
 #include "common/base/check.h"
 #include "common/base/utf8.h"
+#include "participant/format/body_signature.h"
 #include "participant/format/csv_row.h"
 #include "participant/format/csv_scan.h"
 
@@ -32,8 +33,10 @@ struct csv_splitter {
     size_t len;
     size_t from; /* where the first row that was not given out begins */
     bool may_rewrite;
-    bool at_start; /* nothing was looked at yet: a BOM may stand here */
-    bool skipping; /* inside a row that is too long */
+    bool at_start;    /* nothing was looked at yet: a BOM may stand here */
+    bool skipping;    /* inside a row that is too long */
+    bool broken;      /* see field_rows.broken */
+    bool wide_header; /* a skipped line had enough fields to hide a row, and no row has followed */
     uint32_t skip_lines;
     uint32_t positions; /* capacity of the arrays */
     uint32_t bad_max;   /* and of the list of bad rows */
@@ -86,12 +89,12 @@ int csv_splitter_open(const struct csv_format *format, size_t chunk_bytes,
     s->bad_max = most < BAD_MAX ? (uint32_t)most : BAD_MAX;
     if (s->positions < format->columns + CSV_SCAN_SLACK)
         s->positions = format->columns + CSV_SCAN_SLACK;
-    s->row_capacity = s->positions / format->columns + 1;
+    s->row_capacity = s->positions / (format->columns - format->last_optional) + 1;
     size_t entries = (size_t)s->positions + CSV_SCAN_SLACK + 1;
     s->begins = malloc(entries * sizeof *s->begins);
     s->ends = malloc(entries * sizeof *s->ends);
     s->lines = malloc(s->row_capacity * sizeof *s->lines);
-    s->bad = malloc(s->bad_max * sizeof *s->bad);
+    s->bad = malloc((s->bad_max + 1) * sizeof *s->bad); /* one more for fail_body */
     s->data = malloc(data_bytes(s, s->capacity));
     if (is_wide(format)) {
         s->column_places = malloc(entries * sizeof *s->column_places);
@@ -179,10 +182,40 @@ static void add_bad(struct csv_splitter *s, enum field_bad_kind kind, uint32_t f
         .kind = kind, .found = found, .line = slice_of(s->data + begin, end - begin)};
 }
 
-/* The end of a row's text without the '\r' that may go. */
-static size_t without_cr(const struct csv_splitter *s, size_t begin, size_t end)
+/* Fails the whole load, reporting `line` as the last bad row. */
+static void fail_body(struct csv_splitter *s, const char *reason, struct slice line)
 {
-    return s->format.strip_cr && end > begin && s->data[end - 1] == '\r' ? end - 1 : end;
+    s->bad[s->bad_count++] =
+        (struct field_bad){.kind = FIELD_BAD_TEXT, .line = line, .reason = reason};
+    s->rows = 0;
+    s->broken = true;
+}
+
+static struct slice unread(const struct csv_splitter *s)
+{
+    return slice_of(s->data + s->from, s->len - s->from);
+}
+
+/* The end of a row without its trailing '\r', unless that is escaped. */
+static inline size_t without_cr(const struct csv_splitter *s, size_t begin, size_t end)
+{
+    if (!s->format.strip_cr || end == begin || s->data[end - 1] != '\r')
+        return end;
+    size_t at = end - 1;
+    while (at > begin && s->data[at - 1] == s->format.escape &&
+           s->format.escape != s->format.enclose)
+        at--;
+    return (end - 1 - at) % 2 == 0 ? end - 1 : end;
+}
+
+/* Blank lines are ignored, except that databases export a single empty string as one. So is
+ * PostgreSQL's end-of-data marker. */
+static bool is_ignored(const struct csv_splitter *s, size_t begin, size_t end)
+{
+    if (end == begin)
+        return s->format.dialect == CSV_DORIS || s->format.columns > 1;
+    return s->format.dialect == CSV_POSTGRES && end - begin == 2 &&
+           memcmp(s->data + begin, "\\.", 2) == 0;
 }
 
 /* Takes the row whose `found` fields stand at begins[at], ends[at] (only format.columns of them
@@ -193,8 +226,8 @@ static void take_row(struct csv_splitter *s, uint32_t at, uint32_t found, size_t
     const uint32_t columns = s->format.columns;
 
     end = without_cr(s, begin, end);
-    if (end == begin)
-        return; /* a blank line is no row */
+    if (is_ignored(s, begin, end))
+        return;
     if (found != columns) {
         add_bad(s, FIELD_BAD_COUNT, found, begin, end);
         return;
@@ -381,7 +414,11 @@ static int finish_fields(struct csv_splitter *s)
             uint8_t byte = s->data[field.begin];
             if (!escapes && byte != f->enclose && (!f->trim_double_quotes || byte != '"'))
                 continue;
-            csv_field_finish(f, s->data, &s->side, &field);
+            if (!csv_field_finish(f, s->data, &s->side, &field)) {
+                fail_body(s, "an octal or hexadecimal escape sequence is not valid UTF-8",
+                          s->lines[r]);
+                return 0;
+            }
             s->begins[i] = field.begin;
             s->ends[i] = field.end;
             if (field.literal && add_literal(s, r, c) != 0)
@@ -391,27 +428,47 @@ static int finish_fields(struct csv_splitter *s)
     return 0;
 }
 
-static void skip_bom(struct csv_splitter *s)
+static void check_signature(struct csv_splitter *s)
 {
-    static const uint8_t BOM[] = {0xEF, 0xBB, 0xBF};
+    const char *error = body_signature_error(unread(s), load_separator_has(&s->format.column, 0) ||
+                                                            load_separator_has(&s->format.line, 0));
 
-    if (s->format.skip_lines == 0 && s->len - s->from >= sizeof BOM &&
-        memcmp(s->data + s->from, BOM, sizeof BOM) == 0)
-        s->from += sizeof BOM;
+    if (error != NULL)
+        fail_body(s, error, unread(s));
+    s->from += body_signature_bom(unread(s));
     s->at_start = false;
 }
 
-/* Drops rows that are not wanted at the start. False: more bytes are needed. */
-static bool skip_first_lines(struct csv_splitter *s, bool final)
+/* Skips the header lines and settles last_optional. Returns whether rows can be split now. */
+static bool read_preamble(struct csv_splitter *s, bool final)
 {
+    struct csv_format *f = &s->format;
     struct csv_row row;
 
-    for (; s->skip_lines > 0; s->skip_lines--) {
-        if (!csv_row_split(&s->format, s->data, s->from, s->len, final, s->begins, s->ends, &row))
+    while (!s->broken && (s->skip_lines > 0 || f->last_optional)) {
+        if (!csv_row_split(f, s->data, s->from, s->len, final, s->begins, s->ends, &row)) {
+            if (unread(s).len >= CSV_ROW_BYTES_MAX)
+                fail_body(s, "the first line is too long; check line_delimiter and enclose",
+                          unread(s));
             return false;
+        }
+        if (s->skip_lines > 0) {
+            struct slice line = slice_of(s->data + s->from, row.end - s->from);
+            const char *error = csv_header_error(f, line, row.open);
+            uint32_t columns = f->columns - f->last_optional;
+
+            if (error != NULL)
+                fail_body(s, error, line);
+            s->wide_header |= row.found > f->columns && row.found >= 2 * columns - 1;
+            s->skip_lines--;
+        } else if (without_cr(s, s->from, row.end) > s->from) {
+            f->columns -= row.found == f->columns - 1;
+            f->last_optional = false;
+            break;
+        }
         s->from = row.next;
     }
-    return true;
+    return !s->broken;
 }
 
 /* The rest of a row that is too long: to behind its delimiter. False: it goes on. */
@@ -443,49 +500,45 @@ static void give(struct csv_splitter *s, bool done, struct field_rows *rows)
                                 .bad_count = s->bad_count,
                                 .literals = s->literals,
                                 .literal_count = s->literal_count,
-                                .done = done};
+                                .done = done,
+                                .broken = s->broken};
+}
+
+/* Whether an escape character precedes a separator or quote, which the fast paths would miss. */
+static bool has_escaped_syntax(const struct csv_splitter *s)
+{
+    const struct csv_format *f = &s->format;
+    const uint8_t *end = s->data + s->len;
+
+    if (f->escape < 0 || f->escape == f->enclose)
+        return false;
+    for (const uint8_t *p = s->data + s->from;
+         (p = memchr(p, f->escape, (size_t)(end - p))) != NULL;) {
+        p++;
+        if (*p == f->column.bytes[0] || *p == f->line.bytes[0] || *p == f->enclose)
+            return true;
+    }
+    return false;
 }
 
 static void split_whole_rows(struct csv_splitter *s)
 {
-    const struct csv_format *f = &s->format;
-    bool narrow = !is_wide(f);
-    /* Toggling knows nothing of escapes. */
-    bool escapes = f->enclose >= 0 && f->escape >= 0 && f->escape != f->enclose &&
-                   memchr(s->data + s->from, f->escape, s->len - s->from) != NULL;
+    bool narrow = !is_wide(&s->format);
+    bool escapes = has_escaped_syntax(s);
 
     if (narrow && !escapes && split_by_masks(s))
         return;
-    if (!narrow && f->enclose < 0)
+    if (!narrow && !escapes && s->format.enclose < 0)
         split_by_places(s);
     else
         split_row_by_row(s, false, UINT32_MAX);
 }
 
-int csv_splitter_split(struct csv_splitter *splitter, bool final, struct field_rows *rows)
+/* Splits one batch. Returns true if no complete row remains. */
+static bool split_batch(struct csv_splitter *s, bool final)
 {
-    struct csv_splitter *s = splitter;
-    size_t before;
+    size_t before = s->from;
 
-    s->rows = 0;
-    s->bad_count = 0;
-    s->literal_count = 0;
-    s->side = s->capacity + CSV_SCAN_PADDING;
-    memset(s->data + s->len, 0, CSV_SCAN_PADDING);
-    if (s->at_start)
-        skip_bom(s);
-    if ((s->skipping && !skip_long_row(s, final)) || !skip_first_lines(s, final)) {
-        if (final) {
-            s->from = s->len;
-        } else if (s->len - s->from >= CSV_ROW_BYTES_MAX) { /* a line to be skipped, too long */
-            s->skip_lines--;
-            s->skipping = true;
-            s->from = s->len;
-        }
-        give(s, true, rows);
-        return 0;
-    }
-    before = s->from;
     if (s->from < s->len)
         split_whole_rows(s);
     /* The ways above want to see a delimiter, and one of them found no room for a row of very many
@@ -497,8 +550,34 @@ int csv_splitter_split(struct csv_splitter *splitter, bool final, struct field_r
         s->from = s->len;
         s->skipping = true;
     }
+    return s->from == before || s->from == s->len;
+}
+
+int csv_splitter_split(struct csv_splitter *splitter, bool final, struct field_rows *rows)
+{
+    struct csv_splitter *s = splitter;
+    bool done = true;
+
+    s->rows = 0;
+    s->bad_count = 0;
+    s->literal_count = 0;
+    s->side = s->capacity + CSV_SCAN_PADDING;
+    memset(s->data + s->len, 0, CSV_SCAN_PADDING);
+    if (s->at_start)
+        check_signature(s);
+    if (read_preamble(s, final) && (!s->skipping || skip_long_row(s, final)))
+        done = split_batch(s, final);
+    if (s->rows > 0 || s->bad_count > 0)
+        s->wide_header = false;
+    if (final && done && s->wide_header)
+        fail_body(s,
+                  "the body has no rows, but a skipped header line has more fields than a row; "
+                  "check line_delimiter",
+                  unread(s));
     if (finish_fields(s) != 0)
         return TG_NOMEM;
-    give(s, s->from == before || s->from == s->len, rows);
+    if (s->broken)
+        s->from = s->len;
+    give(s, done || s->broken, rows);
     return 0;
 }

@@ -16,24 +16,13 @@
 #include <stdint.h>
 
 #include "common/base/buf.h"
+#include "participant/format/csv_format.h"
 #include "participant/format/field_rows.h"
-#include "participant/format/load_text.h"
 
 enum {
     CSV_CHUNK_BYTES = 256 * 1024,
     CSV_CHUNK_BYTES_MIN = 16,
     CSV_ROW_BYTES_MAX = 64 * 1024 * 1024 /* a longer row is a bad row; its bytes are skipped */
-};
-
-struct csv_format {
-    struct load_separator column; /* UTF-8, as the line's: what is valid stays so when it is cut */
-    struct load_separator line;
-    bool strip_cr; /* one '\r' before the line delimiter goes */
-    int enclose;   /* -1 = none; ASCII, no byte of the separators */
-    int escape;    /* -1 = none; ASCII */
-    bool trim_double_quotes;
-    uint32_t columns; /* fields of a good row: 1 or more */
-    uint32_t skip_lines;
 };
 
 struct csv_splitter;

@@ -18,6 +18,7 @@ struct decompressor {
     bool inner_ended;
     uint64_t deadline_ms; /* of the read under way */
     uint64_t output;
+    uint64_t output_max;
     /* zlib */
     z_stream z;
     bool z_open;
@@ -123,6 +124,8 @@ static int read_header(struct decompressor *d, struct tg_errmsg *msg)
     /* What no filter wants is passed through as it is: that must not be loaded. */
     if (archive_filter_code(d->archive, 0) != wanted)
         return damaged(msg, "the body is not compressed as compress_type says");
+    if (archive_filter_count(d->archive) > 2) /* the raw input counts as one */
+        return damaged(msg, "the body is compressed more than once");
     return 0;
 }
 
@@ -141,6 +144,9 @@ static int archive_more(struct decompressor *d, uint8_t *out, size_t cap, size_t
         return archive_failed(d, msg);
     *n = (size_t)got;
     d->ended = got == 0;
+    /* libarchive stops silently at bytes that do not start another stream. */
+    if (d->ended && (uint64_t)archive_filter_bytes(d->archive, -1) != d->inner->received)
+        return damaged(msg, "unexpected data after the end of the stream");
     return 0;
 }
 
@@ -154,8 +160,11 @@ static int decompressor_read(struct load_source *source, uint8_t *out, size_t ca
     int err = d->z_open ? inflate_more(d, out, cap, n, msg) : archive_more(d, out, cap, n, msg);
     source->received = d->inner->received;
     d->output += *n;
-    if (err == 0 && d->output > DECOMPRESSOR_OUTPUT_MAX)
-        return damaged(msg, "the body is too large when decompressed");
+    if (err == 0 && d->output > d->output_max)
+        return tg_fail(msg, TG_TOO_LARGE,
+                       "[E-217]decompressed body size exceed BE's conf `streaming_load_max_mb` "
+                       "%llu. increase it if you are sure this load is reasonable",
+                       (unsigned long long)d->output_max);
     return err;
 }
 
@@ -182,7 +191,7 @@ static int open_archive(struct decompressor *d)
     return 0;
 }
 
-int decompressor_open(enum load_compression kind, struct load_source *inner,
+int decompressor_open(enum load_compression kind, struct load_source *inner, uint64_t output_max,
                       struct decompressor **decompressor)
 {
     struct decompressor *d = malloc(sizeof *d + DECOMPRESSOR_INPUT_BYTES);
@@ -193,6 +202,7 @@ int decompressor_open(enum load_compression kind, struct load_source *inner,
     *d = (struct decompressor){
         .kind = kind,
         .inner = inner,
+        .output_max = output_max,
         .source = {.read = decompressor_read, .accept = decompressor_accept, .ctx = d}};
     if (kind == LOAD_GZ || kind == LOAD_DEFLATE) {
         d->z_open = inflateInit2(&d->z, kind == LOAD_GZ ? GZIP_WINDOW : RAW_WINDOW) == Z_OK;

@@ -8,13 +8,11 @@
 #include "participant/format/load_source.h"
 
 enum { DECOMPRESSOR_INPUT_BYTES = 64 * 1024 };
-/* What one body may become. */
-#define DECOMPRESSOR_OUTPUT_MAX (UINT64_C(1) << 40)
 
 struct decompressor;
 
 /* kind: not LOAD_PLAIN. inner must outlive it. TG_NOMEM, TG_UNSUPPORTED. */
-int decompressor_open(enum load_compression kind, struct load_source *inner,
+int decompressor_open(enum load_compression kind, struct load_source *inner, uint64_t output_max,
                       struct decompressor **decompressor);
 void decompressor_close(struct decompressor *decompressor);
 struct load_source *decompressor_source(struct decompressor *decompressor);

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
+#include "common/base/utf8.h"
 
 enum { NAME_LEN = 33, PATH_BYTES = 4096 };
 
@@ -165,6 +166,20 @@ void error_log_close(struct error_log *log)
     buf_close(&log->text);
 }
 
+/* Appends text as valid UTF-8: NUL and malformed bytes are written as \xNN. */
+static void append_printable(struct buf *out, struct slice text)
+{
+    for (size_t at = 0; at < text.len;) {
+        size_t n = text.data[at] == 0 ? 0 : utf8_char_len(text.data + at, text.len - at);
+
+        if (n == 0)
+            buf_printf(out, "\\x%02X", text.data[at++]);
+        else
+            buf_append(out, text.data + at, n);
+        at += n;
+    }
+}
+
 void error_log_add(struct error_log *log, const char *reason, struct slice line)
 {
     if (log->rows == 0)
@@ -173,8 +188,10 @@ void error_log_add(struct error_log *log, const char *reason, struct slice line)
         return;
     log->rows++;
     size_t shown = line.len < ERROR_LOG_LINE_MAX ? line.len : ERROR_LOG_LINE_MAX;
-    buf_printf(&log->text, "Reason: %s. src line [", reason);
-    buf_append(&log->text, line.data, shown);
+    buf_append_str(&log->text, "Reason: ");
+    append_printable(&log->text, slice_str(reason));
+    buf_append_str(&log->text, ". src line [");
+    append_printable(&log->text, slice_of(line.data, shown));
     buf_append_str(&log->text, shown < line.len ? " error log is too long]; \n" : "]; \n");
 }
 

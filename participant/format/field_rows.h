@@ -21,7 +21,7 @@ struct field_bad {
     enum field_bad_kind kind;
     uint32_t found;
     struct slice line;
-    char *reason; /* FIELD_BAD_TEXT: owned by whoever made the rows */
+    const char *reason; /* FIELD_BAD_TEXT: owned by whoever made the rows */
 };
 
 /* A field whose text is \N and is meant as these two characters, not as NULL. */

@@ -25,7 +25,7 @@ struct flat_key {
     uint64_t masks[2]; /* … and which of them count */
     uint32_t len;
     uint32_t at;   /* the whole text, in texts */
-    int32_t field; /* -1: of no column */
+    int32_t field; /* negative if the key maps to no field */
 };
 
 struct json_flat {

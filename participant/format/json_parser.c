@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/base/json.h"
+#include "participant/format/body_signature.h"
 #include "participant/format/json_rows.h"
 
 enum { PADDING = 64, SHOWN_BYTES = 64 * 1024 };
@@ -27,11 +28,15 @@ struct json_parser {
     bool broken;
     bool skipping;    /* the rest of a line that is too long */
     bool may_be_flat; /* a line is a row, and its keys are columns */
+    uint64_t base;    /* body offset of data[0] */
+    uint64_t
+        searched; /* body offset up to which no multi-line document starts; avoids rescanning */
     enum place place;
     struct json_pool *pool;
     struct json_doc *doc;
     /* Elements of an array inside a document that are still to be given out. */
     bool in_array;
+    bool root_per_element; /* json_root applies to each element, not to the document */
     struct json_iter iter;
     struct slice array_line;
     struct json_rows *rows;
@@ -96,6 +101,7 @@ int json_parser_room(struct json_parser *parser, uint8_t **at, size_t *len)
     } else if (p->from > 0) {
         memmove(p->data, p->data + p->from, left);
     }
+    p->base += p->from;
     p->len = left;
     p->from = 0;
     *at = p->data + p->len;
@@ -120,6 +126,15 @@ void json_parser_filled(struct json_parser *parser, size_t n)
 static bool is_blank(uint8_t c)
 {
     return c == ' ' || c == '\t' || c == '\n' || c == '\r';
+}
+
+static inline struct slice trim(struct slice text)
+{
+    while (text.len > 0 && is_blank(text.data[text.len - 1]))
+        text.len--;
+    while (text.len > 0 && is_blank(text.data[0]))
+        text = slice_of(text.data + 1, text.len - 1);
+    return text;
 }
 
 static void skip_blanks(struct json_parser *p)
@@ -153,7 +168,11 @@ static int continue_array(struct json_parser *p)
             p->in_array = false;
             break;
         }
-        err = json_rows_add(p->rows, element, p->array_line);
+        const struct json_value *row =
+            p->root_per_element ? json_path_find(&p->options->json_root, element) : element;
+        err = row != NULL
+                  ? json_rows_add(p->rows, row, p->array_line)
+                  : json_rows_reject(p->rows, element, p->array_line, "JSON Root not found.");
     }
     return err;
 }
@@ -164,7 +183,10 @@ static int take_document(struct json_parser *p, const struct json_value *root, s
 {
     const struct json_value *value = root;
 
-    if (p->options->has_json_root) {
+    p->root_per_element = p->options->has_json_root && p->options->strip_outer_array &&
+                          json_value_kind(root) == JSON_ARRAY &&
+                          p->options->json_root.steps[0].name != NULL;
+    if (p->options->has_json_root && !p->root_per_element) {
         value = json_path_find(&p->options->json_root, root);
         if (value == NULL)
             return json_rows_add_bad(p->rows, shown(line), "JSON Root not found.");
@@ -190,18 +212,70 @@ static int take_document(struct json_parser *p, const struct json_value *root, s
 
 /* ---- by line ---- */
 
-static int take_line(struct json_parser *p, struct slice line)
+/* Scans for the end of the document at the start of `text`, setting *end to where it stopped.
+ * Returns 0, TG_INCOMPLETE, or TG_SYNTAX at a line that cannot continue the document. Stopping
+ * there keeps a truncated line from swallowing the rows after it. */
+static int find_document_end(struct slice text, size_t *end)
+{
+    struct json_scan scan;
+    uint8_t last = ','; /* the last byte that is not whitespace */
+
+    json_scan_init(&scan);
+    for (*end = 0; *end < text.len;) {
+        const uint8_t *line = text.data + *end;
+        const uint8_t *newline = memchr(line, '\n', text.len - *end);
+        size_t len = newline != NULL ? (size_t)(newline - line) + 1 : text.len - *end;
+        struct slice content = trim(slice_of(line, len));
+        size_t used;
+
+        if (scan.in_string ||
+            (content.len > 0 && content.data[0] == '{' && strchr("[,:", last) == NULL))
+            return TG_SYNTAX;
+        int err = json_scan_feed(&scan, line, len, &used);
+        *end += used;
+        if (err != TG_INCOMPLETE)
+            return err == 0 ? 0 : TG_SYNTAX;
+        if (content.len > 0)
+            last = content.data[content.len - 1];
+    }
+    return TG_INCOMPLETE;
+}
+
+/* Extends a line that did not parse to the end of the document it starts, and consumes that.
+ * Returns 0, TG_SYNTAX if the line stands alone, or TG_INCOMPLETE after putting the line back. */
+static int extend_line(struct json_parser *p, struct slice *line, bool final)
+{
+    size_t begin = (size_t)(line->data - p->data);
+    size_t len;
+
+    if (p->base + begin < p->searched)
+        return TG_SYNTAX;
+    int err = find_document_end(slice_of(line->data, p->len - begin), &len);
+    if (err == TG_INCOMPLETE && !final && len < JSON_ROW_BYTES_MAX) {
+        p->from = begin;
+        return err;
+    }
+    /* A pretty-printed object is one row even if truncated: its nested objects are not rows. */
+    if (len <= line->len || (err != 0 && !slice_equal_str(*line, "{"))) {
+        p->searched = p->base + begin + len;
+        return TG_SYNTAX;
+    }
+    line->len = len;
+    p->from = begin + len;
+    return 0;
+}
+
+static int take_line(struct json_parser *p, struct slice line, bool final)
 {
     struct tg_errmsg why;
 
-    while (line.len > 0 && is_blank(line.data[line.len - 1]))
-        line.len--;
-    while (line.len > 0 && is_blank(line.data[0]))
-        line = slice_of(line.data + 1, line.len - 1);
+    line = trim(line);
     if (line.len == 0 || (p->may_be_flat && json_rows_add_flat(p->rows, line)))
         return 0;
     int err = json_doc_parse(line.data, line.len, p->pool, &p->doc, &why);
-    if (err == TG_NOMEM)
+    if (err == TG_SYNTAX && p->options->multi_line && (err = extend_line(p, &line, final)) == 0)
+        err = json_doc_parse(line.data, line.len, p->pool, &p->doc, &why);
+    if (err == TG_NOMEM || err == TG_INCOMPLETE)
         return err;
     if (err != 0) {
         p->doc = NULL;
@@ -241,10 +315,10 @@ static int split_lines(struct json_parser *p, bool final)
             p->skipping = true;
             err = json_rows_add_bad(p->rows, shown(line), "the row is too long");
         } else {
-            err = take_line(p, line);
+            err = take_line(p, line, final);
         }
     }
-    return err;
+    return err == TG_INCOMPLETE ? 0 : err;
 }
 
 /* ---- element by element ---- */
@@ -357,13 +431,14 @@ static int split_document(struct json_parser *p, bool final)
                              why.text);
 }
 
-static void skip_bom(struct json_parser *p)
+static int check_signature(struct json_parser *p)
 {
-    static const uint8_t BOM[] = {0xEF, 0xBB, 0xBF};
+    struct slice start = slice_of(p->data, p->len);
+    const char *error = body_signature_error(start, false);
 
-    if (p->len - p->from >= sizeof BOM && memcmp(p->data + p->from, BOM, sizeof BOM) == 0)
-        p->from += sizeof BOM;
+    p->from = body_signature_bom(start);
     p->at_start = false;
+    return error != NULL ? break_off(p, start, error) : 0;
 }
 
 int json_parser_split(struct json_parser *parser, bool final, struct field_rows *rows)
@@ -373,7 +448,7 @@ int json_parser_split(struct json_parser *parser, bool final, struct field_rows 
 
     json_rows_clear(p->rows);
     if (p->at_start)
-        skip_bom(p);
+        err = check_signature(p);
     if (p->in_array)
         err = continue_array(p);
     if (err == 0 && !p->in_array && !p->broken) {

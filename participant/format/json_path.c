@@ -41,7 +41,7 @@ static int parse_step(const char *text, size_t len, size_t *at, struct json_path
         size_t begin = ++i;
         for (; i < len && text[i] >= '0' && text[i] <= '9' && index < INDEX_MAX / 10; i++)
             index = index * 10 + (uint32_t)(text[i] - '0');
-        *why = "an index in [] is expected";
+        *why = "only a non-negative index is supported in []";
         if (i == begin || i == len || text[i] != ']')
             return TG_INVALID;
         path->steps[path->count++] = (struct json_path_step){.index = index};
@@ -54,10 +54,10 @@ static int parse_step(const char *text, size_t len, size_t *at, struct json_path
     size_t begin = i;
     if (text[i] == '"') {
         begin = ++i;
-        while (i < len && text[i] != '"')
+        while (i < len && strchr("\"\\", text[i]) == NULL)
             i++;
-        *why = "a quote is not closed";
-        if (i == len)
+        *why = "a quoted name must be closed and contain no backslash";
+        if (i == len || text[i] != '"')
             return TG_INVALID;
         *at = i + 1;
         return add_name(path, text + begin, i - begin);
@@ -65,6 +65,14 @@ static int parse_step(const char *text, size_t len, size_t *at, struct json_path
     while (i < len && text[i] != '.' && text[i] != '[')
         i++;
     if (i == begin)
+        return TG_INVALID;
+    *why =
+        "wildcards, filters and functions are not supported; put a literal name in double quotes";
+    for (size_t k = begin; k < i; k++)
+        if (strchr("*?()]{},|'\"`\\", text[k]) != NULL)
+            return TG_INVALID;
+    *why = "a name that starts or ends with a space must be in double quotes";
+    if (text[begin] == ' ' || text[i - 1] == ' ')
         return TG_INVALID;
     *at = i;
     return add_name(path, text + begin, i - begin);

@@ -19,6 +19,21 @@ struct shared_text {
     uint32_t end;
 };
 
+/* How values are written to one field. */
+struct field_rule {
+    struct shared_text absent; /* for a missing key */
+    struct shared_text null;
+    struct shared_text bools[2];
+    bool rejects_null;
+    bool rejects_absent;
+    bool is_stored; /* feeds a visible column */
+    bool is_unique_key;
+    bool is_document; /* feeds a JSON column */
+};
+
+/* Results of find_field besides a field index. */
+enum { FIELD_UNKNOWN = -1, FIELD_STRAY_SIGN = -2 /* a delete sign that no header announced */ };
+
 struct json_rows {
     const struct row_mapping *mapping;
     const struct load_options *options;
@@ -26,12 +41,9 @@ struct json_rows {
     uint32_t rows_max;
     uint32_t rows;
     struct buf text;
-    size_t text_front; /* the shared texts end here */
-    struct shared_text null_text;
-    struct shared_text bools[2];
-    struct shared_text *absent; /* per field */
-    bool *refuses_null;         /* per field: its column takes no NULL */
-    bool *refuses_absent;       /* per field: nor has it a default */
+    size_t text_front;        /* the shared texts end here */
+    struct field_rule *rules; /* per field */
+    struct json_pool *pool;   /* for strings that may hold JSON text */
     uint32_t *begins;
     uint32_t *ends;
     struct slice *lines;
@@ -69,9 +81,10 @@ static struct shared_text add_shared(struct json_rows *r, const char *text)
 
 static void fill_fields(struct json_rows *r)
 {
-    r->null_text = add_shared(r, "\\N");
-    r->bools[0] = add_shared(r, "0");
-    r->bools[1] = add_shared(r, "1");
+    const struct shared_text null = add_shared(r, "\\N");
+    const struct shared_text zero = add_shared(r, "0");
+    const struct shared_text one = add_shared(r, "1");
+
     for (uint32_t i = 0; i < r->columns; i++) {
         const struct row_field *field = &r->mapping->fields[i];
         r->name_len[i] = (uint32_t)strlen(field->name);
@@ -79,17 +92,24 @@ static void fill_fields(struct json_rows *r)
         while (r->slots[slot] != 0)
             slot = (slot + 1) & r->slot_mask;
         r->slots[slot] = (int32_t)i + 1;
-        if (field->target < 0) {
-            r->absent[i] = (int)i == r->mapping->sign_field ? r->bools[0] : r->null_text;
+        struct field_rule *rule = &r->rules[i];
+        rule->absent = rule->null = field->is_sign ? zero : null;
+        rule->bools[0] = zero;
+        rule->bools[1] = one;
+        rule->is_stored = field->target >= 0 && !field->is_sign;
+        if (!rule->is_stored)
             continue;
-        }
         const struct row_target *target = &r->mapping->targets[field->target];
-        r->refuses_null[i] = !target->nullable;
-        r->refuses_absent[i] = target->absent == NULL;
+        rule->rejects_null = !target->nullable;
+        rule->rejects_absent = target->absent == NULL;
+        rule->is_unique_key = target->is_unique_key;
+        rule->is_document = target->type.kind == TYPE_JSON;
         if (target->absent != NULL)
-            r->absent[i] = add_shared(r, target->absent);
-        if (target->is_sign)
-            r->refuses_null[i] = false;
+            rule->absent = add_shared(r, target->absent);
+        if (rule->is_document) {
+            rule->bools[0] = add_shared(r, "false");
+            rule->bools[1] = add_shared(r, "true");
+        }
     }
     r->text_front = r->text.len;
 }
@@ -114,9 +134,8 @@ int json_rows_open(const struct row_mapping *mapping, const struct load_options 
         r->slot_mask *= 2;
     r->slot_mask--;
     size_t entries = (size_t)r->rows_max * r->columns;
-    r->absent = calloc(r->columns, sizeof *r->absent);
-    r->refuses_null = calloc(r->columns, sizeof *r->refuses_null);
-    r->refuses_absent = calloc(r->columns, sizeof *r->refuses_absent);
+    r->rules = calloc(r->columns, sizeof *r->rules);
+    r->pool = json_pool_open();
     r->seen = calloc(r->columns, sizeof *r->seen);
     r->name_len = calloc(r->columns, sizeof *r->name_len);
     r->slots = calloc((size_t)r->slot_mask + 1, sizeof *r->slots);
@@ -126,10 +145,9 @@ int json_rows_open(const struct row_mapping *mapping, const struct load_options 
     r->line_at = malloc(r->rows_max * sizeof *r->line_at);
     r->bad = malloc(r->bad_max * sizeof *r->bad);
     r->members = malloc(MEMBERS_MAX * sizeof *r->members);
-    if (r->absent == NULL || r->refuses_null == NULL || r->refuses_absent == NULL ||
-        r->seen == NULL || r->name_len == NULL || r->slots == NULL || r->begins == NULL ||
-        r->ends == NULL || r->lines == NULL || r->line_at == NULL || r->bad == NULL ||
-        r->members == NULL) {
+    if (r->rules == NULL || r->pool == NULL || r->seen == NULL || r->name_len == NULL ||
+        r->slots == NULL || r->begins == NULL || r->ends == NULL || r->lines == NULL ||
+        r->line_at == NULL || r->bad == NULL || r->members == NULL) {
         json_rows_close(r);
         return TG_NOMEM;
     }
@@ -145,7 +163,7 @@ int json_rows_open(const struct row_mapping *mapping, const struct load_options 
 void json_rows_clear(struct json_rows *rows)
 {
     for (uint32_t i = 0; i < rows->bad_count; i++)
-        free(rows->bad[i].reason);
+        free((void *)(uintptr_t)rows->bad[i].reason);
     rows->bad_count = 0;
     rows->rows = 0;
     rows->literal_count = 0;
@@ -159,9 +177,8 @@ void json_rows_close(struct json_rows *rows)
     json_rows_clear(rows);
     buf_close(&rows->text);
     json_flat_close(&rows->flat);
-    free(rows->absent);
-    free(rows->refuses_null);
-    free(rows->refuses_absent);
+    free(rows->rules);
+    json_pool_close(rows->pool);
     free(rows->seen);
     free(rows->name_len);
     free(rows->slots);
@@ -184,8 +201,8 @@ bool json_rows_full(const struct json_rows *rows)
 /* ---- bad rows ---- */
 
 /* A line of no length is printed from value, behind the reason in its memory. */
-static int add_bad(struct json_rows *r, const struct json_value *value, struct slice line,
-                   const char *reason)
+int json_rows_reject(struct json_rows *r, const struct json_value *value, struct slice line,
+                     const char *reason)
 {
     struct buf memory = BUF_INIT;
     size_t reason_len = strlen(reason) + 1;
@@ -217,7 +234,7 @@ int json_rows_add_bad(struct json_rows *rows, struct slice line, const char *for
     va_end(args);
     const char *text = buf_cstr(&reason);
     if (text != NULL)
-        err = add_bad(rows, NULL, line, text);
+        err = json_rows_reject(rows, NULL, line, text);
     buf_close(&reason);
     return err;
 }
@@ -234,7 +251,7 @@ static int add_nothing_found(struct json_rows *r, const struct json_value *value
                r->options->jsonpaths_text != NULL ? r->options->jsonpaths_text : "");
     const char *text = buf_cstr(&reason);
     if (text != NULL)
-        err = add_bad(r, value, line, text);
+        err = json_rows_reject(r, value, line, text);
     buf_close(&reason);
     return err;
 }
@@ -262,43 +279,72 @@ static inline void put_shared(struct json_rows *r, uint32_t field, struct shared
     r->ends[at] = text.end;
 }
 
-/* The text of a value as the field's. Returns a reason why the row cannot be, "" for none, NULL
- * when there is no memory. */
-static const char *put_value(struct json_rows *r, uint32_t field, enum json_kind kind,
-                             struct slice text, const struct json_value *value)
+enum row_fault { FAULT_NONE, FAULT_NULL, FAULT_ABSENT };
+
+/* The state of the row being built. */
+struct filling {
+    uint32_t found;    /* fields present in the object */
+    bool stored;       /* one of them feeds a visible column */
+    bool stray_delete; /* see FIELD_STRAY_SIGN */
+    uint32_t guess;    /* the field expected next */
+    enum row_fault fault;
+    uint32_t field; /* the field at fault */
+};
+
+/* Keeps the first fault, but prefers one in the key, which also disqualifies a delete. */
+static void note_fault(const struct json_rows *r, struct filling *filling, enum row_fault fault,
+                       uint32_t field)
 {
+    if (filling->fault == FAULT_NONE ||
+        (r->rules[field].is_unique_key && !r->rules[filling->field].is_unique_key)) {
+        filling->fault = fault;
+        filling->field = field;
+    }
+}
+
+/* Connectors send documents serialized into strings. Any other string is itself the document. */
+static void append_document_string(struct json_rows *r, struct slice text)
+{
+    struct json_doc *doc;
+    int err = json_doc_parse(text.data, text.len, r->pool, &doc, NULL);
+
+    json_doc_close(doc);
+    if (err == 0)
+        buf_append(&r->text, text.data, text.len);
+    else if (err == TG_NOMEM)
+        r->text.err = err;
+    else
+        json_append_string(&r->text, text);
+}
+
+/* Sets a field of the current row. Allocation failures are recorded in r->text.err. */
+static void put_value(struct json_rows *r, struct filling *filling, uint32_t field,
+                      enum json_kind kind, struct slice text, const struct json_value *value)
+{
+    const struct field_rule *rule = &r->rules[field];
     size_t at = (size_t)r->rows * r->columns + field;
 
-    switch (kind) {
-    case JSON_NULL:
-        if (r->refuses_null[field])
-            return "Json value is null, but the column `%s` is not nullable.";
-        put_shared(r, field,
-                   r->mapping->fields[field].target >= 0 &&
-                           r->mapping->targets[r->mapping->fields[field].target].is_sign
-                       ? r->absent[field]
-                       : r->null_text);
-        return "";
-    case JSON_BOOL:
-        put_shared(r, field, r->bools[json_value_bool(value)]);
-        return "";
-    case JSON_NUMBER:
-    case JSON_STRING:
-        r->begins[at] = (uint32_t)r->text.len;
+    r->seen[field] = r->stamp;
+    filling->found++;
+    filling->stored |= rule->is_stored;
+    if (kind == JSON_NULL && rule->rejects_null)
+        note_fault(r, filling, FAULT_NULL, field);
+    if (kind == JSON_NULL || kind == JSON_BOOL) {
+        put_shared(r, field, kind == JSON_NULL ? rule->null : rule->bools[json_value_bool(value)]);
+        return;
+    }
+    r->begins[at] = (uint32_t)r->text.len;
+    if (kind == JSON_ARRAY || kind == JSON_OBJECT) {
+        json_value_print(value, &r->text);
+    } else if (kind == JSON_STRING && rule->is_document) {
+        append_document_string(r, text);
+    } else {
         buf_append(&r->text, text.data, text.len);
-        r->ends[at] = (uint32_t)r->text.len;
         if (text.len == 2 && text.data[0] == '\\' && text.data[1] == 'N' &&
             add_literal(r, field) != 0)
-            return NULL;
-        return "";
-    case JSON_ARRAY:
-    case JSON_OBJECT:
-        r->begins[at] = (uint32_t)r->text.len;
-        json_value_print(value, &r->text);
-        r->ends[at] = (uint32_t)r->text.len;
-        return "";
+            r->text.err = TG_NOMEM;
     }
-    return "";
+    r->ends[at] = (uint32_t)r->text.len;
 }
 
 /* Field of a key, -1 if none. *guess: the field that it is thought to be. */
@@ -308,7 +354,7 @@ static int find_field(const struct json_rows *r, struct slice name, uint32_t gue
         memcmp(name.data, r->mapping->fields[guess].name, name.len) == 0)
         return (int)guess;
     if (name.len >= NAME_BYTES)
-        return -1;
+        return FIELD_UNKNOWN;
     for (uint32_t slot = hash_name(name.data, name.len) & r->slot_mask; r->slots[slot] != 0;
          slot = (slot + 1) & r->slot_mask) {
         uint32_t field = (uint32_t)r->slots[slot] - 1;
@@ -316,33 +362,28 @@ static int find_field(const struct json_rows *r, struct slice name, uint32_t gue
             memcmp(name.data, r->mapping->fields[field].name, name.len) == 0)
             return (int)field;
     }
-    return -1;
+    return r->mapping->unique && !r->options->delete_rows && row_mapping_is_sign_name(name)
+               ? FIELD_STRAY_SIGN
+               : FIELD_UNKNOWN;
 }
 
-struct filling {
-    uint32_t found;
-    uint32_t guess;
-    const char *reason; /* "" so far */
-    uint32_t field;     /* that the reason is about */
-};
+static bool means_delete(struct slice text)
+{
+    return slice_equal_str(text, "1") || slice_equal_str(text, "delete");
+}
 
 static void fill_member(struct json_rows *r, struct filling *filling, struct slice name,
                         enum json_kind kind, struct slice text, const struct json_value *value)
 {
     int field = find_field(r, name, filling->guess);
 
+    if (field == FIELD_STRAY_SIGN)
+        filling->stray_delete |= means_delete(text) || json_value_bool(value);
     if (field < 0)
         return;
     filling->guess = (uint32_t)field + 1;
-    if (r->seen[field] == r->stamp) /* the first of equal keys counts */
-        return;
-    r->seen[field] = r->stamp;
-    filling->found++;
-    const char *reason = put_value(r, (uint32_t)field, kind, text, value);
-    if (filling->reason != NULL && filling->reason[0] == 0) {
-        filling->reason = reason;
-        filling->field = (uint32_t)field;
-    }
+    if (r->seen[field] != r->stamp) /* the first of duplicate keys wins */
+        put_value(r, filling, (uint32_t)field, kind, text, value);
 }
 
 /* The keys of this row, for those behind it. Not where one comes twice. */
@@ -374,7 +415,7 @@ static void fill_by_keys(struct json_rows *r, struct filling *filling,
         for (size_t i = 0; i < count; i++)
             fill_member(r, filling, r->members[i].name, r->members[i].kind, r->members[i].text,
                         r->members[i].value);
-        if (r->flat.rest == 0)
+        if (r->flat.rest == 0 && filling->stored)
             learn_keys(r, count, filling->found);
         return;
     }
@@ -388,17 +429,15 @@ static void fill_by_paths(struct json_rows *r, struct filling *filling,
 {
     const struct json_paths *paths = &r->options->jsonpaths;
 
-    for (uint32_t i = 0; i < r->columns && i < paths->count; i++) {
-        const struct json_value *value = json_path_find(&paths->paths[i], object);
-        if (value == NULL)
-            continue;
-        r->seen[i] = r->stamp;
-        filling->found++;
-        const char *reason = put_value(r, i, json_value_kind(value), json_value_text(value), value);
-        if (filling->reason != NULL && filling->reason[0] == 0) {
-            filling->reason = reason;
-            filling->field = i;
-        }
+    for (uint32_t i = 0; i < r->columns; i++) {
+        const struct json_value *value = NULL;
+
+        if (i < paths->count)
+            value = json_path_find(&paths->paths[i], object);
+        else if (r->mapping->fields[i].is_sign) /* announced, but without a path of its own */
+            value = json_value_get(object, r->mapping->fields[i].name);
+        if (value != NULL)
+            put_value(r, filling, i, json_value_kind(value), json_value_text(value), value);
     }
 }
 
@@ -407,55 +446,72 @@ static void fill_absent(struct json_rows *r, struct filling *filling)
     for (uint32_t i = 0; i < r->columns; i++) {
         if (r->seen[i] == r->stamp)
             continue;
-        if (r->refuses_absent[i] && filling->reason[0] == 0) {
-            filling->reason = "The column `%s` is not nullable, but it's not found in jsondata.";
-            filling->field = i;
-        }
-        put_shared(r, i, r->absent[i]);
+        if (r->rules[i].rejects_absent)
+            note_fault(r, filling, FAULT_ABSENT, i);
+        put_shared(r, i, r->rules[i].absent);
     }
 }
 
-/* The column that a field feeds, as the table calls it. */
-static const char *column_name(const struct json_rows *r, uint32_t field)
+/* Whether the current row may be a delete. The row converter makes the final decision. */
+static bool may_be_delete(const struct json_rows *r)
 {
-    int target = r->mapping->fields[field].target;
-    return target >= 0 ? r->mapping->targets[target].name : r->mapping->fields[field].name;
+    const struct row_target *sign = &r->mapping->targets[r->mapping->target_count - 1];
+
+    if (!sign->is_sign || sign->field < 0)
+        return r->options->delete_rows;
+    size_t at = (size_t)r->rows * r->columns + (uint32_t)sign->field;
+    return !slice_equal_str(slice_of(r->text.data + r->begins[at], r->ends[at] - r->begins[at]),
+                            "0");
+}
+
+static inline bool is_rejected(const struct json_rows *r, const struct filling *filling)
+{
+    return filling->stray_delete || (filling->fault != FAULT_NONE &&
+                                     (r->rules[filling->field].is_unique_key || !may_be_delete(r)));
 }
 
 static int add_refused(struct json_rows *r, const struct json_value *value, struct slice line,
                        const struct filling *filling)
 {
     char reason[REASON_MAX];
-    const char *at = strstr(filling->reason, "%s");
 
-    snprintf(reason, sizeof reason, "%.*s%s%s", (int)(at - filling->reason), filling->reason,
-             column_name(r, filling->field), at + 2);
-    return add_bad(r, value, line, reason);
+    if (filling->stray_delete)
+        return json_rows_reject(r, value, line,
+                                "the row is marked as a delete by __op or " COLUMN_NAME_DELETE_SIGN
+                                ", but that key is not listed in columns or hidden_columns");
+    const struct row_target *target =
+        &r->mapping->targets[r->mapping->fields[filling->field].target];
+    if (filling->fault == FAULT_NULL)
+        snprintf(reason, sizeof reason, "Json value is null, but the column `%s` is not nullable.",
+                 target->name);
+    else
+        snprintf(reason, sizeof reason, "The column `%s` is %s, but it's not found in jsondata.",
+                 target->name, target->nullable ? "part of the unique key" : "not nullable");
+    return json_rows_reject(r, value, line, reason);
 }
 
 int json_rows_add(struct json_rows *rows, const struct json_value *value, struct slice line)
 {
     struct json_rows *r = rows;
-    struct filling filling = {.reason = ""};
+    struct filling filling = {0};
     size_t text_before = r->text.len;
     uint32_t literals_before = r->literal_count;
 
     if (json_value_kind(value) != JSON_OBJECT)
-        return add_bad(r, value, line, "Not an json object or json array");
+        return json_rows_reject(r, value, line, "Not an json object or json array");
     r->stamp++;
     if (r->options->jsonpaths.count > 0)
         fill_by_paths(r, &filling, value);
     else
         fill_by_keys(r, &filling, value);
-    if (filling.reason == NULL || r->text.err != 0)
+    if (r->text.err != 0)
         return TG_NOMEM;
-    if (filling.found > 0)
-        fill_absent(r, &filling);
-    if (filling.found == 0 || filling.reason[0] != 0) {
+    fill_absent(r, &filling);
+    if (!filling.stored || is_rejected(r, &filling)) {
         r->text.len = text_before;
         r->literal_count = literals_before;
-        return filling.found == 0 ? add_nothing_found(r, value, line)
-                                  : add_refused(r, value, line, &filling);
+        return !filling.stored ? add_nothing_found(r, value, line)
+                               : add_refused(r, value, line, &filling);
     }
     r->lines[r->rows] = line;
     r->line_at[r->rows] = 0;
@@ -492,18 +548,22 @@ static const uint8_t *put_flat(struct json_rows *r, int32_t field, const uint8_t
     struct flat_value value;
     const uint8_t *behind = json_flat_value(p, end, &value);
 
-    if (behind == NULL || field < 0)
+    if (behind == NULL || field == FIELD_UNKNOWN)
         return behind;
+    if (field == FIELD_STRAY_SIGN) {
+        bool has_text = value.kind == JSON_NUMBER || value.kind == JSON_STRING;
+        return has_text && !means_delete(slice_of(value.text, value.len)) ? behind : NULL;
+    }
+    const struct field_rule *rule = &r->rules[field];
     r->seen[field] = r->stamp;
     if (value.kind == JSON_NULL) {
-        const struct row_field *to = &r->mapping->fields[field];
-        bool is_sign = to->target >= 0 && r->mapping->targets[to->target].is_sign;
-
-        if (r->refuses_null[field])
+        if (rule->rejects_null)
             return NULL;
-        put_shared(r, (uint32_t)field, is_sign ? r->absent[field] : r->null_text);
+        put_shared(r, (uint32_t)field, rule->null);
     } else if (value.kind == JSON_BOOL) {
-        put_shared(r, (uint32_t)field, r->bools[value.truth]);
+        put_shared(r, (uint32_t)field, rule->bools[value.truth]);
+    } else if (rule->is_document && value.kind == JSON_STRING) {
+        return NULL;
     } else {
         put_text(r, (uint32_t)field, &value);
     }
@@ -532,7 +592,7 @@ static bool read_flat(struct json_rows *r, struct slice line, uint32_t *found)
 bool json_rows_add_flat(struct json_rows *rows, struct slice line)
 {
     struct json_rows *r = rows;
-    struct filling filling = {.reason = ""};
+    struct filling filling = {0};
     size_t text_before = r->text.len;
     bool good;
 
@@ -545,7 +605,7 @@ bool json_rows_add_flat(struct json_rows *rows, struct slice line)
     good = read_flat(r, line, &filling.found) && filling.found > 0;
     if (good && filling.found < r->columns)
         fill_absent(r, &filling);
-    good = good && filling.reason[0] == 0;
+    good = good && !is_rejected(r, &filling);
     json_flat_tried(&r->flat, good);
     if (!good) {
         r->text.len = text_before;

@@ -35,6 +35,9 @@ bool json_rows_add_flat(struct json_rows *rows, struct slice line);
 /* Adds a bad row. */
 int json_rows_add_bad(struct json_rows *rows, struct slice line, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+/* Adds a parsed value as a bad row; `line` is as for json_rows_add. */
+int json_rows_reject(struct json_rows *rows, const struct json_value *value, struct slice line,
+                     const char *reason);
 /* The batch; valid until json_rows_clear. */
 void json_rows_give(struct json_rows *rows, struct field_rows *out);
 

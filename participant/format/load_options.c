@@ -34,6 +34,23 @@ static bool header_bool(const struct reader *r, const char *name)
     return value != NULL && strcasecmp(value, "true") == 0;
 }
 
+/* Headers with a second name. All but time_zone are StarRocks's, whose clients use the same URL. */
+static const char *const ALIASES[][2] = {{"timezone", "time_zone"},
+                                         {"line_delimiter", "row_delimiter"},
+                                         {"skip_lines", "skip_header"},
+                                         {"compress_type", "compression"}};
+
+/* The header's value under either name; the Doris name takes precedence. */
+static const char *aliased_header(const struct reader *r, const char *name)
+{
+    const char *value = header(r, name);
+
+    for (size_t i = 0; value == NULL && i < sizeof ALIASES / sizeof ALIASES[0]; i++)
+        if (strcmp(ALIASES[i][0], name) == 0)
+            value = header(r, ALIASES[i][1]);
+    return value;
+}
+
 static int unsupported(const struct reader *r, const char *name, const char *value)
 {
     return tg_fail(r->msg, TG_UNSUPPORTED, INVALID "header '%s' is not supported: %.100s", name,
@@ -112,10 +129,13 @@ static int read_format(const struct reader *r)
         const char *name;
         enum load_format format;
         uint32_t skip;
-    } FORMATS[] = {{"csv", LOAD_CSV, 0},
-                   {"csv_with_names", LOAD_CSV, 1},
-                   {"csv_with_names_and_types", LOAD_CSV, 2},
-                   {"json", LOAD_JSON, 0}};
+        enum csv_dialect dialect;
+    } FORMATS[] = {{"csv", LOAD_CSV, 0, CSV_DORIS},
+                   {"csv_with_names", LOAD_CSV, 1, CSV_DORIS},
+                   {"csv_with_names_and_types", LOAD_CSV, 2, CSV_DORIS},
+                   {"mysql_text", LOAD_CSV, 0, CSV_MYSQL},
+                   {"postgres_text", LOAD_CSV, 0, CSV_POSTGRES},
+                   {"json", LOAD_JSON, 0, CSV_DORIS}};
     struct load_options *o = r->options;
     const char *value = header(r, "format");
 
@@ -125,6 +145,7 @@ static int read_format(const struct reader *r)
         if (strcasecmp(FORMATS[i].name, value) == 0) {
             o->format = FORMATS[i].format;
             o->skip_lines = FORMATS[i].skip;
+            o->dialect = FORMATS[i].dialect;
             return 0;
         }
     }
@@ -136,10 +157,10 @@ static int read_compression(const struct reader *r)
     static const struct {
         const char *name;
         enum load_compression compression;
-    } KINDS[] = {{"gz", LOAD_GZ},         {"gzip", LOAD_GZ},    {"deflate", LOAD_DEFLATE},
-                 {"bz2", LOAD_BZ2},       {"lz4", LOAD_LZ4},    {"lz4frame", LOAD_LZ4},
-                 {"lz4_frame", LOAD_LZ4}, {"plain", LOAD_PLAIN}};
-    const char *value = header(r, "compress_type");
+    } KINDS[] = {{"gz", LOAD_GZ},        {"gzip", LOAD_GZ},       {"deflate", LOAD_DEFLATE},
+                 {"bz2", LOAD_BZ2},      {"bzip2", LOAD_BZ2},     {"lz4", LOAD_LZ4},
+                 {"lz4frame", LOAD_LZ4}, {"lz4_frame", LOAD_LZ4}, {"plain", LOAD_PLAIN}};
+    const char *value = aliased_header(r, "compress_type");
 
     if (value == NULL)
         return 0;
@@ -159,7 +180,6 @@ static int read_limits(const struct reader *r)
     const char *ratio = header(r, "max_filter_ratio");
     const char *strict = header(r, "strict_mode");
     const char *timeout = header(r, "timeout");
-    const char *zone = header(r, "timezone");
     int64_t seconds = LOAD_TIMEOUT_S_DEFAULT;
     int err;
 
@@ -186,9 +206,27 @@ static int read_limits(const struct reader *r)
                        INVALID "Invalid timeout: %lld. Timeout should between %d and %d seconds",
                        (long long)seconds, LOAD_TIMEOUT_S_MIN, LOAD_TIMEOUT_S_MAX);
     o->timeout_ms = (uint64_t)seconds * 1000;
-    if (zone == NULL)
-        zone = header(r, "time_zone");
-    return load_text_timezone(zone != NULL ? zone : "+08:00", &o->tz_offset_us, r->msg);
+    return 0;
+}
+
+static int read_time_zone(const struct reader *r)
+{
+    const char *name = aliased_header(r, "timezone");
+
+    if (name == NULL)
+        name = "+08:00";
+    int err = time_zone_open(name, &r->options->zone);
+    if (err == TG_NOT_FOUND || err == TG_CORRUPT)
+        return tg_fail(r->msg, TG_INVALID,
+                       ANALYSIS "Unknown or incorrect time zone: '%.64s' (expected an offset such "
+                                "as +08:00 or a zone in " TIME_ZONE_DIR
+                                ", from the tzdata package)",
+                       name);
+    if (err != 0)
+        return tg_fail(r->msg, err,
+                       "[INTERNAL_ERROR]could not read time zone '%.64s' from " TIME_ZONE_DIR,
+                       name);
+    return 0;
 }
 
 /* Header value of one byte, -1 if absent. */
@@ -213,8 +251,8 @@ static int read_csv(const struct reader *r)
 {
     struct load_options *o = r->options;
     const char *column = header(r, "column_separator");
-    const char *line = header(r, "line_delimiter");
-    const char *skip = header(r, "skip_lines");
+    const char *line = aliased_header(r, "line_delimiter");
+    const char *skip = aliased_header(r, "skip_lines");
     int64_t lines;
     int err;
 
@@ -222,10 +260,14 @@ static int read_csv(const struct reader *r)
         return err;
     if ((err = load_text_separator(line != NULL ? line : "\n", &o->line_delimiter, r->msg)) != 0)
         return err;
-    o->strip_cr = o->line_delimiter.len == 1 && o->line_delimiter.bytes[0] == '\n';
+    /* MySQL does not escape '\r', so there it is data. */
+    o->strip_cr =
+        o->dialect != CSV_MYSQL && o->line_delimiter.len == 1 && o->line_delimiter.bytes[0] == '\n';
     if ((err = read_byte(r, "enclose", &o->enclose)) != 0 ||
         (err = read_byte(r, "escape", &o->escape)) != 0)
         return err;
+    if (o->escape < 0 && o->dialect != CSV_DORIS)
+        o->escape = '\\';
     if (o->enclose >= 0 &&
         (memchr(o->column_separator.bytes, o->enclose, o->column_separator.len) != NULL ||
          memchr(o->line_delimiter.bytes, o->enclose, o->line_delimiter.len) != NULL))
@@ -253,8 +295,10 @@ static int read_json(const struct reader *r)
 
     o->by_line = header_bool(r, "read_json_by_line");
     o->strip_outer_array = header_bool(r, "strip_outer_array");
-    if (header(r, "read_json_by_line") == NULL && header(r, "strip_outer_array") == NULL)
+    if (header(r, "read_json_by_line") == NULL && header(r, "strip_outer_array") == NULL) {
         o->by_line = true;
+        o->multi_line = o->line_delimiter.bytes[o->line_delimiter.len - 1] == '\n';
+    }
     if (o->format != LOAD_JSON)
         return 0;
     if (root != NULL) {
@@ -280,7 +324,7 @@ static int read_columns(const struct reader *r)
 
     if (columns != NULL)
         err = load_names_parse(columns, &o->columns, r->msg);
-    if (err != 0 || hidden == NULL || columns != NULL) /* plain names decide alone */
+    if (err != 0 || hidden == NULL)
         return err;
     if (strcasecmp(hidden, "__DORIS_DELETE_SIGN__") != 0)
         return unsupported(r, "hidden_columns", hidden);
@@ -311,23 +355,32 @@ static int read_merge(const struct reader *r)
 /* Wishes that would change what is stored are refused, never passed over in silence. */
 static int refuse_unsupported(const struct reader *r)
 {
-    static const char *const REFUSED[] = {"where", "partitions", "temporary_partitions",
-                                          "function_column.sequence_col", "sql"};
+    static const struct {
+        const char *name;
+        const char *neutral; /* the value that asks for nothing, if there is one */
+    } REFUSED[] = {
+        {"where", NULL},
+        {"partitions", NULL},
+        {"temporary_partitions", NULL},
+        {"function_column.sequence_col", NULL},
+        {"sql", NULL},
+        {"partial_columns", "false"},
+        {"unique_key_update_mode", "UPSERT"},
+        {"negative", "false"},
+        /* StarRocks */
+        {"partial_update", "false"},
+        {"merge_condition", NULL},
+        {"trim_space", "false"},
+        {"envelope", "none"},
+    };
     const char *group = header(r, "group_commit");
-    const char *update = header(r, "unique_key_update_mode");
 
     for (size_t i = 0; i < sizeof REFUSED / sizeof REFUSED[0]; i++) {
-        const char *value = header(r, REFUSED[i]);
-        if (value != NULL)
-            return unsupported(r, REFUSED[i], value);
+        const char *value = header(r, REFUSED[i].name);
+        if (value != NULL &&
+            (REFUSED[i].neutral == NULL || strcasecmp(value, REFUSED[i].neutral) != 0))
+            return unsupported(r, REFUSED[i].name, value);
     }
-    if (header_bool(r, "partial_columns"))
-        return unsupported(r, "partial_columns", "true");
-    if (update != NULL && strcasecmp(update, "UPSERT") != 0)
-        return unsupported(r, "unique_key_update_mode", update);
-    const char *negative = header(r, "negative");
-    if (negative != NULL && strcmp(negative, "true") == 0)
-        return unsupported(r, "negative", negative);
     if (group == NULL || strcasecmp(group, "off_mode") == 0)
         return 0;
     if (strcasecmp(group, "sync_mode") != 0 && strcasecmp(group, "async_mode") != 0)
@@ -359,8 +412,9 @@ int load_options_parse(load_header_lookup *lookup, void *ctx, const char *defaul
 {
     /* Transaction and label first: the answer to whatever fails later echoes them. */
     static int (*const READERS[])(const struct reader *) = {
-        read_transaction, read_label,   read_format, read_compression,   read_limits,   read_csv,
-        read_json,        read_columns, read_merge,  refuse_unsupported, check_harmless};
+        read_transaction, read_label,     read_format,        read_compression,
+        read_limits,      read_time_zone, read_csv,           read_json,
+        read_columns,     read_merge,     refuse_unsupported, check_harmless};
     struct reader reader = {lookup, ctx, default_label, options, msg};
 
     *options = (struct load_options){.enclose = -1, .escape = -1};
@@ -377,6 +431,7 @@ int load_options_parse(load_header_lookup *lookup, void *ctx, const char *defaul
 
 void load_options_close(struct load_options *options)
 {
+    time_zone_close(&options->zone);
     load_names_close(&options->columns);
     json_path_close(&options->json_root);
     json_paths_close(&options->jsonpaths);

@@ -10,6 +10,8 @@
 
 #include "common/base/err.h"
 #include "common/model/ids.h"
+#include "common/model/time_zone.h"
+#include "participant/format/csv_format.h"
 #include "participant/format/json_path.h"
 #include "participant/format/load_text.h"
 
@@ -40,7 +42,7 @@ struct load_options {
 
     double max_filter_ratio;
     bool strict_mode;
-    int64_t tz_offset_us;
+    struct time_zone zone;
     bool delete_rows; /* merge_type DELETE: every row deletes its key */
     struct load_names columns;
     bool hidden_delete_sign; /* hidden_columns: one more field, the delete sign */
@@ -50,11 +52,13 @@ struct load_options {
     bool strip_cr; /* the default line delimiter: a '\r' before it goes too */
     int enclose;   /* byte, -1 = none */
     int escape;    /* byte, -1 = none */
+    enum csv_dialect dialect;
     bool trim_double_quotes;
     bool empty_field_as_null;
     uint32_t skip_lines;
 
     bool by_line;
+    bool multi_line; /* by_line is only the default, so a document may span lines */
     bool strip_outer_array;
     bool has_json_root;
     struct json_path json_root;

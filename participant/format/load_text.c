@@ -126,16 +126,18 @@ static int parse_name(const char **at, char name[NAME_BYTES], struct tg_errmsg *
     const char *begin = p;
     size_t len;
 
-    if (*p == '`') {
+    if (*p == '`' || *p == '"' || *p == '\'') {
+        const char quote = *p;
+
         begin = ++p;
-        while (*p != 0 && *p != '`')
+        while (*p != 0 && *p != quote)
             p++;
         if (*p == 0)
-            return tg_fail(msg, TG_INVALID, ANALYSIS "columns: a back-quote is not closed");
+            return tg_fail(msg, TG_INVALID, ANALYSIS "columns: unterminated quoted name");
         len = (size_t)(p - begin);
         p++;
     } else {
-        while (*p != 0 && strchr(" \t\r\n,=()`", *p) == NULL)
+        while (*p != 0 && strchr(" \t\r\n,=()`\"'", *p) == NULL)
             p++;
         len = (size_t)(p - begin);
     }
@@ -178,120 +180,4 @@ int load_names_parse(const char *value, struct load_names *names, struct tg_errm
             return 0;
         p++;
     }
-}
-
-/* Zones whose offset is the same all year; for others clients give an offset. */
-static const struct zone {
-    const char *name;
-    int minutes;
-} ZONES[] = {
-    {"UTC", 0},
-    {"GMT", 0},
-    {"Z", 0},
-    {"Etc/UTC", 0},
-    {"Etc/GMT", 0},
-    {"CST", 480},
-    {"PRC", 480},
-    {"Asia/Shanghai", 480},
-    {"Asia/Chongqing", 480},
-    {"Asia/Harbin", 480},
-    {"Asia/Urumqi", 360},
-    {"Asia/Hong_Kong", 480},
-    {"Hongkong", 480},
-    {"Asia/Macau", 480},
-    {"Asia/Taipei", 480},
-    {"Asia/Singapore", 480},
-    {"Singapore", 480},
-    {"Asia/Kuala_Lumpur", 480},
-    {"Asia/Manila", 480},
-    {"Australia/Perth", 480},
-    {"Asia/Tokyo", 540},
-    {"Japan", 540},
-    {"Asia/Seoul", 540},
-    {"Asia/Bangkok", 420},
-    {"Asia/Ho_Chi_Minh", 420},
-    {"Asia/Jakarta", 420},
-    {"Asia/Dhaka", 360},
-    {"Asia/Kolkata", 330},
-    {"Asia/Calcutta", 330},
-    {"Asia/Kathmandu", 345},
-    {"Asia/Karachi", 300},
-    {"Asia/Dubai", 240},
-    {"Asia/Riyadh", 180},
-    {"Asia/Baghdad", 180},
-    {"Europe/Moscow", 180},
-    {"Europe/Istanbul", 180},
-    {"Europe/Minsk", 180},
-    {"Africa/Nairobi", 180},
-    {"Africa/Johannesburg", 120},
-    {"Africa/Lagos", 60},
-    {"Africa/Abidjan", 0},
-    {"Atlantic/Reykjavik", 0},
-    {"America/Sao_Paulo", -180},
-    {"America/Argentina/Buenos_Aires", -180},
-    {"America/Bogota", -300},
-    {"America/Lima", -300},
-    {"America/Phoenix", -420},
-    {"Pacific/Honolulu", -600},
-    {"Australia/Brisbane", 600},
-};
-
-enum { ZONE_MINUTES_MIN = -12 * 60, ZONE_MINUTES_MAX = 14 * 60 };
-
-/* "+8:00", "-05:30", "+0800", "+08". */
-static bool parse_offset(const char *value, int *minutes)
-{
-    int digits[4] = {0};
-    size_t count = 0;
-    size_t before_colon = 0;
-    bool colon = false;
-
-    for (const char *p = value + 1; *p != 0; p++) {
-        if (*p == ':' && !colon && count > 0) {
-            colon = true;
-            before_colon = count;
-        } else if (*p >= '0' && *p <= '9' && count < 4) {
-            digits[count++] = *p - '0';
-        } else {
-            return false;
-        }
-    }
-    size_t hour_digits = colon ? before_colon : count <= 2 ? count : count - 2;
-    if (count == 0 || hour_digits > 2 || (count > hour_digits && count - hour_digits != 2) ||
-        (colon && count == hour_digits))
-        return false;
-    int hours = 0;
-    int rest = 0;
-    for (size_t i = 0; i < hour_digits; i++)
-        hours = hours * 10 + digits[i];
-    for (size_t i = hour_digits; i < count; i++)
-        rest = rest * 10 + digits[i];
-    *minutes = hours * 60 + rest;
-    if (*value == '-')
-        *minutes = -*minutes;
-    return rest < 60 && *minutes >= ZONE_MINUTES_MIN && *minutes <= ZONE_MINUTES_MAX;
-}
-
-int load_text_timezone(const char *value, int64_t *offset_us, struct tg_errmsg *msg)
-{
-    int minutes = 0;
-    bool found = false;
-
-    if (*value == '+' || *value == '-') {
-        found = parse_offset(value, &minutes);
-    } else {
-        for (size_t i = 0; i < sizeof ZONES / sizeof ZONES[0] && !found; i++) {
-            if (strcasecmp(ZONES[i].name, value) == 0) {
-                minutes = ZONES[i].minutes;
-                found = true;
-            }
-        }
-    }
-    if (!found)
-        return tg_fail(msg, TG_INVALID,
-                       ANALYSIS "Unknown or incorrect time zone: '%.64s' (an offset such as "
-                                "+08:00 or a zone without daylight saving time is expected)",
-                       value);
-    *offset_us = (int64_t)minutes * 60 * 1000000;
-    return 0;
 }

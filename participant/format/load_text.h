@@ -3,7 +3,9 @@
 #ifndef TG_PARTICIPANT_FORMAT_LOAD_TEXT_H
 #define TG_PARTICIPANT_FORMAT_LOAD_TEXT_H
 
+#include <stdbool.h>
 #include <stdint.h>
+#include <string.h>
 
 #include "common/base/buf.h"
 #include "common/base/err.h"
@@ -15,6 +17,11 @@ struct load_separator {
     uint8_t bytes[LOAD_SEPARATOR_MAX];
     uint32_t len; /* 1 or more */
 };
+
+static inline bool load_separator_has(const struct load_separator *separator, int byte)
+{
+    return memchr(separator->bytes, byte, separator->len) != NULL;
+}
 
 /* "\x0102", "\x01\x02", or text with \t \n \r \\ \' \". TG_INVALID with the message for the client,
  * also for what is not UTF-8: a body is, and would be cut inside a character. */
@@ -31,9 +38,5 @@ void load_names_close(struct load_names *names);
 /* "a, `b`, c": TG_UNSUPPORTED for `name = expression`, TG_INVALID for what is no list of names,
  * TG_LIMIT, TG_NOMEM. *names was zero. */
 int load_names_parse(const char *value, struct load_names *names, struct tg_errmsg *msg);
-
-/* "+08:00", "UTC", "Asia/Shanghai" … to microseconds east of UTC. Zones with daylight saving time
- * have no fixed offset and are refused (TG_INVALID). */
-int load_text_timezone(const char *value, int64_t *offset_us, struct tg_errmsg *msg);
 
 #endif

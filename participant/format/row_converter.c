@@ -15,14 +15,18 @@ enum drop {
     DROP_NONE = 0,
     DROP_VALUE,  /* strict mode: no value of the type */
     DROP_LENGTH, /* strict mode: too long */
+    DROP_KEY,    /* a unique key that the column cannot hold exactly */
     DROP_NULL,   /* NULL in a column that takes none */
     DROP_SIGN    /* a delete sign where rows cannot be deleted */
 };
 
 /* One row with the value that targets without a field have. */
-static int make_constant(const struct row_target *target, int64_t tz_offset_us,
+static int make_constant(const struct row_target *target, const struct time_zone *zone,
                          struct vector *constant)
 {
+    if (target->absent == NULL) /* valid only in rows that are deletes */
+        return vector_append_null(constant);
+    const struct type_rules rules = {.zone = zone};
     size_t len = strlen(target->absent);
     char *text = calloc(1, len + 64); /* the converter reads ahead */
     uint32_t begin = 0;
@@ -33,7 +37,7 @@ static int make_constant(const struct row_target *target, int64_t tz_offset_us,
         return TG_NOMEM;
     memcpy(text, target->absent, len);
     uint64_t flags =
-        type_convert_column(target->type, text, &begin, &end, 1, 1, tz_offset_us, constant, &bad);
+        type_convert_column(target->type, text, &begin, &end, 1, 1, &rules, constant, &bad);
     free(text);
     if (flags & CONVERT_NOMEM)
         return TG_NOMEM;
@@ -61,9 +65,9 @@ int row_converter_init(struct row_converter *converter, const struct row_mapping
         vector_init(&c->constants[i], mapping->targets[i].type);
     }
     for (uint32_t i = 0; i < mapping->target_count; i++) {
-        if (mapping->targets[i].field >= 0)
+        if (mapping->targets[i].field >= 0 && !mapping->targets[i].is_sign)
             continue;
-        int err = make_constant(&mapping->targets[i], options->tz_offset_us, &c->constants[i]);
+        int err = make_constant(&mapping->targets[i], &options->zone, &c->constants[i]);
         if (err != 0)
             return err;
     }
@@ -116,15 +120,15 @@ static int make_room(struct row_converter *c, uint32_t rows)
 /* ---- one column ---- */
 
 static uint64_t convert_range(struct row_converter *c, const struct field_rows *rows,
-                              uint32_t field, uint32_t begin, uint32_t end, struct vector *out)
+                              uint32_t field, uint32_t begin, uint32_t end,
+                              const struct type_rules *rules, struct vector *out)
 {
     size_t at = (size_t)begin * rows->columns + field;
 
     if (begin == end)
         return 0;
     return type_convert_column(out->type, rows->text, rows->begins + at, rows->ends + at,
-                               rows->columns, end - begin, c->options->tz_offset_us, out,
-                               c->bad + begin);
+                               rows->columns, end - begin, rules, out, c->bad + begin);
 }
 
 /* A field that says \N as text: two characters for a bytes column, no value for others. */
@@ -142,19 +146,21 @@ static uint64_t push_literal(struct row_converter *c, uint32_t row, struct vecto
 }
 
 static uint64_t convert_field(struct row_converter *c, const struct field_rows *rows,
-                              uint32_t field, struct vector *out)
+                              uint32_t field, bool exact, struct vector *out)
 {
+    const struct type_rules rules = {
+        .zone = &c->options->zone, .strict = c->options->strict_mode, .exact = exact};
     uint64_t flags = 0;
     uint32_t done = 0;
 
     for (uint32_t i = 0; i < rows->literal_count; i++) {
         if (rows->literals[i].field != field)
             continue;
-        flags |= convert_range(c, rows, field, done, rows->literals[i].row, out);
+        flags |= convert_range(c, rows, field, done, rows->literals[i].row, &rules, out);
         flags |= push_literal(c, rows->literals[i].row, out);
         done = rows->literals[i].row + 1;
     }
-    return flags | convert_range(c, rows, field, done, rows->rows, out);
+    return flags | convert_range(c, rows, field, done, rows->rows, &rules, out);
 }
 
 static void drop(struct row_converter *c, uint32_t row, enum drop why, uint32_t target)
@@ -165,13 +171,21 @@ static void drop(struct row_converter *c, uint32_t row, enum drop why, uint32_t 
     c->dropped_column[row] = (uint16_t)target;
 }
 
-/* empty_field_as_null: what is empty becomes NULL and is no error. */
+/* Whether the empty field at text[at] was quoted. The splitter leaves the quotes around it. */
+static bool was_quoted(const struct load_options *options, const char *text, uint32_t at)
+{
+    return at > 0 && text[at - 1] == text[at] &&
+           (text[at] == options->enclose || (options->trim_double_quotes && text[at] == '"'));
+}
+
+/* Applies empty_field_as_null. A quoted empty field is an empty string, not NULL. */
 static int null_empty(struct row_converter *c, const struct field_rows *rows, uint32_t field,
                       struct vector *out, uint64_t *flags)
 {
     for (uint32_t r = 0; r < rows->rows; r++) {
         size_t at = (size_t)r * rows->columns + field;
-        if (rows->begins[at] != rows->ends[at])
+        if (rows->begins[at] != rows->ends[at] ||
+            was_quoted(c->options, rows->text, rows->begins[at]))
             continue;
         if (!out->has_nulls && vector_use_nulls(out) != 0)
             return TG_NOMEM;
@@ -182,23 +196,42 @@ static int null_empty(struct row_converter *c, const struct field_rows *rows, ui
     return 0;
 }
 
+/* Columns that decide which row is replaced or deleted tolerate no lossy conversion. */
+static bool is_exact(const struct row_target *target)
+{
+    return target->is_unique_key || target->is_sign;
+}
+
+static bool has_field(const struct field_rows *rows, int field)
+{
+    return field >= 0 && (uint32_t)field < rows->columns;
+}
+
 /* Judges the rows of a column that has bad values or nulls. Clears c->bad. */
 static bool judge(struct row_converter *c, uint32_t rows, uint32_t index)
 {
     const struct row_target *target = &c->mapping->targets[index];
     const struct vector *column = &c->columns[index];
     const bool strict = c->options->strict_mode;
+    /* Only the key of a delete matters. */
+    const uint8_t *deletes = c->mapping->unique && !is_exact(target)
+                                 ? c->columns[c->mapping->target_count - 1].fixed
+                                 : NULL;
     bool any = false;
 
     for (uint32_t r = 0; r < rows; r++) {
         uint8_t bad = c->bad[r];
         enum drop why = DROP_NONE;
-        if (bad != 0 && (strict || target->is_sign))
-            why = bad == CONVERT_BAD_TOO_LONG ? DROP_LENGTH : DROP_VALUE;
+        if (bad == CONVERT_BAD_TOO_LONG && (strict || is_exact(target)))
+            why = DROP_LENGTH;
+        else if (bad == CONVERT_BAD_VALUE && strict)
+            why = DROP_VALUE;
+        else if (bad != 0 && is_exact(target))
+            why = DROP_KEY;
         else if (!target->nullable && vector_is_null(column, r))
             why = DROP_NULL;
         c->bad[r] = 0;
-        if (why != DROP_NONE) {
+        if (why != DROP_NONE && (deletes == NULL || deletes[r] == 0)) {
             drop(c, r, why, index);
             any = true;
         }
@@ -213,9 +246,11 @@ static int convert_target(struct row_converter *c, const struct field_rows *rows
     struct vector *column = &c->columns[index];
 
     vector_clear(column);
-    if (target->field < 0)
-        return vector_gather(column, &c->constants[index], c->zeros, rows->rows);
-    uint64_t flags = convert_field(c, rows, (uint32_t)target->field, column);
+    if (!has_field(rows, target->field)) {
+        int err = vector_gather(column, &c->constants[index], c->zeros, rows->rows);
+        return err != 0 ? err : target->absent == NULL && judge(c, rows->rows, index);
+    }
+    uint64_t flags = convert_field(c, rows, (uint32_t)target->field, is_exact(target), column);
     if (flags & CONVERT_NOMEM)
         return TG_NOMEM;
     if (flags & CONVERT_LIMIT)
@@ -232,12 +267,13 @@ static int check_sign(struct row_converter *c, const struct field_rows *rows)
     int any = 0;
 
     vector_clear(&c->sign);
-    uint64_t flags = convert_field(c, rows, (uint32_t)c->mapping->sign_field, &c->sign);
+    uint64_t flags = convert_field(c, rows, (uint32_t)c->mapping->sign_field, true, &c->sign);
     if (flags & CONVERT_NOMEM)
         return TG_NOMEM;
     for (uint32_t r = 0; r < rows->rows; r++) {
+        bool is_set = c->sign.fixed[r] != 0 || c->bad[r] != 0;
         c->bad[r] = 0;
-        if (c->sign.fixed[r] != 0) {
+        if (is_set) {
             drop(c, r, DROP_SIGN, 0);
             any = 1;
         }
@@ -254,7 +290,7 @@ static void print_drop(const struct row_converter *c, const struct field_rows *r
     const char *text = "";
     int len = 0;
 
-    if (target->field >= 0) {
+    if (has_field(rows, target->field)) {
         size_t at = (size_t)row * rows->columns + (uint32_t)target->field;
         text = rows->text + rows->begins[at];
         len = (int)(rows->ends[at] - rows->begins[at]);
@@ -272,6 +308,11 @@ static void print_drop(const struct row_converter *c, const struct field_rows *r
                    target->name, len < SHOWN_BYTES ? len : SHOWN_BYTES, text,
                    target->type.length != 0 ? target->type.length : STRING_BYTES_MAX, len);
         break;
+    case DROP_KEY:
+        buf_printf(out, "column(%s) is %s and cannot hold the value exactly, src value is %.*s",
+                   target->name, target->is_sign ? "the delete sign" : "part of the unique key",
+                   len < ERROR_LOG_LINE_MAX ? len : ERROR_LOG_LINE_MAX, text);
+        break;
     case DROP_NULL:
         buf_printf(out, "column(%s) values is null while columns is not nullable", target->name);
         break;
@@ -282,12 +323,13 @@ static void print_drop(const struct row_converter *c, const struct field_rows *r
     }
 }
 
-static void print_bad(const struct row_converter *c, const struct field_bad *bad, struct buf *out)
+static void print_bad(const struct row_converter *c, uint32_t columns, const struct field_bad *bad,
+                      struct buf *out)
 {
     switch (bad->kind) {
     case FIELD_BAD_COUNT:
-        buf_printf(out, "Column count mismatch: expected %u, but found %u (sep:",
-                   c->mapping->field_count, bad->found);
+        buf_printf(out, "Column count mismatch: expected %u, but found %u (sep:", columns,
+                   bad->found);
         load_text_print_separator(&c->options->column_separator, out);
         buf_append_str(out, " delim:");
         load_text_print_separator(&c->options->line_delimiter, out);
@@ -321,7 +363,7 @@ static void tell_bad_rows(struct row_converter *c, const struct field_rows *rows
     struct buf reason = BUF_INIT;
 
     for (uint32_t i = 0; i < rows->bad_count && error_log_has_room(c->log); i++) {
-        print_bad(c, &rows->bad[i], &reason);
+        print_bad(c, rows->columns, &rows->bad[i], &reason);
         tell(c, &reason, rows->bad[i].line);
     }
     for (uint32_t r = 0; any_dropped && r < rows->rows && error_log_has_room(c->log); r++) {
@@ -354,11 +396,14 @@ int row_converter_run(struct row_converter *converter, const struct field_rows *
     int any_dropped = 0;
     int err = make_room(c, rows->rows);
 
-    for (uint32_t i = 0; err >= 0 && rows->rows > 0 && i < c->mapping->target_count; i++) {
-        err = convert_target(c, rows, i);
+    /* The delete sign is stored last but converted first: the checks of other columns need it. */
+    const uint32_t count = c->mapping->target_count;
+    const uint32_t first = c->mapping->unique ? count - 1 : 0;
+    for (uint32_t i = 0; err >= 0 && rows->rows > 0 && i < count; i++) {
+        err = convert_target(c, rows, (first + i) % count);
         any_dropped |= err > 0;
     }
-    if (err >= 0 && rows->rows > 0 && c->mapping->sign_field >= 0) {
+    if (err >= 0 && rows->rows > 0 && has_field(rows, c->mapping->sign_field)) {
         err = check_sign(c, rows);
         any_dropped |= err > 0;
     }

@@ -9,8 +9,6 @@
 
 #define ANALYSIS "[ANALYSIS_ERROR]TStatus: errCode = 2, detailMessage = "
 
-enum { NOW_TEXT = 40 };
-
 void row_mapping_close(struct row_mapping *mapping)
 {
     for (uint32_t i = 0; mapping->targets != NULL && i < mapping->target_count; i++)
@@ -20,35 +18,30 @@ void row_mapping_close(struct row_mapping *mapping)
     *mapping = (struct row_mapping){.sign_field = -1};
 }
 
-/* The moment as a clock in the load's time zone shows it. */
-static void print_now(uint64_t now_us, int64_t tz_offset_us, char out[NOW_TEXT])
+/* The text a column gets when the row omits it, or NULL if it is required. */
+static const char *default_text(const struct schema_column *column, bool is_unique_key,
+                                uint64_t now_us, const struct time_zone *zone,
+                                char buffer[TYPE_TEXT_MAX])
 {
-    int64_t local = (int64_t)now_us + tz_offset_us;
-    int64_t days = local / INT64_C(86400000000);
-    int64_t us = local % INT64_C(86400000000);
-    /* Days since 0000-03-01, in eras of 400 years: months then count from March, leap days last. */
-    int64_t z = days + 719468;
-    int64_t era = z / 146097;
-    int64_t of_era = z % 146097;
-    int64_t year_of_era = (of_era - of_era / 1460 + of_era / 36524 - of_era / 146096) / 365;
-    int64_t of_year = of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    int64_t shifted = (5 * of_year + 2) / 153;
-    int64_t day = of_year - (153 * shifted + 2) / 5 + 1;
-    int64_t month = shifted < 10 ? shifted + 3 : shifted - 9;
-    int64_t year = year_of_era + era * 400 + (month <= 2);
-    int64_t seconds = us / 1000000;
+    union type_value now;
 
-    snprintf(out, NOW_TEXT, "%04d-%02d-%02d %02d:%02d:%02d.%06d", (int)(year % 10000), (int)month,
-             (int)day, (int)(seconds / 3600), (int)(seconds / 60 % 60), (int)(seconds % 60),
-             (int)(us % 1000000));
+    if (column->default_kind == DEFAULT_TEXT)
+        return column->default_text;
+    if (column->default_kind == DEFAULT_NOW &&
+        type_from_instant(column->type, (int64_t)now_us, zone, &now)) {
+        type_print(column->type, &now, buffer);
+        return buffer;
+    }
+    /* An implicit NULL key would merge all rows whose key field is misspelled. */
+    return column->nullable && (!is_unique_key || column->default_kind == DEFAULT_NULL) ? "\\N"
+                                                                                        : NULL;
 }
 
 static int fill_targets(const struct schema *schema, const struct load_options *options,
                         uint64_t now_us, struct row_mapping *mapping)
 {
-    char now[NOW_TEXT];
+    char now[TYPE_TEXT_MAX];
 
-    print_now(now_us, options->tz_offset_us, now);
     for (uint32_t i = 0; i < mapping->target_count; i++) {
         struct row_target *target = &mapping->targets[i];
         const char *absent;
@@ -59,11 +52,8 @@ static int fill_targets(const struct schema *schema, const struct load_options *
             const struct schema_column *column = &schema->columns[i];
             target->name = column->name;
             target->nullable = column->nullable;
-            absent = column->nullable ? "\\N" : NULL;
-            if (column->default_kind == DEFAULT_TEXT)
-                absent = column->default_text;
-            else if (column->default_kind == DEFAULT_NOW)
-                absent = now;
+            target->is_unique_key = mapping->unique && i < schema->key_count;
+            absent = default_text(column, target->is_unique_key, now_us, &options->zone, now);
         } else {
             target->name = COLUMN_NAME_DELETE_SIGN;
             target->is_sign = true;
@@ -75,26 +65,32 @@ static int fill_targets(const struct schema *schema, const struct load_options *
     return 0;
 }
 
-static bool is_sign_name(const char *name)
+static bool is_named(struct slice name, const char *expected)
 {
-    return strcasecmp(name, COLUMN_NAME_DELETE_SIGN) == 0;
+    return name.len == strlen(expected) &&
+           strncasecmp((const char *)name.data, expected, name.len) == 0;
 }
 
-/* Gives the next field its name and, if the table has such a column, its target. */
-static int add_field(const struct schema *schema, struct row_mapping *mapping, const char *name,
-                     struct tg_errmsg *msg)
+bool row_mapping_is_sign_name(struct slice name)
+{
+    return is_named(name, COLUMN_NAME_DELETE_SIGN) || is_named(name, "__op");
+}
+
+/* Appends a field and links it to the column of the same name, if there is one. */
+static int add_field(const struct schema *schema, const struct load_options *options,
+                     struct row_mapping *mapping, const char *name, struct tg_errmsg *msg)
 {
     struct row_field *field = &mapping->fields[mapping->field_count];
-    bool has_sign = mapping->target_count > schema->column_count;
 
     snprintf(field->name, sizeof field->name, "%s", name);
-    if (is_sign_name(name)) {
-        field->target = has_sign ? (int)schema->column_count : -1;
-        if (!has_sign)
-            mapping->sign_field = (int)mapping->field_count;
-    } else {
-        field->target = schema_find(schema, name, strlen(name));
-    }
+    field->target = schema_find(schema, name, strlen(name));
+    if (field->target < 0 && strcasecmp(name, "__DORIS_SEQUENCE_COL__") == 0)
+        return tg_fail(msg, TG_INVALID, ANALYSIS "columns: %s is not supported", name);
+    field->is_sign = field->target < 0 && row_mapping_is_sign_name(slice_str(name));
+    if (field->is_sign && !mapping->unique)
+        mapping->sign_field = (int)mapping->field_count;
+    else if (field->is_sign && !options->delete_rows) /* merge_type DELETE overrides the field */
+        field->target = (int)schema->column_count;
     if (field->target >= 0) {
         struct row_target *target = &mapping->targets[field->target];
         if (target->field >= 0)
@@ -108,28 +104,54 @@ static int add_field(const struct schema *schema, struct row_mapping *mapping, c
 static int fill_fields(const struct schema *schema, const struct load_options *options,
                        struct row_mapping *mapping, struct tg_errmsg *msg)
 {
-    int err = 0;
+    const struct load_names *listed = &options->columns;
+    uint32_t count = listed->count > 0 ? listed->count : schema->column_count;
+    bool has_sign = false;
+    bool has_column = false;
 
-    if (options->columns.count > 0) {
-        for (uint32_t i = 0; i < options->columns.count && err == 0; i++)
-            err = add_field(schema, mapping, options->columns.names[i], msg);
-        return err;
+    for (uint32_t i = 0; i < count; i++) {
+        int err = add_field(schema, options, mapping,
+                            listed->count > 0 ? listed->names[i] : schema->columns[i].name, msg);
+        if (err != 0)
+            return err;
+        has_sign |= mapping->fields[i].is_sign;
+        has_column |= mapping->fields[i].target >= 0 && !mapping->fields[i].is_sign;
     }
-    for (uint32_t i = 0; i < schema->column_count && err == 0; i++)
-        err = add_field(schema, mapping, schema->columns[i].name, msg);
-    if (err == 0 && options->hidden_delete_sign)
-        err = add_field(schema, mapping, COLUMN_NAME_DELETE_SIGN, msg);
-    return err;
+    if (!has_column)
+        return tg_fail(msg, TG_INVALID,
+                       ANALYSIS
+                       "columns: no name matches a column of the table (the first name is '%s')",
+                       mapping->fields[0].name);
+    if (has_sign || !options->hidden_delete_sign)
+        return 0;
+    mapping->sign_optional = listed->count > 0;
+    return add_field(schema, options, mapping, COLUMN_NAME_DELETE_SIGN, msg);
+}
+
+struct csv_format row_mapping_csv_format(const struct row_mapping *mapping,
+                                         const struct load_options *options)
+{
+    return (struct csv_format){.column = options->column_separator,
+                               .line = options->line_delimiter,
+                               .strip_cr = options->strip_cr,
+                               .enclose = options->enclose,
+                               .escape = options->escape,
+                               .dialect = options->dialect,
+                               .trim_double_quotes = options->trim_double_quotes,
+                               .columns = mapping->field_count,
+                               .last_optional = mapping->sign_optional,
+                               .skip_lines = options->skip_lines};
 }
 
 int row_mapping_build(const struct schema *schema, const struct load_options *options,
                       uint64_t now_us, struct row_mapping *mapping, struct tg_errmsg *msg)
 {
-    *mapping = (struct row_mapping){.sign_field = -1};
-    if (options->delete_rows && schema->key_model != KEY_UNIQUE)
+    *mapping = (struct row_mapping){.sign_field = -1, .unique = schema->key_model == KEY_UNIQUE};
+    if (options->delete_rows && !mapping->unique)
         return tg_fail(msg, TG_INVALID,
                        ANALYSIS "load by MERGE or DELETE is only supported in unique tables.");
-    uint32_t most = options->columns.count > 0 ? options->columns.count : schema->column_count + 1;
+    uint32_t most =
+        (options->columns.count > 0 ? options->columns.count : schema->column_count) + 1;
     mapping->target_count = schema_stored_count(schema);
     mapping->targets = calloc(mapping->target_count, sizeof *mapping->targets);
     mapping->fields = calloc(most, sizeof *mapping->fields);
@@ -137,9 +159,12 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
         fill_targets(schema, options, now_us, mapping) != 0)
         return tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
     int err = fill_fields(schema, options, mapping, msg);
+    /* A delete needs only its key; other rows that lack a value are filtered one by one. */
+    bool may_delete = mapping->unique &&
+                      (options->delete_rows || mapping->targets[schema->column_count].field >= 0);
     for (uint32_t i = 0; i < mapping->target_count && err == 0; i++) {
         const struct row_target *target = &mapping->targets[i];
-        if (target->field < 0 && target->absent == NULL)
+        if (target->field < 0 && target->absent == NULL && (target->is_unique_key || !may_delete))
             err = tg_fail(msg, TG_INVALID, ANALYSIS "Column has no default value. column: %s",
                           target->name);
     }

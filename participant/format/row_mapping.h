@@ -14,6 +14,7 @@
 struct row_field {
     char name[NAME_BYTES]; /* as listed: the key of a JSON load */
     int target;            /* stored column, -1: read and passed over */
+    bool is_sign;
 };
 
 struct row_target {
@@ -21,8 +22,9 @@ struct row_target {
     uint32_t column_id;
     const char *name; /* inside the schema */
     bool nullable;
-    bool is_sign; /* the delete sign */
-    int field;    /* -1: the same value in every row */
+    bool is_unique_key; /* identifies the row, so it is never converted with loss */
+    bool is_sign;       /* the delete sign */
+    int field;          /* -1: the same value in every row */
     /* What a row gets that does not bring the value: \N for NULL. text is NULL where such a row is
      * refused. Owned. */
     char *absent;
@@ -34,12 +36,22 @@ struct row_mapping {
     uint32_t target_count; /* stored columns, in stored order */
     struct row_target *targets;
     int sign_field; /* a delete sign for a table that has none: must be 0; -1 = none */
+    bool unique;    /* a UNIQUE table: the last target is the delete sign */
+    /* The last field is a delete sign that hidden_columns announces but `columns` does not list.
+     * Connectors send that combination both with and without the field. */
+    bool sign_optional;
 };
+
+/* Whether a field of this name is a delete sign: Doris's hidden column or StarRocks's __op. */
+bool row_mapping_is_sign_name(struct slice name);
 
 /* now_us: wall clock, for columns whose default is the current time. TG_INVALID with the message
  * for the client, TG_NOMEM. schema must outlive the mapping. Close it either way. */
 int row_mapping_build(const struct schema *schema, const struct load_options *options,
                       uint64_t now_us, struct row_mapping *mapping, struct tg_errmsg *msg);
+/* The CSV syntax of the load. */
+struct csv_format row_mapping_csv_format(const struct row_mapping *mapping,
+                                         const struct load_options *options);
 void row_mapping_close(struct row_mapping *mapping);
 
 #endif

@@ -34,14 +34,7 @@ static int reader_open(struct load_run *run, struct reader *reader)
         chunk = (size_t)hint + CHUNK_SLACK;
     if (o->format == LOAD_JSON)
         return json_parser_open(&run->mapping, o, chunk, &reader->json);
-    struct csv_format format = {.column = o->column_separator,
-                                .line = o->line_delimiter,
-                                .strip_cr = o->strip_cr,
-                                .enclose = o->enclose,
-                                .escape = o->escape,
-                                .trim_double_quotes = o->trim_double_quotes,
-                                .columns = run->mapping.field_count,
-                                .skip_lines = o->skip_lines};
+    struct csv_format format = row_mapping_csv_format(&run->mapping, o);
     return csv_splitter_open(&format, chunk, &reader->csv);
 }
 
@@ -116,12 +109,6 @@ static int internal_error(struct load_run *run, int err)
                                        : tg_err_sentence(err));
 }
 
-/* What the first bytes of a body that is said to be plain look like. */
-static bool begins_like_gzip(const uint8_t *bytes, size_t len)
-{
-    return len >= 3 && bytes[0] == 0x1f && bytes[1] == 0x8b && bytes[2] == 8;
-}
-
 /* Of the queue in front of the reader: it keeps what it ever needed. */
 static size_t queue_memory(const struct load_run *run)
 {
@@ -152,7 +139,6 @@ static int fill(struct load_run *run, struct load_source *source, struct reader 
 {
     uint8_t *at;
     size_t room;
-    bool first = source->received == 0;
     uint64_t began = clock_monotonic_ms(run->context->clock);
     int err = reader_room(reader, &at, &room);
 
@@ -167,9 +153,6 @@ static int fill(struct load_run *run, struct load_source *source, struct reader 
         if (err != 0)
             break;
         *final = n == 0;
-        if (first && run->options->compression == LOAD_PLAIN)
-            run->like_gzip = begins_like_gzip(at, n);
-        first = false;
         reader_filled(reader, n);
         FAILPOINT("recv.mid_body");
         at += n;
@@ -318,7 +301,8 @@ static int write_rows(struct load_run *run)
     int err = prepare(run);
 
     if (err == 0 && run->options->compression != LOAD_PLAIN) {
-        err = decompressor_open(run->options->compression, source, &decompressor);
+        err = decompressor_open(run->options->compression, source, run->context->body_bytes_max,
+                                &decompressor);
         if (err != 0)
             return internal_error(run, err);
         source = decompressor_source(decompressor);
@@ -331,11 +315,6 @@ static int write_rows(struct load_run *run)
     decompressor_close(decompressor);
     if (err == 0)
         err = check_quality(run, true);
-    if (err == TG_DATA_QUALITY && run->like_gzip) {
-        struct tg_errmsg why = run->msg;
-        tg_fail(&run->msg, err, "%.300s (the body begins like gzip: it wants compress_type: gz)",
-                why.text);
-    }
     return err == 0 ? seal(run) : err;
 }
 

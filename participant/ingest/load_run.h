@@ -27,7 +27,6 @@ struct load_run {
     struct row_converter converter;
     struct tablet_router router;
     struct replicator *replicator;
-    bool like_gzip;       /* a plain body that begins as gzip does */
     size_t held;          /* bytes charged to context->memory */
     struct tg_errmsg msg; /* error message for the client */
 };

@@ -192,9 +192,15 @@ static uint8_t *put_quoted(uint8_t *to, struct slice bytes)
     return to;
 }
 
+/* Unquoted at the start of a file, U+FEFF would be dropped as a byte order mark. */
+static inline bool starts_with_bom(struct slice bytes)
+{
+    return bytes.data[0] == 0xEF && bytes.len >= 3 && memcmp(bytes.data + 1, "\xBB\xBF", 2) == 0;
+}
+
 static inline uint8_t *csv_bytes(uint8_t *to, struct slice bytes)
 {
-    if (!copy_plain_csv(to, bytes.data, bytes.len) || bytes.len == 0 ||
+    if (!copy_plain_csv(to, bytes.data, bytes.len) || bytes.len == 0 || starts_with_bom(bytes) ||
         (bytes.len == 2 && memcmp(bytes.data, "\\N", 2) == 0))
         return put_quoted(to, bytes);
     return to + bytes.len;

@@ -84,6 +84,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     format.trim_double_quotes = (data[7] & 16) != 0;
     format.columns = 1 + (data[7] >> 5) % 4;
     format.skip_lines = data[7] >> 7;
+    format.dialect = data[3] & 1 ? CSV_MYSQL : CSV_DORIS;
+    format.last_optional = format.columns > 1 && (data[3] & 2);
     data += OPTION_BYTES;
     size -= OPTION_BYTES;
     struct digest whole = split(&format, data, size, size + 64, &rows[0]);

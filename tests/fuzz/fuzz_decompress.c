@@ -49,7 +49,7 @@ static int decompress(enum load_compression kind, const uint8_t *bytes, size_t l
     size_t n = 1;
     size_t total = 0;
     TG_CHECK(stream != NULL);
-    int err = decompressor_open(kind, &inner, &decompressor);
+    int err = decompressor_open(kind, &inner, UINT64_MAX, &decompressor);
     if (err == 0) {
         struct load_source *source = decompressor_source(decompressor);
         while (err == 0 && n > 0 && total < OUTPUT_MAX) {

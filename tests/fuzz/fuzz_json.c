@@ -17,6 +17,8 @@ static const char *lookup(void *ctx, const char *name)
 
     if (strcmp(name, "format") == 0)
         return "json";
+    if (form & 16) /* no other header: documents may span lines */
+        return NULL;
     if (strcmp(name, "read_json_by_line") == 0)
         return form & 1 ? "true" : "false";
     if (strcmp(name, "strip_outer_array") == 0)

@@ -6,6 +6,7 @@
 
 #include "common/base/check.h"
 #include "common/base/time_text.h"
+#include "common/model/time_zone.h"
 #include "common/model/type_convert.h"
 #include "common/model/types.h"
 
@@ -26,15 +27,16 @@ static void check_print(struct column_type type, const union type_value *value)
 }
 
 /* One row through the way that loads take. */
-static void check_column(struct column_type type, const char *text, size_t len, int64_t offset,
-                         enum type_parse_result result, const union type_value *value)
+static void check_column(struct column_type type, const char *text, size_t len,
+                         const struct type_rules *rules, enum type_parse_result result,
+                         const union type_value *value)
 {
     struct vector column;
     uint32_t begin = 0;
     uint32_t end = (uint32_t)len;
     uint8_t bad = 0;
     vector_init(&column, type);
-    uint64_t flags = type_convert_column(type, text, &begin, &end, 1, 1, offset, &column, &bad);
+    uint64_t flags = type_convert_column(type, text, &begin, &end, 1, 1, rules, &column, &bad);
     TG_CHECK((flags & (CONVERT_NOMEM | CONVERT_LIMIT)) == 0);
     bool is_null_mark = len == 2 && text[0] == '\\' && text[1] == 'N';
     if (!is_null_mark && !type_is_bytes(type) && len > 0) {
@@ -69,7 +71,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     } else if (type.kind == TYPE_CHAR || type.kind == TYPE_VARCHAR) {
         type.length = 1u + data[1] % CHAR_LENGTH_MAX;
     }
-    int64_t offset = ((int64_t)data[3] - 128) * 15 * 60 * 1000000 / 4;
+    const struct time_zone zone = {.offset = (data[3] - 128) * 225};
+    const struct type_rules rules = {.zone = &zone, .strict = data[3] & 1, .exact = data[3] & 2};
     char text[TEXT_MAX + 1];
     size_t len = size - HEAD_BYTES;
     memcpy(text, data + HEAD_BYTES, len);
@@ -81,11 +84,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         result = type_check_bytes(type, text, len);
         TG_CHECK(type_cut_bytes(type, text, len) <= len);
     } else {
-        result = type_parse(type, text, len, offset, &value);
+        result = type_parse(type, text, len, &rules, &value);
         if (result == TYPE_PARSED)
             check_print(type, &value);
     }
-    check_column(type, text, len, offset, result, &value);
+    check_column(type, text, len, &rules, result, &value);
     check_times(text);
     return 0;
 }

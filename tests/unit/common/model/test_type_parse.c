@@ -12,6 +12,8 @@
 
 #include <cmocka.h>
 
+#include "common/model/time_zone.h"
+
 #define T(k)      ((struct column_type){.kind = TYPE_##k})
 #define DEC(p, s) ((struct column_type){.kind = TYPE_DECIMAL, .precision = (p), .scale = (s)})
 #define DTIME(s)  ((struct column_type){.kind = TYPE_DATETIME, .scale = (s)})
@@ -32,7 +34,9 @@ static void check_sample(const struct sample *sample, int64_t tz_offset_us)
     union type_value value;
     char printed[TYPE_TEXT_MAX] = "";
     memcpy(text, sample->text, len);
-    enum type_parse_result result = type_parse(sample->type, text, len, tz_offset_us, &value);
+    const struct time_zone zone = {.offset = (int32_t)(tz_offset_us / 1000000)};
+    const struct type_rules rules = {.zone = &zone};
+    enum type_parse_result result = type_parse(sample->type, text, len, &rules, &value);
     free(text);
     if (result == TYPE_PARSED) {
         size_t n = type_print(sample->type, &value, printed);
@@ -60,7 +64,7 @@ static void test_booleans(void **state)
         {T(BOOLEAN), "true", "1"}, {T(BOOLEAN), "FALSE", "0"},  {T(BOOLEAN), "True", "1"},
         {T(BOOLEAN), "1", "1"},    {T(BOOLEAN), "0", "0"},      {T(BOOLEAN), " 1 ", "1"},
         {T(BOOLEAN), "2", NULL},   {T(BOOLEAN), "-1", NULL},    {T(BOOLEAN), "", NULL},
-        {T(BOOLEAN), "yes", NULL}, {T(BOOLEAN), "truex", NULL},
+        {T(BOOLEAN), "yes", "1"},  {T(BOOLEAN), "truex", NULL},
     };
     check_all(SAMPLES, COUNT(SAMPLES), 0);
 }

@@ -38,7 +38,7 @@ static void test_each_type_has_its_names_and_width(void **state)
         {T(DOUBLE), "DOUBLE", "DOUBLE", 8, true},
         {DEC(9, 2), "DECIMAL(9,2)", "DECIMAL32", 8, true},
         {DEC(18, 0), "DECIMAL(18,0)", "DECIMAL64", 8, true},
-        {DEC(19, 3), "DECIMAL(19,3)", "DECIMAL128I", 16, true},
+        {DEC(19, 3), "DECIMAL(19,3)", "DECIMAL128", 16, true},
         {T(DATE), "DATE", "DATEV2", 4, false},
         {DTIME(0), "DATETIME", "DATETIMEV2", 8, false},
         {DTIME(3), "DATETIME(3)", "DATETIMEV2", 8, false},

@@ -350,23 +350,45 @@ static void test_random_quoted_bodies_do_not_depend_on_the_way_they_are_read(voi
         char *whole = split(&format, body, len, 4096, len + 1);
         char *pieces = split(&format, body, len, 16 + random_below(&random.source, 100), 3);
         assert_string_equal(pieces, whole);
-        /* With an escape byte in sight the chunk is read row by row: here behind the last row. */
-        struct csv_format wide = format;
-        wide.escape = '\x01';
-        char more[sizeof body + 8];
-        memcpy(more, body, len);
-        memcpy(more + len, "\"\n\x01", 3);
-        memcpy(body + len, "\"\n\x02", 3);
-        char *masks = split(&format, body, len + 3, 4096, len + 3);
-        char *careful = split(&wide, more, len + 3, 4096, len + 3);
-        for (char *c = masks; *c != 0; c++)
-            if (*c == '\x02')
-                *c = '\x01';
+        /* An escape character before a separator, here in a bad first row, forces the slow path. */
+        struct csv_format escaped = format;
+        escaped.escape = '~';
+        char more[sizeof body + 8] = "~~,,,\n";
+        memcpy(more + 6, body, len);
+        char *masks = split(&format, more, len + 6, 4096, len + 6);
+        char *careful = split(&escaped, more, len + 6, 4096, len + 6);
         assert_string_equal(careful, masks);
         free(masks);
         free(whole);
         free(pieces);
         free(careful);
+    }
+}
+
+static void test_random_escapes_ignore_chunking(void **state)
+{
+    static const char LETTERS[] = "ant\\\\\",,,\n\n\r";
+    struct random_seeded random;
+
+    (void)state;
+    random_seeded_init(&random, 13);
+    for (int round = 0; round < 4000; round++) {
+        struct csv_format format =
+            format_of(round & 1 ? "," : ",,", round & 2 ? "\\n" : "\\r\\n", 2);
+        char body[200];
+        size_t len = random_below(&random.source, sizeof body);
+
+        format.escape = '\\';
+        format.enclose = round & 4 ? '"' : -1;
+        format.last_optional = round & 8;
+        format.dialect = round & 16 ? CSV_MYSQL : CSV_DORIS;
+        for (size_t i = 0; i < len; i++)
+            body[i] = LETTERS[random_below(&random.source, sizeof LETTERS - 1)];
+        char *whole = split(&format, body, len, 4096, len + 1);
+        char *pieces = split(&format, body, len, 16 + random_below(&random.source, 40), 3);
+        assert_string_equal(pieces, whole);
+        free(whole);
+        free(pieces);
     }
 }
 
@@ -388,6 +410,7 @@ int main(void)
         cmocka_unit_test(test_a_row_of_very_many_fields_is_one_bad_row),
         cmocka_unit_test(test_random_bodies_split_as_the_reference_does),
         cmocka_unit_test(test_random_quoted_bodies_do_not_depend_on_the_way_they_are_read),
+        cmocka_unit_test(test_random_escapes_ignore_chunking),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -45,7 +45,7 @@ static char *run(enum load_compression kind, const void *data, size_t len, size_
     size_t at = 0;
     size_t n;
 
-    assert_int_equal(decompressor_open(kind, &source, &d), 0);
+    assert_int_equal(decompressor_open(kind, &source, UINT64_MAX, &d), 0);
     struct load_source *plain = decompressor_source(d);
     do {
         *err = plain->read(plain, (uint8_t *)out + at, 1000, UINT64_MAX, &n, &msg);

@@ -375,6 +375,45 @@ static void test_lines_alike_give_what_each_line_gives(void **state)
     }
 }
 
+static void test_multi_line_documents_ignore_chunking(void **state)
+{
+    static const char *const PIECES[] = {"{\"a\":1}\n",
+                                         "{\n\"a\":\n{\"b\":2}\n}",
+                                         "\n",
+                                         "\n",
+                                         " ",
+                                         "{",
+                                         "}",
+                                         "[",
+                                         "]",
+                                         "\"",
+                                         "\"a\":",
+                                         ",",
+                                         "3"};
+    struct random_seeded random;
+    struct fixture f;
+
+    (void)state;
+    check(HEADERS("label", "x"), "{\"a\":1}\n{\n \"a\": [\n {},\n {}\n ]\n}{\n\"a\":3}",
+          "<1><dflt><0>\n<[{},{}]><dflt><0>\n<3><dflt><0>\n");
+    random_seeded_init(&random, 3);
+    setup(&f, HEADERS("label", "x"));
+    for (int round = 0; round < 3000; round++) {
+        struct buf body = BUF_INIT;
+
+        for (int i = 0; i < 30; i++)
+            buf_append_str(&body,
+                           PIECES[random_below(&random.source, sizeof PIECES / sizeof PIECES[0])]);
+        char *whole = parse(&f, buf_cstr(&body), 4096);
+        char *pieces = parse(&f, buf_cstr(&body), 16 + random_below(&random.source, 40));
+        assert_string_equal(pieces, whole);
+        free(whole);
+        free(pieces);
+        buf_close(&body);
+    }
+    teardown(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -391,6 +430,7 @@ int main(void)
         cmocka_unit_test(test_paths_pick_values),
         cmocka_unit_test(test_bad_lines_are_bad_rows),
         cmocka_unit_test(test_lines_alike_give_what_each_line_gives),
+        cmocka_unit_test(test_multi_line_documents_ignore_chunking),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
