@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What is kept of a tablet. */
+/* Decides which versions survive when a tablet is declared lost. */
 #include "coordinator/replica/lost_plan.h"
 
 #include <inttypes.h>
@@ -10,8 +10,8 @@ static const struct txn *txn_of(const struct state *state, const struct tablet *
     return txn_table_find(&state->txns, tablet->table->versions[version - 1].txn);
 }
 
-/* The first version that would go, if it waits to be bound and the log knows of no copy: one may be
- * there all the same, sealed before its participant had to register anew. */
+/* `next` is the first version to discard. If it is still being published, a replica may have a copy
+ * that the Raft log does not know of, sealed before its participant re-registered. */
 static int check_next(const struct state *state, const struct repair_daemon *repairs,
                       const struct publish_daemon *publisher, const struct tablet *tablet,
                       version_t next, struct tg_errmsg *msg)
@@ -23,12 +23,12 @@ static int check_next(const struct state *state, const struct repair_daemon *rep
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         node_id node = tablet->replicas[i].node;
 
-        /* Who is silent here was let pass by force. */
-        if (node != 0 && repair_daemon_hears(repairs, node) &&
+        /* A participant can be down at this point only if the operator used force. */
+        if (node != 0 && repair_daemon_is_alive(repairs, node) &&
             !publish_daemon_lacks(publisher, txn, tablet, node))
             return tg_fail(msg, TG_REFUSED,
-                           "participant %u has not said yet whether it holds version %" PRIu64
-                           " of tablet %" PRIu64 ": ask again in a moment",
+                           "participant %u has not yet reported whether it has version %" PRIu64
+                           " of tablet %" PRIu64 "; retry shortly",
                            node, next, tablet->id);
     }
     return 0;
@@ -38,7 +38,7 @@ int lost_plan(const struct state *state, const struct repair_daemon *repairs,
               const struct publish_daemon *publisher, const struct tablet *tablet, bool force,
               version_t *kept, struct tg_errmsg *msg)
 {
-    int err = repair_daemon_reach(repairs, tablet, force, kept, msg);
+    int err = repair_daemon_last_readable(repairs, tablet, force, kept, msg);
     version_t next = 0;
 
     for (uint32_t i = tablet->touched_count; err == 0 && i > 0 && tablet->touched[i - 1] > *kept;
@@ -47,7 +47,7 @@ int lost_plan(const struct state *state, const struct repair_daemon *repairs,
         const struct txn *txn = txn_of(state, tablet, version);
 
         if (txn != NULL && txn_can_be_bound(txn, tablet->id))
-            continue; /* it stays */
+            continue; /* it can still be published */
         next = version;
         if (tablet->table->versions[version - 1].action == VERSION_TRUNCATE)
             *kept = 0;

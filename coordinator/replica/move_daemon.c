@@ -9,7 +9,7 @@
 
 struct move_call {
     struct consensus_request request;
-    struct move_daemon *daemon; /* NULL once nobody waits */
+    struct move_daemon *daemon; /* NULL after a reset */
     struct move_call *next;
     struct command command;
     enum move_reason reason;
@@ -20,9 +20,9 @@ struct move_daemon {
     struct health *health;
     struct clock *clock;
     struct move_options options;
-    struct move_call *calls; /* under way: the next look waits for them */
-    uint64_t look_ms;        /* when the next look is due */
-    uint64_t members_seen;   /* what it looked at last */
+    struct move_call *calls; /* in flight; planning waits for them */
+    uint64_t next_plan_ms;   /* when to plan next */
+    uint64_t members_seen;   /* the inputs of the last plan */
     uint64_t moves_seen;
     bool running;
 };
@@ -47,7 +47,7 @@ void move_daemon_reset(struct move_daemon *d)
     for (struct move_call *call = d->calls; call != NULL; call = call->next)
         call->daemon = NULL;
     d->calls = NULL;
-    d->look_ms = 0;
+    d->next_plan_ms = 0;
 }
 
 void move_daemon_close(struct move_daemon *d)
@@ -66,11 +66,11 @@ static void on_proposed(struct consensus_request *request, int err,
     bool adds = call->command.type == COMMAND_REPLICA_ADD;
 
     if (err == 0 && result->err != 0)
-        log_info("moves", "refused %s tablet=%lu node=%u err=%s reason=%s", adds ? "add" : "remove",
-                 call->command.move.tablet, call->command.move.node, tg_err_name(result->err),
-                 log_quote(result->msg.text));
+        log_info("moves", "refused %s tablet=%lu node=%u error=%s reason=%s",
+                 adds ? "add" : "remove", call->command.move.tablet, call->command.move.node,
+                 tg_err_name(result->err), log_quote(result->msg.text));
     else if (err == 0)
-        log_info("moves", "%s tablet=%lu node=%u why=%s", adds ? "added" : "removed",
+        log_info("moves", "%s tablet=%lu node=%u reason=%s", adds ? "added" : "removed",
                  call->command.move.tablet, call->command.move.node,
                  move_reason_name(call->reason));
     if (d != NULL) {
@@ -90,7 +90,7 @@ static void propose(struct move_daemon *d, const struct move_step *step)
     TG_CHECK_MEMORY(call != NULL);
     call->daemon = d;
     call->reason = step->reason;
-    call->command.type = step->act == MOVE_ADD ? COMMAND_REPLICA_ADD : COMMAND_REPLICA_REMOVE;
+    call->command.type = step->action == MOVE_ADD ? COMMAND_REPLICA_ADD : COMMAND_REPLICA_REMOVE;
     call->command.move =
         (struct command_move){.tablet = step->tablet->id,
                               .node = step->node,
@@ -102,18 +102,17 @@ static void propose(struct move_daemon *d, const struct move_step *step)
     consensus_propose(d->consensus, &call->command, &call->request);
 }
 
-/* Changes with every member that comes, goes, registers again or drains. */
-static uint64_t members_mark(const struct members *members)
+/* Changes whenever a participant joins, leaves, re-registers or starts or stops draining. */
+static uint64_t members_fingerprint(const struct members *members)
 {
-    uint64_t mark = members->next_epoch * NODES_MAX + members->count;
+    uint64_t fingerprint = members->next_epoch * NODES_MAX + members->count;
 
     for (uint32_t i = 0; i < members->count; i++)
-        mark = mark * 31 + members->list[i].draining;
-    return mark;
+        fingerprint = fingerprint * 31 + members->list[i].draining;
+    return fingerprint;
 }
 
-/* The placement epoch of a table stands for all its tablets, so of each table one step is taken at
- * a time. */
+/* A step increments its table's placement epoch, which invalidates other steps for that table. */
 static bool is_first_of_table(const struct move_step *steps, uint32_t at)
 {
     for (uint32_t i = 0; i < at; i++)
@@ -130,19 +129,20 @@ void move_daemon_run(struct move_daemon *d)
     if (d->running || d->calls != NULL || !consensus_is_leader(d->consensus))
         return;
     const struct state *state = consensus_state(d->consensus);
-    uint64_t mark = members_mark(&state->members);
-    if (now < d->look_ms && mark == d->members_seen && state->catalog.moves == d->moves_seen)
+    uint64_t fingerprint = members_fingerprint(&state->members);
+    if (now < d->next_plan_ms && fingerprint == d->members_seen &&
+        state->catalog.moves == d->moves_seen)
         return;
     d->running = true;
-    d->members_seen = mark;
+    d->members_seen = fingerprint;
     d->moves_seen = state->catalog.moves;
     health_keep_members(d->health, &state->members);
     uint32_t count = move_plan(state, d->health, &d->options, now, steps);
     for (uint32_t i = 0; i < count; i++)
         if (is_first_of_table(steps, i))
             propose(d, &steps[i]);
-    /* While replicas are behind, one of them may be about to end its move. */
+    /* A lagging replica may be about to complete a move. */
     bool busy = count > 0 || state->catalog.behind_count > 0;
-    d->look_ms = now + (busy ? MOVE_LOOK_MS : MOVE_IDLE_MS);
+    d->next_plan_ms = now + (busy ? MOVE_PLAN_MS : MOVE_IDLE_MS);
     d->running = false;
 }

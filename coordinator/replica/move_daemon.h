@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Moves replicas: to new participants, away from those that drain, and in place of those that are
- * long dead. It only proposes that a tablet gets one replica more, and that it is left by one; what
- * is between is a repair like any other (repair_daemon.h). Level-triggered; a new leader needs no
- * hand-over. Does no I/O and reads no clock of its own. */
+/* Moves replicas to new participants and away from draining or dead ones. It only proposes adding
+ * and removing replicas; repair_daemon copies the data. Level-triggered, so a new leader needs no
+ * handover. Runs on the event loop. */
 #ifndef TG_COORDINATOR_REPLICA_MOVE_DAEMON_H
 #define TG_COORDINATOR_REPLICA_MOVE_DAEMON_H
 
@@ -14,20 +13,20 @@
 #include "coordinator/replica/move_plan.h"
 
 enum {
-    MOVE_LOOK_MS = 200, /* between looks at all tablets while something is to be done … */
-    MOVE_IDLE_MS = 3000 /* … and while nothing is, and no member came, left or drains */
+    MOVE_PLAN_MS = 200, /* planning interval while there is work */
+    MOVE_IDLE_MS = 3000 /* planning interval otherwise */
 };
 
 struct move_daemon;
 
-/* TG_NOMEM. What is given must outlive the daemon. */
+/* The dependencies must outlive the daemon. Returns 0 or TG_NOMEM. */
 int move_daemon_open(struct consensus *consensus, struct health *health, struct clock *clock,
                      const struct move_options *options, struct move_daemon **daemon);
-/* Proposals under way keep their memory until they end. */
+/* In-flight proposals free themselves when they complete. */
 void move_daemon_close(struct move_daemon *daemon);
-/* Looks, if it is time, and acts: on a timer. Does nothing on a follower. */
+/* Plans and proposes moves when due. Call it periodically; it does nothing on a follower. */
 void move_daemon_run(struct move_daemon *daemon);
-/* Leadership changed. */
+/* Call when leadership changes. */
 void move_daemon_reset(struct move_daemon *daemon);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which replicas should be elsewhere. */
+/* Plans replica moves. */
 #include "coordinator/replica/move_plan.h"
 
 #include <string.h>
@@ -8,22 +8,22 @@
 
 enum { FULL_PART = 10 }; /* a node with less than a tenth of its disk free gets nothing more */
 
-/* By places among the members. */
+/* The arrays are indexed like state->members.list. */
 struct plan {
     const struct state *state;
     const struct health *health;
     const struct move_options *options;
     uint64_t now_ms;
     uint32_t joining;
-    uint32_t into[NODES_MAX]; /* replicas that join there */
+    uint32_t into[NODES_MAX]; /* joining replicas */
     bool alive[NODES_MAX];
-    bool dead[NODES_MAX];   /* long enough to be replaced */
-    bool source[NODES_MAX]; /* may lose replicas to others, for balance */
-    bool target[NODES_MAX]; /* may get replicas */
-    /* Replicas, in all and of the table that is looked at: as they are, … */
+    bool dead[NODES_MAX];   /* down long enough to be replaced */
+    bool source[NODES_MAX]; /* may give up replicas for balance */
+    bool target[NODES_MAX]; /* may receive replicas */
+    /* Current replica counts: overall, and of the table being planned. */
     int32_t has_total[NODES_MAX];
     int32_t has[NODES_MAX];
-    /* … and as they will be once all moves under way have ended. */
+    /* The same counts after all in-flight moves have completed. */
     int32_t total[NODES_MAX];
     int32_t of_table[NODES_MAX];
     struct move_step *steps;
@@ -39,19 +39,19 @@ const char *move_reason_name(enum move_reason reason)
     return names[reason];
 }
 
-static int place_of(const struct plan *p, node_id node)
+static int member_index(const struct plan *p, node_id node)
 {
     const struct member *member = members_find(&p->state->members, node);
 
     return member != NULL ? (int)(member - p->state->members.list) : -1;
 }
 
-static bool is_draining(const struct plan *p, int place)
+static bool is_draining(const struct plan *p, int index)
 {
-    return p->state->members.list[place].draining;
+    return p->state->members.list[index].draining;
 }
 
-static void look_at_members(struct plan *p)
+static void classify_members(struct plan *p)
 {
     const struct members *members = &p->state->members;
 
@@ -69,13 +69,13 @@ static void look_at_members(struct plan *p)
     }
 }
 
-static bool add_step(struct plan *p, enum move_act act, enum move_reason reason,
+static bool add_step(struct plan *p, enum move_action action, enum move_reason reason,
                      const struct tablet *tablet, node_id node)
 {
     if (p->count == MOVE_STEPS_MAX)
         return false;
     p->steps[p->count++] =
-        (struct move_step){.act = act, .reason = reason, .tablet = tablet, .node = node};
+        (struct move_step){.action = action, .reason = reason, .tablet = tablet, .node = node};
     return true;
 }
 
@@ -84,42 +84,42 @@ static unsigned count_of(unsigned slots)
     return (unsigned)__builtin_popcount(slots);
 }
 
-/* ---- what is too much ---- */
+/* ---- removing replicas ---- */
 
-/* How good it is to be without the replica: nodes on their way out first, then the dead, then what
- * lacks something, then the node that has the most. */
-static uint64_t badness(const struct plan *p, const struct replica *replica, int place)
+/* Higher is removed first: draining nodes, dead nodes, lagging replicas, then the node with the
+ * most replicas. */
+static uint64_t removal_priority(const struct plan *p, const struct replica *replica, int index)
 {
-    uint64_t rank = is_draining(p, place) ? 4
-                    : p->dead[place]      ? 3
-                    : !p->alive[place]    ? 2
+    uint64_t rank = is_draining(p, index) ? 4
+                    : p->dead[index]      ? 3
+                    : !p->alive[index]    ? 2
                     : replica->behind     ? 1
                                           : 0;
 
-    return rank << 56 | (uint64_t)p->has[place] << 28 | (uint64_t)p->has_total[place];
+    return rank << 56 | (uint64_t)p->has[index] << 28 | (uint64_t)p->has_total[index];
 }
 
-/* The slot that is best gone, -1 if none may go. allowed: bits of those that may. */
+/* Returns the best slot to remove among those in the bitmask `allowed`, or -1. */
 static int choose_victim(const struct plan *p, const struct tablet *tablet, unsigned allowed)
 {
     uint64_t worst = 0;
     int victim = -1;
 
     for (int i = 0; i < tablet->replica_count; i++) {
-        int place = (allowed >> i & 1) != 0 ? place_of(p, tablet->replicas[i].node) : -1;
+        int index = (allowed >> i & 1) != 0 ? member_index(p, tablet->replicas[i].node) : -1;
 
-        if (place < 0)
+        if (index < 0)
             continue;
-        uint64_t bad = badness(p, &tablet->replicas[i], place);
-        if (victim < 0 || bad > worst) {
+        uint64_t priority = removal_priority(p, &tablet->replicas[i], index);
+        if (victim < 0 || priority > worst) {
             victim = i;
-            worst = bad;
+            worst = priority;
         }
     }
     return victim;
 }
 
-/* Those that may leave now, by what the log will say. */
+/* Returns the bitmask of slots for which REPLICA_REMOVE would succeed. */
 static unsigned removable(const struct plan *p, const struct tablet *tablet)
 {
     unsigned allowed = 0;
@@ -134,7 +134,7 @@ static unsigned removable(const struct plan *p, const struct tablet *tablet)
     return allowed;
 }
 
-/* One that is blocked by an old transaction is not replaced by another victim: it waits. */
+/* If an open transaction blocks the best victim, wait rather than remove another replica. */
 static void end_move(struct plan *p, const struct tablet *tablet)
 {
     int victim = choose_victim(p, tablet, tablet_all(tablet));
@@ -151,14 +151,14 @@ static void check_joining(struct plan *p, const struct tablet *tablet)
 {
     unsigned slot = (unsigned)__builtin_ctz(tablet_joining(tablet));
     node_id node = tablet->replicas[slot].node;
-    int place = place_of(p, node);
+    int index = member_index(p, node);
 
-    if (place < 0 || is_draining(p, place) ||
+    if (index < 0 || is_draining(p, index) ||
         health_silent_ms(p->health, node, p->now_ms) >= MOVE_GIVE_UP_MS)
         add_step(p, MOVE_REMOVE, MOVE_GAVE_UP, tablet, node);
 }
 
-/* ---- what is too little ---- */
+/* ---- adding replicas ---- */
 
 static int choose_target(const struct plan *p, const struct tablet *tablet)
 {
@@ -186,20 +186,20 @@ static void begin_move(struct plan *p, const struct tablet *tablet, int target,
     p->of_table[target]++;
 }
 
-/* Somebody must be there to clone from. */
+/* Whether a healthy replica is available to clone from. */
 static bool has_source(const struct plan *p, const struct tablet *tablet)
 {
     for (unsigned i = 0; i < tablet->replica_count; i++) {
-        int place =
-            (tablet_good(tablet) >> i & 1) != 0 ? place_of(p, tablet->replicas[i].node) : -1;
+        int index =
+            (tablet_good(tablet) >> i & 1) != 0 ? member_index(p, tablet->replicas[i].node) : -1;
 
-        if (place >= 0 && p->alive[place])
+        if (index >= 0 && p->alive[index])
             return true;
     }
     return false;
 }
 
-/* 0: all its replicas are where they may stay. */
+/* Returns why the tablet needs a new replica, or 0. */
 static enum move_reason find_reason(const struct plan *p, const struct tablet *tablet)
 {
     enum move_reason reason = 0;
@@ -207,25 +207,25 @@ static enum move_reason find_reason(const struct plan *p, const struct tablet *t
     if (count_of(tablet_all(tablet)) < tablet->table->replication)
         return MOVE_MISSING;
     for (unsigned i = 0; i < tablet->replica_count; i++) {
-        int place = place_of(p, tablet->replicas[i].node);
+        int index = member_index(p, tablet->replicas[i].node);
 
-        if (place >= 0 && p->dead[place])
+        if (index >= 0 && p->dead[index])
             return MOVE_DEAD;
-        if (place >= 0 && is_draining(p, place))
+        if (index >= 0 && is_draining(p, index))
             reason = MOVE_DRAIN;
     }
     return reason;
 }
 
-/* ---- all tablets of a table ---- */
+/* ---- planning one table ---- */
 
 static void count_replicas(struct plan *p, const struct tablet *tablet)
 {
     for (unsigned i = 0; i < tablet->replica_count; i++) {
-        int place = place_of(p, tablet->replicas[i].node);
+        int index = member_index(p, tablet->replicas[i].node);
 
-        if (place >= 0)
-            p->has[place]++;
+        if (index >= 0)
+            p->has[index]++;
     }
 }
 
@@ -234,7 +234,7 @@ static bool is_moving(const struct tablet *tablet)
     return count_of(tablet_all(tablet)) > tablet->table->replication;
 }
 
-/* Moves under way end with the loss of one. */
+/* Counts the table's replicas per node, anticipating the removal that ends each move. */
 static void count_table(struct plan *p, const struct table *table)
 {
     memset(p->has, 0, sizeof p->has);
@@ -247,7 +247,7 @@ static void count_table(struct plan *p, const struct table *table)
         int victim = is_moving(tablet) ? choose_victim(p, tablet, old) : -1;
 
         if (victim >= 0)
-            p->of_table[place_of(p, tablet->replicas[victim].node)]--;
+            p->of_table[member_index(p, tablet->replicas[victim].node)]--;
     }
 }
 
@@ -272,7 +272,7 @@ static void plan_table(struct plan *p, const struct table *table)
 
 /* ---- balance ---- */
 
-/* The targets with the most and with the fewest. */
+/* Finds the most loaded source and the least loaded target. Returns true if a move would help. */
 static bool find_extremes(const struct plan *p, const int32_t *counts, int *most, int *fewest)
 {
     *most = *fewest = -1;
@@ -294,7 +294,7 @@ static bool is_planned(const struct plan *p, const struct tablet *tablet)
     return false;
 }
 
-/* A tablet of the table that is well, at rest, on `from`, and not on `to`. */
+/* Finds a healthy tablet that is not moving and has a replica on `from` but not on `to`. */
 static const struct tablet *find_movable(const struct plan *p, const struct table *table, int from,
                                          int to)
 {
@@ -324,9 +324,9 @@ static bool move_between(struct plan *p, const struct table *table, int from, in
     return true;
 }
 
-/* First each table for itself. Then all together, by moves that leave each table as even as it is.
- * Both end: the first makes the sum of the tables' squares smaller, the second that of the nodes'
- * and leaves the first alone. */
+/* Balances each table first, then the totals, using only moves that keep each table balanced. This
+ * terminates: phase one reduces the sum of squared per-table counts, and phase two reduces the sum
+ * of squared totals without increasing the former. */
 static void plan_balance(struct plan *p)
 {
     uint32_t before = p->count;
@@ -355,22 +355,22 @@ static void plan_balance(struct plan *p)
     }
 }
 
-static void take_census(struct plan *p)
+static void count_cluster(struct plan *p)
 {
     for (const struct table *table = p->state->catalog.tables; table != NULL;
          table = table->hh.next) {
         for (uint32_t i = 0; i < table->bucket_count && !table->dropped; i++) {
             const struct tablet *tablet = table->tablets[i];
             int slot = tablet_joining(tablet) != 0 ? __builtin_ctz(tablet_joining(tablet)) : -1;
-            int place = slot >= 0 ? place_of(p, tablet->replicas[slot].node) : -1;
+            int index = slot >= 0 ? member_index(p, tablet->replicas[slot].node) : -1;
 
             p->joining += slot >= 0;
-            if (place >= 0)
-                p->into[place]++;
+            if (index >= 0)
+                p->into[index]++;
             for (unsigned j = 0; j < tablet->replica_count; j++) {
-                place = place_of(p, tablet->replicas[j].node);
-                if (place >= 0)
-                    p->has_total[place]++;
+                index = member_index(p, tablet->replicas[j].node);
+                if (index >= 0)
+                    p->has_total[index]++;
             }
         }
     }
@@ -390,8 +390,8 @@ uint32_t move_plan(const struct state *state, const struct health *health,
     struct plan p = {
         .state = state, .health = health, .options = options, .now_ms = now_ms, .steps = steps};
 
-    look_at_members(&p);
-    take_census(&p);
+    classify_members(&p);
+    count_cluster(&p);
     for (const struct table *table = state->catalog.tables;
          table != NULL && p.count < MOVE_STEPS_MAX; table = table->hh.next) {
         if (table->dropped)
@@ -401,7 +401,7 @@ uint32_t move_plan(const struct state *state, const struct health *health,
     }
     bool busy = false;
     for (uint32_t i = 0; i < p.count; i++)
-        busy = busy || p.steps[i].act == MOVE_ADD;
+        busy = busy || p.steps[i].action == MOVE_ADD;
     if (options->balance && !busy)
         plan_balance(&p);
     return p.count;

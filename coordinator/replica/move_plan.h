@@ -1,12 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which replicas should be elsewhere: a pure look at the state and at who is alive.
+/* Plans replica moves as a pure function of the replicated state and participant health. Each step
+ * is one command, whose effect the next plan sees in the state:
  *
- * Each step is one command; what it leads to is seen in the state by the next look, so nothing is
- * remembered in between:
- *
- *   too few replicas, or one on a node that drains or is long dead, or uneven ▶ ADD one elsewhere
- *   a new one whose node went away ▶ REMOVE it
- *   one more than asked for, all well ▶ REMOVE the one that is best gone */
+ *   under-replicated, unbalanced, or on a draining or dead node   ADD a replica elsewhere
+ *   the new replica's node is unusable                           REMOVE the new replica
+ *   the new replica is healthy                                   REMOVE the surplus replica */
 #ifndef TG_COORDINATOR_REPLICA_MOVE_PLAN_H
 #define TG_COORDINATOR_REPLICA_MOVE_PLAN_H
 
@@ -17,23 +15,23 @@
 #include "coordinator/state/state.h"
 
 enum {
-    MOVES_MAX = 16,         /* replicas that join, in the cluster, … */
-    MOVES_PER_NODE = 4,     /* … and on one participant */
-    MOVE_STEPS_MAX = 64,    /* of one plan */
-    MOVE_GIVE_UP_MS = 60000 /* silence of a new replica's node after which another is chosen */
+    MOVES_MAX = 16,         /* joining replicas in the cluster */
+    MOVES_PER_NODE = 4,     /* joining replicas per participant */
+    MOVE_STEPS_MAX = 64,    /* per plan */
+    MOVE_GIVE_UP_MS = 60000 /* abandon a move whose target is down this long */
 };
 
-enum move_act { MOVE_ADD = 1, MOVE_REMOVE = 2 };
+enum move_action { MOVE_ADD = 1, MOVE_REMOVE = 2 };
 enum move_reason {
-    MOVE_MISSING = 1, /* the tablet has too few */
-    MOVE_DRAIN = 2,   /* a replica's node is on its way out */
-    MOVE_DEAD = 3,    /* a replica's node is silent for longer than replace_dead_ms */
+    MOVE_MISSING = 1, /* the tablet is under-replicated */
+    MOVE_DRAIN = 2,   /* a replica's node is being decommissioned */
+    MOVE_DEAD = 3,    /* a replica's node has been down for replace_dead_ms */
     MOVE_BALANCE = 4,
-    MOVE_SURPLUS = 5, /* REMOVE: the end of a move */
-    MOVE_GAVE_UP = 6  /* REMOVE: the new replica's node is silent or drains */
+    MOVE_SURPLUS = 5, /* REMOVE: completes a move */
+    MOVE_GAVE_UP = 6  /* REMOVE: abandons a move */
 };
 struct move_step {
-    enum move_act act;
+    enum move_action action;
     enum move_reason reason;
     const struct tablet *tablet;
     node_id node;
@@ -44,7 +42,7 @@ struct move_options {
     bool balance;
 };
 
-/* Up to MOVE_STEPS_MAX steps; returns how many. */
+/* Fills in up to MOVE_STEPS_MAX steps and returns their count. */
 uint32_t move_plan(const struct state *state, const struct health *health,
                    const struct move_options *options, uint64_t now_ms, struct move_step *steps);
 const char *move_reason_name(enum move_reason reason);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Makes replicas that are behind good again. */
+/* Repairs lagging replicas. */
 #include "coordinator/replica/repair_daemon.h"
 
 #include <inttypes.h>
@@ -10,11 +10,11 @@
 #include "common/base/log.h"
 #include "coordinator/replica/repair_plan.h"
 
-/* A message or a command on its way. */
+/* An in-flight RPC or proposal. */
 struct repair_call {
     struct consensus_request request;
     struct repair_call *next;
-    struct repair_daemon *daemon; /* NULL once nobody waits for the answer */
+    struct repair_daemon *daemon; /* NULL after a reset */
     struct repair_key key;
     struct msg_clone message;
     struct command command;
@@ -27,7 +27,7 @@ struct repair_daemon {
     struct clock *clock;
     struct repair *repairs;
     struct repair_call *calls;
-    uint64_t look_ms; /* when the next look is due */
+    uint64_t next_plan_ms; /* when to plan next */
     bool running;
 };
 
@@ -46,7 +46,7 @@ int repair_daemon_open(struct consensus *consensus, struct participants *partici
     return 0;
 }
 
-static void forget(struct repair_daemon *d, struct repair *repair)
+static void discard(struct repair_daemon *d, struct repair *repair)
 {
     HASH_DEL(d->repairs, repair);
     free(repair);
@@ -57,11 +57,11 @@ void repair_daemon_reset(struct repair_daemon *d)
     struct repair *repair, *next;
 
     HASH_ITER(hh, d->repairs, repair, next)
-    forget(d, repair);
+    discard(d, repair);
     for (struct repair_call *call = d->calls; call != NULL; call = call->next)
         call->daemon = NULL;
     d->calls = NULL;
-    d->look_ms = 0;
+    d->next_plan_ms = 0;
 }
 
 void repair_daemon_close(struct repair_daemon *d)
@@ -114,7 +114,7 @@ static struct repair_call *new_call(struct repair_daemon *d, const struct repair
     return call;
 }
 
-/* The end of a call: its repair, NULL if nobody waits for it any more. Frees the call. */
+/* Frees a completed call. Returns its repair, or NULL if that has been discarded. */
 static struct repair *end_call(struct repair_call *call)
 {
     struct repair_daemon *d = call->daemon;
@@ -128,7 +128,7 @@ static struct repair *end_call(struct repair_call *call)
         *at = call->next;
         repair = repair_find(d->repairs, call->key.tablet, (node_id)call->key.node);
         if (repair != NULL)
-            repair->in_air = false;
+            repair->in_flight = false;
     }
     free(call);
     return repair;
@@ -144,7 +144,7 @@ static void wait_longer(struct repair_daemon *d, struct repair *repair, uint64_t
     repair->not_before_ms = clock_monotonic_ms(d->clock) + repair->wait_ms;
 }
 
-/* After rounds in a row that brought nothing. */
+/* Exponential backoff after consecutive rounds without progress. */
 static void back_off(struct repair_daemon *d, struct repair *repair)
 {
     uint64_t wait = REPAIR_RETRY_MS_MIN;
@@ -156,9 +156,9 @@ static void back_off(struct repair_daemon *d, struct repair *repair)
     repair->not_before_ms = clock_monotonic_ms(d->clock) + wait;
 }
 
-static void take_reach(struct repair *repair, const struct msg_clone_reply *reply)
+static void record_versions(struct repair *repair, const struct msg_clone_reply *reply)
 {
-    repair->answered = true;
+    repair->reported = true;
     repair->bound = reply->bound;
     repair->damaged = reply->damaged;
 }
@@ -166,7 +166,7 @@ static void take_reach(struct repair *repair, const struct msg_clone_reply *repl
 static void round_failed(struct repair_daemon *d, struct repair *repair, int err,
                          const char *reason)
 {
-    log_warn("repair", "clone_failed tablet=%lu node=%lu source=%u err=%s reason=%s",
+    log_warn("repair", "clone_failed tablet=%lu node=%lu source=%u error=%s reason=%s",
              repair->key.tablet, repair->key.node, repair->source, tg_err_name(err),
              log_quote(reason));
     repair->active = false;
@@ -185,20 +185,20 @@ static void round_done(struct repair_daemon *d, struct repair *repair,
     repair->failures = progress ? 0 : repair->failures + 1;
     repair->rounds++;
     repair->round_took_ms = clock_monotonic_ms(d->clock) - repair->round_began_ms;
-    take_reach(repair, reply);
+    record_versions(repair, reply);
     repair->proven = reply->proven;
     repair->chain = reply->chain;
     repair->not_before_ms = 0;
     if (progress)
         repair->wait_ms = 0;
-    else /* the source has no more: later, or another one */
+    else /* the source has nothing newer; try another one later */
         back_off(d, repair);
     log_info("repair", "cloned tablet=%lu node=%lu source=%u version=%lu bytes=%lu took_ms=%lu",
              repair->key.tablet, repair->key.node, repair->source, reply->bound, reply->bytes,
              repair->round_took_ms);
 }
 
-static void on_answer(void *data, int err, const struct msg_clone_reply *reply)
+static void on_response(void *data, int err, const struct msg_clone_reply *reply)
 {
     struct repair_call *call = data;
     struct repair_daemon *d = call->daemon;
@@ -207,17 +207,17 @@ static void on_answer(void *data, int err, const struct msg_clone_reply *reply)
     if (repair == NULL)
         return;
     if (err == 0 && reply->state == CLONE_FAILED)
-        take_reach(repair, reply);
+        record_versions(repair, reply);
     if (err == TG_BUSY || (err == 0 && reply->state == CLONE_FAILED))
         round_failed(d, repair, err != 0 ? err : reply->err,
                      err != 0 ? tg_err_sentence(err) : reply->reason);
     else if (err == 0 && reply->state == CLONE_DONE)
         round_done(d, repair, reply);
     else if (err == 0)
-        wait_longer(d, repair, REPAIR_ASK_MS_MIN, REPAIR_ASK_MS_MAX);
-    else /* not known to have arrived: the same round is ordered again */
+        wait_longer(d, repair, REPAIR_POLL_MS_MIN, REPAIR_POLL_MS_MAX);
+    else /* the request may have been lost; resend the same round */
         wait_longer(d, repair, REPAIR_RETRY_MS_MIN, REPAIR_RETRY_MS_MAX);
-    d->look_ms = 0;
+    d->next_plan_ms = 0;
 }
 
 static void send_clone(struct repair_daemon *d, const struct repair_step *step)
@@ -227,7 +227,7 @@ static void send_clone(struct repair_daemon *d, const struct repair_step *step)
     struct repair *repair = repair_of(d, step->tablet->id, step->node);
     const struct replica *replica = &step->tablet->replicas[tablet_slot(step->tablet, step->node)];
 
-    if (step->act == REPAIR_ORDER) {
+    if (step->action == REPAIR_START) {
         repair->active = true;
         repair->source = step->source;
         repair->trusted = step->trusted;
@@ -247,20 +247,20 @@ static void send_clone(struct repair_daemon *d, const struct repair_step *step)
                                        .lacks = repair->verified ? 0 : replica->behind_version,
                                        .source = repair->source,
                                        .trusted = repair->trusted};
-    repair_to_prove(step->tablet, replica, &call->message);
+    repair_set_expected(step->tablet, replica, &call->message);
     memcpy(call->message.address, source->rpc, sizeof call->message.address);
-    repair->in_air = true;
+    repair->in_flight = true;
     d->participants->ops->clone(d->participants, step->node, member->rpc, &call->message,
-                                REPAIR_RPC_MS, on_answer, call);
+                                REPAIR_RPC_MS, on_response, call);
 }
 
-bool repair_daemon_hears(const struct repair_daemon *d, node_id node)
+bool repair_daemon_is_alive(const struct repair_daemon *d, node_id node)
 {
     return health_is_alive(d->health, node, clock_monotonic_ms(d->clock));
 }
 
-int repair_daemon_reach(const struct repair_daemon *d, const struct tablet *tablet, bool force,
-                        version_t *version, struct tg_errmsg *msg)
+int repair_daemon_last_readable(const struct repair_daemon *d, const struct tablet *tablet,
+                                bool force, version_t *version, struct tg_errmsg *msg)
 {
     *version = 0;
     for (unsigned i = 0; i < tablet->replica_count; i++) {
@@ -269,19 +269,20 @@ int repair_daemon_reach(const struct repair_daemon *d, const struct tablet *tabl
 
         if (node == 0) /* a free slot */
             continue;
-        if (!repair_daemon_hears(d, node)) {
+        if (!repair_daemon_is_alive(d, node)) {
             if (force)
                 continue;
-            return tg_fail(msg, TG_REFUSED,
-                           "participant %u is silent and may hold what the others lack of tablet "
-                           "%" PRIu64 ": start it, or use force",
-                           node, tablet->id);
+            return tg_fail(
+                msg, TG_REFUSED,
+                "participant %u is down and may have the missing versions of tablet %" PRIu64
+                "; start it, or use force",
+                node, tablet->id);
         }
-        if (repair == NULL || !repair->answered || repair->active ||
+        if (repair == NULL || !repair->reported || repair->active ||
             repair->generation != tablet->generation)
             return tg_fail(msg, TG_REFUSED,
-                           "participant %u has not said yet how much it holds of tablet %" PRIu64
-                           ": ask again in a moment",
+                           "participant %u has not yet reported its versions of tablet %" PRIu64
+                           "; retry shortly",
                            node, tablet->id);
         version_t last =
             tablet_need(tablet, repair->damaged != 0 ? repair->damaged - 1 : repair->bound);
@@ -305,23 +306,23 @@ static void on_proposed(struct consensus_request *request, int err,
     if (err == 0 && result->err == 0 && !result->repeated && d != NULL)
         log_info("repair", "%s tablet=%lu node=%lu",
                  type == COMMAND_REPLICA_PROVEN  ? "healed"
-                 : type == COMMAND_REPLICA_CATCH ? "written_again"
-                                                 : "damaged",
+                 : type == COMMAND_REPLICA_CATCH ? "catching_up"
+                                                 : "marked_corrupt",
                  key.tablet, key.node);
     if (err == 0 && result->err == TG_DIGEST)
-        log_error("repair", "not_proven tablet=%lu node=%lu reason=%s", key.tablet, key.node,
-                  log_quote(result->msg.text));
+        log_error("repair", "verification_failed tablet=%lu node=%lu reason=%s", key.tablet,
+                  key.node, log_quote(result->msg.text));
     if (repair == NULL)
         return;
     if (err != 0 || result->err != 0) {
-        /* It lacks more by now, or this node leads no more: another round. */
+        /* The replica has missed more versions, or leadership was lost. Run another round. */
         repair->done = false;
-        wait_longer(d, repair, REPAIR_ASK_MS_MIN, REPAIR_RETRY_MS_MAX);
+        wait_longer(d, repair, REPAIR_POLL_MS_MIN, REPAIR_RETRY_MS_MAX);
     }
-    d->look_ms = 0;
+    d->next_plan_ms = 0;
 }
 
-/* damaged: REPLICA_LACKS. */
+/* The version argument applies to COMMAND_REPLICA_LACKS only. */
 static void propose(struct repair_daemon *d, struct repair *repair, enum command_type type,
                     version_t damaged)
 {
@@ -341,13 +342,13 @@ static void propose(struct repair_daemon *d, struct repair *repair, enum command
             (struct command_replica){.tablet = tablet, .node = node, .version = damaged};
     call->request.done = on_proposed;
     call->request.data = call;
-    repair->in_air = true;
+    repair->in_flight = true;
     consensus_propose(d->consensus, &call->command, &call->request);
 }
 
-/* What participants found damaged: the state must say so before it is repaired. What is known of a
- * repair under way is void then. */
-static void take_damaged(struct repair_daemon *d)
+/* Records reported corruption in the replicated state, which triggers the repair. Any progress of a
+ * running repair is discarded. */
+static void propose_corrupt(struct repair_daemon *d)
 {
     const struct state *state = consensus_state(d->consensus);
 
@@ -364,10 +365,10 @@ static void take_damaged(struct repair_daemon *d)
                              tablet->replicas[slot].behind_version <= damaged[j].version))
                 continue;
             struct repair *repair = repair_of(d, damaged[j].tablet, node);
-            if (repair->in_air)
-                continue; /* it is reported again */
-            log_warn("repair", "damaged tablet=%lu node=%u version=%lu", damaged[j].tablet, node,
-                     damaged[j].version);
+            if (repair->in_flight)
+                continue; /* the next heartbeat reports it again */
+            log_warn("repair", "corruption_reported tablet=%lu node=%u version=%lu",
+                     damaged[j].tablet, node, damaged[j].version);
             repair->active = repair->done = repair->verified = false;
             propose(d, repair, COMMAND_REPLICA_LACKS, damaged[j].version);
         }
@@ -375,11 +376,10 @@ static void take_damaged(struct repair_daemon *d)
     }
 }
 
-/* ---- the whole ---- */
+/* ---- main loop ---- */
 
-/* Repairs that are over, or about something that has changed since they began; and rounds on nodes
- * that are gone, which would keep others from theirs. */
-static void forget_past(struct repair_daemon *d)
+/* Discards finished and obsolete repairs, and frees the clone slots of nodes that are down. */
+static void discard_obsolete(struct repair_daemon *d)
 {
     const struct state *state = consensus_state(d->consensus);
     uint64_t now = clock_monotonic_ms(d->clock);
@@ -391,26 +391,27 @@ static void forget_past(struct repair_daemon *d)
         const struct tablet *tablet = catalog_tablet(&state->catalog, repair->key.tablet);
         int slot = tablet != NULL ? tablet_slot(tablet, node) : -1;
 
-        if (repair->in_air)
+        if (repair->in_flight)
             continue;
         if (slot < 0 || !tablet->replicas[slot].behind ||
             repair->generation != tablet->generation ||
             (repair->behind_version != 0 &&
              repair->behind_version != tablet->replicas[slot].behind_version) ||
             (repair->active && members_find(&state->members, repair->source) == NULL))
-            forget(d, repair);
+            discard(d, repair);
         else if (repair->active && !health_is_alive(d->health, node, now))
             repair->active = false;
     }
 }
 
-/* The next look: soon if a round is to be asked for. */
-static void plan_look(struct repair_daemon *d, uint64_t now)
+/* Schedules the next plan, early if a repair is due sooner. */
+static void schedule_plan(struct repair_daemon *d, uint64_t now)
 {
-    d->look_ms = now + REPAIR_LOOK_MS;
+    d->next_plan_ms = now + REPAIR_PLAN_MS;
     for (const struct repair *repair = d->repairs; repair != NULL; repair = repair->hh.next)
-        if (!repair->in_air && repair->not_before_ms > now && repair->not_before_ms < d->look_ms)
-            d->look_ms = repair->not_before_ms;
+        if (!repair->in_flight && repair->not_before_ms > now &&
+            repair->not_before_ms < d->next_plan_ms)
+            d->next_plan_ms = repair->not_before_ms;
 }
 
 void repair_daemon_run(struct repair_daemon *d)
@@ -418,21 +419,22 @@ void repair_daemon_run(struct repair_daemon *d)
     struct repair_step steps[REPAIR_STEPS_MAX];
     uint64_t now = clock_monotonic_ms(d->clock);
 
-    if (d->running || now < d->look_ms || !consensus_is_leader(d->consensus))
+    if (d->running || now < d->next_plan_ms || !consensus_is_leader(d->consensus))
         return;
     d->running = true;
-    take_damaged(d);
-    forget_past(d);
+    propose_corrupt(d);
+    discard_obsolete(d);
     uint32_t count = repair_plan(consensus_state(d->consensus), d->health, d->repairs, now, steps);
     for (uint32_t i = 0; i < count; i++) {
         const struct repair_step *step = &steps[i];
 
-        if (step->act == REPAIR_ORDER || step->act == REPAIR_ASK)
+        if (step->action == REPAIR_START || step->action == REPAIR_POLL)
             send_clone(d, step);
         else
             propose(d, repair_of(d, step->tablet->id, step->node),
-                    step->act == REPAIR_HEAL ? COMMAND_REPLICA_PROVEN : COMMAND_REPLICA_CATCH, 0);
+                    step->action == REPAIR_HEAL ? COMMAND_REPLICA_PROVEN : COMMAND_REPLICA_CATCH,
+                    0);
     }
-    plan_look(d, now);
+    schedule_plan(d, now);
     d->running = false;
 }

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What is to be done next for replicas that are behind. */
+/* Plans the next step for each lagging replica. */
 #include "coordinator/replica/repair_plan.h"
 
 #include <string.h>
 
-/* Clones under way, by the places of nodes among the members. */
+/* Running clones. The arrays are indexed like state->members.list. */
 struct load {
     uint32_t all;
     uint32_t into[NODES_MAX];
@@ -20,7 +20,7 @@ struct repair *repair_find(struct repair *repairs, tablet_id tablet, node_id nod
     return repair;
 }
 
-static int place_of(const struct state *state, node_id node)
+static int member_index(const struct state *state, node_id node)
 {
     const struct member *member = members_find(&state->members, node);
 
@@ -29,8 +29,8 @@ static int place_of(const struct state *state, node_id node)
 
 static void add_load(const struct state *state, struct load *load, node_id node, node_id source)
 {
-    int into = place_of(state, node);
-    int out_of = place_of(state, source);
+    int into = member_index(state, node);
+    int out_of = member_index(state, source);
 
     load->all++;
     if (into >= 0)
@@ -39,24 +39,24 @@ static void add_load(const struct state *state, struct load *load, node_id node,
         load->out_of[out_of]++;
 }
 
-/* The replica that is alive, fit, and has least to do; of equals another one after each failure.
- * good: only good ones; else any other one. */
+/* Chooses the least busy live replica, or rotates through the replicas after failures. Returns 0 if
+ * there is none. */
 static node_id choose_source(const struct state *state, const struct health *health,
                              const struct load *load, const struct tablet *tablet, node_id node,
-                             unsigned failures, bool good, uint64_t now_ms)
+                             unsigned failures, bool healthy_only, uint64_t now_ms)
 {
     uint32_t least = REPAIR_CLONES_PER_SOURCE;
     node_id best = 0;
 
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         const struct replica *replica = &tablet->replicas[(i + failures) % tablet->replica_count];
-        int place = place_of(state, replica->node);
+        int index = member_index(state, replica->node);
 
-        if (replica->node == 0 || replica->node == node || (good && replica->behind) || place < 0 ||
-            !health_is_alive(health, replica->node, now_ms))
+        if (replica->node == 0 || replica->node == node || (healthy_only && replica->behind) ||
+            index < 0 || !health_is_alive(health, replica->node, now_ms))
             continue;
-        if (load->out_of[place] < least) {
-            least = load->out_of[place];
+        if (load->out_of[index] < least) {
+            least = load->out_of[index];
             best = replica->node;
         }
         if (failures > 0 && best != 0)
@@ -65,16 +65,16 @@ static node_id choose_source(const struct state *state, const struct health *hea
     return best;
 }
 
-/* A replica that was only asked for its own is close if it lacks nothing. */
-static bool is_close(const struct tablet *tablet, const struct repair *repair)
+/* Whether loads should write to the replica again. Without a source, it must be complete. */
+static bool is_nearly_caught_up(const struct tablet *tablet, const struct repair *repair)
 {
     if (repair->source == (node_id)repair->key.node)
         return repair->bound >= tablet_need(tablet, UINT64_MAX);
-    return repair->round_took_ms <= REPAIR_CLOSE_MS || repair->rounds >= REPAIR_ROUNDS_MAX;
+    return repair->round_took_ms <= REPAIR_SHORT_ROUND_MS || repair->rounds >= REPAIR_ROUNDS_MAX;
 }
 
-/* The first version that is not visible, and the one before it. */
-static void say_next(const struct tablet *tablet, struct msg_clone *message)
+/* Sets the tablet's first version that is not yet visible, and its predecessor. */
+static void set_next_version(const struct tablet *tablet, struct msg_clone *message)
 {
     uint32_t at = tablet->touched_count;
 
@@ -84,8 +84,8 @@ static void say_next(const struct tablet *tablet, struct msg_clone *message)
     message->prev = message->next != 0 && at > 0 ? tablet->touched[at - 1] : 0;
 }
 
-void repair_to_prove(const struct tablet *tablet, const struct replica *replica,
-                     struct msg_clone *message)
+void repair_set_expected(const struct tablet *tablet, const struct replica *replica,
+                         struct msg_clone *message)
 {
     version_t upto = tablet->table->committed;
 
@@ -94,31 +94,32 @@ void repair_to_prove(const struct tablet *tablet, const struct replica *replica,
         upto = tablet->touched[i - 1] - 1;
     message->prove = upto;
     message->last = tablet_need(tablet, UINT64_MAX);
-    say_next(tablet, message);
+    set_next_version(tablet, message);
     message->catching = replica->catching;
     message->missed = replica->missed_version;
     message->chain_known = replica->missed_known;
     message->chain = replica->missed_chain;
 }
 
-/* What a round has proven is still what is asked for. Where nothing was missed (a table that has no
- * version yet, or none of this tablet), nothing is what it proves, up to version 0. */
-static bool is_proven(const struct tablet *tablet, const struct replica *replica,
-                      const struct repair *repair)
+/* Whether the last round verified everything that the replica missed. If it missed nothing, as in
+ * an empty tablet, version 0 suffices. */
+static bool is_verified(const struct tablet *tablet, const struct replica *replica,
+                        const struct repair *repair)
 {
     return replica->catching && repair->bound >= replica->missed_version &&
            (repair->proven != 0 || replica->missed_version == 0) &&
            tablet_need(tablet, repair->proven) == replica->missed_version;
 }
 
-/* It had nobody to be cloned from and could not help itself; now somebody is there. */
-static bool is_found(const struct replica *replica, const struct repair *repair, node_id source)
+/* The repair failed for lack of a source and one is now available, so skip the backoff. */
+static bool source_appeared(const struct replica *replica, const struct repair *repair,
+                            node_id source)
 {
     return !repair->active && repair->failures > 0 && repair->source == replica->node &&
            source != 0;
 }
 
-/* False: nothing now. */
+/* Returns false if there is nothing to do now. */
 static bool next_step(const struct state *state, const struct health *health, struct load *load,
                       const struct tablet *tablet, const struct replica *replica,
                       const struct repair *repair, uint64_t now_ms, struct repair_step *step)
@@ -128,26 +129,27 @@ static bool next_step(const struct state *state, const struct health *health, st
                                    repair != NULL ? repair->failures : 0, trusted, now_ms);
     *step = (struct repair_step){
         .tablet = tablet, .node = replica->node, .trusted = trusted, .source = source};
-    if (repair != NULL &&
-        (repair->in_air || (now_ms < repair->not_before_ms && !is_found(replica, repair, source))))
+    if (repair != NULL && (repair->in_flight || (now_ms < repair->not_before_ms &&
+                                                 !source_appeared(replica, repair, source))))
         return false;
     if (repair != NULL && repair->active) {
-        step->act = REPAIR_ASK;
+        step->action = REPAIR_POLL;
         return true;
     }
-    if (repair != NULL && repair->done && is_proven(tablet, replica, repair)) {
-        step->act = REPAIR_HEAL;
+    if (repair != NULL && repair->done && is_verified(tablet, replica, repair)) {
+        step->action = REPAIR_HEAL;
         return true;
     }
-    if (repair != NULL && repair->done && !replica->catching && is_close(tablet, repair)) {
-        step->act = REPAIR_CATCH;
+    if (repair != NULL && repair->done && !replica->catching &&
+        is_nearly_caught_up(tablet, repair)) {
+        step->action = REPAIR_CATCH_UP;
         return true;
     }
-    int into = place_of(state, replica->node);
+    int into = member_index(state, replica->node);
     if (into < 0 || load->all >= REPAIR_CLONES_MAX || load->into[into] >= REPAIR_CLONES_PER_NODE)
         return false;
-    step->act = REPAIR_ORDER;
-    /* Nobody else is there: it may have all that the log knows of. */
+    step->action = REPAIR_START;
+    /* Without a source, let the replica verify itself: it may already be complete. */
     if (step->source == 0 && (!step->trusted || tablet->chain_known))
         step->source = replica->node;
     if (step->source == 0)

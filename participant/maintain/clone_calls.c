@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Calls of clones to real peers. */
+/* Implements struct clone_calls over RPC. */
 #include "participant/link/peer_client.h"
 #include "participant/maintain/cloner.h"
 

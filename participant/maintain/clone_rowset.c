@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One rowset of a clone. */
+/* Copies one rowset from a clone's source. */
 #include "participant/maintain/clone_rowset.h"
 
 #include <inttypes.h>
@@ -43,24 +43,24 @@ void clone_batch_close(struct clone_batch *batch)
     free(batch);
 }
 
-static void one_ended(void *data, int err)
+static void on_sealed(void *data, int err)
 {
     struct clone_batch *batch = data;
 
     if (err != 0)
-        log_warn("clone", "not_stored err=%s", tg_err_name(err));
+        log_warn("clone", "seal_failed error=%s", tg_err_name(err));
     pthread_mutex_lock(&batch->lock);
     if (--batch->outstanding == 0)
         pthread_cond_signal(&batch->ended);
     pthread_mutex_unlock(&batch->lock);
 }
 
-/* Bytes from offset on; the description with those at 0. */
+/* Fetches a range of the content. At offset 0 the response includes the metadata. */
 static int fetch(struct clone_tablet *clone, rowset_id rowset, uint64_t offset, uint32_t len,
                  struct msg_clone_read_reply *reply, struct buf *payload, struct tg_errmsg *msg)
 {
-    struct msg_clone_read message = {.source = clone->order.source,
-                                     .tablet = clone->order.tablet,
+    struct msg_clone_read message = {.source = clone->request.source,
+                                     .tablet = clone->request.tablet,
                                      .rowset = rowset,
                                      .offset = offset,
                                      .len = len};
@@ -68,12 +68,12 @@ static int fetch(struct clone_tablet *clone, rowset_id rowset, uint64_t offset, 
     struct buf reply_head = BUF_INIT;
 
     msg_clone_read_encode(&message, &head);
-    int err = clone->calls->call(clone->calls->ctx, clone->order.source, clone->order.address,
+    int err = clone->calls->call(clone->calls->ctx, clone->request.source, clone->request.address,
                                  MSG_CLONE_READ, &head, clone->stop, &reply_head, payload, msg);
     if (err == 0) {
         err = msg_clone_read_reply_decode(slice_of(reply_head.data, reply_head.len), reply);
         if (err != 0)
-            tg_fail(msg, err, "the source's answer is malformed");
+            tg_fail(msg, err, "malformed response from the source");
     }
     buf_close(&reply_head);
     if (err == 0) {
@@ -83,32 +83,33 @@ static int fetch(struct clone_tablet *clone, rowset_id rowset, uint64_t offset, 
     return err;
 }
 
-/* The source must describe what the log names. */
+/* Checks that the source returned the requested rowset. */
 static int check_meta(const struct clone_tablet *clone, txn_id txn,
                       const struct publish_rowset *rowset, const struct msg_clone_read_reply *reply,
                       struct tg_errmsg *msg)
 {
     const struct rowset_meta *meta = &reply->meta;
 
-    if (!reply->with_meta || meta->tablet != clone->order.tablet ||
-        meta->rowset != rowset->rowset || meta->table != clone->order.table || meta->txn != txn)
-        return tg_fail(msg, TG_CORRUPT, "the source describes another rowset");
+    if (!reply->with_meta || meta->tablet != clone->request.tablet ||
+        meta->rowset != rowset->rowset || meta->table != clone->request.table || meta->txn != txn)
+        return tg_fail(msg, TG_CORRUPT, "the source returned metadata of a different rowset");
     if (!digest_equal(&meta->digest, &rowset->digest))
-        return tg_fail(msg, TG_DIGEST, "the source's rowset %" PRIu64 " has another digest",
+        return tg_fail(msg, TG_DIGEST, "digest mismatch for rowset %" PRIu64 " at the source",
                        rowset->rowset);
     return 0;
 }
 
-/* A piece, and the seal with the last one. With a batch: does not wait. */
-static int put(struct clone_tablet *clone, struct clone_batch *batch,
-               const struct rowset_meta *meta, uint64_t offset, struct slice bytes, bool seal)
+/* Stores a piece and optionally seals the rowset. With a batch, the seal is asynchronous. */
+static int store_piece(struct clone_tablet *clone, struct clone_batch *batch,
+                       const struct rowset_meta *meta, uint64_t offset, struct slice bytes,
+                       bool seal)
 {
     struct replicate_piece piece = {
-        .tablet = clone->order.tablet, .offset = offset, .len = (uint32_t)bytes.len};
+        .tablet = clone->request.tablet, .offset = offset, .len = (uint32_t)bytes.len};
     struct rowset_meta copy;
     struct msg_replicate message = {.txn = meta->txn,
                                     .rowset = meta->rowset,
-                                    .table = clone->order.table,
+                                    .table = clone->request.table,
                                     .piece_count = bytes.len > 0,
                                     .pieces = &piece};
 
@@ -122,7 +123,7 @@ static int put(struct clone_tablet *clone, struct clone_batch *batch,
     pthread_mutex_lock(&batch->lock);
     batch->outstanding++;
     pthread_mutex_unlock(&batch->lock);
-    rowset_store_replicate(clone->store, &message, bytes, one_ended, batch);
+    rowset_store_replicate(clone->store, &message, bytes, on_sealed, batch);
     return 0;
 }
 
@@ -149,7 +150,8 @@ static int fetch_all(struct clone_tablet *clone, struct clone_batch *batch, txn_
     if (err == 0)
         err = check_meta(clone, txn, rowset, first, msg);
     if (err == 0 && offset > first->meta.bytes)
-        err = tg_fail(msg, TG_DIGEST, "more is here of rowset %" PRIu64 " than there is of it",
+        err = tg_fail(msg, TG_DIGEST,
+                      "the local copy of rowset %" PRIu64 " is longer than the source's",
                       rowset->rowset);
     if (err == 0 && offset > 0 && offset < first->meta.bytes)
         err = fetch_more(clone, rowset->rowset, offset, payload, msg);
@@ -157,16 +159,18 @@ static int fetch_all(struct clone_tablet *clone, struct clone_batch *batch, txn_
         bool last = offset + payload->len >= first->meta.bytes;
 
         if (payload->len == 0 && !last)
-            return tg_fail(msg, TG_CORRUPT, "the source gives less than it describes");
-        err = put(clone, batch, &first->meta, offset, slice_of(payload->data, payload->len), last);
+            return tg_fail(msg, TG_CORRUPT,
+                           "the source's rowset is shorter than its metadata specifies");
+        err = store_piece(clone, batch, &first->meta, offset, slice_of(payload->data, payload->len),
+                          last);
         if (err != 0)
-            return tg_fail(msg, err, "rowset %" PRIu64 " cannot be stored: %s", rowset->rowset,
+            return tg_fail(msg, err, "could not store rowset %" PRIu64 ": %s", rowset->rowset,
                            tg_err_sentence(err));
         offset += payload->len;
         if (last)
             return 0;
         if (atomic_load(clone->stop))
-            return tg_fail(msg, TG_CANCELED, "the node shuts down");
+            return tg_fail(msg, TG_CANCELED, "the node is shutting down");
         err = fetch_more(clone, rowset->rowset, offset, payload, msg);
     }
     return err;
@@ -180,8 +184,8 @@ static int fetch_rowset(struct clone_tablet *clone, struct clone_batch *batch, t
 
     memset(&first, 0, sizeof first);
     rowset_meta_init(&first.meta);
-    /* Where an earlier round was cut off, this one goes on. */
-    if (rowset_store_resume(clone->store, txn, clone->order.table, clone->order.tablet,
+    /* Resume where an interrupted round stopped. */
+    if (rowset_store_resume(clone->store, txn, clone->request.table, clone->request.tablet,
                             rowset->rowset, &clone->resumed) != 0)
         clone->resumed = 0;
     int err = fetch_all(clone, batch, txn, rowset, &first, &payload, msg);
@@ -193,31 +197,31 @@ static int fetch_rowset(struct clone_tablet *clone, struct clone_batch *batch, t
 int clone_rowset_replace(struct clone_tablet *clone, txn_id txn,
                          const struct publish_rowset *rowset, struct tg_errmsg *msg)
 {
-    int err = rowset_drop_one(clone->store, txn, clone->order.tablet, rowset->rowset);
+    int err = rowset_drop_one(clone->store, txn, clone->request.tablet, rowset->rowset);
 
     if (err != 0)
-        return tg_fail(msg, err, "rowset %" PRIu64 " cannot be replaced: %s", rowset->rowset,
+        return tg_fail(msg, err, "could not replace rowset %" PRIu64 ": %s", rowset->rowset,
                        tg_err_sentence(err));
     return fetch_rowset(clone, NULL, txn, rowset, msg);
 }
 
-/* Also says that nothing is to be done. */
-static int look(struct clone_tablet *clone, txn_id txn, const struct publish_rowset *rowset,
-                enum rowset_here *here, bool *good, struct tg_errmsg *msg)
+/* Sets *intact if the rowset is already sealed here with the right digest. */
+static int find_local(struct clone_tablet *clone, txn_id txn, const struct publish_rowset *rowset,
+                      enum rowset_here *presence, bool *intact, struct tg_errmsg *msg)
 {
     struct digest digest;
-    int err =
-        rowset_store_find(clone->store, txn, clone->order.tablet, rowset->rowset, here, &digest);
+    int err = rowset_store_find(clone->store, txn, clone->request.tablet, rowset->rowset, presence,
+                                &digest);
 
-    *good = err == 0 && *here == ROWSET_SEALED && digest_equal(&digest, &rowset->digest);
-    if (err == 0 && *here == ROWSET_SEALED && !*good)
-        log_error("clone", "other_digest tablet=%lu rowset=%lu txn=%lu", clone->order.tablet,
+    *intact = err == 0 && *presence == ROWSET_SEALED && digest_equal(&digest, &rowset->digest);
+    if (err == 0 && *presence == ROWSET_SEALED && !*intact)
+        log_error("clone", "digest_mismatch tablet=%lu rowset=%lu txn=%lu", clone->request.tablet,
                   rowset->rowset, txn);
     return err == 0 ? 0 : tg_fail(msg, err, "%s", tg_err_sentence(err));
 }
 
-/* What was here of it was not what it seemed: it may not be the source's fault. */
-static bool is_about_content(int err)
+/* Errors that a bad partial copy on this node can cause. */
+static bool is_content_error(int err)
 {
     return err == TG_STALE || err == TG_DIGEST || err == TG_INVALID;
 }
@@ -225,35 +229,35 @@ static bool is_about_content(int err)
 int clone_rowset_prepare(struct clone_tablet *clone, struct clone_batch *batch, txn_id txn,
                          const struct publish_rowset *rowset, struct tg_errmsg *msg)
 {
-    enum rowset_here here;
-    bool good;
-    int err = look(clone, txn, rowset, &here, &good, msg);
+    enum rowset_here presence;
+    bool intact;
+    int err = find_local(clone, txn, rowset, &presence, &intact, msg);
 
-    if (err != 0 || good || here == ROWSET_SEALED)
+    if (err != 0 || intact || presence == ROWSET_SEALED)
         return err;
     err = fetch_rowset(clone, batch, txn, rowset, msg);
-    /* It is done alone then, from the begin. */
-    return here == ROWSET_LEFTOVER && is_about_content(err) ? 0 : err;
+    /* clone_rowset_stage will fetch it again from the start. */
+    return presence == ROWSET_LEFTOVER && is_content_error(err) ? 0 : err;
 }
 
 int clone_rowset_stage(struct clone_tablet *clone, txn_id txn, const struct publish_rowset *rowset,
                        struct tg_errmsg *msg)
 {
-    enum rowset_here here;
-    bool good;
-    int err = look(clone, txn, rowset, &here, &good, msg);
+    enum rowset_here presence;
+    bool intact;
+    int err = find_local(clone, txn, rowset, &presence, &intact, msg);
 
-    if (err != 0 || good)
+    if (err != 0 || intact)
         return err;
-    if (here != ROWSET_SEALED) {
+    if (presence != ROWSET_SEALED) {
         err = fetch_rowset(clone, NULL, txn, rowset, msg);
-        if (!is_about_content(err) || (err != TG_STALE && clone->resumed == 0))
+        if (!is_content_error(err) || (err != TG_STALE && clone->resumed == 0))
             return err;
     }
     return clone_rowset_replace(clone, txn, rowset, msg);
 }
 
-static bool go_on(void *data, uint64_t bytes)
+static bool on_progress(void *data, uint64_t bytes)
 {
     struct clone_tablet *clone = data;
 
@@ -264,12 +268,13 @@ static bool go_on(void *data, uint64_t bytes)
 int clone_rowset_verify(struct clone_tablet *clone, const struct publish_rowset *rowset)
 {
     struct rowset_reader reader;
-    int err = rowset_reader_open_anew(clone->store, clone->order.tablet, rowset->rowset, &reader);
+    int err =
+        rowset_reader_open_uncached(clone->store, clone->request.tablet, rowset->rowset, &reader);
 
     if (err != 0)
         return err;
     err = digest_equal(&reader.meta->digest, &rowset->digest)
-              ? rowset_reader_verify_slowly(&reader, go_on, clone)
+              ? rowset_reader_verify_progress(&reader, on_progress, clone)
               : TG_CORRUPT;
     rowset_reader_close(&reader);
     return err;

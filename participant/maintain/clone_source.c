@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The side that is cloned from. */
+/* Serves clone requests from other participants. */
 #include "participant/maintain/clone_source.h"
 
 #include <pthread.h>
@@ -14,9 +14,9 @@
 #include "participant/store/rowset_reader.h"
 
 _Static_assert((size_t)ROWSET_WRITER_META_BYTES_MAX + 1024 * 1024 <= RPC_HEAD_BYTES_MAX,
-               "any description fits into an answer, and into a seal with its last pieces");
+               "rowset metadata must fit in an RPC header");
 
-/* ---- the answers ---- */
+/* ---- handlers ---- */
 
 static int fill_binds(const struct version_map *map, version_t after,
                       struct msg_clone_list_reply *reply)
@@ -90,7 +90,7 @@ int clone_source_read(struct store *store, const struct msg_clone_read *message,
 
 /* ---- threads ---- */
 
-struct question {
+struct request {
     uint16_t type;
     struct msg_clone_list list;
     struct msg_clone_read read;
@@ -107,11 +107,10 @@ struct clone_source {
     pthread_t threads[CLONE_SOURCE_THREADS];
 };
 
-static int answer_list(struct clone_source *source, const struct question *question,
-                       struct buf *head)
+static int encode_list(struct clone_source *source, const struct request *request, struct buf *head)
 {
     struct msg_clone_list_reply reply;
-    int err = clone_source_list(source->tablets, &question->list, &reply);
+    int err = clone_source_list(source->tablets, &request->list, &reply);
 
     if (err != 0)
         return err;
@@ -120,35 +119,35 @@ static int answer_list(struct clone_source *source, const struct question *quest
     return head->err;
 }
 
-static void answer(struct clone_source *source, struct question *question)
+static void handle_request(struct clone_source *source, struct request *request)
 {
     struct buf head = BUF_INIT;
     struct buf payload = BUF_INIT;
     int err = TG_CLOSED;
 
     if (!atomic_load(&source->closing))
-        err = question->type == MSG_CLONE_LIST
-                  ? answer_list(source, question, &head)
-                  : clone_source_read(source->store, &question->read, &head, &payload);
+        err = request->type == MSG_CLONE_LIST
+                  ? encode_list(source, request, &head)
+                  : clone_source_read(source->store, &request->read, &head, &payload);
     if (err == TG_CORRUPT)
-        tablet_set_suspect(source->tablets, question->read.tablet);
+        tablet_set_suspect(source->tablets, request->read.tablet);
     if (err != 0) {
         buf_close(&head);
         buf_close(&payload);
     }
-    question->done(question->data, err, &head, &payload);
+    request->done(request->data, err, &head, &payload);
     buf_close(&head);
     buf_close(&payload);
-    free(question);
+    free(request);
 }
 
 static void *run(void *data)
 {
     struct clone_source *source = data;
-    void *question;
+    void *request;
 
-    while (work_queue_pop(&source->queue, WORK_QUEUE_FOREVER, &question) == 0)
-        answer(source, question);
+    while (work_queue_pop(&source->queue, WORK_QUEUE_FOREVER, &request) == 0)
+        handle_request(source, request);
     return NULL;
 }
 
@@ -190,24 +189,24 @@ void clone_source_close(struct clone_source *source)
 void clone_source_serve(struct clone_source *source, node_id node, uint16_t type, struct slice head,
                         clone_source_done *done, void *data)
 {
-    struct question *question = calloc(1, sizeof *question);
+    struct request *request = calloc(1, sizeof *request);
     struct buf none = BUF_INIT;
     int err = TG_NOMEM;
 
-    if (question != NULL) {
-        question->type = type;
-        question->done = done;
-        question->data = data;
-        err = type == MSG_CLONE_LIST ? msg_clone_list_decode(head, &question->list)
-                                     : msg_clone_read_decode(head, &question->read);
+    if (request != NULL) {
+        request->type = type;
+        request->done = done;
+        request->data = data;
+        err = type == MSG_CLONE_LIST ? msg_clone_list_decode(head, &request->list)
+                                     : msg_clone_read_decode(head, &request->read);
         if (err == 0 &&
-            (type == MSG_CLONE_LIST ? question->list.source : question->read.source) != node)
+            (type == MSG_CLONE_LIST ? request->list.source : request->read.source) != node)
             err = TG_FENCED;
         if (err == 0)
-            err = work_queue_try_push(&source->queue, question);
+            err = work_queue_try_push(&source->queue, request);
         if (err == 0)
             return;
     }
-    free(question);
+    free(request);
     done(data, err, &none, &none);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The side that is cloned from: answers MSG_CLONE_LIST and MSG_CLONE_READ, on threads of its own
- * because reading may wait for the disk. */
+/* Serves MSG_CLONE_LIST and MSG_CLONE_READ on a thread pool, because reads may block on the
+ * disk. */
 #ifndef TG_PARTICIPANT_MAINTAIN_CLONE_SOURCE_H
 #define TG_PARTICIPANT_MAINTAIN_CLONE_SOURCE_H
 
@@ -10,13 +10,13 @@
 
 enum { CLONE_SOURCE_THREADS = 2, CLONE_SOURCE_QUEUE_MAX = 256 };
 
-/* ---- the answers ---- */
+/* ---- handlers ---- */
 
-/* The reply is the caller's to close. 0 or TG_NOMEM. */
+/* The caller closes the reply. Returns 0 or TG_NOMEM. */
 int clone_source_list(struct tablet_set *tablets, const struct msg_clone_list *message,
                       struct msg_clone_list_reply *reply);
-/* Head (with the description at offset 0) and bytes are appended. TG_NOT_FOUND, TG_CORRUPT, TG_IO,
- * TG_INVALID (beyond the end), TG_NOMEM. */
+/* Appends the response header (with the metadata if the offset is 0) and the content. Errors:
+ * TG_NOT_FOUND, TG_CORRUPT, TG_IO, TG_INVALID (offset out of range), TG_NOMEM. */
 int clone_source_read(struct store *store, const struct msg_clone_read *message, struct buf *head,
                       struct buf *payload);
 
@@ -24,16 +24,16 @@ int clone_source_read(struct store *store, const struct msg_clone_read *message,
 
 struct clone_source;
 
-/* head and payload are the callee's to take or leave; on an error they are empty. On a thread of
- * the source, or on the caller's if the call is refused. */
+/* Called on a worker thread, or synchronously if the request is rejected. The callee may take
+ * ownership of the buffers, which are empty on error. */
 typedef void clone_source_done(void *data, int err, struct buf *head, struct buf *payload);
 
 int clone_source_open(struct store *store, struct tablet_set *tablets,
                       struct clone_source **source);
-/* Waiting questions end with TG_CLOSED. Joins the threads. */
+/* Fails queued requests with TG_CLOSED and joins the threads. Accepts NULL. */
 void clone_source_close(struct clone_source *source);
-/* type: MSG_CLONE_LIST or MSG_CLONE_READ; head: the message, copied. node: this one's id: a message
- * to another one ends with TG_FENCED. Never waits. */
+/* Decodes and queues a request without blocking. `node` is the local node id; a request addressed
+ * to another node fails with TG_FENCED. */
 void clone_source_serve(struct clone_source *source, node_id node, uint16_t type, struct slice head,
                         clone_source_done *done, void *data);
 

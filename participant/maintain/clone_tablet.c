@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One round of cloning a tablet.
+/* One round of cloning a tablet:
  *
- *   hold the tablet: what is staged for it is not dropped
- *   ▶ check what is bound here, if it was reported as damaged, and replace what is
- *   ▶ ask for the versions behind the last one here; compare the chains up to it
- *   ▶ for each version: stage its rowsets (those that are here are not fetched again), bind it
- *   ▶ ask again, until there are no more
+ *   1. Hold the tablet, so that its staged rowsets are not garbage-collected.
+ *   2. Request the versions after the last local one, and compare the chains up to there.
+ *   3. If corruption was reported, verify the local rowsets and replace the bad ones.
+ *   4. Fetch the missing rowsets of each new version and bind it.
+ *   5. Repeat from 2 until the source has no more versions.
  *
- * Binding is the store's usual one, with the usual decision: whatever else happens meanwhile,
- * a version is bound only behind its predecessor and with sealed rowsets of the right digests. So
- * a round that ends anywhere, by a crash too, leaves a good beginning for the next. */
+ * Binding takes the normal publish path: a version is bound only after its predecessor, and only to
+ * sealed rowsets with the right digests. A round can therefore be interrupted at any point, even by
+ * a crash, and the next one continues from there. */
 #include "participant/maintain/clone_tablet.h"
 
 #include <inttypes.h>
@@ -33,9 +33,9 @@ struct bind_wait {
     pthread_cond_t ended;
     bool over;
     int err;
-    uint32_t count;             /* of binds */
-    uint32_t bound;             /* of them, from the first one on */
-    enum publish_status status; /* of the first that was not, else PUBLISH_BOUND */
+    uint32_t count;             /* binds submitted */
+    uint32_t bound;             /* length of the prefix that succeeded */
+    enum publish_status status; /* of the first failure, or PUBLISH_BOUND */
 };
 
 static void on_bound(void *data, int err, struct msg_publish_reply *reply)
@@ -57,7 +57,7 @@ static void on_bound(void *data, int err, struct msg_publish_reply *reply)
     msg_publish_reply_close(reply);
 }
 
-/* publish_apply takes its message over. */
+/* publish_apply takes ownership of its message, so it needs a copy. */
 static int copy_binds(const struct clone_tablet *clone, const struct publish_bind *binds,
                       uint32_t count, struct msg_publish *message)
 {
@@ -68,7 +68,7 @@ static int copy_binds(const struct clone_tablet *clone, const struct publish_bin
         struct publish_bind *copy = &message->binds[message->bind_count++];
 
         *copy = binds[i];
-        copy->table = clone->order.table;
+        copy->table = clone->request.table;
         copy->rowsets = calloc((size_t)binds[i].rowset_count + 1, sizeof *copy->rowsets);
         if (copy->rowsets == NULL)
             return TG_NOMEM;
@@ -78,7 +78,7 @@ static int copy_binds(const struct clone_tablet *clone, const struct publish_bin
     return 0;
 }
 
-/* All in one storage transaction. *bound: how many, from the first one on; *status of the next. */
+/* Binds in one transaction and waits. See struct bind_wait for *bound and *status. */
 static int bind_versions(struct clone_tablet *clone, const struct publish_bind *binds,
                          uint32_t count, uint32_t *bound, enum publish_status *status)
 {
@@ -112,16 +112,16 @@ static int bind_version(struct clone_tablet *clone, const struct publish_bind *b
     return bind_versions(clone, bind, 1, &bound, status);
 }
 
-/* One by one, and stubbornly. */
-static int take_version(struct clone_tablet *clone, const struct publish_bind *bind,
-                        struct tg_errmsg *msg)
+/* The slow path: clones a single version, with retries. */
+static int clone_version(struct clone_tablet *clone, const struct publish_bind *bind,
+                         struct tg_errmsg *msg)
 {
     enum publish_status status = PUBLISH_FAILED;
     int err = 0;
 
     for (int i = 0; i < CLONE_BIND_TRIES; i++) {
         for (uint32_t j = 0; j < bind->rowset_count && err == 0; j++) {
-            /* A second try is for a rowset that looked sealed and was not what it seemed. */
+            /* A retry means that a local rowset was unusable, so fetch it again. */
             err = i == 0 ? clone_rowset_stage(clone, bind->txn, &bind->rowsets[j], msg)
                          : clone_rowset_replace(clone, bind->txn, &bind->rowsets[j], msg);
         }
@@ -134,14 +134,14 @@ static int take_version(struct clone_tablet *clone, const struct publish_bind *b
         if (status != PUBLISH_MISSING && status != PUBLISH_DIGEST)
             break;
     }
-    return tg_fail(msg, TG_BEHIND, "version %" PRIu64 " cannot be bound: status %d", bind->version,
+    return tg_fail(msg, TG_BEHIND, "could not bind version %" PRIu64 ": status %d", bind->version,
                    (int)status);
 }
 
-/* All of a page at once: their seals share a sync, and so do their bindings. What does not come
- * through this way is done one by one. */
-static int take_versions(struct clone_tablet *clone, const struct publish_bind *binds,
-                         uint32_t count, struct tg_errmsg *msg)
+/* The fast path: clones a page of versions with batched seals and binds. Any that fail take the
+ * slow path. */
+static int clone_versions(struct clone_tablet *clone, const struct publish_bind *binds,
+                          uint32_t count, struct tg_errmsg *msg)
 {
     struct clone_batch *batch = clone_batch_open();
     enum publish_status status;
@@ -152,54 +152,54 @@ static int take_versions(struct clone_tablet *clone, const struct publish_bind *
         for (uint32_t j = 0; j < binds[i].rowset_count && err == 0; j++)
             err = clone_rowset_prepare(clone, batch, binds[i].txn, &binds[i].rowsets[j], msg);
         if (err == 0 && atomic_load(clone->stop))
-            err = tg_fail(msg, TG_CANCELED, "the node shuts down");
+            err = tg_fail(msg, TG_CANCELED, "the node is shutting down");
     }
     clone_batch_close(batch);
     if (err == 0 && count > 0 && bind_versions(clone, binds, count, &bound, &status) != 0)
         bound = 0;
     for (uint32_t i = bound; i < count && err == 0; i++)
-        err = take_version(clone, &binds[i], msg);
+        err = clone_version(clone, &binds[i], msg);
     return err;
 }
 
-/* ---- what is here already ---- */
+/* ---- verifying and repairing local data ---- */
 
-int clone_tablet_verify(struct clone_tablet *clone, version_t from, version_t *damaged,
+int clone_tablet_verify(struct clone_tablet *clone, version_t from, version_t *corrupt,
                         struct tg_errmsg *msg)
 {
     struct version_map map;
-    version_t lacks;
+    version_t first_missing;
     int err;
 
-    *damaged = 0;
-    tablet_set_share(clone->tablets, clone->order.tablet, &map);
+    *corrupt = 0;
+    tablet_set_share(clone->tablets, clone->request.tablet, &map);
     uint32_t end = version_map_count(&map, UINT64_MAX);
-    err = version_store_check(clone->store, clone->order.tablet, &lacks);
+    err = version_store_check(clone->store, clone->request.tablet, &first_missing);
     for (uint32_t i = from > 0 ? version_map_count(&map, from - 1) : 0;
-         i < end && err == 0 && *damaged == 0 && !atomic_load(clone->stop); i++) {
+         i < end && err == 0 && *corrupt == 0 && !atomic_load(clone->stop); i++) {
         struct publish_bind bind;
 
         err = version_map_entry(&map, i, &bind);
-        for (uint32_t j = 0; err == 0 && j < bind.rowset_count && *damaged == 0; j++) {
+        for (uint32_t j = 0; err == 0 && j < bind.rowset_count && *corrupt == 0; j++) {
             int bad = clone_rowset_verify(clone, &bind.rowsets[j]);
 
             if (bad == TG_CORRUPT || bad == TG_NOT_FOUND || bad == TG_UNSUPPORTED)
-                *damaged = bind.version;
+                *corrupt = bind.version;
             else
                 err = bad;
         }
         free(bind.rowsets);
     }
     version_map_close(&map);
-    if (*damaged == 0 || (lacks != 0 && lacks < *damaged))
-        *damaged = lacks;
+    if (*corrupt == 0 || (first_missing != 0 && first_missing < *corrupt))
+        *corrupt = first_missing;
     return err == 0 ? 0 : tg_fail(msg, err, "%s", tg_err_sentence(err));
 }
 
-/* One version that is bound here: its rowsets are read, and replaced if they are damaged. In any
- * case it is bound again, which changes nothing but the end of what such a repair staged before. */
-static int mend_version(struct clone_tablet *clone, struct publish_bind *bind,
-                        struct tg_errmsg *msg)
+/* Replaces the corrupt rowsets of a bound version. Always binds it again, to clear staged records
+ * that an interrupted repair may have left. */
+static int repair_version(struct clone_tablet *clone, struct publish_bind *bind,
+                          struct tg_errmsg *msg)
 {
     int err = 0;
 
@@ -207,58 +207,61 @@ static int mend_version(struct clone_tablet *clone, struct publish_bind *bind,
         int bad = clone_rowset_verify(clone, &bind->rowsets[i]);
 
         if (atomic_load(clone->stop))
-            return tg_fail(msg, TG_CANCELED, "the node shuts down");
+            return tg_fail(msg, TG_CANCELED, "the node is shutting down");
         if (bad == 0)
             continue;
         if (bad != TG_CORRUPT && bad != TG_NOT_FOUND && bad != TG_UNSUPPORTED)
             return tg_fail(msg, bad, "%s", tg_err_sentence(bad));
-        log_error("clone", "damaged tablet=%lu version=%lu rowset=%lu: replaced from node=%u",
-                  clone->order.tablet, bind->version, bind->rowsets[i].rowset, clone->order.source);
+        log_error("clone", "replacing_corrupt_rowset tablet=%lu version=%lu rowset=%lu source=%u",
+                  clone->request.tablet, bind->version, bind->rowsets[i].rowset,
+                  clone->request.source);
         err = clone_rowset_replace(clone, bind->txn, &bind->rowsets[i], msg);
     }
     enum publish_status status = PUBLISH_FAILED;
     if (err == 0)
         err = bind_version(clone, bind, &status);
     if (err == 0 && status != PUBLISH_BOUND)
-        err = tg_fail(msg, TG_BEHIND, "version %" PRIu64 " is bound otherwise", bind->version);
+        err = tg_fail(msg, TG_BEHIND, "version %" PRIu64 " is bound to different rowsets",
+                      bind->version);
     return err;
 }
 
-/* Only what the source holds as well: see compare. */
-static int mend(struct clone_tablet *clone, version_t from, version_t until, struct tg_errmsg *msg)
+/* Repairs versions [from, until], which the source must have too. */
+static int repair_versions(struct clone_tablet *clone, version_t from, version_t until,
+                           struct tg_errmsg *msg)
 {
     struct version_map map;
     int err = 0;
 
-    tablet_set_share(clone->tablets, clone->order.tablet, &map);
+    tablet_set_share(clone->tablets, clone->request.tablet, &map);
     uint32_t end = version_map_count(&map, until);
     for (uint32_t i = version_map_count(&map, from - 1); i < end && err == 0; i++) {
         struct publish_bind bind;
 
         err = version_map_entry(&map, i, &bind);
-        bind.tablet = clone->order.tablet;
+        bind.tablet = clone->request.tablet;
         if (err == 0)
-            err = mend_version(clone, &bind, msg);
+            err = repair_version(clone, &bind, msg);
         free(bind.rowsets);
     }
     version_map_close(&map);
     return err;
 }
 
-/* What is known of the versions from `from` on says again what damaged records of them said. */
-static int bind_again(struct clone_tablet *clone, version_t from, struct tg_errmsg *msg)
+/* Rewrites corrupt records from version `from` onward, using the in-memory map. */
+static int rebind(struct clone_tablet *clone, version_t from, struct tg_errmsg *msg)
 {
     struct version_map map;
     int err = 0;
 
-    tablet_set_share(clone->tablets, clone->order.tablet, &map);
+    tablet_set_share(clone->tablets, clone->request.tablet, &map);
     uint32_t end = version_map_count(&map, UINT64_MAX);
     for (uint32_t i = version_map_count(&map, from - 1); i < end && err == 0; i++) {
         struct publish_bind bind;
         enum publish_status status;
 
         err = version_map_entry(&map, i, &bind);
-        bind.tablet = clone->order.tablet;
+        bind.tablet = clone->request.tablet;
         if (err == 0)
             err = bind_version(clone, &bind, &status);
         free(bind.rowsets);
@@ -267,23 +270,22 @@ static int bind_again(struct clone_tablet *clone, version_t from, struct tg_errm
     return err == 0 ? 0 : tg_fail(msg, err, "%s", tg_err_sentence(err));
 }
 
-static int drop_chain(struct clone_tablet *clone, const char *why, struct tg_errmsg *msg)
+static int drop_chain(struct clone_tablet *clone, const char *reason, struct tg_errmsg *msg)
 {
-    log_error("clone", "chain_dropped tablet=%lu last=%lu source=%u why=%s", clone->order.tablet,
-              tablet_set_last(clone->tablets, clone->order.tablet), clone->order.source,
-              log_quote(why));
-    int err = rowset_drop_tablet(clone->store, clone->order.tablet);
+    log_error("clone", "chain_dropped tablet=%lu last=%lu source=%u reason=%s",
+              clone->request.tablet, tablet_set_last(clone->tablets, clone->request.tablet),
+              clone->request.source, log_quote(reason));
+    int err = rowset_drop_tablet(clone->store, clone->request.tablet);
     if (err != 0)
-        return tg_fail(msg, err, "the tablet's old data cannot be dropped: %s",
-                       tg_err_sentence(err));
-    tablet_set_remove(clone->tablets, clone->order.tablet);
+        return tg_fail(msg, err, "could not drop the tablet's old data: %s", tg_err_sentence(err));
+    tablet_set_remove(clone->tablets, clone->request.tablet);
     return 0;
 }
 
 static int finish_old_drop(struct clone_tablet *clone, struct tg_errmsg *msg)
 {
     bool unfinished;
-    int err = rowset_drop_tablet_unfinished(clone->store, clone->order.tablet, &unfinished);
+    int err = rowset_drop_tablet_unfinished(clone->store, clone->request.tablet, &unfinished);
 
     if (err != 0)
         return tg_fail(msg, err, "%s", tg_err_sentence(err));
@@ -292,228 +294,232 @@ static int finish_old_drop(struct clone_tablet *clone, struct tg_errmsg *msg)
 
 /* ---- the round ---- */
 
-static int ask(struct clone_tablet *clone, version_t after, struct msg_clone_list_reply *reply,
-               struct tg_errmsg *msg)
+static int list_source_versions(struct clone_tablet *clone, version_t after,
+                                struct msg_clone_list_reply *reply, struct tg_errmsg *msg)
 {
     struct msg_clone_list message = {
-        .source = clone->order.source, .tablet = clone->order.tablet, .after = after};
+        .source = clone->request.source, .tablet = clone->request.tablet, .after = after};
     struct buf head = BUF_INIT;
     struct buf reply_head = BUF_INIT;
     struct buf payload = BUF_INIT;
 
     msg_clone_list_encode(&message, &head);
-    int err = clone->calls->call(clone->calls->ctx, clone->order.source, clone->order.address,
+    int err = clone->calls->call(clone->calls->ctx, clone->request.source, clone->request.address,
                                  MSG_CLONE_LIST, &head, clone->stop, &reply_head, &payload, msg);
     if (err == 0) {
         err = msg_clone_list_reply_decode(slice_of(reply_head.data, reply_head.len), reply);
         if (err != 0)
-            tg_fail(msg, err, "the source's answer is malformed");
+            tg_fail(msg, err, "malformed response from the source");
     }
     buf_close(&reply_head);
     buf_close(&payload);
     return err;
 }
 
-/* Only if the source has all that the log knows of: one that is good by the log may just have found,
- * at its start, that it is not. */
-static int drop_for_source(struct clone_tablet *clone, const char *why, struct tg_errmsg *msg)
+/* Drops the local replica, but only if the source has every committed version. A source that the
+ * leader considers healthy may just have found corruption at startup. */
+static int drop_if_source_complete(struct clone_tablet *clone, const char *reason,
+                                   struct tg_errmsg *msg)
 {
     struct msg_clone_list_reply reply;
-    int err = ask(clone, UINT64_MAX, &reply, msg);
+    int err = list_source_versions(clone, UINT64_MAX, &reply, msg);
 
     if (err != 0)
         return err;
     version_t last = reply.last;
     msg_clone_list_reply_close(&reply);
-    if (last < clone->order.last)
-        return tg_fail(msg, TG_BEHIND, "%s, and the source has no more than version %" PRIu64, why,
-                       last);
-    return drop_chain(clone, why, msg);
+    if (last < clone->request.last)
+        return tg_fail(msg, TG_BEHIND, "%s, and the source only has versions up to %" PRIu64 PRIu64,
+                       reason, last);
+    return drop_chain(clone, reason, msg);
 }
 
-/* Whether both hold the same up to where both hold something. */
-static int compare(struct clone_tablet *clone, const struct msg_clone_list_reply *reply, bool *same)
+/* Compares the local chain with the source's, up to the last version that both have. */
+static int compare_chains(struct clone_tablet *clone, const struct msg_clone_list_reply *reply,
+                          bool *same)
 {
     struct version_map map;
     struct digest chain;
 
-    tablet_set_share(clone->tablets, clone->order.tablet, &map);
+    tablet_set_share(clone->tablets, clone->request.tablet, &map);
     int err = version_map_chain(&map, reply->at, &chain);
     version_map_close(&map);
     *same = err == 0 && digest_equal(&chain, &reply->chain);
     return err;
 }
 
-/* One page of versions. *more: there may be another one. */
-static int take_page(struct clone_tablet *clone, bool *dropped, bool *more, struct tg_errmsg *msg)
+/* Clones one page of versions. Sets *more if another page may follow. */
+static int clone_page(struct clone_tablet *clone, bool *dropped, bool *more, struct tg_errmsg *msg)
 {
-    version_t last = tablet_set_last(clone->tablets, clone->order.tablet);
+    version_t last = tablet_set_last(clone->tablets, clone->request.tablet);
     struct msg_clone_list_reply reply;
     bool same;
-    int err = ask(clone, last, &reply, msg);
+    int err = list_source_versions(clone, last, &reply, msg);
 
     *more = false;
     if (err != 0)
         return err;
-    err = compare(clone, &reply, &same);
+    err = compare_chains(clone, &reply, &same);
     if (err == 0 && !same) {
-        /* Damaged or split: the log's word is what good replicas hold. */
-        if (*dropped || !clone->order.trusted)
-            err = tg_fail(msg, TG_CORRUPT, "versions differ from those of the source");
+        /* The replicas have diverged. Only a healthy source is authoritative. */
+        if (*dropped || !clone->request.trusted)
+            err = tg_fail(msg, TG_CORRUPT, "local versions differ from the source's");
         else
-            err = drop_for_source(clone, "versions differ from the source's", msg);
+            err = drop_if_source_complete(clone, "local versions differ from the source's", msg);
         *dropped = true;
         *more = err == 0;
     } else if (err == 0) {
-        if (clone->order.lacks != 0 && clone->order.lacks <= reply.at) {
-            err = mend(clone, clone->order.lacks, reply.at, msg);
-            clone->order.lacks = 0;
+        if (clone->request.lacks != 0 && clone->request.lacks <= reply.at) {
+            err = repair_versions(clone, clone->request.lacks, reply.at, msg);
+            clone->request.lacks = 0;
         }
         if (err == 0)
-            err = take_versions(clone, reply.binds, reply.count, msg);
+            err = clone_versions(clone, reply.binds, reply.count, msg);
         *more = err == 0 && reply.count > 0;
     }
-    /* What was fetched just now needs no mending. */
-    clone->order.lacks = 0;
+    /* Freshly fetched versions need no verification. */
+    clone->request.lacks = 0;
     msg_clone_list_reply_close(&reply);
     return err;
 }
 
-static int take_pages(struct clone_tablet *clone, bool *dropped, struct tg_errmsg *msg)
+static int clone_pages(struct clone_tablet *clone, bool *dropped, struct tg_errmsg *msg)
 {
     bool more = true;
     int err = 0;
 
     for (uint32_t i = 0; err == 0 && more && i < CLONE_PAGES_MAX; i++)
-        err = take_page(clone, dropped, &more, msg);
+        err = clone_page(clone, dropped, &more, msg);
     return err;
 }
 
-/* Binding writes damaged records anew. Where that does not mend them (one is gone, or stands where
- * none belongs) all is cloned anew, from a good replica only. */
-static int take_all(struct clone_tablet *clone, bool *dropped, struct tg_errmsg *msg)
+/* Binding rewrites corrupt records. If that is not enough, because a record is missing or
+ * misplaced, clone the whole tablet again from a healthy source. */
+static int clone_from_source(struct clone_tablet *clone, bool *dropped, struct tg_errmsg *msg)
 {
-    version_t lacks = 0;
-    int err = take_pages(clone, dropped, msg);
+    version_t first_missing = 0;
+    int err = clone_pages(clone, dropped, msg);
 
-    if ((err != 0 && err != TG_BEHIND) || *dropped || !clone->order.trusted)
+    if ((err != 0 && err != TG_BEHIND) || *dropped || !clone->request.trusted)
         return err;
-    int bad = version_store_check(clone->store, clone->order.tablet, &lacks);
-    if (bad == 0 && lacks != 0 && (bad = bind_again(clone, lacks, msg)) == 0)
-        bad = version_store_check(clone->store, clone->order.tablet, &lacks);
+    int bad = version_store_check(clone->store, clone->request.tablet, &first_missing);
+    if (bad == 0 && first_missing != 0 && (bad = rebind(clone, first_missing, msg)) == 0)
+        bad = version_store_check(clone->store, clone->request.tablet, &first_missing);
     if (bad != 0)
         return tg_fail(msg, bad, "%s", tg_err_sentence(bad));
-    if (lacks == 0)
+    if (first_missing == 0)
         return err;
     *dropped = true;
-    err = drop_for_source(clone, "its records are damaged", msg);
-    return err != 0 ? err : take_pages(clone, dropped, msg);
+    err = drop_if_source_complete(clone, "the tablet's records are corrupt", msg);
+    return err != 0 ? err : clone_pages(clone, dropped, msg);
 }
 
-/* There is nobody to be cloned from: only what is here counts, if it can be read. */
-static int check_own(struct clone_tablet *clone, struct clone_end *end, struct tg_errmsg *msg)
+/* No source is available, so only verify the local data. */
+static int verify_local(struct clone_tablet *clone, struct clone_result *end, struct tg_errmsg *msg)
 {
-    version_t damaged = 0;
+    version_t corrupt = 0;
     int err = 0;
 
-    if (clone->order.lacks != 0)
-        err = bind_again(clone, clone->order.lacks, msg);
-    if (err == 0 && clone->order.lacks != 0)
-        err = clone_tablet_verify(clone, clone->order.lacks, &damaged, msg);
-    if (err == 0 && damaged != 0 && damaged <= clone->order.last) {
-        end->damaged = damaged;
+    if (clone->request.lacks != 0)
+        err = rebind(clone, clone->request.lacks, msg);
+    if (err == 0 && clone->request.lacks != 0)
+        err = clone_tablet_verify(clone, clone->request.lacks, &corrupt, msg);
+    if (err == 0 && corrupt != 0 && corrupt <= clone->request.last) {
+        end->damaged = corrupt;
         err = tg_fail(msg, TG_CORRUPT,
-                      "version %" PRIu64 " is damaged, and no other copy can be reached", damaged);
+                      "version %" PRIu64 " is corrupt and no other replica is reachable", corrupt);
     }
     return err;
 }
 
-/* What was declared lost is no part of the tablet any more, also where it is still here: by the
- * log there is nothing behind what the replica missed, up to what it is to prove; and the next
- * version to be bound comes right behind the one that it names. */
-static int cut_lost(struct clone_tablet *clone, struct tg_errmsg *msg)
+/* Removes local versions that were declared lost. According to the Raft log, no version exists in
+ * (missed, prove] or in (prev, next). */
+static int truncate_lost(struct clone_tablet *clone, struct tg_errmsg *msg)
 {
-    const struct msg_clone *order = &clone->order;
+    const struct msg_clone *request = &clone->request;
     struct version_map map;
-    version_t lacks = 0; /* behind a damaged record there may be more than the map has */
-    version_t keep = order->missed;
-    int err = order->catching ? version_store_check(clone->store, order->tablet, &lacks) : 0;
+    version_t first_missing = 0; /* the store may have more versions than the map */
+    version_t keep = request->missed;
+    int err =
+        request->catching ? version_store_check(clone->store, request->tablet, &first_missing) : 0;
 
-    tablet_set_share(clone->tablets, order->tablet, &map);
+    tablet_set_share(clone->tablets, request->tablet, &map);
     version_t last = version_map_last(&map);
     bool has_more =
-        order->catching &&
-        (version_map_count(&map, order->missed) < version_map_count(&map, order->prove) ||
-         (lacks > order->missed && lacks <= order->prove && last <= order->missed));
+        request->catching &&
+        (version_map_count(&map, request->missed) < version_map_count(&map, request->prove) ||
+         (first_missing > request->missed && first_missing <= request->prove &&
+          last <= request->missed));
     version_map_close(&map);
-    if (last > order->prev && last < order->next) {
+    if (last > request->prev && last < request->next) {
         has_more = true;
-        keep = order->prev;
+        keep = request->prev;
     }
     if (err == 0 && !has_more)
         return 0;
     if (err == 0)
-        err = rowset_drop_above(clone->store, order->tablet, keep);
+        err = rowset_drop_above(clone->store, request->tablet, keep);
     if (err == 0)
-        err = tablet_set_cut(clone->tablets, order->tablet, keep);
+        err = tablet_set_truncate(clone->tablets, request->tablet, keep);
     return err == 0 ? 0
-                    : tg_fail(msg, err, "versions that are lost cannot be taken away: %s",
+                    : tg_fail(msg, err, "could not remove versions declared lost: %s",
                               tg_err_sentence(err));
 }
 
-static void look_at_end(struct clone_tablet *clone, struct clone_end *end)
+static void fill_result(struct clone_tablet *clone, struct clone_result *end)
 {
     struct version_map map;
 
-    tablet_set_share(clone->tablets, clone->order.tablet, &map);
+    tablet_set_share(clone->tablets, clone->request.tablet, &map);
     end->bound = version_map_last(&map);
-    end->proven = clone->order.prove;
+    end->proven = clone->request.prove;
     (void)version_map_chain(&map, end->proven, &end->chain);
     version_map_close(&map);
 }
 
-static bool contradicts_log(const struct clone_tablet *clone, const struct clone_end *end)
+static bool contradicts_log(const struct clone_tablet *clone, const struct clone_result *end)
 {
-    return clone->order.chain_known && !digest_equal(&end->chain, &clone->order.chain);
+    return clone->request.chain_known && !digest_equal(&end->chain, &clone->request.chain);
 }
 
-/* What is here is complete, and not what the log has: one more try from nothing. Not where it might
- * be the last that there is. */
-static int begin_anew(struct clone_tablet *clone, bool dropped, struct clone_end *end,
-                      struct tg_errmsg *msg)
+/* The replica is complete but differs from the Raft log. Clone it once more from scratch, unless it
+ * may be the last copy. */
+static int clone_from_scratch(struct clone_tablet *clone, bool dropped, struct clone_result *end,
+                              struct tg_errmsg *msg)
 {
-    bool self = clone->order.source == clone->order.node;
+    bool self = clone->request.source == clone->request.node;
     int err = 0;
 
-    if (dropped || !clone->order.trusted || self)
-        return tg_fail(msg, TG_DIGEST, "versions differ from those of the log");
-    err = drop_for_source(clone, "versions differ from the log's", msg);
+    if (dropped || !clone->request.trusted || self)
+        return tg_fail(msg, TG_DIGEST, "local versions differ from the Raft log");
+    err = drop_if_source_complete(clone, "local versions differ from the Raft log", msg);
     dropped = true;
     if (err == 0)
-        err = take_pages(clone, &dropped, msg);
-    look_at_end(clone, end);
+        err = clone_pages(clone, &dropped, msg);
+    fill_result(clone, end);
     if (err == 0 && contradicts_log(clone, end))
-        err = tg_fail(msg, TG_DIGEST, "the source's versions differ from those of the log");
+        err = tg_fail(msg, TG_DIGEST, "the source's versions differ from the Raft log");
     return err;
 }
 
-int clone_tablet_run(struct clone_tablet *clone, struct clone_end *end, struct tg_errmsg *msg)
+int clone_tablet_run(struct clone_tablet *clone, struct clone_result *end, struct tg_errmsg *msg)
 {
     bool dropped = false;
-    int err = rowset_store_hold(clone->store, clone->order.tablet);
+    int err = rowset_store_hold(clone->store, clone->request.tablet);
 
     if (err != 0)
-        return tg_fail(msg, err, "too many tablets are cloned at once");
+        return tg_fail(msg, err, "too many concurrent clones");
     memset(end, 0, sizeof *end);
     err = finish_old_drop(clone, msg);
     if (err == 0)
-        err = cut_lost(clone, msg);
+        err = truncate_lost(clone, msg);
     if (err == 0)
-        err = clone->order.source == clone->order.node ? check_own(clone, end, msg)
-                                                       : take_all(clone, &dropped, msg);
-    look_at_end(clone, end);
-    if (err == 0 && end->bound >= clone->order.missed && contradicts_log(clone, end))
-        err = begin_anew(clone, dropped, end, msg);
-    rowset_store_let_go(clone->store, clone->order.tablet);
+        err = clone->request.source == clone->request.node
+                  ? verify_local(clone, end, msg)
+                  : clone_from_source(clone, &dropped, msg);
+    fill_result(clone, end);
+    if (err == 0 && end->bound >= clone->request.missed && contradicts_log(clone, end))
+        err = clone_from_scratch(clone, dropped, end, msg);
+    rowset_store_let_go(clone->store, clone->request.tablet);
     return err;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One round of cloning a tablet: what a good replica has bound is fetched, checked, staged, and
- * bound here, in order. Straight-line code on a thread that may wait. */
+/* One round of cloning a tablet: fetches, verifies and binds the source's versions in order. Blocks
+ * the calling thread. */
 #ifndef TG_PARTICIPANT_MAINTAIN_CLONE_TABLET_H
 #define TG_PARTICIPANT_MAINTAIN_CLONE_TABLET_H
 
@@ -12,8 +12,8 @@
 #include "participant/store/store.h"
 #include "participant/tablet/tablet_set.h"
 
-/* How the source is asked, so that a test can be it. As peer_call_wait: head is taken over, replies
- * are the caller's to close. */
+/* The transport to the source, replaceable in tests. As with peer_call_wait, `call` takes ownership
+ * of the request and the caller closes the response buffers. */
 struct clone_calls {
     void *ctx;
     int (*call)(void *ctx, node_id node, const char *address, uint16_t type, struct buf *head,
@@ -28,27 +28,26 @@ struct clone_tablet {
     struct throttle *throttle;
     const struct clone_calls *calls;
     const atomic_bool *stop;
-    struct msg_clone order;
-    atomic_uint_fast64_t bytes; /* fetched so far: others may look */
-    uint64_t resumed;           /* bytes of the rowset under way that were here already */
+    struct msg_clone request;
+    atomic_uint_fast64_t bytes; /* fetched so far; read by other threads */
+    uint64_t resumed;           /* bytes of the current rowset that were already present */
 };
 
-/* What is here after a round. */
-struct clone_end {
-    version_t bound;     /* the last version */
-    version_t damaged;   /* the first one that cannot be read, 0 if none was found */
-    version_t proven;    /* as ordered: up to here … */
-    struct digest chain; /* … this is the digest over what is bound */
+/* The local state after a round. */
+struct clone_result {
+    version_t bound;     /* the last bound version */
+    version_t damaged;   /* the first corrupt version found, or 0 */
+    version_t proven;    /* the version requested for verification */
+    struct digest chain; /* digest of the versions up to that one */
 };
 
-/* Runs the round to its end. 0: the tablet has all that the source had; else why not, and what was
- * done so far stays done. *end in any case. A chain here that contradicts a trusted source's, or
- * the log's, is dropped, and all is cloned anew. */
-int clone_tablet_run(struct clone_tablet *clone, struct clone_end *end, struct tg_errmsg *msg);
+/* Runs one round. Returns 0 if the tablet now has all of the source's versions; progress is kept on
+ * failure too. Local versions that contradict a healthy source or the Raft log are dropped and
+ * cloned again. */
+int clone_tablet_run(struct clone_tablet *clone, struct clone_result *end, struct tg_errmsg *msg);
 
-/* Reads all data of versions from `from` on. *damaged: the first one that cannot be read, 0 if
- * none. */
-int clone_tablet_verify(struct clone_tablet *clone, version_t from, version_t *damaged,
+/* Reads all versions from `from` onward and reports the first corrupt one, or 0. */
+int clone_tablet_verify(struct clone_tablet *clone, version_t from, version_t *corrupt,
                         struct tg_errmsg *msg);
 
 #endif

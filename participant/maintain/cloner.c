@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Clones ordered by the leader. */
+/* Runs the clones requested by the leader. */
 #include "participant/maintain/cloner.h"
 
 #include <pthread.h>
@@ -10,12 +10,12 @@
 
 #include "common/base/log.h"
 
-enum job_state { JOB_FREE, JOB_WAITS, JOB_RUNS, JOB_ENDED };
+enum job_state { JOB_FREE, JOB_ACTIVE, JOB_RUNS, JOB_FINISHED };
 
 struct job {
     enum job_state state;
-    uint64_t turn; /* when it was ordered, or ended: the oldest goes first */
-    struct msg_clone order;
+    uint64_t sequence; /* when it finished; the oldest result is evicted first */
+    struct msg_clone request;
     struct clone_tablet *clone; /* while it runs */
     struct msg_clone_reply reply;
 };
@@ -28,23 +28,23 @@ struct cloner {
     atomic_uint_fast64_t bytes;
     unsigned thread_count;
     pthread_t threads[CLONER_THREADS];
-    pthread_mutex_t lock; /* all below */
+    pthread_mutex_t lock; /* protects everything below */
     pthread_cond_t wake;
-    uint64_t turns;
+    uint64_t last_sequence;
     struct job jobs[CLONER_JOBS_MAX];
     struct recent {
         tablet_id tablet;
         uint64_t ms;
-    } recent[CLONER_RECENT_MAX]; /* when a tablet was last ordered; tablet 0: free */
-    uint64_t forgotten_ms;       /* the newest of those that were overwritten */
+    } recent[CLONER_RECENT_MAX]; /* last request per tablet; tablet 0: unused */
+    uint64_t evicted_ms;         /* newest timestamp evicted from `recent` */
 };
 
-/* ---- jobs, with the lock held ---- */
+/* ---- the job table; requires the lock ---- */
 
 static struct job *find_job(struct cloner *cloner, tablet_id tablet)
 {
     for (unsigned i = 0; i < CLONER_JOBS_MAX; i++)
-        if (cloner->jobs[i].state != JOB_FREE && cloner->jobs[i].order.tablet == tablet)
+        if (cloner->jobs[i].state != JOB_FREE && cloner->jobs[i].request.tablet == tablet)
             return &cloner->jobs[i];
     return NULL;
 }
@@ -56,7 +56,7 @@ static struct job *oldest(struct cloner *cloner, enum job_state state)
     for (unsigned i = 0; i < CLONER_JOBS_MAX; i++) {
         struct job *job = &cloner->jobs[i];
 
-        if (job->state == state && (found == NULL || job->turn < found->turn))
+        if (job->state == state && (found == NULL || job->sequence < found->sequence))
             found = job;
     }
     return found;
@@ -64,36 +64,34 @@ static struct job *oldest(struct cloner *cloner, enum job_state state)
 
 static void begin_job(struct cloner *cloner, struct job *job, const struct msg_clone *message)
 {
-    *job = (struct job){.state = JOB_WAITS, .turn = ++cloner->turns, .order = *message};
+    *job =
+        (struct job){.state = JOB_ACTIVE, .sequence = ++cloner->last_sequence, .request = *message};
     pthread_cond_signal(&cloner->wake);
 }
 
-/* With the lock held. */
-static void note_order(struct cloner *cloner, tablet_id tablet)
+static void record_request(struct cloner *cloner, tablet_id tablet)
 {
-    struct recent *oldest_one = &cloner->recent[0];
+    struct recent *slot = &cloner->recent[0];
 
-    for (unsigned i = 0; i < CLONER_RECENT_MAX && oldest_one->tablet != tablet; i++) {
+    for (unsigned i = 0; i < CLONER_RECENT_MAX && slot->tablet != tablet; i++) {
         struct recent *recent = &cloner->recent[i];
 
-        if (recent->tablet == tablet || recent->ms < oldest_one->ms)
-            oldest_one = recent;
+        if (recent->tablet == tablet || recent->ms < slot->ms)
+            slot = recent;
     }
-    if (oldest_one->tablet != 0 && oldest_one->tablet != tablet &&
-        oldest_one->ms > cloner->forgotten_ms)
-        cloner->forgotten_ms = oldest_one->ms;
-    *oldest_one =
-        (struct recent){.tablet = tablet, .ms = clock_monotonic_ms(cloner->options.clock)};
+    if (slot->tablet != 0 && slot->tablet != tablet && slot->ms > cloner->evicted_ms)
+        cloner->evicted_ms = slot->ms;
+    *slot = (struct recent){.tablet = tablet, .ms = clock_monotonic_ms(cloner->options.clock)};
 }
 
 bool cloner_ordered_since(struct cloner *cloner, tablet_id tablet, uint64_t since_ms)
 {
     pthread_mutex_lock(&cloner->lock);
-    bool ordered = cloner->forgotten_ms >= since_ms && cloner->forgotten_ms > 0;
-    for (unsigned i = 0; i < CLONER_RECENT_MAX && !ordered; i++)
-        ordered = cloner->recent[i].tablet == tablet && cloner->recent[i].ms >= since_ms;
+    bool requested = cloner->evicted_ms >= since_ms && cloner->evicted_ms > 0;
+    for (unsigned i = 0; i < CLONER_RECENT_MAX && !requested; i++)
+        requested = cloner->recent[i].tablet == tablet && cloner->recent[i].ms >= since_ms;
     pthread_mutex_unlock(&cloner->lock);
-    return ordered;
+    return requested;
 }
 
 int cloner_order(struct cloner *cloner, const struct msg_clone *message,
@@ -105,20 +103,20 @@ int cloner_order(struct cloner *cloner, const struct msg_clone *message,
     if (atomic_load(&cloner->stop))
         return TG_CLOSED;
     pthread_mutex_lock(&cloner->lock);
-    note_order(cloner, message->tablet);
+    record_request(cloner, message->tablet);
     struct job *job = find_job(cloner, message->tablet);
     if (job == NULL) {
         job = oldest(cloner, JOB_FREE);
         if (job == NULL)
-            job = oldest(cloner, JOB_ENDED);
+            job = oldest(cloner, JOB_FINISHED);
         if (job == NULL)
             err = TG_BUSY;
         else
             begin_job(cloner, job, message);
-    } else if (job->state == JOB_ENDED && job->order.round != message->round) {
+    } else if (job->state == JOB_FINISHED && job->request.round != message->round) {
         begin_job(cloner, job, message);
-    } else if (job->state != JOB_ENDED) {
-        job->order.round = message->round; /* a new leader: it is the same work */
+    } else if (job->state != JOB_FINISHED) {
+        job->request.round = message->round; /* a new leader requested the same work */
     }
     if (err == 0) {
         *reply = job->reply;
@@ -131,13 +129,12 @@ int cloner_order(struct cloner *cloner, const struct msg_clone *message,
 
 /* ---- threads ---- */
 
-/* Without the lock. */
 static void run_round(struct cloner *cloner, struct clone_tablet *clone,
                       struct msg_clone_reply *reply)
 {
     struct tg_errmsg msg = {{0}};
-    version_t lacks = clone->order.lacks;
-    struct clone_end end = {0};
+    version_t first_missing = clone->request.lacks;
+    struct clone_result end = {0};
     int err = clone_tablet_run(clone, &end, &msg);
 
     *reply = (struct msg_clone_reply){.state = err == 0 ? CLONE_DONE : CLONE_FAILED,
@@ -150,14 +147,14 @@ static void run_round(struct cloner *cloner, struct clone_tablet *clone,
     if (err != 0) {
         snprintf(reply->reason, sizeof reply->reason, "%.*s", (int)sizeof reply->reason - 1,
                  msg.text);
-        log_warn("clone", "failed tablet=%lu source=%u last=%lu err=%s reason=%s",
-                 clone->order.tablet, clone->order.source, end.bound, tg_err_name(err),
+        log_warn("clone", "failed tablet=%lu source=%u last=%lu error=%s reason=%s",
+                 clone->request.tablet, clone->request.source, end.bound, tg_err_name(err),
                  log_quote(msg.text));
     } else {
-        if (lacks != 0)
-            damage_list_remove(cloner->options.damage, clone->order.tablet);
-        log_info("clone", "done tablet=%lu source=%u last=%lu bytes=%lu", clone->order.tablet,
-                 clone->order.source, end.bound, reply->bytes);
+        if (first_missing != 0)
+            damage_list_remove(cloner->options.damage, clone->request.tablet);
+        log_info("clone", "done tablet=%lu source=%u last=%lu bytes=%lu", clone->request.tablet,
+                 clone->request.source, end.bound, reply->bytes);
     }
     atomic_fetch_add(&cloner->rounds, err == 0);
     atomic_fetch_add(&cloner->bytes, reply->bytes);
@@ -181,7 +178,7 @@ static void run_job(struct cloner *cloner, struct job *job)
     struct msg_clone_reply reply;
 
     init_clone(cloner, &clone);
-    clone.order = job->order;
+    clone.request = job->request;
     job->state = JOB_RUNS;
     job->clone = &clone;
     pthread_mutex_unlock(&cloner->lock);
@@ -189,28 +186,28 @@ static void run_job(struct cloner *cloner, struct job *job)
     pthread_mutex_lock(&cloner->lock);
     job->clone = NULL;
     job->reply = reply;
-    job->state = JOB_ENDED;
-    job->turn = ++cloner->turns;
+    job->state = JOB_FINISHED;
+    job->sequence = ++cloner->last_sequence;
 }
 
-/* Without the lock: reads a tablet that somebody could not read. False: there is no room to tell what
- * was found, and the tablet stays a suspect. */
+/* Verifies a tablet after a failed read. Returns false if the corruption list is full, in which
+ * case the tablet stays suspect. */
 static bool check_suspect(struct cloner *cloner, tablet_id tablet)
 {
     struct clone_tablet clone;
     struct tg_errmsg msg = {{0}};
-    version_t damaged;
+    version_t corrupt;
 
     init_clone(cloner, &clone);
-    clone.order.tablet = tablet;
-    int err = clone_tablet_verify(&clone, 0, &damaged, &msg);
+    clone.request.tablet = tablet;
+    int err = clone_tablet_verify(&clone, 0, &corrupt, &msg);
     if (err != 0)
-        log_warn("clone", "cannot_check tablet=%lu err=%s reason=%s", tablet, tg_err_name(err),
+        log_warn("clone", "verify_failed tablet=%lu error=%s reason=%s", tablet, tg_err_name(err),
                  log_quote(msg.text));
-    if (damaged == 0)
+    if (corrupt == 0)
         return true;
-    log_error("clone", "damage_found tablet=%lu version=%lu", tablet, damaged);
-    if (damage_list_add(cloner->options.damage, tablet, damaged))
+    log_error("clone", "corruption_found tablet=%lu version=%lu", tablet, corrupt);
+    if (damage_list_add(cloner->options.damage, tablet, corrupt))
         return true;
     tablet_set_suspect(cloner->options.tablets, tablet);
     return false;
@@ -233,7 +230,7 @@ static void *run(void *data)
 
     pthread_mutex_lock(&cloner->lock);
     while (!atomic_load(&cloner->stop)) {
-        struct job *job = oldest(cloner, JOB_WAITS);
+        struct job *job = oldest(cloner, JOB_ACTIVE);
 
         if (job != NULL) {
             run_job(cloner, job);
@@ -243,7 +240,7 @@ static void *run(void *data)
         tablet_id suspect = tablet_set_take_suspect(cloner->options.tablets);
         bool rests = suspect == 0 || !check_suspect(cloner, suspect);
         pthread_mutex_lock(&cloner->lock);
-        if (rests && oldest(cloner, JOB_WAITS) == NULL && !atomic_load(&cloner->stop))
+        if (rests && oldest(cloner, JOB_ACTIVE) == NULL && !atomic_load(&cloner->stop))
             wait_for_work(cloner);
     }
     pthread_mutex_unlock(&cloner->lock);

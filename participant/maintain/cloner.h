@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Clones ordered by the leader (MSG_CLONE): a bounded list of jobs, a few threads, throttled. Also
- * reads tablets whose data could not be read, to find what is damaged, when there is nothing else
- * to do. */
+/* Runs the clones requested by the leader (MSG_CLONE) on a small, throttled thread pool. When idle,
+ * it verifies tablets on which a read has failed. Thread-safe. */
 #ifndef TG_PARTICIPANT_MAINTAIN_CLONER_H
 #define TG_PARTICIPANT_MAINTAIN_CLONER_H
 
@@ -10,9 +9,9 @@
 
 enum {
     CLONER_THREADS = 2,
-    CLONER_JOBS_MAX = 64,    /* waiting, under way, or ended and not yet forgotten */
-    CLONER_RECENT_MAX = 256, /* tablets whose last order is remembered */
-    CLONER_IDLE_MS = 200     /* between looks for tablets to check */
+    CLONER_JOBS_MAX = 64,    /* queued, running or finished */
+    CLONER_RECENT_MAX = 256, /* tablets whose last request time is remembered */
+    CLONER_IDLE_MS = 200     /* between checks for suspect tablets */
 };
 
 struct cloner_options {
@@ -21,29 +20,28 @@ struct cloner_options {
     struct damage_list *damage;
     struct clock *clock;
     struct clone_calls calls;
-    uint64_t bytes_per_s; /* fetched or checked; 0: no limit */
+    uint64_t bytes_per_s; /* fetched or verified; 0: no limit */
 };
 
 struct cloner;
 
 int cloner_open(const struct cloner_options *options, struct cloner **cloner);
-/* Stops clones under way; joins the threads. */
+/* Cancels all clones and joins the threads. Accepts NULL. */
 void cloner_close(struct cloner *cloner);
 
-/* Any thread; never waits. An order that is new begins, else it is asked how far it is (msg_clone.h
- * says how they are told apart). 0; TG_BUSY: CLONER_JOBS_MAX are waiting or under way; TG_CLOSED.
- */
+/* Starts a round, or reports the progress of one already started (see msg_clone.h). Does not block.
+ * Errors: TG_BUSY (CLONER_JOBS_MAX unfinished jobs), TG_CLOSED. */
 int cloner_order(struct cloner *cloner, const struct msg_clone *message,
                  struct msg_clone_reply *reply);
-/* Whether an order for the tablet came at or after that time of the clock (ms). True also if so many
- * came since that it is not known. Any thread. */
+/* Whether a clone of the tablet was requested at or after since_ms (monotonic). Errs towards true
+ * if the history has overflowed. */
 bool cloner_ordered_since(struct cloner *cloner, tablet_id tablet, uint64_t since_ms);
-/* Rounds that ended well so far, and bytes fetched by all. */
+/* Totals of successful rounds and fetched bytes. */
 uint64_t cloner_rounds(const struct cloner *cloner);
 uint64_t cloner_bytes(const struct cloner *cloner);
 
 struct peer_clients;
-/* Calls that go to real peers. */
+/* Sets up `calls` to use RPC. */
 void clone_calls_init(struct clone_calls *calls, struct peer_clients *peers);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Drops staged rowsets and tablets that the coordinators named. */
+/* Garbage collection of staged rowsets and tablets. */
 #include "participant/maintain/gc.h"
 
 #include <pthread.h>
@@ -40,8 +40,8 @@ static void do_drop(struct gc *gc, const struct drop *drop)
                            : rowset_drop_txn(gc->store, drop->id);
 
     if (err != 0) {
-        /* A tablet stays listed, so that it is named again. */
-        log_warn("gc", "drop_failed %s=%lu err=%s", drop->tablet ? "tablet" : "txn", drop->id,
+        /* It is still reported in heartbeats, so the leader will request the drop again. */
+        log_warn("gc", "drop_failed %s=%lu error=%s", drop->tablet ? "tablet" : "txn", drop->id,
                  tg_err_name(err));
         return;
     }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Drops staged rowsets and tablets, but only those that the coordinators named (rule 10): a thread
- * of its own with a bounded queue. What does not fit is simply named again by a later heartbeat. */
+/* Garbage collection. Drops staged rowsets and tablets on a background thread, but only when the
+ * leader authorizes it (rule 10 in docs/transactions.md). The queue is bounded; a later heartbeat
+ * response repeats whatever did not fit. Thread-safe. */
 #ifndef TG_PARTICIPANT_MAINTAIN_GC_H
 #define TG_PARTICIPANT_MAINTAIN_GC_H
 
@@ -14,16 +15,16 @@ enum { GC_QUEUE_MAX = 8192 };
 
 struct gc;
 
-/* Starts the thread. store and tablets must outlive it. TG_NOMEM. */
+/* `store` and `tablets` must outlive the collector. Returns 0 or TG_NOMEM. */
 int gc_open(struct store *store, struct tablet_set *tablets, struct gc **gc);
-/* Finishes the drop under way, forgets the rest. Waits for its thread. */
+/* Waits for the running drop and discards the queued ones. Accepts NULL. */
 void gc_close(struct gc *gc);
-/* Any thread; never waits. False if the queue is full. */
+/* Queue a drop, unless it is already pending, without blocking. False if it could not be queued. */
 bool gc_drop_txn(struct gc *gc, txn_id txn);
 bool gc_drop_tablet(struct gc *gc, tablet_id tablet);
-/* Any thread: that tablet's drop is queued or under way. */
+/* Whether a drop of the tablet is queued or running. */
 bool gc_drops_tablet(struct gc *gc, tablet_id tablet);
-/* Drops done so far. */
+/* The number of completed drops. */
 uint64_t gc_dropped(const struct gc *gc);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads all that is bound here, over and over. */
+/* Background verification of all bound data. */
 #include "participant/maintain/scrubber.h"
 
 #include <pthread.h>
@@ -17,12 +17,12 @@ struct scrubber {
     struct throttle throttle;
     atomic_bool stop;
     pthread_t thread;
-    pthread_mutex_t lock; /* state */
+    pthread_mutex_t lock; /* protects `state` */
     pthread_cond_t wake;
     struct scrubber_state state;
 };
 
-static void rest(struct scrubber *scrubber, uint64_t ms)
+static void sleep_ms(struct scrubber *scrubber, uint64_t ms)
 {
     struct timespec until;
 
@@ -37,8 +37,7 @@ static void rest(struct scrubber *scrubber, uint64_t ms)
     pthread_mutex_unlock(&scrubber->lock);
 }
 
-/* Of a rowset that is being read. */
-static bool go_on(void *data, uint64_t bytes)
+static bool on_progress(void *data, uint64_t bytes)
 {
     struct scrubber *scrubber = data;
 
@@ -49,7 +48,7 @@ static bool go_on(void *data, uint64_t bytes)
     return !atomic_load(&scrubber->stop);
 }
 
-static bool is_damage(int err)
+static bool is_corruption(int err)
 {
     return err == TG_CORRUPT || err == TG_NOT_FOUND || err == TG_UNSUPPORTED;
 }
@@ -58,12 +57,12 @@ static int check_rowset(struct scrubber *scrubber, tablet_id tablet,
                         const struct publish_rowset *rowset)
 {
     struct rowset_reader reader;
-    int err = rowset_reader_open_anew(scrubber->options.store, tablet, rowset->rowset, &reader);
+    int err = rowset_reader_open_uncached(scrubber->options.store, tablet, rowset->rowset, &reader);
 
     if (err != 0)
         return err;
     err = digest_equal(&reader.meta->digest, &rowset->digest)
-              ? rowset_reader_verify_slowly(&reader, go_on, scrubber)
+              ? rowset_reader_verify_progress(&reader, on_progress, scrubber)
               : TG_CORRUPT;
     rowset_reader_close(&reader);
     pthread_mutex_lock(&scrubber->lock);
@@ -72,7 +71,7 @@ static int check_rowset(struct scrubber *scrubber, tablet_id tablet,
     return err;
 }
 
-/* The tablet was dropped meanwhile, or cloned anew: it is another one now. */
+/* False if the rowset has since been dropped or replaced by a clone. */
 static bool is_bound(struct scrubber *scrubber, tablet_id tablet, const struct publish_bind *bind,
                      uint32_t rowset)
 {
@@ -89,59 +88,58 @@ static bool is_bound(struct scrubber *scrubber, tablet_id tablet, const struct p
     return bound;
 }
 
-static bool is_damaged(struct scrubber *scrubber, tablet_id tablet, const struct publish_bind *bind,
-                       uint32_t rowset)
+static bool is_rowset_corrupt(struct scrubber *scrubber, tablet_id tablet,
+                              const struct publish_bind *bind, uint32_t rowset)
 {
-    if (!is_damage(check_rowset(scrubber, tablet, &bind->rowsets[rowset])))
+    if (!is_corruption(check_rowset(scrubber, tablet, &bind->rowsets[rowset])))
         return false;
-    rest(scrubber, SCRUB_SECOND_LOOK_MS);
+    sleep_ms(scrubber, SCRUB_RECHECK_MS);
     return !atomic_load(&scrubber->stop) && is_bound(scrubber, tablet, bind, rowset) &&
-           is_damage(check_rowset(scrubber, tablet, &bind->rowsets[rowset]));
+           is_corruption(check_rowset(scrubber, tablet, &bind->rowsets[rowset]));
 }
 
-/* It waits until there is room in the list: the leader takes what is in it with the next
- * heartbeats, and repairs empty it. */
-static void tell(struct scrubber *scrubber, tablet_id tablet, version_t version)
+/* Waits while the corruption list is full; repairs will drain it. */
+static void report(struct scrubber *scrubber, tablet_id tablet, version_t version)
 {
-    log_error("scrub", "damage_found tablet=%lu version=%lu", tablet, version);
+    log_error("scrub", "corruption_found tablet=%lu version=%lu", tablet, version);
     pthread_mutex_lock(&scrubber->lock);
     scrubber->state.damaged++;
     pthread_mutex_unlock(&scrubber->lock);
     while (!damage_list_add(scrubber->options.damage, tablet, version) &&
            !atomic_load(&scrubber->stop))
-        rest(scrubber, SCRUB_LOOK_MS);
+        sleep_ms(scrubber, SCRUB_POLL_MS);
 }
 
-static void read_tablet(struct scrubber *scrubber, tablet_id tablet)
+static void scrub_tablet(struct scrubber *scrubber, tablet_id tablet)
 {
     struct version_map map;
-    version_t damaged = 0;
-    version_t lacks;
+    version_t corrupt = 0;
+    version_t first_missing;
 
     pthread_mutex_lock(&scrubber->lock);
     scrubber->state.tablet = tablet;
     pthread_mutex_unlock(&scrubber->lock);
-    int err = version_store_check(scrubber->options.store, tablet, &lacks);
+    int err = version_store_check(scrubber->options.store, tablet, &first_missing);
     tablet_set_share(scrubber->options.tablets, tablet, &map);
     uint32_t end = version_map_count(&map, UINT64_MAX);
-    for (uint32_t i = 0; i < end && err == 0 && damaged == 0 && !atomic_load(&scrubber->stop);
+    for (uint32_t i = 0; i < end && err == 0 && corrupt == 0 && !atomic_load(&scrubber->stop);
          i++) {
         struct publish_bind bind;
 
         err = version_map_entry(&map, i, &bind);
-        for (uint32_t j = 0; err == 0 && j < bind.rowset_count && damaged == 0; j++)
-            if (is_damaged(scrubber, tablet, &bind, j))
-                damaged = bind.version;
+        for (uint32_t j = 0; err == 0 && j < bind.rowset_count && corrupt == 0; j++)
+            if (is_rowset_corrupt(scrubber, tablet, &bind, j))
+                corrupt = bind.version;
         free(bind.rowsets);
     }
     version_map_close(&map);
-    if (damaged == 0 || (lacks != 0 && lacks < damaged))
-        damaged = lacks;
-    if (damaged != 0)
-        tell(scrubber, tablet, damaged);
+    if (corrupt == 0 || (first_missing != 0 && first_missing < corrupt))
+        corrupt = first_missing;
+    if (corrupt != 0)
+        report(scrubber, tablet, corrupt);
 }
 
-static void read_all(struct scrubber *scrubber)
+static void scrub_all(struct scrubber *scrubber)
 {
     uint64_t began = clock_monotonic_ms(scrubber->options.clock);
     uint64_t bytes = scrubber->state.bytes;
@@ -152,8 +150,8 @@ static void read_all(struct scrubber *scrubber)
     pthread_mutex_unlock(&scrubber->lock);
     while (!atomic_load(&scrubber->stop) &&
            tablet_set_list(scrubber->options.tablets, tablet, &tablet, 1) == 1)
-        if (!damage_list_has(scrubber->options.damage, tablet)) /* its repair reads it */
-            read_tablet(scrubber, tablet);
+        if (!damage_list_has(scrubber->options.damage, tablet)) /* else a repair is pending */
+            scrub_tablet(scrubber, tablet);
     pthread_mutex_lock(&scrubber->lock);
     scrubber->state.under_way = false;
     scrubber->state.tablet = 0;
@@ -167,7 +165,7 @@ static void read_all(struct scrubber *scrubber)
               scrubber->state.pass_ms);
 }
 
-static void *run(void *data)
+static void *scrubber_main(void *data)
 {
     struct scrubber *scrubber = data;
     uint64_t interval = scrubber->options.interval_ms;
@@ -177,11 +175,11 @@ static void *run(void *data)
         uint64_t now = clock_monotonic_ms(scrubber->options.clock);
 
         if (interval == 0 || now < due) {
-            rest(scrubber, SCRUB_LOOK_MS);
+            sleep_ms(scrubber, SCRUB_POLL_MS);
             continue;
         }
         due = now + interval;
-        read_all(scrubber);
+        scrub_all(scrubber);
     }
     return NULL;
 }
@@ -200,7 +198,7 @@ int scrubber_open(const struct scrubber_options *options, struct scrubber **scru
     pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
     pthread_cond_init(&s->wake, &attributes);
     pthread_condattr_destroy(&attributes);
-    if (pthread_create(&s->thread, NULL, run, s) != 0) {
+    if (pthread_create(&s->thread, NULL, scrubber_main, s) != 0) {
         pthread_cond_destroy(&s->wake);
         pthread_mutex_destroy(&s->lock);
         throttle_close(&s->throttle);

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads all that is bound here, over and over, slowly: so that damage which no read has met is
- * found while other copies are good. A thread of its own; what is found goes the way of damage that
- * a read finds (damage_list.h). */
+/* Periodically reads all bound data on a throttled background thread, so that latent corruption is
+ * found while other replicas are still healthy. Findings go to the corruption list. */
 #ifndef TG_PARTICIPANT_MAINTAIN_SCRUBBER_H
 #define TG_PARTICIPANT_MAINTAIN_SCRUBBER_H
 
@@ -11,9 +10,8 @@
 #include "participant/tablet/tablet_set.h"
 
 enum {
-    SCRUB_LOOK_MS = 200,       /* how often a resting scrubber looks whether it is to go on */
-    SCRUB_SECOND_LOOK_MS = 500 /* what looks damaged is read again after so long: a repair may have
-                                  been replacing it */
+    SCRUB_POLL_MS = 200,   /* polling interval while waiting */
+    SCRUB_RECHECK_MS = 500 /* delay before confirming corruption; a repair may be running */
 };
 
 struct scrubber_options {
@@ -22,26 +20,26 @@ struct scrubber_options {
     struct damage_list *damage;
     struct clock *clock;
     uint64_t bytes_per_s; /* 0: no limit */
-    uint64_t interval_ms; /* from the begin of a pass to that of the next one; 0: nothing is read */
+    uint64_t interval_ms; /* between the starts of two passes; 0 disables scrubbing */
 };
 
 struct scrubber_state {
-    bool under_way;      /* else it rests until the next pass is due */
-    tablet_id tablet;    /* that is being read */
+    bool under_way;      /* a pass is running */
+    tablet_id tablet;    /* being read */
     uint64_t passes;     /* completed */
-    uint64_t bytes;      /* read by all of them, and by this one */
-    uint64_t rowsets;    /* the same */
-    uint64_t damaged;    /* tablets in which damage was found */
-    uint64_t pass_ms;    /* how long the last complete pass took */
-    uint64_t pass_bytes; /* … and what it read */
+    uint64_t bytes;      /* read in total */
+    uint64_t rowsets;    /* read in total */
+    uint64_t damaged;    /* tablets found corrupt */
+    uint64_t pass_ms;    /* duration of the last complete pass */
+    uint64_t pass_bytes; /* bytes read by that pass */
 };
 
 struct scrubber;
 
 int scrubber_open(const struct scrubber_options *options, struct scrubber **scrubber);
-/* Stops in the middle of a pass; joins the thread. */
+/* Interrupts the current pass and joins the thread. Accepts NULL. */
 void scrubber_close(struct scrubber *scrubber);
-/* Any thread; never waits for the disk. */
+/* Copies the statistics. Thread-safe; does no I/O. */
 void scrubber_look(struct scrubber *scrubber, struct scrubber_state *state);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Bytes a second, shared by threads. */
+/* A byte-rate limiter shared by threads. */
 #include "participant/maintain/throttle.h"
 
 #include <time.h>
@@ -33,7 +33,7 @@ void throttle_wait(struct throttle *throttle, uint64_t bytes, const atomic_bool 
     uint64_t us = throttle_take(throttle, bytes);
 
     while (us > 0 && !atomic_load(stop)) {
-        uint64_t step = us < THROTTLE_LOOK_MS * 1000 ? us : THROTTLE_LOOK_MS * 1000;
+        uint64_t step = us < THROTTLE_POLL_MS * 1000 ? us : THROTTLE_POLL_MS * 1000;
         struct timespec pause = {.tv_sec = 0, .tv_nsec = (long)step * 1000};
 
         nanosleep(&pause, NULL);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Whether rows stand in key order already, as most loads' rows do: looked at column by column, which
- * costs a fraction of comparing whole keys row by row. */
+/* Checks whether rows are already in key order, as in most loads. Working column by column is much
+ * cheaper than comparing whole keys. */
 #ifndef TG_PARTICIPANT_ROWSET_KEY_ORDER_H
 #define TG_PARTICIPANT_ROWSET_KEY_ORDER_H
 
@@ -11,11 +11,11 @@
 
 struct key_order {
     bool sorted;     /* ascending, equal keys allowed */
-    bool duplicates; /* there are equal neighbours; only told if sorted */
+    bool duplicates; /* some keys are equal; set only if sorted */
 };
 
-/* ties: `rows` bytes of scratch. */
-struct key_order key_order_look(const struct vector *const *keys, uint32_t key_count, uint32_t rows,
-                                uint8_t *ties);
+/* `ties` is scratch space of `rows` bytes. */
+struct key_order key_order_check(const struct vector *const *keys, uint32_t key_count,
+                                 uint32_t rows, uint8_t *ties);
 
 #endif

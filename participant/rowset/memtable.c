@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Collecting and sorting the rows of a segment.
+/* Collects and sorts the rows of a segment.
  *
- * Most loads come sorted, so that is looked at first. Otherwise a stable radix sort on the first
- * eight bytes of the encoded key, 11 bits at a time, leaving out digits that are the same in all
- * rows; where these eight bytes do not tell, a merge by whole keys. */
+ * Sorted input is the fast path. Otherwise a stable LSD radix sort orders rows by the first eight
+ * bytes of their encoded key, skipping digits that are equal in all rows. A merge sort on whole
+ * keys breaks ties. */
 #include "participant/rowset/memtable.h"
 
 #include <stdlib.h>
@@ -20,7 +20,7 @@ struct item {
 };
 
 struct memtable_scratch {
-    uint32_t capacity; /* rows that items have room for */
+    uint32_t capacity; /* in rows */
     struct item *items;
     struct item *other;
     uint32_t *order;
@@ -30,7 +30,7 @@ struct memtable_scratch {
     struct vector *columns;
     const struct vector **pointers;
     uint32_t pointer_count;
-    uint32_t (*counts)[DIGIT_VALUES]; /* DIGITS of them; NULL while nothing had to be sorted */
+    uint32_t (*counts)[DIGIT_VALUES]; /* one histogram per digit; allocated on first use */
 };
 
 void memtable_init(struct memtable *memtable, const struct schema *schema)
@@ -210,7 +210,7 @@ static void sort_rows(struct memtable_scratch *s, const struct vector *const *ke
     }
 }
 
-/* Keeps the last of equal keys; returns how many are left. */
+/* Keeps the last row of each key. Returns the new row count. */
 static uint32_t keep_newest(uint32_t *order, uint32_t rows, const struct vector *const *keys,
                             uint32_t key_count)
 {
@@ -236,7 +236,7 @@ static int use_columns(struct memtable_scratch *s, const struct memtable *m)
     return 0;
 }
 
-/* Copies the rows of s->order into the scratch's own columns. */
+/* Copies the rows into the scratch columns in the order s->order. */
 static int permute(struct memtable_scratch *s, const struct memtable *m, uint32_t rows)
 {
     if (s->column_count != m->column_count) {
@@ -271,7 +271,7 @@ int memtable_sort(struct memtable *memtable, struct memtable_scratch *scratch,
     if (err != 0)
         return err;
     const struct vector *const *keys = (const struct vector *const *)scratch->pointers;
-    struct key_order order = key_order_look(keys, key_count, count, scratch->ties);
+    struct key_order order = key_order_check(keys, key_count, count, scratch->ties);
     if (!order.sorted) {
         if (scratch->counts == NULL)
             scratch->counts = malloc(DIGITS * sizeof *scratch->counts);

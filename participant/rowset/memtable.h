@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rows of one tablet, column by column, until they are a segment: collected, sorted by key, and for
- * UNIQUE tables only the newest row of each key kept. */
+/* A columnar buffer for the rows of one tablet. Sorting it yields a segment, which for UNIQUE
+ * tables keeps only the newest row of each key. */
 #ifndef TG_PARTICIPANT_ROWSET_MEMTABLE_H
 #define TG_PARTICIPANT_ROWSET_MEMTABLE_H
 
@@ -11,36 +11,35 @@
 #include "common/model/schema.h"
 #include "common/model/vector.h"
 
-enum { MEMTABLE_ROWS_MAX = 64 * 1024 }; /* rows of a segment */
+enum { MEMTABLE_ROWS_MAX = 64 * 1024 }; /* rows per segment */
 
 struct memtable {
-    const struct schema *schema; /* must outlive it */
+    const struct schema *schema; /* borrowed */
     uint32_t column_count;       /* stored columns */
-    struct vector *columns;      /* NULL while nothing was ever added */
+    struct vector *columns;      /* NULL until the first append */
     uint32_t rows;
     size_t memory; /* bytes held by columns */
 };
 
 void memtable_init(struct memtable *memtable, const struct schema *schema);
-/* Frees; usable again afterwards. */
+/* Frees the memory. The memtable remains usable. */
 void memtable_close(struct memtable *memtable);
-/* No rows; keeps the memory. */
+/* Removes all rows but keeps the memory. */
 void memtable_clear(struct memtable *memtable);
 
-/* Appends rows order[0..count) of from (stored columns in stored order); order NULL: rows
- * [0, count). The caller keeps rows at or under MEMTABLE_ROWS_MAX. TG_NOMEM, TG_LIMIT: the table is
- * useless then. */
+/* Appends rows order[0..count) of `from`, which has one vector per stored column, or rows [0,
+ * count) if `order` is NULL. The total must not exceed MEMTABLE_ROWS_MAX. After TG_NOMEM or
+ * TG_LIMIT the memtable can only be closed. */
 int memtable_append(struct memtable *memtable, const struct vector *from, const uint32_t *order,
                     uint32_t count);
 
-/* Memory for sorting, kept from segment to segment and from table to table. */
+/* Sort buffers, reusable across memtables of the same schema. */
 struct memtable_scratch;
-struct memtable_scratch *memtable_scratch_open(void); /* NULL on TG_NOMEM */
+struct memtable_scratch *memtable_scratch_open(void); /* NULL if out of memory */
 void memtable_scratch_close(struct memtable_scratch *scratch);
 
-/* The rows in key order, equal keys in order of arrival (of UNIQUE tables: the last one only), as
- * column_count columns of *rows rows, in memtable or scratch: valid until either is used again.
- * TG_NOMEM, TG_LIMIT. */
+/* Sorts stably by key. The result has column_count columns of *rows rows and is valid until the
+ * memtable or the scratch is used again. Errors: TG_NOMEM, TG_LIMIT. */
 int memtable_sort(struct memtable *memtable, struct memtable_scratch *scratch,
                   const struct vector *const **columns, uint32_t *rows);
 

@@ -1,15 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Walks all runs of a tablet's version as one.
+/* A k-way merge over the runs of a tablet version.
  *
- * A binary heap holds the runs that have rows, the smallest key on top, of equal keys the newest
- * run (the one with the largest index) first. Keys are compared by their 64-bit prefix; only equal
- * prefixes look at the columns. A run whose next block is not loaded takes part with a bound from
- * the rowset's description, and is loaded when it comes on top: so runs that do not overlap are
- * read one after the other, and memory holds the blocks of those that do.
+ * A min-heap orders the runs by their current key. Keys are compared by a 64-bit prefix, and by
+ * their columns only if the prefixes are equal. A run whose next block is not loaded is ordered by
+ * a lower bound from the rowset metadata and loaded when it reaches the top, so only overlapping
+ * runs are in memory together.
  *
- * As long as the top's prefixes stay below every other run's, its rows are taken without touching
- * the heap. Rows taken are noted as (run, first row, count) stretches and gathered column by column
- * when a block's memory is about to be used again or the batch is full. */
+ * While the top run stays below all others, its rows are taken without touching the heap. Selected
+ * rows are recorded as (run, first row, count) spans and copied column by column when the batch is
+ * full or a block is about to be overwritten. */
 #include "participant/rowset/merge_cursor.h"
 
 #include <stdlib.h>
@@ -18,7 +17,7 @@
 #include "common/model/row_key.h"
 #include "participant/rowset/merge_cursor_private.h"
 
-/* ---- taking rows ---- */
+/* ---- building a batch ---- */
 
 struct batch {
     uint32_t max;
@@ -28,31 +27,31 @@ struct batch {
     struct tg_errmsg *msg;
 };
 
-static int add_stretch(struct merge_cursor *c, uint32_t run, uint32_t row, uint32_t count)
+static int add_span(struct merge_cursor *c, uint32_t run, uint32_t row, uint32_t count)
 {
-    if (c->stretch_count > 0) {
-        struct merge_stretch *last = &c->stretches[c->stretch_count - 1];
+    if (c->span_count > 0) {
+        struct merge_span *last = &c->spans[c->span_count - 1];
 
         if (last->run == run && last->row + last->count == row) {
             last->count += count;
             return 0;
         }
     }
-    if (c->stretch_count == c->stretch_capacity) {
-        uint32_t capacity = c->stretch_capacity == 0 ? 256 : c->stretch_capacity * 2;
-        struct merge_stretch *stretches = realloc(c->stretches, capacity * sizeof *stretches);
+    if (c->span_count == c->span_capacity) {
+        uint32_t capacity = c->span_capacity == 0 ? 256 : c->span_capacity * 2;
+        struct merge_span *spans = realloc(c->spans, capacity * sizeof *spans);
 
-        if (stretches == NULL)
+        if (spans == NULL)
             return TG_NOMEM;
-        c->stretches = stretches;
-        c->stretch_capacity = capacity;
+        c->spans = spans;
+        c->span_capacity = capacity;
     }
-    c->stretches[c->stretch_count++] = (struct merge_stretch){run, row, count};
+    c->spans[c->span_count++] = (struct merge_span){run, row, count};
     return 0;
 }
 
-/* How many of `count` rows still fit the batch, at least one while it is empty. Rows of narrow
- * blocks count as their average: a block of them is small as a whole. */
+/* Returns how many of `count` rows fit in the batch; an empty batch takes at least one. Narrow rows
+ * are counted at their average size, since a whole block of them is small. */
 static uint32_t fit(struct merge_cursor *c, const struct run_cursor *r, uint32_t count)
 {
     enum { NARROW_ROW_BYTES = 512 };
@@ -73,7 +72,7 @@ static uint32_t fit(struct merge_cursor *c, const struct run_cursor *r, uint32_t
     return n;
 }
 
-/* Takes up to count rows from the run's current one on, as many as fit, and steps behind them. */
+/* Selects up to `count` rows of a run and advances past them. */
 static int take(struct merge_cursor *c, uint32_t run, uint32_t count, const struct batch *batch)
 {
     struct run_cursor *r = &c->runs[run];
@@ -82,7 +81,7 @@ static int take(struct merge_cursor *c, uint32_t run, uint32_t count, const stru
     if (err != 0)
         return err;
     count = fit(c, r, count);
-    err = add_stretch(c, run, r->row, count);
+    err = add_span(c, run, r->row, count);
     r->row += count;
     *batch->rows += count;
     return err;
@@ -93,10 +92,10 @@ static bool is_full(const struct merge_cursor *c, uint32_t max, uint32_t rows)
     return rows == max || c->batch_bytes >= MERGE_BATCH_BYTES;
 }
 
-/* The position is taken from the last row that is copied out. */
-static int note_last(struct merge_cursor *c)
+/* Remembers the last selected row for merge_cursor_position. */
+static int save_position(struct merge_cursor *c)
 {
-    const struct merge_stretch *last = &c->stretches[c->stretch_count - 1];
+    const struct merge_span *last = &c->spans[c->span_count - 1];
     const struct run_cursor *run = &c->runs[last->run];
     uint32_t row = last->row + last->count - 1;
 
@@ -115,11 +114,11 @@ static int note_last(struct merge_cursor *c)
 
 static int gather(struct merge_cursor *c, struct vector *out, struct vector *versions)
 {
-    int err = c->stretch_count > 0 ? note_last(c) : 0;
+    int err = c->span_count > 0 ? save_position(c) : 0;
 
     for (uint32_t column = 0; column < c->options.column_count && err == 0; column++)
-        for (uint32_t i = 0; i < c->stretch_count && err == 0; i++) {
-            const struct merge_stretch *s = &c->stretches[i];
+        for (uint32_t i = 0; i < c->span_count && err == 0; i++) {
+            const struct merge_span *s = &c->spans[i];
             const struct run_cursor *run = &c->runs[s->run];
             const struct vector *from = &run->vectors[c->wanted[column]];
             uint32_t row = run_cursor_at(run, c->wanted[column], s->row);
@@ -127,13 +126,13 @@ static int gather(struct merge_cursor *c, struct vector *out, struct vector *ver
             err = s->count == 1 ? vector_append_row(&out[column], from, row)
                                 : vector_append_range(&out[column], from, row, s->count);
         }
-    for (uint32_t i = 0; i < c->stretch_count && versions != NULL && err == 0; i++) {
-        int64_t version = (int64_t)c->runs[c->stretches[i].run].version;
+    for (uint32_t i = 0; i < c->span_count && versions != NULL && err == 0; i++) {
+        int64_t version = (int64_t)c->runs[c->spans[i].run].version;
 
-        for (uint32_t n = 0; n < c->stretches[i].count && err == 0; n++)
+        for (uint32_t n = 0; n < c->spans[i].count && err == 0; n++)
             err = vector_append_fixed(versions, &version);
     }
-    c->stretch_count = 0;
+    c->span_count = 0;
     return err;
 }
 
@@ -147,7 +146,7 @@ static const struct vector *const *keys_of(const struct merge_cursor *c, uint32_
     return keys;
 }
 
-/* Both loaded. */
+/* Both runs must be loaded. */
 static int compare_keys(const struct merge_cursor *c, uint32_t a, uint32_t b)
 {
     if (c->prefixes[a] != c->prefixes[b])
@@ -160,7 +159,7 @@ static bool comes_before(const struct merge_cursor *c, uint32_t a, uint32_t b)
 {
     if (c->prefixes[a] != c->prefixes[b])
         return c->prefixes[a] < c->prefixes[b];
-    /* One that only has a bound must be looked at before anything is decided. */
+    /* An unloaded run goes first, because its real key is needed to break the tie. */
     if (!c->runs[a].loaded || !c->runs[b].loaded)
         return c->runs[a].loaded == c->runs[b].loaded ? a < b : !c->runs[a].loaded;
     int order = compare_keys(c, a, b);
@@ -199,7 +198,7 @@ static void push(struct merge_cursor *c, uint32_t run)
     c->heap[at] = run;
 }
 
-static void note_prefix(struct merge_cursor *c, uint32_t run)
+static void update_prefix(struct merge_cursor *c, uint32_t run)
 {
     struct run_cursor *r = &c->runs[run];
 
@@ -214,20 +213,20 @@ static void prime(struct merge_cursor *c)
     for (uint32_t i = 0; i < c->run_count; i++) {
         if (!run_cursor_move(&c->runs[i]))
             continue;
-        note_prefix(c, i);
+        update_prefix(c, i);
         c->heap[c->heap_count++] = i;
     }
     for (uint32_t i = c->heap_count / 2; i-- > 0;)
         sift_down(c, i);
 }
 
-/* The run stands at its next row, or where its next block begins. False at its end: then its memory
- * goes, once what was taken from it is copied. */
+/* Advances a run to its next row or block. At its end, clears *more, copies out the selected rows
+ * and frees its buffers. */
 static int step(struct merge_cursor *c, uint32_t run, bool *more, const struct batch *batch)
 {
     *more = run_cursor_move(&c->runs[run]);
     if (*more) {
-        note_prefix(c, run);
+        update_prefix(c, run);
         return 0;
     }
     int err = gather(c, batch->out, batch->versions);
@@ -235,7 +234,7 @@ static int step(struct merge_cursor *c, uint32_t run, bool *more, const struct b
     return err;
 }
 
-/* Puts the top where it belongs after it moved. */
+/* Restores the heap after the top run has advanced. */
 static int settle_top(struct merge_cursor *c, const struct batch *batch)
 {
     bool more;
@@ -267,7 +266,7 @@ static bool is_deleted(const struct merge_cursor *c, uint32_t run, uint32_t row)
     return !vector_is_null(sign, row) && *(const int8_t *)vector_fixed(sign, row) != 0;
 }
 
-/* How many rows of the top come before every other run's for sure, at most `limit`. */
+/* Returns how many rows of the top run, up to `limit`, certainly precede all other runs. */
 static uint32_t rows_ahead(const struct merge_cursor *c, uint32_t limit)
 {
     uint32_t top = c->heap[0];
@@ -283,7 +282,7 @@ static uint32_t rows_ahead(const struct merge_cursor *c, uint32_t limit)
         others = c->prefixes[c->heap[2]];
     if (c->prefixes[top] >= others)
         return 0;
-    /* Steps that double find a row that is not ahead, halving finds the first such. */
+    /* Galloping search for the first row that is not ahead. */
     const struct vector *const *keys = keys_of(c, top, c->a_keys);
     uint32_t ahead = 1;
     uint32_t stop = 2;
@@ -322,7 +321,7 @@ static int take_ahead(struct merge_cursor *c, uint32_t count, const struct batch
     return err == 0 ? settle_top(c, batch) : err;
 }
 
-/* The top's row against others that may have the same key. */
+/* Takes the top row and skips older rows with the same key. */
 static int take_newest(struct merge_cursor *c, const struct batch *batch)
 {
     uint32_t winner = c->heap[0];
@@ -330,9 +329,8 @@ static int take_newest(struct merge_cursor *c, const struct batch *batch)
     bool more;
     int err = 0;
 
-    /* The winner stands aside, so that its key can be compared while the others move. Those that
-     * have only a bound stand before it, so none that could be newer is left unloaded here; an
-     * older one may have to load its next block on the way. */
+    /* Pop the winner so that its key stays available while the others advance. Unloaded runs sort
+     * first, so no newer run is still unloaded; an older one may need to load its next block. */
     c->heap[0] = c->heap[--c->heap_count];
     sift_down(c, 0);
     while (c->heap_count > 0 && err == 0 && c->prefixes[c->heap[0]] == c->prefixes[winner]) {
@@ -388,9 +386,9 @@ static int next_merged(struct merge_cursor *c, const struct batch *batch)
     return err;
 }
 
-/* ---- not merging ---- */
+/* ---- sequential reads ---- */
 
-/* The next segment of the rowset, or the first of the next one. */
+/* Opens the rowset's next segment, or the first segment of the next rowset. */
 static int next_segment(struct merge_cursor *c, const struct batch *batch)
 {
     uint32_t block = 0;
@@ -425,9 +423,9 @@ static int next_sequential(struct merge_cursor *c, const struct batch *batch)
                 err = run_cursor_load(r, c->decoder, batch->msg);
         } else {
             uint32_t left = r->rows - r->row;
-            uint32_t room = batch->max - *batch->rows;
+            uint32_t space = batch->max - *batch->rows;
 
-            err = take(c, 0, left < room ? left : room, batch);
+            err = take(c, 0, left < space ? left : space, batch);
         }
         if (err != 0)
             return err;
@@ -446,7 +444,7 @@ int merge_cursor_next(struct merge_cursor *c, uint32_t max, struct vector *out,
     if (err == 0)
         err = gather(c, out, versions);
     if (err != 0)
-        c->stretch_count = 0;
+        c->span_count = 0;
     return err;
 }
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Walks all runs of a tablet's version as one. Merging (in key order, for UNIQUE tables the newest
- * row of a key wins and deletes take effect) or one run after the other (oldest first: the fast way
- * for tables that keep every row, and the order of change feeds). Re-opens at a saved position, so
- * that no read pins anything between two answers. */
+/* Reads all runs of a tablet version as one stream, in one of two modes. Merged: in key order,
+ * optionally keeping only the newest row of each key and applying deletes. Sequential: run after
+ * run, oldest first, which is the fast path for DUPLICATE tables and the order of change feeds. A
+ * cursor can be reopened at a saved position, so a read need not pin anything between responses. */
 #ifndef TG_PARTICIPANT_ROWSET_MERGE_CURSOR_H
 #define TG_PARTICIPANT_ROWSET_MERGE_CURSOR_H
 
@@ -17,47 +17,45 @@
 
 enum {
     MERGE_RUNS_MAX = 256 * 1024,        /* merged at once */
-    MERGE_BATCH_BYTES = 8 * 1024 * 1024 /* in one batch, about: it ends early then */
+    MERGE_BATCH_BYTES = 8 * 1024 * 1024 /* approximate size limit of a batch */
 };
 
-/* A rowset to read, oldest first. */
+/* A rowset to read. Inputs are ordered oldest first. */
 struct merge_input {
     version_t version;
     rowset_id rowset;
 };
 
 struct merge_options {
-    const struct schema *schema; /* must live as long as the cursor */
+    const struct schema *schema; /* must outlive the cursor */
     uint32_t column_count;
-    const uint32_t *columns; /* stored column ids wanted, in order */
+    const uint32_t *columns; /* ids of the stored columns to return */
     bool merge;              /* in key order */
-    bool newest_wins; /* merging: of equal keys only the newest row; drops rows with the delete sign
-                         … */
-    bool include_deleted;  /* … unless this is set */
-    struct slice from, to; /* encoded keys: [from, to), empty = open. Copied */
+    bool newest_wins;        /* when merging, return only the newest row of each key */
+    bool include_deleted;    /* with newest_wins, also return rows with the delete sign */
+    struct slice from, to;   /* encoded key range [from, to); empty: unbounded; copied */
 };
 
 struct merge_cursor;
 
-/* position: empty, or what merge_cursor_position gave for the same inputs and options. 0;
- * TG_NOT_FOUND (a rowset is gone; when not merging, merge_cursor_next may find that out),
- * TG_CORRUPT (position or data), TG_LIMIT (too many runs to merge), TG_INVALID (an unknown column),
- * TG_NOMEM, TG_IO. */
+/* `position` is empty, or the result of merge_cursor_position for the same inputs and options.
+ * Errors: TG_NOT_FOUND (a rowset was dropped; in sequential mode merge_cursor_next may report this
+ * instead), TG_CORRUPT (bad position or data), TG_LIMIT (too many runs), TG_INVALID (unknown
+ * column), TG_NOMEM, TG_IO. */
 int merge_cursor_open(struct store *store, tablet_id tablet, const struct merge_input *inputs,
                       uint32_t input_count, const struct merge_options *options,
                       struct slice position, struct merge_cursor **cursor, struct tg_errmsg *msg);
 void merge_cursor_close(struct merge_cursor *cursor);
-/* Appends up to max rows to out[0..column_count) (initialised with the columns' types); versions,
- * if not NULL, gets each row's version (BIGINT). *rows 0: there are no more; fewer than max says
- * nothing. After an error the cursor is only good for closing. */
+/* Appends up to `max` rows to out[0..column_count), which must have the columns' types. `versions`,
+ * if not NULL, receives each row's version as BIGINT. Only *rows == 0 marks the end; a short batch
+ * does not. After an error the cursor can only be closed. */
 int merge_cursor_next(struct merge_cursor *cursor, uint32_t max, struct vector *out,
                       struct vector *versions, uint32_t *rows, struct tg_errmsg *msg);
-/* True: the next call would give no row for sure. */
+/* True if there are certainly no more rows. */
 bool merge_cursor_is_done(const struct merge_cursor *cursor);
-/* Where the next call goes on: a key, or a place in a rowset, and little more. Appends msgpack.
- * Nothing if no row was given yet. */
+/* Appends the position to resume from, as msgpack. It is empty at the start of the data. */
 void merge_cursor_position(const struct merge_cursor *cursor, struct buf *out);
-/* Types of the wanted columns, in order. */
+/* The type of an output column. */
 struct column_type merge_cursor_type(const struct merge_cursor *cursor, uint32_t column);
 
 #endif

@@ -6,8 +6,8 @@
 #include "participant/rowset/merge_cursor.h"
 #include "participant/rowset/run_cursor.h"
 
-/* Rows of a run that were taken and not yet copied out. */
-struct merge_stretch {
+/* Rows of a run that are selected but not yet copied out. */
+struct merge_span {
     uint32_t run;
     uint32_t row;
     uint32_t count;
@@ -19,37 +19,37 @@ struct merge_cursor {
     struct merge_options options;
     struct buf from, to;
     struct run_plan plan;
-    struct run_column *columns; /* keys first, then wanted ones and the delete sign */
-    uint32_t *wanted;           /* where each wanted column is in columns */
-    int delete_sign;            /* index in columns, -1 if rows are not dropped for it */
+    struct run_column *columns; /* keys, then output columns, then the delete sign */
+    uint32_t *wanted;           /* index in `columns` of each output column */
+    int delete_sign;            /* index in `columns`; -1 if deletes are not applied */
     uint32_t input_count;
     struct merge_input *inputs;
     struct block_decoder *decoder;
-    uint32_t stretch_count, stretch_capacity;
-    struct merge_stretch *stretches;
-    uint64_t batch_bytes; /* of the batch being made, about */
+    uint32_t span_count, span_capacity;
+    struct merge_span *spans;
+    uint64_t batch_bytes; /* estimated size of the current batch */
 
-    /* Merging: all rowsets and runs at once. Not merging: readers[0] and runs[0] only. */
+    /* Sequential mode uses only readers[0] and runs[0]. */
     uint32_t reader_count;
     struct rowset_reader *readers;
     uint32_t run_count;
     struct run_cursor *runs;
-    uint64_t *prefixes; /* of each run's current row, or a bound of those it will load */
+    uint64_t *prefixes; /* per run: key prefix of the current row, or a lower bound */
     uint32_t heap_count;
-    uint32_t *heap; /* runs */
+    uint32_t *heap; /* run indexes */
     bool primed;
-    struct buf at, behind; /* position: the key, and the least key above it */
+    struct buf at, after; /* the resume key and its immediate successor */
     const struct vector **a_keys, **b_keys;
 
-    /* Not merging. */
-    uint32_t input; /* being read; = input_count at the end */
+    /* Sequential mode only. */
+    uint32_t input; /* being read; input_count at the end */
 
-    /* The last row that was given; position is taken from it. */
+    /* The last row returned. */
     bool has_last;
     struct buf last_key;
     uint32_t last_run;
     uint32_t last_block, last_row;
-    struct buf opened_at; /* the position until then */
+    struct buf opened_at; /* the position, until a row is returned */
 };
 
 /* Merging: fills readers and runs. */

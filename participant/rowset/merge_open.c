@@ -16,7 +16,7 @@
 
 enum { POSITION_MERGED = 0, POSITION_SEQUENTIAL = 1, MERGED_FIELDS = 5, SEQUENTIAL_FIELDS = 4 };
 #define RUN_NONE UINT32_MAX
-/* Memory that the descriptions of all runs of a merge may take. */
+/* Memory limit for the rowset metadata of one merge. */
 #define MERGE_META_BYTES_MAX ((uint64_t)1 << 30)
 enum { SMALL_ROWSET_BYTES = 16 * 1024, META_BYTES = 512, BLOCK_REF_BYTES = 192 };
 
@@ -83,7 +83,7 @@ static int open_reader(struct merge_cursor *c, uint32_t input, struct rowset_rea
     int err = rowset_reader_open(c->store, c->tablet, c->inputs[input].rowset, reader);
 
     return err == 0 ? 0
-                    : tg_fail(msg, err, "tablet %lu, rowset %lu: %s", c->tablet,
+                    : tg_fail(msg, err, "could not read tablet %lu, rowset %lu: %s", c->tablet,
                               c->inputs[input].rowset, tg_err_sentence(err));
 }
 
@@ -103,7 +103,7 @@ static int open_readers(struct merge_cursor *c, uint32_t *runs, struct tg_errmsg
         bytes += META_BYTES + meta->block_count * (uint64_t)BLOCK_REF_BYTES +
                  (meta->bytes <= SMALL_ROWSET_BYTES ? meta->bytes : 0);
         if (*runs > MERGE_RUNS_MAX || bytes > MERGE_META_BYTES_MAX)
-            return tg_fail(msg, TG_LIMIT, "tablet %lu consists of too many pieces to merge",
+            return tg_fail(msg, TG_LIMIT, "tablet %lu has too many rowsets or segments to merge",
                            c->tablet);
     }
     return 0;
@@ -165,9 +165,15 @@ void merge_cursor_close_segment(struct merge_cursor *c)
     c->run_count = 0;
 }
 
-/* ---- positions ---- */
+/* ---- positions ----
+ *
+ * Merged: [0, key, run, block, row]. All rows below `key` were returned. Of the rows with that key,
+ * those of earlier runs were, and those of `run` before (block, row). With newest_wins, `run` is
+ * RUN_NONE and the key is finished.
+ *
+ * Sequential: [1, input, block, row]. */
 
-static int go_to_merged(struct merge_cursor *c, struct cursor *in)
+static int seek_merged(struct merge_cursor *c, struct cursor *in)
 {
     struct slice key = mp_read_bin(in, ROW_KEY_BYTES_MAX);
     uint32_t run = (uint32_t)mp_read_uint_max(in, UINT32_MAX);
@@ -177,22 +183,22 @@ static int go_to_merged(struct merge_cursor *c, struct cursor *in)
     if (cursor_finish(in) != 0 || key.len == 0 || (run != RUN_NONE && run >= c->run_count) ||
         slice_compare(key, c->plan.from) < 0)
         return TG_CORRUPT;
-    /* No key is the beginning of another one, so this is the least bound above it. */
+    /* Appending a zero byte gives the key's immediate successor. */
     buf_append(&c->at, key.data, key.len);
-    buf_append(&c->behind, key.data, key.len);
-    buf_append_u8(&c->behind, 0);
-    if (c->at.err != 0 || c->behind.err != 0)
+    buf_append(&c->after, key.data, key.len);
+    buf_append_u8(&c->after, 0);
+    if (c->at.err != 0 || c->after.err != 0)
         return TG_NOMEM;
     for (uint32_t i = 0; i < c->run_count; i++) {
         bool done = run == RUN_NONE || i < run;
 
-        run_cursor_from(&c->runs[i], done ? slice_of(c->behind.data, c->behind.len)
+        run_cursor_from(&c->runs[i], done ? slice_of(c->after.data, c->after.len)
                                           : slice_of(c->at.data, c->at.len));
     }
     return run == RUN_NONE ? 0 : run_cursor_seek(&c->runs[run], block, row);
 }
 
-static int go_to_sequential(struct merge_cursor *c, struct cursor *in, struct tg_errmsg *msg)
+static int seek_sequential(struct merge_cursor *c, struct cursor *in, struct tg_errmsg *msg)
 {
     uint32_t block;
     uint32_t row;
@@ -208,7 +214,7 @@ static int go_to_sequential(struct merge_cursor *c, struct cursor *in, struct tg
     return err != 0 ? err : run_cursor_seek(&c->runs[0], block, row);
 }
 
-static int go_to(struct merge_cursor *c, struct slice position, struct tg_errmsg *msg)
+static int seek(struct merge_cursor *c, struct slice position, struct tg_errmsg *msg)
 {
     bool merge = c->options.merge;
     struct cursor in;
@@ -219,10 +225,10 @@ static int go_to(struct merge_cursor *c, struct slice position, struct tg_errmsg
     cursor_init(&in, position.data, position.len);
     mp_expect_array(&in, merge ? MERGED_FIELDS : SEQUENTIAL_FIELDS);
     if (mp_read_uint(&in) != (merge ? POSITION_MERGED : POSITION_SEQUENTIAL) || in.err != 0)
-        return tg_fail(msg, TG_CORRUPT, "the position to go on from is malformed");
-    int err = merge ? go_to_merged(c, &in) : go_to_sequential(c, &in, msg);
+        return tg_fail(msg, TG_CORRUPT, "malformed resume position");
+    int err = merge ? seek_merged(c, &in) : seek_sequential(c, &in, msg);
     if (err == TG_CORRUPT)
-        tg_fail(msg, err, "the position to go on from is not one of this tablet");
+        tg_fail(msg, err, "the resume position does not belong to this tablet");
     return err != 0 ? err : c->opened_at.err;
 }
 
@@ -248,7 +254,7 @@ void merge_cursor_position(const struct merge_cursor *c, struct buf *out)
     }
 }
 
-/* ---- life ---- */
+/* ---- opening and closing ---- */
 
 static int allocate(struct merge_cursor *c, const struct merge_input *inputs, uint32_t input_count,
                     const struct merge_options *options)
@@ -282,7 +288,7 @@ int merge_cursor_open(struct store *store, tablet_id tablet, const struct merge_
     struct merge_cursor *c = calloc(1, sizeof *c);
 
     if (c == NULL)
-        return tg_fail(msg, TG_NOMEM, "no memory to read tablet %lu", tablet);
+        return tg_fail(msg, TG_NOMEM, "could not read tablet %lu: out of memory", tablet);
     c->store = store;
     c->tablet = tablet;
     c->options = *options;
@@ -292,7 +298,7 @@ int merge_cursor_open(struct store *store, tablet_id tablet, const struct merge_
     if (err == 0 && options->merge)
         err = merge_cursor_open_runs(c, msg);
     if (err == 0)
-        err = go_to(c, position, msg);
+        err = seek(c, position, msg);
     if (err != 0) {
         merge_cursor_close(c);
         return err;
@@ -313,7 +319,7 @@ void merge_cursor_close(struct merge_cursor *c)
     buf_close(&c->from);
     buf_close(&c->to);
     buf_close(&c->at);
-    buf_close(&c->behind);
+    buf_close(&c->after);
     buf_close(&c->last_key);
     buf_close(&c->opened_at);
     free(c->columns);
@@ -323,7 +329,7 @@ void merge_cursor_close(struct merge_cursor *c)
     free(c->runs);
     free(c->prefixes);
     free(c->heap);
-    free(c->stretches);
+    free(c->spans);
     free(c->a_keys);
     free(c->b_keys);
     free(c);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Segments to blocks. */
+/* Encodes segments as blocks. */
 #include "participant/rowset/rowset_writer.h"
 
 #include <stdlib.h>
@@ -24,7 +24,7 @@ void rowset_writer_close(struct rowset_writer *writer)
     buf_close(&writer->last_key);
 }
 
-/* How many rows from `begin` make a block: BLOCK_ROWS, or fewer where their bytes are many. */
+/* Returns the row count of the block starting at `begin`: BLOCK_ROWS, or fewer if rows are wide. */
 static uint32_t block_rows(const struct vector *const *columns, uint32_t column_count,
                            uint32_t begin, uint32_t rows)
 {

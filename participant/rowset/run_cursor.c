@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Walks one run.
+/* Iterates over one run.
  *
- * Whole blocks outside the range are skipped by the keys in the rowset's description. Those keys
- * may be cut (ROWSET_REF_KEY_MAX), so a block is skipped only when it lies outside for sure; the
- * rows of a block that is read are cut to the range by their real keys. */
+ * Blocks outside the key range are skipped using the keys in the rowset metadata. Those may be
+ * truncated to ROWSET_REF_KEY_MAX, so skipping is conservative; loaded blocks are then clipped to
+ * the range by their full keys. */
 #include "participant/rowset/run_cursor.h"
 
 #include <stdlib.h>
@@ -60,8 +60,7 @@ int run_cursor_seek(struct run_cursor *run, uint32_t block, uint32_t row)
 
 /* ---- the range ---- */
 
-/* Every key of the block is below from. A cut last key may stand for larger ones that begin with
- * it. */
+/* Whether every key of the block is below `from`. A truncated last key is only a prefix. */
 static bool is_below(const struct rowset_block_ref *ref, struct slice from)
 {
     struct slice last = ref->last_key;
@@ -71,14 +70,13 @@ static bool is_below(const struct rowset_block_ref *ref, struct slice from)
     return memcmp(last.data, from.data, last.len < from.len ? last.len : from.len) < 0;
 }
 
-/* Every key of the block is at or above to. A cut first key is below the real one, so this is safe.
- */
+/* Whether every key of the block is at or above `to`. Truncation only lowers the first key. */
 static bool is_above(const struct rowset_block_ref *ref, struct slice to)
 {
     return to.len > 0 && slice_compare(ref->first_key, to) >= 0;
 }
 
-/* The first block from `block` on that is not below from: last keys ascend. */
+/* Returns the first remaining block that is not entirely below run->from. */
 static uint32_t skip_below(const struct run_cursor *run)
 {
     const struct rowset_block_ref *blocks = run->reader->meta->blocks;
@@ -96,7 +94,7 @@ static uint32_t skip_below(const struct run_cursor *run)
     return begin;
 }
 
-/* First row in [begin, end) whose key is at or above the bound; rows ascend. */
+/* Returns the first row in [begin, end) whose key is at or above `bound`. */
 static uint32_t lower_bound(const struct run_cursor *run, uint32_t begin, uint32_t end,
                             struct slice bound, struct buf *key)
 {
@@ -117,7 +115,7 @@ static uint32_t lower_bound(const struct run_cursor *run, uint32_t begin, uint32
     return begin;
 }
 
-static int cut_to_range(struct run_cursor *run, uint32_t rows)
+static int clip_to_range(struct run_cursor *run, uint32_t rows)
 {
     struct buf key = BUF_INIT;
     uint32_t begin = run->row < rows ? run->row : rows;
@@ -171,7 +169,7 @@ uint64_t run_cursor_bound(const struct run_cursor *run)
     return bound;
 }
 
-/* A column that this block does not have was added to the table later: it reads as NULL. */
+/* A column added to the table after the block was written reads as NULL. */
 static int fill_nulls(struct vector *vector, uint32_t rows)
 {
     int err = vector_reserve(vector, rows, 0);
@@ -181,7 +179,7 @@ static int fill_nulls(struct vector *vector, uint32_t rows)
     return err;
 }
 
-/* Rows [begin, end) of a column: whole groups. */
+/* Decodes rows [begin, end) of a column, aligned to BLOCK_WINDOW_ROWS. */
 static int decode_column(struct run_cursor *run, uint32_t index, uint32_t begin, uint32_t end,
                          struct block_decoder *decoder, struct tg_errmsg *msg)
 {
@@ -208,7 +206,7 @@ static int decode(struct run_cursor *run, bool first, uint32_t begin, uint32_t e
     return err;
 }
 
-static int wrap(const struct run_cursor *run, int err, struct tg_errmsg *msg)
+static int wrap_error(const struct run_cursor *run, int err, struct tg_errmsg *msg)
 {
     const struct rowset_meta *meta = run->reader->meta;
 
@@ -239,20 +237,20 @@ int run_cursor_load(struct run_cursor *run, struct block_decoder *decoder, struc
     if (err == 0) {
         err = rowset_reader_block(run->reader, run->block, &run->scratch, &bytes);
         if (err != 0)
-            tg_fail(msg, err, "its bytes cannot be read: %s", tg_err_sentence(err));
+            tg_fail(msg, err, "could not read block: %s", tg_err_sentence(err));
     }
     if (err == 0)
         err = block_open(&run->bytes, bytes.data, bytes.len, msg);
     if (err == 0 && run->bytes.rows != meta->blocks[run->block].rows)
-        err = tg_fail(msg, TG_CORRUPT, "it holds %u rows, its description says %u", run->bytes.rows,
-                      meta->blocks[run->block].rows);
+        err = tg_fail(msg, TG_CORRUPT, "block has %u rows, but the rowset metadata specifies %u",
+                      run->bytes.rows, meta->blocks[run->block].rows);
     if (err == 0)
         err = decode(run, true, 0, run->bytes.rows, decoder, msg);
     if (err == 0)
-        err = cut_to_range(run, run->bytes.rows);
+        err = clip_to_range(run, run->bytes.rows);
     run->loaded = err == 0;
     run->vectors_block = run->block;
-    return wrap(run, err, msg);
+    return wrap_error(run, err, msg);
 }
 
 int run_cursor_fill(struct run_cursor *run, struct block_decoder *decoder, struct tg_errmsg *msg)
@@ -261,7 +259,7 @@ int run_cursor_fill(struct run_cursor *run, struct block_decoder *decoder, struc
 
     if (run->filled)
         return 0;
-    /* Only the groups of rows that lie in the range: for a get, one of thirty. */
+    /* Decode only the windows that overlap the range; a point lookup needs just one. */
     uint32_t begin = run->row / BLOCK_WINDOW_ROWS * BLOCK_WINDOW_ROWS;
     uint32_t end = (run->rows + BLOCK_WINDOW_ROWS - 1) / BLOCK_WINDOW_ROWS * BLOCK_WINDOW_ROWS;
     end = end < run->bytes.rows ? end : run->bytes.rows;
@@ -273,5 +271,5 @@ int run_cursor_fill(struct run_cursor *run, struct block_decoder *decoder, struc
     run->row_bytes = (uint32_t)bytes;
     run->filled_from = begin;
     run->filled = err == 0;
-    return wrap(run, err, msg);
+    return wrap_error(run, err, msg);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Walks one run: a sorted segment of one rowset, block by block, decoding only the columns asked
- * for, no block before it is needed, and of a block at first only the keys. */
+/* Iterates over a run, which is one sorted segment of a rowset. Blocks are loaded lazily: key
+ * columns first, other requested columns only when rows are taken. */
 #ifndef TG_PARTICIPANT_ROWSET_RUN_CURSOR_H
 #define TG_PARTICIPANT_ROWSET_RUN_CURSOR_H
 
@@ -18,10 +18,10 @@
 struct run_column {
     uint32_t id;
     struct column_type type;
-    bool only_if_deletes; /* the delete sign: loaded with the keys, where a rowset has deletes */
+    bool only_if_deletes; /* the delete sign: loaded with the keys if the rowset has deletes */
 };
 
-/* What all runs of one read share. The first key_count columns are the table's key. */
+/* Shared by all runs of a read. The first key_count columns are the table's key. */
 struct run_plan {
     uint32_t key_count;
     uint32_t column_count;
@@ -33,57 +33,53 @@ struct run_plan {
 struct run_cursor {
     struct rowset_reader *reader; /* shared by the runs of a rowset, on one thread */
     const struct run_plan *plan;
-    struct slice from;               /* at first the plan's; a larger one when a read goes on */
-    version_t version;               /* that bound the rowset */
-    uint32_t block_begin, block_end; /* of its segment, in the rowset's blocks */
-    uint32_t block;                  /* being read, or to be loaded next; = block_end at the end */
-    uint32_t row;                    /* next row of it */
-    uint32_t rows;                   /* of the block that lie in the range: row < rows */
+    struct slice from;               /* plan->from, or a larger key when resuming */
+    version_t version;               /* the version that bound the rowset */
+    uint32_t block_begin, block_end; /* the segment's range of blocks */
+    uint32_t block;                  /* current or next to load; block_end at the end */
+    uint32_t row;                    /* next row in the block */
+    uint32_t rows;                   /* end of the block's rows within the key range */
     bool loaded;                     /* vectors hold `block` */
     bool has_deletes;
-    bool filled;            /* with all columns, not only what loading decodes, … */
-    uint32_t filled_from;   /* … from this row on: see run_cursor_at */
-    uint32_t row_bytes;     /* of the filled block, on average */
+    bool filled;            /* the remaining columns are decoded too */
+    uint32_t filled_from;   /* first decoded row of those columns; see run_cursor_at */
+    uint32_t row_bytes;     /* average row size in the filled block */
     struct vector *vectors; /* plan->column_count, owned; NULL before the first load */
-    uint32_t vectors_block; /* which block they hold, also when it is done */
-    struct block bytes;     /* that block; in scratch or in the store's cache */
+    uint32_t vectors_block; /* the block in `vectors`, even after moving past it */
+    struct block bytes;     /* that block; points into scratch or the store's cache */
     struct buf scratch;
 };
 
-/* What loading decodes: of the whole block. Other columns are decoded later, from filled_from on.
- */
+/* Whether run_cursor_load decodes this column. run_cursor_fill decodes the others. */
 static inline bool run_cursor_loads_first(const struct run_plan *plan, uint32_t column)
 {
     return column < plan->key_count || plan->columns[column].only_if_deletes;
 }
-/* Where a row of the block is in the vector of a column. */
+/* Maps a row of the block to its index in a column's vector. */
 static inline uint32_t run_cursor_at(const struct run_cursor *run, uint32_t column, uint32_t row)
 {
     return run_cursor_loads_first(run->plan, column) ? row : row - run->filled_from;
 }
 
-/* Reads nothing yet. reader must stay where it is. */
+/* Does no I/O. `reader` and `plan` must outlive the cursor. */
 void run_cursor_open(struct run_cursor *run, struct rowset_reader *reader,
                      const struct run_plan *plan, version_t version, uint32_t block_begin,
                      uint32_t block_end);
 void run_cursor_close(struct run_cursor *run);
-/* Begins at this key (inclusive) instead of the plan's: before the first move. */
+/* Overrides the plan's start key (inclusive). Call before the first move. */
 void run_cursor_from(struct run_cursor *run, struct slice from);
-/* Goes to a row given by (block of the rowset, row in it): what lies before it is left out.
- * TG_CORRUPT if the segment has no such place. */
+/* Skips to a row of a block. Returns TG_CORRUPT if the position is outside the segment. */
 int run_cursor_seek(struct run_cursor *run, uint32_t block, uint32_t row);
 
-/* Moves on to a row or to a block that may hold one, without loading. False: there are no more. */
+/* Advances to a row, or to an unloaded block that may contain one. Returns false at the end. */
 bool run_cursor_move(struct run_cursor *run);
-/* Loads the block that run_cursor_move stopped at, overwriting what the vectors held: its key
- * columns, and the delete sign if there are deletes. It may turn out to have no row in the range:
- * move again. 0, TG_CORRUPT (a bad block: msg names tablet, rowset and block), TG_NOT_FOUND, TG_IO,
+/* Loads the keys and the delete sign of the current block, overwriting the vectors. The block may
+ * have no row in range, so call run_cursor_move again. Errors: TG_CORRUPT, TG_NOT_FOUND, TG_IO,
  * TG_NOMEM. */
 int run_cursor_load(struct run_cursor *run, struct block_decoder *decoder, struct tg_errmsg *msg);
-/* The other columns of the loaded block, before rows are taken from it. Harmless if they are there.
- * The same errors. */
+/* Decodes the remaining columns of the loaded block. Idempotent. Errors as above. */
 int run_cursor_fill(struct run_cursor *run, struct block_decoder *decoder, struct tg_errmsg *msg);
-/* A row_key_prefix that no row of the block to be loaded is below. */
+/* A lower bound on the row_key_prefix of the next block to load. */
 uint64_t run_cursor_bound(const struct run_cursor *run);
 
 #endif

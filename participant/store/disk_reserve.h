@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Space that is kept for what has to go on when the disk is full: binding what was committed,
- * dropping what is dead, a restart. Two kinds of it:
+/* Disk space held back for work that must succeed on a full disk: binding committed versions,
+ * garbage collection and startup. There are two mechanisms:
  *
- *   the floor  what only adds data stops when less than half of `disk_reserve_bytes` is free
- *   the file   DATA/reserve holds some mebibytes that nobody else can take; it is given up when even
- *              what frees space finds none, and made again when there is room
+ * The floor: writes of new data stop when less than half of `disk_reserve_bytes` is free.
  *
- * Safe on any thread. */
+ * The reserve file: DATA/reserve holds a few MiB that no other process can take. It is deleted when
+ * essential work runs out of space, and recreated once space is available.
+ *
+ * Thread-safe. */
 #ifndef TG_PARTICIPANT_STORE_DISK_RESERVE_H
 #define TG_PARTICIPANT_STORE_DISK_RESERVE_H
 
@@ -16,27 +17,26 @@
 #include "common/base/err.h"
 
 enum {
-    DISK_RESERVE_FILE_BYTES_MAX = 8 * 1024 * 1024, /* of the file; less with a small reserve */
-    DISK_RESERVE_TRY_MS = 1000                     /* between two attempts to make the file again */
+    DISK_RESERVE_FILE_BYTES_MAX = 8 * 1024 * 1024, /* smaller if the reserve is small */
+    DISK_RESERVE_RETRY_MS = 1000                   /* between attempts to recreate the file */
 };
 
 struct disk_reserve;
 
-/* dir: the store's directory. reserve_bytes: 0 for no reserve at all. Without room for the file it
- * begins without one. TG_NOMEM. */
+/* `dir` is the store's directory; reserve_bytes 0 disables the reserve. Succeeds without a reserve
+ * file if there is no space for one. Returns 0 or TG_NOMEM. */
 int disk_reserve_open(const char *dir, uint64_t reserve_bytes, struct disk_reserve **reserve,
                       struct tg_errmsg *msg);
-/* The file stays for the next start. NULL is allowed. */
+/* Keeps the file for the next start. Accepts NULL. */
 void disk_reserve_close(struct disk_reserve *reserve);
 
-/* Free bytes on the disk, for us. UINT64_MAX if it cannot be asked. */
-uint64_t disk_reserve_free(const struct disk_reserve *reserve);
-/* Bytes by which files may still grow for new data. Makes the file again if there is room. */
+/* Bytes available to this process, or UINT64_MAX if unknown. */
+uint64_t disk_reserve_free_bytes(const struct disk_reserve *reserve);
+/* Bytes by which new data may still grow the files. Also recreates the reserve file if possible. */
 uint64_t disk_reserve_growth(struct disk_reserve *reserve);
-/* Gives the file's space back to the disk; false if there was none. */
-bool disk_reserve_give_up(struct disk_reserve *reserve);
-/* Whether a write that was cut short can be explained by a full disk, even if the file was given up
- * since. */
+/* Deletes the reserve file. Returns false if there was none. */
+bool disk_reserve_release(struct disk_reserve *reserve);
+/* Whether a full disk explains a short write, even if the reserve file has been released since. */
 bool disk_reserve_is_full(const struct disk_reserve *reserve);
 
 #endif

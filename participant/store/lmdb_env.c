@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One LMDB environment, and LMDB's codes as ours. */
+/* An LMDB environment: opening, page accounting and error mapping. */
 #include "participant/store/lmdb_env.h"
 
 #include <errno.h>
@@ -20,7 +20,7 @@ enum {
     FILE_MODE = 0644,
     DIRECTORY_MODE = 0755,
     FATAL_EXIT_CODE = 70,  /* EX_SOFTWARE */
-    BLOCK_UNIT_BYTES = 512 /* of st_blocks */
+    BLOCK_UNIT_BYTES = 512 /* the unit of st_blocks */
 };
 
 _Noreturn void store_fatal(const char *environment, const char *what, int code)
@@ -63,7 +63,7 @@ int lmdb_env_err(const struct lmdb_env *env, const char *what, int code)
 
 int lmdb_env_commit_err(const struct lmdb_env *env, int code)
 {
-    /* LMDB reports a write that was cut short as EIO, which is what a full disk does to it. */
+    /* LMDB reports a short write, which a full disk causes, as EIO. */
     if (code == EIO && env->disk != NULL && disk_reserve_is_full(env->disk))
         return TG_NOSPACE;
     int err = lmdb_env_err(env, "commit", code);
@@ -72,7 +72,7 @@ int lmdb_env_commit_err(const struct lmdb_env *env, int code)
     return err;
 }
 
-/* LMDB does not make the names of its new files durable. */
+/* LMDB does not sync the directory entries of the files it creates. */
 static int sync_directory(const char *path)
 {
     int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -83,7 +83,7 @@ static int sync_directory(const char *path)
     return code;
 }
 
-/* LMDB checks nothing of a page that it reads: what can be seen beforehand is looked at here. */
+/* LMDB does not validate the pages it reads, so detect a truncated file up front. */
 static int check_length(struct lmdb_env *env)
 {
     MDB_envinfo info;
@@ -112,13 +112,13 @@ static void on_assert(MDB_env *env, const char *text)
     _exit(FATAL_EXIT_CODE);
 }
 
-/* The first pages of a new file did not all find room: LMDB would never open it again. There is
- * nothing in it yet, and an empty file is a new one. */
-static void empty_half_made(const char *file)
+/* LMDB can never open a file whose header was only partly written, as on a full disk. The file
+ * holds no data yet, and LMDB treats an empty file as new. */
+static void truncate_partial_file(const char *file)
 {
     int fd = open(file, O_RDWR | O_CLOEXEC);
     if (fd >= 0 && ftruncate(fd, 0) != 0)
-        log_warn("store", "half made file stays path=%s", file);
+        log_warn("store", "could not truncate partially created file path=%s", file);
     if (fd >= 0)
         close(fd);
 }
@@ -129,12 +129,12 @@ static int open_file(struct lmdb_env *env)
     struct stat file;
     (void)snprintf(path, sizeof path, "%s/data.mdb", env->path);
     bool is_new = stat(path, &file) != 0 ? errno == ENOENT : file.st_size == 0;
-    /* NOTLS: a read transaction belongs to its caller, not to a thread. NORDAHEAD: data may be
+    /* NOTLS: a read transaction belongs to its caller, not to a thread. NORDAHEAD: the data may be
      * larger than memory, and extents are read one at a time. */
     int code = mdb_env_open(env->env, env->path,
                             MDB_NOTLS | MDB_NORDAHEAD | (MUTANT(25) ? MDB_NOSYNC : 0), FILE_MODE);
     if (code != 0 && is_new)
-        empty_half_made(path);
+        truncate_partial_file(path);
     return code;
 }
 
@@ -155,8 +155,8 @@ static int open_environment(struct lmdb_env *env, const char *dir)
         code = mdb_env_set_assert(env->env, on_assert);
     if (code == 0)
         code = check_length(env);
-    /* A process that was killed between a commit's last write and its sync left it with the system
-     * only. It is found here, and others are told of it: so it must be on the disk. */
+    /* If the previous process was killed between a commit's write and its sync, that commit exists
+     * only in the page cache. We are about to report it to other nodes, so make it durable. */
     if (code == 0 && !MUTANT(25))
         code = mdb_env_sync(env->env, 1);
     int dead = 0;
@@ -169,16 +169,16 @@ static int open_environment(struct lmdb_env *env, const char *dir)
     return code;
 }
 
-/* LMDB maps its lock file, which is as sparse as ftruncate made it: a reader's first use of a slot on
- * a full disk would be a SIGBUS. */
-static void fill_lock_file(const struct lmdb_env *env)
+/* LMDB maps its sparse lock file. Without preallocation, the first use of a reader slot on a full
+ * disk would raise SIGBUS. */
+static void preallocate_lock_file(const struct lmdb_env *env)
 {
     char path[PATH_MAX];
     struct stat file;
     (void)snprintf(path, sizeof path, "%s/lock.mdb", env->path);
     int fd = open(path, O_RDWR | O_CLOEXEC);
     if (fd < 0 || fstat(fd, &file) != 0 || posix_fallocate(fd, 0, file.st_size) != 0)
-        log_warn("store", "lock file not filled path=%s", path);
+        log_warn("store", "could not preallocate lock file path=%s", path);
     if (fd >= 0)
         close(fd);
 }
@@ -193,20 +193,21 @@ int lmdb_env_open(struct lmdb_env *env, const char *dir, const char *name, uint6
     size_t size = strlen(dir) + strlen(name) + 2;
     env->path = malloc(size);
     if (env->path == NULL)
-        return tg_fail(msg, TG_NOMEM, "environment %s", name);
+        return tg_fail(msg, TG_NOMEM, "could not open LMDB environment \"%s\": out of memory",
+                       name);
     (void)snprintf(env->path, size, "%s/%s", dir, name);
     int code = open_environment(env, dir);
     if (code == 0) {
         MDB_stat stat;
-        fill_lock_file(env);
+        preallocate_lock_file(env);
         code = mdb_env_stat(env->env, &stat);
         if (code == 0)
             env->page_bytes = stat.ms_psize;
     }
     if (code == 0)
         return 0;
-    int err = tg_fail(msg, lmdb_env_err(env, "open", code), "environment %s: %s", env->path,
-                      mdb_strerror(code));
+    int err = tg_fail(msg, lmdb_env_err(env, "open", code),
+                      "could not open LMDB environment \"%s\": %s", env->path, mdb_strerror(code));
     lmdb_env_close(env);
     return err;
 }
@@ -236,8 +237,8 @@ int lmdb_env_database(struct lmdb_env *env, const char *name, MDB_dbi *database)
     return lmdb_env_commit_err(env, mdb_txn_commit(txn));
 }
 
-/* One line of mdb_reader_list: process, thread, and the transaction it reads, or "-". */
-static int take_reader(const char *line, void *ctx)
+/* Parses a line of mdb_reader_list: process, thread, and transaction id or "-". */
+static int track_oldest_reader(const char *line, void *ctx)
 {
     size_t *oldest = ctx;
     const char *last = strrchr(line, ' ');
@@ -250,8 +251,8 @@ static int take_reader(const char *line, void *ctx)
     return 0;
 }
 
-static void sort_free(const MDB_val *key, const MDB_val *value, size_t oldest, size_t last,
-                      struct lmdb_pages *pages)
+static void classify_free_pages(const MDB_val *key, const MDB_val *value, size_t oldest,
+                                size_t last, struct lmdb_pages *pages)
 {
     size_t freed_by = 0;
     size_t count = 0;
@@ -267,8 +268,8 @@ static void sort_free(const MDB_val *key, const MDB_val *value, size_t oldest, s
         pages->pinned += count;
 }
 
-/* LMDB's free list is its database 0: transaction → number of pages and their numbers. What was
- * freed by a transaction that a reader may not know yet cannot be used. */
+/* LMDB's free list is database 0 and maps a transaction id to the pages it freed. Pages can be
+ * reused only once every reader is newer than that transaction. */
 static int count_free(struct lmdb_env *env, size_t last, struct lmdb_pages *pages)
 {
     size_t oldest = SIZE_MAX;
@@ -279,18 +280,18 @@ static int count_free(struct lmdb_env *env, size_t last, struct lmdb_pages *page
     int code = mdb_txn_begin(env->env, NULL, MDB_RDONLY, &txn);
     if (code != 0)
         return code;
-    (void)mdb_reader_list(env->env, take_reader, &oldest);
+    (void)mdb_reader_list(env->env, track_oldest_reader, &oldest);
     code = mdb_cursor_open(txn, 0, &cursor);
     if (code == 0) {
         while ((code = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)) == 0)
-            sort_free(&key, &value, oldest, last, pages);
+            classify_free_pages(&key, &value, oldest, last, pages);
         mdb_cursor_close(cursor);
     }
     mdb_txn_abort(txn);
     return code == MDB_NOTFOUND ? 0 : code;
 }
 
-int lmdb_env_pages(struct lmdb_env *env, bool look, struct lmdb_pages *pages)
+int lmdb_env_pages(struct lmdb_env *env, bool scan_free_list, struct lmdb_pages *pages)
 {
     MDB_envinfo info;
     struct stat file;
@@ -301,21 +302,21 @@ int lmdb_env_pages(struct lmdb_env *env, bool look, struct lmdb_pages *pages)
         return lmdb_env_err(env, "info", code);
     pages->map = info.me_mapsize / env->page_bytes;
     pages->last = info.me_last_pgno + 1;
-    if (!look)
+    if (!scan_free_list)
         return 0;
     code = count_free(env, info.me_last_txnid, pages);
     if (code != 0)
         return lmdb_env_err(env, "free list", code);
     if (mdb_env_get_fd(env->env, &fd) == 0 && fstat(fd, &file) == 0) {
         uint64_t on_disk = (uint64_t)file.st_blocks * BLOCK_UNIT_BYTES / env->page_bytes;
-        pages->behind = on_disk > pages->last ? on_disk - pages->last : 0;
+        pages->spare = on_disk > pages->last ? on_disk - pages->last : 0;
     }
     return 0;
 }
 
 int lmdb_env_advance(struct lmdb_env *env)
 {
-    /* A zero byte in it: LMDB's tools take other names of the main database for databases. */
+    /* The embedded zero byte keeps LMDB's tools from mistaking this key for a database name. */
     static char name[] = "tick\0";
     MDB_val key = {.mv_size = sizeof name, .mv_data = name};
     MDB_val value = {.mv_size = sizeof name, .mv_data = name};

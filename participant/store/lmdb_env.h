@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One LMDB environment with default durability (no NOSYNC, NOMETASYNC, WRITEMAP: every commit is
- * synced), and LMDB's codes as ours. */
+/* An LMDB environment with full durability: every commit is synced (no MDB_NOSYNC, MDB_NOMETASYNC
+ * or MDB_WRITEMAP). */
 #ifndef TG_PARTICIPANT_STORE_LMDB_ENV_H
 #define TG_PARTICIPANT_STORE_LMDB_ENV_H
 
@@ -11,58 +11,57 @@
 #include "common/base/err.h"
 
 enum {
-    LMDB_READERS_MAX = 512, /* read transactions at once */
-    LMDB_DATABASES_MAX = 8  /* named databases of an environment */
+    LMDB_READERS_MAX = 512, /* concurrent read transactions */
+    LMDB_DATABASES_MAX = 8  /* named databases per environment */
 };
 
 struct disk_reserve;
 
 struct lmdb_env {
     MDB_env *env;
-    struct disk_reserve *disk; /* the opener's, may be NULL: what the disk has for it */
-    const char *name;          /* static: for logs */
+    struct disk_reserve *disk; /* borrowed; may be NULL */
+    const char *name;          /* static string, for log messages */
     char *path;
     uint64_t map_bytes;
     uint32_t page_bytes;
 };
 
-/* Opens dir/name (made if missing, durably). map_bytes: address space, rounded down to pages. name
- * must be static. */
+/* Opens dir/name, creating it durably if missing. map_bytes is the address space to reserve,
+ * rounded down to whole pages. `name` must be a static string. */
 int lmdb_env_open(struct lmdb_env *env, const char *dir, const char *name, uint64_t map_bytes,
                   struct tg_errmsg *msg);
 void lmdb_env_close(struct lmdb_env *env);
 
-/* Opens a named database, made if missing. Only while the store is being opened. */
+/* Opens or creates a named database. Call only while the store is being opened. */
 int lmdb_env_database(struct lmdb_env *env, const char *name, MDB_dbi *database);
 
 struct lmdb_pages {
-    uint64_t map;    /* of the whole map */
-    uint64_t last;   /* up to the end of what was ever used, free ones included */
-    uint64_t usable; /* free, for the next transaction */
-    uint64_t fresh;  /* freed by the last transaction: usable once another one has followed */
-    uint64_t pinned; /* free, but a reader may still look at them */
-    uint64_t behind; /* that the file has on disk behind `last` */
+    uint64_t map;    /* size of the map */
+    uint64_t last;   /* high-water mark, including free pages */
+    uint64_t usable; /* free and reusable by the next transaction */
+    uint64_t fresh;  /* freed by the last transaction; reusable after one more commit */
+    uint64_t pinned; /* free, but still visible to a reader */
+    uint64_t spare;  /* allocated on disk beyond `last` */
 };
-/* With look false only map and last: the free list is not walked, and the others are 0. */
-int lmdb_env_pages(struct lmdb_env *env, bool look, struct lmdb_pages *pages);
+/* Counts pages. Without scan_free_list, only `map` and `last` are set. */
+int lmdb_env_pages(struct lmdb_env *env, bool scan_free_list, struct lmdb_pages *pages);
 
-/* A transaction that writes next to nothing, after which what was fresh is usable. On the thread of
- * the environment's writer. */
+/* Commits a minimal transaction so that fresh pages become usable. Writer thread only. */
 int lmdb_env_advance(struct lmdb_env *env);
 
-/* Frees the slots of readers whose process is gone. */
+/* Frees the reader slots of processes that have exited. */
 void lmdb_env_check_readers(struct lmdb_env *env);
 
-/* LMDB's or errno's code to ours; 0 stays 0. MDB_PANIC does not come back: store_fatal. */
+/* Maps an LMDB or errno code to a tg_err. Exits the process on MDB_PANIC. */
 int lmdb_env_err(const struct lmdb_env *env, const char *what, int code);
 
-/* The same for a commit's code. Only a full disk or map and a lack of memory come back: after any
- * other failure of a write or sync what the disk holds is not known any more, and a later success
- * would prove nothing. LMDB would go on; this ends the process (store_fatal). */
+/* Like lmdb_env_err, for a commit. The only errors returned are TG_NOSPACE, TG_NOMEM and TG_LIMIT.
+ * Any other failure exits the process: after a failed write or sync the disk's contents are
+ * unknown, and a later successful sync would prove nothing. */
 int lmdb_env_commit_err(const struct lmdb_env *env, int code);
 
-/* Ends the process, because going on could lose what was acknowledged: the restart reads what is
- * really there. */
+/* Exits the process, because continuing could lose acknowledged data. A restart recovers from what
+ * is actually on disk. */
 _Noreturn void store_fatal(const char *environment, const char *what, int code);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Faults in LMDB's maps. The handler uses write and _exit only. */
+/* Reports memory faults in LMDB's maps. The handler must stay async-signal-safe. */
 #include "participant/store/lmdb_guard.h"
 
 #include <link.h>
@@ -12,25 +12,25 @@
 #include <ucontext.h>
 #include <unistd.h>
 
-struct guarded {
-    const char *_Atomic path; /* NULL: free */
+struct guarded_map {
+    const char *_Atomic path; /* NULL: unused slot */
     _Atomic uintptr_t base;
     _Atomic size_t len;
 };
 
-static struct guarded maps[LMDB_GUARD_MAPS_MAX];
+static struct guarded_map maps[LMDB_GUARD_MAPS_MAX];
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static bool installed;
 static struct sigaction old_bus;
 static struct sigaction old_segv;
-static uintptr_t code_base; /* of LMDB, if it is a library of its own */
+static uintptr_t code_base; /* LMDB's text segment, if it is a shared library */
 static size_t code_len;
 
 const char lmdb_guard_advice[] =
-    "this participant's data is damaged: make its data directory empty and start it once with "
-    "--rejoin, and its data is fetched from the other participants";
+    "this participant's data is corrupt; empty its data directory and start it once with --rejoin "
+    "to restore the data from the other participants";
 
-static void say(const char *text)
+static void write_stderr(const char *text)
 {
     size_t len = strlen(text);
 
@@ -44,8 +44,8 @@ static void say(const char *text)
     }
 }
 
-/* Where the code was that met the fault; 0 where that is not known how to be told. */
-static uintptr_t place_of(const void *context)
+/* Returns 0 on unsupported architectures. */
+static uintptr_t program_counter(const void *context)
 {
 #if defined(__x86_64__)
     return (uintptr_t)((const ucontext_t *)context)->uc_mcontext.gregs[REG_RIP];
@@ -57,36 +57,35 @@ static uintptr_t place_of(const void *context)
 #endif
 }
 
-/* A damaged page can lead LMDB far outside of its map. */
-static bool is_lmdb(const void *context)
+/* A corrupt page can make LMDB access addresses far outside its map. */
+static bool is_in_lmdb_code(const void *context)
 {
-    return place_of(context) - code_base < code_len;
+    return program_counter(context) - code_base < code_len;
 }
 
 static void on_fault(int number, siginfo_t *info, void *context)
 {
     uintptr_t at = (uintptr_t)info->si_addr;
-    bool inside = is_lmdb(context);
+    bool inside = is_in_lmdb_code(context);
 
     for (unsigned i = 0; i < LMDB_GUARD_MAPS_MAX; i++) {
         const char *path = maps[i].path;
 
         if (path == NULL || (!inside && at - maps[i].base >= maps[i].len))
             continue;
-        say("ERROR store cannot_read environment=");
-        say(inside ? "?" : path);
-        say(number == SIGBUS
-                ? " reason=\"the disk has an error, or the file is shorter than it was: "
-                : " reason=\"a page leads to nowhere: ");
-        say(lmdb_guard_advice);
-        say("\"\n");
+        write_stderr("ERROR store cannot_read environment=");
+        write_stderr(inside ? "?" : path);
+        write_stderr(number == SIGBUS ? " reason=\"disk error or truncated file: "
+                                      : " reason=\"invalid page reference: ");
+        write_stderr(lmdb_guard_advice);
+        write_stderr("\"\n");
         _exit(LMDB_GUARD_EXIT_CODE);
     }
-    /* Not about a store: as if this handler were not here. */
+    /* Unrelated to LMDB: restore the previous handler and let the fault recur. */
     sigaction(number, number == SIGBUS ? &old_bus : &old_segv, NULL);
 }
 
-/* Looks for the loaded object that holds LMDB's functions. */
+/* Finds the shared object that contains LMDB. */
 static int find_code(struct dl_phdr_info *object, size_t size, void *data)
 {
     uintptr_t wanted = (uintptr_t)mdb_env_create;

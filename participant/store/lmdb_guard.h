@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* LMDB reads its files through memory: where the disk has an error, a file was cut, or a page points
- * to nowhere, the process gets a signal. This says which file it is and what to do, and ends the
- * process. Faults anywhere else take their usual way. */
+/* LMDB reads through mmap, so a disk error, a truncated file or a corrupt page raises SIGBUS or
+ * SIGSEGV. This handler reports the affected environment and the remedy, then exits. Other faults
+ * go to the previous handler. */
 #ifndef TG_PARTICIPANT_STORE_LMDB_GUARD_H
 #define TG_PARTICIPANT_STORE_LMDB_GUARD_H
 
@@ -9,12 +9,12 @@
 
 enum { LMDB_GUARD_MAPS_MAX = 64, LMDB_GUARD_EXIT_CODE = 70 /* EX_SOFTWARE, as store_fatal */ };
 
-/* Faults in [base, base + len) are about the environment at path, which must live until it is
- * removed. Beyond LMDB_GUARD_MAPS_MAX nothing is guarded. Any thread. */
+/* Attributes faults in [base, base + len) to the environment at `path`, which must stay valid until
+ * it is removed. Maps beyond LMDB_GUARD_MAPS_MAX are not guarded. Thread-safe. */
 void lmdb_guard_add(const char *path, void *base, size_t len);
 void lmdb_guard_remove(const char *path);
 
-/* What to do with a store that cannot be opened or read, as a sentence. */
+/* Tells the operator how to recover from a corrupt store. */
 extern const char lmdb_guard_advice[];
 
 #endif

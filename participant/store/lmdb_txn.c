@@ -36,7 +36,7 @@ int lmdb_txn_commit(struct lmdb_txn *txn)
         lmdb_txn_abort(txn);
         return txn->err;
     }
-    /* The transaction is gone, whatever the commit says. */
+    /* mdb_txn_commit frees the transaction even if it fails. */
     int code = mdb_txn_commit(txn->txn);
     txn->txn = NULL;
     txn->err = lmdb_env_commit_err(txn->env, code);
@@ -48,8 +48,8 @@ static MDB_val val_of(struct slice bytes)
     return (MDB_val){.mv_size = bytes.len, .mv_data = (void *)(uintptr_t)bytes.data};
 }
 
-/* 0, or MDB_NOTFOUND, or the error became sticky. */
-static int note(struct lmdb_txn *txn, const char *what, int code)
+/* Records any error but MDB_NOTFOUND in the transaction. Returns `code`. */
+static int record_error(struct lmdb_txn *txn, const char *what, int code)
 {
     if (code != 0 && code != MDB_NOTFOUND)
         txn->err = lmdb_env_err(txn->env, what, code);
@@ -61,7 +61,7 @@ bool lmdb_txn_get(struct lmdb_txn *txn, MDB_dbi database, struct slice key, stru
     MDB_val at = val_of(key);
     MDB_val found;
     *value = slice_of(NULL, 0);
-    if (txn->err != 0 || note(txn, "get", mdb_get(txn->txn, database, &at, &found)) != 0)
+    if (txn->err != 0 || record_error(txn, "get", mdb_get(txn->txn, database, &at, &found)) != 0)
         return false;
     *value = slice_of(found.mv_data, found.mv_size);
     return true;
@@ -72,14 +72,14 @@ void lmdb_txn_put(struct lmdb_txn *txn, MDB_dbi database, struct slice key, stru
     MDB_val at = val_of(key);
     MDB_val bytes = val_of(value);
     if (txn->err == 0)
-        (void)note(txn, "put", mdb_put(txn->txn, database, &at, &bytes, 0));
+        (void)record_error(txn, "put", mdb_put(txn->txn, database, &at, &bytes, 0));
 }
 
 void lmdb_txn_delete(struct lmdb_txn *txn, MDB_dbi database, struct slice key)
 {
     MDB_val at = val_of(key);
     if (txn->err == 0)
-        (void)note(txn, "delete", mdb_del(txn->txn, database, &at, NULL));
+        (void)record_error(txn, "delete", mdb_del(txn->txn, database, &at, NULL));
 }
 
 bool lmdb_cursor_open(struct lmdb_cursor *cursor, struct lmdb_txn *txn, MDB_dbi database)
@@ -87,7 +87,7 @@ bool lmdb_cursor_open(struct lmdb_cursor *cursor, struct lmdb_txn *txn, MDB_dbi 
     memset(cursor, 0, sizeof *cursor);
     cursor->txn = txn;
     return txn->err == 0 &&
-           note(txn, "cursor", mdb_cursor_open(txn->txn, database, &cursor->cursor)) == 0;
+           record_error(txn, "cursor", mdb_cursor_open(txn->txn, database, &cursor->cursor)) == 0;
 }
 
 void lmdb_cursor_close(struct lmdb_cursor *cursor)
@@ -99,7 +99,8 @@ static bool move(struct lmdb_cursor *cursor, MDB_val *key, MDB_cursor_op operati
 {
     MDB_val value;
     if (cursor->txn->err != 0 ||
-        note(cursor->txn, "cursor", mdb_cursor_get(cursor->cursor, key, &value, operation)) != 0)
+        record_error(cursor->txn, "cursor",
+                     mdb_cursor_get(cursor->cursor, key, &value, operation)) != 0)
         return false;
     cursor->key = slice_of(key->mv_data, key->mv_size);
     cursor->value = slice_of(value.mv_data, value.mv_size);
@@ -131,5 +132,5 @@ bool lmdb_cursor_next(struct lmdb_cursor *cursor)
 void lmdb_cursor_delete(struct lmdb_cursor *cursor)
 {
     if (cursor->txn->err == 0)
-        (void)note(cursor->txn, "delete", mdb_cursor_del(cursor->cursor, 0));
+        (void)record_error(cursor->txn, "delete", mdb_cursor_del(cursor->cursor, 0));
 }

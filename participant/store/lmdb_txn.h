@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* LMDB transactions and cursors with a sticky error: a straight line of gets and puts whose outcome
- * is looked at once. */
+/* LMDB transactions and cursors with a sticky error, so that a sequence of operations needs only
+ * one check at the end. */
 #ifndef TG_PARTICIPANT_STORE_LMDB_TXN_H
 #define TG_PARTICIPANT_STORE_LMDB_TXN_H
 
@@ -9,44 +9,44 @@
 #include "common/base/buf.h"
 #include "participant/store/lmdb_env.h"
 
-/* Keys and values that are read lie in the map: good until the transaction ends or, in a writing
- * one, until its next change. */
+/* Returned keys and values point into the map. They are valid until the transaction ends or
+ * writes. */
 struct lmdb_txn {
     struct lmdb_env *env;
     MDB_txn *txn;
-    int err; /* the first error, TG_NOSPACE for instance; "not there" is none */
+    int err; /* the first error; a missing key is not an error */
 };
 
-/* 0, or why it could not begin (TG_BUSY: LMDB_READERS_MAX): then there is nothing to end. */
+/* On failure (TG_BUSY if all reader slots are in use) there is nothing to abort. */
 int lmdb_txn_read(struct lmdb_env *env, struct lmdb_txn *txn);
-/* One at a time; must end on the thread that began it. */
+/* One per environment at a time. Must end on the thread that began it. */
 int lmdb_txn_write(struct lmdb_env *env, struct lmdb_txn *txn);
 void lmdb_txn_abort(struct lmdb_txn *txn);
-/* Durable if 0. A sticky error aborts and comes back. */
+/* Returns 0 once durable. If txn->err is set, aborts and returns it. */
 int lmdb_txn_commit(struct lmdb_txn *txn);
 
-/* False if there is no such key, or on an error. */
+/* Returns false if the key is missing or on error. */
 bool lmdb_txn_get(struct lmdb_txn *txn, MDB_dbi database, struct slice key, struct slice *value);
 void lmdb_txn_put(struct lmdb_txn *txn, MDB_dbi database, struct slice key, struct slice value);
-/* Deleting what is not there is no error. */
+/* Deleting a missing key is not an error. */
 void lmdb_txn_delete(struct lmdb_txn *txn, MDB_dbi database, struct slice key);
 
 struct lmdb_cursor {
     struct lmdb_txn *txn;
     MDB_cursor *cursor;
-    struct slice key; /* of the place it stands at */
+    struct slice key; /* at the current position */
     struct slice value;
 };
 
-/* False on an error (sticky); then there is nothing to close. */
+/* Returns false on error, in which case the cursor must not be closed. */
 bool lmdb_cursor_open(struct lmdb_cursor *cursor, struct lmdb_txn *txn, MDB_dbi database);
 void lmdb_cursor_close(struct lmdb_cursor *cursor);
-/* To the first key at or above `key`; false if there is none, or on an error. */
+/* Moves to the first key >= `key`. Returns false if there is none or on error. */
 bool lmdb_cursor_seek(struct lmdb_cursor *cursor, struct slice key);
-/* To the last key at or below `key`. */
+/* Moves to the last key <= `key`. */
 bool lmdb_cursor_seek_back(struct lmdb_cursor *cursor, struct slice key);
 bool lmdb_cursor_next(struct lmdb_cursor *cursor);
-/* Deletes the entry it stands at; lmdb_cursor_next then goes to the one behind. */
+/* Deletes the current entry; lmdb_cursor_next then moves to its successor. */
 void lmdb_cursor_delete(struct lmdb_cursor *cursor);
 
 #endif

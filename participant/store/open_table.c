@@ -10,11 +10,11 @@
 
 int open_table_init(struct open_table **table)
 {
-    struct open_table *made = calloc(1, sizeof *made);
-    if (made == NULL)
+    struct open_table *created = calloc(1, sizeof *created);
+    if (created == NULL)
         return TG_NOMEM;
-    pthread_mutex_init(&made->lock, NULL);
-    *table = made;
+    pthread_mutex_init(&created->lock, NULL);
+    *table = created;
     return 0;
 }
 
@@ -39,7 +39,7 @@ static struct open_rowset **bucket_of(struct open_table *table, tablet_id tablet
     return &table->buckets[(mixed >> 32) % OPEN_BUCKETS];
 }
 
-/* Under the table's lock: where the pointer to it is, or would be. */
+/* Returns the link that points, or would point, to the rowset. Requires the table's lock. */
 static struct open_rowset **find_link(struct open_table *table, tablet_id tablet, rowset_id rowset)
 {
     struct open_rowset **link = bucket_of(table, tablet, rowset);
@@ -58,8 +58,8 @@ struct open_rowset *open_table_find(struct open_table *table, tablet_id tablet, 
     return open;
 }
 
-static struct open_rowset *make(struct open_table *table, txn_id txn, rowset_id rowset,
-                                table_id of_table, tablet_id tablet)
+static struct open_rowset *new_rowset(struct open_table *table, txn_id txn, rowset_id rowset,
+                                      table_id of_table, tablet_id tablet)
 {
     struct open_rowset *open = calloc(1, sizeof *open);
     struct digest_stream *digest = digest_stream_open();
@@ -75,7 +75,7 @@ static struct open_rowset *make(struct open_table *table, txn_id txn, rowset_id 
     open->txn = txn;
     open->table_id = of_table;
     open->digest = digest;
-    atomic_init(&open->refs, 2); /* the table's and the caller's */
+    atomic_init(&open->refs, 2); /* one for the table, one for the caller */
     pthread_mutex_init(&open->lock, NULL);
     pthread_cond_init(&open->staged_changed, NULL);
     return open;
@@ -108,7 +108,7 @@ int open_table_hold(struct open_table *table, tablet_id tablet)
     return err;
 }
 
-void open_table_let_go(struct open_table *table, tablet_id tablet)
+void open_table_unhold(struct open_table *table, tablet_id tablet)
 {
     pthread_mutex_lock(&table->lock);
     for (unsigned i = 0; i < OPEN_HELD_MAX; i++)
@@ -128,8 +128,8 @@ bool open_table_is_held(struct open_table *table, tablet_id tablet)
 int open_table_add(struct open_table *table, txn_id txn, rowset_id rowset, table_id of_table,
                    tablet_id tablet, struct open_rowset **open)
 {
-    struct open_rowset *made = make(table, txn, rowset, of_table, tablet);
-    if (made == NULL)
+    struct open_rowset *created = new_rowset(table, txn, rowset, of_table, tablet);
+    if (created == NULL)
         return TG_NOMEM;
     int err = 0;
     pthread_mutex_lock(&table->lock);
@@ -139,21 +139,21 @@ int open_table_add(struct open_table *table, txn_id txn, rowset_id rowset, table
     else if (table->count >= ROWSET_OPEN_MAX || *link != NULL)
         err = TG_BUSY;
     if (err == 0) {
-        *link = made;
+        *link = created;
         table->count++;
     }
     pthread_mutex_unlock(&table->lock);
     if (err != 0) {
-        atomic_store(&made->refs, 1);
-        open_rowset_release(made);
+        atomic_store(&created->refs, 1);
+        open_rowset_release(created);
         return err;
     }
-    *open = made;
+    *open = created;
     return 0;
 }
 
-/* Nobody may be left waiting for what will not go on. */
-static void spoil(struct open_rowset *open, int err)
+/* Sets the sticky error and wakes all waiters. */
+static void fail_rowset(struct open_rowset *open, int err)
 {
     pthread_mutex_lock(&open->lock);
     if (open->err == 0)
@@ -172,7 +172,7 @@ void open_table_remove(struct open_table *table, struct open_rowset *open, int e
         table->count--;
     }
     pthread_mutex_unlock(&table->lock);
-    spoil(open, err);
+    fail_rowset(open, err);
     if (found)
         open_rowset_release(open);
 }
@@ -227,7 +227,7 @@ void open_table_kill(struct open_table *table, txn_id txn)
     pthread_mutex_unlock(&table->lock);
     while (killed != NULL) {
         struct open_rowset *next = killed->next;
-        spoil(killed, TG_REFUSED);
+        fail_rowset(killed, TG_REFUSED);
         open_rowset_release(killed);
         killed = next;
     }

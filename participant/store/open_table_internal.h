@@ -11,20 +11,20 @@
 enum {
     OPEN_BUCKETS = 8192,
     OPEN_HELD_MAX = 16, /* tablets being cloned at once */
-    /* Dead transactions remembered; what comes late for an older one is collected again. */
+    /* Dead transactions remembered. Late pieces of an evicted one are garbage-collected again. */
     OPEN_DEAD_MAX = 8192
 };
 
 struct open_rowset;
 
 struct open_table {
-    atomic_size_t tail_bytes; /* of all tails */
-    pthread_mutex_t lock;     /* all below */
+    atomic_size_t tail_bytes; /* sum over all open rowsets */
+    pthread_mutex_t lock;     /* protects everything below */
     struct open_rowset *buckets[OPEN_BUCKETS];
     uint32_t count;
     txn_id low_water;
-    tablet_id held[OPEN_HELD_MAX]; /* being cloned; 0 = free */
-    txn_id dead[OPEN_DEAD_MAX];    /* by number, the newer one wins a place; 0 = none */
+    tablet_id held[OPEN_HELD_MAX]; /* being cloned; 0: unused slot */
+    txn_id dead[OPEN_DEAD_MAX];    /* direct-mapped by id; 0: unused slot */
 };
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decoded rowset descriptions, least recently used ones dropped. */
+/* LRU cache of decoded rowset metadata. */
 #include "participant/store/rowset_cache.h"
 
 #include <pthread.h>
@@ -10,7 +10,7 @@
 
 enum {
     CACHE_BUCKETS = 8192,
-    CACHE_LARGE_SHARE = 4 /* an entry over a quarter of all is not kept */
+    CACHE_LARGE_SHARE = 4 /* entries above a quarter of the capacity are not cached */
 };
 
 struct rowset_cache {
@@ -24,12 +24,12 @@ struct rowset_cache {
 
 int rowset_cache_init(uint64_t bytes_max, struct rowset_cache **cache)
 {
-    struct rowset_cache *made = calloc(1, sizeof *made);
-    if (made == NULL)
+    struct rowset_cache *self = calloc(1, sizeof *self);
+    if (self == NULL)
         return TG_NOMEM;
-    pthread_mutex_init(&made->lock, NULL);
-    made->bytes_max = bytes_max;
-    *cache = made;
+    pthread_mutex_init(&self->lock, NULL);
+    self->bytes_max = bytes_max;
+    *cache = self;
     return 0;
 }
 
@@ -62,13 +62,13 @@ static struct rowset_cached **find_link(struct rowset_cache *cache, tablet_id ta
     return link;
 }
 
-static void unlink_use(struct rowset_cache *cache, struct rowset_cached *cached)
+static void lru_unlink(struct rowset_cache *cache, struct rowset_cached *cached)
 {
     *(cached->newer != NULL ? &cached->newer->older : &cache->newest) = cached->older;
     *(cached->older != NULL ? &cached->older->newer : &cache->oldest) = cached->newer;
 }
 
-static void link_newest(struct rowset_cache *cache, struct rowset_cached *cached)
+static void lru_push(struct rowset_cache *cache, struct rowset_cached *cached)
 {
     cached->newer = NULL;
     cached->older = cache->newest;
@@ -76,11 +76,11 @@ static void link_newest(struct rowset_cache *cache, struct rowset_cached *cached
     cache->newest = cached;
 }
 
-static void take_out(struct rowset_cache *cache, struct rowset_cached **link)
+static void evict(struct rowset_cache *cache, struct rowset_cached **link)
 {
     struct rowset_cached *cached = *link;
     *link = cached->next;
-    unlink_use(cache, cached);
+    lru_unlink(cache, cached);
     cache->bytes -= cached->bytes;
     rowset_cached_release(cached);
 }
@@ -91,8 +91,8 @@ struct rowset_cached *rowset_cache_find(struct rowset_cache *cache, tablet_id ta
     pthread_mutex_lock(&cache->lock);
     struct rowset_cached *cached = *find_link(cache, tablet, rowset);
     if (cached != NULL) {
-        unlink_use(cache, cached);
-        link_newest(cache, cached);
+        lru_unlink(cache, cached);
+        lru_push(cache, cached);
         atomic_fetch_add(&cached->refs, 1);
     }
     pthread_mutex_unlock(&cache->lock);
@@ -113,10 +113,10 @@ void rowset_cache_put(struct rowset_cache *cache, struct rowset_cached *cached)
         *link = cached;
         atomic_fetch_add(&cached->refs, 1);
         cache->bytes += bytes;
-        link_newest(cache, cached);
+        lru_push(cache, cached);
         while (cache->bytes > cache->bytes_max) {
             const struct rowset_meta *oldest = &cache->oldest->meta;
-            take_out(cache, find_link(cache, oldest->tablet, oldest->rowset));
+            evict(cache, find_link(cache, oldest->tablet, oldest->rowset));
         }
     }
     pthread_mutex_unlock(&cache->lock);
@@ -127,7 +127,7 @@ void rowset_cache_remove(struct rowset_cache *cache, tablet_id tablet, rowset_id
     pthread_mutex_lock(&cache->lock);
     struct rowset_cached **link = find_link(cache, tablet, rowset);
     if (*link != NULL)
-        take_out(cache, link);
+        evict(cache, link);
     pthread_mutex_unlock(&cache->lock);
 }
 
@@ -137,7 +137,7 @@ void rowset_cache_free(struct rowset_cache *cache)
         return;
     while (cache->oldest != NULL) {
         const struct rowset_meta *oldest = &cache->oldest->meta;
-        take_out(cache, find_link(cache, oldest->tablet, oldest->rowset));
+        evict(cache, find_link(cache, oldest->tablet, oldest->rowset));
     }
     pthread_mutex_destroy(&cache->lock);
     free(cache);

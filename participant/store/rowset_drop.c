@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Dropping rowsets in bounded pieces. Order, so that a crash between two pieces is found again:
- * first the rowset stops being one (under the writer, where binding happens too), then its extents
- * go, and last the record by which it is listed. */
+/* Drops rowsets in bounded steps, ordered so that a crash never leaks data: mark the rowset (on the
+ * meta writer, which serializes this with binding), delete its extents, and only then delete the
+ * record that lists it. */
 #include "participant/store/rowset_drop.h"
 
 #include <stdlib.h>
@@ -16,19 +16,19 @@
 #include "participant/store/store_keys.h"
 
 enum {
-    DROP_ROWSETS = 256,        /* of one transaction in the meta environment */
-    DROP_EXTENTS = 64,         /* of one transaction in a block environment */
-    DROP_RECORDS = 4096,       /* version records of one transaction */
-    DROP_JOB_BYTES = 64 * 1024 /* what a drop dirties, roughly: for the writer's grouping */
+    DROP_ROWSETS = 256,        /* per meta transaction */
+    DROP_EXTENTS = 64,         /* per block transaction */
+    DROP_RECORDS = 4096,       /* version records per transaction */
+    DROP_JOB_BYTES = 64 * 1024 /* estimated write size of one step */
 };
 
-/* One rowset on its way out. */
+/* A rowset to drop. */
 struct victim {
     txn_id txn;
     tablet_id tablet;
     rowset_id rowset;
     bool extents;
-    uint64_t from; /* of its extents: those that begin here or later */
+    uint64_t from; /* drop extents starting at or after this offset */
 };
 
 struct drop {
@@ -56,8 +56,8 @@ static int apply_extents(void *data, struct lmdb_txn *txn)
     if (!lmdb_cursor_open(&cursor, txn, self->store->db_block[self->class]))
         return 0;
     uint32_t deleted = 0;
-    bool there = lmdb_cursor_seek(&cursor, store_key_slice(&key));
-    while (there && store_key_parse(cursor.key, 3, numbers) == 0 &&
+    bool found = lmdb_cursor_seek(&cursor, store_key_slice(&key));
+    while (found && store_key_parse(cursor.key, 3, numbers) == 0 &&
            numbers[0] == self->victim->tablet && numbers[1] == self->victim->rowset) {
         if (deleted == DROP_EXTENTS) {
             self->more = true;
@@ -65,7 +65,7 @@ static int apply_extents(void *data, struct lmdb_txn *txn)
         }
         lmdb_cursor_delete(&cursor);
         deleted++;
-        there = lmdb_cursor_next(&cursor);
+        found = lmdb_cursor_next(&cursor);
     }
     lmdb_cursor_close(&cursor);
     return 0;
@@ -93,7 +93,7 @@ int rowset_drop_extents(struct store *store, tablet_id tablet, rowset_id rowset,
 
 /* ---- a transaction's staged rowsets ---- */
 
-/* Collects some staged records of the transaction; those of tablets that are being cloned stay. */
+/* Collects a batch of the transaction's staged rowsets, skipping tablets that are being cloned. */
 static int find_staged(struct store *store, txn_id txn_number, struct drop *drop)
 {
     struct lmdb_txn txn;
@@ -107,19 +107,19 @@ static int find_staged(struct store *store, txn_id txn_number, struct drop *drop
         return err;
     if (lmdb_cursor_open(&cursor, &txn, store->db_staged)) {
         store_key_staged(&key, txn_number, 0, 0);
-        bool there = lmdb_cursor_seek(&cursor, store_key_slice(&key));
-        while (there && drop->count < DROP_ROWSETS) {
+        bool found = lmdb_cursor_seek(&cursor, store_key_slice(&key));
+        while (found && drop->count < DROP_ROWSETS) {
             err = store_key_parse(cursor.key, 3, numbers);
             if (err != 0 || numbers[0] != txn_number)
                 break;
             if (staged_value_decode(cursor.key, cursor.value, &value) != 0)
-                value.extents = true; /* dropped by its key, with what extents there may be */
+                value.extents = true; /* corrupt record: assume it has extents */
             if (!open_table_is_held(store->open, numbers[2]) || MUTANT(13))
                 drop->victims[drop->count++] = (struct victim){.txn = numbers[0],
                                                                .rowset = numbers[1],
                                                                .tablet = numbers[2],
                                                                .extents = value.extents};
-            there = lmdb_cursor_next(&cursor);
+            found = lmdb_cursor_next(&cursor);
         }
         lmdb_cursor_close(&cursor);
     }
@@ -129,8 +129,9 @@ static int find_staged(struct store *store, txn_id txn_number, struct drop *drop
     return err;
 }
 
-/* A staged record that is damaged may stand under a wrong key. */
-static bool is_of_another(struct store *store, struct lmdb_txn *txn, const struct victim *victim)
+/* The key of a corrupt staged record may be wrong too and point to another transaction's rowset. */
+static bool belongs_to_other_txn(struct store *store, struct lmdb_txn *txn,
+                                 const struct victim *victim)
 {
     struct store_key key;
     struct slice bytes;
@@ -140,9 +141,9 @@ static bool is_of_another(struct store *store, struct lmdb_txn *txn, const struc
            rowset_value_peek(store_key_slice(&key), bytes, &value) == 0 && value.txn != victim->txn;
 }
 
-/* Looked at again under the writer: what was bound since has no staged record any more and stays.
- * What has no extents is gone with this; the others are marked. */
-static int apply_condemn(void *data, struct lmdb_txn *txn)
+/* Rechecks on the writer: a rowset bound since the scan has no staged record and is kept. Inline
+ * rowsets are deleted here; the others are marked STAGED_DROPPING. */
+static int apply_mark(void *data, struct lmdb_txn *txn)
 {
     struct drop *drop = data;
     struct store *store = drop->store;
@@ -160,7 +161,7 @@ static int apply_condemn(void *data, struct lmdb_txn *txn)
             continue;
         if (staged_value_decode(store_key_slice(&staged_key), bytes, &value) != 0) {
             value.extents = true;
-            if (is_of_another(store, txn, victim)) {
+            if (belongs_to_other_txn(store, txn, victim)) {
                 lmdb_txn_delete(txn, store->db_staged, store_key_slice(&staged_key));
                 continue;
             }
@@ -182,8 +183,8 @@ static int apply_condemn(void *data, struct lmdb_txn *txn)
     return txn->err;
 }
 
-/* The end: only of those that are marked. */
-static int apply_bury(void *data, struct lmdb_txn *txn)
+/* Deletes the staged records that are marked STAGED_DROPPING. */
+static int apply_delete_marked(void *data, struct lmdb_txn *txn)
 {
     struct drop *drop = data;
     for (uint32_t i = 0; i < drop->count; i++) {
@@ -200,8 +201,8 @@ static int apply_bury(void *data, struct lmdb_txn *txn)
     return txn->err;
 }
 
-/* Extents of a rowset go only if it is marked, not if it was bound meanwhile. */
-static int keep_condemned(struct drop *drop)
+/* Narrows the batch to marked rowsets, so that a rowset bound meanwhile keeps its extents. */
+static int filter_marked(struct drop *drop)
 {
     struct lmdb_txn txn;
     int err = lmdb_txn_read(&drop->store->meta, &txn);
@@ -225,24 +226,24 @@ static int keep_condemned(struct drop *drop)
     return err;
 }
 
-static int drop_some(struct drop *drop)
+static int drop_batch(struct drop *drop)
 {
     struct store *store = drop->store;
-    int err = store_writer_run(store->meta_writer, true, DROP_JOB_BYTES, apply_condemn, drop);
+    int err = store_writer_run(store->meta_writer, true, DROP_JOB_BYTES, apply_mark, drop);
     if (err != 0)
         return err;
     for (uint32_t i = 0; i < drop->count; i++)
         rowset_cache_remove(store->cache, drop->victims[i].tablet, drop->victims[i].rowset);
-    err = keep_condemned(drop);
+    err = filter_marked(drop);
     FAILPOINT("gc.mid_delete");
     for (uint32_t i = 0; i < drop->count && err == 0; i++)
         err = drop_extents(store, &drop->victims[i]);
     if (err == 0 && drop->count > 0)
-        err = store_writer_run(store->meta_writer, true, DROP_JOB_BYTES, apply_bury, drop);
+        err = store_writer_run(store->meta_writer, true, DROP_JOB_BYTES, apply_delete_marked, drop);
     return err;
 }
 
-static int apply_nothing(void *data, struct lmdb_txn *txn)
+static int apply_barrier(void *data, struct lmdb_txn *txn)
 {
     (void)data;
     return txn->err;
@@ -254,9 +255,10 @@ int rowset_drop_txn(struct store *store, txn_id txn)
     if (drop == NULL)
         return TG_NOMEM;
     drop->store = store;
-    /* First nothing new comes in; then all that was under way is either seen below or refused. */
+    /* Reject new pieces, then flush the writer: every in-flight write is now visible or
+     * rejected. */
     open_table_kill(store->open, txn);
-    int err = store_writer_run(store->meta_writer, true, 0, apply_nothing, NULL);
+    int err = store_writer_run(store->meta_writer, true, 0, apply_barrier, NULL);
     uint64_t dropped = 0;
     bool more = true;
     while (err == 0 && more) {
@@ -266,7 +268,7 @@ int rowset_drop_txn(struct store *store, txn_id txn)
         dropped += drop->count;
         FAILPOINT("gc.after_scan");
         if (err == 0 && more)
-            err = drop_some(drop);
+            err = drop_batch(drop);
         pthread_mutex_unlock(&store->drop_lock);
     }
     free(drop);
@@ -277,9 +279,9 @@ int rowset_drop_txn(struct store *store, txn_id txn)
 
 /* ---- one rowset, staged or bound ---- */
 
-/* A staged record that says "being dropped" makes a crash in the middle harmless: what is left is
- * found by it, and nothing takes the rowset for a good one. */
-static int apply_condemn_one(void *data, struct lmdb_txn *txn)
+/* STAGED_DROPPING makes this crash-safe: leftover extents can be found, and the rowset cannot be
+ * mistaken for a sealed one. */
+static int apply_mark_one(void *data, struct lmdb_txn *txn)
 {
     const struct drop *drop = data;
     const struct victim *victim = &drop->victims[0];
@@ -313,12 +315,12 @@ int rowset_drop_one(struct store *store, txn_id txn, tablet_id tablet, rowset_id
         open_rowset_release(open);
     }
     pthread_mutex_lock(&store->drop_lock);
-    int err = store_writer_run(store->meta_writer, true, DROP_JOB_BYTES, apply_condemn_one, drop);
+    int err = store_writer_run(store->meta_writer, true, DROP_JOB_BYTES, apply_mark_one, drop);
     rowset_cache_remove(store->cache, tablet, rowset);
     if (err == 0)
         err = drop_extents(store, &drop->victims[0]);
     if (err == 0)
-        err = store_writer_run(store->meta_writer, true, DROP_JOB_BYTES, apply_bury, drop);
+        err = store_writer_run(store->meta_writer, true, DROP_JOB_BYTES, apply_delete_marked, drop);
     pthread_mutex_unlock(&store->drop_lock);
     free(drop);
     return err;
@@ -342,7 +344,7 @@ static int apply_mark_tablet(void *data, struct lmdb_txn *txn)
     if (!lmdb_txn_get(txn, store->db_tablet, store_key_slice(&key), &bytes))
         return txn->err;
     int err = tablet_value_decode(store_key_slice(&key), bytes, &value);
-    if (err != 0 && err != TG_CORRUPT) /* what is damaged goes all the same */
+    if (err != 0 && err != TG_CORRUPT) /* a corrupt tablet is dropped too */
         return err;
     struct buf encoded = BUF_INIT;
     value.state = TABLET_DROPPING;
@@ -355,7 +357,7 @@ static int apply_mark_tablet(void *data, struct lmdb_txn *txn)
     return err;
 }
 
-/* Some sealed rowsets of the tablet, bound or not. */
+/* Collects a batch of the tablet's sealed rowsets, bound or not. */
 static int find_rowsets(struct tablet_drop *self)
 {
     struct drop *drop = self->drop;
@@ -371,14 +373,14 @@ static int find_rowsets(struct tablet_drop *self)
         return err;
     if (lmdb_cursor_open(&cursor, &txn, store->db_rowset)) {
         store_key_rowset(&key, self->tablet, 0);
-        bool there = lmdb_cursor_seek(&cursor, store_key_slice(&key));
-        while (there && drop->count < DROP_ROWSETS) {
+        bool found = lmdb_cursor_seek(&cursor, store_key_slice(&key));
+        while (found && drop->count < DROP_ROWSETS) {
             err = store_key_parse(cursor.key, 2, numbers);
             if (err == 0 && numbers[0] != self->tablet)
                 break;
             if (err == 0)
                 err = rowset_value_peek(cursor.key, cursor.value, &value);
-            if (err == TG_CORRUPT) { /* dropped by its key, with what extents there may be */
+            if (err == TG_CORRUPT) { /* assume it has extents */
                 value = (struct rowset_value){0};
                 err = 0;
             }
@@ -388,7 +390,7 @@ static int find_rowsets(struct tablet_drop *self)
                                                            .tablet = numbers[0],
                                                            .rowset = numbers[1],
                                                            .extents = !value.is_inline};
-            there = lmdb_cursor_next(&cursor);
+            found = lmdb_cursor_next(&cursor);
         }
         lmdb_cursor_close(&cursor);
     }
@@ -412,7 +414,7 @@ static int apply_drop_rowsets(void *data, struct lmdb_txn *txn)
     return txn->err;
 }
 
-/* Version records in pieces; with the last of them the tablet's own record. */
+/* Deletes a batch of version records, and the tablet record with the last batch. */
 static int apply_drop_versions(void *data, struct lmdb_txn *txn)
 {
     struct tablet_drop *self = data;
@@ -425,14 +427,14 @@ static int apply_drop_versions(void *data, struct lmdb_txn *txn)
         return txn->err;
     store_key_version(&key, self->tablet, 0);
     uint32_t deleted = 0;
-    bool there = lmdb_cursor_seek(&cursor, store_key_slice(&key));
-    while (there && store_key_parse(cursor.key, 2, numbers) == 0 && numbers[0] == self->tablet) {
+    bool found = lmdb_cursor_seek(&cursor, store_key_slice(&key));
+    while (found && store_key_parse(cursor.key, 2, numbers) == 0 && numbers[0] == self->tablet) {
         if (deleted++ == DROP_RECORDS) {
             self->more = true;
             break;
         }
         lmdb_cursor_delete(&cursor);
-        there = lmdb_cursor_next(&cursor);
+        found = lmdb_cursor_next(&cursor);
     }
     lmdb_cursor_close(&cursor);
     store_key_tablet(&key, self->tablet);
@@ -494,7 +496,7 @@ int rowset_drop_tablet_unfinished(struct store *store, tablet_id tablet, bool *u
     store_key_tablet(&key, tablet);
     if (lmdb_txn_get(&txn, store->db_tablet, store_key_slice(&key), &bytes)) {
         err = tablet_value_decode(store_key_slice(&key), bytes, &value);
-        /* A damaged record is written anew by the next binding. */
+        /* The next bind rewrites a corrupt record. */
         *unfinished = err == 0 && value.state == TABLET_DROPPING;
         err = 0;
     }
@@ -504,7 +506,7 @@ int rowset_drop_tablet_unfinished(struct store *store, tablet_id tablet, bool *u
     return err;
 }
 
-/* ---- what there is to ask about ---- */
+/* ---- candidates for garbage collection ---- */
 static int compare_txns(const void *a, const void *b)
 {
     const txn_id *left = a;
@@ -512,7 +514,7 @@ static int compare_txns(const void *a, const void *b)
     return (*left > *right) - (*left < *right);
 }
 
-/* Up to max transactions of `staged`, stepping from one to the next. */
+/* Lists up to `max` distinct transactions that have staged records. */
 static int list_staged(struct store *store, txn_id after, txn_id *txns, uint32_t max,
                        uint32_t *count)
 {
@@ -555,7 +557,7 @@ int rowset_drop_list(struct store *store, txn_id after, txn_id *txns, uint32_t m
             free(open);
         return err;
     }
-    /* Both lists together, each number once, the smallest max of them. */
+    /* Merge both lists, remove duplicates and keep the `max` smallest. */
     txn_id *all = malloc(((size_t)open_count + *count) * sizeof *all);
     if (all == NULL) {
         free(open);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Dropping rowsets on the coordinators' word (rule 10), and listing what there is to
- * ask about. The drops wait for the writers, in bounded pieces: for a background thread. A drop
- * that was interrupted by a crash is listed again and goes on when it is ordered again. */
+/* Deletes rowsets, versions and tablets once the coordinators authorize it (rule 10 in
+ * docs/transactions.md). These functions block, so call them from a background thread. A drop
+ * interrupted by a crash can be repeated safely. */
 #ifndef TG_PARTICIPANT_STORE_ROWSET_DROP_H
 #define TG_PARTICIPANT_STORE_ROWSET_DROP_H
 
@@ -9,29 +9,28 @@
 
 #include "participant/store/store.h"
 
-/* Drops all rowsets of a dead transaction that no version binds; this is looked at again under the
- * writer, so that a binding that races wins or loses as a whole. Later pieces of the transaction
- * are refused. 0; TG_NOSPACE, TG_IO: do it again. */
+/* Drops the unbound rowsets of a dead transaction and rejects its later pieces. A concurrent bind
+ * either wins or loses atomically. After TG_NOSPACE or TG_IO, retry. */
 int rowset_drop_txn(struct store *store, txn_id txn);
 
-/* Drops one rowset, bound or not, so that it can be staged again: for repairs only, whose tablet is
- * held. A version that binds it keeps naming it. */
+/* Drops one rowset, even a bound one, so that a repair can stage it again. A version that binds it
+ * still references it. */
 int rowset_drop_one(struct store *store, txn_id txn, tablet_id tablet, rowset_id rowset);
 
-/* Drops extents of a rowset from an offset on. For rowset_store_resume. */
+/* Drops a rowset's extents from offset `from` onward. */
 int rowset_drop_extents(struct store *store, tablet_id tablet, rowset_id rowset, uint64_t from);
 
-/* Takes away the tablet's versions above `keep`; their rowsets are collected with their
- * transactions. A crash in the middle leaves fewer versions above it. */
+/* Removes the tablet's versions above `keep`, newest first and one per transaction, so that a crash
+ * leaves a valid chain. Their rowsets become staged again and are garbage-collected. */
 int rowset_drop_above(struct store *store, tablet_id tablet, version_t keep);
 
-/* Drops a tablet: its versions, rowsets, and what is staged for it. */
+/* Drops a tablet's versions and sealed rowsets. */
 int rowset_drop_tablet(struct store *store, tablet_id tablet);
-/* Whether a crash interrupted that: until it was done again no version can be bound. */
+/* Whether rowset_drop_tablet was interrupted. No version can be bound until it is repeated. */
 int rowset_drop_tablet_unfinished(struct store *store, tablet_id tablet, bool *unfinished);
 
-/* Up to max transactions above `after` (0: from the start) that have staged, unbound rowsets here,
- * ascending. *count < max: there are no more; go on with the last one otherwise. */
+/* Lists up to `max` transactions above `after` that have unbound rowsets here, in ascending order.
+ * *count < max means there are no more. */
 int rowset_drop_list(struct store *store, txn_id after, txn_id *txns, uint32_t max,
                      uint32_t *count);
 

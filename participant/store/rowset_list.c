@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What of rowsets lies in the store. Four sources are read into one array, each with what it knows
- * of a rowset; sorted, all that is known of one stands together. */
+/* Lists rowsets by collecting facts from the block, rowset, staged and version databases into one
+ * array, sorting it, and joining the facts of each rowset. */
 #include "participant/store/rowset_list.h"
 
 #include <stdlib.h>
@@ -44,10 +44,10 @@ static int add(struct facts *facts, const struct fact *fact)
     return 0;
 }
 
-/* ---- the sources ---- */
+/* ---- collecting ---- */
 
-/* From one rowset's extents to the next one's. */
-static int take_extents(struct store *store, enum block_class class, struct facts *facts)
+/* Adds one fact per rowset, seeking past its remaining extents. */
+static int collect_extents(struct store *store, enum block_class class, struct facts *facts)
 {
     struct lmdb_txn txn;
     struct lmdb_cursor cursor;
@@ -58,16 +58,16 @@ static int take_extents(struct store *store, enum block_class class, struct fact
     if (err != 0)
         return err;
     if (lmdb_cursor_open(&cursor, &txn, store->db_block[class])) {
-        bool there = lmdb_cursor_next(&cursor);
+        bool found = lmdb_cursor_next(&cursor);
 
-        while (there && err == 0) {
+        while (found && err == 0) {
             err = store_key_parse(cursor.key, 3, numbers);
             if (err == 0)
                 err = add(facts, &(struct fact){.tablet = numbers[0],
                                                 .rowset = numbers[1],
                                                 .known = KNOWN_EXTENTS});
             store_key_block(&key, numbers[0], numbers[1], UINT64_MAX);
-            there = err == 0 && lmdb_cursor_seek(&cursor, store_key_slice(&key));
+            found = err == 0 && lmdb_cursor_seek(&cursor, store_key_slice(&key));
         }
         lmdb_cursor_close(&cursor);
     }
@@ -77,7 +77,7 @@ static int take_extents(struct store *store, enum block_class class, struct fact
     return err;
 }
 
-static int take_record(struct slice key, struct slice bytes, struct facts *facts)
+static int collect_rowset(struct slice key, struct slice bytes, struct facts *facts)
 {
     struct rowset_value value;
     uint64_t numbers[2];
@@ -93,7 +93,7 @@ static int take_record(struct slice key, struct slice bytes, struct facts *facts
                                      .known = KNOWN_RECORD});
 }
 
-static int take_staged(struct slice key, struct slice bytes, struct facts *facts)
+static int collect_staged(struct slice key, struct slice bytes, struct facts *facts)
 {
     struct staged_value value;
     uint64_t numbers[3];
@@ -110,7 +110,7 @@ static int take_staged(struct slice key, struct slice bytes, struct facts *facts
                                      .staged = value.state});
 }
 
-static int take_version(struct slice key, struct slice bytes, struct facts *facts)
+static int collect_version(struct slice key, struct slice bytes, struct facts *facts)
 {
     struct version_value value;
     uint64_t numbers[2];
@@ -130,39 +130,39 @@ static int take_version(struct slice key, struct slice bytes, struct facts *fact
     return err;
 }
 
-static int take_all(struct lmdb_txn *txn, MDB_dbi database,
-                    int (*take)(struct slice key, struct slice bytes, struct facts *facts),
-                    struct facts *facts)
+static int scan_database(struct lmdb_txn *txn, MDB_dbi database,
+                         int (*collect)(struct slice key, struct slice bytes, struct facts *facts),
+                         struct facts *facts)
 {
     struct lmdb_cursor cursor;
     int err = 0;
 
     if (!lmdb_cursor_open(&cursor, txn, database))
         return txn->err;
-    for (bool there = lmdb_cursor_next(&cursor); there && err == 0;
-         there = lmdb_cursor_next(&cursor))
-        err = take(cursor.key, cursor.value, facts);
+    for (bool found = lmdb_cursor_next(&cursor); found && err == 0;
+         found = lmdb_cursor_next(&cursor))
+        err = collect(cursor.key, cursor.value, facts);
     lmdb_cursor_close(&cursor);
     return err != 0 ? err : txn->err;
 }
 
-static int take_meta(struct store *store, struct facts *facts)
+static int collect_meta(struct store *store, struct facts *facts)
 {
     struct lmdb_txn txn;
     int err = lmdb_txn_read(&store->meta, &txn);
 
     if (err != 0)
         return err;
-    err = take_all(&txn, store->db_rowset, take_record, facts);
+    err = scan_database(&txn, store->db_rowset, collect_rowset, facts);
     if (err == 0)
-        err = take_all(&txn, store->db_staged, take_staged, facts);
+        err = scan_database(&txn, store->db_staged, collect_staged, facts);
     if (err == 0)
-        err = take_all(&txn, store->db_version, take_version, facts);
+        err = scan_database(&txn, store->db_version, collect_version, facts);
     lmdb_txn_abort(&txn);
     return err;
 }
 
-/* ---- what they say together ---- */
+/* ---- joining ---- */
 
 static int by_rowset(const void *a, const void *b)
 {
@@ -174,7 +174,7 @@ static int by_rowset(const void *a, const void *b)
     return x->rowset < y->rowset ? -1 : x->rowset > y->rowset;
 }
 
-static enum rowset_standing standing_of(unsigned known, unsigned staged)
+static enum rowset_standing status_of(unsigned known, unsigned staged)
 {
     if ((known & KNOWN_STAGED) != 0 && staged == STAGED_DROPPING)
         return ROWSET_STANDING_DROPPING;
@@ -207,7 +207,7 @@ static int join(const struct facts *facts, struct rowset_listed **list, uint32_t
             if (facts->facts[i].txn != 0)
                 one->txn = facts->facts[i].txn;
         }
-        one->standing = standing_of(known, staged);
+        one->standing = status_of(known, staged);
     }
     *list = joined;
     return *count > ROWSET_LIST_MAX ? TG_LIMIT : 0;
@@ -219,12 +219,13 @@ int rowset_list(struct store *store, struct rowset_listed **list, uint32_t *coun
 
     *list = NULL;
     *count = 0;
-    /* Extents first: those that are seen have had their staged record before. */
-    int err = take_extents(store, BLOCKS_64K, &facts);
+    /* Scan extents first. The staged record is written before any extent, so a rowset being written
+     * does not appear leaked. */
+    int err = collect_extents(store, BLOCKS_64K, &facts);
     if (err == 0)
-        err = take_extents(store, BLOCKS_256K, &facts);
+        err = collect_extents(store, BLOCKS_256K, &facts);
     if (err == 0)
-        err = take_meta(store, &facts);
+        err = collect_meta(store, &facts);
     if (err == 0 && facts.count > 0)
         qsort(facts.facts, facts.count, sizeof *facts.facts, by_rowset);
     if (err == 0)

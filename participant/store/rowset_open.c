@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One rowset being written: pieces in, extents out. */
+/* Rowsets being written: the table that tracks them, and the buffering of pieces into extents. */
 #include "participant/store/rowset_open.h"
 
 #include <stdlib.h>
@@ -10,15 +10,16 @@
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
 
-/* Tails of all open rowsets together: above the first, tails go out in small extents; above the
- * second, whole. So a load into very many tablets costs some space instead of memory. */
+/* Limits on the buffered tails of all open rowsets. Above the soft limit, tails are written as 64
+ * KiB extents; above the hard limit, they are flushed completely. A load into very many tablets
+ * thus costs disk space instead of memory. */
 enum { TAILS_SOFT_BYTES = 48 * 1024 * 1024, TAILS_HARD_BYTES = 96 * 1024 * 1024 };
 
 enum { STAGED_RECORD_BYTES = 64 };
 
-/* ---- the staged record, before anything else of the rowset is on disk ---- */
+/* ---- the staged record, written before any extent ---- */
 struct staged_job {
-    struct store_job job; /* first */
+    struct store_job job; /* must be first */
     struct store *store;
     struct open_rowset *open;
 };
@@ -28,9 +29,9 @@ static int staged_apply(struct store_job *job, struct lmdb_txn *txn)
     struct staged_job *self = (struct staged_job *)job;
     struct open_rowset *open = self->open;
     struct store_key key;
-    struct slice there;
+    struct slice existing;
     store_key_staged(&key, open->txn, open->rowset, open->tablet);
-    if (lmdb_txn_get(txn, self->store->db_staged, store_key_slice(&key), &there))
+    if (lmdb_txn_get(txn, self->store->db_staged, store_key_slice(&key), &existing))
         return TG_STALE;
     struct staged_value value = {.state = STAGED_OPEN, .extents = true, .table = open->table_id};
     struct buf bytes = BUF_INIT;
@@ -58,10 +59,10 @@ static void staged_done(struct store_job *job, int err)
     free(self);
 }
 
-/* Under open->lock. */
+/* Requires open->lock. */
 static int submit_staged(struct store *store, struct open_rowset *open)
 {
-    if (open->staged != STAGED_NOT)
+    if (open->staged != STAGED_UNWRITTEN)
         return 0;
     struct staged_job *self = calloc(1, sizeof *self);
     if (self == NULL)
@@ -73,17 +74,17 @@ static int submit_staged(struct store *store, struct open_rowset *open)
     atomic_fetch_add(&open->refs, 1);
     int err = store_writer_submit(store->meta_writer, &self->job);
     if (err != 0) {
-        atomic_fetch_sub(&open->refs, 1); /* the caller has another */
+        atomic_fetch_sub(&open->refs, 1); /* never the last reference */
         free(self);
         return err;
     }
-    open->staged = STAGED_COMING;
+    open->staged = STAGED_IN_FLIGHT;
     return 0;
 }
 
 /* ---- extents ---- */
 struct extent_job {
-    struct store_job job; /* first */
+    struct store_job job; /* must be first */
     struct store *store;
     struct open_rowset *open;
     enum block_class class;
@@ -91,8 +92,8 @@ struct extent_job {
     struct buf bytes;
 };
 
-/* Waits for the meta environment's writer, which never waits for this one. Usually it is long done.
- */
+/* Waits for the meta writer. This cannot deadlock: the meta writer never waits for a block
+ * writer. */
 static int wait_staged(struct open_rowset *open)
 {
     pthread_mutex_lock(&open->lock);
@@ -137,7 +138,7 @@ static void extent_done(struct store_job *job, int err)
     open_rowset_release(open);
 }
 
-/* Under open->lock. Takes the bytes over, also on failure; they begin at tail_at. */
+/* Writes `bytes` at tail_at, taking ownership even on failure. Requires open->lock. */
 static int submit_extent(struct store *store, struct open_rowset *open, struct buf *bytes)
 {
     struct extent_job *self = calloc(1, sizeof *self);
@@ -170,8 +171,9 @@ static int submit_extent(struct store *store, struct open_rowset *open, struct b
     return 0;
 }
 
-/* Under open->lock: submits extents from the tail's front while it has more than `keep` bytes. */
-static int cut_tail(struct store *store, struct open_rowset *open, size_t keep)
+/* Submits extents from the front of the tail until at most `keep` bytes remain. Requires
+ * open->lock. */
+static int flush_tail(struct store *store, struct open_rowset *open, size_t keep)
 {
     size_t at = 0;
     int err = 0;
@@ -194,20 +196,20 @@ int open_rowset_flush(struct store *store, struct open_rowset *open)
 {
     size_t before = open->tail.len;
     if (open->err == 0)
-        open->err = cut_tail(store, open, 0);
+        open->err = flush_tail(store, open, 0);
     atomic_fetch_sub(&open->table->tail_bytes, before - open->tail.len);
     return open->err;
 }
 
-/* Under open->lock. */
-static int take_bytes(struct store *store, struct open_rowset *open, struct slice bytes)
+/* Requires open->lock. */
+static int append_bytes(struct store *store, struct open_rowset *open, struct slice bytes)
 {
     int err = 0;
     digest_stream_add(open->digest, bytes.data, bytes.len);
     open->end += bytes.len;
     while (bytes.len > 0 && err == 0) {
-        size_t room = EXTENT_256K_BYTES - open->tail.len;
-        size_t len = bytes.len < room ? bytes.len : room;
+        size_t space = EXTENT_256K_BYTES - open->tail.len;
+        size_t len = bytes.len < space ? bytes.len : space;
         buf_append(&open->tail, bytes.data, len);
         err = open->tail.err;
         bytes = slice_of(bytes.data + len, bytes.len - len);
@@ -217,13 +219,13 @@ static int take_bytes(struct store *store, struct open_rowset *open, struct slic
     return err;
 }
 
-static void relieve_memory(struct store *store, struct open_rowset *open)
+static void enforce_memory_limit(struct store *store, struct open_rowset *open)
 {
     size_t all = atomic_load(&open->table->tail_bytes);
     if (open->err != 0 || all <= TAILS_SOFT_BYTES)
         return;
     size_t before = open->tail.len;
-    open->err = cut_tail(store, open, all > TAILS_HARD_BYTES ? 0 : EXTENT_64K_BYTES - 1);
+    open->err = flush_tail(store, open, all > TAILS_HARD_BYTES ? 0 : EXTENT_64K_BYTES - 1);
     atomic_fetch_sub(&open->table->tail_bytes, before - open->tail.len);
 }
 
@@ -232,17 +234,17 @@ int open_rowset_append(struct store *store, struct open_rowset *open, uint64_t o
 {
     pthread_mutex_lock(&open->lock);
     int err = open->err;
-    /* A repetition: those bytes are here. Whether they were the same, the seal's digest tells. */
-    bool here = offset <= open->end && bytes.len <= open->end - offset;
-    if (err == 0 && !here) {
+    /* Ignore a retransmitted piece. The seal's digest detects differing content. */
+    bool duplicate = offset <= open->end && bytes.len <= open->end - offset;
+    if (err == 0 && !duplicate) {
         if (offset != open->end || open->sealing) {
             err = TG_STALE;
         } else {
             size_t before = open->tail.len;
-            open->err = take_bytes(store, open, bytes);
-            /* Shorter or longer than before: modular arithmetic does both. */
+            open->err = append_bytes(store, open, bytes);
+            /* If the tail shrank, unsigned wraparound makes this a subtraction. */
             atomic_fetch_add(&open->table->tail_bytes, open->tail.len - before);
-            relieve_memory(store, open);
+            enforce_memory_limit(store, open);
             err = open->err;
         }
     }

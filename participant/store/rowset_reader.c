@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reading sealed rowsets: the description from the cache, content from its extents. */
+/* Reads sealed rowsets: metadata through the cache, content from extents. */
 #include "participant/store/rowset_reader.h"
 
 #include <string.h>
@@ -49,7 +49,7 @@ static int load(struct store *store, tablet_id tablet, rowset_id rowset,
         err = txn.err != 0 ? txn.err : TG_NOT_FOUND;
     lmdb_txn_abort(&txn);
     if (err == TG_CORRUPT)
-        log_error("store", "damaged rowset description tablet=%lu rowset=%lu", tablet, rowset);
+        log_error("store", "corrupt rowset metadata tablet=%lu rowset=%lu", tablet, rowset);
     return err;
 }
 
@@ -73,9 +73,9 @@ int rowset_reader_open(struct store *store, tablet_id tablet, rowset_id rowset,
     return 0;
 }
 
-/* A copy in memory that is not what the disk has was damaged there, or read damaged once. Whoever
- * finds the disk in order would leave it, and readers find it damaged for ever. */
-static void forget_other(struct store *store, const struct rowset_cached *now)
+/* A cached copy that differs from the disk was corrupted in memory or by one bad read. Evict it, or
+ * readers would keep failing while verification finds nothing to repair. */
+static void evict_if_different(struct store *store, const struct rowset_cached *now)
 {
     struct rowset_cached *before =
         rowset_cache_find(store->cache, now->meta.tablet, now->meta.rowset);
@@ -91,8 +91,8 @@ static void forget_other(struct store *store, const struct rowset_cached *now)
     rowset_cached_release(before);
 }
 
-int rowset_reader_open_anew(struct store *store, tablet_id tablet, rowset_id rowset,
-                            struct rowset_reader *reader)
+int rowset_reader_open_uncached(struct store *store, tablet_id tablet, rowset_id rowset,
+                                struct rowset_reader *reader)
 {
     memset(reader, 0, sizeof *reader);
     struct rowset_cached *cached = rowset_cached_new();
@@ -103,7 +103,7 @@ int rowset_reader_open_anew(struct store *store, tablet_id tablet, rowset_id row
         rowset_cached_release(cached);
         return err;
     }
-    forget_other(store, cached);
+    evict_if_different(store, cached);
     *reader = (struct rowset_reader){.store = store, .meta = &cached->meta, .cached = cached};
     return 0;
 }
@@ -114,8 +114,7 @@ void rowset_reader_close(struct rowset_reader *reader)
     memset(reader, 0, sizeof *reader);
 }
 
-/* The extent of one block environment that covers `offset`, if there is one: its bytes from there
- * on. */
+/* Finds the extent that covers `offset` and returns its bytes from that offset onward. */
 static bool find_extent(struct rowset_reader *reader, struct lmdb_txn *txn, MDB_dbi database,
                         uint64_t offset, struct slice *bytes)
 {
@@ -137,8 +136,8 @@ static bool find_extent(struct rowset_reader *reader, struct lmdb_txn *txn, MDB_
     return found;
 }
 
-/* Content is where no extent is: dropped meanwhile, or lost? */
-static int explain_gap(struct rowset_reader *reader, uint64_t offset)
+/* An extent is missing: returns TG_NOT_FOUND if the rowset was dropped, otherwise TG_CORRUPT. */
+static int missing_extent_error(struct rowset_reader *reader, uint64_t offset)
 {
     struct rowset_cached *again = rowset_cached_new();
     if (again == NULL)
@@ -152,8 +151,7 @@ static int explain_gap(struct rowset_reader *reader, uint64_t offset)
     return TG_CORRUPT;
 }
 
-/* Appends [offset, offset+len) from extents: one snapshot of both block environments, which is let
- * go before returning. */
+/* Appends [offset, offset + len) to `out`. Holds read transactions only during the call. */
 static int gather(struct rowset_reader *reader, uint64_t offset, uint64_t len, struct buf *out)
 {
     struct store *store = reader->store;
@@ -182,7 +180,7 @@ static int gather(struct rowset_reader *reader, uint64_t offset, uint64_t len, s
     lmdb_txn_abort(&txns[BLOCKS_256K]);
     lmdb_txn_abort(&txns[BLOCKS_64K]);
     if (err == 0 && gap)
-        err = explain_gap(reader, offset);
+        err = missing_extent_error(reader, offset);
     return err != 0 ? err : out->err;
 }
 
@@ -217,7 +215,7 @@ int rowset_reader_block(struct rowset_reader *reader, uint32_t index, struct buf
     return err;
 }
 
-static bool at_once(void *data, uint64_t bytes)
+static bool always_continue(void *data, uint64_t bytes)
 {
     (void)data;
     (void)bytes;
@@ -226,11 +224,11 @@ static bool at_once(void *data, uint64_t bytes)
 
 int rowset_reader_verify(struct rowset_reader *reader)
 {
-    return rowset_reader_verify_slowly(reader, at_once, NULL);
+    return rowset_reader_verify_progress(reader, always_continue, NULL);
 }
 
-int rowset_reader_verify_slowly(struct rowset_reader *reader,
-                                bool (*go_on)(void *data, uint64_t bytes), void *data)
+int rowset_reader_verify_progress(struct rowset_reader *reader,
+                                  bool (*progress)(void *data, uint64_t bytes), void *data)
 {
     struct buf step = BUF_INIT;
     struct digest_stream *stream = digest_stream_open();
@@ -245,13 +243,13 @@ int rowset_reader_verify_slowly(struct rowset_reader *reader,
         err = rowset_reader_bytes(reader, at, len, &step);
         if (err == 0)
             digest_stream_add(stream, step.data, step.len);
-        if (err == 0 && !go_on(data, len))
+        if (err == 0 && !progress(data, len))
             err = TG_CANCELED;
         at += len;
     }
     struct digest digest = digest_stream_value(stream);
     if (err == 0 && !digest_equal(&digest, &reader->meta->digest)) {
-        log_error("store", "damaged content tablet=%lu rowset=%lu", reader->meta->tablet,
+        log_error("store", "corrupt content tablet=%lu rowset=%lu", reader->meta->tablet,
                   reader->meta->rowset);
         err = TG_CORRUPT;
     }

@@ -9,7 +9,7 @@
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
 
-/* The extent that begins at the rowset's offset, in either environment. */
+/* Finds the extent that starts at open->end, in either environment. */
 static bool next_extent(struct store *store, struct lmdb_txn *txns, const struct open_rowset *open,
                         struct slice *bytes)
 {
@@ -23,8 +23,8 @@ static bool next_extent(struct store *store, struct lmdb_txn *txns, const struct
     return false;
 }
 
-/* As if those bytes had just been received and written. */
-static int take_extents(struct store *store, struct open_rowset *open)
+/* Rebuilds the open rowset's length and digest from its contiguous extents on disk. */
+static int replay_extents(struct store *store, struct open_rowset *open)
 {
     struct lmdb_txn txns[BLOCK_CLASSES];
     struct slice bytes;
@@ -50,8 +50,8 @@ static int take_extents(struct store *store, struct open_rowset *open)
     return err;
 }
 
-static int is_broken_off(struct store *store, txn_id txn_number, table_id table, tablet_id tablet,
-                         rowset_id rowset, bool *broken_off)
+static int is_interrupted(struct store *store, txn_id txn_number, table_id table, tablet_id tablet,
+                          rowset_id rowset, bool *interrupted)
 {
     struct lmdb_txn txn;
     struct store_key key;
@@ -59,13 +59,13 @@ static int is_broken_off(struct store *store, txn_id txn_number, table_id table,
     struct staged_value value;
     int err = lmdb_txn_read(&store->meta, &txn);
 
-    *broken_off = false;
+    *interrupted = false;
     if (err != 0)
         return err;
     store_key_staged(&key, txn_number, rowset, tablet);
     if (lmdb_txn_get(&txn, store->db_staged, store_key_slice(&key), &bytes)) {
         err = staged_value_decode(store_key_slice(&key), bytes, &value);
-        *broken_off = err == 0 && value.state == STAGED_OPEN && value.table == table;
+        *interrupted = err == 0 && value.state == STAGED_OPEN && value.table == table;
     }
     if (err == 0)
         err = txn.err;
@@ -73,30 +73,30 @@ static int is_broken_off(struct store *store, txn_id txn_number, table_id table,
     return err;
 }
 
-static int open_again(struct store *store, txn_id txn, table_id table, tablet_id tablet,
-                      rowset_id rowset, uint64_t *offset)
+static int reopen(struct store *store, txn_id txn, table_id table, tablet_id tablet,
+                  rowset_id rowset, uint64_t *offset)
 {
     struct open_rowset *open;
-    bool broken_off;
-    int err = is_broken_off(store, txn, table, tablet, rowset, &broken_off);
+    bool interrupted;
+    int err = is_interrupted(store, txn, table, tablet, rowset, &interrupted);
 
-    if (err != 0 || !broken_off)
+    if (err != 0 || !interrupted)
         return err;
     err = open_table_add(store->open, txn, rowset, table, tablet, &open);
     if (err != 0)
         return err;
     pthread_mutex_lock(&open->lock);
-    err = take_extents(store, open);
+    err = replay_extents(store, open);
     *offset = open->end;
     pthread_mutex_unlock(&open->lock);
-    /* What lies behind a gap would lie beside what comes now. */
+    /* Extents after a gap would overlap the ones about to be written. */
     if (err == 0 && *offset > 0)
         err = rowset_drop_extents(store, tablet, rowset, *offset);
     if (err != 0 || *offset == 0)
         open_table_remove(store->open, open, TG_STALE);
     open_rowset_release(open);
     if (err == 0 && *offset > 0)
-        log_info("store", "goes_on tablet=%lu rowset=%lu offset=%lu", tablet, rowset, *offset);
+        log_info("store", "resumed tablet=%lu rowset=%lu offset=%lu", tablet, rowset, *offset);
     return err;
 }
 
@@ -107,15 +107,16 @@ int rowset_store_resume(struct store *store, txn_id txn, table_id table, tablet_
 
     *offset = 0;
     if (open == NULL)
-        return open_again(store, txn, table, tablet, rowset, offset);
+        return reopen(store, txn, table, tablet, rowset, offset);
     pthread_mutex_lock(&open->lock);
-    bool spoilt = open->err != 0;
-    if (open->txn == txn && open->table_id == table && !spoilt && !open->sealing)
+    bool failed = open->err != 0;
+    if (open->txn == txn && open->table_id == table && !failed && !open->sealing)
         *offset = open->end;
     pthread_mutex_unlock(&open->lock);
-    /* No memory or no room, once: what it has in memory is worth nothing, what was written is. */
-    if (spoilt)
+    /* After a failed write the in-memory state is unreliable, but durable extents are still
+     * valid. */
+    if (failed)
         open_table_remove(store->open, open, TG_STALE);
     open_rowset_release(open);
-    return spoilt ? open_again(store, txn, table, tablet, rowset, offset) : 0;
+    return failed ? reopen(store, txn, table, tablet, rowset, offset) : 0;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sealing: count, digest, durable extents, then the descriptions in one transaction. */
+/* Sealing: verify length and digest, wait for the extents, then commit all metadata atomically. */
 #include "participant/store/rowset_seal.h"
 
 #include <stddef.h>
@@ -16,25 +16,24 @@
 struct seal_call;
 
 struct seal_item {
-    struct open_waiter waiter; /* first */
+    struct open_waiter waiter; /* must be first */
     struct seal_call *call;
-    struct open_rowset *open; /* NULL: must be sealed already, or be empty */
+    struct open_rowset *open; /* NULL if the rowset is already sealed or empty */
     tablet_id tablet;
     rowset_id rowset;
     txn_id txn;
     table_id table;
     bool is_empty;
     bool extents;
-    bool skip; /* found sealed already */
+    bool skip; /* already sealed */
     struct digest digest;
-    struct buf record; /* the rowset's value */
+    struct buf record; /* encoded rowset_value */
 };
 
-/* Steps: each item is checked and its extents are awaited (`waiting` counts them, and one for the
- * loop that starts them); whoever brings it to 0 submits the job, or ends the call if an item
- * failed. */
+/* `waiting` counts the items with extents in flight, plus one while items are being started. The
+ * thread that decrements it to 0 submits the job, or fails the call if an item failed. */
 struct seal_call {
-    struct store_job job; /* first */
+    struct store_job job; /* must be first */
     struct store *store;
     atomic_uint waiting;
     atomic_int err;
@@ -76,7 +75,7 @@ static int sticky_err(struct open_rowset *open)
     return err;
 }
 
-/* Before anything is written: may this item be sealed? */
+/* Checks that the item can be sealed. Writes nothing. */
 static int check_item(struct seal_call *call, struct seal_item *item, struct lmdb_txn *txn)
 {
     if (open_table_is_dead(call->store->open, item->txn, item->tablet))
@@ -93,8 +92,7 @@ static int check_item(struct seal_call *call, struct seal_item *item, struct lmd
         item->skip = true;
         return digest_equal(&digest, &item->digest) ? 0 : TG_DIGEST;
     case SEAL_FOUND_LEFTOVER:
-        /* Its own staged record, made before its first extent, is what an open rowset with extents
-         * finds here. */
+        /* An open rowset with extents finds its own STAGED_OPEN record here. */
         return item->open != NULL && item->extents ? 0 : TG_STALE;
     default:
         return (item->open != NULL && !item->extents) || item->is_empty ? 0 : TG_STALE;
@@ -135,7 +133,7 @@ static int seal_apply(struct store_job *job, struct lmdb_txn *txn)
             continue;
         int err = write_item(call->store, &call->items[i], txn);
         if (err != 0) {
-            /* Half a message must not stay: the whole transaction is given up. */
+            /* Abort the transaction so that a message is never sealed in part. */
             txn->err = err;
             return err;
         }
@@ -147,7 +145,7 @@ static void end_call(struct seal_call *call, int err)
 {
     for (uint32_t i = 0; i < call->count; i++) {
         struct seal_item *item = &call->items[i];
-        /* Sealed, or nothing: in both cases it is not open any more. */
+        /* The rowset is no longer open, whether or not the seal succeeded. */
         if (item->open != NULL) {
             open_table_remove(call->store->open, item->open, TG_STALE);
             open_rowset_release(item->open);
@@ -164,7 +162,7 @@ static void seal_done(struct store_job *job, int err)
     end_call((struct seal_call *)job, err);
 }
 
-static void arrive(struct seal_call *call)
+static void count_down(struct seal_call *call)
 {
     if (atomic_fetch_sub(&call->waiting, 1) != 1)
         return;
@@ -175,7 +173,7 @@ static void arrive(struct seal_call *call)
         end_call(call, err);
 }
 
-static void note_err(struct seal_call *call, int err)
+static void record_error(struct seal_call *call, int err)
 {
     int none = 0;
     if (err != 0)
@@ -185,11 +183,11 @@ static void note_err(struct seal_call *call, int err)
 static void extents_ready(struct open_waiter *waiter, int err)
 {
     struct seal_item *item = (struct seal_item *)waiter;
-    note_err(item->call, err);
-    arrive(item->call);
+    record_error(item->call, err);
+    count_down(item->call);
 }
 
-/* The blocks must lie one behind another and fill the content. */
+/* The blocks must be contiguous and cover the whole content. */
 static int check_blocks(const struct rowset_meta *meta)
 {
     uint64_t at = 0;
@@ -220,8 +218,8 @@ static int make_record(const struct rowset_meta *meta, bool is_inline, struct sl
     return err != 0 ? err : record->err;
 }
 
-/* Under open->lock: counts, digest, and the last extents or the inline content. */
-static int close_open(struct seal_item *item, const struct rowset_meta *meta)
+/* Verifies length and digest, then flushes or inlines the tail. Requires open->lock. */
+static int finish_content(struct seal_item *item, const struct rowset_meta *meta)
 {
     struct open_rowset *open = item->open;
     if (open->err != 0)
@@ -257,7 +255,7 @@ static int start_item(struct seal_item *item, const struct rowset_meta *meta)
     if (item->open == NULL)
         return make_record(meta, true, slice_of(NULL, 0), &item->record);
     pthread_mutex_lock(&item->open->lock);
-    err = close_open(item, meta);
+    err = finish_content(item, meta);
     if (err == 0 && item->open->pending > 0 && !MUTANT(1)) {
         item->waiter.ready = extents_ready;
         item->open->waiter = &item->waiter;
@@ -265,7 +263,7 @@ static int start_item(struct seal_item *item, const struct rowset_meta *meta)
     }
     pthread_mutex_unlock(&item->open->lock);
     if (err == TG_BUSY) {
-        /* The other call's: it must stay open for it. */
+        /* Another call is sealing this rowset, so end_call must not remove it. */
         open_rowset_release(item->open);
         item->open = NULL;
     }
@@ -286,7 +284,7 @@ void rowset_seal_begin(struct store *store, const struct msg_replicate *message,
     call->done = done;
     call->data = data;
     atomic_init(&call->waiting, 1);
-    struct digest nothing = digest_of(NULL, 0);
+    struct digest empty_digest = digest_of(NULL, 0);
     for (uint32_t i = 0; i < message->seal_count && atomic_load(&call->err) == 0; i++) {
         const struct rowset_meta *meta = &message->seals[i];
         struct seal_item *item = &call->items[i];
@@ -296,10 +294,10 @@ void rowset_seal_begin(struct store *store, const struct msg_replicate *message,
         item->txn = meta->txn;
         item->table = meta->table;
         item->digest = meta->digest;
-        item->is_empty = meta->bytes == 0 && digest_equal(&meta->digest, &nothing);
+        item->is_empty = meta->bytes == 0 && digest_equal(&meta->digest, &empty_digest);
         call->count = i + 1;
-        note_err(call, start_item(item, meta));
+        record_error(call, start_item(item, meta));
         call->job.bytes += item->record.len + STORE_KEY_MAX * 4;
     }
-    arrive(call);
+    count_down(call);
 }

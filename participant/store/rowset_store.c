@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rowsets on their way in: a message's pieces, then its seals. */
+/* The write path: appends a message's pieces, then seals its rowsets. */
 #include "participant/store/rowset_store.h"
 
 #include <pthread.h>
@@ -12,36 +12,34 @@
 #include "participant/store/rowset_seal.h"
 #include "participant/store/store_internal.h"
 
-enum { DISK_GOOD_MS = 100 };
+enum { DISK_CHECK_MS = 100 };
 
-/* Whether the disk has more than its reserve, or what was dropped has left as much in our files.
- * Asked again after DISK_GOOD_MS only: many small rowsets begin in that time, and they cannot fill a
- * reserve of its usual size. */
+/* Returns TG_NOSPACE unless free disk space plus reusable pages covers the reserve. Success is
+ * cached for DISK_CHECK_MS, too short a time for small rowsets to exhaust a typical reserve. */
 static int check_disk(struct store *store)
 {
     struct timespec now;
     clock_gettime(CLOCK_MONOTONIC_COARSE, &now);
     uint64_t now_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-    if (now_ms < atomic_load(&store->disk_good_until_ms))
+    if (now_ms < atomic_load(&store->disk_checked_until_ms))
         return 0;
-    uint64_t room = disk_reserve_free(store->disk);
+    uint64_t available = disk_reserve_free_bytes(store->disk);
     int err = 0;
     for (int i = 0; i < BLOCK_CLASSES && err == 0; i++) {
         struct lmdb_pages pages;
-        if (room >= store->options.disk_reserve_bytes)
+        if (available >= store->options.disk_reserve_bytes)
             break;
         err = lmdb_env_pages(&store->blocks[i], true, &pages);
-        room += (pages.usable + pages.fresh + pages.behind) * store->blocks[i].page_bytes;
+        available += (pages.usable + pages.fresh + pages.spare) * store->blocks[i].page_bytes;
     }
-    if (err == 0 && room < store->options.disk_reserve_bytes)
+    if (err == 0 && available < store->options.disk_reserve_bytes)
         err = TG_NOSPACE;
     if (err == 0)
-        atomic_store(&store->disk_good_until_ms, now_ms + DISK_GOOD_MS);
+        atomic_store(&store->disk_checked_until_ms, now_ms + DISK_CHECK_MS);
     return err;
 }
 
-/* A piece of a rowset that is not open: a beginning, a repetition of what is sealed, or too late.
- */
+/* Opens a rowset for its first piece. Succeeds with *open NULL if the rowset is already sealed. */
 static int begin_rowset(struct store *store, const struct msg_replicate *message,
                         const struct replicate_piece *piece, struct open_rowset **open)
 {
@@ -66,8 +64,8 @@ static int begin_rowset(struct store *store, const struct msg_replicate *message
                           open);
 }
 
-static int take_piece(struct store *store, const struct msg_replicate *message,
-                      const struct replicate_piece *piece, struct slice bytes)
+static int append_piece(struct store *store, const struct msg_replicate *message,
+                        const struct replicate_piece *piece, struct slice bytes)
 {
     struct open_rowset *open = open_table_find(store->open, piece->tablet, message->rowset);
     if (open == NULL) {
@@ -108,33 +106,33 @@ static int check_message(struct store *store, const struct msg_replicate *messag
     return 0;
 }
 
-/* A sender that waits until the writers have room. */
-struct room_call {
-    struct store_waiter waiter; /* first */
+/* A response delayed until the writer's queue has drained. */
+struct delayed_ack {
+    struct store_waiter waiter; /* must be first */
     rowset_store_done done;
     void *data;
 };
 
-static void room_ready(struct store_waiter *waiter)
+static void send_ack(struct store_waiter *waiter)
 {
-    struct room_call *call = (struct room_call *)waiter;
+    struct delayed_ack *call = (struct delayed_ack *)waiter;
     call->done(call->data, 0);
     free(call);
 }
 
-static void answer_pieces(struct store *store, rowset_store_done done, void *data)
+static void ack_pieces(struct store *store, rowset_store_done done, void *data)
 {
-    struct room_call *call = malloc(sizeof *call);
+    struct delayed_ack *call = malloc(sizeof *call);
     if (call == NULL) {
         done(data, TG_NOMEM);
         return;
     }
-    *call = (struct room_call){.waiter = {.ready = room_ready}, .done = done, .data = data};
+    *call = (struct delayed_ack){.waiter = {.ready = send_ack}, .done = done, .data = data};
     for (int i = BLOCK_CLASSES - 1; i >= 0; i--) {
-        if (store_writer_wait_room(store->block_writer[i], &call->waiter))
+        if (store_writer_wait_capacity(store->block_writer[i], &call->waiter))
             return;
     }
-    room_ready(&call->waiter);
+    send_ack(&call->waiter);
 }
 
 void rowset_store_replicate(struct store *store, const struct msg_replicate *message,
@@ -144,7 +142,7 @@ void rowset_store_replicate(struct store *store, const struct msg_replicate *mes
     size_t at = 0;
     for (uint32_t i = 0; i < message->piece_count && err == 0; i++) {
         const struct replicate_piece *piece = &message->pieces[i];
-        err = take_piece(store, message, piece, slice_of(payload.data + at, piece->len));
+        err = append_piece(store, message, piece, slice_of(payload.data + at, piece->len));
         at += piece->len;
     }
     if (err != 0)
@@ -152,7 +150,7 @@ void rowset_store_replicate(struct store *store, const struct msg_replicate *mes
     else if (message->seal_count > 0)
         rowset_seal_begin(store, message, done, data);
     else
-        answer_pieces(store, done, data);
+        ack_pieces(store, done, data);
 }
 
 struct wait_call {
@@ -192,7 +190,7 @@ int rowset_store_find(struct store *store, txn_id txn_number, tablet_id tablet, 
                       enum rowset_here *here, struct digest *digest)
 {
     struct lmdb_txn txn;
-    *here = ROWSET_NOT_HERE;
+    *here = ROWSET_ABSENT;
     memset(digest, 0, sizeof *digest);
     int err = lmdb_txn_read(&store->meta, &txn);
     if (err != 0)
@@ -202,7 +200,7 @@ int rowset_store_find(struct store *store, txn_id txn_number, tablet_id tablet, 
     lmdb_txn_abort(&txn);
     *here = found == SEAL_FOUND_SEALED     ? ROWSET_SEALED
             : found == SEAL_FOUND_LEFTOVER ? ROWSET_LEFTOVER
-                                           : ROWSET_NOT_HERE;
+                                           : ROWSET_ABSENT;
     return err;
 }
 
@@ -216,7 +214,7 @@ int rowset_store_hold(struct store *store, tablet_id tablet)
 
 void rowset_store_let_go(struct store *store, tablet_id tablet)
 {
-    open_table_let_go(store->open, tablet);
+    open_table_unhold(store->open, tablet);
 }
 
 void rowset_store_set_low_water(struct store *store, txn_id low_water)

@@ -1,19 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rowsets on their way in: pieces of content, then a seal. Staged rowsets are invisible until a
- * version binds them (version_store.h).
+/* Writes rowsets: pieces of content, followed by a seal. A staged rowset is invisible until a
+ * version binds it (version_store.h).
  *
- *   piece at 0 ──▶ OPEN (in memory; full extents go to the block environments as they fill)
- *                   │ seal: bytes, blocks and digest match, all extents durable
+ *   first piece ─▶ OPEN (buffered; full extents are written as they fill)
+ *                   │ seal: length, blocks and digest match, all extents durable
  *                   ▼
  *                 SEALED (durable) ── bind ──▶ BOUND
- *                   │ the coordinators say that the transaction is dead (rowset_drop.h)
+ *                   │ the coordinators declare the transaction dead (rowset_drop.h)
  *                   ▼
- *                 gone
+ *                 deleted
  *
- * An OPEN rowset does not outlive the process: after a restart its extents lie there, listed by
- * transaction, until the coordinators give their word; further pieces of it get TG_STALE. A rowset
- * of at most ROWSET_INLINE_BYTES_MAX lies beside its description, so that a small load costs one
- * commit. */
+ * After a restart, further pieces of an OPEN rowset get TG_STALE, and its extents remain until they
+ * are garbage-collected. Small rowsets are stored inline with their metadata, so a small load costs
+ * one commit. */
 #ifndef TG_PARTICIPANT_STORE_ROWSET_STORE_H
 #define TG_PARTICIPANT_STORE_ROWSET_STORE_H
 
@@ -22,67 +21,60 @@
 #include "participant/store/store.h"
 
 enum {
-    ROWSET_INLINE_BYTES_MAX = 16 * 1024, /* content of a rowset that lies with its description */
-    ROWSET_OPEN_MAX = 32 * 1024          /* rowsets being written at once; more: TG_BUSY */
+    ROWSET_INLINE_BYTES_MAX = 16 * 1024, /* largest content stored inline */
+    ROWSET_OPEN_MAX = 32 * 1024          /* rowsets being written at once */
 };
 
-/* Called once, on a writer thread or, before the call returns, on the caller's own: it must not
- * block and must not call the store's waiting functions. */
+/* Called once, either on a writer thread or synchronously. Must not block. */
 typedef void (*rowset_store_done)(void *data, int err);
 
-/* Takes one message, from a peer or from this node's own load: appends its pieces (their bytes
- * follow one another in payload), then seals. Nothing of message or payload is needed once the call
- * has returned. done gets
- *   0           pieces: taken, and the writers keep up (a sender that waits for it, with a bounded
- *               number of bytes outstanding, is slowed to the disk's pace);
- *               seals: all of them are durable, counts and digests checked
- *   TG_INVALID  pieces and payload do not fit together, or a seal does not describe its bytes
- *   TG_STALE    a piece does not follow what is here, or the rowset is not open here: pieces were
- *               lost, and this node cannot take part in the rowset any more
- *   TG_DIGEST   count or digest of a seal differ: nothing of this message is sealed, its rowsets
- *               are forgotten
- *   TG_REFUSED  the transaction is known to be dead here
- *   TG_NOSPACE  disk or map full, or the disk below its reserve
- *   TG_BUSY     too much is waiting here, or the same seal is under way already: ask again
+/* Appends the message's pieces, whose bytes are concatenated in `payload`, and then applies its
+ * seals atomically. Neither argument is used after the call returns. `done` receives:
+ *
+ *   0           the seals are durable; without seals, the pieces were accepted (this result is
+ *               delayed while the writers are backlogged, which throttles the sender)
+ *   TG_INVALID  the pieces do not match the payload, or a seal is inconsistent
+ *   TG_STALE    earlier pieces were lost, so this node cannot complete the rowset
+ *   TG_DIGEST   a length or digest mismatch; the message's rowsets are discarded
+ *   TG_REFUSED  the transaction is dead
+ *   TG_NOSPACE  the map is full, or the disk is below its reserve
+ *   TG_BUSY     overloaded, or the same seal is already in flight; retry
  *   TG_NOMEM
- * Pieces and seals may be repeated: what is here is not taken twice. All seals of a message become
- * durable together. Two threads must not hand in pieces of one rowset and tablet at once. Does not
- * wait for a disk to write: fit for an event loop. */
+ *
+ * Idempotent. Pieces of one rowset and tablet must not be submitted concurrently. Never waits for a
+ * disk write, so it may be called on an event loop. */
 void rowset_store_replicate(struct store *store, const struct msg_replicate *message,
                             struct slice payload, rowset_store_done done, void *data);
 
-/* The same for threads that may wait; returns what done would get. */
+/* Blocking version of rowset_store_replicate. */
 int rowset_store_replicate_wait(struct store *store, const struct msg_replicate *message,
                                 struct slice payload);
 
-/* What is here of a rowset, bound or not. */
+/* The local state of a rowset, bound or not. */
 enum rowset_here {
-    ROWSET_NOT_HERE,
-    ROWSET_LEFTOVER, /* begun by an earlier process, or being dropped: rowset_store_resume, or
-                        rowset_drop_one first */
-    ROWSET_SEALED    /* complete, with that digest */
+    ROWSET_ABSENT,
+    ROWSET_LEFTOVER, /* incomplete or being dropped; resume or drop it before writing */
+    ROWSET_SEALED    /* complete; *digest is set */
 };
 int rowset_store_find(struct store *store, txn_id txn, tablet_id tablet, rowset_id rowset,
-                      enum rowset_here *here, struct digest *digest);
+                      enum rowset_here *presence, struct digest *digest);
 
-/* How many bytes of a rowset whose writing was broken off are here, so that the next piece may begin
- * there: in memory, or in extents that an earlier process wrote. 0 bytes: it is not here, or cannot
- * be gone on with. For repairs, whose tablet is held; the seal's digest tells whether they were the
- * right ones. */
+/* Reopens an interrupted rowset for a repair and sets *offset to where the next piece must start,
+ * or to 0 if nothing can be reused. The seal's digest verifies the reused bytes. */
 int rowset_store_resume(struct store *store, txn_id txn, table_id table, tablet_id tablet,
                         rowset_id rowset, uint64_t *offset);
 
-/* While a tablet is held, what final transactions wrote into it may be staged again, by a clone,
- * and is not dropped with them (DESIGN.md 2.4, rule 10). Waits for a drop under way. TG_BUSY: held
- * already, or too many are. */
+/* Holds a tablet for a clone: rowsets of finished transactions can be staged in it again and are
+ * exempt from garbage collection (rule 10 in docs/transactions.md). Waits for a running drop.
+ * Returns TG_BUSY if this tablet, or too many tablets, are already held. */
 int rowset_store_hold(struct store *store, tablet_id tablet);
 void rowset_store_let_go(struct store *store, tablet_id tablet);
 
-/* Transactions below this that are not bound are dead (from the coordinators): their pieces are
- * refused. Never goes back. */
+/* Rejects pieces of transactions below `low_water`, which have all finished. The mark never
+ * decreases. */
 void rowset_store_set_low_water(struct store *store, txn_id low_water);
 
-/* Rowsets being written, and bytes in memory that no extent holds yet. */
+/* Counts the open rowsets and their buffered bytes. */
 void rowset_store_open_count(struct store *store, uint64_t *rowsets, uint64_t *bytes);
 
 #endif

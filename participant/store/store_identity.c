@@ -82,7 +82,7 @@ int store_identity_load(struct store *store, struct store_identity *identity)
     int err = lmdb_txn_read(&store->meta, &txn);
     if (err != 0)
         return err;
-    /* It is there since the store was made: one that is gone is no new node. */
+    /* The record is created with the store, so its absence means corruption, not a new node. */
     if (lmdb_txn_get(&txn, store->db_meta, key, &bytes))
         err = identity_value_decode(key, bytes, identity);
     else
@@ -105,6 +105,6 @@ static int apply_save(void *data, struct lmdb_txn *txn)
 int store_identity_save(struct store *store, const struct store_identity *identity)
 {
     struct save save = {store, identity};
-    /* It may use the reserve: a node with a full disk must be able to start. */
+    /* May use the reserve: a node must be able to start on a full disk. */
     return store_writer_run(store->meta_writer, true, IDENTITY_BYTES, apply_save, &save);
 }

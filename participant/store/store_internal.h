@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The parts of an open store, for the files of this folder only. */
+/* The store's internals, private to this module. */
 #ifndef TG_PARTICIPANT_STORE_STORE_INTERNAL_H
 #define TG_PARTICIPANT_STORE_STORE_INTERNAL_H
 
@@ -30,16 +30,16 @@ struct store {
     MDB_dbi db_block[BLOCK_CLASSES];
     struct store_writer *meta_writer;
     struct store_writer *block_writer[BLOCK_CLASSES];
-    struct open_table *open;          /* rowsets being written: rowset_open.h */
-    struct rowset_cache *cache;       /* rowset_cache.h */
-    pthread_mutex_t drop_lock;        /* one drop of rowsets at a time; before holding one, too */
-    atomic_ullong disk_good_until_ms; /* the disk was seen with room; on the coarse clock */
+    struct open_table *open;             /* rowsets being written: rowset_open.h */
+    struct rowset_cache *cache;          /* rowset_cache.h */
+    pthread_mutex_t drop_lock;           /* serializes drops, and holds against drops */
+    atomic_ullong disk_checked_until_ms; /* the free-space check is cached until then */
 };
 
 /* The first record of who this node is, in a new store or out of one of the first format. */
 int store_identity_begin(struct store *store, struct lmdb_txn *txn, bool is_new);
 
-/* The last version of the tablet that has a record, whatever that says; 0: there is none. */
+/* The tablet's highest version that has a record, even a corrupt one; 0 if none. */
 version_t version_last_recorded(struct store *store, struct lmdb_txn *txn, tablet_id tablet);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Every key and value of the store, byte by byte. */
+/* Encodes and decodes the store's keys and values. */
 #include "participant/store/store_keys.h"
 
 #include <string.h>
@@ -9,9 +9,9 @@
 
 enum {
     VALUE_PLAIN = 1,  /* read, no longer written */
-    VALUE_SUMMED = 2, /* the same behind a checksum */
+    VALUE_FORMAT = 2, /* the first byte of every value */
     NUMBER_BYTES = 8,
-    ROWSET_HEAD_BYTES = 39, /* behind format and checksum */
+    ROWSET_HEADER_BYTES = 39, /* after the format byte and the checksum */
     UUID_BYTES = STORE_UUID_BYTES - 1,
     ROWSET_INLINE_FLAG = 1,
     VERSION_REPLACE_FLAG = 1,
@@ -75,24 +75,23 @@ static void append_zeros(struct buf *out, size_t count)
         buf_append_u8(out, 0);
 }
 
-/* │ 2 │ checksum 8 │ what the checksum covers, with the key │ and for a rowset: more. Returns where
- * the covered begins. */
+/* Every value is │ format 1 │ checksum 8 │ body │. Returns the offset of the body. */
 static size_t begin_value(struct buf *out)
 {
-    buf_append_u8(out, VALUE_SUMMED);
+    buf_append_u8(out, VALUE_FORMAT);
     buf_append_u64le(out, 0);
     return out->len;
 }
 
-static void close_value(struct slice key, size_t begin, struct buf *out)
+static void end_value(struct slice key, size_t begin, struct buf *out)
 {
     if (out->err == 0)
         store_u64le(out->data + begin - NUMBER_BYTES,
                     checksum64_named(key.data, key.len, out->data + begin, out->len - begin));
 }
 
-/* Covered: that many bytes, or all if there are fewer. An unknown format is damage: those of newer
- * programs lie in stores of a newer format. */
+/* Verifies the checksum over the key and at most `covered` bytes of the body. An unknown format
+ * byte is corruption, because a new value format implies a new STORE_FORMAT. */
 static void open_value(struct cursor *cursor, struct slice key, struct slice bytes, size_t covered)
 {
     cursor_init(cursor, bytes.data, bytes.len);
@@ -101,7 +100,7 @@ static void open_value(struct cursor *cursor, struct slice key, struct slice byt
         return;
     uint64_t sum = cursor_u64le(cursor);
     size_t left = cursor_left(cursor);
-    if (format != VALUE_SUMMED || cursor->err != 0 ||
+    if (format != VALUE_FORMAT || cursor->err != 0 ||
         checksum64_named(key.data, key.len, bytes.data + cursor->at,
                          covered < left ? covered : left) != sum)
         cursor_fail(cursor, TG_CORRUPT);
@@ -132,7 +131,7 @@ void tablet_value_encode(struct slice key, const struct tablet_value *value, str
     buf_append_u64le(out, value->table);
     buf_append_u64le(out, value->partition);
     buf_append_u64le(out, value->last);
-    close_value(key, begin, out);
+    end_value(key, begin, out);
 }
 
 int tablet_value_decode(struct slice key, struct slice bytes, struct tablet_value *value)
@@ -160,7 +159,7 @@ void staged_value_encode(struct slice key, const struct staged_value *value, str
     append_zeros(out, 5);
     buf_append_u64le(out, value->table);
     buf_append(out, value->digest.bytes, sizeof value->digest.bytes);
-    close_value(key, begin, out);
+    end_value(key, begin, out);
 }
 
 int staged_value_decode(struct slice key, struct slice bytes, struct staged_value *value)
@@ -179,8 +178,8 @@ int staged_value_decode(struct slice key, struct slice bytes, struct staged_valu
     return cursor_finish(&cursor);
 }
 
-/* │ flags 1 │ 0 0 │ description's length 4 │ its XXH3-64 8 │ txn 8 │ digest 16 │
- * │ description │ content, if inline │ */
+/* │ flags 1 │ 0 0 │ metadata length 4 │ metadata XXH3-64 8 │ txn 8 │ digest 16 │
+ * │ metadata │ content, if inline │ */
 void rowset_value_encode(struct slice key, const struct rowset_value *value, struct buf *out)
 {
     size_t begin = begin_value(out);
@@ -190,7 +189,7 @@ void rowset_value_encode(struct slice key, const struct rowset_value *value, str
     buf_append_u64le(out, checksum64(value->meta.data, value->meta.len));
     buf_append_u64le(out, value->txn);
     buf_append(out, value->digest.bytes, sizeof value->digest.bytes);
-    close_value(key, begin, out);
+    end_value(key, begin, out);
     buf_append(out, value->meta.data, value->meta.len);
     if (value->is_inline)
         buf_append(out, value->content.data, value->content.len);
@@ -201,7 +200,7 @@ static int rowset_value_read(struct slice key, struct slice bytes, struct rowset
 {
     struct cursor cursor;
     memset(value, 0, sizeof *value);
-    open_value(&cursor, key, bytes, ROWSET_HEAD_BYTES);
+    open_value(&cursor, key, bytes, ROWSET_HEADER_BYTES);
     uint8_t flags = cursor_u8(&cursor);
     expect_zeros(&cursor, 2);
     uint32_t meta_len = cursor_u32le(&cursor);
@@ -246,7 +245,7 @@ void version_value_encode(struct slice key, const struct version_value *value,
         buf_append_u64le(out, rowsets[i].rowset);
         buf_append(out, rowsets[i].digest.bytes, sizeof rowsets[i].digest.bytes);
     }
-    close_value(key, begin, out);
+    end_value(key, begin, out);
 }
 
 int version_value_decode(struct slice key, struct slice bytes, struct version_value *value)
@@ -303,7 +302,7 @@ void identity_value_encode(struct slice key, const struct store_identity *value,
     buf_append_u64le(out, value->epoch);
     append_uuid(value->node_uuid, out);
     append_uuid(value->cluster_uuid, out);
-    close_value(key, begin, out);
+    end_value(key, begin, out);
 }
 
 int identity_value_decode(struct slice key, struct slice bytes, struct store_identity *value)

@@ -1,22 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Every key and value of the store, byte by byte; docs/formats.md, "LMDB layout", is the same as
- * tables. Ids in keys are big-endian, so that LMDB's order is their order; numbers in values are
- * little-endian. A value begins with its format's number and a checksum over its key and itself (of
- * a rowset: over what stands before the description, which has its own, as its content has). What
- * does not fit is TG_CORRUPT, whatever bit is wrong.
+/* The store's keys and values; see also "LMDB layout" in docs/formats.md. Ids in keys are
+ * big-endian so that they sort numerically; numbers in values are little-endian. Each value starts
+ * with a format byte and a checksum over key and value. (A rowset's checksum covers only its
+ * header; metadata and content have their own.) Decoders return TG_CORRUPT on any mismatch.
  *
  *   environment meta
  *     meta     "format"                          → 4 bytes
  *              "identity"                        → struct store_identity
  *     tablet   │ tablet 8 │                      → struct tablet_value
- *     staged   │ txn 8 │ rowset 8 │ tablet 8 │   → struct staged_value; gone once it is bound
- *     rowset   │ tablet 8 │ rowset 8 │           → struct rowset_value: sealed ones only
+ *     staged   │ txn 8 │ rowset 8 │ tablet 8 │   → struct staged_value; deleted when bound
+ *     rowset   │ tablet 8 │ rowset 8 │           → struct rowset_value; sealed rowsets only
  *     version  │ tablet 8 │ version 8 │          → struct version_value
  *   environments blocks-64k and blocks-256k
- *     block    │ tablet 8 │ rowset 8 │ offset 8 │→ the content's bytes from offset on
+ *     block    │ tablet 8 │ rowset 8 │ offset 8 │→ content starting at that offset
  *
- * Staged but not bound = has a staged record; bound = has a rowset record and no staged one. So
- * what may be dropped with a transaction is exactly what lies in `staged`. */
+ * A bound rowset has no staged record, so `staged` lists exactly the rowsets that may be dropped
+ * with their transaction. */
 #ifndef TG_PARTICIPANT_STORE_STORE_KEYS_H
 #define TG_PARTICIPANT_STORE_STORE_KEYS_H
 
@@ -30,12 +29,12 @@
 #include "participant/store/store.h"
 
 enum {
-    STORE_FORMAT = 2,       /* of the store as a whole, in meta "format" */
+    STORE_FORMAT = 2,       /* stored under meta "format" */
     STORE_FORMAT_FIRST = 1, /* values without checksums; made a store of format 2 when opened */
     STORE_KEY_MAX = 24,
-    EXTENT_64K_BYTES = 65520,   /* 16 pages less LMDB's header of 16 bytes */
-    EXTENT_256K_BYTES = 262128, /* 64 pages less 16 */
-    STORE_PARTITION = 1         /* the one implicit partition of every table, for now */
+    EXTENT_64K_BYTES = 65520,   /* 16 pages minus LMDB's 16-byte header */
+    EXTENT_256K_BYTES = 262128, /* 64 pages minus the header */
+    STORE_PARTITION = 1         /* every table has one implicit partition */
 };
 
 struct store_key {
@@ -53,7 +52,7 @@ void store_key_rowset(struct store_key *key, tablet_id tablet, rowset_id rowset)
 void store_key_version(struct store_key *key, tablet_id tablet, version_t version);
 void store_key_block(struct store_key *key, tablet_id tablet, rowset_id rowset, uint64_t offset);
 
-/* The three numbers (or less) of a key; TG_CORRUPT if it has another length. */
+/* Splits a key into `count` numbers. Returns TG_CORRUPT if its length does not match. */
 int store_key_parse(struct slice key, uint32_t count, uint64_t *numbers);
 
 enum tablet_state { TABLET_LIVE = 1, TABLET_DROPPING = 2 };
@@ -68,32 +67,32 @@ void tablet_value_encode(struct slice key, const struct tablet_value *value, str
 int tablet_value_decode(struct slice key, struct slice bytes, struct tablet_value *value);
 
 enum staged_state {
-    STAGED_OPEN = 1,    /* extents are coming; left by a crash if nobody writes it now */
-    STAGED_SEALED = 2,  /* there is a rowset record, complete */
+    STAGED_OPEN = 1,    /* being written, or left over from a crash */
+    STAGED_SEALED = 2,  /* complete; has a rowset record */
     STAGED_DROPPING = 3 /* its transaction is dead; extents are being deleted */
 };
 struct staged_value {
     uint8_t state; /* enum staged_state */
-    bool extents;  /* something of it lies in the block environments */
+    bool extents;  /* has data in the block environments */
     table_id table;
-    struct digest digest; /* STAGED_SEALED */
+    struct digest digest; /* set if STAGED_SEALED */
 };
 void staged_value_encode(struct slice key, const struct staged_value *value, struct buf *out);
 int staged_value_decode(struct slice key, struct slice bytes, struct staged_value *value);
 
-/* A sealed rowset: its description (rowset_meta_encode) and, if small, its content. */
+/* A sealed rowset: its metadata (rowset_meta_encode) and, if small, its content. */
 struct rowset_value {
     bool is_inline;
     txn_id txn;
-    /* Of the content: the same as in the description, to be had without decoding it. */
+    /* The content's digest, duplicated here so that reading it needs no metadata decoding. */
     struct digest digest;
     struct slice meta;
-    struct slice content; /* is_inline */
+    struct slice content; /* set if is_inline */
 };
 void rowset_value_encode(struct slice key, const struct rowset_value *value, struct buf *out);
-/* Slices point into bytes. Checks the description's checksum. */
+/* Verifies the header and the metadata. The slices point into `bytes`. */
 int rowset_value_decode(struct slice key, struct slice bytes, struct rowset_value *value);
-/* Without touching the description: checks what stands before it. */
+/* Like rowset_value_decode, but verifies only the header. */
 int rowset_value_peek(struct slice key, struct slice bytes, struct rowset_value *value);
 
 /* A bound version. */
@@ -104,16 +103,15 @@ struct version_value {
     table_id table;
     uint64_t bound_us;
     uint32_t rowset_count;
-    const uint8_t *rowsets; /* when decoded: rowset_count items, see version_value_rowset */
+    const uint8_t *rowsets; /* set by decoding; read with version_value_rowset */
 };
-/* rowsets: value->rowset_count items. */
+/* `rowsets` has value->rowset_count items. */
 void version_value_encode(struct slice key, const struct version_value *value,
                           const struct publish_rowset *rowsets, struct buf *out);
 int version_value_decode(struct slice key, struct slice bytes, struct version_value *value);
 void version_value_rowset(const struct version_value *value, uint32_t index,
                           struct publish_rowset *rowset);
 
-/* Who this node is. */
 void identity_value_encode(struct slice key, const struct store_identity *value, struct buf *out);
 int identity_value_decode(struct slice key, struct slice bytes, struct store_identity *value);
 

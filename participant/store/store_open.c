@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Opening and closing the store: three environments, their writers, the format's number. */
+/* Opening and closing the store, its format version and the node identity. */
 #include "participant/store/store.h"
 
 #include <errno.h>
@@ -37,7 +37,7 @@ void store_options_init(struct store_options *options)
                                       .cache_bytes = CACHE_BYTES};
 }
 
-/* LMDB would let two processes in; our state in memory would not survive that. */
+/* LMDB allows several processes, but our in-memory state assumes exclusive access. */
 static int lock_directory(struct store *store, struct tg_errmsg *msg)
 {
     struct buf path = BUF_INIT;
@@ -47,13 +47,16 @@ static int lock_directory(struct store *store, struct tg_errmsg *msg)
         store->lock_fd = open(text, O_RDWR | O_CREAT | O_CLOEXEC, LOCK_MODE);
     int err = 0;
     if (text == NULL)
-        err = tg_fail(msg, TG_NOMEM, "store");
+        err = tg_fail(msg, TG_NOMEM, "out of memory");
     else if (store->lock_fd < 0 && errno == ENOENT)
-        err = tg_fail(msg, TG_IO, "%s does not exist: make it, or mount its disk", store->dir);
+        err = tg_fail(msg, TG_IO, "directory \"%s\" does not exist; create it or mount its disk",
+                      store->dir);
     else if (store->lock_fd < 0)
-        err = tg_fail(msg, errno == ENOSPC ? TG_NOSPACE : TG_IO, "%s: %s", text, strerror(errno));
+        err = tg_fail(msg, errno == ENOSPC ? TG_NOSPACE : TG_IO, "could not open \"%s\": %s", text,
+                      strerror(errno));
     else if (flock(store->lock_fd, LOCK_EX | LOCK_NB) != 0)
-        err = tg_fail(msg, TG_BUSY, "%s: another process uses this directory", text);
+        err = tg_fail(msg, TG_BUSY, "could not lock \"%s\": another process is using the directory",
+                      text);
     buf_close(&path);
     return err;
 }
@@ -74,7 +77,7 @@ static int open_databases(struct store *store)
     return err;
 }
 
-/* A store without a format is a new one, unless there is anything else in it. */
+/* Sets *format to 0 for a new store. A missing format in a non-empty store is corruption. */
 static int read_format(struct store *store, struct lmdb_txn *txn, uint32_t *format)
 {
     struct slice value;
@@ -128,7 +131,7 @@ static int start_writers(struct store *store)
     return err;
 }
 
-/* Some tablets whose drop a crash interrupted. */
+/* Finds up to RESUME_TABLETS_MAX tablets whose drop was interrupted by a crash. */
 static int find_dropping(struct store *store, tablet_id *tablets, uint32_t *count)
 {
     struct lmdb_txn txn;
@@ -141,7 +144,7 @@ static int find_dropping(struct store *store, tablet_id *tablets, uint32_t *coun
         struct tablet_value value;
         for (bool more = lmdb_cursor_next(&cursor); more; more = lmdb_cursor_next(&cursor)) {
             uint64_t tablet;
-            /* A damaged record holds up its tablet only: it is dropped when it is cloned anew. */
+            /* A corrupt record affects only its tablet, which a repair will replace. */
             if (store_key_parse(cursor.key, 1, &tablet) != 0 ||
                 tablet_value_decode(cursor.key, cursor.value, &value) != 0)
                 continue;
@@ -190,7 +193,8 @@ static int open_parts(struct store *store, struct tg_errmsg *msg)
         store->blocks[i].disk = store->disk;
     err = open_databases(store);
     if (err != 0)
-        return tg_fail(msg, err, "%s: databases: %s", store->dir, tg_err_sentence(err));
+        return tg_fail(msg, err, "could not open the databases in \"%s\": %s", store->dir,
+                       tg_err_sentence(err));
     err = check_format(store, msg);
     if (err != 0)
         return err;
@@ -201,27 +205,29 @@ static int open_parts(struct store *store, struct tg_errmsg *msg)
         err = start_writers(store);
     if (err == 0)
         err = resume_drops(store);
-    return err == 0 ? 0 : tg_fail(msg, err, "%s: %s", store->dir, tg_err_sentence(err));
+    return err == 0 ? 0
+                    : tg_fail(msg, err, "could not open the store in \"%s\": %s", store->dir,
+                              tg_err_sentence(err));
 }
 
 int store_open(const char *dir, const struct store_options *options, struct store **store,
                struct tg_errmsg *msg)
 {
     if (options->writer_queue_bytes == 0)
-        return tg_fail(msg, TG_INVALID, "the writer's queue must have room");
-    struct store *made = calloc(1, sizeof *made);
-    if (made == NULL)
-        return tg_fail(msg, TG_NOMEM, "store");
-    made->options = *options;
-    made->lock_fd = -1;
-    pthread_mutex_init(&made->drop_lock, NULL);
-    made->dir = strdup(dir);
-    int err = made->dir == NULL ? tg_fail(msg, TG_NOMEM, "store") : open_parts(made, msg);
+        return tg_fail(msg, TG_INVALID, "writer_queue_bytes must be positive");
+    struct store *self = calloc(1, sizeof *self);
+    if (self == NULL)
+        return tg_fail(msg, TG_NOMEM, "out of memory");
+    self->options = *options;
+    self->lock_fd = -1;
+    pthread_mutex_init(&self->drop_lock, NULL);
+    self->dir = strdup(dir);
+    int err = self->dir == NULL ? tg_fail(msg, TG_NOMEM, "out of memory") : open_parts(self, msg);
     if (err != 0) {
-        store_close(made);
+        store_close(self);
         return err;
     }
-    *store = made;
+    *store = self;
     return 0;
 }
 
@@ -229,7 +235,7 @@ void store_close(struct store *store)
 {
     if (store == NULL)
         return;
-    /* The block writers first: what they finish may be followed by a seal. */
+    /* Stop the block writers first: their completions may submit seals to the meta writer. */
     for (int i = 0; i < BLOCK_CLASSES; i++)
         store_writer_stop(store->block_writer[i]);
     store_writer_stop(store->meta_writer);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The one write thread of an environment: group commit. */
+/* An environment's writer thread, with group commit. */
 #include "participant/store/store_writer.h"
 
 #include <pthread.h>
@@ -11,12 +11,12 @@
 #include "common/base/log.h"
 #include "participant/store/disk_reserve.h"
 
-/* Pages at the end of a map that only shrinking jobs may use, so that a full map can be emptied:
- * LMDB writes even to delete. */
+/* Pages of the map reserved for essential jobs. LMDB is copy-on-write, so even deleting from a full
+ * map needs free pages. */
 enum { RESERVE_SHARE = 32, RESERVE_PAGES_MIN = 48, RESERVE_PAGES_MAX = 16 * 1024 };
 
-enum { ADVANCE_PAGES_MIN = 16 /* freed pages that are worth a transaction of their own */ };
-enum { READERS_CHECK_S = 30 /* between two looks for readers whose process is gone */ };
+enum { ADVANCE_PAGES_MIN = 16 /* fresh pages that justify an extra commit */ };
+enum { READERS_CHECK_S = 30 /* between checks for stale reader slots */ };
 
 struct store_writer {
     struct lmdb_env *env;
@@ -26,13 +26,13 @@ struct store_writer {
     pthread_cond_t work;
     struct store_job *first;
     struct store_job **last;
-    uint64_t bytes; /* of jobs that wait or are being written */
+    uint64_t bytes; /* of queued and running jobs */
     struct store_waiter *waiters;
     bool stopping;
-    struct timespec check_at; /* the thread's: the readers' slots */
+    struct timespec check_at; /* next check for stale readers; writer thread only */
 };
 
-/* Takes as many jobs as fit one transaction; at least one. */
+/* Dequeues as many jobs as fit in one transaction, and at least one. */
 static struct store_job *take_batch(struct store_writer *writer)
 {
     struct store_job *batch = writer->first;
@@ -59,9 +59,10 @@ static uint64_t reserve_pages(uint64_t total)
     return reserve < RESERVE_PAGES_MAX ? reserve : RESERVE_PAGES_MAX;
 }
 
-/* How many bytes jobs that do not shrink may still write: up to the reserve of the map, and of the
- * disk up to its floor; pages that the file has already can be used again. */
-static int room_for_growth(struct store_writer *writer, uint64_t *room, struct lmdb_pages *pages)
+/* Computes how many bytes non-essential jobs may write before reaching the map's reserve or the
+ * disk's floor. Free pages inside the file count as available. */
+static int available_space(struct store_writer *writer, uint64_t *available,
+                           struct lmdb_pages *pages)
 {
     struct lmdb_env *env = writer->env;
     uint64_t total = env->map_bytes / env->page_bytes;
@@ -75,59 +76,60 @@ static int room_for_growth(struct store_writer *writer, uint64_t *room, struct l
     if (err != 0)
         return err;
     uint64_t left = pages->map + pages->usable - pages->last;
-    *room = left > reserve ? (left - reserve) * env->page_bytes : 0;
-    uint64_t again = pages->usable + pages->behind;
-    if (growth < UINT64_MAX / 2 && again > RESERVE_PAGES_MIN)
-        growth += (again - RESERVE_PAGES_MIN) * env->page_bytes;
-    if (growth < *room)
-        *room = growth;
+    *available = left > reserve ? (left - reserve) * env->page_bytes : 0;
+    uint64_t reusable = pages->usable + pages->spare;
+    if (growth < UINT64_MAX / 2 && reusable > RESERVE_PAGES_MIN)
+        growth += (reusable - RESERVE_PAGES_MIN) * env->page_bytes;
+    if (growth < *available)
+        *available = growth;
     return 0;
 }
 
-static void log_no_room(const struct store_writer *writer, uint64_t wanted, uint64_t room,
-                        const struct lmdb_pages *pages)
+static void log_no_space(const struct store_writer *writer, uint64_t wanted, uint64_t available,
+                         const struct lmdb_pages *pages)
 {
     log_warn("store",
-             "no_room environment=%s wanted=%lu room=%lu map_pages=%lu last=%lu usable=%lu "
-             "fresh=%lu pinned=%lu behind=%lu",
-             writer->env->name, wanted, room, pages->map, pages->last, pages->usable, pages->fresh,
-             pages->pinned, pages->behind);
+             "no_space environment=%s wanted=%lu available=%lu map_pages=%lu last=%lu usable=%lu "
+             "fresh=%lu pinned=%lu spare=%lu",
+             writer->env->name, wanted, available, pages->map, pages->last, pages->usable,
+             pages->fresh, pages->pinned, pages->spare);
 }
 
-/* The same, but what the last transaction freed must not wait for another one that never comes
- * because there is no room. */
-static int make_room(struct store_writer *writer, const struct store_job *list, uint64_t *room)
+/* Like available_space, but reclaims fresh pages if needed. They become usable only after another
+ * commit, which would never happen if every job were rejected for lack of space. */
+static int reclaim_space(struct store_writer *writer, const struct store_job *list,
+                         uint64_t *available)
 {
     struct lmdb_pages pages;
     uint64_t wanted = 0;
     for (const struct store_job *job = list; job != NULL; job = job->next)
-        wanted += job->shrinks ? 0 : job->bytes;
-    int err = room_for_growth(writer, room, &pages);
-    if (err == 0 && *room < wanted && pages.fresh >= ADVANCE_PAGES_MIN &&
+        wanted += job->essential ? 0 : job->bytes;
+    int err = available_space(writer, available, &pages);
+    if (err == 0 && *available < wanted && pages.fresh >= ADVANCE_PAGES_MIN &&
         lmdb_env_advance(writer->env) == 0)
-        err = room_for_growth(writer, room, &pages);
-    if (err == 0 && *room < wanted)
-        log_no_room(writer, wanted, *room, &pages);
+        err = available_space(writer, available, &pages);
+    if (err == 0 && *available < wanted)
+        log_no_space(writer, wanted, *available, &pages);
     return err;
 }
 
-/* One transaction over the jobs of a list. 0: each job has its own verdict in err; else nothing of
- * it happened. */
+/* Runs the jobs in one transaction. On success each job's result is in job->err; on failure nothing
+ * was written. */
 static int commit_list(struct store_writer *writer, struct store_job *list)
 {
     struct lmdb_txn txn;
-    uint64_t room;
-    int err = make_room(writer, list, &room);
+    uint64_t available;
+    int err = reclaim_space(writer, list, &available);
     if (err == 0)
         err = lmdb_txn_write(writer->env, &txn);
     if (err != 0)
         return err;
     for (struct store_job *job = list; job != NULL && txn.err == 0; job = job->next) {
-        if (!job->shrinks && job->bytes > room) {
+        if (!job->essential && job->bytes > available) {
             job->err = TG_NOSPACE;
             continue;
         }
-        room -= job->shrinks ? 0 : job->bytes;
+        available -= job->essential ? 0 : job->bytes;
         job->err = job->apply(job, &txn);
     }
     if (txn.err == 0)
@@ -135,22 +137,22 @@ static int commit_list(struct store_writer *writer, struct store_job *list)
     return lmdb_txn_commit(&txn);
 }
 
-/* One job alone. What frees space may have that of the reserve when there is no other. */
+/* Runs a single job. An essential job that runs out of space may consume the reserve file. */
 static void commit_one(struct store_writer *writer, struct store_job *job)
 {
     struct disk_reserve *disk = writer->env->disk;
     int err = commit_list(writer, job);
     struct lmdb_pages pages;
     if (err == TG_NOSPACE && lmdb_env_pages(writer->env, true, &pages) == 0)
-        log_no_room(writer, job->bytes, 0, &pages);
-    if (err == TG_NOSPACE && job->shrinks && disk != NULL && disk_reserve_give_up(disk))
+        log_no_space(writer, job->bytes, 0, &pages);
+    if (err == TG_NOSPACE && job->essential && disk != NULL && disk_reserve_release(disk))
         err = commit_list(writer, job);
     if (err != 0)
         job->err = err;
 }
 
-/* When a transaction fails as a whole, one job may be to blame (a full map, say): each gets a
- * transaction of its own, so that those that still fit are not refused with it. */
+/* One job can fail the whole transaction, for example by filling the map. Retry each job separately
+ * so that the others still succeed. */
 static void commit_batch(struct store_writer *writer, struct store_job *batch)
 {
     if (batch->next == NULL) {
@@ -160,7 +162,7 @@ static void commit_batch(struct store_writer *writer, struct store_job *batch)
     int err = commit_list(writer, batch);
     if (err == 0)
         return;
-    log_warn("store", "batch given up environment=%s reason=%s", writer->env->name,
+    log_warn("store", "batch_failed environment=%s reason=%s", writer->env->name,
              log_quote(tg_err_sentence(err)));
     for (struct store_job *job = batch; job != NULL; job = job->next) {
         struct store_job *next = job->next;
@@ -195,7 +197,7 @@ static void complete_batch(struct store_writer *writer, struct store_job *batch)
     }
 }
 
-/* Waits for work, and looks after the readers' slots meanwhile. With the lock held. */
+/* Waits for work and periodically frees stale reader slots. Called with the lock held. */
 static void wait_work(struct store_writer *writer)
 {
     struct timespec now;
@@ -211,7 +213,7 @@ static void wait_work(struct store_writer *writer)
         (void)pthread_cond_timedwait(&writer->work, &writer->lock, &writer->check_at);
 }
 
-static void *run(void *data)
+static void *writer_main(void *data)
 {
     struct store_writer *writer = data;
     pthread_mutex_lock(&writer->lock);
@@ -233,25 +235,25 @@ static void *run(void *data)
 
 int store_writer_start(struct lmdb_env *env, uint64_t queue_bytes, struct store_writer **writer)
 {
-    struct store_writer *made = calloc(1, sizeof *made);
-    if (made == NULL)
+    struct store_writer *self = calloc(1, sizeof *self);
+    if (self == NULL)
         return TG_NOMEM;
-    made->env = env;
-    made->queue_bytes = queue_bytes;
-    made->last = &made->first;
-    pthread_mutex_init(&made->lock, NULL);
+    self->env = env;
+    self->queue_bytes = queue_bytes;
+    self->last = &self->first;
+    pthread_mutex_init(&self->lock, NULL);
     pthread_condattr_t attr;
     pthread_condattr_init(&attr);
     pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
-    pthread_cond_init(&made->work, &attr);
+    pthread_cond_init(&self->work, &attr);
     pthread_condattr_destroy(&attr);
-    if (pthread_create(&made->thread, NULL, run, made) != 0) {
-        pthread_cond_destroy(&made->work);
-        pthread_mutex_destroy(&made->lock);
-        free(made);
+    if (pthread_create(&self->thread, NULL, writer_main, self) != 0) {
+        pthread_cond_destroy(&self->work);
+        pthread_mutex_destroy(&self->lock);
+        free(self);
         return TG_NOMEM;
     }
-    *writer = made;
+    *writer = self;
     return 0;
 }
 
@@ -278,7 +280,7 @@ int store_writer_submit(struct store_writer *writer, struct store_job *job)
     pthread_mutex_lock(&writer->lock);
     if (writer->stopping) {
         err = TG_CLOSED;
-    } else if (!job->shrinks && writer->bytes > writer->queue_bytes * STORE_WRITER_HARD_FACTOR) {
+    } else if (!job->essential && writer->bytes > writer->queue_bytes * STORE_WRITER_HARD_FACTOR) {
         err = TG_BUSY;
     } else {
         *writer->last = job;
@@ -290,7 +292,7 @@ int store_writer_submit(struct store_writer *writer, struct store_job *job)
     return err;
 }
 
-bool store_writer_wait_room(struct store_writer *writer, struct store_waiter *waiter)
+bool store_writer_wait_capacity(struct store_writer *writer, struct store_waiter *waiter)
 {
     pthread_mutex_lock(&writer->lock);
     bool full = writer->bytes >= writer->queue_bytes;
@@ -303,7 +305,7 @@ bool store_writer_wait_room(struct store_writer *writer, struct store_waiter *wa
 }
 
 struct run_job {
-    struct store_job job; /* first */
+    struct store_job job; /* must be first */
     int (*apply)(void *data, struct lmdb_txn *txn);
     void *data;
     pthread_mutex_t lock;
@@ -328,11 +330,11 @@ static void run_done(struct store_job *job, int err)
     pthread_mutex_unlock(&self->lock);
 }
 
-int store_writer_run(struct store_writer *writer, bool shrinks, size_t bytes,
+int store_writer_run(struct store_writer *writer, bool essential, size_t bytes,
                      int (*apply)(void *data, struct lmdb_txn *txn), void *data)
 {
     struct run_job self = {
-        .job = {.bytes = bytes, .shrinks = shrinks, .apply = run_apply, .done = run_done},
+        .job = {.bytes = bytes, .essential = essential, .apply = run_apply, .done = run_done},
         .apply = apply,
         .data = data};
     pthread_mutex_init(&self.lock, NULL);

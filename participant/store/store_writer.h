@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The one write thread of an environment: takes all that waits (up to a size), one LMDB
- * transaction, one sync, then tells all. The sync under way is what gathers the next group; there
- * is no timer. */
+/* An environment's only writer thread. It applies all queued jobs, up to a size limit, in one LMDB
+ * transaction with one sync (group commit). There is no timer: the next group accumulates during
+ * the current sync. */
 #ifndef TG_PARTICIPANT_STORE_STORE_WRITER_H
 #define TG_PARTICIPANT_STORE_STORE_WRITER_H
 
@@ -12,47 +12,46 @@
 #include "participant/store/lmdb_txn.h"
 
 enum {
-    STORE_WRITER_BATCH_BYTES = 16 * 1024 * 1024, /* of one transaction, or one larger job */
+    STORE_WRITER_BATCH_BYTES = 16 * 1024 * 1024, /* per transaction, unless one job is larger */
     STORE_WRITER_BATCH_JOBS = 16 * 1024,
-    STORE_WRITER_HARD_FACTOR = 8 /* more than this many times the queue's bytes: TG_BUSY */
+    STORE_WRITER_HARD_FACTOR = 8 /* TG_BUSY beyond this multiple of queue_bytes */
 };
 
-/* A piece of work; the caller's memory until done. */
+/* Owned by the caller; must stay valid until `done` is called. */
 struct store_job {
-    size_t bytes; /* about how much it writes */
-    bool shrinks; /* frees space, or finishes what was promised: may use the map's last pages */
-    /* On the writer thread, inside a transaction that may hold other jobs too. 0, or an error of
-     * its own: then it has changed nothing. LMDB's errors stay in txn->err: the transaction is
-     * given up, and each job of it is run again alone. */
+    size_t bytes;   /* estimated write size */
+    bool essential; /* frees space or completes committed work, so it may use the reserves */
+    /* Runs on the writer thread, in a transaction shared with other jobs. If it returns an error,
+     * it must either have changed nothing or have set txn->err. With txn->err set, the transaction
+     * is aborted and each of its jobs is applied again separately. */
     int (*apply)(struct store_job *job, struct lmdb_txn *txn);
-    /* On the writer thread, in the order of submission: 0 = durable. Must not wait for this writer.
-     */
+    /* Runs on the writer thread in submission order; err 0 means durable. Must not wait for this
+     * writer. */
     void (*done)(struct store_job *job, int err);
-    struct store_job *next; /* the writer's */
-    int err;                /* the writer's */
+    struct store_job *next; /* private */
+    int err;                /* private */
 };
 
 struct store_writer;
 
-/* queue_bytes: beyond so much waiting work store_writer_wait_room makes producers wait. */
+/* queue_bytes is the backpressure threshold of store_writer_wait_capacity. */
 int store_writer_start(struct lmdb_env *env, uint64_t queue_bytes, struct store_writer **writer);
-/* Finishes all that waits, then ends the thread. NULL is allowed. */
+/* Completes all queued jobs and joins the thread. Accepts NULL. */
 void store_writer_stop(struct store_writer *writer);
 
-/* Does not wait. 0: done will be called; TG_BUSY (hard limit), TG_CLOSED: it will not. */
+/* Does not block. Returns 0, TG_BUSY or TG_CLOSED; `done` is called only after 0. */
 int store_writer_submit(struct store_writer *writer, struct store_job *job);
 
-/* Somebody who wants to know when less than queue_bytes is waiting; the caller's memory until
- * ready. */
+/* Notified when fewer than queue_bytes are queued. Must stay valid until `ready` is called. */
 struct store_waiter {
     void (*ready)(struct store_waiter *waiter); /* on the writer thread */
     struct store_waiter *next;
 };
-/* False: there is room now, and ready will not be called. */
-bool store_writer_wait_room(struct store_writer *writer, struct store_waiter *waiter);
+/* Registers the waiter and returns true if the queue is full. Otherwise `ready` is not called. */
+bool store_writer_wait_capacity(struct store_writer *writer, struct store_waiter *waiter);
 
-/* Submits and waits until it is durable; for threads that may wait. apply as in store_job. */
-int store_writer_run(struct store_writer *writer, bool shrinks, size_t bytes,
+/* Submits a job and blocks until it is durable. See struct store_job for the arguments. */
+int store_writer_run(struct store_writer *writer, bool essential, size_t bytes,
                      int (*apply)(void *data, struct lmdb_txn *txn), void *data);
 
 #endif

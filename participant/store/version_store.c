@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Binding versions under the meta writer. A record that cannot be read is written anew by a bind that
- * says what it said: the log's word, or that of another replica, which the log's is compared with. */
+/* Binds versions on the meta writer, and scans them at startup and during scrubbing. Corruption
+ * affects only the tablet whose records are corrupt, and repeating a bind rewrites its records. */
 #include "participant/store/version_store.h"
 
 #include <stdlib.h>
@@ -14,7 +14,7 @@
 enum { BIND_BYTES = 160, BIND_ROWSET_BYTES = 96 };
 
 struct bind_job {
-    struct store_job job; /* first */
+    struct store_job job; /* must be first */
     struct store *store;
     const struct publish_bind *binds;
     uint32_t count;
@@ -23,20 +23,20 @@ struct bind_job {
     uint8_t *status;
     version_store_done done;
     void *data;
-    struct bind_staged staged[LOADS_PER_TXN_MAX]; /* of the bind that is looked at */
+    struct bind_staged staged[LOADS_PER_TXN_MAX]; /* scratch for the current bind */
 };
 
-/* The tablet's last version; a tablet that is being dropped takes none. *anew: there is no record,
- * or it cannot be read. It said no more than the versions do. */
+/* Reads the tablet record. If it is missing or corrupt, derives it from the version records and
+ * sets *rebuilt. */
 static int read_tablet(struct bind_job *self, struct lmdb_txn *txn, const struct publish_bind *bind,
-                       struct tablet_value *value, bool *anew)
+                       struct tablet_value *value, bool *rebuilt)
 {
     struct store_key key;
     struct slice bytes;
     store_key_tablet(&key, bind->tablet);
-    *anew = !lmdb_txn_get(txn, self->store->db_tablet, store_key_slice(&key), &bytes) ||
-            tablet_value_decode(store_key_slice(&key), bytes, value) != 0;
-    if (!*anew)
+    *rebuilt = !lmdb_txn_get(txn, self->store->db_tablet, store_key_slice(&key), &bytes) ||
+               tablet_value_decode(store_key_slice(&key), bytes, value) != 0;
+    if (!*rebuilt)
         return 0;
     *value = (struct tablet_value){.state = TABLET_LIVE,
                                    .table = bind->table,
@@ -44,7 +44,7 @@ static int read_tablet(struct bind_job *self, struct lmdb_txn *txn, const struct
                                    .schema = 1,
                                    .last = version_last_recorded(self->store, txn, bind->tablet)};
     if (value->last != 0)
-        log_error("store", "damaged record: written anew tablet=%lu last=%lu", bind->tablet,
+        log_error("store", "corrupt tablet record rebuilt tablet=%lu last=%lu", bind->tablet,
                   value->last);
     return txn->err;
 }
@@ -64,10 +64,10 @@ static bool same_version(const struct version_value *value, const struct publish
     return true;
 }
 
-/* What is here of one of the bind's rowsets. Where a record is damaged that would say it, the
- * rowset's own says as much: it is there once the rowset is sealed, and until it is dropped. */
+/* Determines whether the bind's i-th rowset is sealed. If the staged or version record is corrupt,
+ * falls back to the rowset record, which exists from seal to drop. */
 static void read_staged(struct bind_job *self, struct lmdb_txn *txn,
-                        const struct publish_bind *bind, uint32_t i, bool spoilt)
+                        const struct publish_bind *bind, uint32_t i, bool corrupt)
 {
     struct store_key key;
     struct slice bytes;
@@ -80,10 +80,10 @@ static void read_staged(struct bind_job *self, struct lmdb_txn *txn,
             self->staged[i] = (struct bind_staged){staged.state == STAGED_SEALED, staged.digest};
             return;
         }
-        spoilt = true;
+        corrupt = true;
     }
     store_key_rowset(&key, bind->tablet, bind->rowsets[i].rowset);
-    if (spoilt && lmdb_txn_get(txn, self->store->db_rowset, store_key_slice(&key), &bytes) &&
+    if (corrupt && lmdb_txn_get(txn, self->store->db_rowset, store_key_slice(&key), &bytes) &&
         rowset_value_peek(store_key_slice(&key), bytes, &value) == 0 && value.txn == bind->txn)
         self->staged[i] = (struct bind_staged){true, value.digest};
 }
@@ -97,20 +97,21 @@ static int read_facts(struct bind_job *self, struct lmdb_txn *txn, const struct 
     store_key_version(&key, bind->tablet, bind->version);
     if (lmdb_txn_get(txn, self->store->db_version, store_key_slice(&key), &bytes)) {
         facts->bound = version_value_decode(store_key_slice(&key), bytes, &version) == 0;
-        facts->spoilt = !facts->bound;
+        facts->corrupt = !facts->bound;
         facts->bound_same = facts->bound && same_version(&version, bind);
     }
-    if (facts->spoilt)
-        log_error("store", "damaged record tablet=%lu version=%lu", bind->tablet, bind->version);
+    if (facts->corrupt)
+        log_error("store", "corrupt version record tablet=%lu version=%lu", bind->tablet,
+                  bind->version);
     for (uint32_t i = 0; i < bind->rowset_count; i++)
-        read_staged(self, txn, bind, i, facts->spoilt);
+        read_staged(self, txn, bind, i, facts->corrupt);
     facts->staged = self->staged;
     return txn->err;
 }
 
-/* They are bound, so they are staged no longer. Also for a version that was bound before, when a
- * repair has staged one of its rowsets again; what is not complete stays as it is. */
-static int end_staged(struct bind_job *self, struct lmdb_txn *txn, const struct publish_bind *bind)
+/* Deletes the staged records of the bind's sealed rowsets. Also needed for a version that is
+ * already bound, because a repair may have staged its rowsets again. */
+static int unstage(struct bind_job *self, struct lmdb_txn *txn, const struct publish_bind *bind)
 {
     for (uint32_t i = 0; i < bind->rowset_count; i++) {
         struct store_key key;
@@ -163,8 +164,8 @@ static int apply_bind(struct bind_job *self, struct lmdb_txn *txn, const struct 
 {
     struct tablet_value tablet;
     struct bind_facts facts = {0};
-    bool anew;
-    int err = read_tablet(self, txn, bind, &tablet, &anew);
+    bool rebuilt;
+    int err = read_tablet(self, txn, bind, &tablet, &rebuilt);
     if (err == 0 && tablet.state == TABLET_DROPPING) {
         *status = PUBLISH_BEHIND;
         return 0;
@@ -181,9 +182,9 @@ static int apply_bind(struct bind_job *self, struct lmdb_txn *txn, const struct 
         err = write_version(self, txn, bind);
     if (tablet.last < bind->version)
         tablet.last = bind->version;
-    if (err == 0 && (anew || tablet.last != facts.last))
+    if (err == 0 && (rebuilt || tablet.last != facts.last))
         err = write_tablet(self, txn, bind->tablet, &tablet);
-    return err != 0 ? err : end_staged(self, txn, bind);
+    return err != 0 ? err : unstage(self, txn, bind);
 }
 
 static int bind_apply(struct store_job *job, struct lmdb_txn *txn)
@@ -192,7 +193,7 @@ static int bind_apply(struct store_job *job, struct lmdb_txn *txn)
     for (uint32_t i = 0; i < self->count; i++) {
         int err = apply_bind(self, txn, &self->binds[i], &self->status[i]);
         if (err != 0) {
-            /* Earlier binds of the message may be in the transaction already: all or nothing. */
+            /* Abort the transaction, which may already contain earlier binds of this message. */
             txn->err = err;
             return err;
         }
@@ -217,8 +218,8 @@ int version_store_bind(struct store *store, const struct publish_bind *binds, ui
     struct bind_job *self = calloc(1, sizeof *self);
     if (self == NULL)
         return TG_NOMEM;
-    /* Binding finishes what was promised: it may use the reserve, also when the map is full. */
-    self->job = (struct store_job){.shrinks = true, .apply = bind_apply, .done = bind_done};
+    /* The transaction is already committed, so binding may use the reserves. */
+    self->job = (struct store_job){.essential = true, .apply = bind_apply, .done = bind_done};
     self->store = store;
     self->binds = binds;
     self->count = count;

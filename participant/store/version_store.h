@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Versions of tablets: which rowsets each binds. Binding, the tablet's last version and the end of
- * "staged" change in one LMDB transaction. Whether a bind may be done is
- * decided by the caller's pure function under the writer; this file fetches the facts and writes.
- */
+/* Records which rowsets make up each version of a tablet. A bind atomically writes the version,
+ * advances the tablet and deletes the staged records. The caller supplies a pure function that
+ * decides whether a bind is allowed; this module gathers its inputs and applies the result. */
 #ifndef TG_PARTICIPANT_STORE_VERSION_STORE_H
 #define TG_PARTICIPANT_STORE_VERSION_STORE_H
 
@@ -11,56 +10,54 @@
 #include "common/proto/msg_publish.h"
 #include "participant/store/store.h"
 
-/* What is here of one rowset that a bind names. */
+/* The local state of a rowset named by a bind. */
 struct bind_staged {
-    bool sealed; /* complete, durable and not bound yet, or only by a record that is spoilt */
-    struct digest digest; /* of a sealed one */
+    bool sealed;          /* durable, and unbound or bound only by a corrupt record */
+    struct digest digest; /* set if sealed */
 };
-/* All that a decision may look at. */
+/* The inputs of a bind decision. */
 struct bind_facts {
     version_t last;  /* the tablet's last bound version, 0 if none */
-    bool bound;      /* the bind's version is bound already … */
-    bool bound_same; /* … by the same transaction, with the same rowsets and digests */
-    bool spoilt;     /* its record is here and cannot be read; versions above it may be bound */
-    const struct bind_staged *staged; /* bind->rowset_count of them, in order */
+    bool bound;      /* the version is already bound */
+    bool bound_same; /* and to the same transaction, rowsets and digests */
+    bool corrupt;    /* the version's record is corrupt; later versions may be bound */
+    const struct bind_staged *staged; /* one per rowset of the bind */
 };
 typedef enum publish_status (*bind_decide)(const struct publish_bind *bind,
                                            const struct bind_facts *facts);
 
-/* A version of a tablet as it is stored. */
+/* A stored version of a tablet. */
 struct version_record {
     tablet_id tablet;
-    version_t lacks;
+    version_t first_missing;
     table_id table;
     version_t version;
     version_t prev;
     txn_id txn;
     bool replace;
-    uint64_t bound_us; /* this node's wall clock at the binding, for people */
+    uint64_t bound_us; /* local wall clock at the bind; informational */
     uint32_t rowset_count;
     const struct publish_rowset *rowsets; /* ascending ids; valid during the callback */
 };
 
-/* Called once, on the meta writer's thread, after everything was made durable (err 0; status[i]
- * says of each bind what became of it) or nothing was (err: TG_NOSPACE, TG_IO, TG_CLOSED, TG_NOMEM
- * …; all status are PUBLISH_FAILED). Commits complete in order. */
+/* Called once on the meta writer's thread, in commit order. If err is 0, status[i] is the durable
+ * result of bind i. Otherwise nothing was written and every status is PUBLISH_FAILED. */
 typedef void (*version_store_done)(void *data, int err);
 
-/* Applies binds in order; each sees what those before it did. `binds` and `status` (count of them)
- * must stay until done. now_us: wall clock. Does not wait; 0 and done is called later, or TG_BUSY,
- * TG_CLOSED, TG_NOMEM and it is not. */
+/* Applies the binds in order, without blocking. `binds` and `status` have `count` items and must
+ * stay valid until `done`. On TG_BUSY, TG_CLOSED or TG_NOMEM, `done` is not called. */
 int version_store_bind(struct store *store, const struct publish_bind *binds, uint32_t count,
                        uint64_t now_us, bind_decide decide, uint8_t *status,
                        version_store_done done, void *data);
 
-/* All versions of all tablets, by tablet and then version. Stops when fn returns other than 0 and
- * returns that. A tablet ends with what comes before a damaged record or a hole: its last call has
- * the first version that is lacking, in `lacks` (the first of all where only the tablet's own record
- * is damaged), and nothing else. */
+/* Calls fn for every version, ordered by tablet and version, until it returns nonzero. A tablet's
+ * chain ends at a corrupt or missing record. fn is then called once more with only `tablet` and
+ * `first_missing` set, the first unusable version (or the first version if the tablet record is
+ * corrupt). */
 int version_store_each(struct store *store, int (*fn)(void *data, const struct version_record *),
                        void *data);
 
-/* Reads the records of one tablet. *lacks: as above; 0 if nothing is wrong with them. */
-int version_store_check(struct store *store, tablet_id tablet, version_t *lacks);
+/* Verifies one tablet's records. Sets *first_missing as above, or to 0 if they are intact. */
+int version_store_check(struct store *store, tablet_id tablet, version_t *first_missing);
 
 #endif

@@ -9,36 +9,36 @@
 #include "participant/store/store_keys.h"
 #include "participant/store/version_store.h"
 
-/* Two cursors side by side: a tablet may have lost its own record, or all those of its versions. */
+/* A merge join of two cursors, since either the tablet record or its versions may be missing. */
 struct walk {
     struct lmdb_txn txn;
     struct lmdb_cursor tablets;
     struct lmdb_cursor versions;
-    bool tablet_there;
-    bool version_there;
-    uint64_t tablet;     /* where they stand, if they are there */
+    bool tablet_valid;
+    bool version_valid;
+    uint64_t tablet;     /* the current keys, if the cursors are valid */
     uint64_t version[2]; /* tablet, version */
     int (*fn)(void *data, const struct version_record *);
     void *data;
     struct publish_rowset rowsets[LOADS_PER_TXN_MAX];
 };
 
-/* A key of a wrong length is nobody's. */
-static void look_at_tablet(struct walk *walk, bool there)
+/* Skips malformed keys. */
+static void parse_tablet_key(struct walk *walk, bool valid)
 {
-    while (there && store_key_parse(walk->tablets.key, 1, &walk->tablet) != 0)
-        there = lmdb_cursor_next(&walk->tablets);
-    walk->tablet_there = there;
+    while (valid && store_key_parse(walk->tablets.key, 1, &walk->tablet) != 0)
+        valid = lmdb_cursor_next(&walk->tablets);
+    walk->tablet_valid = valid;
 }
 
-static void look_at_version(struct walk *walk, bool there)
+static void parse_version_key(struct walk *walk, bool valid)
 {
-    while (there && store_key_parse(walk->versions.key, 2, walk->version) != 0)
-        there = lmdb_cursor_next(&walk->versions);
-    walk->version_there = there;
+    while (valid && store_key_parse(walk->versions.key, 2, walk->version) != 0)
+        valid = lmdb_cursor_next(&walk->versions);
+    walk->version_valid = valid;
 }
 
-static int tell(struct walk *walk, const struct version_value *value)
+static int visit_version(struct walk *walk, const struct version_value *value)
 {
     struct version_record record = {.tablet = walk->version[0],
                                     .table = value->table,
@@ -56,51 +56,52 @@ static int tell(struct walk *walk, const struct version_value *value)
     return walk->fn(walk->data, &record);
 }
 
-/* The versions of a tablet, up to the first that is lacking. */
+/* Visits a tablet's versions up to the first corrupt or missing one. */
 static int walk_versions(struct walk *walk, tablet_id tablet, version_t *first, version_t *last,
-                         version_t *lacks)
+                         version_t *first_missing)
 {
     int err = 0;
-    while (err == 0 && walk->version_there && walk->version[0] == tablet) {
+    while (err == 0 && walk->version_valid && walk->version[0] == tablet) {
         struct version_value value;
         version_t version = walk->version[1];
-        if (*lacks != 0) {
-            /* To the end of the tablet. */
+        if (*first_missing != 0) {
+            /* Skip the rest of the tablet. */
         } else if (version_value_decode(walk->versions.key, walk->versions.value, &value) != 0) {
-            *lacks = version;
+            *first_missing = version;
         } else if (value.prev != *last) {
-            *lacks = value.prev > *last ? value.prev : version;
+            *first_missing = value.prev > *last ? value.prev : version;
         } else {
             *first = *first == 0 ? version : *first;
             *last = version;
-            err = tell(walk, &value);
+            err = visit_version(walk, &value);
         }
-        look_at_version(walk, lmdb_cursor_next(&walk->versions));
+        parse_version_key(walk, lmdb_cursor_next(&walk->versions));
     }
     return err;
 }
 
-/* One tablet, at which one of the cursors stands, or both. */
-static int walk_tablet(struct walk *walk, tablet_id tablet, version_t *lacks)
+/* Visits one tablet. At least one cursor must be positioned on it. */
+static int walk_tablet(struct walk *walk, tablet_id tablet, version_t *first_missing)
 {
     struct tablet_value value = {0};
     version_t first = 0;
     version_t last = 0;
-    bool known = walk->tablet_there && walk->tablet == tablet &&
+    bool known = walk->tablet_valid && walk->tablet == tablet &&
                  tablet_value_decode(walk->tablets.key, walk->tablets.value, &value) == 0;
     bool dropping = known && value.state == TABLET_DROPPING;
-    *lacks = dropping ? UINT64_MAX : 0; /* what is left of it is no chain */
-    int err = walk_versions(walk, tablet, &first, &last, lacks);
+    *first_missing = dropping ? UINT64_MAX : 0; /* skip the versions of a partly dropped tablet */
+    int err = walk_versions(walk, tablet, &first, &last, first_missing);
     if (dropping)
-        *lacks = 0;
-    else if (*lacks == 0 && !known)
-        *lacks = first;
-    else if (*lacks == 0 && value.last != last)
-        *lacks = value.last > last ? value.last : last;
-    if (walk->tablet_there && walk->tablet == tablet)
-        look_at_tablet(walk, lmdb_cursor_next(&walk->tablets));
-    if (*lacks != 0)
-        log_error("store", "damaged records tablet=%lu last=%lu lacks=%lu", tablet, last, *lacks);
+        *first_missing = 0;
+    else if (*first_missing == 0 && !known)
+        *first_missing = first;
+    else if (*first_missing == 0 && value.last != last)
+        *first_missing = value.last > last ? value.last : last;
+    if (walk->tablet_valid && walk->tablet == tablet)
+        parse_tablet_key(walk, lmdb_cursor_next(&walk->tablets));
+    if (*first_missing != 0)
+        log_error("store", "corrupt records tablet=%lu last=%lu first_missing=%lu", tablet, last,
+                  *first_missing);
     return err;
 }
 
@@ -120,28 +121,28 @@ version_t version_last_recorded(struct store *store, struct lmdb_txn *txn, table
     return last;
 }
 
-static int begin(struct store *store, struct walk **walk)
+static int walk_open(struct store *store, struct walk **walk)
 {
-    struct walk *made = calloc(1, sizeof *made);
-    if (made == NULL)
+    struct walk *self = calloc(1, sizeof *self);
+    if (self == NULL)
         return TG_NOMEM;
-    int err = lmdb_txn_read(&store->meta, &made->txn);
-    if (err == 0 && !lmdb_cursor_open(&made->tablets, &made->txn, store->db_tablet)) {
-        err = made->txn.err;
-        lmdb_txn_abort(&made->txn);
-    } else if (err == 0 && !lmdb_cursor_open(&made->versions, &made->txn, store->db_version)) {
-        err = made->txn.err;
-        lmdb_cursor_close(&made->tablets);
-        lmdb_txn_abort(&made->txn);
+    int err = lmdb_txn_read(&store->meta, &self->txn);
+    if (err == 0 && !lmdb_cursor_open(&self->tablets, &self->txn, store->db_tablet)) {
+        err = self->txn.err;
+        lmdb_txn_abort(&self->txn);
+    } else if (err == 0 && !lmdb_cursor_open(&self->versions, &self->txn, store->db_version)) {
+        err = self->txn.err;
+        lmdb_cursor_close(&self->tablets);
+        lmdb_txn_abort(&self->txn);
     }
     if (err != 0)
-        free(made);
+        free(self);
     else
-        *walk = made;
+        *walk = self;
     return err;
 }
 
-static int end(struct walk *walk, int err)
+static int walk_close(struct walk *walk, int err)
 {
     if (err == 0)
         err = walk->txn.err;
@@ -156,38 +157,37 @@ int version_store_each(struct store *store, int (*fn)(void *data, const struct v
                        void *data)
 {
     struct walk *walk;
-    int err = begin(store, &walk);
+    int err = walk_open(store, &walk);
     if (err != 0)
         return err;
     walk->fn = fn;
     walk->data = data;
-    look_at_tablet(walk, lmdb_cursor_next(&walk->tablets));
-    look_at_version(walk, lmdb_cursor_next(&walk->versions));
-    while (err == 0 && (walk->tablet_there || walk->version_there)) {
-        struct version_record end_of = {0};
-        end_of.tablet =
-            !walk->version_there || (walk->tablet_there && walk->tablet < walk->version[0])
-                ? walk->tablet
-                : walk->version[0];
-        err = walk_tablet(walk, end_of.tablet, &end_of.lacks);
-        if (err == 0 && end_of.lacks != 0)
-            err = fn(data, &end_of);
+    parse_tablet_key(walk, lmdb_cursor_next(&walk->tablets));
+    parse_version_key(walk, lmdb_cursor_next(&walk->versions));
+    while (err == 0 && (walk->tablet_valid || walk->version_valid)) {
+        struct version_record gap = {0};
+        gap.tablet = !walk->version_valid || (walk->tablet_valid && walk->tablet < walk->version[0])
+                         ? walk->tablet
+                         : walk->version[0];
+        err = walk_tablet(walk, gap.tablet, &gap.first_missing);
+        if (err == 0 && gap.first_missing != 0)
+            err = fn(data, &gap);
     }
-    return end(walk, err);
+    return walk_close(walk, err);
 }
 
-int version_store_check(struct store *store, tablet_id tablet, version_t *lacks)
+int version_store_check(struct store *store, tablet_id tablet, version_t *first_missing)
 {
     struct walk *walk;
     struct store_key key;
-    int err = begin(store, &walk);
-    *lacks = 0;
+    int err = walk_open(store, &walk);
+    *first_missing = 0;
     if (err != 0)
         return err;
     store_key_tablet(&key, tablet);
-    look_at_tablet(walk, lmdb_cursor_seek(&walk->tablets, store_key_slice(&key)));
+    parse_tablet_key(walk, lmdb_cursor_seek(&walk->tablets, store_key_slice(&key)));
     store_key_version(&key, tablet, 0);
-    look_at_version(walk, lmdb_cursor_seek(&walk->versions, store_key_slice(&key)));
-    err = walk_tablet(walk, tablet, lacks);
-    return end(walk, err);
+    parse_version_key(walk, lmdb_cursor_seek(&walk->versions, store_key_slice(&key)));
+    err = walk_tablet(walk, tablet, first_missing);
+    return walk_close(walk, err);
 }

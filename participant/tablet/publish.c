@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Publishing: from the message through the store to what readers see. */
+/* Applies publish requests: first to the store, then to the in-memory version maps. */
 #include "participant/tablet/publish.h"
 
 #include <stdatomic.h>
@@ -27,30 +27,28 @@ static void end_call(struct publish_call *call, int err)
     free(call);
 }
 
-/* The binding is durable; now readers may see it. Completions come in the order of commits, so prev
- * is the last here. */
-static void show(struct publish_call *call, const struct publish_bind *bind, uint8_t *status)
+/* Exposes a durable bind to readers. Completions arrive in commit order, so bind->prev is normally
+ * the map's last version. */
+static void expose(struct publish_call *call, const struct publish_bind *bind, uint8_t *status)
 {
-    struct version_map share;
+    struct version_map snapshot;
     bool already;
-    tablet_set_share(call->set, bind->tablet, &share);
-    enum publish_status check = version_map_bind_check(&share, bind, &already);
-    version_map_close(&share);
+    tablet_set_share(call->set, bind->tablet, &snapshot);
+    enum publish_status check = version_map_bind_check(&snapshot, bind, &already);
+    version_map_close(&snapshot);
     if (check == PUBLISH_BOUND && already)
         return;
     int err = tablet_set_append(call->set, bind);
     if (err == 0)
         return;
-    /* It is bound on disk and unseen by readers: they refuse with BEHIND, which is safe. Without
-     * memory a restart mends it; where versions below are lacking, since a record of them could not
-     * be read at the start, a repair does. */
-    log_error("tablet", "bound but not shown tablet=%lu version=%lu reason=%s", bind->tablet,
+    /* Bound on disk but not in memory. This is safe, because reads fail with TG_BEHIND. A restart
+     * fixes an allocation failure; a repair fixes earlier versions that were corrupt at startup. */
+    log_error("tablet", "bound but not readable tablet=%lu version=%lu reason=%s", bind->tablet,
               bind->version, log_quote(tg_err_sentence(err)));
     *status = err == TG_INVALID ? PUBLISH_MISSING : PUBLISH_FAILED;
 }
 
-/* The publisher asks again many times a second, for as long as no copy is found: one of them is
- * named now and then. */
+/* Rate-limited, because the leader retries many times per second. */
 static void log_refused(const struct publish_call *call, uint32_t first, uint32_t count)
 {
     static _Atomic uint64_t quiet_until_ms;
@@ -59,11 +57,12 @@ static void log_refused(const struct publish_call *call, uint32_t first, uint32_
     if (now < atomic_load(&quiet_until_ms))
         return;
     atomic_store(&quiet_until_ms, now + REFUSED_LOG_MS);
-    log_warn("tablet", "not bound tablet=%lu version=%lu prev=%lu txn=%lu status=%u of=%u",
+    log_warn("tablet",
+             "bind_rejected tablet=%lu version=%lu prev=%lu txn=%lu status=%u rejected=%u",
              bind->tablet, bind->version, bind->prev, bind->txn, call->reply.status[first], count);
 }
 
-static void bound(void *data, int err)
+static void on_bound(void *data, int err)
 {
     struct publish_call *call = data;
     uint32_t refused = 0;
@@ -72,7 +71,7 @@ static void bound(void *data, int err)
     for (uint32_t i = 0; i < call->reply.count && err == 0; i++) {
         const struct publish_bind *bind = &call->message.binds[i];
         if (call->reply.status[i] == PUBLISH_BOUND)
-            show(call, bind, &call->reply.status[i]);
+            expose(call, bind, &call->reply.status[i]);
         else if (refused++ == 0)
             first = i;
     }
@@ -110,7 +109,7 @@ void publish_apply(struct store *store, struct tablet_set *set, struct clock *cl
     memset(call->reply.status, PUBLISH_FAILED, count);
     call->reply.count = count;
     int err = version_store_bind(store, call->message.binds, count, clock_wall_us(clock),
-                                 publish_decide, call->reply.status, bound, call);
+                                 publish_decide, call->reply.status, on_bound, call);
     if (err != 0)
         end_call(call, err);
 }

@@ -4,11 +4,10 @@
 
 enum publish_status publish_decide(const struct publish_bind *bind, const struct bind_facts *facts)
 {
-    /* Bound already, by this very publish repeated, or by another one: then this replica holds
-     * something else than the log says, and only a repair can tell. */
+    /* Either a retry, or this replica has diverged from the Raft log and needs a repair. */
     if (facts->bound)
         return facts->bound_same ? PUBLISH_BOUND : PUBLISH_BEHIND;
-    if ((bind->prev != facts->last && !facts->spoilt) || bind->version <= bind->prev)
+    if ((bind->prev != facts->last && !facts->corrupt) || bind->version <= bind->prev)
         return PUBLISH_BEHIND;
     for (uint32_t i = 0; i < bind->rowset_count; i++) {
         if (!facts->staged[i].sealed)

@@ -22,11 +22,11 @@ struct tablet_set {
     struct tablet *tablets; /* ascending by id */
     uint32_t count;
     uint32_t capacity;
-    uint32_t suspects; /* how many there are */
+    uint32_t suspects; /* number of suspect tablets */
 };
 
 /* Index of the first tablet at or above id. */
-static uint32_t find_place(const struct tablet_set *set, tablet_id id)
+static uint32_t lower_bound(const struct tablet_set *set, tablet_id id)
 {
     uint32_t low = 0;
     uint32_t high = set->count;
@@ -42,7 +42,7 @@ static uint32_t find_place(const struct tablet_set *set, tablet_id id)
 
 static struct tablet *find(struct tablet_set *set, tablet_id id)
 {
-    uint32_t at = find_place(set, id);
+    uint32_t at = lower_bound(set, id);
     return at < set->count && set->tablets[at].id == id ? &set->tablets[at] : NULL;
 }
 
@@ -56,7 +56,7 @@ static struct tablet *insert(struct tablet_set *set, tablet_id id)
         set->tablets = tablets;
         set->capacity = capacity;
     }
-    uint32_t at = find_place(set, id);
+    uint32_t at = lower_bound(set, id);
     memmove(&set->tablets[at + 1], &set->tablets[at], (set->count - at) * sizeof *set->tablets);
     set->tablets[at] = (struct tablet){.id = id};
     version_map_init(&set->tablets[at].map);
@@ -81,12 +81,12 @@ static void suspect(struct tablet_set *set, struct tablet *tablet)
     tablet->suspect = true;
 }
 
-/* A tablet whose records are damaged has what comes before, be it nothing: whoever needs more is
- * refused and asks another replica, and this one is repaired. */
+/* A tablet with corrupt records keeps the versions before them and is marked for repair. Reads that
+ * need later versions fail over to another replica. */
 static int load_version(void *data, const struct version_record *record)
 {
     struct tablet_set *set = data;
-    if (record->lacks != 0) {
+    if (record->first_missing != 0) {
         struct tablet *tablet = find(set, record->tablet);
         if (tablet == NULL)
             tablet = insert(set, record->tablet);
@@ -107,18 +107,18 @@ static int load_version(void *data, const struct version_record *record)
 
 int tablet_set_open(struct store *store, struct tablet_set **set)
 {
-    struct tablet_set *made = calloc(1, sizeof *made);
-    if (made == NULL)
+    struct tablet_set *self = calloc(1, sizeof *self);
+    if (self == NULL)
         return TG_NOMEM;
-    pthread_rwlock_init(&made->lock, NULL);
-    int err = store == NULL ? 0 : version_store_each(store, load_version, made);
+    pthread_rwlock_init(&self->lock, NULL);
+    int err = store == NULL ? 0 : version_store_each(store, load_version, self);
     if (err != 0) {
-        tablet_set_close(made);
+        tablet_set_close(self);
         return err;
     }
-    if (made->count > 0)
-        log_info("tablet", "loaded tablets=%u", made->count);
-    *set = made;
+    if (self->count > 0)
+        log_info("tablet", "loaded tablets=%u", self->count);
+    *set = self;
     return 0;
 }
 
@@ -133,13 +133,13 @@ void tablet_set_close(struct tablet_set *set)
     free(set);
 }
 
-void tablet_set_share(struct tablet_set *set, tablet_id tablet, struct version_map *share)
+void tablet_set_share(struct tablet_set *set, tablet_id tablet, struct version_map *snapshot)
 {
-    version_map_init(share);
+    version_map_init(snapshot);
     pthread_rwlock_rdlock(&set->lock);
     const struct tablet *found = find(set, tablet);
     if (found != NULL)
-        version_map_share(&found->map, share);
+        version_map_snapshot(&found->map, snapshot);
     pthread_rwlock_unlock(&set->lock);
 }
 
@@ -161,7 +161,7 @@ static int copy_until(const struct version_map *map, version_t keep, struct vers
     return err;
 }
 
-int tablet_set_cut(struct tablet_set *set, tablet_id tablet, version_t keep)
+int tablet_set_truncate(struct tablet_set *set, tablet_id tablet, version_t keep)
 {
     int err = 0;
     pthread_rwlock_wrlock(&set->lock);
@@ -185,8 +185,8 @@ void tablet_set_remove(struct tablet_set *set, tablet_id tablet)
     if (found != NULL) {
         set->suspects -= found->suspect;
         version_map_close(&found->map);
-        size_t behind = set->count - (size_t)(found - set->tablets) - 1;
-        memmove(found, found + 1, behind * sizeof *found);
+        size_t following = set->count - (size_t)(found - set->tablets) - 1;
+        memmove(found, found + 1, following * sizeof *found);
         set->count--;
     }
     pthread_rwlock_unlock(&set->lock);
@@ -196,7 +196,7 @@ uint32_t tablet_set_list(struct tablet_set *set, tablet_id after, tablet_id *tab
 {
     uint32_t listed = 0;
     pthread_rwlock_rdlock(&set->lock);
-    uint32_t at = after == UINT64_MAX ? set->count : find_place(set, after + 1);
+    uint32_t at = after == UINT64_MAX ? set->count : lower_bound(set, after + 1);
     while (at < set->count && listed < max)
         tablets[listed++] = set->tablets[at++].id;
     pthread_rwlock_unlock(&set->lock);

@@ -21,9 +21,8 @@ struct version_entry {
     uint32_t rowset_count;
 };
 
-/* Append-only: what a map has counted never changes, so shares read it without a lock while the
- * owner appends behind. When it is full the owner moves to a larger one; the old one goes with its
- * last share. */
+/* Append-only, so snapshots can read their prefix without a lock while the owner appends. When it
+ * is full, the owner switches to a larger copy and the last snapshot frees the old one. */
 struct version_log {
     atomic_uint refs;
     uint32_t version_capacity;
@@ -52,11 +51,11 @@ void version_map_close(struct version_map *map)
     version_map_init(map);
 }
 
-void version_map_share(const struct version_map *map, struct version_map *share)
+void version_map_snapshot(const struct version_map *map, struct version_map *snapshot)
 {
-    *share = *map;
-    if (share->log != NULL)
-        atomic_fetch_add(&share->log->refs, 1);
+    *snapshot = *map;
+    if (snapshot->log != NULL)
+        atomic_fetch_add(&snapshot->log->refs, 1);
 }
 
 version_t version_map_last(const struct version_map *map)
@@ -124,9 +123,9 @@ uint32_t version_map_count(const struct version_map *map, version_t version)
     return count_until(map, version);
 }
 
-int version_map_entry(const struct version_map *map, uint32_t place, struct publish_bind *bind)
+int version_map_entry(const struct version_map *map, uint32_t index, struct publish_bind *bind)
 {
-    const struct version_entry *entry = &map->log->versions[place];
+    const struct version_entry *entry = &map->log->versions[index];
     *bind = (struct publish_bind){.version = entry->version,
                                   .prev = entry->prev,
                                   .txn = entry->txn,
@@ -161,7 +160,7 @@ int version_map_chain(const struct version_map *map, version_t version, struct d
     return 0;
 }
 
-static uint32_t grown(uint32_t capacity, uint32_t needed, uint32_t max)
+static uint32_t next_capacity(uint32_t capacity, uint32_t needed, uint32_t max)
 {
     uint64_t wanted = capacity < LOG_ITEMS_MIN ? LOG_ITEMS_MIN : (uint64_t)capacity * 2;
     if (wanted < needed)
@@ -169,16 +168,16 @@ static uint32_t grown(uint32_t capacity, uint32_t needed, uint32_t max)
     return wanted < max ? (uint32_t)wanted : max;
 }
 
-/* A larger copy of the log, for this map alone. */
-static int move_log(struct version_map *map, uint32_t versions, uint32_t rowsets)
+/* Replaces the map's log with a larger copy. */
+static int grow_log(struct version_map *map, uint32_t versions, uint32_t rowsets)
 {
     struct version_log *old = map->log;
     struct version_log *log = calloc(1, sizeof *log);
     if (log == NULL)
         return TG_NOMEM;
     atomic_init(&log->refs, 1);
-    log->version_capacity = grown(map->version_count, versions, VERSION_MAP_VERSIONS_MAX);
-    log->rowset_capacity = grown(map->rowset_count, rowsets, VERSION_MAP_ROWSETS_MAX);
+    log->version_capacity = next_capacity(map->version_count, versions, VERSION_MAP_VERSIONS_MAX);
+    log->rowset_capacity = next_capacity(map->rowset_count, rowsets, VERSION_MAP_ROWSETS_MAX);
     log->versions = malloc(log->version_capacity * sizeof *log->versions);
     log->rowsets = malloc(log->rowset_capacity * sizeof *log->rowsets);
     if (log->versions == NULL || log->rowsets == NULL) {
@@ -205,7 +204,7 @@ int version_map_append(struct version_map *map, const struct publish_bind *bind)
     uint32_t rowsets = map->rowset_count + bind->rowset_count;
     if (map->log == NULL || versions > map->log->version_capacity ||
         rowsets > map->log->rowset_capacity) {
-        int err = move_log(map, versions, rowsets);
+        int err = grow_log(map, versions, rowsets);
         if (err != 0)
             return err;
     }
@@ -240,13 +239,13 @@ static void set_view(const struct version_map *map, uint32_t first, uint32_t end
     view->count = to->rowset_first + to->rowset_count - from->rowset_first;
 }
 
-int version_map_at(const struct version_map *map, version_t version, version_t need,
+int version_map_at(const struct version_map *map, version_t version, version_t required,
                    struct version_view *view)
 {
     *view = (struct version_view){NULL, 0};
-    if (need > version)
+    if (required > version)
         return TG_INVALID;
-    if (need != 0 && !version_map_has(map, need))
+    if (required != 0 && !version_map_has(map, required))
         return TG_BEHIND;
     uint32_t end = MUTANT(5) ? map->version_count : count_until(map, version);
     uint32_t first = end;
@@ -260,12 +259,12 @@ int version_map_at(const struct version_map *map, version_t version, version_t n
 }
 
 int version_map_between(const struct version_map *map, version_t after, version_t version,
-                        version_t need, struct version_view *view)
+                        version_t required, struct version_view *view)
 {
     *view = (struct version_view){NULL, 0};
-    if (need > version)
+    if (required > version)
         return TG_INVALID;
-    if (need != 0 && !version_map_has(map, need))
+    if (required != 0 && !version_map_has(map, required))
         return TG_BEHIND;
     set_view(map, count_until(map, after - (MUTANT(16) && after > 0)), count_until(map, version),
              view);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Any bytes as what a participant's store holds: keys, records, descriptions of rowsets, schemas.
- * Refused, or the same after one more journey. The first byte says which. */
+/* Fuzzes the decoders of stored keys, records, rowset metadata and schemas; the first byte selects
+ * one. Input must be rejected or survive a round trip. */
 #include <stdint.h>
 #include <stdlib.h>
 
@@ -19,7 +19,7 @@ static void expect_same(struct buf *once, struct buf *twice)
     buf_close(twice);
 }
 
-/* Of all records: checksums cover it. */
+/* The key of all records, which their checksums cover. */
 static const struct slice name = {(const uint8_t *)"12345678", 8};
 
 static void try_key(struct slice bytes)
@@ -52,7 +52,7 @@ static void try_staged_or_identity(struct slice bytes)
     try_identity_value(bytes);
 }
 
-/* The checksum in it is right only by chance, so it is also read as written by us. */
+/* A random checksum rarely matches, so also decode a record that we encoded from the input. */
 static void try_rowset_value(struct slice bytes)
 {
     struct rowset_value value, again;

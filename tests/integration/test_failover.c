@@ -305,7 +305,7 @@ static void a_replica_stops_in_order_while_loads_go_on(void **state)
     for (int i = 0; i < 6; i++)
         loads += end_churn(&churns[i]);
     assert_true(loads > 0);
-    assert_false(test_cluster_logged(&cluster, "participant-3", "bound but not shown"));
+    assert_false(test_cluster_logged(&cluster, "participant-3", "bound but not readable"));
     assert_int_equal(test_row_count(test_cluster_coordinator(&cluster), "d", "stops", "_scan"),
                      loads);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What is collected and what must not be. */
+/* Garbage collection removes aborted data and nothing else. */
 #include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -21,7 +21,7 @@ static uint16_t port;
 static int start(void **state)
 {
     (void)state;
-    /* The log's word on what is dead comes with every heartbeat. */
+    /* Frequent heartbeats, since their responses trigger garbage collection. */
     test_cluster_start(&cluster, 3, 3,
                        "--participant-option heartbeat_ms=50 "
                        "--coordinator-option participant_lease_ms=1500");
@@ -67,7 +67,7 @@ struct worker {
     int failed;
 };
 
-/* Every third load plain, every third committed after a pause, every third aborted. */
+/* Alternates between plain loads, delayed commits and aborts. */
 static void *work(void *data)
 {
     struct worker *worker = data;
@@ -103,7 +103,7 @@ static void *work(void *data)
     return NULL;
 }
 
-static void collection_beside_loads_takes_only_what_is_dead(void **state)
+static void test_gc_under_load(void **state)
 {
     struct worker workers[THREADS];
     size_t committed = 0;
@@ -121,7 +121,7 @@ static void collection_beside_loads_takes_only_what_is_dead(void **state)
         committed += (size_t)workers[i].committed;
     }
     assert_int_equal(test_row_count(port, "d", "o33", "_scan"), committed);
-    /* Aborted rowsets really go. */
+    /* Aborted rowsets are deleted. */
     uint64_t until = test_now_ms() + 5000;
     while (!test_cluster_logged(&cluster, "participant-1", "store dropped txn=")) {
         if (test_now_ms() > until)
@@ -132,8 +132,8 @@ static void collection_beside_loads_takes_only_what_is_dead(void **state)
     assert_int_equal(test_row_count(port, "d", "o33", "_scan"), committed);
 }
 
-/* The participants hear nothing from any coordinator for five times the transaction's timeout. */
-static void silence_of_the_coordinators_drops_nothing(void **state)
+/* The coordinators are unreachable for five times the transaction's timeout. */
+static void test_coordinator_outage_drops_nothing(void **state)
 {
     static const char *const nodes[] = {"coordinator-1", "coordinator-2", "coordinator-3"};
 
@@ -151,8 +151,8 @@ static void silence_of_the_coordinators_drops_nothing(void **state)
     test_rows_are(port, "d", "silent", "_scan?order=key", "1\n2\n3\n4\n5\n");
 }
 
-/* The commit is decided while no participant can hear of it. */
-static void a_commit_that_participants_did_not_hear_of_is_kept(void **state)
+/* The transaction commits while all participants are unreachable. */
+static void test_unseen_commit_kept(void **state)
 {
     static const char *const nodes[] = {"participant-1", "participant-2", "participant-3"};
     char now[TEST_WORD_BYTES];
@@ -174,8 +174,8 @@ static void a_commit_that_participants_did_not_hear_of_is_kept(void **state)
                       "1\n2\n3\n4\n5\n");
 }
 
-/* A new leader after an unknown outcome: what the log says counts, on every replica. */
-static void an_unknown_outcome_is_asked_for_not_guessed(void **state)
+/* After a failover with an unknown outcome, every replica follows the Raft log. */
+static void test_unknown_outcome_resolved(void **state)
 {
     struct test_2pc answer;
     char headers[128];
@@ -203,10 +203,10 @@ static void an_unknown_outcome_is_asked_for_not_guessed(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(collection_beside_loads_takes_only_what_is_dead),
-        cmocka_unit_test(silence_of_the_coordinators_drops_nothing),
-        cmocka_unit_test(a_commit_that_participants_did_not_hear_of_is_kept),
-        cmocka_unit_test(an_unknown_outcome_is_asked_for_not_guessed),
+        cmocka_unit_test(test_gc_under_load),
+        cmocka_unit_test(test_coordinator_outage_drops_nothing),
+        cmocka_unit_test(test_unseen_commit_kept),
+        cmocka_unit_test(test_unknown_outcome_resolved),
     };
 
     return cmocka_run_group_tests(tests, start, end);

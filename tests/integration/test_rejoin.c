@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A participant that has lost its directory, or has an old one, is refused; with --rejoin it takes
- * its place again and is filled from the others: rules 3, 4 and 13 of the design. */
+/* A participant with an empty or outdated data directory is refused. With --rejoin it is restored
+ * from the others (rules 3, 4 and 13 in docs/transactions.md). */
 #include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -27,8 +27,8 @@ static int start(void **state)
     return 0;
 }
 
-/* Whatever was done: all that is there belongs to a version. */
-static void nothing_is_left_behind(void **state)
+/* After all tests, every stored rowset must belong to a version. */
+static void test_no_leaked_rowsets(void **state)
 {
     (void)state;
     test_replicas_heal(&cluster);
@@ -42,7 +42,7 @@ static int end(void **state)
     return 0;
 }
 
-/* Everything must be readable from this one alone, and the others come back. */
+/* Checks that this participant alone serves all data, then restarts the others. */
 static void alone(const char *last, const char *const *others)
 {
     test_cluster_kill(&cluster, others[0]);
@@ -57,7 +57,7 @@ static void alone(const char *last, const char *const *others)
     test_replicas_heal(&cluster);
 }
 
-static void a_wiped_participant_is_filled_again(void **state)
+static void test_wiped_participant_restored(void **state)
 {
     struct test_load pending;
     struct test_load explicit;
@@ -95,21 +95,21 @@ static void a_wiped_participant_is_filled_again(void **state)
     assert_int_equal(test_row_count(port, "d", "empty", "_scan"), 4);
 }
 
-static void without_the_flag_a_wiped_one_is_refused(void **state)
+static void test_wiped_participant_needs_rejoin(void **state)
 {
     (void)state;
     test_cluster_kill(&cluster, "participant-1");
     test_replicas_shell(&cluster, "participant-1", "mv data kept && mkdir data");
     assert_int_equal(test_replicas_start_fails(&cluster, "participant-1", "start with --rejoin"),
                      3);
-    /* With its own directory it is welcome again. */
+    /* It is accepted again with its original directory. */
     test_replicas_shell(&cluster, "participant-1", "rm -rf data && mv kept data");
     test_cluster_restart(&cluster, "participant-1");
     test_replicas_heal(&cluster);
 }
 
-/* A copy of the directory from before: refused, and with the flag whatever differs is fetched. */
-static void an_old_copy_is_refused_and_with_the_flag_compared(void **state)
+/* An outdated copy of the directory is refused, and brought up to date with --rejoin. */
+static void test_outdated_directory_needs_rejoin(void **state)
 {
     (void)state;
     test_cluster_stop(&cluster, "participant-3");
@@ -136,7 +136,7 @@ struct loader {
     int failed;
 };
 
-static void *load_on(void *data)
+static void *loader_main(void *data)
 {
     struct loader *loader = data;
 
@@ -163,13 +163,13 @@ static void *load_on(void *data)
     return NULL;
 }
 
-static void one_is_wiped_while_loads_go_on(void **state)
+static void test_wipe_under_load(void **state)
 {
-    static struct loader loader; /* outlives a test that fails */
+    static struct loader loader; /* must outlive a failed test */
 
     (void)state;
     test_replicas_table(&cluster, "steady", "DUPLICATE", 2, 0);
-    assert_int_equal(pthread_create(&loader.thread, NULL, load_on, &loader), 0);
+    assert_int_equal(pthread_create(&loader.thread, NULL, loader_main, &loader), 0);
     test_cluster_kill(&cluster, "participant-2");
     test_replicas_wipe(&cluster, "participant-2");
     test_replicas_wait(&cluster, true);
@@ -183,9 +183,8 @@ static void one_is_wiped_while_loads_go_on(void **state)
     assert_true(rows >= (size_t)loader.loaded && rows <= (size_t)(loader.loaded + loader.failed));
 }
 
-/* With two of three it goes on; with the second one back, both are filled from the only good one.
- */
-static void one_is_wiped_while_another_is_down(void **state)
+/* With one participant down and another wiped, both are restored from the third. */
+static void test_wipe_while_another_is_down(void **state)
 {
     (void)state;
     test_cluster_kill(&cluster, "participant-1");
@@ -193,7 +192,7 @@ static void one_is_wiped_while_another_is_down(void **state)
     test_cluster_kill(&cluster, "participant-3");
     test_replicas_wipe(&cluster, "participant-3");
     test_cluster_restart(&cluster, "participant-3 --rejoin");
-    /* Loads succeed again as soon as it is filled from the one that is left. */
+    /* Loads succeed again once the wiped participant is restored. */
     struct test_load result;
     uint64_t until = test_now_ms() + TEST_HEAL_MS;
     do {
@@ -210,12 +209,12 @@ static void one_is_wiped_while_another_is_down(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_wiped_participant_is_filled_again),
-        cmocka_unit_test(without_the_flag_a_wiped_one_is_refused),
-        cmocka_unit_test(an_old_copy_is_refused_and_with_the_flag_compared),
-        cmocka_unit_test(one_is_wiped_while_loads_go_on),
-        cmocka_unit_test(one_is_wiped_while_another_is_down),
-        cmocka_unit_test(nothing_is_left_behind),
+        cmocka_unit_test(test_wiped_participant_restored),
+        cmocka_unit_test(test_wiped_participant_needs_rejoin),
+        cmocka_unit_test(test_outdated_directory_needs_rejoin),
+        cmocka_unit_test(test_wipe_under_load),
+        cmocka_unit_test(test_wipe_while_another_is_down),
+        cmocka_unit_test(test_no_leaked_rowsets),
     };
     return cmocka_run_group_tests(tests, start, end);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Replicas that missed something, or whose data was damaged, become good again by themselves: O04,
- * rules 3 and 4 of the design. */
+/* Lagging and corrupt replicas are repaired automatically (rules 3 and 4 in
+ * docs/transactions.md). */
 #include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -28,7 +28,7 @@ static int start(void **state)
     return 0;
 }
 
-/* What one test left behind when it failed is not the next one's fault. */
+/* Restarts any node that a failed test left stopped. */
 static int all_run(void **state)
 {
     (void)state;
@@ -36,8 +36,8 @@ static int all_run(void **state)
     return 0;
 }
 
-/* Whatever was done: all that is there belongs to a version. */
-static void nothing_is_left_behind(void **state)
+/* After all tests, every stored rowset must belong to a version. */
+static void test_no_leaked_rowsets(void **state)
 {
     (void)state;
     test_replicas_heal(&cluster);
@@ -51,9 +51,9 @@ static int end(void **state)
     return 0;
 }
 
-/* ---- O04 ---- */
+/* ---- missed loads ---- */
 
-static void a_participant_that_missed_loads_catches_up_without_a_new_one(void **state)
+static void test_catch_up_without_new_load(void **state)
 {
     struct test_load pending;
 
@@ -76,7 +76,7 @@ static void a_participant_that_missed_loads_catches_up_without_a_new_one(void **
     assert_int_equal(test_row_count(port, "d", "o4", "_scan"), 20);
 }
 
-static void each_may_die_in_turn_and_loads_go_on(void **state)
+static void test_loads_survive_rolling_kills(void **state)
 {
     (void)state;
     test_replicas_table(&cluster, "turn", "UNIQUE", 3, 0);
@@ -95,7 +95,7 @@ static void each_may_die_in_turn_and_loads_go_on(void **state)
 
 /* ---- large rowsets, and the only copy ---- */
 
-static void what_was_cloned_can_be_read_alone(void **state)
+static void test_cloned_replica_readable_alone(void **state)
 {
     (void)state;
     test_replicas_table(&cluster, "big", "DUPLICATE", 2, 0);
@@ -112,7 +112,7 @@ static void what_was_cloned_can_be_read_alone(void **state)
     test_replicas_heal(&cluster);
 }
 
-/* ---- while loads go on ---- */
+/* ---- concurrent loads ---- */
 
 struct loader {
     pthread_t thread;
@@ -122,7 +122,7 @@ struct loader {
     int failed;
 };
 
-static void *load_on(void *data)
+static void *loader_main(void *data)
 {
     struct loader *loader = data;
 
@@ -149,10 +149,10 @@ static void *load_on(void *data)
     return NULL;
 }
 
-/* A replica becomes good although there is always a further version on its way. */
-static void a_replica_is_repaired_under_a_steady_load(void **state)
+/* A replica becomes healthy even though new versions keep arriving. */
+static void test_repair_under_load(void **state)
 {
-    static struct loader loaders[3]; /* they outlive a test that fails */
+    static struct loader loaders[3]; /* must outlive a failed test */
     static atomic_bool stop;
     size_t loaded = 0;
 
@@ -160,7 +160,7 @@ static void a_replica_is_repaired_under_a_steady_load(void **state)
     test_replicas_table(&cluster, "steady", "DUPLICATE", 2, 0);
     for (int i = 0; i < 3; i++) {
         loaders[i] = (struct loader){.number = i, .stop = &stop};
-        assert_int_equal(pthread_create(&loaders[i].thread, NULL, load_on, &loaders[i]), 0);
+        assert_int_equal(pthread_create(&loaders[i].thread, NULL, loader_main, &loaders[i]), 0);
     }
     test_sleep_ms(300);
     test_cluster_kill(&cluster, "participant-2");
@@ -175,16 +175,16 @@ static void a_replica_is_repaired_under_a_steady_load(void **state)
     }
     assert_true(loaded > 20);
     test_replicas_heal(&cluster);
-    /* A load that was cut off by the kill may have been committed or not. */
+    /* A load interrupted by the kill may or may not have committed. */
     size_t rows = test_row_count(port, "d", "steady", "_scan");
     assert_true(rows >= loaded);
     assert_true(rows <=
                 loaded + (size_t)(loaders[0].failed + loaders[1].failed + loaders[2].failed));
 }
 
-/* ---- damaged blocks ---- */
+/* ---- corrupt blocks ---- */
 
-static void damaged_blocks_are_read_elsewhere_and_replaced(void **state)
+static void test_corrupt_blocks_replaced(void **state)
 {
     (void)state;
     test_replicas_table(&cluster, "spoilt", "DUPLICATE", 1, 0);
@@ -195,7 +195,7 @@ static void damaged_blocks_are_read_elsewhere_and_replaced(void **state)
     test_cluster_restart(&cluster, "participant-2");
     assert_int_equal(test_row_count(cluster.participants[1].http, "d", "spoilt", "_scan"),
                      BIG_ROWS);
-    test_replicas_logged(&cluster, "participant-2", "replaced from");
+    test_replicas_logged(&cluster, "participant-2", "replacing_corrupt_rowset");
     test_replicas_heal(&cluster);
     test_cluster_kill(&cluster, "participant-1");
     test_cluster_kill(&cluster, "participant-3");
@@ -205,9 +205,9 @@ static void damaged_blocks_are_read_elsewhere_and_replaced(void **state)
     test_replicas_heal(&cluster);
 }
 
-/* ---- the leader goes in the middle ---- */
+/* ---- leader failover ---- */
 
-static void another_leader_goes_on_with_a_repair(void **state)
+static void test_repair_survives_failover(void **state)
 {
     (void)state;
     test_replicas_table(&cluster, "lead", "DUPLICATE", 4, 0);
@@ -225,14 +225,13 @@ static void another_leader_goes_on_with_a_repair(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(a_participant_that_missed_loads_catches_up_without_a_new_one,
-                               all_run),
-        cmocka_unit_test_setup(each_may_die_in_turn_and_loads_go_on, all_run),
-        cmocka_unit_test_setup(what_was_cloned_can_be_read_alone, all_run),
-        cmocka_unit_test_setup(a_replica_is_repaired_under_a_steady_load, all_run),
-        cmocka_unit_test_setup(damaged_blocks_are_read_elsewhere_and_replaced, all_run),
-        cmocka_unit_test_setup(another_leader_goes_on_with_a_repair, all_run),
-        cmocka_unit_test(nothing_is_left_behind),
+        cmocka_unit_test_setup(test_catch_up_without_new_load, all_run),
+        cmocka_unit_test_setup(test_loads_survive_rolling_kills, all_run),
+        cmocka_unit_test_setup(test_cloned_replica_readable_alone, all_run),
+        cmocka_unit_test_setup(test_repair_under_load, all_run),
+        cmocka_unit_test_setup(test_corrupt_blocks_replaced, all_run),
+        cmocka_unit_test_setup(test_repair_survives_failover, all_run),
+        cmocka_unit_test(test_no_leaked_rowsets),
     };
     return cmocka_run_group_tests(tests, start, end);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Damage that nobody reads is found and repaired; a store that cannot be opened says what to do;
- * and after all that nothing is left behind. */
+/* Latent corruption is found and repaired, and an unusable store tells the operator how to
+ * recover. */
 #include <fcntl.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -36,7 +36,7 @@ static int end(void **state)
     return 0;
 }
 
-static uint64_t scrub_says(const char *member)
+static uint64_t scrub_stat(const char *member)
 {
     struct test_call call = {.port = cluster.participants[1].http, .target = "/api/_scrub"};
     struct test_answer answer;
@@ -52,21 +52,21 @@ static uint64_t scrub_says(const char *member)
     return value;
 }
 
-/* All is good, and a whole pass that began after that finds nothing. */
-static void settles(void)
+/* Waits until all replicas are healthy and a subsequent full pass finds nothing. */
+static void wait_clean_pass(void)
 {
     uint64_t until = test_now_ms() + TEST_HEAL_MS;
 
     for (;;) {
         test_replicas_heal(&cluster);
-        uint64_t damaged = scrub_says("damaged");
-        uint64_t passes = scrub_says("passes");
-        while (scrub_says("passes") < passes + 2) {
+        uint64_t damaged = scrub_stat("damaged");
+        uint64_t passes = scrub_stat("passes");
+        while (scrub_stat("passes") < passes + 2) {
             if (test_now_ms() > until)
-                fail_msg("no pass ends");
+                fail_msg("no scrub pass completed");
             test_sleep_ms(50);
         }
-        if (scrub_says("damaged") == damaged)
+        if (scrub_stat("damaged") == damaged)
             break;
     }
     test_replicas_heal(&cluster);
@@ -81,35 +81,35 @@ static void alone(const char *table, size_t rows)
     test_replicas_heal(&cluster);
 }
 
-static void damage_that_nobody_reads_is_found_while_it_runs(void **state)
+static void test_corruption_found_while_running(void **state)
 {
     (void)state;
     test_replicas_table(&cluster, "running", "DUPLICATE", 2, 0);
     test_replicas_load_big(&cluster, "running", BIG_ROWS);
     test_replicas_agree(&cluster);
     assert_true(test_replicas_spoil(&cluster, "participant-2") > 0);
-    test_replicas_logged(&cluster, "participant-2", "scrub damage_found");
-    test_replicas_logged(&cluster, "participant-2", "replaced from");
-    settles();
+    test_replicas_logged(&cluster, "participant-2", "scrub corruption_found");
+    test_replicas_logged(&cluster, "participant-2", "replacing_corrupt_rowset");
+    wait_clean_pass();
     alone("running", BIG_ROWS);
 }
 
-static void damage_done_while_it_stood_still_is_found_after_the_start(void **state)
+static void test_corruption_found_after_restart(void **state)
 {
     (void)state;
     test_cluster_stop(&cluster, "participant-2");
-    /* What was said before does not count. */
+    /* Discard earlier log lines. */
     test_replicas_shell(&cluster, "participant-2", ": > log");
     assert_true(test_replicas_spoil(&cluster, "participant-2") > 0);
     test_cluster_restart(&cluster, "participant-2");
-    test_replicas_logged(&cluster, "participant-2", "scrub damage_found");
-    test_replicas_logged(&cluster, "participant-2", "replaced from");
-    settles();
+    test_replicas_logged(&cluster, "participant-2", "scrub corruption_found");
+    test_replicas_logged(&cluster, "participant-2", "replacing_corrupt_rowset");
+    wait_clean_pass();
     alone("running", BIG_ROWS);
 }
 
-/* A small rowset lies beside its description; a byte of it in the metadata is changed. */
-static void damage_of_a_small_rowset_is_found(void **state)
+/* Corrupts a byte of an inline rowset in the meta environment. */
+static void test_inline_corruption_found(void **state)
 {
     static const char needle[] = "needle-in-the-metadata";
     char path[PATH_BYTES];
@@ -139,9 +139,9 @@ static void damage_of_a_small_rowset_is_found(void **state)
     close(fd);
     assert_true(changed > 0);
     test_cluster_restart(&cluster, "participant-2");
-    test_replicas_logged(&cluster, "participant-2", "scrub damage_found");
-    test_replicas_logged(&cluster, "participant-2", "replaced from");
-    settles();
+    test_replicas_logged(&cluster, "participant-2", "scrub corruption_found");
+    test_replicas_logged(&cluster, "participant-2", "replacing_corrupt_rowset");
+    wait_clean_pass();
     test_cluster_kill(&cluster, "participant-1");
     test_cluster_kill(&cluster, "participant-3");
     test_rows_are(cluster.participants[1].http, "d", "small", "_scan?format=csv",
@@ -150,7 +150,7 @@ static void damage_of_a_small_rowset_is_found(void **state)
     test_replicas_heal(&cluster);
 }
 
-static void how_far_it_is_can_be_asked(void **state)
+static void test_scrub_progress(void **state)
 {
     struct test_call call = {.port = cluster.participants[1].http, .target = "/api/_scrub"};
     struct test_answer answer;
@@ -199,7 +199,7 @@ static off_t size_of(const char *name)
     return info.st_size;
 }
 
-static void cut(const char *name, off_t size)
+static void truncate_file(const char *name, off_t size)
 {
     char path[PATH_BYTES];
 
@@ -207,32 +207,32 @@ static void cut(const char *name, off_t size)
     assert_int_equal(truncate(path, size), 0);
 }
 
-/* It ends by itself, with a sentence and no signal; and does what the sentence says. */
-static void says_what_to_do(void (*harm)(void))
+/* The participant must exit with recovery advice instead of crashing. */
+static void assert_exits_with_advice(void (*harm)(void))
 {
     test_cluster_kill(&cluster, "participant-2");
     test_replicas_shell(&cluster, "participant-2", "rm -rf kept && cp -r data kept");
     harm();
     int status = test_replicas_start_fails(&cluster, "participant-2", "--rejoin");
     if (status != 1 && status != 70)
-        fail_msg("it ended with %d", status);
+        fail_msg("the participant exited with %d", status);
     test_replicas_shell(&cluster, "participant-2", "rm -rf data && mv kept data");
     test_cluster_restart(&cluster, "participant-2");
 }
 
-static void lose_the_begin(void)
+static void overwrite_header(void)
 {
     overwrite("meta/data.mdb", 0, 2 * PAGE_BYTES, 0x5a);
 }
 
-static void cut_in_half(void)
+static void truncate_meta(void)
 {
-    cut("meta/data.mdb", size_of("meta/data.mdb") / 2 / PAGE_BYTES * PAGE_BYTES);
+    truncate_file("meta/data.mdb", size_of("meta/data.mdb") / 2 / PAGE_BYTES * PAGE_BYTES);
 }
 
-static void cut_the_blocks(void)
+static void truncate_blocks(void)
 {
-    cut("blocks-256k/data.mdb", 3 * PAGE_BYTES);
+    truncate_file("blocks-256k/data.mdb", 3 * PAGE_BYTES);
 }
 
 static void fill_all_pages(void)
@@ -245,33 +245,33 @@ static void fill_all_pages_with_zeros(void)
     overwrite("meta/data.mdb", 2 * PAGE_BYTES, size_of("meta/data.mdb") - 2 * PAGE_BYTES, 0);
 }
 
-static void a_store_that_cannot_be_opened_says_what_to_do(void **state)
+static void test_unusable_store_prints_advice(void **state)
 {
-    void (*const harms[])(void) = {lose_the_begin, cut_in_half, cut_the_blocks, fill_all_pages,
+    void (*const harms[])(void) = {overwrite_header, truncate_meta, truncate_blocks, fill_all_pages,
                                    fill_all_pages_with_zeros};
 
     (void)state;
     for (size_t i = 0; i < sizeof harms / sizeof harms[0]; i++)
-        says_what_to_do(harms[i]);
-    /* And that helps. */
+        assert_exits_with_advice(harms[i]);
+    /* Following the advice works. */
     test_cluster_kill(&cluster, "participant-2");
-    lose_the_begin();
+    overwrite_header();
     test_replicas_wipe(&cluster, "participant-2");
     test_cluster_restart(&cluster, "participant-2 --rejoin");
     test_replicas_heal(&cluster);
     alone("running", BIG_ROWS);
 }
 
-/* ---- nothing is left ---- */
+/* ---- leaks ---- */
 
-static void after_all_that_every_rowset_belongs_to_a_version(void **state)
+static void test_no_leaked_rowsets(void **state)
 {
     struct test_load open;
 
     (void)state;
     test_replicas_load(&cluster, "running", "label: open\r\ntwo_phase_commit: true\r\n",
                        "1,a\n2,b\n3,c\n", &open);
-    /* What is staged is listed. */
+    /* Staged rowsets are listed. */
     struct test_call call = {.port = cluster.participants[1].http, .target = "/api/_rowsets"};
     struct test_answer answer;
     test_http(&call, &answer);
@@ -289,12 +289,12 @@ static void after_all_that_every_rowset_belongs_to_a_version(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(damage_that_nobody_reads_is_found_while_it_runs),
-        cmocka_unit_test(damage_done_while_it_stood_still_is_found_after_the_start),
-        cmocka_unit_test(damage_of_a_small_rowset_is_found),
-        cmocka_unit_test(how_far_it_is_can_be_asked),
-        cmocka_unit_test(a_store_that_cannot_be_opened_says_what_to_do),
-        cmocka_unit_test(after_all_that_every_rowset_belongs_to_a_version),
+        cmocka_unit_test(test_corruption_found_while_running),
+        cmocka_unit_test(test_corruption_found_after_restart),
+        cmocka_unit_test(test_inline_corruption_found),
+        cmocka_unit_test(test_scrub_progress),
+        cmocka_unit_test(test_unusable_store_prints_advice),
+        cmocka_unit_test(test_no_leaked_rowsets),
     };
     return cmocka_run_group_tests(tests, start, end);
 }

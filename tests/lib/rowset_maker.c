@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sealed rowsets made from rows that a test gives. */
+/* Builds sealed rowsets from test rows. */
 #include "tests/lib/rowset_maker.h"
 
 #include <stdio.h>

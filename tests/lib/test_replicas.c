@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What tests of repairs do. */
+/* Helpers for repair tests. */
 #include "tests/lib/test_replicas.h"
 
 #include <fcntl.h>
@@ -53,7 +53,7 @@ void test_replicas_table(const struct test_cluster *cluster, const char *table, 
     test_sql(test_cluster_coordinator(cluster), "d", statement);
 }
 
-static void must_be_good(const char *table, const struct test_load *result)
+static void assert_load_ok(const char *table, const struct test_load *result)
 {
     if (strcmp(result->status, "Success") != 0)
         fail_msg("load of %s: %s %s", table, result->status, result->message);
@@ -66,7 +66,7 @@ void test_replicas_load(const struct test_cluster *cluster, const char *table, c
 
     snprintf(lines, sizeof lines, "column_separator: ,\r\n%s", headers);
     test_load_text(test_cluster_participant(cluster), "d", table, lines, body, result);
-    must_be_good(table, result);
+    assert_load_ok(table, result);
 }
 
 void test_replicas_row(const struct test_cluster *cluster, const char *table, int k)
@@ -99,7 +99,7 @@ void test_replicas_load_big(const struct test_cluster *cluster, const char *tabl
     test_load(test_cluster_participant(cluster), "d", table, "column_separator: ,\r\n", body, at,
               &result);
     free(body);
-    must_be_good(table, &result);
+    assert_load_ok(table, &result);
 }
 
 long test_replicas_behind(const struct test_cluster *cluster)
@@ -127,7 +127,7 @@ void test_replicas_wait(const struct test_cluster *cluster, bool behind)
         if (count >= 0 && (count > 0) == behind)
             return;
         if (test_now_ms() > until)
-            fail_msg("%ld replicas are behind after %d s", count, TEST_HEAL_MS / 1000);
+            fail_msg("%ld replicas are lagging after %d s", count, TEST_HEAL_MS / 1000);
         test_sleep_ms(20);
     }
 }
@@ -145,7 +145,7 @@ static char *tablets_of(const struct test_cluster *cluster, unsigned participant
     return text;
 }
 
-/* Binding of a straggler may still be on its way. */
+/* A slow replica may still be binding. */
 void test_replicas_agree(const struct test_cluster *cluster)
 {
     uint64_t until = test_now_ms() + TEST_HEAL_MS;
@@ -191,7 +191,7 @@ void test_replicas_clean(const struct test_cluster *cluster)
             assert_int_equal(answer.status, 200);
             clean = is_clean(answer.body);
             if (!clean && test_now_ms() > until)
-                fail_msg("participant %u has more than it should: %.2000s", i + 1, answer.body);
+                fail_msg("participant %u has leftover rowsets: %.2000s", i + 1, answer.body);
             test_answer_close(&answer);
             if (!clean)
                 test_sleep_ms(50);
@@ -205,12 +205,12 @@ void test_replicas_logged(const struct test_cluster *cluster, const char *node, 
 
     while (!test_cluster_logged(cluster, node, text)) {
         if (test_now_ms() > until)
-            fail_msg("the log of %s does not say: %s", node, text);
+            fail_msg("the log of %s does not contain: %s", node, text);
         test_sleep_ms(50);
     }
 }
 
-/* ---- harm ---- */
+/* ---- fault injection ---- */
 
 void test_replicas_path(const struct test_cluster *cluster, const char *node, const char *name,
                         char *out, size_t cap)
@@ -247,7 +247,7 @@ int test_replicas_start_fails(const struct test_cluster *cluster, const char *no
     snprintf(path, sizeof path, "c/%s/said", node);
     char *said = test_dir_read(&cluster->dir, path, &len);
     if (!WIFEXITED(status) || strstr(said, text) == NULL)
-        fail_msg("%s ended with %d and did not say: %s\n%s", node, status, text, said);
+        fail_msg("%s exited with %d without printing: %s\n%s", node, status, text, said);
     free(said);
     return WEXITSTATUS(status);
 }
@@ -267,11 +267,11 @@ void test_replicas_wipe(const struct test_cluster *cluster, const char *node)
     assert_int_equal(nftw(path, remove_below, WIPE_FILES, FTW_DEPTH | FTW_PHYS), 0);
 }
 
-static unsigned spoil_file(const char *path)
+static unsigned corrupt_file(const char *path)
 {
     int fd = open(path, O_RDWR | O_CLOEXEC);
     struct stat info;
-    unsigned spoilt = 0;
+    unsigned corrupted = 0;
     uint8_t page[32];
 
     assert_true(fd >= 0);
@@ -287,19 +287,19 @@ static unsigned spoil_file(const char *path)
             continue;
         uint8_t byte = (uint8_t)(page[20] ^ 0x55);
         assert_int_equal(pwrite(fd, &byte, 1, at + 20), 1);
-        spoilt++;
+        corrupted++;
     }
     close(fd);
-    return spoilt;
+    return corrupted;
 }
 
 unsigned test_replicas_spoil(const struct test_cluster *cluster, const char *node)
 {
     char path[PATH_BYTES];
-    unsigned spoilt;
+    unsigned corrupted;
 
     test_replicas_path(cluster, node, "blocks-64k/data.mdb", path, sizeof path);
-    spoilt = spoil_file(path);
+    corrupted = corrupt_file(path);
     test_replicas_path(cluster, node, "blocks-256k/data.mdb", path, sizeof path);
-    return spoilt + spoil_file(path);
+    return corrupted + corrupt_file(path);
 }

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What tests of repairs do: tables, rows, waiting until all replicas are good and equal, and the
- * harm that is to be repaired. In database d of a cluster of three participants. Each ends the test
- * if it fails. */
+/* Helpers for repair tests on database d of a three-participant cluster: tables, loads, waiting for
+ * convergence, and fault injection. They fail the test on error. */
 #ifndef TG_TESTS_LIB_TEST_REPLICAS_H
 #define TG_TESTS_LIB_TEST_REPLICAS_H
 
@@ -14,50 +13,51 @@
 
 enum { TEST_HEAL_MS = 60000 };
 
-/* Three coordinators and three participants that notice a dead one within a second, with database d.
- * options: further ones, "" for none. */
+/* Starts three coordinators and three participants with a one-second lease, and creates database d.
+ * `options` holds extra flags, or "". */
 void test_replicas_start(struct test_cluster *cluster, const char *options);
-/* The same that read all their data without a pause. */
+/* Options for continuous, unthrottled scrubbing. */
 #define TEST_REPLICAS_SCRUB \
     "--participant-option scrub_bytes_per_s=0 --participant-option scrub_interval_s=1"
 
-/* (k INT, v VARCHAR(64)), key: "DUPLICATE" or "UNIQUE"; replicas 0: as many as by default. */
+/* Creates (k INT, v VARCHAR(64)). `key` is "DUPLICATE" or "UNIQUE"; replicas 0 means the
+ * default. */
 void test_replicas_table(const struct test_cluster *cluster, const char *table, const char *key,
                          unsigned buckets, unsigned replicas);
-/* One row (k, value-k), through a participant that runs; it must be a Success. */
+/* Loads the row (k, value-k) through a running participant. */
 void test_replicas_row(const struct test_cluster *cluster, const char *table, int k);
-/* CSV rows with these headers. */
+/* Loads CSV rows with the given headers. */
 void test_replicas_load(const struct test_cluster *cluster, const char *table, const char *headers,
                         const char *body, struct test_load *result);
-/* Rows of (k, 40 letters by chance), which do not compress well. */
+/* Rows of (k, 40 random letters), which compress poorly. */
 void test_replicas_load_big(const struct test_cluster *cluster, const char *table, unsigned rows);
 
-/* Replicas that are behind, as the coordinators say; -1: nobody could say. */
+/* The number of lagging replicas, or -1 if no coordinator responded. */
 long test_replicas_behind(const struct test_cluster *cluster);
-/* Until some are, or none is. */
+/* Waits until some replicas are lagging, or until none is. */
 void test_replicas_wait(const struct test_cluster *cluster, bool behind);
-/* Until all participants hold the same versions with the same rowsets, tablet for tablet. */
+/* Waits until all participants have identical versions and rowsets. */
 void test_replicas_agree(const struct test_cluster *cluster);
-/* None is behind, and all agree. */
+/* Waits until no replica is lagging and all are identical. */
 void test_replicas_heal(const struct test_cluster *cluster);
-/* Until on every participant each rowset is bound by a version and all else is collected. */
+/* Waits until every unbound rowset has been garbage-collected. */
 void test_replicas_clean(const struct test_cluster *cluster);
-/* Until the node's log holds a text. */
+/* Waits until the node's log contains the text. */
 void test_replicas_logged(const struct test_cluster *cluster, const char *node, const char *text);
 
-/* A shell command below the node's directory (its data is in ./data); it must succeed. */
+/* Runs a shell command in the node's directory, where its data is in ./data. */
 void test_replicas_shell(const struct test_cluster *cluster, const char *node, const char *command);
-/* Runs a participant that does not run until it ends by itself, within a minute: its exit status.
- * What it said must hold the text. */
+/* Starts a stopped participant, which must print the text and exit within a minute. Returns its
+ * exit status. */
 int test_replicas_start_fails(const struct test_cluster *cluster, const char *node,
                               const char *text);
-/* Removes what is in the data directory of a node that does not run. */
+/* Empties the data directory of a stopped node. */
 void test_replicas_wipe(const struct test_cluster *cluster, const char *node);
 /* DIR/NODE/data/NAME. */
 void test_replicas_path(const struct test_cluster *cluster, const char *node, const char *name,
                         char *out, size_t cap);
-/* Changes a byte in every run of overflow pages of both block files: contents, not the tree. How
- * many. */
+/* Corrupts one byte in each run of overflow pages in both block files, leaving the B-trees intact.
+ * Returns how many. */
 unsigned test_replicas_spoil(const struct test_cluster *cluster, const char *node);
 
 #endif

@@ -270,7 +270,7 @@ class Game:
             )
         for node in nodes:
             for line in node.log_since(before[node.name]).splitlines():
-                if "store damaged" in line or "store hole" in line or "chain_dropped" in line:
+                if "store corrupt" in line or "store hole" in line or "chain_dropped" in line:
                     self.bad([f"cut {number} ({word}, {moment}): {node.name} says {line}"])
 
     def table(self, first, cuts):

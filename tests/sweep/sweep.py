@@ -354,7 +354,7 @@ class Sweep:
         for line in log.splitlines():
             if "check failed" in line or "Assertion" in line or "corrupted" in line:
                 faults.append(line)
-            if "store damaged" in line or "store hole" in line or "chain_dropped" in line:
+            if "store corrupt" in line or "store hole" in line or "chain_dropped" in line:
                 faults.append(line)
         # A disk that fails a write or a sync is not believed any more. (At its start raft only tries
         # what the disk can; later its syncs are of what it makes ready, whose failure shows later.)

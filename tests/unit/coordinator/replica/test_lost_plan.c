@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What is kept of a tablet without a good copy when an operator declares the rest lost; with
- * participants that answer when the test says so. */
+/* Which versions survive when a tablet is declared lost, with scripted participants. */
 #include "coordinator/replica/lost_plan.h"
 
 #include <setjmp.h>
@@ -30,7 +29,7 @@ struct clone_wait {
     struct msg_clone message;
 };
 
-/* One question of each kind at most is under way to each. */
+/* At most one request of each kind is in flight per participant. */
 struct fake_participants {
     struct participants base;
     struct publish_wait published[NODES + 1];
@@ -72,8 +71,8 @@ static void clone_tablet(struct participants *base, node_id node, const char *ad
 
 static const struct participants_ops fake_ops = {.publish = publish, .clone = clone_tablet};
 
-/* What it was offered: each version of one tablet. */
-static void say_published(struct fixture *f, node_id node, enum publish_status status)
+/* Responds to a publish request for the versions of one tablet. */
+static void reply_published(struct fixture *f, node_id node, enum publish_status status)
 {
     struct publish_wait wait = f->participants.published[node];
     uint8_t statuses[8];
@@ -87,7 +86,7 @@ static void say_published(struct fixture *f, node_id node, enum publish_status s
     fake_consensus_run(f->scene.fake);
 }
 
-static void say_cloned(struct fixture *f, node_id node, version_t bound)
+static void reply_cloned(struct fixture *f, node_id node, version_t bound)
 {
     struct clone_wait wait = f->participants.cloned[node];
     struct msg_clone_reply reply = {
@@ -98,7 +97,7 @@ static void say_cloned(struct fixture *f, node_id node, version_t bound)
     wait.done(wait.data, 0, &reply);
 }
 
-static void look(struct fixture *f)
+static void tick(struct fixture *f)
 {
     fake_clock_advance_ms(&f->scene.clock, PUBLISH_RETRY_MS_MIN);
     publish_daemon_run(f->publisher);
@@ -117,7 +116,7 @@ static int plan(struct fixture *f, version_t *kept, struct tg_errmsg *msg)
                      false, kept, msg);
 }
 
-/* It registers as one whose directory is another one. */
+/* Re-registers a participant with a different data directory. */
 static void rejoin(struct fixture *f, node_id node)
 {
     struct command command = {.type = COMMAND_MEMBER_REJOIN};
@@ -131,7 +130,7 @@ static void rejoin(struct fixture *f, node_id node)
     assert_int_equal(fake_consensus_do(f->scene.fake, &command).err, 0);
 }
 
-/* Table d.t of one bucket whose first version is visible; then what the test adds. */
+/* Creates table d.t with one bucket and one visible version. */
 static void begin(struct state_builder *b)
 {
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 1, .replication = 3};
@@ -143,7 +142,7 @@ static void begin(struct state_builder *b)
     state_builder_load(b, "d", "t", "first");
 }
 
-/* All participants have registered anew, and say that they hold the first version. */
+/* All participants have re-registered and report the first version. */
 static void open_all(struct fixture *f, struct state_builder *b)
 {
     struct publish_daemon_options options = {.publish_wait_ms = LONG_MS, .rpc_timeout_ms = 1000};
@@ -162,16 +161,16 @@ static void open_all(struct fixture *f, struct state_builder *b)
                      0);
     for (node_id node = 1; node <= NODES; node++)
         rejoin(f, node);
-    look(f);
+    tick(f);
     for (node_id node = 1; node <= NODES; node++)
-        say_cloned(f, node, 1);
+        reply_cloned(f, node, 1);
 }
 
 static void close_all(struct fixture *f)
 {
     publish_daemon_close(f->publisher);
     repair_daemon_close(f->repairs);
-    for (node_id node = 1; node <= NODES; node++) { /* late answers find nobody */
+    for (node_id node = 1; node <= NODES; node++) { /* late responses are ignored */
         struct publish_wait *published = &f->participants.published[node];
         struct clone_wait *cloned = &f->participants.cloned[node];
 
@@ -200,8 +199,8 @@ static void is_refused(struct fixture *f, const char *words)
     assert_non_null(strstr(msg.text, words));
 }
 
-/* Seals of one that registered anew count for nothing, but its copy may be there. */
-static void test_what_was_never_bound_is_given_up_once_nobody_holds_it(void **state)
+/* A re-registered participant's seals no longer count, but it may still have the data. */
+static void test_unbound_version_lost_after_all_report(void **state)
 {
     struct state_builder b;
     struct fixture f;
@@ -212,23 +211,23 @@ static void test_what_was_never_bound_is_given_up_once_nobody_holds_it(void **st
     begin(&b);
     load_unbound(&b, "second");
     open_all(&f, &b);
-    is_refused(&f, "whether it holds version 2");
-    say_published(&f, 1, PUBLISH_MISSING);
-    say_published(&f, 2, PUBLISH_MISSING);
-    say_published(&f, 3, PUBLISH_BEHIND); /* it cannot know yet */
+    is_refused(&f, "whether it has version 2");
+    reply_published(&f, 1, PUBLISH_MISSING);
+    reply_published(&f, 2, PUBLISH_MISSING);
+    reply_published(&f, 3, PUBLISH_BEHIND); /* it cannot know yet */
     is_refused(&f, "participant 3");
-    look(&f);
-    say_published(&f, 3, PUBLISH_MISSING);
+    tick(&f);
+    reply_published(&f, 3, PUBLISH_MISSING);
     assert_int_equal(plan(&f, &kept, &msg), 0);
     assert_int_equal(kept, 1);
-    /* It comes back with another directory: nobody knows what is in that one. */
+    /* It returns with a different directory, whose contents are unknown. */
     rejoin(&f, 2);
     assert_int_equal(plan(&f, &kept, &msg), TG_REFUSED);
     close_all(&f);
 }
 
-/* Also behind one that stays, because it needs no copy. */
-static void test_what_waits_behind_another_is_asked_for_too(void **state)
+/* The same applies after a version that is kept because it has no data. */
+static void test_later_pending_version_checked(void **state)
 {
     struct state_builder b;
     struct fixture f;
@@ -238,11 +237,11 @@ static void test_what_waits_behind_another_is_asked_for_too(void **state)
     assert_int_equal(state_builder_name(&b, COMMAND_TRUNCATE_TABLE, "d", "t", false, false), 0);
     load_unbound(&b, "third");
     open_all(&f, &b);
-    is_refused(&f, "whether it holds version 3");
+    is_refused(&f, "whether it has version 3");
     close_all(&f);
 }
 
-static void test_what_a_lost_truncate_had_replaced_goes_with_it(void **state)
+static void test_lost_truncate_discards_older_versions(void **state)
 {
     struct state_builder b;
     struct fixture f;
@@ -257,15 +256,15 @@ static void test_what_a_lost_truncate_had_replaced_goes_with_it(void **state)
             assert_int_equal(state_builder_publish(&b, COMMAND_TXN_VISIBLE, b.last.txn, 7), 0);
         open_all(&f, &b);
         assert_int_equal(plan(&f, &kept, &msg), 0);
-        /* One that waits to be bound needs no copy: it stays, and with it what is before. */
+        /* A pending TRUNCATE has no data to lose, so it and the earlier versions are kept. */
         assert_int_equal(kept, bound ? 0 : 1);
         close_all(&f);
     }
 }
 
-/* They had said that they hold the first version, and have bound the second one since: it is to be
- * taken away before they are good. */
-static void test_what_was_proven_before_a_loss_is_void(void **state)
+/* The replicas bound version 2 after reporting version 1. They must remove it before they become
+ * healthy. */
+static void test_loss_invalidates_verification(void **state)
 {
     struct state_builder b;
     struct fixture f;
@@ -277,18 +276,18 @@ static void test_what_was_proven_before_a_loss_is_void(void **state)
     struct command command = {.type = COMMAND_DECLARE_LOST,
                               .lost = {.tablet = tablet_of(&f)->id, .kept = 1}};
     assert_int_equal(fake_consensus_do(f.scene.fake, &command).err, 0);
-    look(&f);
+    tick(&f);
     for (node_id node = 1; node <= NODES; node++)
-        say_cloned(&f, node, 2);
+        reply_cloned(&f, node, 2);
     for (unsigned i = 0; i < 100 && f.participants.cloned[1].done == NULL; i++)
-        look(&f);
+        tick(&f);
     assert_int_equal(tablet_behind(tablet_of(&f)), 7);
     for (node_id node = 1; node <= NODES; node++) {
         assert_true(f.participants.cloned[node].message.catching);
         assert_int_equal(f.participants.cloned[node].message.missed, 1);
-        say_cloned(&f, node, 1);
+        reply_cloned(&f, node, 1);
     }
-    look(&f);
+    tick(&f);
     assert_int_equal(tablet_behind(tablet_of(&f)), 0);
     close_all(&f);
 }
@@ -296,10 +295,10 @@ static void test_what_was_proven_before_a_loss_is_void(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_what_was_never_bound_is_given_up_once_nobody_holds_it),
-        cmocka_unit_test(test_what_waits_behind_another_is_asked_for_too),
-        cmocka_unit_test(test_what_a_lost_truncate_had_replaced_goes_with_it),
-        cmocka_unit_test(test_what_was_proven_before_a_loss_is_void),
+        cmocka_unit_test(test_unbound_version_lost_after_all_report),
+        cmocka_unit_test(test_later_pending_version_checked),
+        cmocka_unit_test(test_lost_truncate_discards_older_versions),
+        cmocka_unit_test(test_loss_invalidates_verification),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

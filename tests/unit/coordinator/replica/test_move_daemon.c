@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Moves are proposed by the leader, one of a table at a time, and never twice. */
+/* Only the leader proposes moves, one per table at a time, and never twice. */
 #include "coordinator/replica/move_daemon.h"
 
 #include <setjmp.h>
@@ -49,7 +49,7 @@ static int teardown(void **state)
     struct fixture *f = *state;
 
     move_daemon_close(f->daemon);
-    fake_consensus_run(f->scene.fake); /* late outcomes find nobody */
+    fake_consensus_run(f->scene.fake); /* late results are ignored */
     health_close(&f->health);
     coordinator_scene_close(&f->scene);
     free(f);
@@ -81,7 +81,7 @@ static void heal(struct fixture *f, node_id node)
     }
 }
 
-static void test_one_command_of_a_table_is_under_way_at_a_time(void **state)
+static void test_one_proposal_per_table(void **state)
 {
     struct fixture *f = *state;
 
@@ -94,7 +94,7 @@ static void test_one_command_of_a_table_is_under_way_at_a_time(void **state)
     assert_int_equal(joining(f), 2);
 }
 
-static void test_a_new_participant_gets_its_share_in_the_end(void **state)
+static void test_new_participant_balanced(void **state)
 {
     struct fixture *f = *state;
 
@@ -106,13 +106,13 @@ static void test_a_new_participant_gets_its_share_in_the_end(void **state)
         move_daemon_run(f->daemon);
         fake_consensus_run(f->scene.fake);
         heal(f, 4);
-        fake_clock_advance_ms(&f->scene.clock, MOVE_LOOK_MS);
+        fake_clock_advance_ms(&f->scene.clock, MOVE_PLAN_MS);
     }
     assert_in_range(move_replicas(coordinator_scene_state(&f->scene), 4), 4, 5);
     assert_int_equal(coordinator_scene_state(&f->scene)->catalog.behind_count, 0);
 }
 
-static void test_a_follower_moves_nothing(void **state)
+static void test_follower_idle(void **state)
 {
     struct fixture *f = *state;
 
@@ -121,7 +121,7 @@ static void test_a_follower_moves_nothing(void **state)
     assert_int_equal(fake_consensus_run(f->scene.fake), 0);
 }
 
-static void test_what_was_proposed_before_leadership_was_lost_is_forgotten(void **state)
+static void test_reset_discards_proposals(void **state)
 {
     struct fixture *f = *state;
 
@@ -135,7 +135,7 @@ static void test_what_was_proposed_before_leadership_was_lost_is_forgotten(void 
     assert_int_equal(joining(f), 2);
 }
 
-static void test_a_dropped_node_leaves_room_for_others(void **state)
+static void test_dropped_node_evicted_from_health(void **state)
 {
     struct fixture *f = *state;
     struct msg_heartbeat message = {.node = 77, .epoch = 1};
@@ -147,13 +147,13 @@ static void test_a_dropped_node_leaves_room_for_others(void **state)
 
 int main(void)
 {
-#define STORY(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
+#define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
-        STORY(test_one_command_of_a_table_is_under_way_at_a_time),
-        STORY(test_a_new_participant_gets_its_share_in_the_end),
-        STORY(test_a_follower_moves_nothing),
-        STORY(test_what_was_proposed_before_leadership_was_lost_is_forgotten),
-        STORY(test_a_dropped_node_leaves_room_for_others),
+        TEST(test_one_proposal_per_table),
+        TEST(test_new_participant_balanced),
+        TEST(test_follower_idle),
+        TEST(test_reset_discards_proposals),
+        TEST(test_dropped_node_evicted_from_health),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Where replicas should be: told by the plan alone, carried out by the test at once. */
+/* The move planner, with each step applied immediately. */
 #include "coordinator/replica/move_plan.h"
 
 #include <setjmp.h>
@@ -58,13 +58,13 @@ static void table(struct fixture *f, const char *name, uint32_t buckets, uint8_t
     assert_int_equal(state_builder_table(&f->b, &table), 0);
 }
 
-static void look(struct fixture *f)
+static void plan(struct fixture *f)
 {
     f->count = move_plan(&f->b.state, &f->health, &f->options, f->now_ms, f->steps);
 }
 
-/* All are heard but `silent`. */
-static void pass(struct fixture *f, uint64_t ms, node_id silent)
+/* Advances time, with heartbeats from every node except `silent`. */
+static void advance(struct fixture *f, uint64_t ms, node_id silent)
 {
     f->now_ms += ms;
     for (uint32_t i = 0; i < f->b.state.members.count; i++) {
@@ -83,16 +83,16 @@ static void apply_replica(struct fixture *f, enum command_type type, tablet_id t
     assert_int_equal(state_builder_apply(&f->b, &command), 0);
 }
 
-/* One step, and for a new replica its whole repair. */
-static int carry_out(struct fixture *f, const struct move_step *step)
+/* Applies a step, including the repair of a new replica. */
+static int apply_step(struct fixture *f, const struct move_step *step)
 {
     struct command command = {
-        .type = step->act == MOVE_ADD ? COMMAND_REPLICA_ADD : COMMAND_REPLICA_REMOVE,
+        .type = step->action == MOVE_ADD ? COMMAND_REPLICA_ADD : COMMAND_REPLICA_REMOVE,
         .move = {step->tablet->id, step->node, step->tablet->table->placement_epoch}};
     tablet_id tablet = step->tablet->id;
     int err = state_builder_apply(&f->b, &command);
 
-    if (err == 0 && step->act == MOVE_ADD) {
+    if (err == 0 && step->action == MOVE_ADD) {
         apply_replica(f, COMMAND_REPLICA_CATCH, tablet, step->node);
         apply_replica(f, COMMAND_REPLICA_PROVEN, tablet, step->node);
     }
@@ -106,26 +106,26 @@ static void drain(struct fixture *f, node_id node, bool on)
     assert_int_equal(state_builder_apply(&f->b, &command), 0);
 }
 
-/* Until nothing is left to do; how many steps that took. Never are there fewer good replicas than
- * asked for. */
+/* Applies steps until none are left and returns their count. Checks that no step reduces the
+ * healthy replicas below the replication factor. */
 static unsigned settle(struct fixture *f, node_id silent)
 {
     unsigned steps = 0;
 
     for (unsigned round = 0; round < ROUNDS; round++) {
-        pass(f, 100, silent);
-        look(f);
+        advance(f, 100, silent);
+        plan(f);
         if (f->count == 0)
             return steps;
         for (uint32_t i = 0; i < f->count; i++) {
-            assert_int_equal(carry_out(f, &f->steps[i]), 0);
+            assert_int_equal(apply_step(f, &f->steps[i]), 0);
             steps++;
             const struct tablet *tablet = f->steps[i].tablet;
             assert_true(f->steps[i].reason == MOVE_MISSING ||
                         __builtin_popcount(tablet_good(tablet)) >= tablet->table->replication);
         }
     }
-    fail_msg("it never settles");
+    fail_msg("the plan does not converge");
     return 0;
 }
 
@@ -139,7 +139,7 @@ static uint32_t replicas(struct fixture *f, const char *name, node_id node)
     return count;
 }
 
-static void test_what_is_even_stays(void **state)
+static void test_balanced_cluster_unchanged(void **state)
 {
     struct fixture *f = *state;
 
@@ -148,7 +148,7 @@ static void test_what_is_even_stays(void **state)
     assert_int_equal(settle(f, 0), 0);
 }
 
-static void test_new_participants_get_their_share_of_each_table(void **state)
+static void test_new_participants_balanced(void **state)
 {
     struct fixture *f = *state;
 
@@ -173,18 +173,18 @@ static void test_new_participants_get_their_share_of_each_table(void **state)
             __builtin_popcount(tablet_all(state_builder_find(&f->b, "d", "t")->tablets[i])), 3);
 }
 
-static void test_no_more_moves_at_once_than_allowed(void **state)
+static void test_concurrent_moves_limited(void **state)
 {
     struct fixture *f = *state;
     uint32_t into[6] = {0};
 
     table(f, "t", 60, 3);
     state_builder_members(&f->b, 4, 5);
-    pass(f, 100, 0);
-    look(f);
+    advance(f, 100, 0);
+    plan(f);
     assert_true(f->count <= MOVES_MAX);
     for (uint32_t i = 0; i < f->count; i++) {
-        assert_int_equal(f->steps[i].act, MOVE_ADD);
+        assert_int_equal(f->steps[i].action, MOVE_ADD);
         assert_true(++into[f->steps[i].node] <= MOVES_PER_NODE);
         struct command command = {.type = COMMAND_REPLICA_ADD,
                                   .move = {f->steps[i].tablet->id, f->steps[i].node,
@@ -192,11 +192,11 @@ static void test_no_more_moves_at_once_than_allowed(void **state)
         assert_int_equal(state_builder_apply(&f->b, &command), 0);
     }
     assert_true(into[4] > 0 && into[5] > 0);
-    look(f); /* they are under way */
+    plan(f); /* the moves are in flight */
     assert_int_equal(f->count, 0);
 }
 
-static void test_balance_can_be_off(void **state)
+static void test_balance_disabled(void **state)
 {
     struct fixture *f = *state;
 
@@ -206,7 +206,7 @@ static void test_balance_can_be_off(void **state)
     assert_int_equal(settle(f, 0), 0);
 }
 
-static void test_a_draining_node_loses_all_and_gets_nothing(void **state)
+static void test_drain(void **state)
 {
     struct fixture *f = *state;
 
@@ -224,8 +224,8 @@ static void test_a_draining_node_loses_all_and_gets_nothing(void **state)
     assert_int_equal(replicas(f, "t", 2), 9);
 }
 
-/* Three of three nodes hold everything: there is nowhere to go, and nothing is taken away. */
-static void test_without_a_place_to_go_nothing_moves(void **state)
+/* Every remaining node already has every tablet, so no replica can move or be removed. */
+static void test_no_target_no_move(void **state)
 {
     struct fixture *f = *state;
 
@@ -235,26 +235,26 @@ static void test_without_a_place_to_go_nothing_moves(void **state)
     assert_int_equal(move_replicas(&f->b.state, 3), 0);
     struct member *member = (struct member *)members_find(&f->b.state.members, 2);
     member->draining = true; /* the command would be refused */
-    pass(f, 100, 0);
-    look(f);
+    advance(f, 100, 0);
+    plan(f);
     assert_int_equal(f->count, 0);
     member->draining = false;
 }
 
-static void test_a_dead_node_is_replaced_after_a_while(void **state)
+static void test_dead_node_replaced(void **state)
 {
     struct fixture *f = *state;
 
     table(f, "t", 6, 3);
     state_builder_members(&f->b, 4, 4);
     f->options.balance = false;
-    pass(f, LEASE_MS + 1, 1);
-    look(f);
+    advance(f, LEASE_MS + 1, 1);
+    plan(f);
     assert_int_equal(f->count, 0); /* it may come back */
     f->options.replace_dead_ms = 0;
     for (int i = 0; i < 20; i++)
-        pass(f, LEASE_MS, 1);
-    look(f);
+        advance(f, LEASE_MS, 1);
+    plan(f);
     assert_int_equal(f->count, 0); /* never */
     f->options.replace_dead_ms = REPLACE_MS;
     assert_int_equal(settle(f, 1), 12);
@@ -262,7 +262,7 @@ static void test_a_dead_node_is_replaced_after_a_while(void **state)
     assert_int_equal(replicas(f, "t", 4), 6);
 }
 
-static void test_what_a_dropped_node_left_is_made_anew(void **state)
+static void test_dropped_node_replaced(void **state)
 {
     struct fixture *f = *state;
 
@@ -270,13 +270,13 @@ static void test_what_a_dropped_node_left_is_made_anew(void **state)
     struct command drop = {.type = COMMAND_NODE_DROP,
                            .node = {2, state_builder_epoch(&f->b, 2), false}};
     assert_int_equal(state_builder_apply(&f->b, &drop), 0);
-    assert_int_equal(settle(f, 0), 0); /* too few are left: they stay missing */
+    assert_int_equal(settle(f, 0), 0); /* too few nodes to restore the replicas */
     state_builder_members(&f->b, 4, 4);
     assert_int_equal(settle(f, 0), 6);
     assert_int_equal(replicas(f, "t", 4), 6);
 }
 
-static void test_a_new_replica_whose_node_goes_is_given_up(void **state)
+static void test_move_to_dead_node_abandoned(void **state)
 {
     struct fixture *f = *state;
 
@@ -286,23 +286,24 @@ static void test_a_new_replica_whose_node_goes_is_given_up(void **state)
     struct command add = {.type = COMMAND_REPLICA_ADD,
                           .move = {tablet->id, 4, tablet->table->placement_epoch}};
     assert_int_equal(state_builder_apply(&f->b, &add), 0);
-    pass(f, LEASE_MS * 2, 4);
-    look(f);
+    advance(f, LEASE_MS * 2, 4);
+    plan(f);
     assert_int_equal(f->count, 0);
-    pass(f, MOVE_GIVE_UP_MS, 4);
-    look(f);
+    advance(f, MOVE_GIVE_UP_MS, 4);
+    plan(f);
     assert_int_equal(f->count, 1);
-    assert_int_equal(f->steps[0].act, MOVE_REMOVE);
+    assert_int_equal(f->steps[0].action, MOVE_REMOVE);
     assert_int_equal(f->steps[0].reason, MOVE_GAVE_UP);
     assert_int_equal(f->steps[0].node, 4);
-    pass(f, 100, 0);
+    advance(f, 100, 0);
     drain(f, 4, true);
-    look(f);
+    plan(f);
     assert_int_equal(f->steps[0].reason, MOVE_GAVE_UP);
 }
 
-/* Rule 17: a transaction of an older placement holds the old replica, and only this one. */
-static void test_an_old_transaction_holds_the_end_of_a_move(void **state)
+/* A transaction begun under an older placement pins the old replica of its tablets only (rule 17 in
+ * docs/transactions.md). */
+static void test_open_txn_blocks_removal(void **state)
 {
     struct fixture *f = *state;
 
@@ -321,36 +322,36 @@ static void test_an_old_transaction_holds_the_end_of_a_move(void **state)
     assert_int_equal(move_replicas(&f->b.state, 2), 0);
 }
 
-static void test_a_full_disk_gets_nothing_more(void **state)
+static void test_full_node_not_target(void **state)
 {
     struct fixture *f = *state;
 
     table(f, "t", 4, 3);
     state_builder_members(&f->b, 4, 4);
     drain(f, 1, true);
-    pass(f, 100, 0);
+    advance(f, 100, 0);
     struct msg_heartbeat full = {
         .node = 4, .epoch = 1, .disk_free_bytes = 5, .disk_total_bytes = 100};
     assert_int_equal(health_heard(&f->health, &full, f->now_ms), 0);
-    look(f);
+    plan(f);
     assert_int_equal(f->count, 0);
 }
 
 int main(void)
 {
-#define STORY(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
+#define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
-        STORY(test_what_is_even_stays),
-        STORY(test_new_participants_get_their_share_of_each_table),
-        STORY(test_no_more_moves_at_once_than_allowed),
-        STORY(test_balance_can_be_off),
-        STORY(test_a_draining_node_loses_all_and_gets_nothing),
-        STORY(test_without_a_place_to_go_nothing_moves),
-        STORY(test_a_dead_node_is_replaced_after_a_while),
-        STORY(test_what_a_dropped_node_left_is_made_anew),
-        STORY(test_a_new_replica_whose_node_goes_is_given_up),
-        STORY(test_an_old_transaction_holds_the_end_of_a_move),
-        STORY(test_a_full_disk_gets_nothing_more),
+        TEST(test_balanced_cluster_unchanged),
+        TEST(test_new_participants_balanced),
+        TEST(test_concurrent_moves_limited),
+        TEST(test_balance_disabled),
+        TEST(test_drain),
+        TEST(test_no_target_no_move),
+        TEST(test_dead_node_replaced),
+        TEST(test_dropped_node_replaced),
+        TEST(test_move_to_dead_node_abandoned),
+        TEST(test_open_txn_blocks_removal),
+        TEST(test_full_node_not_target),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

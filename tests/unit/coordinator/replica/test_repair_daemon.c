@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Replicas that are behind are cloned from good ones, within limits, until they are good; with
- * participants that answer when the test says so. */
+/* The repair daemon, with scripted participants. */
 #include "coordinator/replica/repair_daemon.h"
 
 #include <setjmp.h>
@@ -61,7 +60,7 @@ static struct call take(struct fixture *f)
     return call;
 }
 
-static void answer(struct fixture *f, int err, enum clone_state state, version_t bound)
+static void respond(struct fixture *f, int err, enum clone_state state, version_t bound)
 {
     struct call call = take(f);
     struct msg_clone_reply reply = {.state = state,
@@ -71,21 +70,21 @@ static void answer(struct fixture *f, int err, enum clone_state state, version_t
     const struct tablet *tablet =
         catalog_tablet(&consensus_state(f->scene.consensus)->catalog, call.message.tablet);
 
-    if (tablet != NULL) /* it holds what the log has */
+    if (tablet != NULL) /* the replica matches the Raft log */
         reply.chain = tablet->chain;
     call.done(call.data, err, err == 0 ? &reply : NULL);
 }
 
-/* Time passes and the daemon looks; what it proposes is applied. */
-static void look(struct fixture *f, uint64_t ms)
+/* Advances time, runs the daemon and applies its proposals. */
+static void tick(struct fixture *f, uint64_t ms)
 {
     fake_clock_advance_ms(&f->scene.clock, ms);
     repair_daemon_run(f->daemon);
     fake_consensus_run(f->scene.fake);
 }
 
-/* They are heard, so that they stay alive. */
-static void heard(struct fixture *f, node_id first, node_id last)
+/* Sends heartbeats to keep the nodes alive. */
+static void heartbeat(struct fixture *f, node_id first, node_id last)
 {
     for (node_id node = first; node <= last; node++) {
         struct msg_heartbeat message = {.node = node, .epoch = 1};
@@ -116,8 +115,8 @@ static int teardown(void **state)
     struct fixture *f = *state;
 
     repair_daemon_close(f->daemon);
-    while (f->participants.count > 0) /* late answers find nobody */
-        answer(f, TG_CANCELED, CLONE_UNDER_WAY, 0);
+    while (f->participants.count > 0) /* late responses are ignored */
+        respond(f, TG_CANCELED, CLONE_UNDER_WAY, 0);
     health_close(&f->health);
     coordinator_scene_close(&f->scene);
     free(f);
@@ -143,14 +142,14 @@ static void lacks(struct fixture *f, unsigned bucket, node_id node, version_t ve
     assert_int_equal(fake_consensus_do(f->scene.fake, &command).err, 0);
 }
 
-static void test_a_replica_is_cloned_written_to_again_and_healed(void **state)
+static void test_repair_sequence(void **state)
 {
     struct fixture *f = *state;
 
-    look(f, REPAIR_LOOK_MS);
-    assert_int_equal(f->participants.count, 0); /* all is well */
+    tick(f, REPAIR_PLAN_MS);
+    assert_int_equal(f->participants.count, 0); /* nothing to repair */
     lacks(f, 0, 2, 2);
-    look(f, REPAIR_LOOK_MS);
+    tick(f, REPAIR_PLAN_MS);
     assert_int_equal(f->participants.count, 1);
     const struct msg_clone *order = &f->participants.calls[0].message;
     assert_int_equal(order->node, 2);
@@ -158,168 +157,168 @@ static void test_a_replica_is_cloned_written_to_again_and_healed(void **state)
     assert_int_equal(order->lacks, 2);
     uint64_t round = order->round;
     assert_int_equal(repair_daemon_active(f->daemon), 1);
-    /* Not ready: asked again, after a while, with the same round. */
-    answer(f, 0, CLONE_UNDER_WAY, 0);
-    look(f, 1);
+    /* Still running: polled again later with the same round number. */
+    respond(f, 0, CLONE_UNDER_WAY, 0);
+    tick(f, 1);
     assert_int_equal(f->participants.count, 0);
-    look(f, REPAIR_ASK_MS_MIN);
+    tick(f, REPAIR_POLL_MS_MIN);
     assert_int_equal(f->participants.calls[0].message.round, round);
-    answer(f, 0, CLONE_DONE, 2);
-    look(f, 1);
+    respond(f, 0, CLONE_DONE, 2);
+    tick(f, 1);
     assert_true(replica_of(f, 0, 2)->catching);
-    look(f, 1);
+    tick(f, 1);
     assert_false(replica_of(f, 0, 2)->behind);
     assert_int_equal(repair_daemon_active(f->daemon), 0);
-    look(f, REPAIR_LOOK_MS);
+    tick(f, REPAIR_PLAN_MS);
     assert_int_equal(f->participants.count, 0);
 }
 
-/* What was committed between the clone and CATCH is fetched by another round. */
-static void test_a_gap_takes_another_round(void **state)
+/* Another round fetches the versions committed between the clone and CATCH. */
+static void test_gap_needs_another_round(void **state)
 {
     struct fixture *f = *state;
 
     lacks(f, 0, 2, 1);
-    look(f, REPAIR_LOOK_MS);
-    answer(f, 0, CLONE_DONE, 1);
-    look(f, 1); /* CATCH; version 2 is missing still */
+    tick(f, REPAIR_PLAN_MS);
+    respond(f, 0, CLONE_DONE, 1);
+    tick(f, 1); /* CATCH; version 2 is still missing */
     assert_true(replica_of(f, 0, 2)->catching);
     assert_int_equal(replica_of(f, 0, 2)->missed_version, 2);
-    look(f, 1);
+    tick(f, 1);
     assert_int_equal(f->participants.count, 1);
-    assert_int_equal(f->participants.calls[0].message.lacks, 0); /* it was checked */
-    answer(f, 0, CLONE_DONE, 2);
-    look(f, 1);
+    assert_int_equal(f->participants.calls[0].message.lacks, 0); /* already verified */
+    respond(f, 0, CLONE_DONE, 2);
+    tick(f, 1);
     assert_false(replica_of(f, 0, 2)->behind);
 }
 
-static void test_a_failure_is_tried_again_later_and_elsewhere(void **state)
+static void test_failure_retried_with_other_source(void **state)
 {
     struct fixture *f = *state;
 
     lacks(f, 0, 2, 2);
-    look(f, REPAIR_LOOK_MS);
+    tick(f, REPAIR_PLAN_MS);
     node_id first = f->participants.calls[0].message.source;
-    answer(f, 0, CLONE_FAILED, 0);
+    respond(f, 0, CLONE_FAILED, 0);
     assert_int_equal(repair_daemon_active(f->daemon), 0);
-    look(f, REPAIR_RETRY_MS_MIN / 2);
+    tick(f, REPAIR_RETRY_MS_MIN / 2);
     assert_int_equal(f->participants.count, 0);
-    look(f, REPAIR_RETRY_MS_MIN);
+    tick(f, REPAIR_RETRY_MS_MIN);
     assert_int_equal(f->participants.count, 1);
     assert_int_not_equal(f->participants.calls[0].message.source, first);
-    /* No answer at all: the same round, since it may have arrived. */
+    /* No response: resend the same round, since the request may have arrived. */
     uint64_t round = f->participants.calls[0].message.round;
-    answer(f, TG_TIMEOUT, 0, 0);
-    look(f, REPAIR_RETRY_MS_MAX);
-    heard(f, 1, 3);
-    look(f, REPAIR_RETRY_MS_MAX);
+    respond(f, TG_TIMEOUT, 0, 0);
+    tick(f, REPAIR_RETRY_MS_MAX);
+    heartbeat(f, 1, 3);
+    tick(f, REPAIR_RETRY_MS_MAX);
     assert_true(f->participants.count <= 1);
-    heard(f, 1, 3);
-    look(f, REPAIR_LOOK_MS);
+    heartbeat(f, 1, 3);
+    tick(f, REPAIR_PLAN_MS);
     assert_int_equal(f->participants.count, 1);
     assert_true(f->participants.calls[0].message.round >= round);
 }
 
-static void test_who_is_dead_is_neither_repaired_nor_asked(void **state)
+static void test_dead_node_skipped(void **state)
 {
     struct fixture *f = *state;
 
     lacks(f, 0, 2, 2);
     fake_clock_advance_ms(&f->scene.clock, LEASE_MS + 1);
-    heard(f, 1, 1);
-    look(f, 1);
+    heartbeat(f, 1, 1);
+    tick(f, 1);
     assert_int_equal(f->participants.count, 0);
-    heard(f, 1, 2);
-    look(f, REPAIR_LOOK_MS);
+    heartbeat(f, 1, 2);
+    tick(f, REPAIR_PLAN_MS);
     assert_int_equal(f->participants.count, 1);
     assert_int_equal(f->participants.calls[0].message.source, 1);
-    /* It dies in the middle: its round keeps nobody else from one. */
-    answer(f, 0, CLONE_UNDER_WAY, 0);
+    /* The node dies during a round, which must free its clone slot. */
+    respond(f, 0, CLONE_UNDER_WAY, 0);
     fake_clock_advance_ms(&f->scene.clock, LEASE_MS + 1);
-    heard(f, 1, 1);
-    look(f, 1);
+    heartbeat(f, 1, 1);
+    tick(f, 1);
     assert_int_equal(f->participants.count, 0);
     assert_int_equal(repair_daemon_active(f->daemon), 0);
 }
 
-/* Each lacks another version: they help one another, and nobody believes the other blindly. */
-static void test_without_a_good_replica_they_clone_from_each_other(void **state)
+/* Each replica lacks a different version, so they clone from each other as untrusted sources. */
+static void test_no_healthy_replica(void **state)
 {
     struct fixture *f = *state;
 
     lacks(f, 0, 1, 1);
     lacks(f, 0, 2, 2);
-    look(f, REPAIR_LOOK_MS);
+    tick(f, REPAIR_PLAN_MS);
     assert_int_equal(f->participants.count, 2);
     for (unsigned i = 0; i < f->participants.count; i++) {
         assert_true(f->participants.calls[i].message.trusted);
         assert_int_equal(f->participants.calls[i].message.source, 3);
     }
     while (f->participants.count > 0)
-        answer(f, 0, CLONE_FAILED, 0);
+        respond(f, 0, CLONE_FAILED, 0);
     lacks(f, 0, 3, 2);
-    look(f, REPAIR_RETRY_MS_MIN + 1);
+    tick(f, REPAIR_RETRY_MS_MIN + 1);
     assert_int_equal(f->participants.count, 3);
     for (unsigned i = 0; i < 3; i++)
         assert_false(f->participants.calls[i].message.trusted);
     while (f->participants.count > 0)
-        answer(f, 0, CLONE_DONE, 1);
-    look(f, 1); /* CATCH */
-    look(f, 1); /* another round */
+        respond(f, 0, CLONE_DONE, 1);
+    tick(f, 1); /* CATCH */
+    tick(f, 1); /* another round */
     assert_int_equal(f->participants.count, 3);
-    /* A source that has no more is not asked again at once. */
+    /* A source with nothing newer is retried only after a backoff. */
     while (f->participants.count > 0)
-        answer(f, 0, CLONE_DONE, 1);
-    look(f, REPAIR_LOOK_MS);
+        respond(f, 0, CLONE_DONE, 1);
+    tick(f, REPAIR_PLAN_MS);
     assert_int_equal(f->participants.count, 0);
-    look(f, REPAIR_RETRY_MS_MIN);
+    tick(f, REPAIR_RETRY_MS_MIN);
     assert_int_equal(f->participants.count, 3);
 }
 
-static void test_what_is_reported_as_damaged_is_repaired(void **state)
+static void test_reported_corruption_repaired(void **state)
 {
     struct fixture *f = *state;
     struct msg_heartbeat message = {.node = 3, .epoch = 1, .damaged_count = 3};
 
     message.damaged = calloc(3, sizeof *message.damaged);
     message.damaged[0] = (struct damaged_version){tablet_of(f, 1)->id, 1};
-    message.damaged[1] = (struct damaged_version){4711, 1};                 /* nobody's */
-    message.damaged[2] = (struct damaged_version){tablet_of(f, 0)->id, 77}; /* no version */
+    message.damaged[1] = (struct damaged_version){4711, 1};                 /* unknown tablet */
+    message.damaged[2] = (struct damaged_version){tablet_of(f, 0)->id, 77}; /* unknown version */
     assert_int_equal(health_heard(&f->health, &message, clock_monotonic_ms(&f->scene.clock.clock)),
                      0);
-    look(f, REPAIR_LOOK_MS);
+    tick(f, REPAIR_PLAN_MS);
     assert_true(replica_of(f, 1, 3)->behind);
     assert_false(replica_of(f, 0, 3)->behind);
     assert_int_equal(replica_of(f, 1, 3)->behind_version, 1);
-    look(f, REPAIR_LOOK_MS);
+    tick(f, REPAIR_PLAN_MS);
     assert_int_equal(f->participants.count, 1);
     assert_int_equal(f->participants.calls[0].message.node, 3);
     assert_int_equal(f->participants.calls[0].message.lacks, 1);
 }
 
-/* A follower does nothing, and a new leader finds what there is to do. */
-static void test_a_new_leader_begins_anew(void **state)
+/* A follower does nothing, and a new leader picks up the work. */
+static void test_new_leader_restarts_repair(void **state)
 {
     struct fixture *f = *state;
 
     lacks(f, 0, 2, 2);
-    look(f, REPAIR_LOOK_MS);
+    tick(f, REPAIR_PLAN_MS);
     uint64_t round = f->participants.calls[0].message.round;
     fake_consensus_set_leader(f->scene.fake, false);
     repair_daemon_reset(f->daemon);
-    answer(f, 0, CLONE_DONE, 2); /* nobody waits for it */
-    look(f, REPAIR_LOOK_MS);
+    respond(f, 0, CLONE_DONE, 2); /* the response is ignored */
+    tick(f, REPAIR_PLAN_MS);
     assert_int_equal(f->participants.count, 0);
     fake_consensus_set_leader(f->scene.fake, true);
     repair_daemon_reset(f->daemon);
-    look(f, REPAIR_LOOK_MS);
+    tick(f, REPAIR_PLAN_MS);
     assert_int_equal(f->participants.count, 1);
     assert_true(f->participants.calls[0].message.round > round);
 }
 
 /* ---- limits ---- */
 
-static void test_so_many_at_once_and_not_more(void **state)
+static void test_concurrent_clones_limited(void **state)
 {
     (void)state;
     struct state_builder b;
@@ -343,7 +342,7 @@ static void test_so_many_at_once_and_not_more(void **state)
     uint32_t count = repair_plan(&b.state, &health, NULL, 1, steps);
     unsigned into[4] = {0};
     for (uint32_t i = 0; i < count; i++) {
-        assert_int_equal(steps[i].act, REPAIR_ORDER);
+        assert_int_equal(steps[i].action, REPAIR_START);
         assert_int_equal(steps[i].source, 1);
         into[steps[i].node]++;
     }
@@ -354,9 +353,8 @@ static void test_so_many_at_once_and_not_more(void **state)
     state_builder_close(&b);
 }
 
-/* A new replica of a table that has no version yet has nothing to fetch and is good: a participant
- * with such a table could not be decommissioned otherwise. */
-static void test_a_new_replica_of_an_empty_table_becomes_good(void **state)
+/* A new replica of an empty table must become healthy, or decommissioning would never finish. */
+static void test_empty_table_replica_heals(void **state)
 {
     struct fixture f = {.participants.base.ops = &fake_ops};
     struct state_builder b;
@@ -379,11 +377,11 @@ static void test_a_new_replica_of_an_empty_table_becomes_good(void **state)
     struct command command = {.type = COMMAND_REPLICA_ADD,
                               .move = {tablet->id, node, tablet->table->placement_epoch}};
     assert_int_equal(fake_consensus_do(f.scene.fake, &command).err, 0);
-    look(&f, REPAIR_LOOK_MS);
+    tick(&f, REPAIR_PLAN_MS);
     assert_int_equal(f.participants.count, 1);
-    answer(&f, 0, CLONE_DONE, 0);
-    look(&f, 1);
-    look(&f, 1);
+    respond(&f, 0, CLONE_DONE, 0);
+    tick(&f, 1);
+    tick(&f, 1);
     assert_int_equal(f.participants.count, 0);
     assert_false(replica_of(&f, 0, node)->behind);
     assert_int_equal(tablet_joining(tablet_of(&f, 0)), 0);
@@ -392,23 +390,22 @@ static void test_a_new_replica_of_an_empty_table_becomes_good(void **state)
     coordinator_scene_close(&f.scene);
 }
 
-/* The replica left and came again while its round was under way: what that one brought was dropped
- * with it. */
-static void test_a_round_of_a_replica_that_came_again_is_void(void **state)
+/* The replica was removed and added again during a round, so that round's data is gone. */
+static void test_readded_replica_restarts_round(void **state)
 {
     struct fixture *f = *state;
 
     lacks(f, 0, 2, 2);
-    look(f, REPAIR_LOOK_MS);
+    tick(f, REPAIR_PLAN_MS);
     tablet_of(f, 0)->generation++; /* as COMMAND_REPLICA_ADD does */
-    answer(f, 0, CLONE_DONE, 2);
-    look(f, 1);
+    respond(f, 0, CLONE_DONE, 2);
+    tick(f, 1);
     assert_false(replica_of(f, 0, 2)->catching);
     assert_int_equal(f->participants.count, 1); /* another round */
 }
 
-/* How far replicas reach is known once each has said so. */
-static void test_what_is_left_is_known_once_all_have_said_so(void **state)
+/* The last readable version is known once every replica has reported. */
+static void test_last_readable_version(void **state)
 {
     struct fixture *f = *state;
     struct tg_errmsg msg = {{0}};
@@ -417,22 +414,25 @@ static void test_what_is_left_is_known_once_all_have_said_so(void **state)
     for (node_id node = 1; node <= 3; node++)
         lacks(f, 0, node, 1);
     const struct tablet *tablet = tablet_of(f, 0);
-    assert_int_equal(repair_daemon_reach(f->daemon, tablet, false, &reach, &msg), TG_REFUSED);
-    look(f, REPAIR_LOOK_MS);
-    assert_int_equal(repair_daemon_reach(f->daemon, tablet, false, &reach, &msg), TG_REFUSED);
+    assert_int_equal(repair_daemon_last_readable(f->daemon, tablet, false, &reach, &msg),
+                     TG_REFUSED);
+    tick(f, REPAIR_PLAN_MS);
+    assert_int_equal(repair_daemon_last_readable(f->daemon, tablet, false, &reach, &msg),
+                     TG_REFUSED);
     while (f->participants.count > 0)
-        answer(f, 0, CLONE_DONE, 1);
-    assert_int_equal(repair_daemon_reach(f->daemon, tablet, false, &reach, &msg), 0);
+        respond(f, 0, CLONE_DONE, 1);
+    assert_int_equal(repair_daemon_last_readable(f->daemon, tablet, false, &reach, &msg), 0);
     assert_int_equal(reach, 1);
-    /* One that is silent may hold more, unless the operator knows better. */
+    /* A node that is down may have more versions, unless the operator forces it. */
     fake_clock_advance_ms(&f->scene.clock, LEASE_MS + 1);
-    heard(f, 1, 2);
-    assert_int_equal(repair_daemon_reach(f->daemon, tablet, false, &reach, &msg), TG_REFUSED);
-    assert_int_equal(repair_daemon_reach(f->daemon, tablet, true, &reach, &msg), 0);
+    heartbeat(f, 1, 2);
+    assert_int_equal(repair_daemon_last_readable(f->daemon, tablet, false, &reach, &msg),
+                     TG_REFUSED);
+    assert_int_equal(repair_daemon_last_readable(f->daemon, tablet, true, &reach, &msg), 0);
     assert_int_equal(reach, 1);
-    /* A slot that a move has left free is nobody. */
+    /* An empty slot left by a move is ignored. */
     tablet_of(f, 0)->replicas[tablet_slot(tablet, 3)].node = 0;
-    assert_int_equal(repair_daemon_reach(f->daemon, tablet, false, &reach, &msg), 0);
+    assert_int_equal(repair_daemon_last_readable(f->daemon, tablet, false, &reach, &msg), 0);
     assert_int_equal(reach, 1);
 }
 
@@ -440,17 +440,17 @@ int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_a_replica_is_cloned_written_to_again_and_healed),
-        TEST(test_a_gap_takes_another_round),
-        TEST(test_a_failure_is_tried_again_later_and_elsewhere),
-        TEST(test_who_is_dead_is_neither_repaired_nor_asked),
-        TEST(test_without_a_good_replica_they_clone_from_each_other),
-        TEST(test_what_is_reported_as_damaged_is_repaired),
-        TEST(test_a_round_of_a_replica_that_came_again_is_void),
-        TEST(test_what_is_left_is_known_once_all_have_said_so),
-        TEST(test_a_new_leader_begins_anew),
-        cmocka_unit_test(test_so_many_at_once_and_not_more),
-        cmocka_unit_test(test_a_new_replica_of_an_empty_table_becomes_good),
+        TEST(test_repair_sequence),
+        TEST(test_gap_needs_another_round),
+        TEST(test_failure_retried_with_other_source),
+        TEST(test_dead_node_skipped),
+        TEST(test_no_healthy_replica),
+        TEST(test_reported_corruption_repaired),
+        TEST(test_readded_replica_restarts_round),
+        TEST(test_last_readable_version),
+        TEST(test_new_leader_restarts_repair),
+        cmocka_unit_test(test_concurrent_clones_limited),
+        cmocka_unit_test(test_empty_table_replica_heals),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

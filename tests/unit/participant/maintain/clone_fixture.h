@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Two stores, one of which is cloned from the other, and what tests do to them. */
+/* A source store and a target store for clone tests. */
 #ifndef TG_TESTS_UNIT_PARTICIPANT_MAINTAIN_CLONE_FIXTURE_H
 #define TG_TESTS_UNIT_PARTICIPANT_MAINTAIN_CLONE_FIXTURE_H
 
@@ -15,7 +15,7 @@
 enum { TABLET = 5, SMALL = 3000, LARGE = 3000000, TXN = 100 };
 
 struct pair {
-    struct fixture *here;  /* the replica that is behind */
+    struct fixture *here;  /* the lagging replica */
     struct fixture *there; /* the source */
     struct tablet_set *here_set;
     struct tablet_set *there_set;
@@ -24,12 +24,12 @@ struct pair {
     struct throttle throttle;
     atomic_bool stop;
     uint64_t bytes;         /* fetched by the last round */
-    bool chain_known, self; /* of the order: the log says; nobody else is there */
+    bool chain_known, self; /* send the expected digest; clone without a source */
     version_t missed, prove, next;
-    version_t lag; /* the log has so many more than the source */
+    version_t lag; /* committed versions that the source lacks */
     struct digest chain;
-    bool untrusted;                     /* the source is not known to be good */
-    unsigned lists, reads;              /* questions to the source */
+    bool untrusted;                     /* the source is not known to be healthy */
+    unsigned lists, reads;              /* requests to the source */
     unsigned fail_reads;                /* from this read on */
     void (*between)(struct pair *pair); /* before each read */
 };
@@ -138,22 +138,22 @@ static inline int run(struct pair *pair, version_t lacks, version_t *bound)
         .throttle = &pair->throttle,
         .calls = &pair->calls,
         .stop = &pair->stop,
-        .order = {.tablet = TABLET,
-                  .table = FIXTURE_TABLE,
-                  .lacks = lacks,
-                  .node = 2,
-                  .source = pair->self ? 2 : 1,
-                  .trusted = !pair->untrusted,
-                  .last = last + pair->lag,
-                  .next = pair->next,
-                  .catching = pair->chain_known,
-                  .missed = pair->missed,
-                  .prove = pair->prove,
-                  .chain_known = pair->chain_known,
-                  .chain = pair->chain,
-                  .address = "there"},
+        .request = {.tablet = TABLET,
+                    .table = FIXTURE_TABLE,
+                    .lacks = lacks,
+                    .node = 2,
+                    .source = pair->self ? 2 : 1,
+                    .trusted = !pair->untrusted,
+                    .last = last + pair->lag,
+                    .next = pair->next,
+                    .catching = pair->chain_known,
+                    .missed = pair->missed,
+                    .prove = pair->prove,
+                    .chain_known = pair->chain_known,
+                    .chain = pair->chain,
+                    .address = "there"},
     };
-    struct clone_end end;
+    struct clone_result end;
     int err = clone_tablet_run(&clone, &end, &msg);
 
     *bound = end.bound;
@@ -194,9 +194,9 @@ static inline void restart_here(struct pair *pair)
     assert_int_equal(tablet_set_open(pair->here->store, &pair->here_set), 0);
 }
 
-/* ---- damage ---- */
+/* ---- corruption ---- */
 
-static inline int spoil(void *data, struct lmdb_txn *txn)
+static inline int corrupt(void *data, struct lmdb_txn *txn)
 {
     MDB_dbi *database = data;
     struct store_key key;
@@ -213,11 +213,11 @@ static inline int spoil(void *data, struct lmdb_txn *txn)
     return txn->err;
 }
 
-/* A bit of its first extent, whichever environment has it. */
-static inline void spoil_rowset_2(struct fixture *fixture)
+/* Flips a bit in the rowset's first extent. */
+static inline void corrupt_rowset_2(struct fixture *fixture)
 {
     for (int class = 0; class < BLOCK_CLASSES; class ++)
-        assert_int_equal(store_writer_run(fixture->store->block_writer[class], false, 100, spoil,
+        assert_int_equal(store_writer_run(fixture->store->block_writer[class], false, 100, corrupt,
                                           &fixture->store->db_block[class]),
                          0);
 }

@@ -1,19 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Clones that were cut off are gone on with; and what a replica holds is compared with the log. */
+/* Resuming interrupted clones, and verifying a replica against the Raft log. */
 #include "tests/unit/participant/maintain/clone_fixture.h"
 
 #include "participant/maintain/clone_rowset.h"
 #include "participant/store/store_keys.h"
 #include "tests/lib/test_dir.h"
 
-/* Where it was cut off, or where what was on the disk by then ends. */
-static void go_on_after_a_cut(struct pair *pair, bool restart)
+/* A clone resumes where it stopped, or after a restart where its durable data ends. */
+static void check_resume(struct pair *pair, bool restart)
 {
     version_t bound;
 
     for (version_t v = 1; v <= 3; v++)
         add_version(pair->there, pair->there_set, v, v == 2 ? LARGE : SMALL);
-    pair->fail_reads = 3; /* in the middle of the large one */
+    pair->fail_reads = 3; /* in the middle of the large rowset */
     assert_int_equal(run(pair, 0, &bound), TG_UNREACHABLE);
     pair->fail_reads = 0;
     pair->reads = 0;
@@ -30,18 +30,18 @@ static void go_on_after_a_cut(struct pair *pair, bool restart)
     assert_int_equal(fixture_check(pair->here, TABLET, 2, LARGE), 0);
 }
 
-static void a_round_that_is_cut_off_is_gone_on_with(void **state)
+static void test_resume(void **state)
 {
-    go_on_after_a_cut(*state, false);
+    check_resume(*state, false);
 }
 
-static void a_round_that_is_cut_off_by_a_restart_is_gone_on_with(void **state)
+static void test_resume_after_restart(void **state)
 {
-    go_on_after_a_cut(*state, true);
+    check_resume(*state, true);
 }
 
-/* What lies here of it is not what it should be: it is fetched from the begin. */
-static void a_wrong_begin_is_not_gone_on_with(void **state)
+/* A partial copy with wrong bytes is fetched again from the start. */
+static void test_bad_partial_copy_refetched(void **state)
 {
     struct pair *pair = *state;
     struct buf other = BUF_INIT;
@@ -56,7 +56,7 @@ static void a_wrong_begin_is_not_gone_on_with(void **state)
     assert_int_equal(bound, 1);
     is_equal(pair);
     assert_int_equal(fixture_check(pair->here, TABLET, 1, LARGE), 0);
-    /* The same with more than there is of it. */
+    /* Likewise if the partial copy is too long. */
     add_version(pair->there, pair->there_set, 2, LARGE / 3);
     fixture_content(98, LARGE, &other);
     assert_int_equal(
@@ -68,8 +68,8 @@ static void a_wrong_begin_is_not_gone_on_with(void **state)
     assert_int_equal(fixture_check(pair->here, TABLET, 2, LARGE / 3), 0);
 }
 
-/* What was declared lost is taken away where it still is; what came before stays. */
-static void versions_that_the_log_has_no_more_are_taken_away(void **state)
+/* Versions declared lost are removed; earlier ones are kept. */
+static void test_lost_versions_removed(void **state)
 {
     struct pair *pair = *state;
     version_t bound;
@@ -94,15 +94,15 @@ static void versions_that_the_log_has_no_more_are_taken_away(void **state)
     for (version_t v = 4; v <= 5; v++)
         assert_int_equal(rowset_drop_txn(pair->here->store, TXN + v), 0);
     is_equal(pair);
-    /* And the next version is bound on top of what is left. */
+    /* The next version binds on top of the remaining ones. */
     add_version(pair->here, pair->here_set, 6, SMALL);
     restart_here(pair);
     assert_int_equal(tablet_set_last(pair->here_set, TABLET), 6);
 }
 
-/* All that replicas had was declared lost, and what waits to be bound comes first now: it could not be
- * while the lost is here, and there is nobody to be cloned from. */
-static void what_stands_before_the_next_version_is_taken_away(void **state)
+/* All bound versions were declared lost. They must be removed, even without a source, or the
+ * pending version could never be bound. */
+static void test_lost_versions_before_pending_removed(void **state)
 {
     struct pair *pair = *state;
     version_t bound;
@@ -116,14 +116,14 @@ static void what_stands_before_the_next_version_is_taken_away(void **state)
     assert_int_equal(run(pair, 0, &bound), 0);
     assert_int_equal(bound, 0);
     assert_int_equal(tablet_set_last(pair->here_set, TABLET), 0);
-    /* Once the next one is bound there, it stays. */
+    /* Once bound, the next version is kept. */
     add_version(pair->here, pair->here_set, 5, SMALL);
     assert_int_equal(run(pair, 0, &bound), 0);
     assert_int_equal(bound, 5);
 }
 
-/* It is not what the log has, and may be the last that there is: it stays, and is not good. */
-static void what_contradicts_the_log_is_not_proven(void **state)
+/* A replica that differs from the Raft log fails verification, but is kept: it may be the last. */
+static void test_divergent_replica_not_verified(void **state)
 {
     struct pair *pair = *state;
     version_t bound;
@@ -144,8 +144,8 @@ static void what_contradicts_the_log_is_not_proven(void **state)
     is_equal(pair);
 }
 
-/* Nobody else is there: what is here is read, and told. */
-static void a_replica_alone_checks_itself(void **state)
+/* Without a source, the replica verifies and reports its own data. */
+static void test_verify_without_source(void **state)
 {
     struct pair *pair = *state;
     version_t bound;
@@ -160,7 +160,7 @@ static void a_replica_alone_checks_itself(void **state)
     assert_int_equal(run(pair, 1, &bound), 0);
     assert_int_equal(bound, 3);
     assert_int_equal(pair->reads, 0);
-    spoil_rowset_2(pair->here);
+    corrupt_rowset_2(pair->here);
     assert_int_equal(run(pair, 1, &bound), TG_CORRUPT);
     assert_int_equal(tablet_set_last(pair->here_set, TABLET), 3);
 }
@@ -169,13 +169,13 @@ int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(a_round_that_is_cut_off_is_gone_on_with),
-        TEST(a_round_that_is_cut_off_by_a_restart_is_gone_on_with),
-        TEST(a_wrong_begin_is_not_gone_on_with),
-        TEST(versions_that_the_log_has_no_more_are_taken_away),
-        TEST(what_stands_before_the_next_version_is_taken_away),
-        TEST(what_contradicts_the_log_is_not_proven),
-        TEST(a_replica_alone_checks_itself),
+        TEST(test_resume),
+        TEST(test_resume_after_restart),
+        TEST(test_bad_partial_copy_refetched),
+        TEST(test_lost_versions_removed),
+        TEST(test_lost_versions_before_pending_removed),
+        TEST(test_divergent_replica_not_verified),
+        TEST(test_verify_without_source),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Clones between two stores: what is missing, damaged or contradicting here becomes what the source
- * has; what is here is not fetched again; nothing is collected meanwhile. */
+/* Cloning replaces missing, corrupt and divergent data, fetches nothing twice, and is safe from
+ * garbage collection. */
 #include "participant/maintain/cloner.h"
 #include "tests/lib/test_dir.h"
 #include "tests/unit/participant/maintain/clone_fixture.h"
 
 /* ---- tests ---- */
 
-static void an_empty_replica_gets_everything(void **state)
+static void test_clone_empty_replica(void **state)
 {
     struct pair *pair = *state;
     version_t bound;
@@ -22,14 +22,14 @@ static void an_empty_replica_gets_everything(void **state)
     for (version_t v = 1; v <= 6; v++)
         if (v != 4)
             assert_int_equal(fixture_check(pair->here, TABLET, v, v == 5 ? LARGE : SMALL), 0);
-    /* Again: nothing to do, nothing fetched. */
+    /* A second round fetches nothing. */
     pair->reads = 0;
     assert_int_equal(run(pair, 0, &bound), 0);
     assert_int_equal(pair->reads, 0);
     assert_int_equal(bound, 6);
 }
 
-static void many_versions_come_in_pages(void **state)
+static void test_versions_paged(void **state)
 {
     struct pair *pair = *state;
     version_t bound;
@@ -42,7 +42,7 @@ static void many_versions_come_in_pages(void **state)
     is_equal(pair);
 }
 
-static void what_is_staged_here_is_not_fetched(void **state)
+static void test_staged_rowset_not_fetched(void **state)
 {
     struct pair *pair = *state;
     version_t bound;
@@ -56,8 +56,8 @@ static void what_is_staged_here_is_not_fetched(void **state)
     is_equal(pair);
 }
 
-/* Staged with other bytes under the same number: not what the log names. */
-static void a_staged_rowset_with_another_digest_is_replaced(void **state)
+/* A rowset is staged under the right id but with different content. */
+static void test_wrong_staged_rowset_replaced(void **state)
 {
     struct pair *pair = *state;
     struct rowset_meta meta;
@@ -73,7 +73,7 @@ static void a_staged_rowset_with_another_digest_is_replaced(void **state)
     assert_int_equal(fixture_check(pair->here, TABLET, 1, SMALL), 0);
 }
 
-static void a_chain_that_contradicts_is_dropped_and_cloned_anew(void **state)
+static void test_divergent_chain_recloned(void **state)
 {
     struct pair *pair = *state;
     version_t bound;
@@ -81,8 +81,8 @@ static void a_chain_that_contradicts_is_dropped_and_cloned_anew(void **state)
     for (version_t v = 1; v <= 3; v++)
         add_version(pair->there, pair->there_set, v, SMALL);
     add_version(pair->here, pair->here_set, 1, SMALL);
-    add_version(pair->here, pair->here_set, 2, SMALL + 1); /* another rowset by that number */
-    pair->untrusted = true; /* then it may be the source that is wrong */
+    add_version(pair->here, pair->here_set, 2, SMALL + 1); /* a different rowset with the same id */
+    pair->untrusted = true; /* an untrusted source may be the wrong one */
     assert_int_equal(run(pair, 0, &bound), TG_CORRUPT);
     assert_int_equal(tablet_set_last(pair->here_set, TABLET), 2);
     pair->untrusted = false;
@@ -93,7 +93,7 @@ static void a_chain_that_contradicts_is_dropped_and_cloned_anew(void **state)
     is_equal(pair);
 }
 
-static void a_replica_that_is_ahead_of_the_source_stays_so(void **state)
+static void test_replica_ahead_of_source_kept(void **state)
 {
     struct pair *pair = *state;
     version_t bound;
@@ -106,8 +106,8 @@ static void a_replica_that_is_ahead_of_the_source_stays_so(void **state)
     assert_int_equal(tablet_set_last(pair->here_set, TABLET), 3);
 }
 
-/* Rule 10 and case O33: clones belong to transactions that are long over, which collection would
- * drop. Its word may even come in the middle. */
+/* Cloned rowsets belong to finished transactions, so garbage collection may ask to drop them in the
+ * middle of a clone (rule 10 in docs/transactions.md). */
 static void drop_all(struct pair *pair)
 {
     rowset_store_set_low_water(pair->here->store, TXN + 50);
@@ -115,7 +115,7 @@ static void drop_all(struct pair *pair)
         assert_int_equal(rowset_drop_txn(pair->here->store, TXN + v), 0);
 }
 
-static void collection_takes_nothing_from_a_clone_under_way(void **state)
+static void test_gc_spares_running_clone(void **state)
 {
     struct pair *pair = *state;
     version_t bound;
@@ -126,7 +126,7 @@ static void collection_takes_nothing_from_a_clone_under_way(void **state)
     assert_int_equal(run(pair, 0, &bound), 0);
     assert_int_equal(bound, 4);
     is_equal(pair);
-    /* Afterwards the word counts again. */
+    /* After the clone, drops take effect again. */
     struct buf content = BUF_INIT;
     fixture_content(77, 100, &content);
     assert_int_equal(
@@ -135,7 +135,7 @@ static void collection_takes_nothing_from_a_clone_under_way(void **state)
     buf_close(&content);
 }
 
-static void one_round_of_a_tablet_at_a_time(void **state)
+static void test_one_round_per_tablet(void **state)
 {
     struct pair *pair = *state;
     version_t bound;
@@ -146,7 +146,7 @@ static void one_round_of_a_tablet_at_a_time(void **state)
     rowset_store_let_go(pair->here->store, TABLET);
     assert_int_equal(run(pair, 0, &bound), 0);
 }
-static void damaged_rowsets_are_replaced(void **state)
+static void test_corrupt_rowsets_replaced(void **state)
 {
     struct pair *pair = *state;
     version_t bound;
@@ -155,18 +155,18 @@ static void damaged_rowsets_are_replaced(void **state)
         add_version(pair->there, pair->there_set, v, LARGE / 4);
         add_version(pair->here, pair->here_set, v, LARGE / 4);
     }
-    spoil_rowset_2(pair->here);
+    corrupt_rowset_2(pair->here);
     assert_int_equal(fixture_check(pair->here, TABLET, 1, LARGE / 4), 0);
     struct tg_errmsg msg;
     struct clone_tablet clone = {.store = pair->here->store,
                                  .tablets = pair->here_set,
                                  .throttle = &pair->throttle,
                                  .stop = &pair->stop,
-                                 .order = {.tablet = TABLET}};
+                                 .request = {.tablet = TABLET}};
     version_t damaged;
     assert_int_equal(clone_tablet_verify(&clone, 0, &damaged, &msg), 0);
     assert_int_equal(damaged, 2);
-    /* A round that is not told leaves it, one that is mends it. */
+    /* Only a round that is told of the corruption repairs it. */
     assert_int_equal(run(pair, 0, &bound), 0);
     assert_int_equal(pair->reads, 0);
     assert_int_equal(run(pair, 2, &bound), 0);
@@ -180,8 +180,8 @@ static void damaged_rowsets_are_replaced(void **state)
         assert_int_equal(fixture_check(pair->here, TABLET, v, LARGE / 4), 0);
 }
 
-/* Cut off between the drop of the damaged rowset and its coming back. */
-static void a_mending_that_is_cut_off_is_gone_on_with(void **state)
+/* Interrupted between dropping the corrupt rowset and fetching it. */
+static void test_interrupted_repair_resumes(void **state)
 {
     struct pair *pair = *state;
     version_t bound;
@@ -190,7 +190,7 @@ static void a_mending_that_is_cut_off_is_gone_on_with(void **state)
         add_version(pair->there, pair->there_set, v, LARGE);
         add_version(pair->here, pair->here_set, v, LARGE);
     }
-    spoil_rowset_2(pair->here);
+    corrupt_rowset_2(pair->here);
     pair->fail_reads = 2;
     assert_int_equal(run(pair, 1, &bound), TG_UNREACHABLE);
     restart_here(pair);
@@ -200,21 +200,21 @@ static void a_mending_that_is_cut_off_is_gone_on_with(void **state)
     assert_int_equal(fixture_check(pair->here, TABLET, 2, LARGE), 0);
 }
 
-static void a_damaged_source_is_not_copied(void **state)
+static void test_corrupt_source_not_copied(void **state)
 {
     struct pair *pair = *state;
     version_t bound;
 
     for (version_t v = 1; v <= 3; v++)
         add_version(pair->there, pair->there_set, v, LARGE / 4);
-    spoil_rowset_2(pair->there);
+    corrupt_rowset_2(pair->there);
     assert_int_not_equal(run(pair, 0, &bound), 0);
     assert_true(bound < 2);
 }
 
-/* ---- orders ---- */
+/* ---- requests from the leader ---- */
 
-static void orders_are_carried_out_and_asked_for(void **state)
+static void test_start_and_poll(void **state)
 {
     struct pair *pair = *state;
     struct cloner_options options = {.store = pair->here->store,
@@ -235,7 +235,7 @@ static void orders_are_carried_out_and_asked_for(void **state)
     assert_int_equal(reply.state, CLONE_DONE);
     assert_int_equal(reply.bound, 1);
     assert_true(reply.bytes > 0);
-    /* The same round again is a question, another one an order. */
+    /* The same round number polls; a new one starts another round. */
     add_version(pair->there, pair->there_set, 2, SMALL);
     assert_int_equal(cloner_order(cloner, &order, &reply), 0);
     assert_int_equal(reply.state, CLONE_DONE);
@@ -246,12 +246,12 @@ static void orders_are_carried_out_and_asked_for(void **state)
     while (reply.state == CLONE_UNDER_WAY);
     assert_int_equal(reply.bound, 2);
     assert_int_equal(cloner_rounds(cloner), 2);
-    /* When it was ordered is remembered: nobody may drop it on older word. */
+    /* The request time is recorded, so that an older drop request can be ignored. */
     uint64_t now = clock_monotonic_ms(clock_system());
     assert_true(cloner_ordered_since(cloner, TABLET, now > 60000 ? now - 60000 : 1));
     assert_false(cloner_ordered_since(cloner, TABLET, now + 1000));
     assert_false(cloner_ordered_since(cloner, TABLET + 1, now > 60000 ? now - 60000 : 1));
-    /* A tablet that a reader complained about. */
+    /* A tablet on which a read failed. */
     tablet_set_suspect(pair->here_set, TABLET);
     while (tablet_set_take_suspect(pair->here_set) != 0)
         ;
@@ -260,7 +260,7 @@ static void orders_are_carried_out_and_asked_for(void **state)
     is_equal(pair);
 }
 
-static void a_throttle_makes_takers_wait_in_turn(void **state)
+static void test_throttle(void **state)
 {
     struct throttle throttle;
 
@@ -278,7 +278,7 @@ static void a_throttle_makes_takers_wait_in_turn(void **state)
     throttle_close(&throttle);
 }
 
-static void the_first_damaged_version_of_a_tablet_is_told(void **state)
+static void test_first_corrupt_version_reported(void **state)
 {
     struct pair *pair = *state;
     struct damaged_version *list;
@@ -305,20 +305,20 @@ int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(an_empty_replica_gets_everything),
-        TEST(many_versions_come_in_pages),
-        TEST(what_is_staged_here_is_not_fetched),
-        TEST(a_staged_rowset_with_another_digest_is_replaced),
-        TEST(a_chain_that_contradicts_is_dropped_and_cloned_anew),
-        TEST(a_replica_that_is_ahead_of_the_source_stays_so),
-        TEST(collection_takes_nothing_from_a_clone_under_way),
-        TEST(one_round_of_a_tablet_at_a_time),
-        TEST(damaged_rowsets_are_replaced),
-        TEST(a_mending_that_is_cut_off_is_gone_on_with),
-        TEST(a_damaged_source_is_not_copied),
-        TEST(orders_are_carried_out_and_asked_for),
-        TEST(a_throttle_makes_takers_wait_in_turn),
-        TEST(the_first_damaged_version_of_a_tablet_is_told),
+        TEST(test_clone_empty_replica),
+        TEST(test_versions_paged),
+        TEST(test_staged_rowset_not_fetched),
+        TEST(test_wrong_staged_rowset_replaced),
+        TEST(test_divergent_chain_recloned),
+        TEST(test_replica_ahead_of_source_kept),
+        TEST(test_gc_spares_running_clone),
+        TEST(test_one_round_per_tablet),
+        TEST(test_corrupt_rowsets_replaced),
+        TEST(test_interrupted_repair_resumes),
+        TEST(test_corrupt_source_not_copied),
+        TEST(test_start_and_poll),
+        TEST(test_throttle),
+        TEST(test_first_corrupt_version_reported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

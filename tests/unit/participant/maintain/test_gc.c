@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Drops happen on the coordinators' word and on nothing else; in the background, each once,
- * and never more than fit. */
+/* Garbage collection drops only what was requested, once, from a bounded queue. */
 #include <unistd.h>
 
 #include "participant/maintain/gc.h"
@@ -45,7 +44,7 @@ static void wait_for(struct gc_fixture *f, uint64_t dropped)
     }
 }
 
-static bool is_there(struct gc_fixture *f, tablet_id tablet, rowset_id rowset)
+static bool rowset_exists(struct gc_fixture *f, tablet_id tablet, rowset_id rowset)
 {
     int err = fixture_check(f->store, tablet, rowset, BYTES);
 
@@ -64,23 +63,23 @@ static void bind_rowset(struct gc_fixture *f, tablet_id tablet, version_t versio
     assert_int_equal(wait.status[0], PUBLISH_BOUND);
 }
 
-static void test_only_what_is_named_is_dropped(void **state)
+static void test_drops_only_requested_txn(void **state)
 {
     struct gc_fixture *f = *state;
 
     assert_int_equal(fixture_put(f->store, 41, 1, TABLET, BYTES, 30000), 0);
     assert_int_equal(fixture_put(f->store, 42, 2, TABLET, BYTES, 30000), 0);
     usleep(100 * 1000);
-    assert_true(is_there(f, TABLET, 1) && is_there(f, TABLET, 2));
+    assert_true(rowset_exists(f, TABLET, 1) && rowset_exists(f, TABLET, 2));
     assert_true(gc_drop_txn(f->gc, 41));
     wait_for(f, 1);
-    assert_false(is_there(f, TABLET, 1));
-    assert_true(is_there(f, TABLET, 2));
+    assert_false(rowset_exists(f, TABLET, 1));
+    assert_true(rowset_exists(f, TABLET, 2));
     /* Late pieces of the dead transaction are refused. */
     assert_int_equal(fixture_put(f->store, 41, 3, TABLET, BYTES, 30000), TG_REFUSED);
 }
 
-static void test_what_a_version_binds_stays_whatever_is_said_of_its_transaction(void **state)
+static void test_bound_rowsets_kept(void **state)
 {
     struct gc_fixture *f = *state;
 
@@ -88,10 +87,10 @@ static void test_what_a_version_binds_stays_whatever_is_said_of_its_transaction(
     bind_rowset(f, TABLET, 1, 0, 41, 1);
     assert_true(gc_drop_txn(f->gc, 41));
     wait_for(f, 1);
-    assert_true(is_there(f, TABLET, 1));
+    assert_true(rowset_exists(f, TABLET, 1));
 }
 
-static void test_a_dropped_tablet_goes_with_all_it_holds(void **state)
+static void test_drop_tablet(void **state)
 {
     struct gc_fixture *f = *state;
     tablet_id listed[4];
@@ -106,25 +105,25 @@ static void test_a_dropped_tablet_goes_with_all_it_holds(void **state)
     wait_for(f, 1);
     assert_int_equal(tablet_set_list(f->tablets, 0, listed, 4), 1);
     assert_int_equal(listed[0], OTHER);
-    assert_false(is_there(f, TABLET, 1) || is_there(f, TABLET, 2));
-    assert_true(is_there(f, OTHER, 3));
+    assert_false(rowset_exists(f, TABLET, 1) || rowset_exists(f, TABLET, 2));
+    assert_true(rowset_exists(f, OTHER, 3));
 }
 
-static void test_ids_of_tablets_and_transactions_do_not_mix(void **state)
+static void test_tablet_and_txn_ids_distinct(void **state)
 {
     struct gc_fixture *f = *state;
 
     assert_int_equal(fixture_put(f->store, TABLET, 1, OTHER, BYTES, 30000), 0);
     assert_true(gc_drop_tablet(f->gc, TABLET)); /* not transaction TABLET */
     wait_for(f, 1);
-    assert_true(is_there(f, OTHER, 1));
+    assert_true(rowset_exists(f, OTHER, 1));
     assert_true(gc_drop_txn(f->gc, TABLET));
     wait_for(f, 2);
-    assert_false(is_there(f, OTHER, 1));
+    assert_false(rowset_exists(f, OTHER, 1));
 }
 
 /* A clone of a tablet that is about to be dropped has to wait. */
-static void test_a_tablet_is_known_to_be_dropped_until_it_is(void **state)
+static void test_pending_tablet_drop_visible(void **state)
 {
     struct gc_fixture *f = *state;
     txn_id txns = 2000;
@@ -133,25 +132,25 @@ static void test_a_tablet_is_known_to_be_dropped_until_it_is(void **state)
         assert_true(gc_drop_txn(f->gc, txn));
     assert_false(gc_drops_tablet(f->gc, TABLET));
     assert_true(gc_drop_tablet(f->gc, TABLET));
-    assert_true(gc_drops_tablet(f->gc, TABLET)); /* the others come first */
+    assert_true(gc_drops_tablet(f->gc, TABLET)); /* queued after the others */
     assert_false(gc_drops_tablet(f->gc, OTHER));
     wait_for(f, (unsigned)txns + 1);
-    while (gc_drops_tablet(f->gc, TABLET)) /* until its thread has said that it is done */
+    while (gc_drops_tablet(f->gc, TABLET)) /* until the worker has finished */
         ;
 }
 
-static void test_what_is_named_again_and_again_is_queued_once(void **state)
+static void test_duplicates_queued_once(void **state)
 {
     struct gc_fixture *f = *state;
 
-    /* Heartbeats name 1 000 transactions fifty times while they are being dropped. */
+    /* Heartbeats repeat 1,000 transactions fifty times while they are being dropped. */
     for (unsigned round = 0; round < 50; round++)
         for (txn_id txn = 1; txn <= 1000; txn++)
             assert_true(gc_drop_txn(f->gc, txn));
     wait_for(f, 1000);
 }
 
-static void test_the_queue_is_bounded_and_what_does_not_fit_may_come_again(void **state)
+static void test_queue_bounded(void **state)
 {
     struct gc_fixture *f = *state;
     txn_id refused = 0;
@@ -164,7 +163,7 @@ static void test_the_queue_is_bounded_and_what_does_not_fit_may_come_again(void 
         assert_true(ms < 20000);
         usleep(1000);
     }
-    /* Closing forgets the rest. */
+    /* Closing discards the rest. */
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -172,13 +171,13 @@ static void test_the_queue_is_bounded_and_what_does_not_fit_may_come_again(void 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_only_what_is_named_is_dropped),
-        TEST(test_what_a_version_binds_stays_whatever_is_said_of_its_transaction),
-        TEST(test_a_dropped_tablet_goes_with_all_it_holds),
-        TEST(test_ids_of_tablets_and_transactions_do_not_mix),
-        TEST(test_a_tablet_is_known_to_be_dropped_until_it_is),
-        TEST(test_what_is_named_again_and_again_is_queued_once),
-        TEST(test_the_queue_is_bounded_and_what_does_not_fit_may_come_again),
+        TEST(test_drops_only_requested_txn),
+        TEST(test_bound_rowsets_kept),
+        TEST(test_drop_tablet),
+        TEST(test_tablet_and_txn_ids_distinct),
+        TEST(test_pending_tablet_drop_visible),
+        TEST(test_duplicates_queued_once),
+        TEST(test_queue_bounded),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* All that is bound is read, damage is told once, and a pass goes at its pace. */
+/* The scrubber reads all bound data, reports corruption once, and is throttled. */
 #include "participant/maintain/scrubber.h"
 
 #include <unistd.h>
@@ -38,7 +38,7 @@ static struct scrubber_state wait_passes(struct scrubber *scrubber, uint64_t pas
     }
 }
 
-static uint32_t damage_count(struct pair *pair, version_t *version)
+static uint32_t corruption_count(struct pair *pair, version_t *version)
 {
     struct damaged_version *list;
     uint32_t count;
@@ -49,7 +49,7 @@ static uint32_t damage_count(struct pair *pair, version_t *version)
     return count;
 }
 
-static void a_pass_reads_everything_and_finds_nothing(void **state)
+static void test_clean_pass(void **state)
 {
     struct pair *pair = *state;
     version_t version;
@@ -63,28 +63,28 @@ static void a_pass_reads_everything_and_finds_nothing(void **state)
     assert_int_equal(seen.pass_bytes, LARGE + 2 * SMALL);
     assert_int_equal(seen.rowsets, 3);
     assert_int_equal(seen.damaged, 0);
-    assert_int_equal(damage_count(pair, &version), 0);
+    assert_int_equal(corruption_count(pair, &version), 0);
 }
 
-static void damage_is_told_once_with_its_version(void **state)
+static void test_corruption_reported_once(void **state)
 {
     struct pair *pair = *state;
     version_t version;
 
     for (version_t v = 1; v <= 3; v++)
         add_version(pair->here, pair->here_set, v, LARGE / 4);
-    /* Whatever a cache has: the disk counts. */
+    /* The scrubber must bypass the cache. */
     assert_int_equal(fixture_check(pair->here, TABLET, 2, LARGE / 4), 0);
-    spoil_rowset_2(pair->here);
+    corrupt_rowset_2(pair->here);
     struct scrubber *scrubber = begin(pair, 0, 1);
     struct scrubber_state seen = wait_passes(scrubber, 3);
     scrubber_close(scrubber);
     assert_int_equal(seen.damaged, 1);
-    assert_int_equal(damage_count(pair, &version), 1);
+    assert_int_equal(corruption_count(pair, &version), 1);
     assert_int_equal(version, 2);
 }
 
-static int spoil_inline(void *data, struct lmdb_txn *txn)
+static int corrupt_inline(void *data, struct lmdb_txn *txn)
 {
     struct store *store = data;
     struct store_key key;
@@ -100,7 +100,7 @@ static int spoil_inline(void *data, struct lmdb_txn *txn)
     return txn->err;
 }
 
-static void damage_of_a_small_rowset_is_found_behind_the_cache(void **state)
+static void test_inline_corruption_bypasses_cache(void **state)
 {
     struct pair *pair = *state;
     version_t version;
@@ -108,19 +108,19 @@ static void damage_of_a_small_rowset_is_found_behind_the_cache(void **state)
     for (version_t v = 1; v <= 3; v++)
         add_version(pair->here, pair->here_set, v, SMALL);
     assert_int_equal(fixture_check(pair->here, TABLET, 2, SMALL), 0);
-    assert_int_equal(store_writer_run(pair->here->store->meta_writer, false, 100, spoil_inline,
+    assert_int_equal(store_writer_run(pair->here->store->meta_writer, false, 100, corrupt_inline,
                                       pair->here->store),
                      0);
     assert_int_equal(fixture_check(pair->here, TABLET, 2, SMALL), 0); /* from memory */
     struct scrubber *scrubber = begin(pair, 0, 1);
     wait_passes(scrubber, 1);
     scrubber_close(scrubber);
-    assert_int_equal(damage_count(pair, &version), 1);
+    assert_int_equal(corruption_count(pair, &version), 1);
     assert_int_equal(version, 2);
 }
 
-/* It ends at once in the middle of a pass that would take hours. */
-static void it_goes_slowly_and_stops_at_once(void **state)
+/* Closing interrupts a pass that would take hours. */
+static void test_throttled_pass_interruptible(void **state)
 {
     struct pair *pair = *state;
 
@@ -136,7 +136,7 @@ static void it_goes_slowly_and_stops_at_once(void **state)
     assert_true(seen.bytes < LARGE);
 }
 
-static void without_an_interval_nothing_is_read(void **state)
+static void test_zero_interval_disables(void **state)
 {
     struct pair *pair = *state;
     struct scrubber_state seen;
@@ -153,11 +153,11 @@ int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(a_pass_reads_everything_and_finds_nothing),
-        TEST(damage_is_told_once_with_its_version),
-        TEST(damage_of_a_small_rowset_is_found_behind_the_cache),
-        TEST(it_goes_slowly_and_stops_at_once),
-        TEST(without_an_interval_nothing_is_read),
+        TEST(test_clean_pass),
+        TEST(test_corruption_reported_once),
+        TEST(test_inline_corruption_bypasses_cache),
+        TEST(test_throttled_pass_interruptible),
+        TEST(test_zero_interval_disables),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

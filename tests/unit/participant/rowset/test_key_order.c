@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Whether rows are in key order: compared with looking at whole keys. */
+/* Checks the columnar order test against whole-key comparison. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -31,14 +31,14 @@ static void assert_order(const struct vector *const *keys, uint32_t key_count, u
 {
     uint8_t ties[ROWS];
     struct key_order expected = expected_order(keys, key_count, rows);
-    struct key_order order = key_order_look(keys, key_count, rows, ties);
+    struct key_order order = key_order_check(keys, key_count, rows, ties);
 
     assert_int_equal(order.sorted, expected.sorted);
     if (expected.sorted)
         assert_int_equal(order.duplicates, expected.duplicates);
 }
 
-/* Sorts row numbers by insertion: stable, and of nothing that is under test. */
+/* A stable insertion sort, independent of the code under test. */
 static void sorted_numbers(const struct vector *const *keys, uint32_t key_count,
                            uint32_t order[ROWS])
 {
@@ -61,7 +61,7 @@ static void check_columns(struct vector *columns, uint32_t key_count)
     assert_order(keys, key_count, ROWS);
     assert_order(keys, key_count, 1);
     sorted_numbers(keys, key_count, order);
-    /* In order, and in order but for one row that went elsewhere. */
+    /* Checks sorted input, and sorted input with one misplaced row. */
     for (uint32_t moved = 0; moved < 4; moved++) {
         if (moved > 0) {
             uint32_t a = moved * 97 % (ROWS - 1);
@@ -79,7 +79,7 @@ static void check_columns(struct vector *columns, uint32_t key_count)
     }
 }
 
-static void test_it_says_what_whole_keys_say(void **state)
+static void test_matches_whole_key_comparison(void **state)
 {
     (void)state;
     for (unsigned first = 0; first < SAMPLE_TYPES; first++)
@@ -101,7 +101,7 @@ static void test_it_says_what_whole_keys_say(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_it_says_what_whole_keys_say),
+        cmocka_unit_test(test_matches_whole_key_comparison),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Segments come out sorted, stable, and for UNIQUE tables with the newest row of each key. */
+/* Memtable: stable sorting, and deduplication for UNIQUE tables. */
 #include "participant/rowset/memtable.h"
 
 #include <setjmp.h>
@@ -66,7 +66,7 @@ static void append(struct memtable *memtable, const struct row *rows, uint32_t c
         vector_close(&columns[i]);
 }
 
-/* Fills a memtable with the rows and compares what comes out with a sort by the book. */
+/* Compares the memtable's output with a reference sort. */
 static void check(uint8_t key_model, struct row *rows, uint32_t count,
                   struct memtable_scratch *scratch)
 {
@@ -113,7 +113,7 @@ static void fill(struct row *rows, uint32_t count, struct random_source *random,
     }
 }
 
-static void test_random_rows_come_out_sorted(void **state)
+static void test_sort_random_rows(void **state)
 {
     static const uint64_t KEYS[] = {1, 5, 1000, UINT64_C(1) << 40};
     struct random_seeded random;
@@ -134,7 +134,7 @@ static void test_random_rows_come_out_sorted(void **state)
     memtable_scratch_close(scratch);
 }
 
-static void test_sorted_rows_stay_where_they_are(void **state)
+static void test_sorted_input_unchanged(void **state)
 {
     struct memtable_scratch *scratch = memtable_scratch_open();
     struct row *rows = calloc(3000, sizeof *rows);
@@ -154,7 +154,7 @@ static void test_sorted_rows_stay_where_they_are(void **state)
     memtable_scratch_close(scratch);
 }
 
-static void test_a_cleared_table_takes_new_rows(void **state)
+static void test_reuse_after_clear(void **state)
 {
     struct schema schema;
     struct memtable memtable;
@@ -179,9 +179,9 @@ static void test_a_cleared_table_takes_new_rows(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_random_rows_come_out_sorted),
-        cmocka_unit_test(test_sorted_rows_stay_where_they_are),
-        cmocka_unit_test(test_a_cleared_table_takes_new_rows),
+        cmocka_unit_test(test_sort_random_rows),
+        cmocka_unit_test(test_sorted_input_unchanged),
+        cmocka_unit_test(test_reuse_after_clear),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

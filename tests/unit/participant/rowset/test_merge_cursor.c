@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Many runs read as one, compared with a plain model: newest wins, deletes, ranges, positions. */
+/* Checks the merge cursor against a simple model: updates, deletes, ranges and positions. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -23,7 +23,7 @@ struct fixture {
     struct store *store;
     struct schema unique;
     struct schema duplicate;
-    struct schema text_unique; /* with long keys that begin alike */
+    struct schema text_unique; /* long keys with a common prefix */
     struct schema text_duplicate;
 };
 
@@ -87,8 +87,8 @@ static void append_rows(const struct vector *out, uint32_t rows, struct buf *tex
     }
 }
 
-/* Reads everything in pieces of `batch` into text "k=v;" or "k=-;" for null: with one cursor, or a
- * new one at the last one's position for each piece. */
+/* Reads all rows in batches as "k=v;" ("k=-;" for NULL), optionally reopening the cursor at its
+ * position after each batch. */
 static void read_text(struct fixture *f, const struct merge_input *inputs, uint32_t count,
                       struct merge_options *options, uint32_t batch, bool reopen, struct buf *text)
 {
@@ -146,7 +146,7 @@ static void expect(struct fixture *f, const struct merge_input *inputs, uint32_t
         }
 }
 
-static void test_the_newest_row_of_a_key_wins_and_deletes_take_effect(void **state)
+static void test_newest_wins_and_deletes_apply(void **state)
 {
     struct fixture *f = *state;
     const struct made_row old[] = {{1, "a", 0}, {2, "b", 0}, {3, "c", 0}, {4, NULL, 0}};
@@ -166,7 +166,7 @@ static void test_the_newest_row_of_a_key_wins_and_deletes_take_effect(void **sta
     expect(f, inputs, 3, options, "1=a;2=B;3=C;4=-;5=;");
 }
 
-static void test_a_later_segment_of_a_load_is_newer(void **state)
+static void test_later_segment_wins(void **state)
 {
     struct fixture *f = *state;
     const struct made_row rows[] = {{1, "a", 0}, {7, "x", 0}, {1, "b", 0}, {2, "y", 0}};
@@ -179,7 +179,7 @@ static void test_a_later_segment_of_a_load_is_newer(void **state)
            "1=b;2=y;7=x;");
 }
 
-static void test_a_table_of_duplicates_keeps_every_row(void **state)
+static void test_duplicate_table_keeps_all_rows(void **state)
 {
     struct fixture *f = *state;
     const struct made_row a[] = {{1, "a", 0}, {1, "a", 0}, {9, "z", 0}};
@@ -194,7 +194,7 @@ static void test_a_table_of_duplicates_keeps_every_row(void **state)
            "1=a;1=a;1=b;5=m;9=z;");
 }
 
-static void test_a_missing_rowset_and_a_foreign_position_are_errors(void **state)
+static void test_missing_rowset_and_bad_position(void **state)
 {
     struct fixture *f = *state;
     const struct made_row rows[] = {{1, "a", 0}};
@@ -237,7 +237,7 @@ static void encode(const struct schema *schema, int32_t k, struct buf *out)
     vector_close(&vector);
 }
 
-/* Whole, and some ranges, against what the model says of them. */
+/* Compares a full scan and several ranges with the model. */
 static void check_ranges(struct fixture *f, struct random_source *random,
                          const struct merge_input *inputs, uint32_t count,
                          struct merge_options options,
@@ -279,8 +279,8 @@ static void unique_range(void *data, int32_t from, int32_t to, struct buf *out)
             buf_printf(out, "%d=%s;", k, model->value[k]);
 }
 
-/* Random rowsets of several segments against an array that the newest row overwrites. Some have no
- * deletes, and some cover a few keys only. */
+/* Compares random multi-segment rowsets with a last-write-wins array. Some rowsets have no deletes,
+ * and some cover only a few keys. */
 static void check_unique(struct fixture *f, const struct schema *schema, uint64_t seed)
 {
     struct random_seeded random;
@@ -320,14 +320,14 @@ static void check_unique(struct fixture *f, const struct schema *schema, uint64_
     }
 }
 
-static void test_random_histories_read_like_the_model(void **state)
+static void test_random_unique(void **state)
 {
     struct fixture *f = *state;
 
     check_unique(f, &f->unique, 20260131);
 }
 
-static void test_long_keys_that_begin_alike_are_told_apart(void **state)
+static void test_random_unique_long_keys(void **state)
 {
     struct fixture *f = *state;
 
@@ -362,8 +362,8 @@ static void duplicate_range(void *data, int32_t from, int32_t to, struct buf *ou
             buf_printf(out, "%d=%u.%u;", model->rows[i].k, model->rows[i].rank, model->rows[i].at);
 }
 
-/* Few distinct keys, so that one key fills blocks and spans runs: every row once, equal keys oldest
- * run first. */
+/* Uses few distinct keys, so that one key spans blocks and runs. Every row must appear once, with
+ * equal keys ordered oldest run first. */
 static void check_duplicates(struct fixture *f, const struct schema *schema, uint64_t seed)
 {
     static struct duplicate_model model;
@@ -404,14 +404,14 @@ static void check_duplicates(struct fixture *f, const struct schema *schema, uin
     }
 }
 
-static void test_random_duplicates_come_sorted_and_each_once(void **state)
+static void test_random_duplicates(void **state)
 {
     struct fixture *f = *state;
 
     check_duplicates(f, &f->duplicate, 5);
 }
 
-static void test_duplicates_of_long_keys_come_sorted_and_each_once(void **state)
+static void test_random_duplicates_long_keys(void **state)
 {
     struct fixture *f = *state;
 
@@ -421,20 +421,14 @@ static void test_duplicates_of_long_keys_come_sorted_and_each_once(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_the_newest_row_of_a_key_wins_and_deletes_take_effect,
-                                        setup, teardown),
-        cmocka_unit_test_setup_teardown(test_a_later_segment_of_a_load_is_newer, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_a_table_of_duplicates_keeps_every_row, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_a_missing_rowset_and_a_foreign_position_are_errors,
-                                        setup, teardown),
-        cmocka_unit_test_setup_teardown(test_random_histories_read_like_the_model, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_long_keys_that_begin_alike_are_told_apart, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_random_duplicates_come_sorted_and_each_once, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_duplicates_of_long_keys_come_sorted_and_each_once,
-                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_newest_wins_and_deletes_apply, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_later_segment_wins, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_duplicate_table_keeps_all_rows, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_missing_rowset_and_bad_position, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_random_unique, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_random_unique_long_keys, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_random_duplicates, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_random_duplicates_long_keys, setup, teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the writer makes opens again: blocks, description, digest. */
+/* Rowset writer: blocks, metadata and digest. */
 #include "participant/rowset/rowset_writer.h"
 
 #include <setjmp.h>
@@ -69,7 +69,7 @@ static void fill(struct fixture *f, int32_t from, int32_t count, size_t bytes)
     free(text);
 }
 
-/* Opens every block where the description says it is; returns the sum of all keys. */
+/* Opens every block listed in the metadata and returns the sum of all keys. */
 static int64_t read_back(struct fixture *f)
 {
     struct rowset_meta *meta = &f->writer.meta;
@@ -110,7 +110,7 @@ static int64_t read_back(struct fixture *f)
     return sum;
 }
 
-static void test_segments_become_blocks_that_open_again(void **state)
+static void test_segments_round_trip(void **state)
 {
     struct fixture *f = *state;
     struct digest digest;
@@ -144,7 +144,7 @@ static void test_segments_become_blocks_that_open_again(void **state)
     buf_close(&encoded);
 }
 
-static void test_long_rows_make_blocks_of_fewer_rows(void **state)
+static void test_wide_rows_shrink_blocks(void **state)
 {
     struct fixture *f = *state;
 
@@ -156,8 +156,8 @@ static void test_long_rows_make_blocks_of_fewer_rows(void **state)
     assert_int_equal(read_back(f), 50 * 49 / 2);
 }
 
-/* A description that no message could carry would leave the tablet without copies. */
-static void test_a_description_stays_within_a_message(void **state)
+/* Metadata too large for one message could not be replicated. */
+static void test_metadata_fits_in_message(void **state)
 {
     struct fixture *f = *state;
     struct rowset_meta *meta = &f->writer.meta;
@@ -170,7 +170,7 @@ static void test_a_description_stays_within_a_message(void **state)
     while (err == 0) {
         buf_clear(&f->content);
         err = rowset_writer_segment(&f->writer, f->encoder, f->pointers, 1, &f->content);
-        /* Many more with long keys, as if they had been written. */
+        /* Fake many more blocks with long keys. */
         for (int i = 0; i < 100 && err == 0; i++) {
             assert_int_equal(rowset_meta_add_block(meta, meta->bytes, UINT16_MAX + 1, BLOCK_ROWS,
                                                    f->writer.segments,
@@ -190,10 +190,9 @@ static void test_a_description_stays_within_a_message(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_segments_become_blocks_that_open_again, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_a_description_stays_within_a_message, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_long_rows_make_blocks_of_fewer_rows, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_segments_round_trip, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_metadata_fits_in_message, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_wide_rows_shrink_blocks, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

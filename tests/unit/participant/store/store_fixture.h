@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A store in a temporary directory, and rowsets with predictable content to put in. */
+/* A store in a temporary directory, and rowsets with predictable content. */
 #ifndef TG_TESTS_UNIT_PARTICIPANT_STORE_STORE_FIXTURE_H
 #define TG_TESTS_UNIT_PARTICIPANT_STORE_STORE_FIXTURE_H
 
@@ -107,7 +107,7 @@ static inline void fixture_meta(struct rowset_meta *meta, txn_id txn, rowset_id 
     }
 }
 
-/* One piece, and a seal if meta is not NULL. */
+/* Sends one piece, and a seal if meta is not NULL. */
 static inline int fixture_send(struct fixture *fixture, txn_id txn, rowset_id rowset,
                                tablet_id tablet, uint64_t offset, struct slice bytes,
                                struct rowset_meta *meta)
@@ -125,8 +125,7 @@ static inline int fixture_send(struct fixture *fixture, txn_id txn, rowset_id ro
     return rowset_store_replicate_wait(fixture->store, &message, bytes);
 }
 
-/* Content in pieces of at most piece_bytes, then the seal. The content's seed is the rowset's
- * number. */
+/* Writes and seals a rowset in pieces of at most piece_bytes. The rowset id seeds the content. */
 static inline int fixture_put(struct fixture *fixture, txn_id txn, rowset_id rowset,
                               tablet_id tablet, size_t len, size_t piece_bytes)
 {
@@ -157,7 +156,7 @@ static inline struct digest fixture_digest(rowset_id rowset, size_t len)
     return digest;
 }
 
-/* All blocks of a rowset, compared with what fixture_put wrote. */
+/* Checks all blocks of a rowset against what fixture_put wrote. */
 static inline int fixture_check(struct fixture *fixture, tablet_id tablet, rowset_id rowset,
                                 size_t len)
 {

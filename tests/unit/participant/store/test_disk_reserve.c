@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The reserve's file is there, is given up once, comes back, and survives a restart. */
+/* Disk reserve: allocation, release, reallocation and restart. */
 #include "participant/store/disk_reserve.h"
 
 #include <setjmp.h>
@@ -46,7 +46,7 @@ static struct disk_reserve *opened(uint64_t bytes)
     return reserve;
 }
 
-static void test_it_takes_a_quarter_of_the_reserve_in_real_blocks(void **state)
+static void test_file_allocates_quarter_of_reserve(void **state)
 {
     (void)state;
     struct disk_reserve *reserve = opened(4 * MIB);
@@ -55,14 +55,14 @@ static void test_it_takes_a_quarter_of_the_reserve_in_real_blocks(void **state)
     disk_reserve_close(reserve);
 }
 
-static void test_it_is_given_up_once_and_made_again(void **state)
+static void test_release_and_reallocate(void **state)
 {
     (void)state;
     struct disk_reserve *reserve = opened(4 * MIB);
-    assert_true(disk_reserve_give_up(reserve));
+    assert_true(disk_reserve_release(reserve));
     assert_int_equal(file_bytes(), 0);
-    assert_false(disk_reserve_give_up(reserve));
-    /* At once there is no other try: what it was given up for shall have it. */
+    assert_false(disk_reserve_release(reserve));
+    /* Not reallocated at once, so that the job it was released for can use the space. */
     assert_true(disk_reserve_growth(reserve) > 0);
     assert_int_equal(file_bytes(), 0);
     for (int i = 0; i < 600 && file_bytes() == 0; i++) {
@@ -70,11 +70,11 @@ static void test_it_is_given_up_once_and_made_again(void **state)
         (void)disk_reserve_growth(reserve);
     }
     assert_true(file_bytes() >= MIB);
-    assert_true(disk_reserve_give_up(reserve));
+    assert_true(disk_reserve_release(reserve));
     disk_reserve_close(reserve);
 }
 
-static void test_it_is_found_again_after_a_restart(void **state)
+static void test_file_survives_restart(void **state)
 {
     (void)state;
     disk_reserve_close(opened(4 * MIB));
@@ -85,21 +85,21 @@ static void test_it_is_found_again_after_a_restart(void **state)
     assert_int_equal(stat(file, &after), 0);
     assert_true(before.st_ino == after.st_ino);
     assert_int_equal(before.st_mtim.tv_nsec, after.st_mtim.tv_nsec);
-    assert_true(disk_reserve_give_up(reserve));
+    assert_true(disk_reserve_release(reserve));
     disk_reserve_close(reserve);
 }
 
-static void test_a_reserve_that_the_disk_cannot_have_leaves_no_room(void **state)
+static void test_oversized_reserve_allows_no_growth(void **state)
 {
     (void)state;
     struct disk_reserve *reserve = opened(1ull << 60);
     assert_int_equal(file_bytes(), 0);
     assert_int_equal(disk_reserve_growth(reserve), 0);
-    assert_false(disk_reserve_give_up(reserve));
+    assert_false(disk_reserve_release(reserve));
     disk_reserve_close(reserve);
 }
 
-static void test_no_reserve_is_no_file_and_all_the_disk(void **state)
+static void test_zero_disables_reserve(void **state)
 {
     (void)state;
     struct disk_reserve *reserve = opened(0);
@@ -113,11 +113,11 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_it_takes_a_quarter_of_the_reserve_in_real_blocks),
-        TEST(test_it_is_given_up_once_and_made_again),
-        TEST(test_it_is_found_again_after_a_restart),
-        TEST(test_a_reserve_that_the_disk_cannot_have_leaves_no_room),
-        TEST(test_no_reserve_is_no_file_and_all_the_disk),
+        TEST(test_file_allocates_quarter_of_reserve),
+        TEST(test_release_and_reallocate),
+        TEST(test_file_survives_restart),
+        TEST(test_oversized_reserve_allows_no_growth),
+        TEST(test_zero_disables_reserve),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What can be used again of an environment, readers that are gone, and failures after which a
- * process must not go on. */
+/* LMDB environment: page reuse, stale readers and fatal errors. */
 #include "participant/store/lmdb_env.h"
 
 #include <errno.h>
@@ -70,7 +69,7 @@ static struct lmdb_pages pages_now(void)
     return pages;
 }
 
-static void test_what_was_freed_last_is_usable_after_one_more_transaction(void **state)
+static void test_freed_pages_usable_after_next_commit(void **state)
 {
     (void)state;
     put_all();
@@ -82,13 +81,13 @@ static void test_what_was_freed_last_is_usable_after_one_more_transaction(void *
     pages = pages_now();
     assert_true(pages.usable >= VALUES * VALUE_BYTES / 4096);
     assert_true(pages.fresh < 16);
-    /* And LMDB sees it so: the file does not grow. */
+    /* LMDB agrees: the file does not grow. */
     uint64_t last = pages.last;
     put_all();
     assert_true(pages_now().last <= last + 8);
 }
 
-static void test_what_a_reader_looks_at_is_not_usable(void **state)
+static void test_reader_pins_pages(void **state)
 {
     struct lmdb_txn reader;
     (void)state;
@@ -104,8 +103,8 @@ static void test_what_a_reader_looks_at_is_not_usable(void **state)
     assert_true(pages_now().usable >= VALUES * VALUE_BYTES / 4096);
 }
 
-/* A tool that looked into the environment and was killed. */
-static void test_a_reader_whose_process_is_gone_is_forgotten(void **state)
+/* Simulates an external tool that was killed while reading. */
+static void test_stale_reader_is_cleared(void **state)
 {
     int ends[2];
     char word;
@@ -140,7 +139,7 @@ static void test_a_reader_whose_process_is_gone_is_forgotten(void **state)
     assert_true(pages.usable >= VALUES * VALUE_BYTES / 4096);
 }
 
-/* The exit status of a process whose commit ended with this code; -1: it goes on. */
+/* Returns the exit status after a commit fails with this code, or -1 if the process survives. */
 static int status_after_commit(int code)
 {
     int status;
@@ -155,7 +154,7 @@ static int status_after_commit(int code)
     return WEXITSTATUS(status) == 0 ? -1 : WEXITSTATUS(status);
 }
 
-static void test_after_a_failed_write_or_sync_the_process_ends(void **state)
+static void test_failed_commit_exits(void **state)
 {
     (void)state;
     assert_int_equal(disk_reserve_open(dir.path, 4096, &env.disk, NULL), 0);
@@ -179,13 +178,13 @@ static int open_beside(struct lmdb_env *other)
     return lmdb_env_open(other, dir.path, "other", 1 << 20, &msg);
 }
 
-/* In a process of its own: 0 if a new file of which half was written opens at the next start. */
-static int half_made(void)
+/* Runs in a child process. Returns 0 if a partly created file can be opened afterwards. */
+static int reopen_partial_file(void)
 {
     struct lmdb_env other;
     struct rlimit limit;
     char path[sizeof dir.path + 32];
-    if (open_beside(&other) != 0) /* leaves its lock file, which needs more room */
+    if (open_beside(&other) != 0) /* creates the lock file, which needs more space */
         return 1;
     lmdb_env_close(&other);
     snprintf(path, sizeof path, "%s/other/data.mdb", dir.path);
@@ -201,13 +200,13 @@ static int half_made(void)
     return 0;
 }
 
-static void test_a_file_that_found_no_room_is_made_again(void **state)
+static void test_partial_file_is_recreated(void **state)
 {
     int status;
     (void)state;
     pid_t child = fork();
     if (child == 0)
-        _exit(half_made());
+        _exit(reopen_partial_file());
     assert_true(child > 0);
     assert_int_equal(waitpid(child, &status, 0), child);
     assert_int_equal(status, 0);
@@ -217,11 +216,11 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_what_was_freed_last_is_usable_after_one_more_transaction),
-        TEST(test_what_a_reader_looks_at_is_not_usable),
-        TEST(test_a_reader_whose_process_is_gone_is_forgotten),
-        TEST(test_after_a_failed_write_or_sync_the_process_ends),
-        TEST(test_a_file_that_found_no_room_is_made_again),
+        TEST(test_freed_pages_usable_after_next_commit),
+        TEST(test_reader_pins_pages),
+        TEST(test_stale_reader_is_cleared),
+        TEST(test_failed_commit_exits),
+        TEST(test_partial_file_is_recreated),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

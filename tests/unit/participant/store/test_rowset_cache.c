@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The cache keeps what was used last, within its bytes, and never takes an entry from its user. */
+/* Rowset cache: LRU eviction, size limit and reference counting. */
 #include "participant/store/rowset_cache.h"
 
 #include <setjmp.h>
@@ -31,7 +31,7 @@ static bool has(struct rowset_cache *cache, tablet_id tablet, rowset_id rowset)
     return cached != NULL;
 }
 
-static void test_the_least_recently_used_go_first(void **state)
+static void test_lru_eviction(void **state)
 {
     (void)state;
     struct rowset_cache *cache;
@@ -49,7 +49,7 @@ static void test_the_least_recently_used_go_first(void **state)
     rowset_cache_free(cache);
 }
 
-static void test_an_entry_in_use_outlives_its_removal(void **state)
+static void test_referenced_entry_survives_removal(void **state)
 {
     (void)state;
     struct rowset_cache *cache;
@@ -66,7 +66,7 @@ static void test_an_entry_in_use_outlives_its_removal(void **state)
     rowset_cache_free(cache);
 }
 
-static void test_a_very_large_entry_is_not_kept(void **state)
+static void test_large_entry_not_cached(void **state)
 {
     (void)state;
     struct rowset_cache *cache;
@@ -81,9 +81,9 @@ static void test_a_very_large_entry_is_not_kept(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_the_least_recently_used_go_first),
-        cmocka_unit_test(test_an_entry_in_use_outlives_its_removal),
-        cmocka_unit_test(test_a_very_large_entry_is_not_kept),
+        cmocka_unit_test(test_lru_eviction),
+        cmocka_unit_test(test_referenced_entry_survives_removal),
+        cmocka_unit_test(test_large_entry_not_cached),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Dropping takes what is dead and nothing else; a full store serves again afterwards. */
+/* Drops remove only dead data, and make a full store usable again. */
 #include "participant/store/rowset_drop.h"
 
 #include <pthread.h>
@@ -72,7 +72,7 @@ static struct publish_bind bind_of(const struct publish_rowset *rowset, txn_id t
                                  .rowsets = (struct publish_rowset *)rowset};
 }
 
-/* Binds one rowset as one version; what became of it. */
+/* Binds one rowset as one version and returns the status. */
 static enum publish_status bind_one(struct fixture *fixture, txn_id txn, rowset_id rowset,
                                     tablet_id tablet, version_t version, size_t len)
 {
@@ -91,7 +91,7 @@ static uint32_t staged_count(struct fixture *fixture)
     return count;
 }
 
-static void test_a_dead_transaction_leaves_nothing(void **state)
+static void test_drop_txn_removes_everything(void **state)
 {
     struct fixture *fixture = *state;
     struct store_usage before;
@@ -116,7 +116,7 @@ static void test_a_dead_transaction_leaves_nothing(void **state)
     assert_true(after.blocks_64k_bytes <= before.blocks_64k_bytes + 65536);
 }
 
-static void test_transactions_are_listed_in_turn(void **state)
+static void test_list_txns_in_pages(void **state)
 {
     struct fixture *fixture = *state;
     txn_id txns[2];
@@ -133,7 +133,7 @@ static void test_transactions_are_listed_in_turn(void **state)
     assert_int_equal(txns[0], 30);
 }
 
-static void test_what_is_bound_is_not_dropped_with_its_transaction(void **state)
+static void test_drop_txn_keeps_bound_rowsets(void **state)
 {
     struct fixture *fixture = *state;
     assert_int_equal(fixture_put(fixture, 10, 1, 1, SMALL, SMALL), 0);
@@ -148,9 +148,8 @@ static void test_what_is_bound_is_not_dropped_with_its_transaction(void **state)
     assert_int_equal(fixture_check(fixture, 2, 2, LARGE), 0);
 }
 
-/* A collector runs in a loop while rowsets are sealed and bound; it is told of
- * transactions at the very moment they are bound. Each rowset is bound and whole, or was dropped
- * and did not bind. */
+/* Races drops against binds of the same transactions. Each rowset must end up either bound and
+ * intact, or dropped and not bound. */
 struct collector {
     struct fixture *fixture;
     atomic_ulong target;
@@ -170,7 +169,7 @@ static void *collect(void *data)
     return NULL;
 }
 
-static void test_a_collector_beside_binding_never_takes_what_is_bound(void **state)
+static void test_drop_races_with_bind(void **state)
 {
     struct fixture *fixture = *state;
     struct collector collector = {.fixture = fixture};
@@ -211,7 +210,7 @@ static int count_version(void *data, const struct version_record *record)
     return 0;
 }
 
-static void test_a_dropped_tablet_leaves_nothing_and_others_alone(void **state)
+static void test_drop_tablet(void **state)
 {
     struct fixture *fixture = *state;
     struct rowset_reader reader;
@@ -236,7 +235,7 @@ static void test_a_dropped_tablet_leaves_nothing_and_others_alone(void **state)
     assert_int_equal(versions, 1);
 }
 
-static void test_a_full_map_refuses_cleanly_and_serves_after_a_drop(void **state)
+static void test_full_map_recovers_after_drop(void **state)
 {
     struct fixture *fixture = *state;
     fixture_close(fixture);
@@ -252,7 +251,7 @@ static void test_a_full_map_refuses_cleanly_and_serves_after_a_drop(void **state
         }
         assert_int_equal(err, TG_NOSPACE);
         assert_true(put > 8);
-        /* What was sealed is whole, what was refused is not there. */
+        /* Sealed rowsets are intact and rejected ones are absent. */
         struct rowset_reader reader;
         for (uint32_t i = 0; i + 1 < put; i++)
             assert_int_equal(fixture_check(fixture, 1, first + i, LARGE), 0);
@@ -264,7 +263,7 @@ static void test_a_full_map_refuses_cleanly_and_serves_after_a_drop(void **state
     }
 }
 
-static void test_a_full_meta_map_refuses_cleanly_and_still_binds(void **state)
+static void test_full_meta_map_still_binds(void **state)
 {
     struct fixture *fixture = *state;
     fixture_close(fixture);
@@ -284,7 +283,7 @@ static void test_a_full_meta_map_refuses_cleanly_and_still_binds(void **state)
     assert_int_equal(fixture_put(fixture, 11, 5000, 1, 16000, 16000), 0);
 }
 
-static void test_what_is_staged_for_a_tablet_that_is_cloned_stays(void **state)
+static void test_held_tablet_keeps_staged_rowsets(void **state)
 {
     struct fixture *fixture = *state;
     struct rowset_reader reader;
@@ -299,9 +298,8 @@ static void test_what_is_staged_for_a_tablet_that_is_cloned_stays(void **state)
     assert_int_equal(rowset_reader_open(fixture->store, 1, 1, &reader), TG_NOT_FOUND);
 }
 
-/* What the collector has seen staged is bound before it deletes: it has to look again. Held at a
- * failpoint, so only in builds that have them. */
-static void test_what_is_bound_after_the_collector_looked_stays(void **state)
+/* A rowset is bound between the collector's scan and its delete. Requires failpoints. */
+static void test_bind_after_scan_is_kept(void **state)
 {
 #ifdef TG_FAILPOINTS
     struct fixture *fixture = *state;
@@ -336,44 +334,44 @@ static void test_what_is_bound_after_the_collector_looked_stays(void **state)
 #endif
 }
 
-/* ---- damaged records ---- */
+/* ---- corrupt records ---- */
 
-struct spoil {
+struct corrupt {
     MDB_dbi database;
     struct store_key key;
 };
 
-/* The second byte of each record says what it is: a state or flags. */
-static int apply_spoil(void *data, struct lmdb_txn *txn)
+/* Corrupts the second byte of a record. */
+static int apply_corrupt(void *data, struct lmdb_txn *txn)
 {
-    struct spoil *spoil = data;
+    struct corrupt *corrupt = data;
     struct slice bytes;
     uint8_t copy[4096];
-    assert_true(lmdb_txn_get(txn, spoil->database, store_key_slice(&spoil->key), &bytes));
+    assert_true(lmdb_txn_get(txn, corrupt->database, store_key_slice(&corrupt->key), &bytes));
     assert_true(bytes.len <= sizeof copy);
     memcpy(copy, bytes.data, bytes.len);
     copy[1] = 99;
-    lmdb_txn_put(txn, spoil->database, store_key_slice(&spoil->key), slice_of(copy, bytes.len));
+    lmdb_txn_put(txn, corrupt->database, store_key_slice(&corrupt->key), slice_of(copy, bytes.len));
     return txn->err;
 }
 
-static void spoil(struct fixture *fixture, struct spoil *record)
+static void corrupt(struct fixture *fixture, struct corrupt *record)
 {
-    assert_int_equal(store_writer_run(fixture->store->meta_writer, true, 4096, apply_spoil, record),
-                     0);
+    assert_int_equal(
+        store_writer_run(fixture->store->meta_writer, true, 4096, apply_corrupt, record), 0);
 }
 
-static void test_a_damaged_record_holds_nobody_else_up(void **state)
+static void test_corrupt_record_is_isolated(void **state)
 {
     struct fixture *fixture = *state;
-    struct spoil record = {.database = fixture->store->db_staged};
+    struct corrupt record = {.database = fixture->store->db_staged};
     assert_int_equal(fixture_put(fixture, 10, 1, 1, SMALL, SMALL), 0);
     assert_int_equal(fixture_put(fixture, 10, 1, 2, SMALL, SMALL), 0);
     store_key_staged(&record.key, 10, 1, 1);
-    spoil(fixture, &record);
+    corrupt(fixture, &record);
     record.database = fixture->store->db_rowset;
     store_key_rowset(&record.key, 1, 1);
-    spoil(fixture, &record);
+    corrupt(fixture, &record);
     struct publish_rowset named = {.rowset = 1, .digest = fixture_digest(1, SMALL)};
     struct publish_bind binds[] = {bind_of(&named, 10, 1, 1), bind_of(&named, 10, 2, 1)};
     uint8_t status[2] = {PUBLISH_FAILED, PUBLISH_FAILED};
@@ -382,37 +380,37 @@ static void test_a_damaged_record_holds_nobody_else_up(void **state)
     assert_int_equal(status[1], PUBLISH_BOUND);
 }
 
-static void test_a_tablet_with_damaged_records_can_be_dropped_and_made_anew(void **state)
+static void test_drop_corrupt_tablet(void **state)
 {
     struct fixture *fixture = *state;
-    struct spoil rowset = {.database = fixture->store->db_rowset};
-    struct spoil tablet = {.database = fixture->store->db_tablet};
+    struct corrupt rowset = {.database = fixture->store->db_rowset};
+    struct corrupt tablet = {.database = fixture->store->db_tablet};
     assert_int_equal(fixture_put(fixture, 10, 1, 1, SMALL, SMALL), 0);
     assert_int_equal(bind_one(fixture, 10, 1, 1, 1, SMALL), PUBLISH_BOUND);
     store_key_rowset(&rowset.key, 1, 1);
-    spoil(fixture, &rowset);
+    corrupt(fixture, &rowset);
     store_key_tablet(&tablet.key, 1);
-    spoil(fixture, &tablet);
+    corrupt(fixture, &tablet);
     assert_int_equal(rowset_drop_tablet(fixture->store, 1), 0);
     assert_int_equal(fixture_put(fixture, 11, 2, 1, SMALL, SMALL), 0);
     assert_int_equal(bind_one(fixture, 11, 2, 1, 1, SMALL), PUBLISH_BOUND);
     assert_int_equal(fixture_check(fixture, 1, 2, SMALL), 0);
 }
 
-static void test_a_store_with_a_damaged_record_of_a_tablet_opens(void **state)
+static void test_open_with_corrupt_tablet_record(void **state)
 {
     struct fixture *fixture = *state;
-    struct spoil tablet = {.database = fixture->store->db_tablet};
+    struct corrupt tablet = {.database = fixture->store->db_tablet};
     bool unfinished;
     assert_int_equal(fixture_put(fixture, 10, 1, 1, SMALL, SMALL), 0);
     assert_int_equal(fixture_put(fixture, 10, 1, 2, SMALL, SMALL), 0);
     assert_int_equal(bind_one(fixture, 10, 1, 1, 1, SMALL), PUBLISH_BOUND);
     assert_int_equal(bind_one(fixture, 10, 1, 2, 1, SMALL), PUBLISH_BOUND);
     store_key_tablet(&tablet.key, 1);
-    spoil(fixture, &tablet);
+    corrupt(fixture, &tablet);
     fixture_reopen(fixture);
     assert_int_equal(fixture_check(fixture, 2, 1, SMALL), 0);
-    /* It is no word that the tablet was to go. */
+    /* A corrupt record must not be mistaken for an interrupted drop. */
     assert_int_equal(rowset_drop_tablet_unfinished(fixture->store, 1, &unfinished), 0);
     assert_false(unfinished);
     assert_int_equal(fixture_check(fixture, 1, 1, SMALL), 0);
@@ -426,18 +424,18 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_a_dead_transaction_leaves_nothing),
-        TEST(test_transactions_are_listed_in_turn),
-        TEST(test_what_is_bound_is_not_dropped_with_its_transaction),
-        TEST(test_a_collector_beside_binding_never_takes_what_is_bound),
-        TEST(test_a_dropped_tablet_leaves_nothing_and_others_alone),
-        TEST(test_a_full_map_refuses_cleanly_and_serves_after_a_drop),
-        TEST(test_a_full_meta_map_refuses_cleanly_and_still_binds),
-        TEST(test_what_is_staged_for_a_tablet_that_is_cloned_stays),
-        TEST(test_what_is_bound_after_the_collector_looked_stays),
-        TEST(test_a_damaged_record_holds_nobody_else_up),
-        TEST(test_a_tablet_with_damaged_records_can_be_dropped_and_made_anew),
-        TEST(test_a_store_with_a_damaged_record_of_a_tablet_opens),
+        TEST(test_drop_txn_removes_everything),
+        TEST(test_list_txns_in_pages),
+        TEST(test_drop_txn_keeps_bound_rowsets),
+        TEST(test_drop_races_with_bind),
+        TEST(test_drop_tablet),
+        TEST(test_full_map_recovers_after_drop),
+        TEST(test_full_meta_map_still_binds),
+        TEST(test_held_tablet_keeps_staged_rowsets),
+        TEST(test_bind_after_scan_is_kept),
+        TEST(test_corrupt_record_is_isolated),
+        TEST(test_drop_corrupt_tablet),
+        TEST(test_open_with_corrupt_tablet_record),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Every rowset of the store is listed with its standing, and what belongs to nothing is found. */
+/* Rowset listing: statuses and leak detection. */
 #include "participant/store/rowset_list.h"
 
 #include "participant/store/store_internal.h"
@@ -9,7 +9,7 @@
 
 enum { TABLET = 5, LARGE = 300000, SMALL = 1000 };
 
-static enum rowset_standing standing_of(struct fixture *fixture, rowset_id rowset, uint32_t *all)
+static enum rowset_standing status_of(struct fixture *fixture, rowset_id rowset, uint32_t *all)
 {
     struct rowset_listed *list;
     enum rowset_standing standing = 0;
@@ -25,13 +25,13 @@ static enum rowset_standing standing_of(struct fixture *fixture, rowset_id rowse
     return standing;
 }
 
-static void test_what_is_staged_is_listed(void **state)
+static void test_staged_rowsets_listed(void **state)
 {
     struct fixture *fixture = *state;
     uint32_t count;
     struct buf content = BUF_INIT;
 
-    assert_int_equal(standing_of(fixture, 1, &count), 0);
+    assert_int_equal(status_of(fixture, 1, &count), 0);
     assert_int_equal(count, 0);
     assert_int_equal(fixture_put(fixture, 100, 1, TABLET, SMALL, SMALL), 0);
     assert_int_equal(fixture_put(fixture, 100, 2, TABLET, LARGE, LARGE), 0);
@@ -39,14 +39,14 @@ static void test_what_is_staged_is_listed(void **state)
     assert_int_equal(
         fixture_send(fixture, 101, 3, TABLET, 0, slice_of(content.data, content.len), NULL), 0);
     buf_close(&content);
-    fixture_reopen(fixture); /* the third is left in the middle */
-    assert_int_equal(standing_of(fixture, 1, &count), ROWSET_STANDING_SEALED);
-    assert_int_equal(standing_of(fixture, 2, &count), ROWSET_STANDING_SEALED);
-    assert_int_equal(standing_of(fixture, 3, &count), ROWSET_STANDING_OPEN);
+    fixture_reopen(fixture); /* leave the third incomplete */
+    assert_int_equal(status_of(fixture, 1, &count), ROWSET_STANDING_SEALED);
+    assert_int_equal(status_of(fixture, 2, &count), ROWSET_STANDING_SEALED);
+    assert_int_equal(status_of(fixture, 3, &count), ROWSET_STANDING_OPEN);
     assert_int_equal(count, 3);
     assert_int_equal(rowset_drop_txn(fixture->store, 100), 0);
     assert_int_equal(rowset_drop_txn(fixture->store, 101), 0);
-    assert_int_equal(standing_of(fixture, 1, &count), 0);
+    assert_int_equal(status_of(fixture, 1, &count), 0);
     assert_int_equal(count, 0);
 }
 
@@ -60,7 +60,7 @@ static int plant_extent(void *data, struct lmdb_txn *txn)
     return txn->err;
 }
 
-static int forget_staged(void *data, struct lmdb_txn *txn)
+static int delete_staged(void *data, struct lmdb_txn *txn)
 {
     struct store *store = data;
     struct store_key key;
@@ -70,7 +70,7 @@ static int forget_staged(void *data, struct lmdb_txn *txn)
     return txn->err;
 }
 
-static void test_what_belongs_to_nothing_is_found(void **state)
+static void test_leaks_detected(void **state)
 {
     struct fixture *fixture = *state;
     struct store *store = fixture->store;
@@ -78,19 +78,18 @@ static void test_what_belongs_to_nothing_is_found(void **state)
 
     assert_int_equal(
         store_writer_run(store->block_writer[BLOCKS_64K], false, 10, plant_extent, store), 0);
-    assert_int_equal(standing_of(fixture, 77, &count), ROWSET_STANDING_LEAKED);
+    assert_int_equal(status_of(fixture, 77, &count), ROWSET_STANDING_LEAKED);
     assert_int_equal(fixture_put(fixture, 100, 1, TABLET, SMALL, SMALL), 0);
-    assert_int_equal(store_writer_run(store->meta_writer, false, 10, forget_staged, store), 0);
-    assert_int_equal(standing_of(fixture, 1, &count), ROWSET_STANDING_LEAKED);
+    assert_int_equal(store_writer_run(store->meta_writer, false, 10, delete_staged, store), 0);
+    assert_int_equal(status_of(fixture, 1, &count), ROWSET_STANDING_LEAKED);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_what_is_staged_is_listed, fixture_setup,
+        cmocka_unit_test_setup_teardown(test_staged_rowsets_listed, fixture_setup,
                                         fixture_teardown),
-        cmocka_unit_test_setup_teardown(test_what_belongs_to_nothing_is_found, fixture_setup,
-                                        fixture_teardown),
+        cmocka_unit_test_setup_teardown(test_leaks_detected, fixture_setup, fixture_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

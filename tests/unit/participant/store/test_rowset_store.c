@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rowsets come in by pieces, are sealed whole or not at all, and are read back as they were. */
+/* Writing rowsets in pieces, sealing them atomically and reading them back. */
 #include "participant/store/rowset_store.h"
 
 #include <pthread.h>
@@ -14,7 +14,7 @@
 static const size_t sizes[] = {0, 1, 5000, 16384, 16385, 65520, 65521, 262128, 262129, 900000};
 enum { SIZES = sizeof sizes / sizeof sizes[0] };
 
-static void test_rowsets_of_all_sizes_come_back(void **state)
+static void test_round_trip_all_sizes(void **state)
 {
     struct fixture *fixture = *state;
     for (uint32_t i = 0; i < SIZES; i++) {
@@ -23,7 +23,7 @@ static void test_rowsets_of_all_sizes_come_back(void **state)
     }
 }
 
-static void test_sealed_rowsets_survive_a_restart(void **state)
+static void test_sealed_rowsets_survive_restart(void **state)
 {
     struct fixture *fixture = *state;
     for (uint32_t i = 0; i < SIZES; i++)
@@ -33,7 +33,7 @@ static void test_sealed_rowsets_survive_a_restart(void **state)
         assert_int_equal(fixture_check(fixture, 1, 100 + i, sizes[i]), 0);
 }
 
-static void test_an_unsealed_rowset_cannot_be_read(void **state)
+static void test_unsealed_rowset_unreadable(void **state)
 {
     struct fixture *fixture = *state;
     struct rowset_reader reader;
@@ -46,7 +46,7 @@ static void test_an_unsealed_rowset_cannot_be_read(void **state)
     assert_int_equal(bytes, 5);
 }
 
-static void test_a_piece_that_does_not_follow_is_stale(void **state)
+static void test_out_of_order_piece_is_stale(void **state)
 {
     struct fixture *fixture = *state;
     struct slice five = slice_str("hello");
@@ -56,7 +56,7 @@ static void test_a_piece_that_does_not_follow_is_stale(void **state)
     assert_int_equal(fixture_send(fixture, 10, 1, 1, 3, five, NULL), TG_STALE);
 }
 
-static void test_pieces_and_seals_may_be_repeated(void **state)
+static void test_pieces_and_seals_idempotent(void **state)
 {
     struct fixture *fixture = *state;
     struct buf content = BUF_INIT;
@@ -75,7 +75,7 @@ static void test_pieces_and_seals_may_be_repeated(void **state)
     buf_close(&content);
 }
 
-static void test_a_wrong_digest_or_count_is_refused(void **state)
+static void test_wrong_digest_or_length_rejected(void **state)
 {
     struct fixture *fixture = *state;
     for (size_t len = 1000; len <= 300000; len += 299000) {
@@ -103,7 +103,7 @@ static void test_a_wrong_digest_or_count_is_refused(void **state)
     }
 }
 
-static void test_a_seal_that_differs_from_what_is_sealed_is_refused(void **state)
+static void test_conflicting_seal_rejected(void **state)
 {
     struct fixture *fixture = *state;
     struct rowset_meta meta;
@@ -114,7 +114,7 @@ static void test_a_seal_that_differs_from_what_is_sealed_is_refused(void **state
     rowset_meta_close(&meta);
 }
 
-static void test_a_seal_whose_blocks_do_not_fill_it_is_invalid(void **state)
+static void test_seal_with_gaps_invalid(void **state)
 {
     struct fixture *fixture = *state;
     struct rowset_meta meta;
@@ -125,7 +125,7 @@ static void test_a_seal_whose_blocks_do_not_fill_it_is_invalid(void **state)
     rowset_meta_close(&meta);
 }
 
-static void test_payload_and_pieces_must_agree(void **state)
+static void test_payload_must_match_pieces(void **state)
 {
     struct fixture *fixture = *state;
     struct replicate_piece piece = {.tablet = 1, .len = 6};
@@ -135,7 +135,7 @@ static void test_payload_and_pieces_must_agree(void **state)
                      TG_INVALID);
 }
 
-static void test_leftovers_of_a_crash_are_listed_and_never_continued(void **state)
+static void test_crash_leftovers_listed_and_stale(void **state)
 {
     struct fixture *fixture = *state;
     struct buf content = BUF_INIT;
@@ -161,7 +161,7 @@ static void test_leftovers_of_a_crash_are_listed_and_never_continued(void **stat
     buf_close(&content);
 }
 
-static void test_a_dead_transaction_is_refused(void **state)
+static void test_dead_txn_rejected(void **state)
 {
     struct fixture *fixture = *state;
     assert_int_equal(fixture_send(fixture, 10, 1, 1, 0, slice_str("hello"), NULL), 0);
@@ -173,7 +173,7 @@ static void test_a_dead_transaction_is_refused(void **state)
     assert_int_equal(fixture_send(fixture, 20, 3, 1, 0, slice_str("hello"), NULL), 0);
 }
 
-static void test_no_new_rowset_below_the_disk_reserve(void **state)
+static void test_no_new_rowset_below_reserve(void **state)
 {
     struct fixture *fixture = *state;
     fixture_close(fixture);
@@ -182,7 +182,7 @@ static void test_no_new_rowset_below_the_disk_reserve(void **state)
     assert_int_equal(fixture_send(fixture, 10, 1, 1, 0, slice_str("hello"), NULL), TG_NOSPACE);
 }
 
-static void test_a_damaged_extent_is_noticed(void **state)
+static void test_corrupt_extent_detected(void **state)
 {
     struct fixture *fixture = *state;
     struct buf content = BUF_INIT;
@@ -206,7 +206,7 @@ static void test_a_damaged_extent_is_noticed(void **state)
     buf_close(&content);
 }
 
-static void test_a_copy_damaged_in_memory_goes_when_the_disk_is_found_in_order(void **state)
+static void test_corrupt_cache_entry_evicted(void **state)
 {
     struct fixture *fixture = *state;
     struct rowset_reader reader;
@@ -221,14 +221,14 @@ static void test_a_copy_damaged_in_memory_goes_when_the_disk_is_found_in_order(v
     assert_int_equal(rowset_reader_verify(&reader), TG_CORRUPT);
     rowset_reader_close(&reader);
 
-    assert_int_equal(rowset_reader_open_anew(fixture->store, 1, 5, &reader), 0);
+    assert_int_equal(rowset_reader_open_uncached(fixture->store, 1, 5, &reader), 0);
     assert_int_equal(rowset_reader_verify(&reader), 0);
     rowset_reader_close(&reader);
     assert_int_equal(fixture_check(fixture, 1, 5, 70), 0);
-    /* One that is in order stays. */
+    /* An intact copy stays cached. */
     cached = rowset_cache_find(fixture->store->cache, 1, 5);
     assert_non_null(cached);
-    assert_int_equal(rowset_reader_open_anew(fixture->store, 1, 5, &reader), 0);
+    assert_int_equal(rowset_reader_open_uncached(fixture->store, 1, 5, &reader), 0);
     rowset_reader_close(&reader);
     struct rowset_cached *still = rowset_cache_find(fixture->store->cache, 1, 5);
     assert_ptr_equal(still, cached);
@@ -236,7 +236,7 @@ static void test_a_copy_damaged_in_memory_goes_when_the_disk_is_found_in_order(v
     rowset_cached_release(cached);
 }
 
-static void test_a_damaged_description_is_noticed(void **state)
+static void test_corrupt_metadata_detected(void **state)
 {
     struct fixture *fixture = *state;
     assert_int_equal(fixture_put(fixture, 0x1122334455667788, 5, 1, 30000, 30000), 0);
@@ -244,7 +244,7 @@ static void test_a_damaged_description_is_noticed(void **state)
 
     size_t len;
     char *file = test_dir_read(&fixture->dir, "meta/data.mdb", &len);
-    /* The transaction as msgpack: inside the description. */
+    /* The msgpack-encoded transaction id inside the metadata. */
     char *found = memmem(file, len, "\xcf\x11\x22\x33\x44\x55\x66\x77\x88", 9);
     assert_non_null(found);
     while (found != NULL) {
@@ -259,8 +259,8 @@ static void test_a_damaged_description_is_noticed(void **state)
     assert_int_equal(rowset_reader_open(fixture->store, 1, 5, &reader), TG_CORRUPT);
 }
 
-/* Very many tablets at once: memory stays bounded, at the price of smaller extents. */
-static void test_many_open_rowsets_stay_within_their_memory(void **state)
+/* With very many tablets, memory stays bounded at the cost of smaller extents. */
+static void test_open_rowsets_memory_bounded(void **state)
 {
     struct fixture *fixture = *state;
     enum { TABLETS = 400, LEN = 200000, TAILS_MAX = 48 * 1024 * 1024 };
@@ -289,7 +289,7 @@ static void test_many_open_rowsets_stay_within_their_memory(void **state)
     buf_close(&content);
 }
 
-static void test_all_seals_of_a_message_count_or_none(void **state)
+static void test_seals_are_atomic(void **state)
 {
     struct fixture *fixture = *state;
     struct rowset_meta metas[3];
@@ -322,9 +322,9 @@ static void test_all_seals_of_a_message_count_or_none(void **state)
         rowset_meta_close(&metas[i]);
 }
 
-/* Holds the writer of an environment of blocks. */
+/* Blocks the writer of a block environment. */
 struct held_writer {
-    struct store_job job; /* first */
+    struct store_job job; /* must be first */
     pthread_mutex_t gate;
     atomic_bool is_done;
 };
@@ -344,7 +344,7 @@ static void held_done(struct store_job *job, int err)
     atomic_store(&((struct held_writer *)job)->is_done, true);
 }
 
-static void seal_told(void *data, int err)
+static void on_sealed(void *data, int err)
 {
     assert_int_equal(err, 0);
     atomic_store((atomic_bool *)data, true);
@@ -357,8 +357,8 @@ static int do_nothing(void *data, struct lmdb_txn *txn)
     return 0;
 }
 
-/* Told is only what is on disk: while the content waits for its writer, the seal does too. */
-static void test_a_seal_is_told_after_its_content_is_durable(void **state)
+/* A seal must not be acknowledged while its content is still queued. */
+static void test_seal_waits_for_durable_content(void **state)
 {
     struct fixture *fixture = *state;
     struct held_writer held = {.job = {.apply = held_apply, .done = held_done}};
@@ -380,9 +380,9 @@ static void test_a_seal_is_told_after_its_content_is_durable(void **state)
                                     .pieces = &piece,
                                     .seal_count = 1,
                                     .seals = &meta};
-    rowset_store_replicate(fixture->store, &message, slice_of(content.data, content.len), seal_told,
+    rowset_store_replicate(fixture->store, &message, slice_of(content.data, content.len), on_sealed,
                            &told);
-    /* A seal that did not wait would be in front of this one. */
+    /* A seal that did not wait would complete before this job. */
     for (int i = 0; i < 2; i++)
         assert_int_equal(store_writer_run(fixture->store->meta_writer, true, 0, do_nothing, NULL),
                          0);
@@ -401,24 +401,24 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_rowsets_of_all_sizes_come_back),
-        TEST(test_sealed_rowsets_survive_a_restart),
-        TEST(test_an_unsealed_rowset_cannot_be_read),
-        TEST(test_a_piece_that_does_not_follow_is_stale),
-        TEST(test_pieces_and_seals_may_be_repeated),
-        TEST(test_a_wrong_digest_or_count_is_refused),
-        TEST(test_a_seal_that_differs_from_what_is_sealed_is_refused),
-        TEST(test_a_seal_whose_blocks_do_not_fill_it_is_invalid),
-        TEST(test_payload_and_pieces_must_agree),
-        TEST(test_leftovers_of_a_crash_are_listed_and_never_continued),
-        TEST(test_a_dead_transaction_is_refused),
-        TEST(test_no_new_rowset_below_the_disk_reserve),
-        TEST(test_a_damaged_extent_is_noticed),
-        TEST(test_a_copy_damaged_in_memory_goes_when_the_disk_is_found_in_order),
-        TEST(test_a_damaged_description_is_noticed),
-        TEST(test_many_open_rowsets_stay_within_their_memory),
-        TEST(test_all_seals_of_a_message_count_or_none),
-        TEST(test_a_seal_is_told_after_its_content_is_durable),
+        TEST(test_round_trip_all_sizes),
+        TEST(test_sealed_rowsets_survive_restart),
+        TEST(test_unsealed_rowset_unreadable),
+        TEST(test_out_of_order_piece_is_stale),
+        TEST(test_pieces_and_seals_idempotent),
+        TEST(test_wrong_digest_or_length_rejected),
+        TEST(test_conflicting_seal_rejected),
+        TEST(test_seal_with_gaps_invalid),
+        TEST(test_payload_must_match_pieces),
+        TEST(test_crash_leftovers_listed_and_stale),
+        TEST(test_dead_txn_rejected),
+        TEST(test_no_new_rowset_below_reserve),
+        TEST(test_corrupt_extent_detected),
+        TEST(test_corrupt_cache_entry_evicted),
+        TEST(test_corrupt_metadata_detected),
+        TEST(test_open_rowsets_memory_bounded),
+        TEST(test_seals_are_atomic),
+        TEST(test_seal_waits_for_durable_content),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

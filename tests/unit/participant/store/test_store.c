@@ -6,7 +6,7 @@
 #include "tests/lib/test_dir.h"
 #include "tests/unit/participant/store/store_fixture.h"
 
-static void test_identity_survives_a_restart(void **state)
+static void test_identity_survives_restart(void **state)
 {
     struct fixture *fixture = *state;
     struct store_identity identity;
@@ -49,7 +49,7 @@ static int write_first_format(void *data, struct lmdb_txn *txn)
     return txn->err;
 }
 
-static void test_a_store_of_the_first_format_opens(void **state)
+static void test_old_format(void **state)
 {
     struct fixture *fixture = *state;
     struct store *store = fixture->store;
@@ -68,7 +68,7 @@ static void test_a_store_of_the_first_format_opens(void **state)
 struct meta_change {
     struct store *store;
     const char *name;
-    const char *bytes; /* NULL: it goes */
+    const char *bytes; /* NULL: delete the key */
     size_t len;
 };
 
@@ -82,8 +82,8 @@ static int change_meta(void *data, struct lmdb_txn *txn)
     return txn->err;
 }
 
-/* A node that does not know any more who it is must not take itself for a new one. */
-static void test_a_lost_identity_is_no_new_node_and_a_newer_format_is_refused(void **state)
+/* A node that has lost its identity must not register as a new node. */
+static void test_missing_identity_is_corrupt(void **state)
 {
     struct fixture *fixture = *state;
     struct store_identity identity;
@@ -103,7 +103,7 @@ static void test_a_lost_identity_is_no_new_node_and_a_newer_format_is_refused(vo
     assert_non_null(strstr(msg.text, "store format 3"));
 }
 
-static void test_a_lost_format_is_no_new_store(void **state)
+static void test_missing_format_is_corrupt(void **state)
 {
     struct fixture *fixture = *state;
     struct store *second;
@@ -115,7 +115,7 @@ static void test_a_lost_format_is_no_new_store(void **state)
     assert_int_equal(store_open(fixture->dir.path, &fixture->options, &second, &msg), TG_CORRUPT);
 }
 
-static void test_a_directory_opens_once(void **state)
+static void test_directory_is_locked(void **state)
 {
     struct fixture *fixture = *state;
     struct store *second;
@@ -124,14 +124,15 @@ static void test_a_directory_opens_once(void **state)
     assert_non_null(strstr(msg.text, "another process"));
 }
 
-static void test_a_missing_directory_is_an_error(void **state)
+static void test_missing_directory_fails(void **state)
 {
     struct fixture *fixture = *state;
     struct store *second;
     struct tg_errmsg msg = {""};
     assert_int_equal(store_open("/nonexistent/tidegate", &fixture->options, &second, &msg), TG_IO);
-    assert_string_equal(msg.text,
-                        "/nonexistent/tidegate does not exist: make it, or mount its disk");
+    assert_string_equal(
+        msg.text,
+        "directory \"/nonexistent/tidegate\" does not exist; create it or mount its disk");
 }
 
 static void test_usage_grows_with_content(void **state)
@@ -154,12 +155,9 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_identity_survives_a_restart),
-        TEST(test_a_store_of_the_first_format_opens),
-        TEST(test_a_lost_identity_is_no_new_node_and_a_newer_format_is_refused),
-        TEST(test_a_lost_format_is_no_new_store),
-        TEST(test_a_directory_opens_once),
-        TEST(test_a_missing_directory_is_an_error),
+        TEST(test_identity_survives_restart),   TEST(test_old_format),
+        TEST(test_missing_identity_is_corrupt), TEST(test_missing_format_is_corrupt),
+        TEST(test_directory_is_locked),         TEST(test_missing_directory_fails),
         TEST(test_usage_grows_with_content),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Keys sort as their numbers do; values come back; their bytes are pinned. */
+/* Store keys and values: ordering, round trips and exact bytes. */
 #include "participant/store/store_keys.h"
 
 #include <setjmp.h>
@@ -31,9 +31,8 @@ static struct buf first_format(const struct buf *bytes)
     return first;
 }
 
-/* Of the first `guarded` bytes every bit, every cut and another key give an error, and no other one
- * than damage. */
-#define ASSERT_FRAGILE(decode, bytes, guarded, value)                                          \
+/* Any truncation, a different key, or any bit flip in the first `guarded` bytes is TG_CORRUPT. */
+#define ASSERT_GUARDED(decode, bytes, guarded, value)                                          \
     do {                                                                                       \
         struct slice all_ = slice_of((bytes).data, (bytes).len);                               \
         assert_int_equal(decode(name, all_, (value)), 0);                                      \
@@ -73,7 +72,7 @@ static void test_keys_are_big_endian_and_sort(void **state)
     assert_int_equal(key.len, 8);
 }
 
-static void test_a_tablet_value_is_pinned(void **state)
+static void test_tablet_value(void **state)
 {
     (void)state;
     struct tablet_value value = {
@@ -91,12 +90,12 @@ static void test_a_tablet_value_is_pinned(void **state)
     assert_int_equal(again.state, TABLET_LIVE);
     assert_true(again.table == 7 && again.partition == 1 && again.schema == 2);
     assert_int_equal(again.last, 0x1234);
-    ASSERT_FRAGILE(tablet_value_decode, bytes, bytes.len, &again);
+    ASSERT_GUARDED(tablet_value_decode, bytes, bytes.len, &again);
     buf_close(&first);
     buf_close(&bytes);
 }
 
-static void test_a_staged_value_is_pinned(void **state)
+static void test_staged_value(void **state)
 {
     (void)state;
     struct staged_value value = {
@@ -119,12 +118,12 @@ static void test_a_staged_value_is_pinned(void **state)
     first.data[1] = 4;
     assert_int_equal(staged_value_decode(name, slice_of(first.data, first.len), &again),
                      TG_CORRUPT);
-    ASSERT_FRAGILE(staged_value_decode, bytes, bytes.len, &again);
+    ASSERT_GUARDED(staged_value_decode, bytes, bytes.len, &again);
     buf_close(&first);
     buf_close(&bytes);
 }
 
-static void test_a_rowset_value_is_pinned_and_guarded(void **state)
+static void test_rowset_value(void **state)
 {
     (void)state;
     struct rowset_value value = {.is_inline = true,
@@ -151,7 +150,7 @@ static void test_a_rowset_value_is_pinned_and_guarded(void **state)
     assert_true(slice_equal(again.meta, value.meta));
     assert_true(slice_equal(again.content, value.content));
     buf_close(&first);
-    /* Peeking looks at the head only; the content has its own checksums. */
+    /* Peeking verifies only the header. */
     for (size_t bit = 0; bit < 48 * 8; bit++) {
         bytes.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
         assert_int_equal(rowset_value_peek(name, slice_of(bytes.data, bytes.len), &again),
@@ -170,11 +169,11 @@ static void test_a_rowset_value_is_pinned_and_guarded(void **state)
     assert_int_equal(rowset_value_decode(name, slice_of(bytes.data, bytes.len), &again), 0);
     assert_false(again.is_inline);
     assert_int_equal(again.content.len, 0);
-    ASSERT_FRAGILE(rowset_value_decode, bytes, bytes.len, &again);
+    ASSERT_GUARDED(rowset_value_decode, bytes, bytes.len, &again);
     buf_close(&bytes);
 }
 
-static void test_a_version_value_is_pinned(void **state)
+static void test_version_value(void **state)
 {
     (void)state;
     struct publish_rowset rowsets[] = {{.rowset = 3, .digest = {"0123456789abcde"}},
@@ -204,12 +203,12 @@ static void test_a_version_value_is_pinned(void **state)
     memset(first.data + 4, 0xff, 4);
     assert_int_equal(version_value_decode(name, slice_of(first.data, first.len), &again),
                      TG_CORRUPT);
-    ASSERT_FRAGILE(version_value_decode, bytes, bytes.len, &again);
+    ASSERT_GUARDED(version_value_decode, bytes, bytes.len, &again);
     buf_close(&first);
     buf_close(&bytes);
 }
 
-static void test_an_identity_is_pinned(void **state)
+static void test_identity_value(void **state)
 {
     (void)state;
     struct store_identity value = {.node = 3,
@@ -232,7 +231,7 @@ static void test_an_identity_is_pinned(void **state)
     assert_int_equal(again.epoch, 6);
     assert_string_equal(again.node_uuid, value.node_uuid);
     assert_string_equal(again.cluster_uuid, "");
-    ASSERT_FRAGILE(identity_value_decode, bytes, bytes.len, &again);
+    ASSERT_GUARDED(identity_value_decode, bytes, bytes.len, &again);
     buf_close(&bytes);
 }
 
@@ -240,11 +239,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_keys_are_big_endian_and_sort),
-        cmocka_unit_test(test_a_tablet_value_is_pinned),
-        cmocka_unit_test(test_a_staged_value_is_pinned),
-        cmocka_unit_test(test_a_rowset_value_is_pinned_and_guarded),
-        cmocka_unit_test(test_a_version_value_is_pinned),
-        cmocka_unit_test(test_an_identity_is_pinned),
+        cmocka_unit_test(test_tablet_value),
+        cmocka_unit_test(test_staged_value),
+        cmocka_unit_test(test_rowset_value),
+        cmocka_unit_test(test_version_value),
+        cmocka_unit_test(test_identity_value),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The write thread groups what waits, isolates what fails, and bounds its queue. */
+/* Store writer: group commit, failure isolation and backpressure. */
 #include "participant/store/store_writer.h"
 
 #include <pthread.h>
@@ -26,7 +26,7 @@ struct fixture {
     struct store_writer *writer;
 };
 
-/* LMDB's calls come here, too. */
+/* Intercepts LMDB's calls too. */
 static atomic_uint syncs;
 
 int fdatasync(int fd)
@@ -35,7 +35,7 @@ int fdatasync(int fd)
     return (int)syscall(SYS_fdatasync, fd);
 }
 
-/* Lets the test hold the writer inside an apply until it has queued what it wants. */
+/* Blocks the writer inside an apply while the test queues more jobs. */
 struct gate {
     pthread_mutex_t lock;
     pthread_cond_t changed;
@@ -45,7 +45,7 @@ struct gate {
 };
 
 struct put_job {
-    struct store_job job; /* first */
+    struct store_job job; /* must be first */
     struct fixture *fixture;
     struct gate *gate;
     bool holds;
@@ -152,7 +152,7 @@ static void init_job(struct put_job *job, struct fixture *fixture, struct gate *
                             .value_bytes = 8};
 }
 
-static bool is_there(struct fixture *fixture, uint32_t number)
+static bool key_exists(struct fixture *fixture, uint32_t number)
 {
     struct lmdb_txn txn;
     struct slice value;
@@ -171,7 +171,7 @@ static size_t last_txn(struct fixture *fixture)
     return info.me_last_txnid;
 }
 
-/* Queues jobs behind a first one that holds the writer, then lets go. */
+/* Queues the jobs while the first one blocks the writer, then releases it. */
 static void run_held(struct fixture *fixture, struct gate *gate, struct put_job *jobs,
                      uint32_t count)
 {
@@ -186,7 +186,7 @@ static void run_held(struct fixture *fixture, struct gate *gate, struct put_job 
     assert_int_equal(first.result, 0);
 }
 
-static void test_all_that_waits_is_one_transaction(void **state)
+static void test_queued_jobs_share_txn(void **state)
 {
     struct fixture *fixture = *state;
     struct gate gate;
@@ -200,11 +200,11 @@ static void test_all_that_waits_is_one_transaction(void **state)
     for (uint32_t i = 0; i < JOBS; i++) {
         assert_int_equal(jobs[i].result, 0);
         assert_int_equal(jobs[i].order, i + 2);
-        assert_true(is_there(fixture, i));
+        assert_true(key_exists(fixture, i));
     }
 }
 
-static void test_a_job_that_refuses_leaves_the_others_alone(void **state)
+static void test_failed_job_is_isolated(void **state)
 {
     struct fixture *fixture = *state;
     struct gate gate;
@@ -217,10 +217,10 @@ static void test_a_job_that_refuses_leaves_the_others_alone(void **state)
     assert_int_equal(jobs[0].result, 0);
     assert_int_equal(jobs[1].result, TG_DIGEST);
     assert_int_equal(jobs[2].result, 0);
-    assert_true(is_there(fixture, 0) && !is_there(fixture, 1) && is_there(fixture, 2));
+    assert_true(key_exists(fixture, 0) && !key_exists(fixture, 1) && key_exists(fixture, 2));
 }
 
-static void test_a_job_that_fills_the_map_fails_alone(void **state)
+static void test_map_full_job_is_isolated(void **state)
 {
     struct fixture *fixture = *state;
     struct gate gate;
@@ -228,12 +228,12 @@ static void test_a_job_that_fills_the_map_fails_alone(void **state)
     gate_init(&gate);
     for (uint32_t i = 0; i < 3; i++)
         init_job(&jobs[i], fixture, &gate, i);
-    jobs[1].value_bytes = MAP_BYTES; /* it says ten bytes and writes the whole map */
+    jobs[1].value_bytes = MAP_BYTES; /* declares ten bytes but fills the map */
     run_held(fixture, &gate, jobs, 3);
     assert_int_equal(jobs[0].result, 0);
     assert_int_equal(jobs[1].result, TG_NOSPACE);
     assert_int_equal(jobs[2].result, 0);
-    assert_true(is_there(fixture, 0) && !is_there(fixture, 1) && is_there(fixture, 2));
+    assert_true(key_exists(fixture, 0) && !key_exists(fixture, 1) && key_exists(fixture, 2));
 }
 
 static int put_value(void *data, struct lmdb_txn *txn)
@@ -254,7 +254,7 @@ static int delete_all(void *data, struct lmdb_txn *txn)
     return txn->err;
 }
 
-static void test_a_full_map_can_be_emptied_and_used_again(void **state)
+static void test_full_map_can_be_emptied(void **state)
 {
     struct fixture *fixture = *state;
     struct gate gate;
@@ -279,11 +279,11 @@ static void test_a_full_map_can_be_emptied_and_used_again(void **state)
 }
 
 struct room {
-    struct store_waiter waiter; /* first */
+    struct store_waiter waiter; /* must be first */
     struct gate *gate;
 };
 
-static void room_ready(struct store_waiter *waiter)
+static void on_capacity(struct store_waiter *waiter)
 {
     struct room *room = (struct room *)waiter;
     pthread_mutex_lock(&room->gate->lock);
@@ -292,15 +292,15 @@ static void room_ready(struct store_waiter *waiter)
     pthread_mutex_unlock(&room->gate->lock);
 }
 
-static void test_producers_wait_for_room_and_are_refused_beyond_the_hard_limit(void **state)
+static void test_backpressure_and_hard_limit(void **state)
 {
     struct fixture *fixture = *state;
     struct gate gate;
     struct put_job first;
     struct put_job jobs[3];
-    struct room room = {.waiter = {.ready = room_ready}, .gate = &gate};
+    struct room room = {.waiter = {.ready = on_capacity}, .gate = &gate};
     gate_init(&gate);
-    assert_false(store_writer_wait_room(fixture->writer, &room.waiter));
+    assert_false(store_writer_wait_capacity(fixture->writer, &room.waiter));
     init_job(&first, fixture, &gate, 0);
     first.holds = true;
     assert_int_equal(store_writer_submit(fixture->writer, &first.job), 0);
@@ -310,16 +310,16 @@ static void test_producers_wait_for_room_and_are_refused_beyond_the_hard_limit(v
     jobs[0].job.bytes = QUEUE_BYTES * STORE_WRITER_HARD_FACTOR;
     assert_int_equal(store_writer_submit(fixture->writer, &jobs[0].job), 0);
     assert_int_equal(store_writer_submit(fixture->writer, &jobs[1].job), TG_BUSY);
-    jobs[2].job.shrinks = true;
+    jobs[2].job.essential = true;
     assert_int_equal(store_writer_submit(fixture->writer, &jobs[2].job), 0);
-    assert_true(store_writer_wait_room(fixture->writer, &room.waiter));
+    assert_true(store_writer_wait_capacity(fixture->writer, &room.waiter));
     gate_open_and_wait(&gate, 4);
     assert_int_equal(jobs[0].result, 0);
     assert_int_equal(jobs[2].result, 0);
 }
 
-/* Each time a job is told, the disk was asked to make it last. */
-static void test_a_job_is_told_after_the_disk_has_it(void **state)
+/* Every completion must be preceded by a sync. */
+static void test_job_completes_after_sync(void **state)
 {
     struct fixture *fixture = *state;
     for (uint32_t i = 0; i < 4; i++) {
@@ -339,12 +339,9 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_all_that_waits_is_one_transaction),
-        TEST(test_a_job_that_refuses_leaves_the_others_alone),
-        TEST(test_a_job_that_fills_the_map_fails_alone),
-        TEST(test_a_full_map_can_be_emptied_and_used_again),
-        TEST(test_producers_wait_for_room_and_are_refused_beyond_the_hard_limit),
-        TEST(test_a_job_is_told_after_the_disk_has_it),
+        TEST(test_queued_jobs_share_txn),       TEST(test_failed_job_is_isolated),
+        TEST(test_map_full_job_is_isolated),    TEST(test_full_map_can_be_emptied),
+        TEST(test_backpressure_and_hard_limit), TEST(test_job_completes_after_sync),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

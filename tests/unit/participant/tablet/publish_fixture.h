@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Publishing in tests: a message made of binds, applied, and waited for. */
+/* Helpers to publish binds synchronously. */
 #ifndef TG_TESTS_UNIT_PARTICIPANT_TABLET_PUBLISH_FIXTURE_H
 #define TG_TESTS_UNIT_PARTICIPANT_TABLET_PUBLISH_FIXTURE_H
 

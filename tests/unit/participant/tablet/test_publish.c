@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Publishing binds what fits, once, durably and in order; readers beside it see whole versions. */
+/* Publishing is ordered, durable and idempotent, and readers see only complete versions. */
 #include "participant/tablet/publish.h"
 
 #include <stdatomic.h>
@@ -25,7 +25,7 @@ static struct publish_rowset put(struct fixture *fixture, txn_id txn, rowset_id 
     return (struct publish_rowset){.rowset = rowset, .digest = fixture_digest(rowset, LEN)};
 }
 
-static void test_a_chain_is_bound_in_one_message_and_survives(void **state)
+static void test_chain_survives_restart(void **state)
 {
     struct fixture *fixture = *state;
     struct tablet_set *set = open_set(fixture);
@@ -60,7 +60,7 @@ static void test_a_chain_is_bound_in_one_message_and_survives(void **state)
     tablet_set_close(set);
 }
 
-static void test_a_repeated_publish_changes_nothing(void **state)
+static void test_publish_idempotent(void **state)
 {
     struct fixture *fixture = *state;
     struct tablet_set *set = open_set(fixture);
@@ -80,7 +80,7 @@ static void test_a_repeated_publish_changes_nothing(void **state)
     tablet_set_close(set);
 }
 
-static void test_each_bind_gets_its_own_verdict(void **state)
+static void test_status_per_bind(void **state)
 {
     struct fixture *fixture = *state;
     struct tablet_set *set = open_set(fixture);
@@ -109,11 +109,11 @@ static void count_refusals(void *data, enum log_level level, const char *line)
 {
     unsigned *lines = data;
     (void)level;
-    *lines += strstr(line, "tablet not bound") != NULL;
+    *lines += strstr(line, "tablet bind_rejected") != NULL;
 }
 
-/* A version that is nowhere is asked for many times a second, until an operator gives it up. */
-static void test_what_cannot_be_bound_does_not_fill_the_log(void **state)
+/* The leader retries a missing version many times per second until it is declared lost. */
+static void test_rejections_log_rate_limited(void **state)
 {
     struct fixture *fixture = *state;
     struct tablet_set *set = open_set(fixture);
@@ -125,7 +125,7 @@ static void test_what_cannot_be_bound_does_not_fill_the_log(void **state)
     unsigned asked = 0;
     log_set_sink(count_refusals, &lines);
     uint64_t begun = clock_monotonic_ms(clock_system());
-    while (lines == 0 || asked < 50) { /* the tests before this one may have told something */
+    while (lines == 0 || asked < 50) { /* earlier tests may have started the rate limit */
         publish_and_wait(fixture, set, binds, 2, &wait);
         assert_int_equal(wait.status[0], PUBLISH_MISSING);
         asked++;
@@ -135,7 +135,7 @@ static void test_what_cannot_be_bound_does_not_fill_the_log(void **state)
     tablet_set_close(set);
 }
 
-static void test_a_truncate_replaces_what_is_below(void **state)
+static void test_truncate_replaces_versions(void **state)
 {
     struct fixture *fixture = *state;
     struct tablet_set *set = open_set(fixture);
@@ -160,7 +160,7 @@ static void test_a_truncate_replaces_what_is_below(void **state)
     tablet_set_close(set);
 }
 
-static void test_a_dropped_tablet_takes_no_more_versions(void **state)
+static void test_dropped_tablet_rejects_binds(void **state)
 {
     struct fixture *fixture = *state;
     struct tablet_set *set = open_set(fixture);
@@ -180,7 +180,7 @@ static void test_a_dropped_tablet_takes_no_more_versions(void **state)
     tablet_set_close(set);
 }
 
-static void test_an_empty_publish_is_answered(void **state)
+static void test_empty_publish(void **state)
 {
     struct fixture *fixture = *state;
     struct tablet_set *set = open_set(fixture);
@@ -192,8 +192,7 @@ static void test_an_empty_publish_is_answered(void **state)
     tablet_set_close(set);
 }
 
-/* Readers take shares and read rowsets while versions are published: at each version exactly its
- * rowsets, all readable. */
+/* Concurrent readers must see exactly the rowsets of each version, all readable. */
 struct readers {
     struct fixture *fixture;
     struct tablet_set *set;
@@ -201,7 +200,7 @@ struct readers {
     atomic_uint reads;
 };
 
-static void *read_on(void *data)
+static void *reader_main(void *data)
 {
     struct readers *readers = data;
     while (!atomic_load(&readers->stop)) {
@@ -227,14 +226,14 @@ static void *read_on(void *data)
     return NULL;
 }
 
-static void test_readers_beside_publishing_see_whole_versions(void **state)
+static void test_concurrent_readers(void **state)
 {
     struct fixture *fixture = *state;
     enum { READERS = 3, VERSIONS = 60 };
     struct readers readers = {.fixture = fixture, .set = open_set(fixture)};
     pthread_t threads[READERS];
     for (uint32_t i = 0; i < READERS; i++)
-        assert_int_equal(pthread_create(&threads[i], NULL, read_on, &readers), 0);
+        assert_int_equal(pthread_create(&threads[i], NULL, reader_main, &readers), 0);
     for (version_t version = 1; version <= VERSIONS; version++) {
         struct publish_wait wait;
         struct publish_rowset rowset;
@@ -257,14 +256,14 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_a_chain_is_bound_in_one_message_and_survives),
-        TEST(test_a_repeated_publish_changes_nothing),
-        TEST(test_each_bind_gets_its_own_verdict),
-        TEST(test_what_cannot_be_bound_does_not_fill_the_log),
-        TEST(test_a_truncate_replaces_what_is_below),
-        TEST(test_a_dropped_tablet_takes_no_more_versions),
-        TEST(test_an_empty_publish_is_answered),
-        TEST(test_readers_beside_publishing_see_whole_versions),
+        TEST(test_chain_survives_restart),
+        TEST(test_publish_idempotent),
+        TEST(test_status_per_bind),
+        TEST(test_rejections_log_rate_limited),
+        TEST(test_truncate_replaces_versions),
+        TEST(test_dropped_tablet_rejects_binds),
+        TEST(test_empty_publish),
+        TEST(test_concurrent_readers),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

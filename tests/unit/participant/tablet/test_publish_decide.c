@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The decision on a bind, without any store. */
+/* The bind decision, tested without a store. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,7 +13,7 @@ static struct publish_rowset rowsets[] = {{.rowset = 1, .digest = {{1}}},
 static const struct publish_bind sample = {
     .tablet = 1, .version = 8, .prev = 5, .txn = 3, .rowset_count = 2, .rowsets = rowsets};
 
-static void test_a_bind_that_fits_is_done(void **state)
+static void test_valid_bind(void **state)
 {
     (void)state;
     struct bind_staged staged[] = {{true, {{1}}}, {true, {{2}}}};
@@ -21,7 +21,7 @@ static void test_a_bind_that_fits_is_done(void **state)
     assert_int_equal(publish_decide(&sample, &facts), PUBLISH_BOUND);
 }
 
-static void test_a_gap_below_is_behind(void **state)
+static void test_gap_rejected(void **state)
 {
     (void)state;
     struct bind_staged staged[] = {{true, {{1}}}, {true, {{2}}}};
@@ -33,7 +33,7 @@ static void test_a_gap_below_is_behind(void **state)
     assert_int_equal(publish_decide(&sample, &facts), PUBLISH_BEHIND);
 }
 
-static void test_a_version_that_does_not_grow_is_behind(void **state)
+static void test_non_increasing_version_rejected(void **state)
 {
     (void)state;
     struct publish_bind bind = {.tablet = 1, .version = 5, .prev = 5, .txn = 3};
@@ -43,7 +43,7 @@ static void test_a_version_that_does_not_grow_is_behind(void **state)
     assert_int_equal(publish_decide(&bind, &facts), PUBLISH_BEHIND);
 }
 
-static void test_a_missing_rowset_and_a_wrong_digest_are_told_apart(void **state)
+static void test_missing_rowset_and_wrong_digest(void **state)
 {
     (void)state;
     struct bind_staged staged[] = {{true, {{1}}}, {false, {{2}}}};
@@ -53,12 +53,12 @@ static void test_a_missing_rowset_and_a_wrong_digest_are_told_apart(void **state
     assert_int_equal(publish_decide(&sample, &facts), PUBLISH_DIGEST);
 }
 
-/* The bind says what the damaged record said; the rowsets must be here all the same. */
-static void test_a_version_whose_record_is_spoilt_is_bound_again(void **state)
+/* Rewriting a corrupt record still requires its rowsets. */
+static void test_corrupt_version_rebound(void **state)
 {
     (void)state;
     struct bind_staged staged[] = {{true, {{1}}}, {true, {{2}}}};
-    struct bind_facts facts = {.last = 12, .spoilt = true, .staged = staged};
+    struct bind_facts facts = {.last = 12, .corrupt = true, .staged = staged};
     assert_int_equal(publish_decide(&sample, &facts), PUBLISH_BOUND);
     staged[0].sealed = false;
     assert_int_equal(publish_decide(&sample, &facts), PUBLISH_MISSING);
@@ -66,7 +66,7 @@ static void test_a_version_whose_record_is_spoilt_is_bound_again(void **state)
     assert_int_equal(publish_decide(&sample, &facts), PUBLISH_DIGEST);
 }
 
-static void test_a_repetition_is_bound_whatever_came_since(void **state)
+static void test_repeated_bind_succeeds(void **state)
 {
     (void)state;
     struct bind_staged staged[] = {{false, {{0}}}, {false, {{0}}}};
@@ -76,7 +76,7 @@ static void test_a_repetition_is_bound_whatever_came_since(void **state)
     assert_int_equal(publish_decide(&sample, &facts), PUBLISH_BEHIND);
 }
 
-static void test_a_version_without_rowsets_binds(void **state)
+static void test_version_without_rowsets(void **state)
 {
     (void)state;
     struct publish_bind truncate = {.tablet = 1, .version = 8, .prev = 5, .replace = true};
@@ -87,13 +87,13 @@ static void test_a_version_without_rowsets_binds(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_bind_that_fits_is_done),
-        cmocka_unit_test(test_a_gap_below_is_behind),
-        cmocka_unit_test(test_a_version_that_does_not_grow_is_behind),
-        cmocka_unit_test(test_a_missing_rowset_and_a_wrong_digest_are_told_apart),
-        cmocka_unit_test(test_a_repetition_is_bound_whatever_came_since),
-        cmocka_unit_test(test_a_version_without_rowsets_binds),
-        cmocka_unit_test(test_a_version_whose_record_is_spoilt_is_bound_again),
+        cmocka_unit_test(test_valid_bind),
+        cmocka_unit_test(test_gap_rejected),
+        cmocka_unit_test(test_non_increasing_version_rejected),
+        cmocka_unit_test(test_missing_rowset_and_wrong_digest),
+        cmocka_unit_test(test_repeated_bind_succeeds),
+        cmocka_unit_test(test_version_without_rowsets),
+        cmocka_unit_test(test_corrupt_version_rebound),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

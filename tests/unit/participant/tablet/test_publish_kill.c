@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A process that stages and publishes is killed at any moment; what it
- * acknowledged is there, the chain of versions has no hole, and publishing goes on. */
+/* Kills a publishing process at random times. Acknowledged versions must survive, the chain must
+ * have no gap, and publishing must be able to continue. */
 #include <signal.h>
 #include <stdio.h>
 #include <sys/wait.h>
@@ -19,7 +19,7 @@ static size_t len_of(version_t version)
     return version % 7 == 0 ? LARGE : LEN;
 }
 
-/* One version into both tablets: staged (again, if a kill left it so), then bound. */
+/* Stages and binds one version in both tablets. */
 static void publish_version(struct fixture *fixture, struct tablet_set *set, version_t version)
 {
     struct publish_rowset rowset = {.rowset = version,
@@ -29,7 +29,7 @@ static void publish_version(struct fixture *fixture, struct tablet_set *set, ver
     for (tablet_id tablet = 1; tablet <= TABLETS; tablet++) {
         int err = fixture_put(fixture, version, version, tablet, len_of(version), LARGE);
         if (err == TG_STALE) {
-            /* Extents of the killed process: the coordinators would have aborted that load. */
+            /* Leftover extents of the killed process. The coordinators would abort that load. */
             assert_int_equal(rowset_drop_txn(fixture->store, version), 0);
             fixture_reopen(fixture);
             tablet = 0;
@@ -44,8 +44,7 @@ static void publish_version(struct fixture *fixture, struct tablet_set *set, ver
         assert_int_equal(wait.status[i], PUBLISH_BOUND);
 }
 
-/* Publishes from the last version on, writing each acknowledged one to the pipe, until it is
- * killed. */
+/* Publishes versions until killed, writing each acknowledged one to the pipe. */
 static void child(struct fixture *fixture, int acknowledged)
 {
     struct tablet_set *set;
@@ -84,7 +83,7 @@ static version_t run_and_kill(struct fixture *fixture, uint64_t after_us, versio
     return last;
 }
 
-static void test_a_killed_publisher_leaves_no_hole_and_loses_nothing(void **state)
+static void test_kill_loses_no_version(void **state)
 {
     struct fixture *fixture = *state;
     version_t acknowledged = 0;
@@ -93,7 +92,7 @@ static void test_a_killed_publisher_leaves_no_hole_and_loses_nothing(void **stat
         acknowledged = run_and_kill(fixture, 15000 + i * KILL_STEP_US, acknowledged);
         struct tablet_set *set;
         fixture_open(fixture);
-        /* A chain with a hole would not load. */
+        /* A chain with a gap would not load. */
         assert_int_equal(tablet_set_open(fixture->store, &set), 0);
         version_t last = tablet_set_last(set, 1);
         assert_true(last == acknowledged || last == acknowledged + 1);
@@ -107,8 +106,8 @@ static void test_a_killed_publisher_leaves_no_hole_and_loses_nothing(void **stat
         fixture_close(fixture);
         acknowledged = last;
     }
-    /* On a loaded machine the short lives may all have been too short: one that has its first
-     * acknowledgement before it is killed makes sure that there is something to lose. */
+    /* On a busy machine every child may have been killed before publishing anything. Wait for one
+     * acknowledgement so that there is something to lose. */
     for (uint64_t ms = 500; acknowledged == 0; ms *= 2) {
         acknowledged = run_and_kill(fixture, ms * 1000, acknowledged);
         assert_true(ms < 60000);
@@ -118,8 +117,8 @@ static void test_a_killed_publisher_leaves_no_hole_and_loses_nothing(void **stat
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_a_killed_publisher_leaves_no_hole_and_loses_nothing,
-                                        fixture_setup, fixture_teardown),
+        cmocka_unit_test_setup_teardown(test_kill_loses_no_version, fixture_setup,
+                                        fixture_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The set of tablets: found, listed in turn, shared with readers. */
+/* Tablet set: listing and snapshots. */
 #include "participant/tablet/tablet_set.h"
 
 #include <setjmp.h>
@@ -16,7 +16,7 @@ static int append(struct tablet_set *set, tablet_id tablet, version_t version, v
     return tablet_set_append(set, &bind);
 }
 
-static void test_tablets_are_listed_ascending_and_in_turn(void **state)
+static void test_list_in_pages(void **state)
 {
     (void)state;
     struct tablet_set *set;
@@ -33,7 +33,7 @@ static void test_tablets_are_listed_ascending_and_in_turn(void **state)
     tablet_set_close(set);
 }
 
-static void test_a_share_outlives_its_tablet(void **state)
+static void test_snapshot_outlives_tablet(void **state)
 {
     (void)state;
     struct tablet_set *set;
@@ -59,8 +59,8 @@ static void test_a_share_outlives_its_tablet(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_tablets_are_listed_ascending_and_in_turn),
-        cmocka_unit_test(test_a_share_outlives_its_tablet),
+        cmocka_unit_test(test_list_in_pages),
+        cmocka_unit_test(test_snapshot_outlives_tablet),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

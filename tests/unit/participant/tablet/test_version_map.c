@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a reader sees at a version, and what may be bound next. */
+/* Version map: visibility and bind checks. */
 #include "participant/tablet/version_map.h"
 
 #include <setjmp.h>
@@ -39,7 +39,7 @@ static struct publish_bind bind_of(version_t version, version_t prev,
                                  .rowsets = rowsets};
 }
 
-/* A version with one rowset, its number ten times the version's. */
+/* Appends a version with one rowset, whose id is ten times the version. */
 static int append(struct version_map *map, version_t version, version_t prev)
 {
     struct publish_rowset rowset = {.rowset = version * 10};
@@ -54,7 +54,7 @@ static void assert_view(const struct version_view *view, const rowset_id *rowset
         assert_int_equal(view->rowsets[i].rowset, rowsets[i]);
 }
 
-static void test_an_empty_map_answers_only_what_needs_nothing(void **state)
+static void test_empty_map(void **state)
 {
     struct version_view view;
     assert_int_equal(version_map_at(*state, 5, 0, &view), 0);
@@ -64,7 +64,7 @@ static void test_an_empty_map_answers_only_what_needs_nothing(void **state)
     assert_false(version_map_has(*state, 1));
 }
 
-static void test_a_version_shows_all_rowsets_up_to_it_newest_last(void **state)
+static void test_rowsets_at_version(void **state)
 {
     struct version_view view;
     struct publish_rowset two[] = {{.rowset = 41}, {.rowset = 42}};
@@ -83,7 +83,7 @@ static void test_a_version_shows_all_rowsets_up_to_it_newest_last(void **state)
     assert_view(&view, (rowset_id[]){20, 41, 42, 90}, 4);
 }
 
-static void test_a_missing_version_is_behind_and_never_an_older_answer(void **state)
+static void test_missing_version_is_not_stale_read(void **state)
 {
     struct version_view view;
     assert_int_equal(append(*state, 2, 0), 0);
@@ -94,7 +94,7 @@ static void test_a_missing_version_is_behind_and_never_an_older_answer(void **st
     assert_int_equal(version_map_at(*state, 2, 5, &view), TG_INVALID);
 }
 
-static void test_a_replacing_version_hides_everything_below(void **state)
+static void test_replace_hides_older_versions(void **state)
 {
     struct version_view view;
     struct publish_bind truncate = bind_of(3, 2, NULL, 0);
@@ -113,7 +113,7 @@ static void test_a_replacing_version_hides_everything_below(void **state)
     assert_view(&view, (rowset_id[]){20, 50}, 2);
 }
 
-static void test_changes_are_those_after_one_version_up_to_another(void **state)
+static void test_changes_between_versions(void **state)
 {
     struct version_view view;
     for (version_t version = 1; version <= 5; version++)
@@ -126,7 +126,7 @@ static void test_changes_are_those_after_one_version_up_to_another(void **state)
     assert_view(&view, NULL, 0);
 }
 
-static void test_only_what_follows_the_last_version_may_be_bound(void **state)
+static void test_bind_must_extend_chain(void **state)
 {
     bool already;
     struct publish_rowset rowset = {.rowset = 20};
@@ -146,12 +146,12 @@ static void test_only_what_follows_the_last_version_may_be_bound(void **state)
     assert_false(already);
 }
 
-static void test_a_share_stays_as_it_was(void **state)
+static void test_snapshot_is_stable(void **state)
 {
     struct version_map share;
     struct version_view view;
     assert_int_equal(append(*state, 1, 0), 0);
-    version_map_share(*state, &share);
+    version_map_snapshot(*state, &share);
     for (version_t version = 2; version <= 200; version++)
         assert_int_equal(append(*state, version, version - 1), 0);
     assert_int_equal(version_map_last(&share), 1);
@@ -163,8 +163,8 @@ static void test_a_share_stays_as_it_was(void **state)
     version_map_close(&share);
 }
 
-/* Each part of a bind counts when it is said again. */
-static void test_the_same_version_with_anything_else_is_behind(void **state)
+/* A repeated bind must match in every field. */
+static void test_conflicting_bind_rejected(void **state)
 {
     struct publish_rowset two[] = {{.rowset = 41, .digest = {{1}}}, {.rowset = 42}};
     struct publish_rowset other[] = {{.rowset = 41, .digest = {{2}}}, {.rowset = 42}};
@@ -187,7 +187,7 @@ static void test_the_same_version_with_anything_else_is_behind(void **state)
     }
 }
 
-static void test_a_version_that_does_not_grow_is_refused(void **state)
+static void test_non_increasing_version_rejected(void **state)
 {
     bool already;
     struct publish_bind bind = bind_of(4, 4, NULL, 0);
@@ -203,15 +203,15 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_the_same_version_with_anything_else_is_behind),
-        TEST(test_a_version_that_does_not_grow_is_refused),
-        TEST(test_an_empty_map_answers_only_what_needs_nothing),
-        TEST(test_a_version_shows_all_rowsets_up_to_it_newest_last),
-        TEST(test_a_missing_version_is_behind_and_never_an_older_answer),
-        TEST(test_a_replacing_version_hides_everything_below),
-        TEST(test_changes_are_those_after_one_version_up_to_another),
-        TEST(test_only_what_follows_the_last_version_may_be_bound),
-        TEST(test_a_share_stays_as_it_was),
+        TEST(test_conflicting_bind_rejected),
+        TEST(test_non_increasing_version_rejected),
+        TEST(test_empty_map),
+        TEST(test_rowsets_at_version),
+        TEST(test_missing_version_is_not_stale_read),
+        TEST(test_replace_hides_older_versions),
+        TEST(test_changes_between_versions),
+        TEST(test_bind_must_extend_chain),
+        TEST(test_snapshot_is_stable),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

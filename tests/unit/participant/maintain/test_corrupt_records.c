@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Any bit of a record that a store keeps of a tablet goes wrong: the store opens, other tablets are
- * whole, nobody ever sees anything else than what was written or an error, and a repair makes all as
- * it was. */
+/* Flips bits in a tablet's records. The store must open, other tablets must be unaffected, reads
+ * must return correct data or an error, and a repair must restore everything. */
 #include "participant/maintain/scrubber.h"
 #include "tests/lib/test_dir.h"
 #include "tests/unit/participant/maintain/clone_fixture.h"
@@ -10,11 +9,11 @@
 
 enum { VERSIONS = 4, DAMAGED = 3, OTHER = 6, PENDING = 50, WAIT_MS = 20000 };
 
-/* A record, by its key, and what it is to become. */
+/* A record's key and its new value. */
 struct record {
     MDB_dbi database;
     struct store_key key;
-    struct buf bytes; /* empty: it is to go */
+    struct buf bytes; /* empty: delete the record */
     const char *what;
 };
 
@@ -53,7 +52,7 @@ static void flip(struct pair *pair, struct record *record, size_t bit)
     on_disk(pair, write_record, record);
 }
 
-/* The three kinds that bound versions have; the fourth is below. */
+/* The three record types of bound versions. Staged records are tested separately. */
 static void find_records(struct pair *pair, struct record *records)
 {
     struct store *store = pair->here->store;
@@ -89,8 +88,8 @@ static void reopen_set(struct pair *pair)
     assert_int_equal(tablet_set_open(pair->here->store, &pair->here_set), 0);
 }
 
-/* What is shown of the tablet is a beginning of the truth; how much. */
-static version_t look(struct pair *pair)
+/* Checks that the visible versions are a prefix of the real ones, and returns its length. */
+static version_t check_visible(struct pair *pair)
 {
     struct version_map here;
     struct version_map there;
@@ -109,7 +108,7 @@ static version_t look(struct pair *pair)
     return last;
 }
 
-static void no_bit_gives_a_wrong_answer(void **state)
+static void test_bit_flips_never_return_wrong_data(void **state)
 {
     struct pair *pair = *state;
     struct record records[3];
@@ -122,10 +121,10 @@ static void no_bit_gives_a_wrong_answer(void **state)
 
             flip(pair, &records[i], bit);
             reopen_set(pair);
-            assert_int_equal(look(pair), i == 1 ? DAMAGED - 1 : VERSIONS);
+            assert_int_equal(check_visible(pair), i == 1 ? DAMAGED - 1 : VERSIONS);
             if (i == 2)
                 assert_int_equal(
-                    rowset_reader_open_anew(pair->here->store, TABLET, DAMAGED, &reader),
+                    rowset_reader_open_uncached(pair->here->store, TABLET, DAMAGED, &reader),
                     TG_CORRUPT);
             else
                 assert_int_equal(tablet_set_take_suspect(pair->here_set), TABLET);
@@ -135,7 +134,7 @@ static void no_bit_gives_a_wrong_answer(void **state)
     }
 }
 
-/* What a read, a start or the scrubber finds, told as the leader would. */
+/* Returns the corrupt version that would be reported to the leader. */
 static version_t damage(struct pair *pair)
 {
     struct damaged_version *list;
@@ -171,7 +170,7 @@ static version_t scrub(struct pair *pair)
     return version;
 }
 
-/* A start, and what the cloner makes of it. */
+/* Restarts the store and verifies suspect tablets as the cloner would. */
 static version_t start(struct pair *pair)
 {
     struct cloner_options options = {.store = pair->here->store,
@@ -189,7 +188,7 @@ static version_t start(struct pair *pair)
     return version;
 }
 
-static void is_whole(struct pair *pair)
+static void assert_intact(struct pair *pair)
 {
     version_t lacks;
 
@@ -203,9 +202,9 @@ static void is_whole(struct pair *pair)
         assert_int_equal(fixture_check(pair->here, TABLET, v, SMALL), 0);
 }
 
-/* With a bit wrong or gone, found while it runs or at a start, a good replica or only a beginner
- * beside it: the repair fetches no content but that of a rowset whose description is damaged. */
-static void damage_is_found_and_mended(void **state)
+/* Whether corruption is found at run time or at startup, and whether or not the source is healthy,
+ * the repair fetches only rowsets whose metadata is corrupt. */
+static void test_corruption_found_and_repaired(void **state)
 {
     struct pair *pair = *state;
     struct record records[3];
@@ -224,14 +223,14 @@ static void damage_is_found_and_mended(void **state)
         assert_int_equal(run(pair, lacks, &bound), 0);
         assert_int_equal(bound, VERSIONS);
         assert_int_equal(pair->reads, i / 4 < 2 ? 0 : 1);
-        is_whole(pair);
+        assert_intact(pair);
         for (unsigned k = 0; k < 3; k++)
             buf_close(&records[k].bytes);
     }
 }
 
-/* Nothing says any more what was there. */
-static void all_records_of_a_version_are_damaged(void **state)
+/* No intact record describes the version. */
+static void test_all_records_of_version_corrupt(void **state)
 {
     struct pair *pair = *state;
     struct record records[3];
@@ -246,14 +245,14 @@ static void all_records_of_a_version_are_damaged(void **state)
         assert_int_equal(lacks, DAMAGED);
         assert_int_equal(run(pair, lacks, &bound), 0);
         assert_int_equal(bound, VERSIONS);
-        is_whole(pair);
+        assert_intact(pair);
         for (unsigned k = 0; k < 3; k++)
             buf_close(&records[k].bytes);
     }
 }
 
-/* Nobody else has it: what the records said is still known, or follows from the others. */
-static void an_only_copy_mends_itself(void **state)
+/* Without another replica, records are rebuilt from memory or from other records. */
+static void test_single_replica_repairs_itself(void **state)
 {
     struct pair *pair = *state;
     struct record records[3];
@@ -266,18 +265,18 @@ static void an_only_copy_mends_itself(void **state)
         flip(pair, &records[i], 77);
         assert_int_equal(run(pair, scrub(pair), &bound), 0);
         assert_int_equal(bound, VERSIONS);
-        is_whole(pair);
+        assert_intact(pair);
         for (unsigned k = 0; k < 3; k++)
             buf_close(&records[k].bytes);
     }
-    /* After a start nobody knows what the version was. What is before it stays, and nothing goes. */
+    /* After a restart the version is unrecoverable. Earlier ones are kept; nothing is deleted. */
     find_records(pair, records);
     flip(pair, &records[1], 77);
     assert_int_equal(run(pair, start(pair), &bound), TG_CORRUPT);
     assert_int_equal(bound, DAMAGED - 1);
     for (version_t v = 1; v <= VERSIONS; v++)
         assert_int_equal(fixture_check(pair->here, TABLET, v, SMALL), 0);
-    /* It was given up: the log goes on behind what is left. */
+    /* The version is declared lost, and new versions follow the remaining ones. */
     struct version_map map;
     tablet_set_share(pair->here_set, TABLET, &map);
     assert_int_equal(version_map_chain(&map, UINT64_MAX, &pair->chain), 0);
@@ -295,8 +294,8 @@ static void an_only_copy_mends_itself(void **state)
         buf_close(&records[k].bytes);
 }
 
-/* A record that is gone, or stands under another key, is nothing that a binding could mend. */
-static void a_lost_record_is_cloned_anew(void **state)
+/* Binding cannot repair a record that is missing or has the wrong key. */
+static void test_missing_record_recloned(void **state)
 {
     struct pair *pair = *state;
     struct record records[3];
@@ -319,20 +318,20 @@ static void a_lost_record_is_cloned_anew(void **state)
         assert_int_not_equal(run(pair, lacks, &bound), 0);
         assert_int_equal(fixture_check(pair->here, TABLET, VERSIONS, SMALL), 0);
         pair->untrusted = false;
-        pair->lag = 1; /* it may not be as good as it seems */
+        pair->lag = 1; /* the source may be incomplete too */
         assert_int_equal(run(pair, lacks, &bound), TG_BEHIND);
         assert_int_equal(fixture_check(pair->here, TABLET, VERSIONS, SMALL), 0);
         pair->lag = 0;
         assert_int_equal(run(pair, lacks, &bound), 0);
         assert_int_equal(bound, VERSIONS);
-        is_whole(pair);
+        assert_intact(pair);
         for (unsigned k = 0; k < 3; k++)
             buf_close(&records[k].bytes);
     }
 }
 
-/* Of a staged rowset its own record says the same, and it is dropped by its key. */
-static void no_bit_of_a_staged_record_counts(void **state)
+/* The rowset record substitutes for a corrupt staged record, which is dropped by its key. */
+static void test_staged_record_bit_flips(void **state)
 {
     struct pair *pair = *state;
     struct record record = {.database = pair->here->store->db_staged};
@@ -370,8 +369,8 @@ static void no_bit_of_a_staged_record_counts(void **state)
     buf_close(&record.bytes);
 }
 
-/* It stands under the key of a rowset that another transaction has bound: that one stays. */
-static void a_staged_record_under_a_wrong_key_drops_nothing(void **state)
+/* The key points to a rowset bound by another transaction, which must be kept. */
+static void test_misplaced_staged_record_drops_nothing(void **state)
 {
     struct pair *pair = *state;
     struct record record = {.database = pair->here->store->db_staged};
@@ -396,13 +395,13 @@ int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(no_bit_gives_a_wrong_answer),
-        TEST(damage_is_found_and_mended),
-        TEST(all_records_of_a_version_are_damaged),
-        TEST(an_only_copy_mends_itself),
-        TEST(a_lost_record_is_cloned_anew),
-        TEST(no_bit_of_a_staged_record_counts),
-        TEST(a_staged_record_under_a_wrong_key_drops_nothing),
+        TEST(test_bit_flips_never_return_wrong_data),
+        TEST(test_corruption_found_and_repaired),
+        TEST(test_all_records_of_version_corrupt),
+        TEST(test_single_replica_repairs_itself),
+        TEST(test_missing_record_recloned),
+        TEST(test_staged_record_bit_flips),
+        TEST(test_misplaced_staged_record_drops_nothing),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
