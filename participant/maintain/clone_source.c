@@ -2,12 +2,11 @@
 /* Serves clone requests from other participants. */
 #include "participant/maintain/clone_source.h"
 
-#include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/work_queue.h"
+#include "common/base/thread_pool.h"
 #include "common/proto/message.h"
 #include "common/rpc/rpc.h"
 #include "participant/rowset/rowset_writer.h"
@@ -91,6 +90,8 @@ int clone_source_read(struct store *store, const struct msg_clone_read *message,
 /* ---- threads ---- */
 
 struct request {
+    struct thread_pool_job job;
+    struct clone_source *source;
     uint16_t type;
     struct msg_clone_list list;
     struct msg_clone_read read;
@@ -101,10 +102,8 @@ struct request {
 struct clone_source {
     struct store *store;
     struct tablet_set *tablets;
-    struct work_queue queue;
+    struct thread_pool *pool;
     atomic_bool closing;
-    unsigned thread_count;
-    pthread_t threads[CLONE_SOURCE_THREADS];
 };
 
 static int encode_list(struct clone_source *source, const struct request *request, struct buf *head)
@@ -119,8 +118,10 @@ static int encode_list(struct clone_source *source, const struct request *reques
     return head->err;
 }
 
-static void handle_request(struct clone_source *source, struct request *request)
+static void handle_request(void *data)
 {
+    struct request *request = data;
+    struct clone_source *source = request->source;
     struct buf head = BUF_INIT;
     struct buf payload = BUF_INIT;
     int err = TG_CLOSED;
@@ -141,33 +142,18 @@ static void handle_request(struct clone_source *source, struct request *request)
     free(request);
 }
 
-static void *run(void *data)
-{
-    struct clone_source *source = data;
-    void *request;
-
-    while (work_queue_pop(&source->queue, WORK_QUEUE_FOREVER, &request) == 0)
-        handle_request(source, request);
-    return NULL;
-}
-
 int clone_source_open(struct store *store, struct tablet_set *tablets, struct clone_source **source)
 {
+    const struct thread_pool_options options = {.threads_max = CLONE_SOURCE_THREADS,
+                                                .queue_max = CLONE_SOURCE_QUEUE_MAX};
     struct clone_source *s = calloc(1, sizeof *s);
 
     if (s == NULL)
         return TG_NOMEM;
     s->store = store;
     s->tablets = tablets;
-    if (work_queue_init(&s->queue, CLONE_SOURCE_QUEUE_MAX) != 0) {
+    if (thread_pool_open(&options, &s->pool) != 0) {
         free(s);
-        return TG_NOMEM;
-    }
-    while (s->thread_count < CLONE_SOURCE_THREADS &&
-           pthread_create(&s->threads[s->thread_count], NULL, run, s) == 0)
-        s->thread_count++;
-    if (s->thread_count == 0) {
-        clone_source_close(s);
         return TG_NOMEM;
     }
     *source = s;
@@ -179,10 +165,7 @@ void clone_source_close(struct clone_source *source)
     if (source == NULL)
         return;
     atomic_store(&source->closing, true);
-    work_queue_close(&source->queue);
-    for (unsigned i = 0; i < source->thread_count; i++)
-        pthread_join(source->threads[i], NULL);
-    work_queue_free(&source->queue);
+    thread_pool_close(source->pool);
     free(source);
 }
 
@@ -194,6 +177,8 @@ void clone_source_serve(struct clone_source *source, node_id node, uint16_t type
     int err = TG_NOMEM;
 
     if (request != NULL) {
+        request->job = (struct thread_pool_job){.run = handle_request, .data = request};
+        request->source = source;
         request->type = type;
         request->done = done;
         request->data = data;
@@ -203,7 +188,7 @@ void clone_source_serve(struct clone_source *source, node_id node, uint16_t type
             (type == MSG_CLONE_LIST ? request->list.source : request->read.source) != node)
             err = TG_FENCED;
         if (err == 0)
-            err = work_queue_try_push(&source->queue, request);
+            err = thread_pool_submit(source->pool, &request->job);
         if (err == 0)
             return;
     }

@@ -6,13 +6,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/base/thread_pool.h"
 
-enum job_state { JOB_FREE, JOB_ACTIVE, JOB_RUNS, JOB_FINISHED };
+enum job_state { JOB_FREE, JOB_ACTIVE, JOB_FINISHED };
 
 struct job {
+    struct thread_pool_job work;
+    struct cloner *cloner;
     enum job_state state;
     uint64_t sequence; /* when it finished; the oldest result is evicted first */
     struct msg_clone request;
@@ -26,10 +29,8 @@ struct cloner {
     atomic_bool stop;
     atomic_uint_fast64_t rounds;
     atomic_uint_fast64_t bytes;
-    unsigned thread_count;
-    pthread_t threads[CLONER_THREADS];
+    struct thread_pool *pool;
     pthread_mutex_t lock; /* protects everything below */
-    pthread_cond_t wake;
     uint64_t last_sequence;
     struct job jobs[CLONER_JOBS_MAX];
     struct recent {
@@ -62,11 +63,18 @@ static struct job *oldest(struct cloner *cloner, enum job_state state)
     return found;
 }
 
+static void run_job(void *data);
+
 static void begin_job(struct cloner *cloner, struct job *job, const struct msg_clone *message)
 {
-    *job =
-        (struct job){.state = JOB_ACTIVE, .sequence = ++cloner->last_sequence, .request = *message};
-    pthread_cond_signal(&cloner->wake);
+    TG_CHECK(job->state != JOB_ACTIVE);
+    *job = (struct job){.work = {.run = run_job, .data = job},
+                        .cloner = cloner,
+                        .state = JOB_ACTIVE,
+                        .request = *message};
+    /* Cannot fail: the threads are running, and the queue is as large as the job table. */
+    int err = thread_pool_submit(cloner->pool, &job->work);
+    TG_CHECK(err == 0);
 }
 
 static void record_request(struct cloner *cloner, tablet_id tablet)
@@ -171,15 +179,18 @@ static void init_clone(struct cloner *cloner, struct clone_tablet *clone)
     clone->stop = &cloner->stop;
 }
 
-/* With the lock held, which is let go meanwhile. */
-static void run_job(struct cloner *cloner, struct job *job)
+static void run_job(void *data)
 {
+    struct job *job = data;
+    struct cloner *cloner = job->cloner;
     struct clone_tablet clone;
     struct msg_clone_reply reply;
 
+    if (atomic_load(&cloner->stop))
+        return;
     init_clone(cloner, &clone);
+    pthread_mutex_lock(&cloner->lock);
     clone.request = job->request;
-    job->state = JOB_RUNS;
     job->clone = &clone;
     pthread_mutex_unlock(&cloner->lock);
     run_round(cloner, &clone, &reply);
@@ -188,6 +199,7 @@ static void run_job(struct cloner *cloner, struct job *job)
     job->reply = reply;
     job->state = JOB_FINISHED;
     job->sequence = ++cloner->last_sequence;
+    pthread_mutex_unlock(&cloner->lock);
 }
 
 /* Verifies a tablet after a failed read. Returns false if the corruption list is full, in which
@@ -213,58 +225,29 @@ static bool check_suspect(struct cloner *cloner, tablet_id tablet)
     return false;
 }
 
-static void wait_for_work(struct cloner *cloner)
-{
-    struct timespec until;
-
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_nsec += CLONER_IDLE_MS * 1000000L;
-    until.tv_sec += until.tv_nsec / 1000000000;
-    until.tv_nsec %= 1000000000;
-    pthread_cond_timedwait(&cloner->wake, &cloner->lock, &until);
-}
-
-static void *run(void *data)
+static uint64_t on_idle(void *data)
 {
     struct cloner *cloner = data;
+    tablet_id suspect = tablet_set_take_suspect(cloner->options.tablets);
 
-    pthread_mutex_lock(&cloner->lock);
-    while (!atomic_load(&cloner->stop)) {
-        struct job *job = oldest(cloner, JOB_ACTIVE);
-
-        if (job != NULL) {
-            run_job(cloner, job);
-            continue;
-        }
-        pthread_mutex_unlock(&cloner->lock);
-        tablet_id suspect = tablet_set_take_suspect(cloner->options.tablets);
-        bool rests = suspect == 0 || !check_suspect(cloner, suspect);
-        pthread_mutex_lock(&cloner->lock);
-        if (rests && oldest(cloner, JOB_ACTIVE) == NULL && !atomic_load(&cloner->stop))
-            wait_for_work(cloner);
-    }
-    pthread_mutex_unlock(&cloner->lock);
-    return NULL;
+    return suspect != 0 && check_suspect(cloner, suspect) ? 0 : CLONER_IDLE_MS;
 }
 
 int cloner_open(const struct cloner_options *options, struct cloner **cloner)
 {
     struct cloner *c = calloc(1, sizeof *c);
-    pthread_condattr_t attributes;
+    const struct thread_pool_options pool_options = {.threads_min = CLONER_THREADS,
+                                                     .threads_max = CLONER_THREADS,
+                                                     .queue_max = CLONER_JOBS_MAX,
+                                                     .on_idle = on_idle,
+                                                     .data = c};
 
     if (c == NULL)
         return TG_NOMEM;
     c->options = *options;
     throttle_init(&c->throttle, options->clock, options->bytes_per_s);
     pthread_mutex_init(&c->lock, NULL);
-    pthread_condattr_init(&attributes);
-    pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
-    pthread_cond_init(&c->wake, &attributes);
-    pthread_condattr_destroy(&attributes);
-    while (c->thread_count < CLONER_THREADS &&
-           pthread_create(&c->threads[c->thread_count], NULL, run, c) == 0)
-        c->thread_count++;
-    if (c->thread_count == 0) {
+    if (thread_pool_open(&pool_options, &c->pool) != 0) {
         cloner_close(c);
         return TG_NOMEM;
     }
@@ -276,14 +259,9 @@ void cloner_close(struct cloner *cloner)
 {
     if (cloner == NULL)
         return;
-    pthread_mutex_lock(&cloner->lock);
     atomic_store(&cloner->stop, true);
-    pthread_cond_broadcast(&cloner->wake);
-    pthread_mutex_unlock(&cloner->lock);
-    for (unsigned i = 0; i < cloner->thread_count; i++)
-        pthread_join(cloner->threads[i], NULL);
+    thread_pool_close(cloner->pool);
     throttle_close(&cloner->throttle);
-    pthread_cond_destroy(&cloner->wake);
     pthread_mutex_destroy(&cloner->lock);
     free(cloner);
 }

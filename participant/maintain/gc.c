@@ -5,33 +5,28 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
-#include <string.h>
 
+#include "common/base/hash.h"
 #include "common/base/log.h"
+#include "common/base/thread_pool.h"
 #include "participant/store/rowset_drop.h"
 
 struct drop {
-    bool tablet; /* else a transaction */
+    struct thread_pool_job job;
+    struct gc *gc;
+    bool tablet; /* whether id is a tablet or a transaction */
     uint64_t id;
+    UT_hash_handle hh;
 };
-
-/* Of the hash table: a power of two, never more than a quarter full. */
-enum { GC_SLOTS = 4 * GC_QUEUE_MAX };
 
 struct gc {
     struct store *store;
     struct tablet_set *tablets;
-    pthread_t thread;
-    pthread_mutex_t lock;
-    pthread_cond_t wake;
-    bool closing;
-    uint32_t first, count; /* of the ring */
-    struct drop ring[GC_QUEUE_MAX];
-    uint32_t slots[GC_SLOTS]; /* place in the ring + 1 of queued drops, 0 if free; rebuilt when
-                                 dirty */
-    uint32_t used_slots;      /* of drops that may be done already, too */
-    struct drop current;      /* being done, id 0 if none */
+    struct thread_pool *pool;
+    atomic_bool closing;
     atomic_uint_fast64_t dropped;
+    pthread_mutex_t lock;    /* protects `pending` */
+    struct drop *pending[2]; /* queued or running drops by id; indexed by drop.tablet */
 };
 
 static void do_drop(struct gc *gc, const struct drop *drop)
@@ -51,45 +46,32 @@ static void do_drop(struct gc *gc, const struct drop *drop)
     atomic_fetch_add(&gc->dropped, 1);
 }
 
-static void *run(void *data)
+static void run_drop(void *data)
 {
-    struct gc *gc = data;
+    struct drop *drop = data;
+    struct gc *gc = drop->gc;
 
+    if (!atomic_load(&gc->closing))
+        do_drop(gc, drop);
     pthread_mutex_lock(&gc->lock);
-    while (!gc->closing) {
-        if (gc->count == 0) {
-            pthread_cond_wait(&gc->wake, &gc->lock);
-            continue;
-        }
-        struct drop drop = gc->ring[gc->first];
-        gc->first = (gc->first + 1) % GC_QUEUE_MAX;
-        gc->count--;
-        gc->current = drop;
-        pthread_mutex_unlock(&gc->lock);
-        do_drop(gc, &drop);
-        pthread_mutex_lock(&gc->lock);
-        gc->current.id = 0;
-    }
+    HASH_DEL(gc->pending[drop->tablet], drop);
     pthread_mutex_unlock(&gc->lock);
-    return NULL;
+    free(drop);
 }
 
 int gc_open(struct store *store, struct tablet_set *tablets, struct gc **gc)
 {
+    const struct thread_pool_options options = {
+        .threads_min = 1, .threads_max = 1, .queue_max = GC_QUEUE_MAX};
     struct gc *g = calloc(1, sizeof *g);
 
-    if (g == NULL)
-        return TG_NOMEM;
-    g->store = store;
-    g->tablets = tablets;
-    pthread_mutex_init(&g->lock, NULL);
-    pthread_cond_init(&g->wake, NULL);
-    if (pthread_create(&g->thread, NULL, run, g) != 0) {
-        pthread_cond_destroy(&g->wake);
-        pthread_mutex_destroy(&g->lock);
+    if (g == NULL || thread_pool_open(&options, &g->pool) != 0) {
         free(g);
         return TG_NOMEM;
     }
+    g->store = store;
+    g->tablets = tablets;
+    pthread_mutex_init(&g->lock, NULL);
     *gc = g;
     return 0;
 }
@@ -98,73 +80,35 @@ void gc_close(struct gc *gc)
 {
     if (gc == NULL)
         return;
-    pthread_mutex_lock(&gc->lock);
-    gc->closing = true;
-    pthread_cond_signal(&gc->wake);
-    pthread_mutex_unlock(&gc->lock);
-    pthread_join(gc->thread, NULL);
-    pthread_cond_destroy(&gc->wake);
+    atomic_store(&gc->closing, true);
+    thread_pool_close(gc->pool);
     pthread_mutex_destroy(&gc->lock);
     free(gc);
 }
 
-/* ---- the queue ---- */
-
-static bool is_same(const struct drop *a, const struct drop *b)
+/* Requires the lock. */
+static bool is_pending(struct gc *gc, bool tablet, uint64_t id)
 {
-    return a->id == b->id && a->tablet == b->tablet;
+    struct drop *drop;
+
+    HASH_FIND(hh, gc->pending[tablet], &id, sizeof id, drop);
+    return drop != NULL;
 }
 
-/* Whether a place of the ring is queued at this moment. */
-static bool is_queued(const struct gc *gc, uint32_t place)
+/* Heartbeat responses repeat an id until it is gone, so duplicates are common. */
+static bool enqueue(struct gc *gc, bool tablet, uint64_t id)
 {
-    return (place + GC_QUEUE_MAX - gc->first) % GC_QUEUE_MAX < gc->count;
-}
-
-/* The slot of a drop, or the free one where it would go. Slots of drops that are done point to a
- * place that is empty or taken by another: they only lengthen the way. */
-static uint32_t find_slot(const struct gc *gc, const struct drop *drop)
-{
-    uint64_t hash = (drop->id * 2 + drop->tablet) * UINT64_C(0x9E3779B97F4A7C15);
-    uint32_t slot = (uint32_t)(hash >> 32) % GC_SLOTS;
-
-    while (gc->slots[slot] != 0 &&
-           !(is_queued(gc, gc->slots[slot] - 1) && is_same(&gc->ring[gc->slots[slot] - 1], drop)))
-        slot = (slot + 1) % GC_SLOTS;
-    return slot;
-}
-
-static void rebuild_slots(struct gc *gc)
-{
-    memset(gc->slots, 0, sizeof gc->slots);
-    for (uint32_t i = 0; i < gc->count; i++) {
-        uint32_t place = (gc->first + i) % GC_QUEUE_MAX;
-
-        gc->slots[find_slot(gc, &gc->ring[place])] = place + 1;
-    }
-    gc->used_slots = gc->count;
-}
-
-/* Heartbeats name the same ids until they are gone, so a drop that is queued is not queued twice.
- */
-static bool push(struct gc *gc, struct drop drop)
-{
-    bool queued = true;
-
     pthread_mutex_lock(&gc->lock);
-    if (gc->used_slots >= GC_SLOTS / 2)
-        rebuild_slots(gc);
-    uint32_t slot = find_slot(gc, &drop);
-    if (gc->slots[slot] == 0 && !is_same(&gc->current, &drop)) {
-        queued = gc->count < GC_QUEUE_MAX;
-        if (queued) {
-            uint32_t place = (gc->first + gc->count++) % GC_QUEUE_MAX;
-
-            gc->ring[place] = drop;
-            gc->slots[slot] = place + 1;
-            gc->used_slots++;
-            pthread_cond_signal(&gc->wake);
-        }
+    bool queued = is_pending(gc, tablet, id);
+    struct drop *drop = queued ? NULL : malloc(sizeof *drop);
+    if (drop != NULL) {
+        *drop = (struct drop){
+            .job = {.run = run_drop, .data = drop}, .gc = gc, .tablet = tablet, .id = id};
+        queued = thread_pool_submit(gc->pool, &drop->job) == 0;
+        if (queued)
+            HASH_ADD(hh, gc->pending[tablet], id, sizeof id, drop);
+        else
+            free(drop);
     }
     pthread_mutex_unlock(&gc->lock);
     return queued;
@@ -172,22 +116,20 @@ static bool push(struct gc *gc, struct drop drop)
 
 bool gc_drop_txn(struct gc *gc, txn_id txn)
 {
-    return push(gc, (struct drop){.tablet = false, .id = txn});
+    return enqueue(gc, false, txn);
 }
 
 bool gc_drop_tablet(struct gc *gc, tablet_id tablet)
 {
-    return push(gc, (struct drop){.tablet = true, .id = tablet});
+    return enqueue(gc, true, tablet);
 }
 
 bool gc_drops_tablet(struct gc *gc, tablet_id tablet)
 {
-    const struct drop drop = {.tablet = true, .id = tablet};
-
     pthread_mutex_lock(&gc->lock);
-    bool drops = is_same(&gc->current, &drop) || gc->slots[find_slot(gc, &drop)] != 0;
+    bool pending = is_pending(gc, true, tablet);
     pthread_mutex_unlock(&gc->lock);
-    return drops;
+    return pending;
 }
 
 uint64_t gc_dropped(const struct gc *gc)

@@ -5,8 +5,8 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
+#include "common/base/cond.h"
 #include "common/base/log.h"
 #include "participant/maintain/throttle.h"
 #include "participant/store/rowset_reader.h"
@@ -24,13 +24,8 @@ struct scrubber {
 
 static void sleep_ms(struct scrubber *scrubber, uint64_t ms)
 {
-    struct timespec until;
+    struct timespec until = cond_deadline(ms);
 
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_sec += (time_t)(ms / 1000);
-    until.tv_nsec += (long)(ms % 1000) * 1000000;
-    until.tv_sec += until.tv_nsec / 1000000000;
-    until.tv_nsec %= 1000000000;
     pthread_mutex_lock(&scrubber->lock);
     if (!atomic_load(&scrubber->stop))
         pthread_cond_timedwait(&scrubber->wake, &scrubber->lock, &until);
@@ -187,17 +182,13 @@ static void *scrubber_main(void *data)
 int scrubber_open(const struct scrubber_options *options, struct scrubber **scrubber)
 {
     struct scrubber *s = calloc(1, sizeof *s);
-    pthread_condattr_t attributes;
 
     if (s == NULL)
         return TG_NOMEM;
     s->options = *options;
     throttle_init(&s->throttle, options->clock, options->bytes_per_s);
     pthread_mutex_init(&s->lock, NULL);
-    pthread_condattr_init(&attributes);
-    pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
-    pthread_cond_init(&s->wake, &attributes);
-    pthread_condattr_destroy(&attributes);
+    cond_init(&s->wake);
     if (pthread_create(&s->thread, NULL, scrubber_main, s) != 0) {
         pthread_cond_destroy(&s->wake);
         pthread_mutex_destroy(&s->lock);
