@@ -20,6 +20,22 @@ struct publish_call {
     void *data;
 };
 
+enum publish_status publish_decide(const struct publish_bind *bind, const struct bind_facts *facts)
+{
+    /* Either a retry, or this replica has diverged from the Raft log and needs a repair. */
+    if (facts->bound)
+        return facts->bound_same ? PUBLISH_BOUND : PUBLISH_BEHIND;
+    if ((bind->prev != facts->last && !facts->corrupt) || bind->version <= bind->prev)
+        return PUBLISH_BEHIND;
+    for (uint32_t i = 0; i < bind->rowset_count; i++) {
+        if (!facts->staged[i].sealed)
+            return PUBLISH_MISSING;
+        if (!digest_equal(&facts->staged[i].digest, &bind->rowsets[i].digest))
+            return PUBLISH_DIGEST;
+    }
+    return PUBLISH_BOUND;
+}
+
 static void end_call(struct publish_call *call, int err)
 {
     call->done(call->data, err, &call->reply);
