@@ -13,10 +13,10 @@
 #include "participant/maintain/clone_tablet.h"
 
 #include <inttypes.h>
-#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/completion.h"
 #include "common/base/log.h"
 #include "common/proto/message.h"
 #include "participant/maintain/clone_rowset.h"
@@ -29,10 +29,7 @@ enum { CLONE_BIND_TRIES = 3, CLONE_PAGES_MAX = 1 << 20 };
 /* ---- binding ---- */
 
 struct bind_wait {
-    pthread_mutex_t lock;
-    pthread_cond_t ended;
-    bool over;
-    int err;
+    struct completion completion;
     uint32_t count;             /* binds submitted */
     uint32_t bound;             /* length of the prefix that succeeded */
     enum publish_status status; /* of the first failure, or PUBLISH_BOUND */
@@ -42,8 +39,6 @@ static void on_bound(void *data, int err, struct msg_publish_reply *reply)
 {
     struct bind_wait *wait = data;
 
-    pthread_mutex_lock(&wait->lock);
-    wait->err = err;
     while (err == 0 && wait->bound < reply->count && wait->bound < wait->count &&
            reply->status[wait->bound] == PUBLISH_BOUND)
         wait->bound++;
@@ -51,9 +46,7 @@ static void on_bound(void *data, int err, struct msg_publish_reply *reply)
         wait->status = PUBLISH_BOUND;
     else if (err == 0 && wait->bound < reply->count)
         wait->status = (enum publish_status)reply->status[wait->bound];
-    wait->over = true;
-    pthread_cond_signal(&wait->ended);
-    pthread_mutex_unlock(&wait->lock);
+    completion_signal(&wait->completion, err);
     msg_publish_reply_close(reply);
 }
 
@@ -82,7 +75,8 @@ static int copy_binds(const struct clone_tablet *clone, const struct publish_bin
 static int bind_versions(struct clone_tablet *clone, const struct publish_bind *binds,
                          uint32_t count, uint32_t *bound, enum publish_status *status)
 {
-    struct bind_wait wait = {.count = count, .status = PUBLISH_FAILED};
+    struct bind_wait wait = {
+        .completion = COMPLETION_INIT, .count = count, .status = PUBLISH_FAILED};
     struct msg_publish message = {0};
     int err = copy_binds(clone, binds, count, &message);
 
@@ -90,18 +84,11 @@ static int bind_versions(struct clone_tablet *clone, const struct publish_bind *
         msg_publish_close(&message);
         return err;
     }
-    pthread_mutex_init(&wait.lock, NULL);
-    pthread_cond_init(&wait.ended, NULL);
     publish_apply(clone->store, clone->tablets, clone->clock, &message, on_bound, &wait);
-    pthread_mutex_lock(&wait.lock);
-    while (!wait.over)
-        pthread_cond_wait(&wait.ended, &wait.lock);
-    pthread_mutex_unlock(&wait.lock);
-    pthread_cond_destroy(&wait.ended);
-    pthread_mutex_destroy(&wait.lock);
+    err = completion_wait(&wait.completion);
     *bound = wait.bound;
     *status = wait.status;
-    return wait.err;
+    return err;
 }
 
 static int bind_version(struct clone_tablet *clone, const struct publish_bind *bind,
@@ -335,17 +322,15 @@ static int drop_if_source_complete(struct clone_tablet *clone, const char *reaso
 }
 
 /* Compares the local chain with the source's, up to the last version that both have. */
-static int compare_chains(struct clone_tablet *clone, const struct msg_clone_list_reply *reply,
-                          bool *same)
+static bool chains_match(struct clone_tablet *clone, const struct msg_clone_list_reply *reply)
 {
     struct version_map map;
     struct digest chain;
 
     tablet_set_share(clone->tablets, clone->request.tablet, &map);
-    int err = version_map_chain(&map, reply->at, &chain);
+    version_map_chain(&map, reply->at, &chain);
     version_map_close(&map);
-    *same = err == 0 && digest_equal(&chain, &reply->chain);
-    return err;
+    return digest_equal(&chain, &reply->chain);
 }
 
 /* Clones one page of versions. Sets *more if another page may follow. */
@@ -353,14 +338,12 @@ static int clone_page(struct clone_tablet *clone, bool *dropped, bool *more, str
 {
     version_t last = tablet_set_last(clone->tablets, clone->request.tablet);
     struct msg_clone_list_reply reply;
-    bool same;
     int err = list_source_versions(clone, last, &reply, msg);
 
     *more = false;
     if (err != 0)
         return err;
-    err = compare_chains(clone, &reply, &same);
-    if (err == 0 && !same) {
+    if (!chains_match(clone, &reply)) {
         /* The replicas have diverged. Only a healthy source is authoritative. */
         if (*dropped || !clone->request.trusted)
             err = tg_fail(msg, TG_CORRUPT, "local versions differ from the source's");
@@ -368,7 +351,7 @@ static int clone_page(struct clone_tablet *clone, bool *dropped, bool *more, str
             err = drop_if_source_complete(clone, "local versions differ from the source's", msg);
         *dropped = true;
         *more = err == 0;
-    } else if (err == 0) {
+    } else {
         if (clone->request.lacks != 0 && clone->request.lacks <= reply.at) {
             err = repair_versions(clone, clone->request.lacks, reply.at, msg);
             clone->request.lacks = 0;
@@ -473,7 +456,7 @@ static void fill_result(struct clone_tablet *clone, struct clone_result *end)
     tablet_set_share(clone->tablets, clone->request.tablet, &map);
     end->bound = version_map_last(&map);
     end->proven = clone->request.prove;
-    (void)version_map_chain(&map, end->proven, &end->chain);
+    version_map_chain(&map, end->proven, &end->chain);
     version_map_close(&map);
 }
 

@@ -75,6 +75,14 @@ void lmdb_txn_put(struct lmdb_txn *txn, MDB_dbi database, struct slice key, stru
         (void)record_error(txn, "put", mdb_put(txn->txn, database, &at, &bytes, 0));
 }
 
+void lmdb_txn_put_buf(struct lmdb_txn *txn, MDB_dbi database, struct slice key, struct buf *value)
+{
+    if (txn->err == 0)
+        txn->err = value->err;
+    lmdb_txn_put(txn, database, key, slice_of(value->data, value->len));
+    buf_close(value);
+}
+
 void lmdb_txn_delete(struct lmdb_txn *txn, MDB_dbi database, struct slice key)
 {
     MDB_val at = val_of(key);

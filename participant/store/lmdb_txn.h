@@ -28,6 +28,8 @@ int lmdb_txn_commit(struct lmdb_txn *txn);
 /* Returns false if the key is missing or on error. */
 bool lmdb_txn_get(struct lmdb_txn *txn, MDB_dbi database, struct slice key, struct slice *value);
 void lmdb_txn_put(struct lmdb_txn *txn, MDB_dbi database, struct slice key, struct slice value);
+/* Like lmdb_txn_put, but closes `value` and makes its error sticky. */
+void lmdb_txn_put_buf(struct lmdb_txn *txn, MDB_dbi database, struct slice key, struct buf *value);
 /* Deleting a missing key is not an error. */
 void lmdb_txn_delete(struct lmdb_txn *txn, MDB_dbi database, struct slice key);
 

@@ -175,11 +175,7 @@ static int apply_mark(void *data, struct lmdb_txn *txn)
         value.state = STAGED_DROPPING;
         struct buf encoded = BUF_INIT;
         staged_value_encode(store_key_slice(&staged_key), &value, &encoded);
-        lmdb_txn_put(txn, store->db_staged, store_key_slice(&staged_key),
-                     slice_of(encoded.data, encoded.len));
-        if (encoded.err != 0)
-            txn->err = encoded.err;
-        buf_close(&encoded);
+        lmdb_txn_put_buf(txn, store->db_staged, store_key_slice(&staged_key), &encoded);
     }
     return txn->err;
 }
@@ -282,23 +278,23 @@ int rowset_drop_txn(struct store *store, txn_id txn)
 
 /* STAGED_DROPPING makes this crash-safe: leftover extents can be found, and the rowset cannot be
  * mistaken for a sealed one. */
+static void mark_dropping(struct store *store, struct lmdb_txn *txn, const struct victim *victim)
+{
+    struct staged_value value = {.state = STAGED_DROPPING, .extents = true};
+    struct store_key key;
+    struct buf encoded = BUF_INIT;
+    store_key_rowset(&key, victim->tablet, victim->rowset);
+    lmdb_txn_delete(txn, store->db_rowset, store_key_slice(&key));
+    store_key_staged(&key, victim->txn, victim->rowset, victim->tablet);
+    staged_value_encode(store_key_slice(&key), &value, &encoded);
+    lmdb_txn_put_buf(txn, store->db_staged, store_key_slice(&key), &encoded);
+}
+
 static int apply_mark_one(void *data, struct lmdb_txn *txn)
 {
     const struct drop *drop = data;
-    const struct victim *victim = &drop->victims[0];
-    struct store_key key;
-    struct staged_value value = {.state = STAGED_DROPPING, .extents = true};
-    struct buf encoded = BUF_INIT;
-    store_key_rowset(&key, victim->tablet, victim->rowset);
-    lmdb_txn_delete(txn, drop->store->db_rowset, store_key_slice(&key));
-    store_key_staged(&key, victim->txn, victim->rowset, victim->tablet);
-    staged_value_encode(store_key_slice(&key), &value, &encoded);
-    if (encoded.err == 0)
-        lmdb_txn_put(txn, drop->store->db_staged, store_key_slice(&key),
-                     slice_of(encoded.data, encoded.len));
-    int err = encoded.err;
-    buf_close(&encoded);
-    return err != 0 ? err : txn->err;
+    mark_dropping(drop->store, txn, &drop->victims[0]);
+    return txn->err;
 }
 
 int rowset_drop_one(struct store *store, txn_id txn, tablet_id tablet, rowset_id rowset)
@@ -350,12 +346,8 @@ static int apply_mark_tablet(void *data, struct lmdb_txn *txn)
     struct buf encoded = BUF_INIT;
     value.state = TABLET_DROPPING;
     tablet_value_encode(store_key_slice(&key), &value, &encoded);
-    err = encoded.err;
-    if (err == 0)
-        lmdb_txn_put(txn, store->db_tablet, store_key_slice(&key),
-                     slice_of(encoded.data, encoded.len));
-    buf_close(&encoded);
-    return err;
+    lmdb_txn_put_buf(txn, store->db_tablet, store_key_slice(&key), &encoded);
+    return txn->err;
 }
 
 /* Collects a batch of the tablet's sealed rowsets, bound or not. */
@@ -518,26 +510,6 @@ struct truncation {
     bool may_leak; /* a corrupt version record hid its rowsets */
 };
 
-static void release_rowset(struct truncation *truncation, struct lmdb_txn *txn, txn_id txn_number,
-                           rowset_id rowset)
-{
-    struct staged_value value = {.state = STAGED_DROPPING, .extents = true};
-    struct store_key key;
-    struct buf bytes = BUF_INIT;
-
-    store_key_rowset(&key, truncation->tablet, rowset);
-    lmdb_txn_delete(txn, truncation->store->db_rowset, store_key_slice(&key));
-    store_key_staged(&key, txn_number, rowset, truncation->tablet);
-    staged_value_encode(store_key_slice(&key), &value, &bytes);
-    if (bytes.err == 0)
-        lmdb_txn_put(txn, truncation->store->db_staged, store_key_slice(&key),
-                     slice_of(bytes.data, bytes.len));
-    else if (txn->err == 0)
-        txn->err = bytes.err;
-    buf_close(&bytes);
-    rowset_cache_remove(truncation->store->cache, truncation->tablet, rowset);
-}
-
 /* Updates the tablet record after its last version was removed. */
 static int update_last_version(struct truncation *truncation, struct lmdb_txn *txn)
 {
@@ -556,12 +528,8 @@ static int update_last_version(struct truncation *truncation, struct lmdb_txn *t
     }
     value.last = version_last_recorded(truncation->store, txn, truncation->tablet);
     tablet_value_encode(store_key_slice(&key), &value, &encoded);
-    int err = encoded.err;
-    if (err == 0)
-        lmdb_txn_put(txn, truncation->store->db_tablet, store_key_slice(&key),
-                     slice_of(encoded.data, encoded.len));
-    buf_close(&encoded);
-    return err;
+    lmdb_txn_put_buf(txn, truncation->store->db_tablet, store_key_slice(&key), &encoded);
+    return txn->err;
 }
 
 /* Removes the last version if it is above `keep`. The record is copied because the first write
@@ -601,7 +569,10 @@ static int apply_remove_last(void *data, struct lmdb_txn *txn)
         struct publish_rowset rowset;
 
         version_value_rowset(&value, i, &rowset);
-        release_rowset(truncation, txn, value.txn, rowset.rowset);
+        struct victim victim = {
+            .txn = value.txn, .tablet = truncation->tablet, .rowset = rowset.rowset};
+        mark_dropping(truncation->store, txn, &victim);
+        rowset_cache_remove(truncation->store->cache, victim.tablet, victim.rowset);
     }
     if (err == 0 && !truncation->done) {
         lmdb_txn_delete(txn, truncation->store->db_version, store_key_slice(&key));

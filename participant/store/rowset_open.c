@@ -311,12 +311,8 @@ static int staged_apply(struct store_job *job, struct lmdb_txn *txn)
     struct staged_value value = {.state = STAGED_OPEN, .extents = true, .table = open->table_id};
     struct buf bytes = BUF_INIT;
     staged_value_encode(store_key_slice(&key), &value, &bytes);
-    int err = bytes.err;
-    if (err == 0)
-        lmdb_txn_put(txn, self->store->db_staged, store_key_slice(&key),
-                     slice_of(bytes.data, bytes.len));
-    buf_close(&bytes);
-    return err;
+    lmdb_txn_put_buf(txn, self->store->db_staged, store_key_slice(&key), &bytes);
+    return txn->err;
 }
 
 static void staged_done(struct store_job *job, int err)

@@ -99,7 +99,7 @@ static int check_item(struct seal_call *call, struct seal_item *item, struct lmd
     }
 }
 
-static int write_item(struct store *store, struct seal_item *item, struct lmdb_txn *txn)
+static void write_item(struct store *store, struct seal_item *item, struct lmdb_txn *txn)
 {
     struct staged_value staged = {.state = STAGED_SEALED,
                                   .extents = item->extents,
@@ -109,15 +109,10 @@ static int write_item(struct store *store, struct seal_item *item, struct lmdb_t
     struct store_key key;
     store_key_staged(&key, item->txn, item->rowset, item->tablet);
     staged_value_encode(store_key_slice(&key), &staged, &bytes);
-    int err = bytes.err;
-    if (err == 0) {
-        lmdb_txn_put(txn, store->db_staged, store_key_slice(&key), slice_of(bytes.data, bytes.len));
-        store_key_rowset(&key, item->tablet, item->rowset);
-        lmdb_txn_put(txn, store->db_rowset, store_key_slice(&key),
-                     slice_of(item->record.data, item->record.len));
-    }
-    buf_close(&bytes);
-    return err;
+    lmdb_txn_put_buf(txn, store->db_staged, store_key_slice(&key), &bytes);
+    store_key_rowset(&key, item->tablet, item->rowset);
+    lmdb_txn_put(txn, store->db_rowset, store_key_slice(&key),
+                 slice_of(item->record.data, item->record.len));
 }
 
 static int seal_apply(struct store_job *job, struct lmdb_txn *txn)
@@ -129,16 +124,10 @@ static int seal_apply(struct store_job *job, struct lmdb_txn *txn)
             return err;
     }
     for (uint32_t i = 0; i < call->count; i++) {
-        if (call->items[i].skip)
-            continue;
-        int err = write_item(call->store, &call->items[i], txn);
-        if (err != 0) {
-            /* Abort the transaction so that a message is never sealed in part. */
-            txn->err = err;
-            return err;
-        }
+        if (!call->items[i].skip)
+            write_item(call->store, &call->items[i], txn);
     }
-    return 0;
+    return txn->err;
 }
 
 static void end_call(struct seal_call *call, int err)

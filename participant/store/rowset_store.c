@@ -7,6 +7,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "common/base/completion.h"
 #include "common/base/log.h"
 #include "participant/store/disk_reserve.h"
 #include "participant/store/rowset_drop.h"
@@ -156,37 +157,12 @@ void rowset_store_replicate(struct store *store, const struct msg_replicate *mes
         ack_pieces(store, done, data);
 }
 
-struct wait_call {
-    pthread_mutex_t lock;
-    pthread_cond_t finished;
-    bool is_done;
-    int err;
-};
-
-static void wait_done(void *data, int err)
-{
-    struct wait_call *call = data;
-    pthread_mutex_lock(&call->lock);
-    call->err = err;
-    call->is_done = true;
-    pthread_cond_signal(&call->finished);
-    pthread_mutex_unlock(&call->lock);
-}
-
 int rowset_store_replicate_wait(struct store *store, const struct msg_replicate *message,
                                 struct slice payload)
 {
-    struct wait_call call = {.is_done = false};
-    pthread_mutex_init(&call.lock, NULL);
-    pthread_cond_init(&call.finished, NULL);
-    rowset_store_replicate(store, message, payload, wait_done, &call);
-    pthread_mutex_lock(&call.lock);
-    while (!call.is_done)
-        pthread_cond_wait(&call.finished, &call.lock);
-    pthread_mutex_unlock(&call.lock);
-    pthread_cond_destroy(&call.finished);
-    pthread_mutex_destroy(&call.lock);
-    return call.err;
+    struct completion completion = COMPLETION_INIT;
+    rowset_store_replicate(store, message, payload, completion_signal, &completion);
+    return completion_wait(&completion);
 }
 
 int rowset_store_find(struct store *store, txn_id txn_number, tablet_id tablet, rowset_id rowset,

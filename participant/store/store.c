@@ -91,11 +91,8 @@ static int put_identity(struct lmdb_txn *txn, MDB_dbi db, const struct store_ide
     struct slice key = slice_str("identity");
     struct buf bytes = BUF_INIT;
     identity_value_encode(key, identity, &bytes);
-    int err = bytes.err;
-    if (err == 0)
-        lmdb_txn_put(txn, db, key, slice_of(bytes.data, bytes.len));
-    buf_close(&bytes);
-    return err != 0 ? err : txn->err;
+    lmdb_txn_put_buf(txn, db, key, &bytes);
+    return txn->err;
 }
 
 int store_identity_begin(struct store *store, struct lmdb_txn *txn, bool is_new)

@@ -7,6 +7,8 @@
 #include <time.h>
 
 #include "common/base/check.h"
+#include "common/base/completion.h"
+#include "common/base/cond.h"
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
 #include "participant/store/disk_reserve.h"
@@ -242,11 +244,7 @@ int store_writer_start(struct lmdb_env *env, uint64_t queue_bytes, struct store_
     self->queue_bytes = queue_bytes;
     self->last = &self->first;
     pthread_mutex_init(&self->lock, NULL);
-    pthread_condattr_t attr;
-    pthread_condattr_init(&attr);
-    pthread_condattr_setclock(&attr, CLOCK_MONOTONIC);
-    pthread_cond_init(&self->work, &attr);
-    pthread_condattr_destroy(&attr);
+    cond_init(&self->work);
     if (pthread_create(&self->thread, NULL, writer_main, self) != 0) {
         pthread_cond_destroy(&self->work);
         pthread_mutex_destroy(&self->lock);
@@ -308,10 +306,7 @@ struct run_job {
     struct store_job job; /* must be first */
     int (*apply)(void *data, struct lmdb_txn *txn);
     void *data;
-    pthread_mutex_t lock;
-    pthread_cond_t finished;
-    bool is_done;
-    int err;
+    struct completion completion;
 };
 
 static int run_apply(struct store_job *job, struct lmdb_txn *txn)
@@ -322,12 +317,7 @@ static int run_apply(struct store_job *job, struct lmdb_txn *txn)
 
 static void run_done(struct store_job *job, int err)
 {
-    struct run_job *self = (struct run_job *)job;
-    pthread_mutex_lock(&self->lock);
-    self->err = err;
-    self->is_done = true;
-    pthread_cond_signal(&self->finished);
-    pthread_mutex_unlock(&self->lock);
+    completion_signal(&((struct run_job *)job)->completion, err);
 }
 
 int store_writer_run(struct store_writer *writer, bool essential, size_t bytes,
@@ -336,18 +326,8 @@ int store_writer_run(struct store_writer *writer, bool essential, size_t bytes,
     struct run_job self = {
         .job = {.bytes = bytes, .essential = essential, .apply = run_apply, .done = run_done},
         .apply = apply,
-        .data = data};
-    pthread_mutex_init(&self.lock, NULL);
-    pthread_cond_init(&self.finished, NULL);
+        .data = data,
+        .completion = COMPLETION_INIT};
     int err = store_writer_submit(writer, &self.job);
-    if (err == 0) {
-        pthread_mutex_lock(&self.lock);
-        while (!self.is_done)
-            pthread_cond_wait(&self.finished, &self.lock);
-        pthread_mutex_unlock(&self.lock);
-        err = self.err;
-    }
-    pthread_cond_destroy(&self.finished);
-    pthread_mutex_destroy(&self.lock);
-    return err;
+    return err != 0 ? err : completion_wait(&self.completion);
 }

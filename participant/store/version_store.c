@@ -136,12 +136,8 @@ static int write_version(struct bind_job *self, struct lmdb_txn *txn,
     struct store_key key;
     store_key_version(&key, bind->tablet, bind->version);
     version_value_encode(store_key_slice(&key), &version, bind->rowsets, &bytes);
-    int err = bytes.err;
-    if (err == 0)
-        lmdb_txn_put(txn, self->store->db_version, store_key_slice(&key),
-                     slice_of(bytes.data, bytes.len));
-    buf_close(&bytes);
-    return err;
+    lmdb_txn_put_buf(txn, self->store->db_version, store_key_slice(&key), &bytes);
+    return txn->err;
 }
 
 static int write_tablet(struct bind_job *self, struct lmdb_txn *txn, tablet_id tablet,
@@ -151,12 +147,8 @@ static int write_tablet(struct bind_job *self, struct lmdb_txn *txn, tablet_id t
     struct store_key key;
     store_key_tablet(&key, tablet);
     tablet_value_encode(store_key_slice(&key), value, &bytes);
-    int err = bytes.err;
-    if (err == 0)
-        lmdb_txn_put(txn, self->store->db_tablet, store_key_slice(&key),
-                     slice_of(bytes.data, bytes.len));
-    buf_close(&bytes);
-    return err;
+    lmdb_txn_put_buf(txn, self->store->db_tablet, store_key_slice(&key), &bytes);
+    return txn->err;
 }
 
 static int apply_bind(struct bind_job *self, struct lmdb_txn *txn, const struct publish_bind *bind,

@@ -63,8 +63,7 @@ version_t version_map_last(const struct version_map *map)
     return map->version_count == 0 ? 0 : map->log->versions[map->version_count - 1].version;
 }
 
-/* How many versions are at or below `version`. */
-static uint32_t count_until(const struct version_map *map, version_t version)
+uint32_t version_map_count(const struct version_map *map, version_t version)
 {
     uint32_t low = 0;
     uint32_t high = map->version_count;
@@ -80,7 +79,7 @@ static uint32_t count_until(const struct version_map *map, version_t version)
 
 static const struct version_entry *find(const struct version_map *map, version_t version)
 {
-    uint32_t count = count_until(map, version);
+    uint32_t count = version_map_count(map, version);
     if (count == 0 || map->log->versions[count - 1].version != version)
         return NULL;
     return &map->log->versions[count - 1];
@@ -118,11 +117,6 @@ enum publish_status version_map_bind_check(const struct version_map *map,
     return PUBLISH_BOUND;
 }
 
-uint32_t version_map_count(const struct version_map *map, version_t version)
-{
-    return count_until(map, version);
-}
-
 int version_map_entry(const struct version_map *map, uint32_t index, struct publish_bind *bind)
 {
     const struct version_entry *entry = &map->log->versions[index];
@@ -143,7 +137,7 @@ int version_map_entry(const struct version_map *map, uint32_t index, struct publ
 
 int version_map_chain(const struct version_map *map, version_t version, struct digest *chain)
 {
-    uint32_t count = count_until(map, version);
+    uint32_t count = version_map_count(map, version);
     *chain = (struct digest){0};
     for (uint32_t i = 0; i < count; i++) {
         const struct version_entry *entry = &map->log->versions[i];
@@ -247,7 +241,7 @@ int version_map_at(const struct version_map *map, version_t version, version_t r
         return TG_INVALID;
     if (required != 0 && !version_map_has(map, required))
         return TG_BEHIND;
-    uint32_t end = MUTANT(5) ? map->version_count : count_until(map, version);
+    uint32_t end = MUTANT(5) ? map->version_count : version_map_count(map, version);
     uint32_t first = end;
     while (first > 0) {
         first--;
@@ -266,7 +260,7 @@ int version_map_between(const struct version_map *map, version_t after, version_
         return TG_INVALID;
     if (required != 0 && !version_map_has(map, required))
         return TG_BEHIND;
-    set_view(map, count_until(map, after - (MUTANT(16) && after > 0)), count_until(map, version),
-             view);
+    set_view(map, version_map_count(map, after - (MUTANT(16) && after > 0)),
+             version_map_count(map, version), view);
     return 0;
 }
