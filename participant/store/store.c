@@ -39,52 +39,7 @@ void store_options_init(struct store_options *options)
 
 /* ---- identity ---- */
 
-enum { NUMBER_BYTES = 8, IDENTITY_BYTES = 512 };
-
-static void get_text(struct lmdb_txn *txn, MDB_dbi db, const char *name, char *out, size_t cap,
-                     int *err)
-{
-    struct slice value;
-    out[0] = '\0';
-    if (!lmdb_txn_get(txn, db, slice_str(name), &value))
-        return;
-    if (value.len >= cap) {
-        *err = TG_CORRUPT;
-        return;
-    }
-    memcpy(out, value.data, value.len);
-    out[value.len] = '\0';
-}
-
-static uint64_t get_number(struct lmdb_txn *txn, MDB_dbi db, const char *name, int *err)
-{
-    struct slice value;
-    if (!lmdb_txn_get(txn, db, slice_str(name), &value))
-        return 0;
-    if (value.len != NUMBER_BYTES) {
-        *err = TG_CORRUPT;
-        return 0;
-    }
-    return load_u64le(value.data);
-}
-
-/* As stores of the first format have it: each value under its own name. */
-static int take_first(struct lmdb_txn *txn, MDB_dbi db, struct store_identity *identity)
-{
-    static const char *const names[] = {"node_uuid", "cluster_uuid",  "node",
-                                        "nonce",     "pending_nonce", "epoch"};
-    int err = 0;
-    get_text(txn, db, names[0], identity->node_uuid, sizeof identity->node_uuid, &err);
-    get_text(txn, db, names[1], identity->cluster_uuid, sizeof identity->cluster_uuid, &err);
-    uint64_t node = get_number(txn, db, names[2], &err);
-    identity->nonce = get_number(txn, db, names[3], &err);
-    identity->pending_nonce = get_number(txn, db, names[4], &err);
-    identity->epoch = get_number(txn, db, names[5], &err);
-    identity->node = (node_id)node;
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
-        lmdb_txn_delete(txn, db, slice_str(names[i]));
-    return node > UINT32_MAX ? TG_CORRUPT : err;
-}
+enum { IDENTITY_BYTES = 512 };
 
 static int put_identity(struct lmdb_txn *txn, MDB_dbi db, const struct store_identity *identity)
 {
@@ -93,13 +48,6 @@ static int put_identity(struct lmdb_txn *txn, MDB_dbi db, const struct store_ide
     identity_value_encode(key, identity, &bytes);
     lmdb_txn_put_buf(txn, db, key, &bytes);
     return txn->err;
-}
-
-int store_identity_begin(struct store *store, struct lmdb_txn *txn, bool is_new)
-{
-    struct store_identity identity = {0};
-    int err = is_new ? 0 : take_first(txn, store->db_meta, &identity);
-    return err != 0 ? err : put_identity(txn, store->db_meta, &identity);
 }
 
 int store_identity_load(struct store *store, struct store_identity *identity)
@@ -180,49 +128,58 @@ static int open_databases(struct store *store)
     return err;
 }
 
-/* Sets *format to 0 for a new store. A missing format in a non-empty store is corruption. */
-static int read_format(struct store *store, struct lmdb_txn *txn, uint32_t *format)
+/* Returns TG_NOT_FOUND for a new store. A missing format in a non-empty store is corruption. */
+static int read_format(struct lmdb_txn *txn, uint32_t *format)
 {
     struct slice value;
     struct lmdb_cursor cursor;
-    *format = 0;
-    if (lmdb_txn_get(txn, store->db_meta, slice_str("format"), &value)) {
-        *format = value.len == FORMAT_BYTES ? load_u32le(value.data) : UINT32_MAX;
+    MDB_dbi db;
+    int err = lmdb_env_err(txn->env, "open database", mdb_dbi_open(txn->txn, "meta", 0, &db));
+    if (err != 0)
+        return err;
+    if (lmdb_txn_get(txn, db, slice_str("format"), &value) && value.len == FORMAT_BYTES) {
+        *format = load_u32le(value.data);
         return 0;
     }
-    if (!lmdb_cursor_open(&cursor, txn, store->db_meta))
+    if (!lmdb_cursor_open(&cursor, txn, db))
         return txn->err;
-    bool is_new = !lmdb_cursor_next(&cursor);
+    err = lmdb_cursor_next(&cursor) ? TG_CORRUPT : TG_NOT_FOUND;
     lmdb_cursor_close(&cursor);
-    return txn->err == 0 && !is_new ? TG_CORRUPT : txn->err;
+    return txn->err != 0 ? txn->err : err;
 }
 
-/* Before anything else is read: an unknown format stops the node. A new store gets its number here,
- * and one of the first format the present one: programs that know the first only would take the
- * values that are written from now on for damage. */
-static int check_format(struct store *store, struct tg_errmsg *msg)
+/* Runs before anything is written, so that a store in another format is left as it was. */
+static int check_format(struct store *store, bool *is_new, struct tg_errmsg *msg)
 {
     struct lmdb_txn txn;
-    uint32_t format;
-    uint8_t bytes[FORMAT_BYTES];
+    uint32_t format = STORE_FORMAT;
+    int err = lmdb_txn_read(&store->meta, &txn);
+    if (err == 0)
+        err = read_format(&txn, &format);
+    lmdb_txn_abort(&txn);
+    *is_new = err == TG_NOT_FOUND;
+    if (err != 0 && !*is_new)
+        return tg_fail(msg, err, "could not read the store format: %s", tg_err_sentence(err));
+    if (format == STORE_FORMAT)
+        return 0;
+    return tg_fail(
+        msg, TG_UNSUPPORTED,
+        "store format %u is not supported (expected %u); use the Tidegate version that wrote it, "
+        "or start with an empty data_dir and --rejoin to restore the data from other replicas",
+        format, STORE_FORMAT);
+}
+
+static int initialize(struct store *store)
+{
+    struct lmdb_txn txn;
+    uint8_t format[FORMAT_BYTES];
     int err = lmdb_txn_write(&store->meta, &txn);
     if (err != 0)
-        return tg_fail(msg, err, "store format");
-    err = read_format(store, &txn, &format);
-    if (err != 0 || format >= STORE_FORMAT) {
-        lmdb_txn_abort(&txn);
-        if (err != 0)
-            return tg_fail(msg, err, "%s: store format: %s", store->dir, tg_err_sentence(err));
-        return format == STORE_FORMAT
-                   ? 0
-                   : tg_fail(msg, TG_UNSUPPORTED, "%s has store format %u, this program knows %u",
-                             store->dir, format, STORE_FORMAT);
-    }
-    txn.err = store_identity_begin(store, &txn, format != STORE_FORMAT_FIRST);
-    store_u32le(bytes, STORE_FORMAT);
-    lmdb_txn_put(&txn, store->db_meta, slice_str("format"), slice_of(bytes, sizeof bytes));
-    err = lmdb_txn_commit(&txn);
-    return err == 0 ? 0 : tg_fail(msg, err, "store format");
+        return err;
+    store_u32le(format, STORE_FORMAT);
+    lmdb_txn_put(&txn, store->db_meta, slice_str("format"), slice_of(format, sizeof format));
+    put_identity(&txn, store->db_meta, &(struct store_identity){0});
+    return lmdb_txn_commit(&txn);
 }
 
 static int start_writers(struct store *store)
@@ -278,11 +235,14 @@ static int resume_drops(struct store *store)
 
 static int open_parts(struct store *store, struct tg_errmsg *msg)
 {
+    bool is_new = false;
     int err = lock_directory(store, msg);
     if (err == 0)
-        err = disk_reserve_open(store->dir, store->options.disk_reserve_bytes, &store->disk, msg);
-    if (err == 0)
         err = lmdb_env_open(&store->meta, store->dir, "meta", store->options.meta_map_bytes, msg);
+    if (err == 0)
+        err = check_format(store, &is_new, msg);
+    if (err == 0)
+        err = disk_reserve_open(store->dir, store->options.disk_reserve_bytes, &store->disk, msg);
     if (err == 0)
         err = lmdb_env_open(&store->blocks[BLOCKS_64K], store->dir, "blocks-64k",
                             store->options.blocks_map_bytes, msg);
@@ -295,13 +255,10 @@ static int open_parts(struct store *store, struct tg_errmsg *msg)
     for (int i = 0; i < BLOCK_CLASSES; i++)
         store->blocks[i].disk = store->disk;
     err = open_databases(store);
-    if (err != 0)
-        return tg_fail(msg, err, "could not open the databases in \"%s\": %s", store->dir,
-                       tg_err_sentence(err));
-    err = check_format(store, msg);
-    if (err != 0)
-        return err;
-    err = open_table_init(&store->open);
+    if (err == 0 && is_new)
+        err = initialize(store);
+    if (err == 0)
+        err = open_table_init(&store->open);
     if (err == 0)
         err = rowset_cache_init(store->options.cache_bytes, &store->cache);
     if (err == 0)

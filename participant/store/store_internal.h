@@ -36,9 +36,6 @@ struct store {
     atomic_ullong disk_checked_until_ms; /* the free-space check is cached until then */
 };
 
-/* The first record of who this node is, in a new store or out of one of the first format. */
-int store_identity_begin(struct store *store, struct lmdb_txn *txn, bool is_new);
-
 /* The tablet's highest version that has a record, even a corrupt one; 0 if none. */
 version_t version_last_recorded(struct store *store, struct lmdb_txn *txn, tablet_id tablet);
 

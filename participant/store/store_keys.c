@@ -8,7 +8,6 @@
 #include "common/base/err.h"
 
 enum {
-    VALUE_PLAIN = 1,  /* read, no longer written */
     VALUE_FORMAT = 2, /* the first byte of every value */
     NUMBER_BYTES = 8,
     ROWSET_HEADER_BYTES = 39, /* after the format byte and the checksum */
@@ -96,8 +95,6 @@ static void open_value(struct cursor *cursor, struct slice key, struct slice byt
 {
     cursor_init(cursor, bytes.data, bytes.len);
     uint8_t format = cursor_u8(cursor);
-    if (format == VALUE_PLAIN)
-        return;
     uint64_t sum = cursor_u64le(cursor);
     size_t left = cursor_left(cursor);
     if (format != VALUE_FORMAT || cursor->err != 0 ||

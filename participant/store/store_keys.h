@@ -29,8 +29,7 @@
 #include "participant/store/store.h"
 
 enum {
-    STORE_FORMAT = 2,       /* stored under meta "format" */
-    STORE_FORMAT_FIRST = 1, /* values without checksums; made a store of format 2 when opened */
+    STORE_FORMAT = 2, /* stored under meta "format" */
     STORE_KEY_MAX = 24,
     EXTENT_64K_BYTES = 65520,   /* 16 pages minus LMDB's 16-byte header */
     EXTENT_256K_BYTES = 262128, /* 64 pages minus the header */

@@ -121,7 +121,17 @@ static void (*const tries[])(struct slice) = {
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    if (size > 0)
-        tries[data[0] % (sizeof tries / sizeof tries[0])](slice_of(data + 1, size - 1));
+    if (size == 0)
+        return 0;
+    void (*decode)(struct slice) = tries[data[0] % (sizeof tries / sizeof tries[0])];
+    decode(slice_of(data + 1, size - 1));
+
+    /* Again as the body of a record with a valid checksum, to reach the field decoders. */
+    struct buf record = BUF_INIT;
+    buf_append_u8(&record, 2);
+    buf_append_u64le(&record, checksum64_named(name.data, name.len, data + 1, size - 1));
+    buf_append(&record, data + 1, size - 1);
+    decode(slice_of(record.data, record.len));
+    buf_close(&record);
     return 0;
 }

@@ -2,6 +2,8 @@
 /* Opening, identity, format, and the lock on the directory. */
 #include "participant/store/store.h"
 
+#include <stdio.h>
+
 #include "participant/store/store_internal.h"
 #include "tests/lib/test_dir.h"
 #include "tests/unit/participant/store/store_fixture.h"
@@ -35,36 +37,6 @@ static void put_bytes(struct lmdb_txn *txn, struct store *store, const char *nam
     lmdb_txn_put(txn, store->db_meta, slice_str(name), slice_of(bytes, len));
 }
 
-/* As the first format had it: no "identity", and its values under their own names. */
-static int write_first_format(void *data, struct lmdb_txn *txn)
-{
-    struct store *store = data;
-    lmdb_txn_delete(txn, store->db_meta, slice_str("identity"));
-    put_bytes(txn, store, "format", "\1\0\0\0", 4);
-    put_bytes(txn, store, "node_uuid", "6ecd8c99-4036-403d-bf84-cf8400f67836", 36);
-    put_bytes(txn, store, "cluster_uuid", "", 0);
-    put_bytes(txn, store, "node", "\3\0\0\0\0\0\0\0", 8);
-    put_bytes(txn, store, "nonce", "\xff\1\0\0\0\0\0\0", 8);
-    put_bytes(txn, store, "epoch", "\14\0\0\0\0\0\0\0", 8);
-    return txn->err;
-}
-
-static void test_old_format(void **state)
-{
-    struct fixture *fixture = *state;
-    struct store *store = fixture->store;
-    struct store_identity identity;
-    assert_int_equal(store_writer_run(store->meta_writer, true, 100, write_first_format, store), 0);
-    for (int i = 0; i < 2; i++) {
-        fixture_reopen(fixture);
-        assert_int_equal(store_identity_load(fixture->store, &identity), 0);
-        assert_string_equal(identity.node_uuid, "6ecd8c99-4036-403d-bf84-cf8400f67836");
-        assert_string_equal(identity.cluster_uuid, "");
-        assert_true(identity.node == 3 && identity.nonce == 0x1ff && identity.epoch == 12);
-        assert_int_equal(identity.pending_nonce, 0);
-    }
-}
-
 struct meta_change {
     struct store *store;
     const char *name;
@@ -87,20 +59,49 @@ static void test_missing_identity_is_corrupt(void **state)
 {
     struct fixture *fixture = *state;
     struct store_identity identity;
-    struct store *second;
-    struct tg_errmsg msg = {""};
     struct meta_change change = {.store = fixture->store, .name = "identity"};
     assert_int_equal(store_writer_run(fixture->store->meta_writer, true, 100, change_meta, &change),
                      0);
     assert_int_equal(store_identity_load(fixture->store, &identity), TG_CORRUPT);
-    assert_int_equal(store_identity_save(fixture->store, &identity), 0);
-    change = (struct meta_change){fixture->store, "format", "\3\0\0\0", 4};
+}
+
+/* Hashes all names and contents, except LMDB's reader table, which every open resets. */
+static void hash_directory(const char *dir, char hash[64])
+{
+    struct buf command = BUF_INIT;
+    buf_printf(&command, "find '%s' -type f ! -name lock.mdb -exec cksum {} + | sort | cksum", dir);
+    FILE *output = popen(buf_cstr(&command), "r");
+    assert_non_null(fgets(hash, 64, output));
+    assert_int_equal(pclose(output), 0);
+    buf_close(&command);
+}
+
+static void assert_format_refused(struct fixture *fixture, const char *format, const char *text)
+{
+    struct store *second;
+    struct tg_errmsg msg = {""};
+    struct meta_change change = {fixture->store, "format", format, 4};
+    char before[64], after[64];
     assert_int_equal(store_writer_run(fixture->store->meta_writer, true, 100, change_meta, &change),
                      0);
     fixture_close(fixture);
+    hash_directory(fixture->dir.path, before);
+    fixture->options.disk_reserve_bytes += 1 << 20; /* would resize the reserve file */
     assert_int_equal(store_open(fixture->dir.path, &fixture->options, &second, &msg),
                      TG_UNSUPPORTED);
-    assert_non_null(strstr(msg.text, "store format 3"));
+    assert_non_null(strstr(msg.text, text));
+    hash_directory(fixture->dir.path, after);
+    assert_string_equal(before, after);
+}
+
+static void test_older_format_refused(void **state)
+{
+    assert_format_refused(*state, "\1\0\0\0", "store format 1 is not supported");
+}
+
+static void test_newer_format_refused(void **state)
+{
+    assert_format_refused(*state, "\3\0\0\0", "store format 3 is not supported");
 }
 
 static void test_missing_format_is_corrupt(void **state)
@@ -155,10 +156,10 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_identity_survives_restart),   TEST(test_old_format),
-        TEST(test_missing_identity_is_corrupt), TEST(test_missing_format_is_corrupt),
-        TEST(test_directory_is_locked),         TEST(test_missing_directory_fails),
-        TEST(test_usage_grows_with_content),
+        TEST(test_identity_survives_restart), TEST(test_older_format_refused),
+        TEST(test_newer_format_refused),      TEST(test_missing_identity_is_corrupt),
+        TEST(test_missing_format_is_corrupt), TEST(test_directory_is_locked),
+        TEST(test_missing_directory_fails),   TEST(test_usage_grows_with_content),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

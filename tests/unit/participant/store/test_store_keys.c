@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "common/base/endian.h"
 #include "common/base/err.h"
 
 static const struct slice name = {(const uint8_t *)"12345678", 8};
@@ -21,14 +22,11 @@ static void assert_bytes(const struct buf *bytes, const char *expected, size_t l
     assert_memory_equal(bytes->data, expected, len);
 }
 
-/* As it was written by the first format: one byte, and what now stands behind the checksum. */
-static struct buf first_format(const struct buf *bytes)
+/* Recomputes the checksum of a modified value, so that decoding reaches the field checks. */
+static void fix_checksum(struct buf *bytes)
 {
-    struct buf first = BUF_INIT;
-    buf_append_u8(&first, 1);
-    buf_append(&first, bytes->data + 9, bytes->len - 9);
-    assert_int_equal(first.err, 0);
-    return first;
+    store_u64le(bytes->data + 1,
+                checksum64_named(name.data, name.len, bytes->data + 9, bytes->len - 9));
 }
 
 /* Any truncation, a different key, or any bit flip in the first `guarded` bytes is TG_CORRUPT. */
@@ -85,13 +83,17 @@ static void test_tablet_value(void **state)
                  "\xfc\x9f\x00\x78\x84\x5e\x68\x23"
                  "\1\0\0\2\0\0\0\7\0\0\0\0\0\0\0\1\0\0\0\0\0\0\0\x34\x12\0\0\0\0\0\0",
                  40);
-    struct buf first = first_format(&bytes);
-    assert_int_equal(tablet_value_decode(name, slice_of(first.data, first.len), &again), 0);
+    assert_int_equal(tablet_value_decode(name, slice_of(bytes.data, bytes.len), &again), 0);
     assert_int_equal(again.state, TABLET_LIVE);
     assert_true(again.table == 7 && again.partition == 1 && again.schema == 2);
     assert_int_equal(again.last, 0x1234);
     ASSERT_GUARDED(tablet_value_decode, bytes, bytes.len, &again);
-    buf_close(&first);
+    /* No format byte may bypass the checksum. */
+    for (unsigned format = 0; format <= UINT8_MAX; format++) {
+        bytes.data[8] = (uint8_t)format;
+        assert_int_equal(tablet_value_decode(name, slice_of(bytes.data + 8, bytes.len - 8), &again),
+                         TG_CORRUPT);
+    }
     buf_close(&bytes);
 }
 
@@ -109,17 +111,16 @@ static void test_staged_value(void **state)
                  "\2\1\0\0\0\0\0\7\0\0\0\0\0\0\0"
                  "0123456789abcde",
                  40);
-    struct buf first = first_format(&bytes);
-    assert_int_equal(staged_value_decode(name, slice_of(first.data, first.len), &again), 0);
+    assert_int_equal(staged_value_decode(name, slice_of(bytes.data, bytes.len), &again), 0);
     assert_int_equal(again.state, STAGED_SEALED);
     assert_true(again.extents);
     assert_int_equal(again.table, 7);
     assert_true(digest_equal(&again.digest, &value.digest));
-    first.data[1] = 4;
-    assert_int_equal(staged_value_decode(name, slice_of(first.data, first.len), &again),
-                     TG_CORRUPT);
     ASSERT_GUARDED(staged_value_decode, bytes, bytes.len, &again);
-    buf_close(&first);
+    bytes.data[9] = 4;
+    fix_checksum(&bytes);
+    assert_int_equal(staged_value_decode(name, slice_of(bytes.data, bytes.len), &again),
+                     TG_CORRUPT);
     buf_close(&bytes);
 }
 
@@ -143,13 +144,11 @@ static void test_rowset_value(void **state)
                  "0123456789abcde\0"
                  "descriptioncontent",
                  48 + 11 + 7);
-    struct buf first = first_format(&bytes);
-    assert_int_equal(rowset_value_decode(name, slice_of(first.data, first.len), &again), 0);
+    assert_int_equal(rowset_value_decode(name, slice_of(bytes.data, bytes.len), &again), 0);
     assert_true(again.is_inline);
     assert_int_equal(again.txn, 5);
     assert_true(slice_equal(again.meta, value.meta));
     assert_true(slice_equal(again.content, value.content));
-    buf_close(&first);
     /* Peeking verifies only the header. */
     for (size_t bit = 0; bit < 48 * 8; bit++) {
         bytes.data[bit / 8] ^= (uint8_t)(1u << bit % 8);
@@ -192,19 +191,18 @@ static void test_version_value(void **state)
                  "\11\0\0\0\0\0\0\0"
                  "fedcba987654321",
                  96);
-    struct buf first = first_format(&bytes);
-    assert_int_equal(version_value_decode(name, slice_of(first.data, first.len), &again), 0);
+    assert_int_equal(version_value_decode(name, slice_of(bytes.data, bytes.len), &again), 0);
     assert_true(again.replace);
     assert_int_equal(again.rowset_count, 2);
     struct publish_rowset rowset;
     version_value_rowset(&again, 1, &rowset);
     assert_int_equal(rowset.rowset, 9);
     assert_true(digest_equal(&rowset.digest, &rowsets[1].digest));
-    memset(first.data + 4, 0xff, 4);
-    assert_int_equal(version_value_decode(name, slice_of(first.data, first.len), &again),
-                     TG_CORRUPT);
     ASSERT_GUARDED(version_value_decode, bytes, bytes.len, &again);
-    buf_close(&first);
+    memset(bytes.data + 12, 0xff, 4);
+    fix_checksum(&bytes);
+    assert_int_equal(version_value_decode(name, slice_of(bytes.data, bytes.len), &again),
+                     TG_CORRUPT);
     buf_close(&bytes);
 }
 
