@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/proto/message.h"
 #include "participant/store/rowset_drop.h"
@@ -50,6 +51,7 @@ static void on_sealed(void *data, int err)
     if (err != 0)
         log_warn("clone", "seal_failed error=%s", tg_err_name(err));
     pthread_mutex_lock(&batch->lock);
+    TG_CHECK(batch->outstanding > 0);
     if (--batch->outstanding == 0)
         pthread_cond_signal(&batch->ended);
     pthread_mutex_unlock(&batch->lock);

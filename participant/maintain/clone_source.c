@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/thread_pool.h"
 #include "common/proto/message.h"
 #include "common/rpc/rpc.h"
@@ -172,6 +173,7 @@ void clone_source_close(struct clone_source *source)
 void clone_source_serve(struct clone_source *source, node_id node, uint16_t type, struct slice head,
                         clone_source_done *done, void *data)
 {
+    TG_CHECK(type == MSG_CLONE_LIST || type == MSG_CLONE_READ);
     struct request *request = calloc(1, sizeof *request);
     struct buf none = BUF_INIT;
     int err = TG_NOMEM;

@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/completion.h"
 #include "common/base/log.h"
 #include "common/proto/message.h"
@@ -217,6 +218,7 @@ static int repair_version(struct clone_tablet *clone, struct publish_bind *bind,
 static int repair_versions(struct clone_tablet *clone, version_t from, version_t until,
                            struct tg_errmsg *msg)
 {
+    TG_CHECK(from > 0 && from <= until);
     struct version_map map;
     int err = 0;
 
@@ -238,6 +240,7 @@ static int repair_versions(struct clone_tablet *clone, version_t from, version_t
 /* Rewrites corrupt records from version `from` onward, using the in-memory map. */
 static int rebind(struct clone_tablet *clone, version_t from, struct tg_errmsg *msg)
 {
+    TG_CHECK(from > 0);
     struct version_map map;
     int err = 0;
 
@@ -308,6 +311,7 @@ static int list_source_versions(struct clone_tablet *clone, version_t after,
 static int drop_if_source_complete(struct clone_tablet *clone, const char *reason,
                                    struct tg_errmsg *msg)
 {
+    TG_CHECK(clone->request.trusted && clone->request.source != clone->request.node);
     struct msg_clone_list_reply reply;
     int err = list_source_versions(clone, UINT64_MAX, &reply, msg);
 

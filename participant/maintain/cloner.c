@@ -190,6 +190,7 @@ static void run_job(void *data)
         return;
     init_clone(cloner, &clone);
     pthread_mutex_lock(&cloner->lock);
+    TG_CHECK(job->state == JOB_ACTIVE && job->clone == NULL);
     clone.request = job->request;
     job->clone = &clone;
     pthread_mutex_unlock(&cloner->lock);

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/model/row_key.h"
 #include "participant/rowset/key_order.h"
 
@@ -63,6 +64,7 @@ void memtable_clear(struct memtable *memtable)
 int memtable_append(struct memtable *memtable, const struct vector *from, const uint32_t *order,
                     uint32_t count)
 {
+    TG_CHECK(count <= MEMTABLE_ROWS_MAX - memtable->rows);
     struct memtable *m = memtable;
 
     if (m->columns == NULL) {
@@ -149,6 +151,7 @@ static uint32_t digit_of(uint64_t prefix, unsigned digit)
 /* Leaves the sorted items in s->items. */
 static void radix_sort(struct memtable_scratch *s, uint32_t rows)
 {
+    TG_CHECK(rows > 0 && rows <= s->capacity);
     memset(s->counts, 0, DIGITS * sizeof *s->counts);
     for (uint32_t i = 0; i < rows; i++)
         for (unsigned d = 0; d < DIGITS; d++)

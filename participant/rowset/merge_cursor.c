@@ -14,6 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/codec/msgpack.h"
 #include "common/model/row_key.h"
 #include "participant/rowset/run_cursor.h"
@@ -327,8 +328,10 @@ static int allocate(struct merge_cursor *c, const struct merge_input *inputs, ui
     if (!options->merge && (c->runs = calloc(1, sizeof *c->runs)) == NULL)
         return TG_NOMEM;
     c->input_count = input_count;
-    for (uint32_t i = 0; i < input_count; i++)
+    for (uint32_t i = 0; i < input_count; i++) {
+        TG_CHECK(i == 0 || inputs[i - 1].version <= inputs[i].version);
         c->inputs[i] = inputs[i];
+    }
     return 0;
 }
 
@@ -388,6 +391,7 @@ void merge_cursor_close(struct merge_cursor *c)
 
 struct column_type merge_cursor_type(const struct merge_cursor *c, uint32_t column)
 {
+    TG_CHECK(column < c->options.column_count);
     return c->columns[c->wanted[column]].type;
 }
 
@@ -469,6 +473,7 @@ static bool is_full(const struct merge_cursor *c, uint32_t max, uint32_t rows)
 /* Remembers the last selected row for merge_cursor_position. */
 static int save_position(struct merge_cursor *c)
 {
+    TG_CHECK(c->span_count > 0);
     const struct merge_span *last = &c->spans[c->span_count - 1];
     const struct run_cursor *run = &c->runs[last->run];
     uint32_t row = last->row + last->count - 1;
@@ -819,6 +824,7 @@ int merge_cursor_next(struct merge_cursor *c, uint32_t max, struct vector *out,
         err = gather(c, out, versions);
     if (err != 0)
         c->span_count = 0;
+    TG_CHECK(*rows <= max);
     return err;
 }
 

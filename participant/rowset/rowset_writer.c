@@ -102,7 +102,7 @@ int rowset_writer_segment(struct rowset_writer *writer, struct block_encoder *en
     uint32_t column_count = schema_stored_count(w->schema);
     int err = 0;
 
-    TG_CHECK(rows > 0);
+    TG_CHECK(rows > 0 && !w->finished);
     if (w->segments == ROWSET_SEGMENTS_MAX)
         return TG_LIMIT;
     uint32_t *ids = malloc(column_count * sizeof *ids);
@@ -126,4 +126,5 @@ int rowset_writer_segment(struct rowset_writer *writer, struct block_encoder *en
 void rowset_writer_finish(struct rowset_writer *writer)
 {
     writer->meta.digest = digest_stream_value(writer->digest);
+    writer->finished = true;
 }

@@ -20,6 +20,7 @@ struct rowset_writer {
     struct rowset_meta meta;     /* the caller sets the ids after init */
     struct digest_stream *digest;
     uint32_t segments;
+    bool finished;
     struct buf first_key; /* scratch */
     struct buf last_key;
 };

@@ -9,12 +9,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/model/row_key.h"
 
 void run_cursor_open(struct run_cursor *run, struct rowset_reader *reader,
                      const struct run_plan *plan, version_t version, uint32_t block_begin,
                      uint32_t block_end)
 {
+    TG_CHECK(block_begin <= block_end && block_end <= reader->meta->block_count);
     *run = (struct run_cursor){
         .reader = reader,
         .plan = plan,
@@ -40,6 +42,7 @@ void run_cursor_close(struct run_cursor *run)
 
 void run_cursor_from(struct run_cursor *run, struct slice from)
 {
+    TG_CHECK(!run->loaded);
     run->from = from;
 }
 
@@ -161,6 +164,7 @@ bool run_cursor_move(struct run_cursor *run)
 
 uint64_t run_cursor_bound(const struct run_cursor *run)
 {
+    TG_CHECK(!run->loaded && run->block < run->block_end);
     struct slice key = run->reader->meta->blocks[run->block].first_key;
     uint64_t bound = 0;
 
@@ -229,6 +233,7 @@ static int make_vectors(struct run_cursor *run)
 
 int run_cursor_load(struct run_cursor *run, struct block_decoder *decoder, struct tg_errmsg *msg)
 {
+    TG_CHECK(!run->loaded && run->block < run->block_end);
     const struct rowset_meta *meta = run->reader->meta;
     struct slice bytes;
     int err = make_vectors(run);
@@ -259,6 +264,7 @@ int run_cursor_fill(struct run_cursor *run, struct block_decoder *decoder, struc
 
     if (run->filled)
         return 0;
+    TG_CHECK(run->loaded && run->row < run->rows);
     /* Decode only the windows that overlap the range; a point lookup needs just one. */
     uint32_t begin = run->row / BLOCK_WINDOW_ROWS * BLOCK_WINDOW_ROWS;
     uint32_t end = (run->rows + BLOCK_WINDOW_ROWS - 1) / BLOCK_WINDOW_ROWS * BLOCK_WINDOW_ROWS;

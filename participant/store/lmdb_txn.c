@@ -4,13 +4,20 @@
 
 #include <string.h>
 
+#include "common/base/check.h"
+
 static int begin(struct lmdb_env *env, unsigned flags, struct lmdb_txn *txn)
 {
-    *txn = (struct lmdb_txn){.env = env};
+    *txn = (struct lmdb_txn){.env = env, .writable = flags != MDB_RDONLY, .owner = pthread_self()};
     txn->err = lmdb_env_err(env, "begin", mdb_txn_begin(env->env, NULL, flags, &txn->txn));
     if (txn->err != 0)
         txn->txn = NULL;
     return txn->err;
+}
+
+static bool may_write(const struct lmdb_txn *txn)
+{
+    return txn->txn != NULL && txn->writable && pthread_equal(txn->owner, pthread_self());
 }
 
 int lmdb_txn_read(struct lmdb_env *env, struct lmdb_txn *txn)
@@ -32,6 +39,7 @@ void lmdb_txn_abort(struct lmdb_txn *txn)
 
 int lmdb_txn_commit(struct lmdb_txn *txn)
 {
+    TG_CHECK(may_write(txn));
     if (txn->err != 0) {
         lmdb_txn_abort(txn);
         return txn->err;
@@ -69,6 +77,7 @@ bool lmdb_txn_get(struct lmdb_txn *txn, MDB_dbi database, struct slice key, stru
 
 void lmdb_txn_put(struct lmdb_txn *txn, MDB_dbi database, struct slice key, struct slice value)
 {
+    TG_CHECK(may_write(txn));
     MDB_val at = val_of(key);
     MDB_val bytes = val_of(value);
     if (txn->err == 0)
@@ -85,6 +94,7 @@ void lmdb_txn_put_buf(struct lmdb_txn *txn, MDB_dbi database, struct slice key, 
 
 void lmdb_txn_delete(struct lmdb_txn *txn, MDB_dbi database, struct slice key)
 {
+    TG_CHECK(may_write(txn));
     MDB_val at = val_of(key);
     if (txn->err == 0)
         (void)record_error(txn, "delete", mdb_del(txn->txn, database, &at, NULL));
@@ -139,6 +149,7 @@ bool lmdb_cursor_next(struct lmdb_cursor *cursor)
 
 void lmdb_cursor_delete(struct lmdb_cursor *cursor)
 {
+    TG_CHECK(may_write(cursor->txn));
     if (cursor->txn->err == 0)
         (void)record_error(cursor->txn, "delete", mdb_cursor_del(cursor->cursor, 0));
 }

@@ -4,6 +4,7 @@
 #ifndef TG_PARTICIPANT_STORE_LMDB_TXN_H
 #define TG_PARTICIPANT_STORE_LMDB_TXN_H
 
+#include <pthread.h>
 #include <stdbool.h>
 
 #include "common/base/buf.h"
@@ -15,6 +16,8 @@ struct lmdb_txn {
     struct lmdb_env *env;
     MDB_txn *txn;
     int err; /* the first error; a missing key is not an error */
+    bool writable;
+    pthread_t owner; /* the thread that began it */
 };
 
 /* On failure (TG_BUSY if all reader slots are in use) there is nothing to abort. */

@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stdlib.h>
 
+#include "common/base/check.h"
 #include "common/base/err.h"
 
 enum {
@@ -78,6 +79,7 @@ static void lru_push(struct rowset_cache *cache, struct rowset_cached *cached)
 
 static void evict(struct rowset_cache *cache, struct rowset_cached **link)
 {
+    TG_CHECK(*link != NULL && cache->bytes >= (*link)->bytes);
     struct rowset_cached *cached = *link;
     *link = cached->next;
     lru_unlink(cache, cached);

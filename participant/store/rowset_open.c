@@ -142,6 +142,7 @@ int open_table_hold(struct open_table *table, tablet_id tablet)
 void open_table_unhold(struct open_table *table, tablet_id tablet)
 {
     pthread_mutex_lock(&table->lock);
+    TG_CHECK(is_held(table, tablet));
     for (unsigned i = 0; i < OPEN_HELD_MAX; i++)
         if (table->held[i] == tablet)
             table->held[i] = 0;
@@ -212,6 +213,7 @@ void open_rowset_release(struct open_rowset *open)
 {
     if (atomic_fetch_sub(&open->refs, 1) != 1)
         return;
+    TG_CHECK(open->pending == 0 && open->waiter == NULL);
     atomic_fetch_sub(&open->table->tail_bytes, open->tail.len);
     digest_stream_close(open->digest);
     buf_close(&open->tail);
@@ -397,6 +399,7 @@ static void extent_done(struct store_job *job, int err)
     if (err != 0 && open->err == 0 && !(MUTANT(24) && err == TG_NOSPACE))
         open->err = err;
     err = open->err;
+    TG_CHECK(open->pending > 0);
     if (--open->pending == 0) {
         waiter = open->waiter;
         open->waiter = NULL;
@@ -412,6 +415,7 @@ static void extent_done(struct store_job *job, int err)
 /* Writes `bytes` at tail_at, taking ownership even on failure. Requires open->lock. */
 static int submit_extent(struct store *store, struct open_rowset *open, struct buf *bytes)
 {
+    TG_CHECK(bytes->len > 0 && bytes->len <= EXTENT_256K_BYTES);
     struct extent_job *self = calloc(1, sizeof *self);
     int err = self == NULL ? TG_NOMEM : submit_staged(store, open);
     if (err != 0) {
@@ -475,6 +479,7 @@ int open_rowset_flush(struct store *store, struct open_rowset *open)
 /* Requires open->lock. */
 static int append_bytes(struct store *store, struct open_rowset *open, struct slice bytes)
 {
+    TG_CHECK(!open->sealing && open->tail_at + open->tail.len == open->end);
     int err = 0;
     digest_stream_add(open->digest, bytes.data, bytes.len);
     open->end += bytes.len;

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
 #include "common/base/mutant.h"
@@ -118,6 +119,7 @@ static void write_item(struct store *store, struct seal_item *item, struct lmdb_
 static int seal_apply(struct store_job *job, struct lmdb_txn *txn)
 {
     struct seal_call *call = (struct seal_call *)job;
+    TG_CHECK(atomic_load(&call->waiting) == 0 && atomic_load(&call->err) == 0);
     for (uint32_t i = 0; i < call->count; i++) {
         int err = check_item(call, &call->items[i], txn);
         if (err != 0)
@@ -191,6 +193,7 @@ static int check_blocks(const struct rowset_meta *meta)
 static int make_record(const struct rowset_meta *meta, bool is_inline, struct slice content,
                        struct buf *record)
 {
+    TG_CHECK(!is_inline || content.len <= ROWSET_INLINE_BYTES_MAX);
     struct buf encoded = BUF_INIT;
     rowset_meta_encode(meta, &encoded);
     struct rowset_value value = {.is_inline = is_inline,
@@ -246,6 +249,7 @@ static int start_item(struct seal_item *item, const struct rowset_meta *meta)
     pthread_mutex_lock(&item->open->lock);
     err = finish_content(item, meta);
     if (err == 0 && item->open->pending > 0 && !MUTANT(1)) {
+        TG_CHECK(item->open->sealing && item->open->waiter == NULL);
         item->waiter.ready = extents_ready;
         item->open->waiter = &item->waiter;
         atomic_fetch_add(&item->call->waiting, 1);

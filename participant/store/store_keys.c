@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/endian.h"
 #include "common/base/err.h"
 
@@ -19,6 +20,7 @@ enum {
 
 static void add_number(struct store_key *key, uint64_t number)
 {
+    TG_CHECK(key->len + NUMBER_BYTES <= sizeof key->bytes);
     store_u64be(key->bytes + key->len, number);
     key->len += NUMBER_BYTES;
 }
@@ -150,6 +152,7 @@ int tablet_value_decode(struct slice key, struct slice bytes, struct tablet_valu
 /* │ state 1 │ extents 1 │ 0 × 5 │ table 8 │ digest 16 │ */
 void staged_value_encode(struct slice key, const struct staged_value *value, struct buf *out)
 {
+    TG_CHECK(value->state >= STAGED_OPEN && value->state <= STAGED_DROPPING);
     size_t begin = begin_value(out);
     buf_append_u8(out, value->state);
     buf_append_u8(out, value->extents ? 1 : 0);
@@ -230,6 +233,7 @@ int rowset_value_peek(struct slice key, struct slice bytes, struct rowset_value 
 void version_value_encode(struct slice key, const struct version_value *value,
                           const struct publish_rowset *rowsets, struct buf *out)
 {
+    TG_CHECK(value->rowset_count <= LOADS_PER_TXN_MAX);
     size_t begin = begin_value(out);
     buf_append_u8(out, value->replace ? VERSION_REPLACE_FLAG : 0);
     append_zeros(out, 2);
@@ -269,6 +273,7 @@ int version_value_decode(struct slice key, struct slice bytes, struct version_va
 void version_value_rowset(const struct version_value *value, uint32_t index,
                           struct publish_rowset *rowset)
 {
+    TG_CHECK(index < value->rowset_count);
     const uint8_t *at = value->rowsets + (size_t)index * VERSION_ROWSET_BYTES;
     rowset->rowset = load_u64le(at);
     memcpy(rowset->digest.bytes, at + NUMBER_BYTES, sizeof rowset->digest.bytes);

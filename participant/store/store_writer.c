@@ -37,6 +37,7 @@ struct store_writer {
 /* Dequeues as many jobs as fit in one transaction, and at least one. */
 static struct store_job *take_batch(struct store_writer *writer)
 {
+    TG_CHECK(writer->first != NULL);
     struct store_job *batch = writer->first;
     struct store_job *end = batch;
     size_t bytes = batch->bytes;
@@ -180,6 +181,7 @@ static void complete_batch(struct store_writer *writer, struct store_job *batch)
     for (struct store_job *job = batch; job != NULL; job = job->next)
         bytes += job->bytes;
     pthread_mutex_lock(&writer->lock);
+    TG_CHECK(writer->bytes >= bytes);
     writer->bytes -= bytes;
     struct store_waiter *waiters = NULL;
     if (writer->bytes < writer->queue_bytes) {
@@ -264,7 +266,7 @@ void store_writer_stop(struct store_writer *writer)
     pthread_cond_signal(&writer->work);
     pthread_mutex_unlock(&writer->lock);
     pthread_join(writer->thread, NULL);
-    TG_CHECK(writer->waiters == NULL);
+    TG_CHECK(writer->first == NULL && writer->bytes == 0 && writer->waiters == NULL);
     pthread_cond_destroy(&writer->work);
     pthread_mutex_destroy(&writer->lock);
     free(writer);
@@ -323,6 +325,7 @@ static void run_done(struct store_job *job, int err)
 int store_writer_run(struct store_writer *writer, bool essential, size_t bytes,
                      int (*apply)(void *data, struct lmdb_txn *txn), void *data)
 {
+    TG_CHECK(!pthread_equal(writer->thread, pthread_self())); /* would deadlock */
     struct run_job self = {
         .job = {.bytes = bytes, .essential = essential, .apply = run_apply, .done = run_done},
         .apply = apply,

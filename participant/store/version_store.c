@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
 #include "participant/store/store_internal.h"
@@ -91,6 +92,7 @@ static void read_staged(struct bind_job *self, struct lmdb_txn *txn,
 static int read_facts(struct bind_job *self, struct lmdb_txn *txn, const struct publish_bind *bind,
                       struct bind_facts *facts)
 {
+    TG_CHECK(bind->rowset_count <= LOADS_PER_TXN_MAX);
     struct store_key key;
     struct slice bytes;
     struct version_value version;
@@ -126,6 +128,9 @@ static int unstage(struct bind_job *self, struct lmdb_txn *txn, const struct pub
 static int write_version(struct bind_job *self, struct lmdb_txn *txn,
                          const struct publish_bind *bind)
 {
+    TG_CHECK(bind->version > bind->prev);
+    for (uint32_t i = 0; i < bind->rowset_count; i++)
+        TG_CHECK(self->staged[i].sealed);
     struct version_value version = {.replace = bind->replace,
                                     .prev = bind->prev,
                                     .txn = bind->txn,

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "participant/store/version_store.h"
 
@@ -57,6 +58,7 @@ static struct tablet *insert(struct tablet_set *set, tablet_id id)
         set->capacity = capacity;
     }
     uint32_t at = lower_bound(set, id);
+    TG_CHECK(at == set->count || set->tablets[at].id > id);
     memmove(&set->tablets[at + 1], &set->tablets[at], (set->count - at) * sizeof *set->tablets);
     set->tablets[at] = (struct tablet){.id = id};
     version_map_init(&set->tablets[at].map);
@@ -232,6 +234,7 @@ tablet_id tablet_set_take_suspect(struct tablet_set *set)
         set->tablets[i].suspect = false;
         set->suspects--;
     }
+    TG_CHECK(set->suspects <= set->count);
     pthread_rwlock_unlock(&set->lock);
     return tablet;
 }

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/err.h"
 #include "common/base/mutant.h"
 #include "common/model/version_chain.h"
@@ -54,6 +55,7 @@ void version_map_close(struct version_map *map)
 void version_map_snapshot(const struct version_map *map, struct version_map *snapshot)
 {
     *snapshot = *map;
+    snapshot->is_snapshot = true;
     if (snapshot->log != NULL)
         atomic_fetch_add(&snapshot->log->refs, 1);
 }
@@ -119,6 +121,7 @@ enum publish_status version_map_bind_check(const struct version_map *map,
 
 int version_map_entry(const struct version_map *map, uint32_t index, struct publish_bind *bind)
 {
+    TG_CHECK(index < map->version_count);
     const struct version_entry *entry = &map->log->versions[index];
     *bind = (struct publish_bind){.version = entry->version,
                                   .prev = entry->prev,
@@ -189,6 +192,7 @@ static int grow_log(struct version_map *map, uint32_t versions, uint32_t rowsets
 
 int version_map_append(struct version_map *map, const struct publish_bind *bind)
 {
+    TG_CHECK(!map->is_snapshot);
     if (bind->prev != version_map_last(map) || bind->version <= bind->prev)
         return TG_INVALID;
     if (map->version_count >= VERSION_MAP_VERSIONS_MAX ||
@@ -224,6 +228,7 @@ int version_map_append(struct version_map *map, const struct publish_bind *bind)
 static void set_view(const struct version_map *map, uint32_t first, uint32_t end,
                      struct version_view *view)
 {
+    TG_CHECK(end <= map->version_count);
     *view = (struct version_view){NULL, 0};
     if (first >= end)
         return;

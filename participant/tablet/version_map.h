@@ -24,6 +24,7 @@ struct version_map {
     struct version_log *log;
     uint32_t version_count; /* the prefix of the log that this map sees */
     uint32_t rowset_count;
+    bool is_snapshot;
 };
 
 void version_map_init(struct version_map *map);
