@@ -165,7 +165,7 @@ static void run(struct pipeline *p, const struct buf *body, size_t chunk)
         uint8_t *to;
         size_t room;
 
-        check(csv_splitter_room(splitter, &to, &room), "room");
+        check(csv_splitter_buffer(splitter, &to, &room), "room");
         size_t n = body->len - at < room ? body->len - at : room;
         memcpy(to, body->data + at, n);
         csv_splitter_filled(splitter, n);

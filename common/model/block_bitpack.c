@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Bit packing: one unrolled routine per width, in vectors of the compiler. */
+/* Bit packing with one unrolled routine per width, using GCC vector extensions. */
 #include "common/model/block_bitpack.h"
 
 #include <assert.h>
@@ -10,9 +10,8 @@
 
 static_assert(__BYTE_ORDER == __LITTLE_ENDIAN, "packed words are little-endian in memory");
 
-/* A group is 32 rows of 8 lanes: number i lies in row i / 8, lane i % 8. Each lane is packed as if
- * it were alone, so a routine is the same straight line for all lanes at once: two vectors of four
- * lanes, one after the other. A packed row of word k is at byte 32 k. */
+/* A group is 32 rows of 8 lanes; value i is in row i / 8, lane i % 8. Lanes are packed
+ * independently, so the same code handles four at once. Word k of all lanes starts at byte 32 k. */
 typedef uint32_t lanes __attribute__((vector_size(16)));
 typedef uint32_t lanes_at __attribute__((vector_size(16), aligned(1), may_alias));
 
@@ -20,7 +19,7 @@ enum { ROW_VECTORS = 2 };
 
 #define MASK(bits) ((bits) == 32 ? UINT32_MAX : (1u << ((bits) % 32)) - 1)
 
-/* Steps of a routine; W and J are constants, so that every condition vanishes. */
+/* One row of a routine. W and J are constants, so all conditions fold at compile time. */
 #define UNPACK(W, J)                                                                       \
     {                                                                                      \
         enum { WORD = (J) * (W) / 32, SHIFT = (J) * (W) % 32 };                            \
@@ -107,8 +106,8 @@ void block_bitpack_decode_group(const uint8_t *in, unsigned bits, uint32_t *valu
         memset(values, 0, BITPACK_GROUP * sizeof *values);
 }
 
-/* The last, shorter group: number after number, lowest bit first. */
-static void encode_rest(const uint32_t *values, uint32_t count, unsigned bits, uint8_t *out)
+/* A final partial group is packed sequentially, lowest bit first. */
+static void encode_tail(const uint32_t *values, uint32_t count, unsigned bits, uint8_t *out)
 {
     uint64_t pending = 0;
     unsigned held = 0;
@@ -124,7 +123,7 @@ static void encode_rest(const uint32_t *values, uint32_t count, unsigned bits, u
         *out = (uint8_t)pending;
 }
 
-static void decode_rest(const uint8_t *in, uint32_t count, unsigned bits, uint32_t *values)
+static void decode_tail(const uint8_t *in, uint32_t count, unsigned bits, uint32_t *values)
 {
     uint64_t pending = 0;
     unsigned held = 0;
@@ -147,7 +146,7 @@ void block_bitpack_encode(const uint32_t *values, uint32_t count, unsigned bits,
         packers[bits](values + at, out);
         out += (size_t)BITPACK_GROUP / 8 * bits;
     }
-    encode_rest(values + at, count - at, bits, out);
+    encode_tail(values + at, count - at, bits, out);
 }
 
 void block_bitpack_decode(const uint8_t *in, uint32_t count, unsigned bits, uint32_t *values)
@@ -162,7 +161,7 @@ void block_bitpack_decode(const uint8_t *in, uint32_t count, unsigned bits, uint
         unpackers[bits](in, values + at);
         in += (size_t)BITPACK_GROUP / 8 * bits;
     }
-    decode_rest(in, count - at, bits, values + at);
+    decode_tail(in, count - at, bits, values + at);
 }
 
 void block_bitpack_encode64(const uint64_t *values, uint32_t count, unsigned bits, uint8_t *out)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Bit packing of small unsigned numbers: groups of 256 in eight interleaved lanes of 32 bits, and a
- * shorter last group bit after bit. Part of the block format (docs/formats.md). */
+/* Bit packing of unsigned integers in groups of 256, in eight interleaved 32-bit lanes. A final
+ * partial group is sequential. Part of the block format (docs/formats.md). */
 #ifndef TG_COMMON_MODEL_BLOCK_BITPACK_H
 #define TG_COMMON_MODEL_BLOCK_BITPACK_H
 
@@ -9,13 +9,13 @@
 
 enum { BITPACK_GROUP = 256 };
 
-/* How many bits hold `value`: 0 for 0, 64 at most. */
+/* The bits needed for `value`, 0..64. */
 static inline unsigned block_bitpack_width(uint64_t value)
 {
     return value == 0 ? 0 : 64 - (unsigned)__builtin_clzll(value);
 }
 
-/* Bytes that `count` numbers of `bits` (0..64) take. */
+/* The packed size in bytes of `count` values of `bits` (0..64) bits. */
 size_t block_bitpack_size(uint32_t count, unsigned bits);
 
 /* One whole group of 256 numbers, each below 2^bits (0..32): 32 * bits bytes. */

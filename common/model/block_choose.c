@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The figures of a column and the choice of its encoding. */
+/* Computes column statistics and chooses an encoding. */
 #include "common/model/block_choose.h"
 
 #include "common/base/check.h"
 #include "common/model/block_bitpack.h"
 
 enum {
-    SAMPLES = 64,        /* neighbours looked at before differences are counted exactly */
+    SAMPLES = 64,        /* deltas sampled before all are measured */
     WIDE_PACKED_MAX = 56 /* bits; a 64-bit value is packed only if that saves an eighth */
 };
 
-/* Differences to origin of one group of 8-byte values; not zero if one does not fit 32 bits. */
+/* Subtracts `origin` from a group of 8-byte values. Nonzero if a result exceeds 32 bits. */
 static uint64_t narrow_group8(const any_i64 *restrict values, int64_t origin, int32_t *restrict out)
 {
     uint64_t wide = 0;
@@ -22,10 +22,10 @@ static uint64_t narrow_group8(const any_i64 *restrict values, int64_t origin, in
     return wide;
 }
 
-/* False where the values are not narrow. */
+/* Returns false if a difference from `origin` exceeds 32 bits. */
 static bool narrow8(const any_i64 *values, uint32_t count, int64_t origin, int32_t *out)
 {
-    /* Differences are taken modulo 2^64: near an end the far end would look close. */
+    /* Differences wrap modulo 2^64, so near one limit the opposite limit would look close. */
     if (origin < INT64_MIN - (int64_t)INT32_MIN || origin > INT64_MAX - INT32_MAX)
         return false;
     uint32_t at = 0;
@@ -61,57 +61,56 @@ WIDEN(2, any_i16)
 WIDEN(4, any_i32)
 #undef WIDEN
 
-typedef int32_t four __attribute__((vector_size(16)));
-typedef int32_t four_at __attribute__((vector_size(16), aligned(1), may_alias));
+typedef int32_t i32x4 __attribute__((vector_size(16)));
+typedef int32_t i32x4_unaligned __attribute__((vector_size(16), aligned(1), may_alias));
 
-static inline four four_min(four a, four b)
+static inline i32x4 i32x4_min(i32x4 a, i32x4 b)
 {
-    four a_less = a < b;
+    i32x4 a_less = a < b;
     return (a & a_less) | (b & ~a_less);
 }
 
-static inline four four_max(four a, four b)
+static inline i32x4 i32x4_max(i32x4 a, i32x4 b)
 {
-    four a_more = a > b;
+    i32x4 a_more = a > b;
     return (a & a_more) | (b & ~a_more);
 }
 
-/* Least and greatest, and less one for each number that equals the one before it. */
-struct figures {
-    four min;
-    four max;
-    four same;
+/* Per lane: minimum, maximum, and the negated count of values equal to their predecessor. */
+struct stats {
+    i32x4 min;
+    i32x4 max;
+    i32x4 same;
 };
 
-static inline void add_figures(struct figures *figures, const int32_t *values)
+static inline void add_stats(struct stats *stats, const int32_t *values)
 {
-    four v = *(const four_at *)values;
-    four before = *(const four_at *)(values - 1);
-    figures->min = four_min(figures->min, v);
-    figures->max = four_max(figures->max, v);
-    figures->same += v == before;
+    i32x4 v = *(const i32x4_unaligned *)values;
+    i32x4 before = *(const i32x4_unaligned *)(values - 1);
+    stats->min = i32x4_min(stats->min, v);
+    stats->max = i32x4_max(stats->max, v);
+    stats->same += v == before;
 }
 
-/* Least, greatest and number of runs of narrow numbers. Two sets are kept side by side, so that one
- * vector need not wait for the one before. */
-static void take_figures_narrow(struct block_numbers *numbers, int32_t *values)
+/* Computes min, max and the run count. Two accumulators shorten the dependency chain. */
+static void measure_narrow(struct block_numbers *numbers, int32_t *values)
 {
     enum { LANES = 4, STRIDE = 2 * LANES };
     uint32_t count = numbers->count;
     values[-1] = values[0];
     for (uint32_t i = count; i % BITPACK_GROUP != 0; i++)
-        values[i] = values[count - 1]; /* fills the last group without changing the figures */
+        values[i] = values[count - 1]; /* pad the last group without affecting the statistics */
 
     uint32_t filled = (count + BITPACK_GROUP - 1) / BITPACK_GROUP * BITPACK_GROUP;
-    four first = *(const four_at *)values;
-    struct figures a = {first, first, {0}};
-    struct figures b = a;
+    i32x4 first = *(const i32x4_unaligned *)values;
+    struct stats a = {first, first, {0}};
+    struct stats b = a;
     for (uint32_t at = 0; at < filled; at += STRIDE) {
-        add_figures(&a, values + at);
-        add_figures(&b, values + at + LANES);
+        add_stats(&a, values + at);
+        add_stats(&b, values + at + LANES);
     }
-    a.min = four_min(a.min, b.min);
-    a.max = four_max(a.max, b.max);
+    a.min = i32x4_min(a.min, b.min);
+    a.max = i32x4_max(a.max, b.max);
     a.same += b.same;
     int32_t min = values[0];
     int32_t max = values[0];
@@ -128,7 +127,7 @@ static void take_figures_narrow(struct block_numbers *numbers, int32_t *values)
     numbers->runs = changes + 1;
 }
 
-static void take_figures_wide(struct block_numbers *numbers, const any_i64 *values)
+static void measure_wide(struct block_numbers *numbers, const any_i64 *values)
 {
     int64_t min = values[0];
     int64_t max = values[0];
@@ -163,24 +162,24 @@ void block_numbers_load(struct block_numbers *numbers, const void *values, unsig
     case 8:
         numbers->origin = *(const any_i64 *)values;
         if (!narrow8(values, count, numbers->origin, scratch)) {
-            take_figures_wide(numbers, values);
+            measure_wide(numbers, values);
             return;
         }
         break;
     default:
         TG_UNREACHABLE();
     }
-    take_figures_narrow(numbers, scratch);
+    measure_narrow(numbers, scratch);
 }
 
 void block_numbers_load_codes(struct block_numbers *numbers, uint32_t count, int32_t *scratch)
 {
     TG_CHECK(count > 0);
     *numbers = (struct block_numbers){.count = count, .is_codes = true};
-    take_figures_narrow(numbers, scratch);
+    measure_narrow(numbers, scratch);
 }
 
-/* Least and greatest difference of neighbours over every step-th pair, modulo 2^64. */
+/* The minimum and maximum delta over every step-th pair, modulo 2^64. */
 #define DIFFERENCES(name, type)                                                               \
     static void name(const type *values, uint32_t count, uint32_t step, int64_t *min,         \
                      int64_t *max)                                                            \
@@ -195,8 +194,9 @@ DIFFERENCES(differences_narrow, int32_t)
 DIFFERENCES(differences_wide, any_i64)
 #undef DIFFERENCES
 
-/* The bits of (a difference - the least one). */
-static unsigned measure_deltas(const struct block_numbers *numbers, uint32_t step, uint64_t *least)
+/* The bit width of delta - minimum delta. */
+static unsigned measure_deltas(const struct block_numbers *numbers, uint32_t step,
+                               uint64_t *min_delta)
 {
     int64_t min = INT64_MAX;
     int64_t max = INT64_MIN;
@@ -204,16 +204,16 @@ static unsigned measure_deltas(const struct block_numbers *numbers, uint32_t ste
         differences_narrow(numbers->narrow, numbers->count, step, &min, &max);
     else
         differences_wide(numbers->wide, numbers->count, step, &min, &max);
-    *least = (uint64_t)min;
+    *min_delta = (uint64_t)min;
     return block_bitpack_width((uint64_t)max - (uint64_t)min);
 }
 
-/* Where the runs begin, and the longest run's length. */
+/* Records where each run starts and returns the longest run length. */
 static uint32_t find_runs(const struct block_numbers *numbers, uint32_t *starts)
 {
     uint32_t runs = 1;
     starts[0] = 0;
-    /* Without a branch: the place is written anyway and kept where a run begins. */
+    /* Branch-free: always store the index, and advance only at a new run. */
     if (numbers->is_narrow) {
         for (uint32_t i = 1; i < numbers->count; i++) {
             starts[runs] = i;
@@ -232,9 +232,9 @@ static uint32_t find_runs(const struct block_numbers *numbers, uint32_t *starts)
     return longest;
 }
 
-/* Costs are in bits. Start from frame of reference (or plain, where packing gains too little); runs
- * must beat it by an eighth, since they decode slower; differences must beat what is best so far by
- * an eighth and are only counted where a sample promises a quarter. */
+/* Costs are in bits. The baseline is frame of reference, or plain if packing gains too little. RLE
+ * and delta decode more slowly, so each must save an eighth over the best so far. Deltas are
+ * measured in full only if a sample saves a quarter. */
 struct block_choice block_choose(const struct block_numbers *numbers, unsigned width,
                                  uint32_t *run_starts)
 {
@@ -254,8 +254,8 @@ struct block_choice block_choose(const struct block_numbers *numbers, unsigned w
 
     if (numbers->runs <= n / 2) {
         uint64_t runs = numbers->runs;
-        uint64_t promised = runs * (bits + block_bitpack_width(n / runs) + 1);
-        if (promised < base_cost / 8 * 7) {
+        uint64_t estimate = runs * (bits + block_bitpack_width(n / runs) + 1);
+        if (estimate < base_cost / 8 * 7) {
             unsigned length_bits = block_bitpack_width(find_runs(numbers, run_starts) - 1);
             uint64_t cost = runs * (bits + length_bits);
             if (cost < base_cost / 8 * 7) {
@@ -266,12 +266,12 @@ struct block_choice block_choose(const struct block_numbers *numbers, unsigned w
     }
     if (numbers->is_codes || n == 1)
         return choice;
-    uint64_t least;
+    uint64_t min_delta;
     uint32_t step = n <= SAMPLES ? 1 : (uint32_t)(n / SAMPLES);
-    if (n * measure_deltas(numbers, step, &least) < base_cost / 4 * 3) {
-        unsigned delta_bits = measure_deltas(numbers, 1, &least);
+    if (n * measure_deltas(numbers, step, &min_delta) < base_cost / 4 * 3) {
+        unsigned delta_bits = measure_deltas(numbers, 1, &min_delta);
         if (delta_bits <= BLOCK_DELTA_BITS_MAX && n * delta_bits < best_cost / 8 * 7)
-            choice = (struct block_choice){BLOCK_DELTA, delta_bits, 0, least};
+            choice = (struct block_choice){BLOCK_DELTA, delta_bits, 0, min_delta};
     }
     return choice;
 }

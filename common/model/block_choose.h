@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which encoding a column of numbers gets: its figures (least, greatest, runs) in one pass, then
- * the rule of the cheapest. Deterministic: replicas and reruns choose alike. */
+/* Chooses the cheapest encoding for an integer column. The choice is deterministic. */
 #ifndef TG_COMMON_MODEL_BLOCK_CHOOSE_H
 #define TG_COMMON_MODEL_BLOCK_CHOOSE_H
 
@@ -10,25 +9,25 @@
 #include "common/model/block_format.h"
 #include "common/model/rowset_block.h"
 
-/* Numbers ready to be encoded. Where all lie within 31 bits of the first, `narrow` holds them as
- * differences to `origin`: half the memory, and the compiler's vectors work on it. */
+/* Integers and their statistics. If all are within 32 signed bits of `origin`, `narrow` holds the
+ * differences, which halves the memory and vectorizes well. */
 struct block_numbers {
     uint32_t count;
     bool is_narrow;
-    bool is_codes;         /* of a dictionary: no series, so DELTA is not tried */
-    const int32_t *narrow; /* value - origin; one more before it and up to a whole group after it */
+    bool is_codes;         /* dictionary codes; DELTA is not tried */
+    const int32_t *narrow; /* value - origin; valid from index -1 to the end of the last group */
     int64_t origin;
-    const any_i64 *wide; /* the values themselves, where they are not narrow */
+    const any_i64 *wide; /* the values, unless is_narrow */
     int64_t min;
     int64_t max;
     uint32_t runs;
 };
 
-/* Reads `count` numbers of `width` bytes (1, 2, 4, 8) and takes their figures. `scratch` has room
- * for one int32 before it and count rounded up to whole groups. */
+/* Loads `count` integers of `width` bytes (1, 2, 4 or 8) and computes their statistics. `scratch`
+ * must be writable from index -1 to `count` rounded up to a whole group. */
 void block_numbers_load(struct block_numbers *numbers, const void *values, unsigned width,
                         uint32_t count, int32_t *scratch);
-/* The same for numbers ≥ 0 that stand in scratch already (codes of a dictionary). */
+/* The same for dictionary codes that are already in `scratch`. */
 void block_numbers_load_codes(struct block_numbers *numbers, uint32_t count, int32_t *scratch);
 
 static inline int64_t block_numbers_at(const struct block_numbers *numbers, uint32_t i)
@@ -42,11 +41,10 @@ struct block_choice {
     enum block_encoding encoding; /* PLAIN, CONSTANT, FOR, RLE or DELTA */
     unsigned bits;                /* of value - min, or of a difference for DELTA */
     unsigned length_bits;         /* RLE: of run length - 1 */
-    uint64_t delta_min;           /* DELTA: the least difference of neighbours, modulo 2^64 */
+    uint64_t delta_min;           /* DELTA: the minimum delta, modulo 2^64 */
 };
 
-/* Takes the cheapest for values of `width` bytes. For RLE the runs' first rows are in run_starts
- * (room for numbers->runs + 1). */
+/* Chooses for values of `width` bytes. For RLE, fills run_starts (numbers->runs + 1 entries). */
 struct block_choice block_choose(const struct block_numbers *numbers, unsigned width,
                                  uint32_t *run_starts);
 

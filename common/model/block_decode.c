@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decoding of a block's columns: nulls, and all values of a fixed width. A block with a right
- * checksum may still be a lie, so every count, width, length and code is checked before it is used.
- */
+/* Decodes null bitmaps and fixed-width columns. A valid checksum does not prove that a block is
+ * well formed, so every count, width, length and code is checked before use. */
 #include "common/model/block_decode.h"
 
 #include <stdlib.h>
@@ -77,72 +76,71 @@ uint32_t block_decode_runs(struct block_decoder *decoder, struct cursor *cursor,
     return cursor->err != 0 ? 0 : runs;
 }
 
-/* For each width: packed differences to a base, runs, and steps. Values of 128 bits are in these
- * encodings only where they fit 64 bits: the sum is taken modulo 2^64 and then widened. */
-#define DECODE(bytes, type)                                                                       \
-    static void add_group##bytes(const uint32_t *restrict rest, uint64_t base, type *restrict to) \
-    {                                                                                             \
-        for (int i = 0; i < BITPACK_GROUP; i++)                                                   \
-            to[i] = (type)(int64_t)(base + rest[i]);                                              \
-    }                                                                                             \
-    static void add_packed##bytes(const uint8_t *in, uint32_t rows, unsigned bits, uint64_t base, \
-                                  type *to)                                                       \
-    {                                                                                             \
-        uint32_t rest[BITPACK_GROUP];                                                             \
-        for (; rows >= BITPACK_GROUP; rows -= BITPACK_GROUP, to += BITPACK_GROUP) {               \
-            block_bitpack_decode_group(in, bits, rest);                                           \
-            add_group##bytes(rest, base, to);                                                     \
-            in += block_bitpack_size(BITPACK_GROUP, bits);                                        \
-        }                                                                                         \
-        block_bitpack_decode(in, rows, bits, rest);                                               \
-        for (uint32_t i = 0; i < rows; i++)                                                       \
-            to[i] = (type)(int64_t)(base + rest[i]);                                              \
-    }                                                                                             \
-    static void repeat##bytes(const uint64_t *values, const uint32_t *lengths, uint32_t rows,     \
-                              uint64_t base, type *to)                                            \
-    {                                                                                             \
-        uint32_t at = 0;                                                                          \
-        for (uint32_t run = 0; at < rows; run++) {                                                \
-            type value = (type)(int64_t)(base + values[run]);                                     \
-            uint32_t length = lengths[run] < rows - at ? lengths[run] : rows - at;                \
-            /* Short runs: eight stores without a branch, the next run overwrites what is too     \
-             * much. */                                                                           \
-            if (length <= 8 && rows - at >= 8) {                                                  \
-                for (int i = 0; i < 8; i++)                                                       \
-                    to[at + (uint32_t)i] = value;                                                 \
-            } else {                                                                              \
-                for (uint32_t i = 0; i < length; i++)                                             \
-                    to[at + i] = value;                                                           \
-            }                                                                                     \
-            at += length;                                                                         \
-        }                                                                                         \
-    }                                                                                             \
-    static void add_steps##bytes(const uint8_t *in, uint32_t rows, unsigned bits, uint64_t value, \
-                                 uint64_t least, type *to)                                        \
-    {                                                                                             \
-        uint32_t rest[BITPACK_GROUP];                                                             \
-        while (rows > 0) {                                                                        \
-            uint32_t n = rows < BITPACK_GROUP ? rows : BITPACK_GROUP;                             \
-            block_bitpack_decode(in, n, bits, rest);                                              \
-            for (uint32_t i = 0; i < n; i++) {                                                    \
-                value += least + rest[i];                                                         \
-                to[i] = (type)(int64_t)value;                                                     \
-            }                                                                                     \
-            in += block_bitpack_size(n, bits);                                                    \
-            to += n;                                                                              \
-            rows -= n;                                                                            \
-        }                                                                                         \
-    }                                                                                             \
-    static void fill##bytes(const void *value, uint32_t rows, type *to)                           \
-    {                                                                                             \
-        type one = *(const type *)value;                                                          \
-        for (uint32_t i = 0; i < rows; i++)                                                       \
-            to[i] = one;                                                                          \
-    }                                                                                             \
-    static void clear##bytes(const uint8_t *nulls, uint32_t rows, type *to)                       \
-    {                                                                                             \
-        for (uint32_t i = 0; i < rows; i++)                                                       \
-            to[i] = nulls[i] != 0 ? 0 : to[i];                                                    \
+/* Defines the decoders for one width. 128-bit columns use FOR, RLE or DELTA only if all values fit
+ * 64 bits, so sums wrap modulo 2^64 and are then sign-extended. */
+#define DECODE(bytes, type)                                                                        \
+    static void add_group##bytes(const uint32_t *restrict rest, uint64_t base, type *restrict to)  \
+    {                                                                                              \
+        for (int i = 0; i < BITPACK_GROUP; i++)                                                    \
+            to[i] = (type)(int64_t)(base + rest[i]);                                               \
+    }                                                                                              \
+    static void add_packed##bytes(const uint8_t *in, uint32_t rows, unsigned bits, uint64_t base,  \
+                                  type *to)                                                        \
+    {                                                                                              \
+        uint32_t rest[BITPACK_GROUP];                                                              \
+        for (; rows >= BITPACK_GROUP; rows -= BITPACK_GROUP, to += BITPACK_GROUP) {                \
+            block_bitpack_decode_group(in, bits, rest);                                            \
+            add_group##bytes(rest, base, to);                                                      \
+            in += block_bitpack_size(BITPACK_GROUP, bits);                                         \
+        }                                                                                          \
+        block_bitpack_decode(in, rows, bits, rest);                                                \
+        for (uint32_t i = 0; i < rows; i++)                                                        \
+            to[i] = (type)(int64_t)(base + rest[i]);                                               \
+    }                                                                                              \
+    static void repeat##bytes(const uint64_t *values, const uint32_t *lengths, uint32_t rows,      \
+                              uint64_t base, type *to)                                             \
+    {                                                                                              \
+        uint32_t at = 0;                                                                           \
+        for (uint32_t run = 0; at < rows; run++) {                                                 \
+            type value = (type)(int64_t)(base + values[run]);                                      \
+            uint32_t length = lengths[run] < rows - at ? lengths[run] : rows - at;                 \
+            /* Short runs always store eight values; the next run overwrites the excess. */        \
+            if (length <= 8 && rows - at >= 8) {                                                   \
+                for (int i = 0; i < 8; i++)                                                        \
+                    to[at + (uint32_t)i] = value;                                                  \
+            } else {                                                                               \
+                for (uint32_t i = 0; i < length; i++)                                              \
+                    to[at + i] = value;                                                            \
+            }                                                                                      \
+            at += length;                                                                          \
+        }                                                                                          \
+    }                                                                                              \
+    static void add_deltas##bytes(const uint8_t *in, uint32_t rows, unsigned bits, uint64_t value, \
+                                  uint64_t min_delta, type *to)                                    \
+    {                                                                                              \
+        uint32_t rest[BITPACK_GROUP];                                                              \
+        while (rows > 0) {                                                                         \
+            uint32_t n = rows < BITPACK_GROUP ? rows : BITPACK_GROUP;                              \
+            block_bitpack_decode(in, n, bits, rest);                                               \
+            for (uint32_t i = 0; i < n; i++) {                                                     \
+                value += min_delta + rest[i];                                                      \
+                to[i] = (type)(int64_t)value;                                                      \
+            }                                                                                      \
+            in += block_bitpack_size(n, bits);                                                     \
+            to += n;                                                                               \
+            rows -= n;                                                                             \
+        }                                                                                          \
+    }                                                                                              \
+    static void fill##bytes(const void *value, uint32_t rows, type *to)                            \
+    {                                                                                              \
+        type one = *(const type *)value;                                                           \
+        for (uint32_t i = 0; i < rows; i++)                                                        \
+            to[i] = one;                                                                           \
+    }                                                                                              \
+    static void clear##bytes(const uint8_t *nulls, uint32_t rows, type *to)                        \
+    {                                                                                              \
+        for (uint32_t i = 0; i < rows; i++)                                                        \
+            to[i] = nulls[i] != 0 ? 0 : to[i];                                                     \
     }
 DECODE(1, any_i8)
 DECODE(2, any_i16)
@@ -175,9 +173,9 @@ DECODE(16, any_i128)
         }                                                    \
     } while (0)
 
-/* Drops what lies before the window from the runs: the first one kept may get shorter. */
-static void cut_runs(const struct block_decoder *decoder, uint32_t begin, const uint64_t **values,
-                     const uint32_t **lengths)
+/* Skips the runs before the window, shortening the one it starts in. */
+static void skip_runs(const struct block_decoder *decoder, uint32_t begin, const uint64_t **values,
+                      const uint32_t **lengths)
 {
     uint32_t run = 0;
 
@@ -188,23 +186,22 @@ static void cut_runs(const struct block_decoder *decoder, uint32_t begin, const 
     *lengths = decoder->run_lengths + run;
 }
 
-/* The value that the window's first step starts from. */
-static uint64_t skip_steps(const uint8_t *in, uint32_t rows, unsigned bits, uint64_t value,
-                           uint64_t least)
+/* Returns the value that precedes the window's first row. */
+static uint64_t skip_deltas(const uint8_t *in, uint32_t rows, unsigned bits, uint64_t value,
+                            uint64_t min_delta)
 {
     uint32_t rest[BITPACK_GROUP];
 
     for (uint32_t at = 0; at < rows; at += BITPACK_GROUP) {
         block_bitpack_decode_group(in, bits, rest);
         for (int i = 0; i < BITPACK_GROUP; i++)
-            value += least + rest[i];
+            value += min_delta + rest[i];
         in += block_bitpack_size(BITPACK_GROUP, bits);
     }
     return value;
 }
 
-/* Frame of reference over more than 32 bits: through the decoder's 64-bit numbers, as runs of one.
- */
+/* Frame of reference wider than 32 bits, using run_values as scratch. */
 static void decode_for_wide(struct block_decoder *decoder, const uint8_t *in,
                             struct block_window window, unsigned bits, uint64_t base,
                             unsigned width, uint8_t *to)
@@ -232,29 +229,29 @@ static void decode_runs(struct block_decoder *decoder, struct block_window windo
     (void)block_decode_runs(decoder, cursor, window.rows, value_bits);
     if (cursor->err != 0)
         return;
-    cut_runs(decoder, window.begin, &values, &lengths);
+    skip_runs(decoder, window.begin, &values, &lengths);
     BY_WIDTH(width, repeat, to, values, lengths, window.count, base);
 }
 
-static void decode_delta(struct block_window window, unsigned width, const uint8_t *no_steps,
+static void decode_delta(struct block_window window, unsigned width, const uint8_t *no_deltas,
                          struct cursor *cursor, uint8_t *to)
 {
     uint64_t before = cursor_u64le(cursor);
-    uint64_t least = cursor_u64le(cursor);
+    uint64_t min_delta = cursor_u64le(cursor);
     unsigned bits = cursor_u8(cursor);
 
     if (bits > BLOCK_DELTA_BITS_MAX)
         cursor_fail(cursor, TG_CORRUPT);
     if (cursor->err != 0)
         return;
-    /* Steps of no bits have no bytes, but a place that is not NULL is wanted for them too. */
-    struct slice steps = cursor_bytes(cursor, block_bitpack_size(window.rows, bits));
+    /* Zero-width deltas occupy no bytes, but the pointer must not be NULL. */
+    struct slice deltas = cursor_bytes(cursor, block_bitpack_size(window.rows, bits));
     if (cursor->err != 0)
         return;
-    const uint8_t *in = bits == 0 ? no_steps : steps.data;
-    before = skip_steps(in, window.begin, bits, before, least);
+    const uint8_t *in = bits == 0 ? no_deltas : deltas.data;
+    before = skip_deltas(in, window.begin, bits, before, min_delta);
     in += block_bitpack_size(window.begin, bits);
-    BY_WIDTH(width, add_steps, to, in, window.count, bits, before, least);
+    BY_WIDTH(width, add_deltas, to, in, window.count, bits, before, min_delta);
 }
 
 void block_decode_fixed(struct block_decoder *decoder, const struct block_column *column,
@@ -306,8 +303,8 @@ void block_decode_fixed(struct block_decoder *decoder, const struct block_column
     }
 }
 
-/* A bitmap's bits become one byte a row, 0 or 1. False where bits behind the last row are set. */
-static bool spread_bitmap(const uint8_t *bitmap, uint32_t rows, uint8_t *nulls)
+/* Expands a bitmap to one byte per row. Returns false if a padding bit is set. */
+static bool expand_bitmap(const uint8_t *bitmap, uint32_t rows, uint8_t *nulls)
 {
     for (uint32_t at = 0; at < rows; at += 8) {
         uint64_t eight = bitmap[at / 8] * UINT64_C(0x0101010101010101);
@@ -322,7 +319,7 @@ static bool spread_bitmap(const uint8_t *bitmap, uint32_t rows, uint8_t *nulls)
     return true;
 }
 
-/* Nulls of the rows to come, in out->nulls; NULL if there are none in this block. */
+/* Writes the window's null flags to out->nulls. Sets *nulls to them if there is a bitmap. */
 static int decode_nulls(const struct block_column *column, struct block_window window,
                         struct cursor *cursor, struct vector *out, const uint8_t **nulls)
 {
@@ -335,7 +332,7 @@ static int decode_nulls(const struct block_column *column, struct block_window w
     uint8_t *to = out->nulls + out->rows;
     if ((column->flags & BLOCK_HAS_NULLS) != 0) {
         struct slice bitmap = cursor_bytes(cursor, (window.rows + 7) / 8);
-        if (cursor->err == 0 && !spread_bitmap(bitmap.data + window.begin / 8, window.count, to))
+        if (cursor->err == 0 && !expand_bitmap(bitmap.data + window.begin / 8, window.count, to))
             cursor_fail(cursor, TG_CORRUPT);
         *nulls = to;
     } else {
@@ -354,7 +351,7 @@ static void append_all_null(struct vector *out, uint32_t rows)
         out->ends[out->rows + i] = (uint32_t)out->bytes_len;
 }
 
-/* Values of one type's columns mean the same in another only if that is as wide and as scaled. */
+/* Whether stored values can be read as `wanted` without conversion. */
 static bool type_fits(struct column_type stored, struct column_type wanted)
 {
     if (type_is_bytes(stored) || type_is_bytes(wanted))
@@ -378,7 +375,7 @@ int block_decode_rows(struct block_decoder *decoder, const struct block *block, 
     if (err == 0)
         err = vector_reserve(out, window.count, 0);
     if (err != 0)
-        return tg_fail(msg, err, "block: no room for %u rows of column %u", window.count,
+        return tg_fail(msg, err, "block: could not allocate %u rows for column %u", window.count,
                        column.id);
 
     struct cursor cursor;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decoding of bytes columns. */
+/* Decodes variable-length columns. */
 #include <lz4.h>
 #include <string.h>
 
@@ -7,16 +7,16 @@
 #include "common/model/block_decode.h"
 
 enum {
-    ROOM_UNCOUNTED = 256 * 1024, /* bytes reserved without counting what is really needed */
-    COPY_BYTES = 16,             /* a short value is copied as so many, whatever its length */
-    LZ4_EXPANSION = 255,         /* LZ4 cannot expand more, so a longer promise is a lie */
+    ESTIMATE_BYTES_MAX = 256 * 1024, /* up to this size, reserve an upper bound */
+    COPY_BYTES = 16,                 /* fixed copy size for short values */
+    LZ4_EXPANSION = 255,             /* LZ4's maximum ratio */
     LZ4_EXPANSION_SLACK = 64
 };
 
-/* Least, bits, packed rest; returns the sum of the `count` lengths. */
+/* Decodes `count` lengths (minimum, width, packed offsets) and returns their sum. */
 static uint64_t decode_lengths(struct cursor *cursor, uint32_t count, uint32_t *lengths)
 {
-    uint32_t least = cursor_u32le(cursor);
+    uint32_t min = cursor_u32le(cursor);
     unsigned bits = cursor_u8(cursor);
     if (bits > 32)
         cursor_fail(cursor, TG_CORRUPT);
@@ -28,8 +28,8 @@ static uint64_t decode_lengths(struct cursor *cursor, uint32_t count, uint32_t *
     block_bitpack_decode(packed.data, count, bits, lengths);
     uint64_t sum = 0;
     for (uint32_t i = 0; i < count; i++) {
-        uint64_t length = (uint64_t)least + lengths[i];
-        lengths[i] = (uint32_t)length; /* where this wraps, the sum is over every limit */
+        uint64_t length = (uint64_t)min + lengths[i];
+        lengths[i] = (uint32_t)length; /* on overflow the sum check below fails */
         sum += length;
     }
     if (sum > BLOCK_BYTES_MAX)
@@ -37,7 +37,7 @@ static uint64_t decode_lengths(struct cursor *cursor, uint32_t count, uint32_t *
     return cursor->err != 0 ? 0 : sum;
 }
 
-/* Copies one value; up to 16 bytes behind either end are read and written, and both have them. */
+/* Copies one value. Both buffers have padding for a 16-byte overrun. */
 static inline uint8_t *copy_value(uint8_t *to, const uint8_t *from, uint32_t len)
 {
     memcpy(to, from, COPY_BYTES);
@@ -79,7 +79,7 @@ static bool unpack(struct slice stored, uint64_t sum, uint8_t *to)
     return got >= 0 && (uint64_t)got == sum;
 }
 
-/* The window's bytes, `len` of them from `skip` on, behind those of out, which has room. */
+/* Appends `len` bytes from offset `skip` of the column into space reserved in `out`. */
 static int append_bytes(struct block_decoder *decoder, struct slice stored, bool is_lz4,
                         uint64_t sum, uint64_t skip, uint64_t len, struct cursor *cursor,
                         struct vector *out)
@@ -141,8 +141,7 @@ static int decode_plain(struct block_decoder *decoder, bool is_lz4, struct block
     return 0;
 }
 
-/* The values of a dictionary into the decoder. All 4,096 places (or as many as codes of 12 bits can
- * name) are defined: those past the count are empty. Returns the count, 0 on failure. */
+/* Loads the dictionary into the decoder. Returns its entry count, or 0 on failure. */
 static uint32_t decode_entries(struct block_decoder *decoder, struct cursor *cursor)
 {
     uint32_t count = cursor_u16le(cursor);
@@ -154,7 +153,7 @@ static uint32_t decode_entries(struct block_decoder *decoder, struct cursor *cur
     struct slice bytes = cursor_bytes(cursor, sum);
     if (cursor->err != 0)
         return 0;
-    /* A copy with room behind it: the block's last bytes may belong to a short value. */
+    /* Copy it to add padding: copy_value could otherwise read past the block. */
     buf_clear(&decoder->dictionary);
     uint8_t *copy = buf_extend(&decoder->dictionary, bytes.len + COPY_BYTES);
     if (copy == NULL) {
@@ -172,8 +171,8 @@ static uint32_t decode_entries(struct block_decoder *decoder, struct cursor *cur
     return count;
 }
 
-/* Not zero where one of 256 codes (of 12 bits) is `count` or more. */
-static uint32_t group_reaches(const uint32_t *codes, uint32_t count)
+/* Nonzero if any code in the group is `count` or more. */
+static uint32_t any_code_invalid(const uint32_t *codes, uint32_t count)
 {
     int32_t reached = 0;
     for (int i = 0; i < BITPACK_GROUP; i++)
@@ -181,14 +180,14 @@ static uint32_t group_reaches(const uint32_t *codes, uint32_t count)
     return (uint32_t)reached;
 }
 
-/* The codes of the window's rows into decoder->small, each below `count`. */
+/* Decodes the window's codes into decoder->small, checking that each is below `count`. */
 static void decode_codes(struct block_decoder *decoder, struct block_window window, uint32_t count,
                          struct cursor *cursor)
 {
     uint32_t *codes = decoder->small;
     uint32_t bad = 0;
-    unsigned way = cursor_u8(cursor);
-    if (way == CODES_PACKED) {
+    unsigned encoding = cursor_u8(cursor);
+    if (encoding == CODES_PACKED) {
         unsigned bits;
         const uint8_t *packed =
             block_decode_packed(cursor, window.rows, BLOCK_DICTIONARY_BITS, &bits);
@@ -198,10 +197,10 @@ static void decode_codes(struct block_decoder *decoder, struct block_window wind
         block_bitpack_decode(packed, window.count, bits, codes);
         uint32_t row = 0;
         for (; window.count - row >= BITPACK_GROUP; row += BITPACK_GROUP)
-            bad |= group_reaches(codes + row, count);
+            bad |= any_code_invalid(codes + row, count);
         for (; row < window.count; row++)
             bad |= codes[row] >= count;
-    } else if (way == CODES_RUNS) {
+    } else if (encoding == CODES_RUNS) {
         uint32_t runs = block_decode_runs(decoder, cursor, window.rows, BLOCK_DICTIONARY_BITS);
         uint32_t end = window.begin + window.count;
         for (uint32_t run = 0, row = 0; run < runs && row < end; run++) {
@@ -219,14 +218,14 @@ static void decode_codes(struct block_decoder *decoder, struct block_window wind
         cursor_fail(cursor, TG_CORRUPT);
 }
 
-/* Bytes that the rows need: at most, where that is little anyway; else exactly. */
-static uint64_t dictionary_room(const struct block_decoder *decoder, uint32_t rows, uint32_t count,
-                                const uint8_t *nulls)
+/* The decoded size: an upper bound if that is small, otherwise exact. */
+static uint64_t decoded_size(const struct block_decoder *decoder, uint32_t rows, uint32_t count,
+                             const uint8_t *nulls)
 {
     uint32_t longest = 0;
     for (uint32_t i = 0; i < count; i++)
         longest = decoder->entry_len[i] > longest ? decoder->entry_len[i] : longest;
-    if ((uint64_t)longest * rows <= ROOM_UNCOUNTED)
+    if ((uint64_t)longest * rows <= ESTIMATE_BYTES_MAX)
         return (uint64_t)longest * rows;
     uint64_t sum = 0;
     for (uint32_t i = 0; i < rows; i++)
@@ -244,12 +243,12 @@ static int decode_dictionary(struct block_decoder *decoder, struct block_window 
     if (cursor->err != 0)
         return cursor->err == TG_NOMEM ? TG_NOMEM : 0;
     const uint32_t *codes = decoder->small;
-    uint64_t room = dictionary_room(decoder, rows, count, nulls);
-    if (room > BLOCK_BYTES_MAX) {
+    uint64_t size = decoded_size(decoder, rows, count, nulls);
+    if (size > BLOCK_BYTES_MAX) {
         cursor_fail(cursor, TG_CORRUPT);
         return 0;
     }
-    int err = vector_reserve(out, rows, room);
+    int err = vector_reserve(out, rows, size);
     if (err != 0)
         return err;
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The inside of the block encoder: its scratch memory, and what its files call of each other. */
+/* Internals shared by the block encoder's source files. */
 #ifndef TG_COMMON_MODEL_BLOCK_ENCODE_H
 #define TG_COMMON_MODEL_BLOCK_ENCODE_H
 
@@ -13,19 +13,19 @@
 
 enum {
     DICTIONARY_SLOT_BITS = 13, /* at most half full */
-    /* Small loads and answers make blocks of some rows: they get by with little scratch memory,
-     * which would otherwise have to be faulted in for each. */
+    /* Small blocks get smaller scratch arrays, which saves page faults in small loads and reads. */
     ENCODER_ROWS_SMALL = 512,
     DICTIONARY_SLOT_BITS_SMALL = 10
 };
 
-/* A slot is in use if its stamp is that of the column at hand, so nothing is cleared in between. */
+/* A slot is in use if its generation is the encoder's, so slots need no clearing between
+ * columns. */
 struct dictionary_slot {
     uint32_t hash;
-    uint32_t stamp;
+    uint32_t generation;
     uint32_t code;
 };
-/* A distinct value: its first 16 bytes (zeros behind a shorter one) and where all of it is. */
+/* A distinct value, with its first 16 bytes inline and zero-padded. */
 struct dictionary_entry {
     uint64_t low;
     uint64_t high;
@@ -34,30 +34,30 @@ struct dictionary_entry {
 };
 
 struct block_encoder {
-    uint32_t rows; /* that the arrays have room for */
+    uint32_t rows; /* capacity of the arrays */
     void *memory;
-    uint8_t *filled;      /* values with nulls filled: 16 bytes a row */
+    uint8_t *filled;      /* values with NULLs replaced; 16 bytes per row */
     int64_t *wide;        /* 128-bit values that fit 64 bits */
     int32_t *narrow;      /* see block_choose.h */
-    uint32_t *run_starts; /* one more than rows */
+    uint32_t *run_starts; /* rows + 1 entries */
     uint64_t *run_values;
-    uint32_t *small; /* run lengths, lengths of bytes */
+    uint32_t *small; /* run or string lengths */
     void *lz4_state;
-    unsigned slot_bits; /* of the dictionary: 0 while there is none */
+    unsigned slot_bits; /* log2 of the slot count; 0 until allocated */
     struct dictionary_slot *slots;
     struct dictionary_entry *entries;
-    uint32_t stamp;
+    uint32_t generation;
     uint32_t entry_count;
 };
 
-/* What a column's directory entry will say of its data. */
+/* The encoding fields of a column's directory entry. */
 struct block_encoded {
     uint8_t encoding;
     uint8_t flags;
 };
 
-/* Appends the values of a column of numbers, not all of them null: min, max, [bitmap was written by
- * the caller], data. 0 or TG_NOMEM. */
+/* Appends min, max and the data of a fixed-width column that is not all NULL. The caller has
+ * written the null bitmap. Returns 0 or TG_NOMEM. */
 int block_encode_fixed(struct block_encoder *encoder, const struct vector *vector, uint32_t begin,
                        uint32_t count, bool has_nulls, struct buf *out,
                        struct block_encoded *encoded);
@@ -66,10 +66,10 @@ int block_encode_bytes(struct block_encoder *encoder, const struct vector *vecto
                        uint32_t count, bool has_nulls, struct buf *out,
                        struct block_encoded *encoded);
 
-/* Appends numbers as choice says (not PLAIN or CONSTANT): the part that dictionaries share. */
+/* Appends integers or dictionary codes as FOR, RLE or DELTA. */
 int block_encode_numbers(struct block_encoder *encoder, const struct block_numbers *numbers,
                          const struct block_choice *choice, struct buf *out);
-/* Appends `count` small numbers of encoder->small: least, bits, packed rest. */
+/* Appends `count` lengths from encoder->small: minimum, width, packed offsets. */
 int block_encode_lengths(const struct block_encoder *encoder, uint32_t count, struct buf *out);
 
 #endif

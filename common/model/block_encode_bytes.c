@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Encoding of bytes columns: a dictionary where values repeat, else lengths and bytes. */
+/* Encodes variable-length columns: as a dictionary if values repeat, else as lengths and bytes. */
 #include <lz4.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,10 +10,10 @@
 #include "common/model/block_encode.h"
 
 enum {
-    TRIAL_ROWS = 512,     /* after so many rows a dictionary is given up if … */
-    TRIAL_DISTINCT = 256, /* … more than half of them were new */
-    STEPS_PER_ROW = 8,    /* mean over the column; beyond that the hash is being played with */
-    LZ4_BYTES_MIN = 64    /* fewer are not worth a try */
+    TRIAL_ROWS = 512,     /* rows sampled before committing to a dictionary */
+    TRIAL_DISTINCT = 256, /* most distinct values allowed in that sample */
+    STEPS_PER_ROW = 8,    /* average probe limit; defends against hash flooding */
+    LZ4_BYTES_MIN = 64    /* shorter data is not compressed */
 };
 
 /* Odd constants with well-mixed bits (from the digits of the golden ratio and of pi). */
@@ -28,7 +28,7 @@ static inline uint64_t mix(uint64_t low, uint64_t high)
     return h ^ (h >> 29);
 }
 
-/* Masks of the first n of eight bytes: by table, because lengths are hard to predict. */
+/* Masks of the first n bytes. A table avoids branching on unpredictable lengths. */
 static const uint64_t first_bytes[] = {
     0,
     UINT64_C(0xFF),
@@ -59,8 +59,7 @@ static uint64_t long_hash(const uint8_t *bytes, uint32_t len, uint64_t hash)
     return mix(load_u64le(bytes + len - 16) ^ hash, load_u64le(bytes + len - 8));
 }
 
-/* A value as the dictionary looks at it: its first 16 bytes (zeros behind a shorter one), its hash.
- */
+/* A lookup key: a value with its hash and its first 16 bytes, zero-padded. */
 struct probe {
     uint64_t low;
     uint64_t high;
@@ -71,9 +70,9 @@ struct probe {
 
 enum {
     PROBE_ROWS = 256
-}; /* hashed ahead of looking up: two short loops are faster than a long one */
+}; /* rows hashed before their lookups; two short loops are faster than one long one */
 
-/* Reads up to 16 bytes behind the end of values, which vectors have. */
+/* Reads up to 16 bytes past a value, into the vector's padding. */
 static void hash_rows(const uint8_t *bytes, const uint32_t *ends, uint32_t from, uint32_t count,
                       struct probe *probes)
 {
@@ -98,8 +97,8 @@ static inline bool entry_equal(const struct dictionary_entry *entry, const struc
     return probe->len <= 16 || memcmp(entry->bytes + 16, probe->bytes + 16, probe->len - 16) == 0;
 }
 
-/* The number of a value, given anew if it has none; -1: the dictionary is full. `steps` counts the
- * slots that were looked at in vain. */
+/* Returns the value's code, adding it if new, or -1 if the dictionary is full. Counts collisions in
+ * *steps. */
 static int32_t find_code(struct block_encoder *encoder, const struct probe *probe, uint64_t *steps)
 {
     uint32_t at = (uint32_t)(probe->hash >> (64 - encoder->slot_bits));
@@ -107,11 +106,11 @@ static int32_t find_code(struct block_encoder *encoder, const struct probe *prob
     uint32_t mask = (1u << encoder->slot_bits) - 1;
     for (;; at = (at + 1) & mask, ++*steps) {
         struct dictionary_slot *slot = &encoder->slots[at];
-        if (slot->stamp != encoder->stamp) {
+        if (slot->generation != encoder->generation) {
             if (encoder->entry_count == BLOCK_DICTIONARY_MAX)
                 return -1;
             uint32_t code = encoder->entry_count++;
-            *slot = (struct dictionary_slot){hash, encoder->stamp, code};
+            *slot = (struct dictionary_slot){hash, encoder->generation, code};
             encoder->entries[code] =
                 (struct dictionary_entry){probe->low, probe->high, probe->bytes, probe->len};
             return (int32_t)code;
@@ -121,7 +120,7 @@ static int32_t find_code(struct block_encoder *encoder, const struct probe *prob
     }
 }
 
-/* Slots and entries for a block of so many rows. */
+/* Allocates the dictionary for a block of `rows` rows. */
 static int reserve_dictionary(struct block_encoder *encoder, uint32_t rows)
 {
     bool small = rows <= ENCODER_ROWS_SMALL;
@@ -133,18 +132,19 @@ static int reserve_dictionary(struct block_encoder *encoder, uint32_t rows)
     encoder->slots = calloc((size_t)1 << bits, sizeof *encoder->slots);
     encoder->entries =
         malloc((small ? ENCODER_ROWS_SMALL : BLOCK_DICTIONARY_MAX) * sizeof *encoder->entries);
-    encoder->stamp = 0;
+    encoder->generation = 0;
     encoder->slot_bits = encoder->slots != NULL && encoder->entries != NULL ? bits : 0;
     return encoder->slot_bits != 0 ? 0 : TG_NOMEM;
 }
 
-/* Codes of all rows into encoder->narrow; a null gets the code before it. False: given up. */
+/* Writes each row's code to encoder->narrow; a NULL repeats the previous code. Returns false if a
+ * dictionary is not worthwhile. */
 static bool build_dictionary(struct block_encoder *encoder, const struct vector *vector,
                              uint32_t begin, uint32_t count, bool has_nulls)
 {
-    if (++encoder->stamp == 0) { /* wrapped: old stamps would come to life again */
+    if (++encoder->generation == 0) { /* wrapped: stale slots would look current */
         memset(encoder->slots, 0, sizeof *encoder->slots << encoder->slot_bits);
-        encoder->stamp = 1;
+        encoder->generation = 1;
     }
     encoder->entry_count = 0;
     static const uint8_t nothing[16];
@@ -193,7 +193,7 @@ int block_encode_lengths(const struct block_encoder *encoder, uint32_t count, st
     return 0;
 }
 
-/* Appends count, lengths and bytes of the values, and the codes. */
+/* Appends the entry count, lengths and bytes, followed by the codes. */
 static int append_dictionary(struct block_encoder *encoder, const struct block_numbers *codes,
                              struct block_choice choice, struct buf *out)
 {
@@ -208,7 +208,7 @@ static int append_dictionary(struct block_encoder *encoder, const struct block_n
     return block_encode_numbers(encoder, codes, &choice, out);
 }
 
-/* Bits that lengths and bytes take without a dictionary, before LZ4. */
+/* The size in bits without a dictionary, before LZ4. */
 static uint64_t plain_cost(const uint32_t *lengths, uint32_t count, uint64_t bytes)
 {
     uint32_t min = lengths[0];
@@ -241,12 +241,12 @@ static int append_bytes(struct block_encoder *encoder, struct slice bytes, struc
                         struct block_encoded *encoded)
 {
     if (bytes.len >= LZ4_BYTES_MIN) {
-        size_t room = bytes.len - bytes.len / 8;
-        if (buf_reserve(out, 4 + room) != 0)
+        size_t limit = bytes.len - bytes.len / 8;
+        if (buf_reserve(out, 4 + limit) != 0)
             return TG_NOMEM;
         int packed = LZ4_compress_fast_extState(encoder->lz4_state, (const char *)bytes.data,
                                                 (char *)out->data + out->len + 4, (int)bytes.len,
-                                                (int)room, 1);
+                                                (int)limit, 1);
         if (packed > 0) {
             buf_append_u32le(out, (uint32_t)bytes.len);
             (void)buf_extend(out, (size_t)packed);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Encoding of columns whose values have a fixed width. */
+/* Encodes fixed-width columns. */
 #include <string.h>
 
 #include "common/base/check.h"
@@ -7,8 +7,8 @@
 #include "common/model/block_bitpack.h"
 #include "common/model/block_encode.h"
 
-/* Copies values and gives each null the value before it (nulls at the start: the first value there
- * is), so that nulls cost neither range nor runs. At least one row is not null. */
+/* Copies values, replacing each NULL with the previous value (or the first one), so that NULLs
+ * neither widen the range nor break runs. At least one row is not NULL. */
 #define FILL(bytes, type)                                                               \
     static void fill##bytes(const type *restrict values, const uint8_t *restrict nulls, \
                             uint32_t count, type *restrict out)                         \
@@ -53,20 +53,20 @@ static void fill_nulls(const void *values, const uint8_t *nulls, unsigned width,
     }
 }
 
-/* Whole groups in constant loops: the compiler makes vectors of them. */
+/* Constant trip counts let the compiler vectorize these loops. */
 static void subtract_group(const int32_t *restrict values, uint32_t min, uint32_t *restrict rest)
 {
     for (int i = 0; i < BITPACK_GROUP; i++)
         rest[i] = (uint32_t)values[i] - min;
 }
 
-static void step_group(const int32_t *restrict values, uint32_t least, uint32_t *restrict rest)
+static void delta_group(const int32_t *restrict values, uint32_t min_delta, uint32_t *restrict rest)
 {
     for (int i = 0; i < BITPACK_GROUP; i++)
-        rest[i] = (uint32_t)values[i] - (uint32_t)values[i - 1] - least;
+        rest[i] = (uint32_t)values[i] - (uint32_t)values[i - 1] - min_delta;
 }
 
-/* Frame of reference, group by group: difference to min, then packed. */
+/* Frame of reference: subtracts the minimum and packs each group. */
 static void write_for(const struct block_numbers *numbers, unsigned bits, uint8_t *out)
 {
     uint32_t rest[BITPACK_GROUP];
@@ -129,7 +129,7 @@ static int append_runs(struct block_encoder *encoder, const struct block_numbers
     return 0;
 }
 
-/* The start is chosen so that the first row is a step like all others, of the least difference. */
+/* The initial value is chosen so that the first row has the minimum delta. */
 static int append_deltas(const struct block_numbers *numbers, const struct block_choice *choice,
                          struct buf *out)
 {
@@ -144,8 +144,8 @@ static int append_deltas(const struct block_numbers *numbers, const struct block
     for (uint32_t at = 0; at < numbers->count; at += BITPACK_GROUP) {
         uint32_t left = numbers->count - at;
         uint32_t n = left < BITPACK_GROUP ? left : BITPACK_GROUP;
-        if (numbers->is_narrow) { /* differences do not know the origin */
-            step_group(numbers->narrow + at, (uint32_t)choice->delta_min, rest);
+        if (numbers->is_narrow) { /* the origin cancels out */
+            delta_group(numbers->narrow + at, (uint32_t)choice->delta_min, rest);
         } else {
             for (uint32_t i = at == 0; i < n; i++)
                 rest[i] = (uint32_t)((uint64_t)numbers->wide[at + i] -
@@ -174,7 +174,8 @@ int block_encode_numbers(struct block_encoder *encoder, const struct block_numbe
     }
 }
 
-/* 128-bit values: true, with the values in encoder->wide, if all fit 64 bits; else their range. */
+/* Computes the range of 128-bit values. Returns whether they fit 64 bits, in which case
+ * encoder->wide holds them. */
 static bool narrow_i128(struct block_encoder *encoder, const any_i128 *values, uint32_t count,
                         __int128 range[2])
 {

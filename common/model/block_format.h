@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Places and limits of the block format, version 1, shared by its encoder and decoder. Byte tables:
- * docs/formats.md; drawing: rowset_block.c. */
+/* Offsets and limits of block format version 1. See docs/formats.md and the diagram in
+ * rowset_block.c. */
 #ifndef TG_COMMON_MODEL_BLOCK_FORMAT_H
 #define TG_COMMON_MODEL_BLOCK_FORMAT_H
 
@@ -12,7 +12,7 @@
 
 enum {
     BLOCK_VERSION = 1,
-    BLOCK_COLUMNS_MAX = COLUMNS_MAX + 8, /* the visible ones and the hidden ones */
+    BLOCK_COLUMNS_MAX = COLUMNS_MAX + 8, /* including hidden columns */
     BLOCK_DICTIONARY_MAX = 4096,         /* distinct values; a code fits 12 bits */
     BLOCK_DICTIONARY_BITS = 12,
     BLOCK_DELTA_BITS_MAX = 32
@@ -45,12 +45,12 @@ enum {
     ENTRY_BYTES = 24
 };
 
-enum { BLOCK_TRAILER_BYTES = 8 }; /* XXH3-64 of all before it */
+enum { BLOCK_TRAILER_BYTES = 8 }; /* XXH3-64 of all preceding bytes */
 
-/* How the numbers of a dictionary's values are written. */
+/* How dictionary codes are encoded. */
 enum { CODES_PACKED = 1, CODES_RUNS = 2 };
 
-/* Values at any address, for typed loops over bytes that come from vectors and blocks. */
+/* Types for unaligned, aliasing access to vector and block data. */
 typedef int8_t any_i8 __attribute__((aligned(1), may_alias));
 typedef int16_t any_i16 __attribute__((aligned(1), may_alias));
 typedef int32_t any_i32 __attribute__((aligned(1), may_alias));

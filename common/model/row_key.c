@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Order-preserving key encoding, its eight-byte prefix, and the order itself. */
+/* Key encoding, sort prefixes and key comparison. */
 #include "common/model/row_key.h"
 
 #include "common/base/endian.h"
@@ -12,8 +12,8 @@
  *                 negative: all bits flipped; -0 is 0, every NaN the same and last
  *   bytes         01 bytes, each 00 followed by FF · 00 01
  *
- * Nulls come first because 00 < 01; a string that is another's beginning comes first because its
- * end, 00 01, is less than any byte that could follow there (a zero byte is 00 FF). */
+ * NULLs sort first because 00 < 01. A prefix sorts before a longer string because its terminator,
+ * 00 01, is less than any encoded byte (a zero byte is 00 FF). */
 enum { MARK_NULL = 0x00, MARK_VALUE = 0x01, ESCAPE = 0xFF, END = 0x01, KEY_FIXED_MAX = 17 };
 
 static uint64_t ordered_double(double value)
@@ -38,8 +38,7 @@ static uint32_t ordered_float(float value)
     return bits >> 31 ? ~bits : bits | UINT32_C(1) << 31;
 }
 
-/* Eight bytes of a value at the top of a word (first byte highest), narrower ones filled up with
- * zeros. For 16 bytes the first eight. */
+/* The first eight bytes of a value's encoding as a big-endian word, padded with zeros. */
 static uint64_t ordered_word(const struct vector *column, uint32_t row)
 {
     const uint8_t *at = column->fixed + (size_t)row * column->width;
@@ -108,8 +107,7 @@ void row_key_encode(const struct vector *const *columns, uint32_t count, uint32_
     }
 }
 
-/* A word that is filled from the top, byte by byte or several at a time; what no longer fits is
- * dropped. */
+/* Accumulates bytes from the top of a word down, dropping those that do not fit. */
 struct prefix {
     uint64_t word;
     unsigned used; /* bits */

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Order-preserving key encoding: memcmp order of encoded keys is the order of the rows' key columns
- * (nulls first). And the hash that sends a row to its bucket. Both are formats for ever: pinned by
- * golden tests, described in docs/formats.md. */
+/* The key encoding, whose memcmp order is the key order (NULLs first), and the bucket hash. Both
+ * are persistent formats, described in docs/formats.md and pinned by golden tests. */
 #ifndef TG_COMMON_MODEL_ROW_KEY_H
 #define TG_COMMON_MODEL_ROW_KEY_H
 
@@ -13,22 +12,20 @@
 /* The longest encoded key: schema_validate refuses keys whose worst case is longer. */
 enum { ROW_KEY_BYTES_MAX = 256 * 1024 };
 
-/* Appends the encoding of columns[0..count) at row; the table of bytes is in row_key.c and in
- * docs/formats.md. Out of memory: out's sticky error. */
+/* Appends the encoding of columns[0..count) at `row`. Allocation failure sets out->err. */
 void row_key_encode(const struct vector *const *columns, uint32_t count, uint32_t row,
                     struct buf *out);
 /* The first eight bytes of that encoding as a big-endian number (padded with zeros), without
  * building it: the sort prefix. */
 uint64_t row_key_prefix(const struct vector *const *columns, uint32_t count, uint32_t row);
-/* <0, 0, >0 over `count` columns, rows of two sets of vectors of the same types. */
+/* Compares two rows over `count` columns of matching types. Returns <0, 0 or >0. */
 int row_key_compare(const struct vector *const *a, uint32_t a_row, const struct vector *const *b,
                     uint32_t b_row, uint32_t count);
 
-/* Hash of the distribution columns at rows [begin, begin+count): out[i] gets row begin+i's.
- * Independent of batch borders. */
+/* Sets out[i] to the hash of the distribution columns at row begin + i, for `count` rows. */
 void row_key_hash(const struct vector *const *columns, uint32_t column_count, uint32_t begin,
                   uint32_t count, uint64_t *out);
-/* Multiply-shift: which of `buckets` the hash belongs to. */
+/* Maps a hash to a bucket by multiply-shift. */
 static inline uint32_t row_key_bucket(uint64_t hash, uint32_t buckets)
 {
     return (uint32_t)(((hash >> 32) * buckets) >> 32);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The hash that sends a row to its bucket. It must never change: rows of one key must meet in one
- * bucket in all versions. */
+/* The bucket hash. It must never change, or rows with the same key would land in different
+ * buckets. */
 #include <math.h>
 
 #include "common/base/checksum.h"
@@ -8,7 +8,7 @@
 #include "common/model/row_key.h"
 
 /* For each row, h starts as SEED; each column turns it into fold((word ^ A) * (h ^ B)), where fold
- * is high ^ low half of the 128-bit product; at the end h is stirred once more, so that its upper
+ * is high ^ low half of the 128-bit product; at the end h is mixed once more, so that its upper
  * half (which picks the bucket) depends on all bits. The word of a value:
  *
  *   null               NULL_WORD
@@ -30,7 +30,7 @@ static inline uint64_t step(uint64_t h, uint64_t word)
     return (uint64_t)product ^ (uint64_t)(product >> 64);
 }
 
-static inline uint64_t stir(uint64_t h)
+static inline uint64_t finalize(uint64_t h)
 {
     h ^= h >> 32;
     h *= STIR;
@@ -54,7 +54,7 @@ static inline uint64_t step_wide(uint64_t h, const uint8_t *at)
     return high == (uint64_t)((int64_t)low >> 63) ? h : step(h, high);
 }
 
-/* One loop a width; `next` is an expression over h (so far) and i (the row). */
+/* Defines the loop for one width. `next` computes the new hash from h and the row index i. */
 #define HASH_LOOP(next)                     \
     for (uint32_t k = 0; k < count; k++) {  \
         uint32_t i = begin + k;             \
@@ -111,5 +111,5 @@ void row_key_hash(const struct vector *const *columns, uint32_t column_count, ui
     for (uint32_t i = 0; i < column_count; i++)
         hash_column(columns[i], begin, count, out);
     for (uint32_t k = 0; k < count; k++)
-        out[k] = stir(out[k]);
+        out[k] = finalize(out[k]);
 }

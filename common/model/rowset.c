@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The description of a rowset: its list of blocks, and its msgpack form (docs/formats.md). */
+/* Rowset metadata: the block list and its encoding (docs/formats.md). */
 #include "common/model/rowset.h"
 
 #include <stdlib.h>
@@ -25,12 +25,12 @@ void rowset_meta_close(struct rowset_meta *meta)
     rowset_meta_init(meta);
 }
 
-/* Room for `bytes` more key bytes; if that moves them, the blocks' keys follow. */
+/* Reserves `bytes` more key bytes, updating the blocks' pointers if the buffer moves. */
 static int reserve_keys(struct rowset_meta *meta, size_t bytes)
 {
     uintptr_t before = (uintptr_t)meta->key_bytes.data;
     if (buf_reserve(&meta->key_bytes, bytes) != 0) {
-        meta->key_bytes.err = 0; /* what was there is whole */
+        meta->key_bytes.err = 0; /* the existing keys are intact */
         return TG_NOMEM;
     }
     if ((uintptr_t)meta->key_bytes.data == before)
@@ -58,8 +58,8 @@ static int reserve_block(struct rowset_meta *meta)
     return 0;
 }
 
-/* Room was reserved. Empty keys point nowhere. */
-static struct slice keep_key(struct rowset_meta *meta, struct slice key)
+/* Copies a key into reserved space. An empty key has a NULL pointer. */
+static struct slice copy_key(struct rowset_meta *meta, struct slice key)
 {
     if (key.len == 0)
         return slice_of(NULL, 0);
@@ -67,7 +67,7 @@ static struct slice keep_key(struct rowset_meta *meta, struct slice key)
     return slice_of(meta->key_bytes.data + meta->key_bytes.len - key.len, key.len);
 }
 
-static struct slice cut_key(struct slice key)
+static struct slice truncate_key(struct slice key)
 {
     return slice_of(key.data, key.len < ROWSET_REF_KEY_MAX ? key.len : ROWSET_REF_KEY_MAX);
 }
@@ -84,15 +84,15 @@ int rowset_meta_add_block(struct rowset_meta *meta, uint64_t offset, uint32_t le
         return TG_INVALID;
     if (last != NULL && segment < last->segment)
         return TG_INVALID;
-    first_key = cut_key(first_key);
-    last_key = cut_key(last_key);
+    first_key = truncate_key(first_key);
+    last_key = truncate_key(last_key);
     if (reserve_block(meta) != 0 || reserve_keys(meta, first_key.len + last_key.len) != 0)
         return TG_NOMEM;
     struct rowset_block_ref *block = &meta->blocks[meta->block_count];
     *block =
         (struct rowset_block_ref){.offset = offset, .len = len, .rows = rows, .segment = segment};
-    block->first_key = keep_key(meta, first_key);
-    block->last_key = keep_key(meta, last_key);
+    block->first_key = copy_key(meta, first_key);
+    block->last_key = copy_key(meta, last_key);
     meta->block_count++;
     return 0;
 }

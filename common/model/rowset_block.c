@@ -10,7 +10,7 @@
  *
  *   column data:  [null bitmap] [min, max: fixed width only] [values as the encoding says]
  *
- * Columns lie one behind another without gaps, so that every byte has one meaning and is checked.
+ * Columns are contiguous, so validation accounts for every byte.
  */
 #include "common/model/rowset_block.h"
 
@@ -73,7 +73,7 @@ static int reserve_rows(struct block_encoder *encoder, uint32_t rows)
     memory += n * 16;
     encoder->wide = (int64_t *)(void *)memory;
     memory += n * 8;
-    encoder->narrow = (int32_t *)(void *)(memory + LINE); /* one number may stand before it */
+    encoder->narrow = (int32_t *)(void *)(memory + LINE); /* index -1 is used */
     memory += narrow_bytes;
     encoder->run_starts = (uint32_t *)(void *)memory;
     memory += starts_bytes;
@@ -94,7 +94,7 @@ static uint32_t count_nulls(const struct vector *vector, uint32_t begin, uint32_
     return nulls;
 }
 
-/* Eight null bytes become eight bits, the first row's in the lowest. */
+/* Packs null flags into a bitmap, lowest bit first. */
 static void append_bitmap(const uint8_t *nulls, uint32_t count, struct buf *out)
 {
     uint8_t *to = buf_extend(out, (count + 7) / 8);
@@ -104,7 +104,7 @@ static void append_bitmap(const uint8_t *nulls, uint32_t count, struct buf *out)
         uint64_t eight = 0;
         memcpy(&eight, nulls + i, count - i < 8 ? count - i : 8);
         uint64_t low7 = 0x7F * BYTE_ONES;
-        eight = ((((eight & low7) + low7) | eight) >> 7) & BYTE_ONES; /* not zero becomes one */
+        eight = ((((eight & low7) + low7) | eight) >> 7) & BYTE_ONES; /* normalize to 0 or 1 */
         *to++ = (uint8_t)((eight * UINT64_C(0x0102040810204080)) >> 56);
     }
 }
@@ -196,7 +196,7 @@ int block_encode(struct block_encoder *encoder, const struct vector *const *colu
     return err;
 }
 
-/* Where the next column must begin; 0 (which no column has) where this entry is impossible. */
+/* Validates a directory entry. Returns the offset of the next column, or 0 if it is invalid. */
 static uint64_t check_column(const struct block *block, const struct block_column *column,
                              const uint8_t *entry, uint64_t begin)
 {
@@ -215,10 +215,10 @@ static uint64_t check_column(const struct block *block, const struct block_colum
         if (flags != BLOCK_ALL_NULL || column->encoding != BLOCK_CONSTANT || column->len != 0)
             return 0;
     } else {
-        uint64_t least = is_bytes ? 0 : 2 * (uint64_t)type_width(column->type);
+        uint64_t min_len = is_bytes ? 0 : 2 * (uint64_t)type_width(column->type);
         if ((flags & BLOCK_HAS_NULLS) != 0)
-            least += (block->rows + 7) / 8;
-        if (column->len < least)
+            min_len += (block->rows + 7) / 8;
+        if (column->len < min_len)
             return 0;
     }
     if ((flags & BLOCK_LZ4) != 0 && (!is_bytes || column->encoding != BLOCK_PLAIN))
@@ -234,20 +234,20 @@ int block_open(struct block *block, const void *data, size_t len, struct tg_errm
     const uint8_t *bytes = data;
     *block = (struct block){0};
     if (len < BLOCK_HEADER_BYTES + ENTRY_BYTES + BLOCK_TRAILER_BYTES || len > BLOCK_BYTES_MAX)
-        return tg_fail(msg, TG_CORRUPT, "block: %zu bytes is no block's length", len);
+        return tg_fail(msg, TG_CORRUPT, "block: invalid length %zu", len);
     if (memcmp(bytes + BLOCK_AT_MAGIC, BLOCK_MAGIC, 4) != 0)
-        return tg_fail(msg, TG_CORRUPT, "block: starts with other bytes than a block");
+        return tg_fail(msg, TG_CORRUPT, "block: invalid magic number");
     if (load_u32le(bytes + BLOCK_AT_LENGTH) != len)
-        return tg_fail(msg, TG_CORRUPT, "block: says it has %u bytes, there are %zu",
+        return tg_fail(msg, TG_CORRUPT, "block: header length %u does not match actual length %zu",
                        load_u32le(bytes + BLOCK_AT_LENGTH), len);
-    /* Length and checksum stand where they are in every version: damage is never taken for a
-     * version. */
+    /* The length and checksum have the same position in every version. Checking them first keeps
+     * corruption from being reported as an unknown version. */
     size_t sum_at = len - BLOCK_TRAILER_BYTES;
     if (checksum64(bytes, sum_at) != load_u64le(bytes + sum_at))
-        return tg_fail(msg, TG_CORRUPT, "block: checksum does not match its %zu bytes", len);
+        return tg_fail(msg, TG_CORRUPT, "block: checksum mismatch (%zu bytes)", len);
     unsigned version = load_u16le(bytes + BLOCK_AT_VERSION);
     if (version != BLOCK_VERSION)
-        return tg_fail(msg, TG_UNSUPPORTED, "block: format version %u, this program knows %u",
+        return tg_fail(msg, TG_UNSUPPORTED, "block: unsupported format version %u (expected %u)",
                        version, (unsigned)BLOCK_VERSION);
 
     struct block opened = {
@@ -258,24 +258,24 @@ int block_open(struct block *block, const void *data, size_t len, struct tg_errm
         .directory = bytes + BLOCK_HEADER_BYTES,
     };
     if (opened.rows == 0 || opened.rows > BLOCK_ROWS_MAX)
-        return tg_fail(msg, TG_CORRUPT, "block: %u rows", opened.rows);
+        return tg_fail(msg, TG_CORRUPT, "block: invalid row count %u", opened.rows);
     if (opened.column_count == 0 || opened.column_count > BLOCK_COLUMNS_MAX)
-        return tg_fail(msg, TG_CORRUPT, "block: %u columns", opened.column_count);
+        return tg_fail(msg, TG_CORRUPT, "block: invalid column count %u", opened.column_count);
     if (load_u16le(bytes + BLOCK_AT_RESERVED) != 0 || load_u32le(bytes + BLOCK_AT_RESERVED2) != 0)
-        return tg_fail(msg, TG_CORRUPT, "block: reserved bytes are in use");
+        return tg_fail(msg, TG_CORRUPT, "block: reserved bytes are not zero");
 
     uint64_t at = BLOCK_HEADER_BYTES + (uint64_t)opened.column_count * ENTRY_BYTES;
     if (at > sum_at)
-        return tg_fail(msg, TG_CORRUPT, "block: directory is cut off");
+        return tg_fail(msg, TG_CORRUPT, "block: directory is truncated");
     for (uint32_t i = 0; i < opened.column_count; i++) {
         struct block_column column;
         block_column_at(&opened, i, &column);
         at = check_column(&opened, &column, opened.directory + (size_t)i * ENTRY_BYTES, at);
         if (at == 0 || at > sum_at)
-            return tg_fail(msg, TG_CORRUPT, "block: directory entry %u is impossible", i);
+            return tg_fail(msg, TG_CORRUPT, "block: directory entry %u is invalid", i);
     }
     if (at != sum_at)
-        return tg_fail(msg, TG_CORRUPT, "block: bytes that belong to no column");
+        return tg_fail(msg, TG_CORRUPT, "block: unexpected data after the last column");
     *block = opened;
     return 0;
 }
@@ -320,8 +320,7 @@ bool block_column_range(const struct block *block, uint32_t index, union type_va
     memset(max, 0, sizeof *max);
     memcpy(min, at, width);
     memcpy(max, at + width, width);
-    /* Floats are encoded as the whole numbers that their bits make; the order is the same only for
-     * numbers from zero to infinity. */
+    /* Floats are encoded by their bit patterns, which sort correctly only from 0 to infinity. */
     if (column.type.kind == TYPE_FLOAT)
         return min->i32 >= 0 && max->f32 == max->f32;
     if (column.type.kind == TYPE_DOUBLE)

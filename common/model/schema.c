@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Columns and keys of a table: building, checking, finding. The bytes of a schema are in
- * schema_codec.c. */
+/* Builds, validates and searches schemas. The encoding is in schema_codec.c. */
 #include "common/model/schema.h"
 
 #include <stdlib.h>
@@ -34,7 +33,7 @@ void schema_close(struct schema *schema)
     schema_init(schema);
 }
 
-/* Copies a column and its texts. 0 or TG_NOMEM (then nothing is owned by `to`). */
+/* Deep-copies a column. On TG_NOMEM, `to` owns nothing. */
 static int copy_column(const struct schema_column *from, struct schema_column *to)
 {
     *to = *from;
@@ -78,7 +77,7 @@ static int check_name(const char *name, struct tg_errmsg *msg)
         return tg_fail(msg, TG_INVALID, "a column name is not UTF-8");
     for (size_t i = 0; i < len; i++) {
         if ((unsigned char)name[i] < 0x20 || name[i] == 0x7f)
-            return tg_fail(msg, TG_INVALID, "column name '%s' holds a control character", name);
+            return tg_fail(msg, TG_INVALID, "column name '%s' contains a control character", name);
     }
     if (strcasecmp(name, COLUMN_NAME_DELETE_SIGN) == 0)
         return tg_fail(msg, TG_INVALID, "column name '%s' is reserved", name);
@@ -96,12 +95,13 @@ int schema_add_column(struct schema *schema, const struct schema_column *column,
         return tg_wrap(msg, err, "column '%s'", column->name);
     if ((column->default_kind == DEFAULT_TEXT) != (column->default_text != NULL))
         return tg_fail(msg, TG_INVALID,
-                       "column '%s': the text of its default does not fit its kind", column->name);
+                       "column '%s': the default text does not match the default kind",
+                       column->name);
     if (column->comment != NULL && strlen(column->comment) > SCHEMA_COMMENT_MAX)
         return tg_fail(msg, TG_INVALID, "column '%s': the comment is longer than %d bytes",
                        column->name, SCHEMA_COMMENT_MAX);
     if (schema_find(schema, column->name, strlen(column->name)) >= 0)
-        return tg_fail(msg, TG_EXISTS, "column '%s' is named twice", column->name);
+        return tg_fail(msg, TG_EXISTS, "column '%s' is specified more than once", column->name);
     if (schema->column_count >= COLUMNS_MAX)
         return tg_fail(msg, TG_LIMIT, "more than %d columns", COLUMNS_MAX);
     struct schema_column *columns =
@@ -127,7 +127,7 @@ static int check_default(const struct schema_column *column, struct tg_errmsg *m
         return 0;
     case DEFAULT_NULL:
         if (!column->nullable)
-            return tg_fail(msg, TG_INVALID, "column '%s': DEFAULT NULL, but it is NOT NULL",
+            return tg_fail(msg, TG_INVALID, "column '%s': DEFAULT NULL conflicts with NOT NULL",
                            column->name);
         return 0;
     case DEFAULT_NOW:
@@ -151,7 +151,8 @@ static int check_default(const struct schema_column *column, struct tg_errmsg *m
         return tg_fail(msg, TG_INVALID, "column '%s': the default of %zu bytes is too long",
                        column->name, len);
     if (result != TYPE_PARSED)
-        return tg_fail(msg, TG_INVALID, "column '%s': default '%.64s' is not a value of its type",
+        return tg_fail(msg, TG_INVALID,
+                       "column '%s': default '%.64s' is not valid for the column type",
                        column->name, text);
     return 0;
 }
@@ -178,8 +179,8 @@ static int check_key_column(const struct schema_column *column, struct tg_errmsg
     }
 }
 
-/* The encoded key's worst case: a mark, the value; each byte of bytes may need two, and two end it.
- */
+/* The longest encoding of a key column: a null marker and the value. Escaping may double a string,
+ * and its terminator takes two bytes. */
 static uint64_t key_bytes_max(struct column_type type)
 {
     return type_is_bytes(type) ? 3 + 2 * (uint64_t)type.length : 1 + type_width(type);
@@ -195,8 +196,8 @@ static int check_keys(const struct schema *schema, struct tg_errmsg *msg)
             continue;
         if (i != keys)
             return tg_fail(msg, TG_INVALID,
-                           "key column '%s' stands behind column '%s', which is none: key columns "
-                           "come first, in the order of the key",
+                           "key column '%s' follows non-key column '%s'; declare the key columns "
+                           "first, in key order",
                            column->name, schema->columns[i - 1].name);
         int err = check_key_column(column, msg);
         if (err != 0)

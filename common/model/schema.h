@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Columns and keys of a table: validated, found by name, encoded. */
+/* The columns and key of a table. */
 #ifndef TG_COMMON_MODEL_SCHEMA_H
 #define TG_COMMON_MODEL_SCHEMA_H
 
@@ -24,7 +24,7 @@ enum key_model { KEY_DUPLICATE = 1, KEY_UNIQUE = 2, KEY_AGGREGATE = 3 };
 enum schema_default { DEFAULT_NONE = 0, DEFAULT_TEXT = 1, DEFAULT_NULL = 2, DEFAULT_NOW = 3 };
 
 struct schema_column {
-    uint32_t id; /* given at creation, kept through every later change */
+    uint32_t id; /* stable across schema changes */
     char name[NAME_BYTES];
     struct column_type type;
     bool nullable;
@@ -46,12 +46,12 @@ struct schema {
 void schema_init(struct schema *schema);
 void schema_close(struct schema *schema);
 int schema_copy(const struct schema *from, struct schema *to); /* 0 or TG_NOMEM */
-/* Appends a column (name and texts copied), gives it an id. TG_EXISTS, TG_LIMIT, TG_INVALID with a
- * reason. */
+/* Appends a deep copy of a column and assigns its id. Returns 0, TG_EXISTS, TG_LIMIT, TG_INVALID or
+ * TG_NOMEM. */
 int schema_add_column(struct schema *schema, const struct schema_column *column,
                       struct tg_errmsg *msg);
-/* The rules of a whole: at least one column, keys first and present, key types allowed (no
- * FLOAT/DOUBLE/STRING/JSON keys), defaults parse. */
+/* Checks a complete schema: key columns exist, come first and are not FLOAT, DOUBLE, STRING or
+ * JSON, and all defaults parse. */
 int schema_validate(const struct schema *schema, struct tg_errmsg *msg);
 /* Index by name, ASCII case-insensitive; -1 if none. */
 int schema_find(const struct schema *schema, const char *name, size_t len);
@@ -64,7 +64,7 @@ struct column_type schema_stored_type(const struct schema *schema, uint32_t inde
 
 const struct record_layout *schema_record(void); /* for RECORD(schema) in a field list */
 void schema_encode(const struct schema *schema, struct buf *out); /* msgpack, versioned */
-/* Into an initialised schema. TG_CORRUPT or TG_NOMEM (also sticky in the cursor). */
+/* Decodes into an initialized schema. On TG_CORRUPT or TG_NOMEM the cursor fails too. */
 int schema_decode(struct cursor *cursor, struct schema *schema);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Transaction states and their allowed moves. */
+/* Transaction states and transitions. */
 #include "common/model/txn.h"
 
 bool txn_state_may_move(enum txn_state from, enum txn_state to)

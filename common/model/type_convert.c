@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Fields of a text to a column of values, in tiles of some hundred rows.
+/* Converts a column of text fields in tiles of TILE_ROWS rows, falling back in three stages:
  *
- *   tile loop    numbers as programs write them, without a branch: all of the tile, or it gives up
- *   field loop   around a fast parser (type_fast.h), field by field: signs, long numbers
- *   careful_field  whatever that one does not know: \N, blanks, rounding, errors
- */
+ * 1. A branch-free loop, for tiles that hold only short unsigned numbers.
+ * 2. The parsers of type_fast.h, field by field.
+ * 3. type_parse, for whitespace, rounding and errors. */
 #include "common/model/type_convert.h"
 
 #include <string.h>
@@ -15,9 +14,9 @@
 #include "common/model/type_parse.h"
 
 enum {
-    COPY_SHORT = 16, /* strings up to here are copied with one move */
+    COPY_SHORT = 16, /* strings up to this length are copied with one move */
     TILE_ROWS = 256,
-    TILES_PASSED = 15 /* after one that gave up so many are not tried: their like may follow */
+    TILE_BACKOFF = 15 /* tiles that skip stage 1 after it fails */
 };
 
 struct convert {
@@ -33,8 +32,7 @@ struct convert {
     uint64_t flags;
 };
 
-/* Loops read their fields from a copy of the job: a store of a value could, for all the compiler
- * knows, change the original. */
+/* Loops pass a local copy of `c`, so that the compiler knows stores cannot alias it. */
 static inline const char *field(const struct convert *c, uint32_t i, uint32_t *len)
 {
     uint32_t begin = c->begins[i * c->stride];
@@ -47,7 +45,7 @@ static inline bool is_null_field(const char *p, uint32_t len)
     return len == 2 && p[0] == '\\' && p[1] == 'N';
 }
 
-/* Null bytes of the rows to come, zeroed; they are switched on by the first null only. */
+/* Zeroes the null flags of the new rows, if the vector has any NULL. */
 static void prepare_nulls(struct convert *c)
 {
     if (c->out->has_nulls)
@@ -70,15 +68,15 @@ static void set_null(struct convert *c, uint32_t i)
     c->flags |= CONVERT_NULL;
 }
 
-static void set_bad(struct convert *c, uint32_t i, enum type_convert_bad why)
+static void set_bad(struct convert *c, uint32_t i, enum type_convert_bad reason)
 {
     c->flags |= CONVERT_BAD;
     if (c->bad != NULL)
-        c->bad[i] = (uint8_t)why;
+        c->bad[i] = (uint8_t)reason;
 }
 
-static __attribute__((noinline)) void careful_field(struct convert *c, uint32_t i, const char *p,
-                                                    uint32_t len)
+static __attribute__((noinline)) void convert_slow(struct convert *c, uint32_t i, const char *p,
+                                                   uint32_t len)
 {
     union type_value value;
     if (is_null_field(p, len)) {
@@ -94,8 +92,7 @@ static __attribute__((noinline)) void careful_field(struct convert *c, uint32_t 
     }
 }
 
-/* One loop a type: `parsed` is an expression over p and len that stores to[i] and says whether it
- * could. */
+/* Defines the stage 2 loop of a type. `parsed` reads p and len, sets to[i], and yields success. */
 #define CONVERT_LOOP(name, c_type, parsed)                         \
     static void name(struct convert *c, uint32_t at, uint32_t end) \
     {                                                              \
@@ -105,7 +102,7 @@ static __attribute__((noinline)) void careful_field(struct convert *c, uint32_t 
             uint32_t len;                                          \
             const char *p = field(&job, i, &len);                  \
             if (__builtin_expect(!(parsed), 0))                    \
-                careful_field(c, i, p, len);                       \
+                convert_slow(c, i, p, len);                        \
         }                                                          \
     }
 
@@ -116,7 +113,7 @@ static inline bool boolean_field(const char *p, uint32_t len, int8_t *value)
     return len == 1 && digit <= 1;
 }
 
-/* False too where the number does not fit: the careful parser then says so. */
+/* Also false on overflow, which the slow path then reports. */
 #define INTEGER_FIELD(name, c_type)                                     \
     static inline bool name(const char *p, uint32_t len, c_type *value) \
     {                                                                   \
@@ -151,7 +148,7 @@ static void convert_decimal64(struct convert *c, uint32_t at, uint32_t end)
         uint32_t len;
         const char *p = field(&job, i, &len);
         if (__builtin_expect(!fast_decimal(p, len, scale, limit, &to[i]), 0))
-            careful_field(c, i, p, len);
+            convert_slow(c, i, p, len);
     }
 }
 
@@ -160,7 +157,7 @@ static void convert_decimal128(struct convert *c, uint32_t at, uint32_t end)
     const struct convert job = *c;
     __int128 *to = (__int128 *)c->out->fixed + c->out->rows;
     const uint32_t scale = c->type.scale;
-    /* The fast parser is for what fits 64 bits, which most values of wide types do. */
+    /* Most values of wide decimals fit the 64-bit fast parser. */
     const bool fast = scale <= DECIMAL_PRECISION_64_MAX;
     const uint64_t limit = TYPE_POW10[DECIMAL_PRECISION_64_MAX];
     for (uint32_t i = at; i < end; i++) {
@@ -170,7 +167,7 @@ static void convert_decimal128(struct convert *c, uint32_t at, uint32_t end)
         if (fast && fast_decimal(p, len, scale, limit, &value))
             to[i] = value;
         else
-            careful_field(c, i, p, len);
+            convert_slow(c, i, p, len);
     }
 }
 
@@ -183,14 +180,13 @@ static void convert_datetime(struct convert *c, uint32_t at, uint32_t end)
         uint32_t len;
         const char *p = field(&job, i, &len);
         if (__builtin_expect(!fast_datetime(p, len, scale, &to[i]), 0))
-            careful_field(c, i, p, len);
+            convert_slow(c, i, p, len);
     }
 }
 
 /* ---- tiles ---- */
 
-/* A field's first eight bytes as digits at the top of a word, and what is wrong with it: 0 if it is
- * one to eight digits and nothing else. */
+/* Loads a field's digits into the top of a word. Sets bits in *bad unless it is 1 to 8 digits. */
 static inline uint64_t short_digits(const char *text, uint32_t begin, uint32_t end, uint64_t *bad)
 {
     uint32_t len = end - begin;
@@ -222,34 +218,33 @@ INTEGER_TILE(int_tile, int32_t, 31)
 INTEGER_TILE(bigint_tile, int64_t, 63)
 INTEGER_TILE(largeint_tile, __int128, 63)
 
-/* Digits, the dot, exactly `scale` (1..7) digits, at most eight in all: as one number. */
-#define DECIMAL_TILE(name, c_type)                                                              \
-    static bool name(const struct convert *c, uint32_t at, uint32_t end)                        \
-    {                                                                                           \
-        const char *text = c->text;                                                             \
-        const size_t stride = c->stride;                                                        \
-        const uint32_t scale = c->type.scale;                                                   \
-        const uint64_t largest =                                                                \
-            c->type.precision < 8 ? TYPE_POW10[c->type.precision] - 1 : UINT64_MAX >> 1;        \
-        const uint32_t *begins = c->begins + at * stride;                                       \
-        const uint32_t *ends = c->ends + at * stride;                                           \
-        c_type *restrict to = (c_type *)c->out->fixed + c->out->rows;                           \
-        uint64_t bad = 0;                                                                       \
-        for (uint32_t i = at; i < end; i++, begins += stride, ends += stride) {                 \
-            const char *p = text + *begins;                                                     \
-            uint32_t whole = *ends - *begins - 1 - scale;                                       \
-            uint64_t high = (load_u64le(p) ^ FAST_ZEROS) << ((64 - 8 * whole) & 63);            \
-            /* A field that is too short or too long is bad; what is looked at is then still in \
-             * the text or close behind it. */                                                  \
-            const char *dot = p + (whole & 7);                                                  \
-            uint64_t low = (load_u64le(dot + 1) ^ FAST_ZEROS) << (64 - 8 * scale);              \
-            uint64_t w = high >> (8 * scale) | low;                                             \
-            uint64_t value = fast_eight(w);                                                     \
-            bad |= fast_not_digits(w) | (uint64_t)(*dot ^ '.') |                                \
-                   (uint64_t)(whole - 1 >= 8 - scale) | (largest - value) >> 63;                \
-            to[i] = (c_type)value;                                                              \
-        }                                                                                       \
-        return bad == 0;                                                                        \
+/* Handles at most eight digits, exactly `scale` (1..7) of them after the point. */
+#define DECIMAL_TILE(name, c_type)                                                       \
+    static bool name(const struct convert *c, uint32_t at, uint32_t end)                 \
+    {                                                                                    \
+        const char *text = c->text;                                                      \
+        const size_t stride = c->stride;                                                 \
+        const uint32_t scale = c->type.scale;                                            \
+        const uint64_t largest =                                                         \
+            c->type.precision < 8 ? TYPE_POW10[c->type.precision] - 1 : UINT64_MAX >> 1; \
+        const uint32_t *begins = c->begins + at * stride;                                \
+        const uint32_t *ends = c->ends + at * stride;                                    \
+        c_type *restrict to = (c_type *)c->out->fixed + c->out->rows;                    \
+        uint64_t bad = 0;                                                                \
+        for (uint32_t i = at; i < end; i++, begins += stride, ends += stride) {          \
+            const char *p = text + *begins;                                              \
+            uint32_t whole = *ends - *begins - 1 - scale;                                \
+            uint64_t high = (load_u64le(p) ^ FAST_ZEROS) << ((64 - 8 * whole) & 63);     \
+            /* The mask keeps the read within the padding if the length is wrong. */     \
+            const char *dot = p + (whole & 7);                                           \
+            uint64_t low = (load_u64le(dot + 1) ^ FAST_ZEROS) << (64 - 8 * scale);       \
+            uint64_t w = high >> (8 * scale) | low;                                      \
+            uint64_t value = fast_eight(w);                                              \
+            bad |= fast_not_digits(w) | (uint64_t)(*dot ^ '.') |                         \
+                   (uint64_t)(whole - 1 >= 8 - scale) | (largest - value) >> 63;         \
+            to[i] = (c_type)value;                                                       \
+        }                                                                                \
+        return bad == 0;                                                                 \
     }
 
 DECIMAL_TILE(decimal64_tile, int64_t)
@@ -260,17 +255,17 @@ typedef void convert_fields(struct convert *c, uint32_t at, uint32_t end);
 
 static void convert_fixed(struct convert *c, convert_tile *tile, convert_fields *fields)
 {
-    uint32_t passed = tile == NULL ? UINT32_MAX : 0; /* tiles that are not tried */
+    uint32_t backoff = tile == NULL ? UINT32_MAX : 0; /* tiles left to skip */
 
     for (uint32_t at = 0; at < c->count; at += TILE_ROWS) {
         uint32_t end = c->count - at < TILE_ROWS ? c->count : at + TILE_ROWS;
 
-        if (passed > 0)
-            passed--;
+        if (backoff > 0)
+            backoff--;
         else if (tile(c, at, end))
             continue;
         else
-            passed = TILES_PASSED;
+            backoff = TILE_BACKOFF;
         fields(c, at, end);
     }
 }
@@ -287,7 +282,7 @@ static void convert_decimal(struct convert *c)
 
 /* ---- bytes ---- */
 
-/* Bytes and ends of the rows lie behind those of the vector until commit. */
+/* Writes past the end of the vector; the rows count once the caller updates out->rows. */
 static void convert_bytes(struct convert *c)
 {
     const struct convert job = *c;
@@ -303,7 +298,7 @@ static void convert_bytes(struct convert *c)
             len = 0;
         } else if (__builtin_expect(len > limit, 0)) {
             set_bad(c, i, CONVERT_BAD_TOO_LONG);
-            len = (uint32_t)type_cut_bytes(c->type, p, len);
+            len = (uint32_t)type_truncated_len(c->type, p, len);
         }
         if (len <= COPY_SHORT)
             memcpy(to, p, COPY_SHORT);
@@ -324,7 +319,7 @@ static enum type_parse_result check_json(struct convert *c, struct json_pool *po
         return TYPE_TOO_LONG;
     int err = pool == NULL ? TG_NOMEM : json_doc_parse(p, len, pool, &doc, NULL);
     if (err == TG_NOMEM)
-        c->flags |= CONVERT_NOMEM; /* which says nothing about the value */
+        c->flags |= CONVERT_NOMEM;
     if (err != 0)
         return TYPE_BAD;
     json_doc_close(doc);

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The common text forms of numbers and dates, eight bytes at a time. Each function says true and
- * gives the value, or says false about anything else: then the careful parser (type_parse.h)
- * decides. Private to the type_* files.
+/* Fast parsers for the common forms of numbers and dates, eight bytes at a time. They never round.
+ * On false, the caller falls back to type_parse.h. Private to the type_* files.
  *
- * All of them may read 16 bytes behind the text (what they find there does not matter). */
+ * All of them may read, and ignore, 16 bytes past the text. */
 #ifndef TG_COMMON_MODEL_TYPE_FAST_H
 #define TG_COMMON_MODEL_TYPE_FAST_H
 
@@ -15,18 +14,17 @@
 #include "common/model/types.h"
 
 #define FAST_ZEROS UINT64_C(0x3030303030303030) /* "00000000" */
-#define FAST_NINES \
-    UINT64_C(0x7676767676767676) /* added to 0..9 it leaves bit 7 clear, to more not */
-#define FAST_HIGH UINT64_C(0x8080808080808080)
-#define FAST_ONES UINT64_C(0x0101010101010101)
+#define FAST_NINES UINT64_C(0x7676767676767676) /* sets bit 7 when added to a byte above 9 */
+#define FAST_HIGH  UINT64_C(0x8080808080808080)
+#define FAST_ONES  UINT64_C(0x0101010101010101)
 
-/* The compiler finds them too large for a loop's body; a call would cost as much as the work. */
+/* The compiler would not inline these, but a call costs as much as the work. */
 #define FAST_INLINE static inline __attribute__((always_inline))
 
 enum { FAST_POW10_MAX = 19 };
 extern const uint64_t TYPE_POW10[FAST_POW10_MAX + 1];
 
-/* Eight bytes that are digits 0..9, first digit lowest, to their number. */
+/* Combines eight digit values, the most significant in the lowest byte. */
 FAST_INLINE uint64_t fast_eight(uint64_t w)
 {
     w = w * 10 + (w >> 8);
@@ -41,7 +39,7 @@ FAST_INLINE uint64_t fast_not_digits(uint64_t w)
     return (w | (w + FAST_NINES)) & FAST_HIGH;
 }
 
-/* The first len (1..8) bytes less '0', moved to the top: what is below counts as leading zeros. */
+/* Loads len (1..8) digit values into the top of a word; the rest are leading zeros. */
 FAST_INLINE uint64_t fast_load(const char *p, uint32_t len)
 {
     return (load_u64le(p) ^ FAST_ZEROS) << (64 - 8 * len);
@@ -81,8 +79,7 @@ FAST_INLINE bool fast_integer(const char *p, uint32_t len, int64_t *value)
     return true;
 }
 
-/* Takes the '.' out of digits that lie at the top of w; *fraction gets the number of digits behind
- * it. */
+/* Removes the '.' from the digits in w, and sets *fraction to the number of digits after it. */
 FAST_INLINE uint64_t fast_drop_dot(uint64_t w, uint32_t *fraction)
 {
     uint64_t x = w ^ (FAST_ONES * ('.' ^ '0'));
@@ -107,8 +104,7 @@ FAST_INLINE void fast_drop_dot_wide(uint64_t *high, uint64_t *low, uint32_t *fra
         *fraction += 8;
         return;
     }
-    /* A dot as first byte of `low` or later: the digits before it move up by one, the last digit of
-     * `high` into `low`. Dropping the dot leaves the lowest byte of `low` free for it. */
+    /* Removing a dot from `low` frees its lowest byte for the last digit of `high`. */
     without = fast_drop_dot(*low, fraction);
     if (without == *low && *fraction == 0)
         return;
@@ -116,8 +112,7 @@ FAST_INLINE void fast_drop_dot_wide(uint64_t *high, uint64_t *low, uint32_t *fra
     *high <<= 8;
 }
 
-/* One to eight digits, the dot, and exactly `scale` (1..8) digits: how programs write most columns.
- * No search for the dot. */
+/* The usual form, which needs no search: 1 to 8 digits, the dot, exactly `scale` (1..8) digits. */
 FAST_INLINE bool fast_decimal_full(const char *p, uint32_t len, uint32_t scale, uint64_t *magnitude)
 {
     uint32_t whole = len - 1 - scale;
@@ -129,7 +124,7 @@ FAST_INLINE bool fast_decimal_full(const char *p, uint32_t len, uint32_t scale, 
     return (fast_not_digits(high) | fast_not_digits(low)) == 0;
 }
 
-/* Up to 16 characters of digits with at most one dot, brought to the scale. */
+/* Parses and scales up to 16 characters: digits and at most one dot. */
 static inline bool fast_decimal_any(const char *p, uint32_t len, uint32_t scale,
                                     uint64_t *magnitude)
 {
@@ -168,7 +163,7 @@ FAST_INLINE bool fast_decimal(const char *p, uint32_t len, uint32_t scale, uint6
     return magnitude < limit;
 }
 
-/* Leap years too; month and day may be anything below 256. */
+/* Validates a Gregorian date. */
 FAST_INLINE bool fast_day_exists(uint32_t year, uint32_t month, uint32_t day)
 {
     static const uint8_t DAYS[16] = {0, 31, 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31, 0, 0, 0};
@@ -182,7 +177,7 @@ FAST_INLINE bool fast_day_exists(uint32_t year, uint32_t month, uint32_t day)
 /* "YYYY-MM-DD": the ten bytes at p. */
 FAST_INLINE bool fast_date_at(const char *p, uint32_t *date)
 {
-    /* Digits become 0..9 and the two dashes 0; a dash's byte must be exactly that. */
+    /* Maps digits to 0..9 and the two dashes to 0. */
     uint64_t w = load_u64le(p) ^ UINT64_C(0x2D30302D30303030);
     uint64_t bad = (w | (w + UINT64_C(0x7F76767F76767676))) & FAST_HIGH;
     uint32_t d1 = (uint32_t)(unsigned char)p[8] - '0';
@@ -217,9 +212,9 @@ FAST_INLINE bool fast_datetime(const char *p, uint32_t len, uint32_t scale, int6
     if (bad != 0 || hour > 23 || minute > 59 || second > 59)
         return false;
     uint64_t us = (uint64_t)(hour * 3600 + minute * 60 + second) * 1000000;
-    if (len > 20) { /* never 20, see above */
+    if (len > 20) {
         uint32_t digits = len - 20;
-        /* The fraction's digits, then as many zeros as make them microseconds. */
+        /* Pad the fraction with zeros to microseconds. */
         uint64_t f = fast_load(p + 20, digits) >> (64 - 8 * digits) << 16;
         if (p[19] != '.' || digits > scale || fast_not_digits(f) != 0)
             return false;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Text to one value of any fixed-width type, and checks of bytes. Whole columns: type_convert.h. */
+/* Parses and validates single values. For whole columns see type_convert.h. */
 #include "common/model/type_parse.h"
 
 #include <string.h>
@@ -9,8 +9,8 @@
 #include "common/model/type_fast.h"
 
 enum {
-    FAST_TEXT_MAX = 32, /* longer texts go to the careful parsers at once */
-    FAST_SLACK = 16     /* what the fast ones may read behind the text */
+    FAST_TEXT_MAX = 32, /* longer text skips the fast path */
+    FAST_SLACK = 16     /* bytes the fast parsers may read past the text */
 };
 
 static bool try_fast(struct column_type type, const char *text, uint32_t len,
@@ -70,8 +70,8 @@ static bool parse_integer(const char *text, size_t len, unsigned width, union ty
     return true;
 }
 
-static bool parse_carefully(struct column_type type, const char *text, size_t len,
-                            const struct type_rules *rules, union type_value *value, bool *inexact)
+static bool parse_slow(struct column_type type, const char *text, size_t len,
+                       const struct type_rules *rules, union type_value *value, bool *inexact)
 {
     switch (type.kind) {
     case TYPE_BOOLEAN:
@@ -122,7 +122,7 @@ enum type_parse_result type_parse(struct column_type type, const char *text, siz
         return TYPE_BAD;
     if (len <= FAST_TEXT_MAX && try_fast(type, text, (uint32_t)len, value))
         return TYPE_PARSED;
-    if (!parse_carefully(type, text, len, rules, value, &inexact))
+    if (!parse_slow(type, text, len, rules, value, &inexact))
         return TYPE_BAD;
     return inexact && rules->exact ? TYPE_INEXACT : TYPE_PARSED;
 }
@@ -140,20 +140,19 @@ enum type_parse_result type_check_bytes(struct column_type type, const char *tex
         return TYPE_PARSED;
     struct json_doc *doc;
     int err = json_doc_parse(text, len, NULL, &doc, NULL);
-    TG_CHECK_MEMORY(err != TG_NOMEM); /* it says nothing about the value */
+    TG_CHECK_MEMORY(err != TG_NOMEM);
     if (err != 0)
         return TYPE_BAD;
     json_doc_close(doc);
     return TYPE_PARSED;
 }
 
-size_t type_cut_bytes(struct column_type type, const char *text, size_t len)
+size_t type_truncated_len(struct column_type type, const char *text, size_t len)
 {
     size_t limit = bytes_limit(type);
     if (len <= limit)
         return len;
-    /* Back over the continuation bytes (10xxxxxx) of the character that the limit cuts; at most
-     * three. */
+    /* Back up over at most three UTF-8 continuation bytes. */
     size_t cut = limit;
     for (unsigned i = 0; i < 3 && cut > 0 && ((unsigned char)text[cut] & 0xC0) == 0x80; i++)
         cut--;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The careful parsers, one for each family of types: every accepted form, no speed. They read only
- * the text they are given. Private to the type_* files. */
+/* The complete parsers for each family of types. They never read past the text. Private to the
+ * type_* files. */
 #ifndef TG_COMMON_MODEL_TYPE_PARSE_H
 #define TG_COMMON_MODEL_TYPE_PARSE_H
 
@@ -10,7 +10,7 @@
 
 #include "common/model/types.h"
 
-/* What counts as a blank around a value. */
+/* Whitespace that is allowed around a value. */
 static inline bool type_is_blank(char c)
 {
     return c == ' ' || (c >= '\t' && c <= '\r');
@@ -21,7 +21,7 @@ static inline bool type_is_digit(char c)
     return (unsigned char)(c - '0') <= 9;
 }
 
-/* Moves *text and *len past surrounding blanks. */
+/* Strips leading and trailing whitespace. */
 static inline void type_trim(const char **text, size_t *len)
 {
     while (*len > 0 && type_is_blank(**text)) {
@@ -32,8 +32,7 @@ static inline void type_trim(const char **text, size_t *len)
         (*len)--;
 }
 
-/* Digits behind an 'e': a sign and at least one digit to the end of the text; held at
- * ±EXPONENT_CAP, beyond any type's range. */
+/* Parses the signed digits after an 'e', clamped to a magnitude beyond any type's range. */
 enum { TYPE_EXPONENT_CAP = 100000000 };
 bool type_parse_exponent(const char *text, size_t len, int64_t *exponent);
 

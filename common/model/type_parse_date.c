@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Text to DATE and DATETIME: delimited and compact forms, two-digit years, a fraction, an offset
- * from UTC. */
+/* Parses DATE and DATETIME: delimited or compact, with an optional fraction and UTC offset. */
 #include <ctype.h>
 #include <string.h>
 #include <strings.h>
@@ -18,7 +17,7 @@ enum {
     OFFSET_SECONDS_MAX = 14 * 3600 /* the widest offset in use is +14:00 */
 };
 
-/* What a text says, field by field. */
+/* The fields of a parsed date and time. */
 struct date_text {
     uint32_t year, month, day, hour, minute, second;
     uint32_t fraction; /* microseconds, rounded to the wanted scale: up to 1,000,000 */
@@ -47,7 +46,7 @@ static size_t digit_run(const struct scanner *s)
     return n;
 }
 
-/* Takes n digits, which are there. */
+/* Consumes n digits, which the caller has counted. */
 static uint32_t take(struct scanner *s, size_t n)
 {
     uint32_t value = 0;
@@ -56,7 +55,7 @@ static uint32_t take(struct scanner *s, size_t n)
     return value;
 }
 
-/* Takes a field of one or two digits. */
+/* Consumes one or two digits. */
 static bool take_field(struct scanner *s, uint32_t *value)
 {
     size_t n = digit_run(s);
@@ -90,7 +89,7 @@ static void take_year(struct scanner *s, size_t digits, struct date_text *date)
     }
 }
 
-/* The fraction behind the dot, rounded half up at `scale` digits. */
+/* Consumes the fraction, rounding half up to `scale` digits. */
 static void take_fraction(struct scanner *s, unsigned scale, struct date_text *date)
 {
     size_t n = digit_run(s);
@@ -149,7 +148,7 @@ static bool take_offset(struct scanner *s, struct date_text *date)
     return true;
 }
 
-/* The time behind the date's end: hh[:mm[:ss]] or hhmmss, then a fraction and an offset. */
+/* Consumes hh[:mm[:ss]] or hhmmss, then an optional fraction and offset. */
 static bool take_time(struct scanner *s, unsigned scale, struct date_text *date)
 {
     bool seconds = false;
@@ -182,7 +181,7 @@ static bool take_time(struct scanner *s, unsigned scale, struct date_text *date)
     return s->at == s->len || take_offset(s, date);
 }
 
-/* The digits in one piece: YYYYMMDD or YYMMDD, and hhmmss at once or later. */
+/* Consumes YYYYMMDD or YYMMDD, which hhmmss may follow directly. */
 static bool take_compact(struct scanner *s, size_t digits, bool *time_follows,
                          struct date_text *date)
 {

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Text to DECIMAL: any number of digits, an exponent, half away from zero. */
+/* Parses DECIMAL with any number of digits and an optional exponent. Rounds half away from zero. */
 #include "common/model/type_fast.h"
 #include "common/model/type_parse.h"
 
-/* Reads the digits of a text with at most one dot, stepping over the dot. */
+/* Iterates over digits, skipping the decimal point. */
 struct digit_reader {
     const char *text;
     size_t len;
     size_t at;
 };
 
-/* The next digit, 0 once there are none (a number may be read on into zeros). */
+/* The next digit, or 0 past the end. */
 static unsigned next_digit(struct digit_reader *reader)
 {
     if (reader->at < reader->len && reader->text[reader->at] == '.')
@@ -20,8 +20,8 @@ static unsigned next_digit(struct digit_reader *reader)
     return (unsigned)(reader->text[reader->at++] - '0');
 }
 
-/* The value is 0.d1d2d3… × 10^point with d1 ≠ 0, digits from `digits` on. All that is asked of it:
- * its first point + scale digits as an integer, and the digit behind them for rounding. */
+/* For the value 0.d1d2d3… × 10^point with d1 ≠ 0, computes the unscaled integer: the first point +
+ * scale digits, rounded by the next one. Returns false on overflow. */
 static bool round_to_scale(struct digit_reader digits, int64_t point, unsigned precision,
                            unsigned scale, unsigned __int128 *magnitude, bool *inexact)
 {
@@ -31,7 +31,7 @@ static bool round_to_scale(struct digit_reader digits, int64_t point, unsigned p
         *inexact = true;
         return true;
     }
-    if (keep > (int64_t)precision) /* d1 alone is worth 10^precision or more */
+    if (keep > (int64_t)precision)
         return false;
     for (int64_t i = 0; i < keep; i++)
         *magnitude = *magnitude * 10 + next_digit(&digits);
@@ -55,9 +55,9 @@ bool type_parse_decimal(const char *text, size_t len, unsigned precision, unsign
         len--;
     }
     size_t i = 0;
-    size_t first = 0; /* where the first digit that is not zero stands */
+    size_t first = 0; /* index of the first nonzero digit */
     bool dot = false, any = false, significant = false;
-    /* Digits from the first significant one to the dot; negative: zeros behind the dot. */
+    /* Significant digits before the dot; if negative, the number of leading zeros after it. */
     int64_t point = 0;
     for (; i < len; i++) {
         if (text[i] == '.' && !dot) {

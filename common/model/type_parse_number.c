@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Text to BOOLEAN, integers, FLOAT and DOUBLE. */
+/* Parses BOOLEAN, integers, FLOAT and DOUBLE. */
 #include <float.h>
 #include <math.h>
 #include <stdio.h>
@@ -72,7 +72,7 @@ bool type_parse_exponent(const char *text, size_t len, int64_t *exponent)
     return true;
 }
 
-/* ".", and digits if any, to the end: such a suffix of an integer is cut off, not rounded. */
+/* Whether the text is "." and optional digits. Doris truncates this suffix of an integer. */
 static bool is_fraction(const char *text, size_t len, bool *inexact)
 {
     if (len == 0 || text[0] != '.')
@@ -108,7 +108,7 @@ bool type_parse_integer(const char *text, size_t len, unsigned bits, __int128 *v
     return true;
 }
 
-/* A decimal text taken apart: digits × 10^exponent. */
+/* A parsed floating-point literal: digits × 10^exponent. */
 enum { REAL_DIGITS_MAX = 800, REAL_EXACT_DIGITS = 19 };
 
 struct real_text {
@@ -117,7 +117,7 @@ struct real_text {
     double value;
     const char *digits; /* with at most one dot */
     size_t digits_len;
-    int64_t exponent;  /* the one written */
+    int64_t exponent;  /* as written */
     uint64_t mantissa; /* of the first REAL_EXACT_DIGITS significant digits */
     uint32_t significant;
     int64_t scale; /* mantissa × 10^scale is the number, if significant ≤ REAL_EXACT_DIGITS */
@@ -172,8 +172,8 @@ static bool real_read(const char *text, size_t len, struct real_text *real)
     return true;
 }
 
-/* Exact inputs and one rounding. False where the result might be off by a rounding: then real_slow
- * decides. */
+/* Clinger's fast path: exact operands and a single rounding. Returns false if the result might not
+ * be correctly rounded. */
 static bool real_fast(const struct real_text *real, double *value)
 {
     static const double POWERS[] = {1e0,  1e1,  1e2,  1e3,  1e4,  1e5,  1e6,  1e7,
@@ -203,9 +203,8 @@ static bool real_fast(const struct real_text *real, double *value)
     return (bits & 0x7FF) != 0x400;
 }
 
-/* Writes all digits that can matter as one integer with an exponent: no dot, so that strtod's
- * answer does not depend on the locale. Digits beyond REAL_DIGITS_MAX only say "a bit more", which
- * one last digit does too. */
+/* Formats the number as an integer and an exponent, so that strtod ignores the locale. Digits
+ * beyond REAL_DIGITS_MAX only break ties and are replaced by one sticky digit. */
 static void real_normalise(const struct real_text *real, char out[REAL_DIGITS_MAX + 32])
 {
     size_t n = 0;
@@ -264,8 +263,7 @@ bool type_parse_float(const char *text, size_t len, float *value)
         *value = (float)real.value;
         return true;
     }
-    /* A double rounds once more to the right float unless it is half-way between two floats, or in
-     * the range where floats have fewer bits. */
+    /* Rounding through double is correct except for ties between two floats and for subnormals. */
     double wide;
     uint64_t bits = 0;
     bool exact = real_fast(&real, &wide);

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Fixed-width values to the text that reads give and that type_parse takes back. Full scans spend
- * most of their time here: digits in pairs from a table, their number known before they are
- * written, one function a type so that nothing is decided anew for each value. */
+/* Formats fixed-width values as text that type_parse reads back. Scans spend most of their time
+ * here, so digits are written in pairs from a table and each type has its own function. */
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,7 +25,7 @@ static inline void put_pair(char *to, uint32_t value)
 /* How many digits a number has; 1 for 0. */
 static inline unsigned count_digits(uint64_t value)
 {
-    /* log10(2) is a little more than 1233 / 4096: right, or one too few. */
+    /* 1233 / 4096 approximates log10(2); the estimate is exact or one too low. */
     unsigned bits = 64 - (unsigned)__builtin_clzll(value | 1);
     unsigned guess = bits * 1233 >> 12;
     return guess + (value >= TYPE_POW10[guess]) + (value == 0);
@@ -84,7 +83,7 @@ static inline char *put_integer(char *to, int64_t value)
     return put_u64(to, value < 0 ? 0 - (uint64_t)value : (uint64_t)value);
 }
 
-/* The whole part, the dot, `scale` digits. */
+/* Writes the integer part, the dot and `scale` digits. */
 static inline char *put_decimal(char *to, int64_t value, unsigned scale)
 {
     *to = '-';
@@ -99,7 +98,7 @@ static inline char *put_decimal(char *to, int64_t value, unsigned scale)
     return to + scale;
 }
 
-/* Scale 2 is how money is kept: dividing by a constant costs a quarter. */
+/* Scale 2 is common for money, and dividing by a constant is four times faster. */
 static inline char *put_decimal_2(char *to, int64_t value)
 {
     *to = '-';
@@ -134,7 +133,7 @@ static char *put_decimal_wide(char *to, __int128 value, unsigned scale)
     return to + (len - whole);
 }
 
-/* ---- one function a type ---- */
+/* ---- printers by type ---- */
 
 static char *print_boolean(const void *value, unsigned scale, char *to)
 {
@@ -179,8 +178,8 @@ static char *print_decimal128(const void *value, unsigned scale, char *to)
     return put_decimal_wide(to, v, scale);
 }
 
-/* Numbers of up to 15 digits with at most six behind the dot, without searching: v = t / 10^k
- * exactly as the reader will compute it. NULL if v is none of these. */
+/* Fast path for v = t / 10^k with t < 10^15 and k ≤ 6, computed as the parser will. Returns NULL
+ * for other values. */
 static char *put_short_real(char *to, double v)
 {
     double magnitude = fabs(v);
@@ -205,8 +204,7 @@ static char *put_special(char *to, double v)
     return to + len;
 }
 
-/* Fifteen digits, which every short decimal survives, or the one or two more that read back as the
- * same value. */
+/* Uses the lowest precision from 15 to 17 digits that round-trips. */
 static char *print_double(const void *value, unsigned scale, char *to)
 {
     double v;

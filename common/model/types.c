@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Column types: one row of a table each; names, bounds and order. Reading text is in type_parse*.c,
- * printing in type_print.c. */
+/* Names, limits and ordering of column types. See also type_parse*.c and type_print.c. */
 #include "common/model/types.h"
 
 #include <math.h>
@@ -8,16 +7,16 @@
 
 #include "common/base/check.h"
 
-struct type_row {
+struct type_info {
     const char *name;        /* in SQL */
-    const char *schema_name; /* in _schema answers; NULL: depends on the parameters */
+    const char *schema_name; /* in _schema responses; NULL if it depends on the precision */
     uint8_t width;           /* 255: depends on the precision */
     bool bare;               /* JSON output without quotes */
 };
 
 enum { WIDTH_BY_PRECISION = 255, DECIMAL_PRECISION_32_MAX = 9 };
 
-static const struct type_row ROWS[] = {
+static const struct type_info TYPES[] = {
     [TYPE_BOOLEAN] = {"BOOLEAN", "BOOLEAN", 1, true},
     [TYPE_TINYINT] = {"TINYINT", "TINYINT", 1, true},
     [TYPE_SMALLINT] = {"SMALLINT", "SMALLINT", 2, true},
@@ -43,7 +42,7 @@ static bool is_known(struct column_type type)
 unsigned type_width(struct column_type type)
 {
     TG_CHECK(is_known(type));
-    unsigned width = ROWS[type.kind].width;
+    unsigned width = TYPES[type.kind].width;
     if (width == WIDTH_BY_PRECISION)
         return type.precision <= DECIMAL_PRECISION_64_MAX ? 8 : 16;
     return width;
@@ -57,13 +56,13 @@ bool type_is_bytes(struct column_type type)
 bool type_json_is_bare(struct column_type type)
 {
     TG_CHECK(is_known(type));
-    return ROWS[type.kind].bare;
+    return TYPES[type.kind].bare;
 }
 
 void type_print_name(struct column_type type, struct buf *out)
 {
     TG_CHECK(is_known(type));
-    buf_append_str(out, ROWS[type.kind].name);
+    buf_append_str(out, TYPES[type.kind].name);
     if (type.kind == TYPE_DECIMAL)
         buf_printf(out, "(%u,%u)", (unsigned)type.precision, (unsigned)type.scale);
     else if (type.kind == TYPE_DATETIME && type.scale > 0)
@@ -76,7 +75,7 @@ const char *type_schema_name(struct column_type type)
 {
     TG_CHECK(is_known(type));
     if (type.kind != TYPE_DECIMAL)
-        return ROWS[type.kind].schema_name;
+        return TYPES[type.kind].schema_name;
     if (type.precision <= DECIMAL_PRECISION_32_MAX)
         return "DECIMAL32";
     return type.precision <= DECIMAL_PRECISION_64_MAX ? "DECIMAL64" : "DECIMAL128";
@@ -96,8 +95,8 @@ static int validate_decimal(struct column_type type, struct tg_errmsg *msg)
 static int validate_length(struct column_type type, uint32_t max, struct tg_errmsg *msg)
 {
     if (type.length < 1 || type.length > max)
-        return tg_fail(msg, TG_INVALID, "%s: length %u is not in 1..%u bytes", ROWS[type.kind].name,
-                       type.length, max);
+        return tg_fail(msg, TG_INVALID, "%s: length %u is not in 1..%u bytes",
+                       TYPES[type.kind].name, type.length, max);
     return 0;
 }
 

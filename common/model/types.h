@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Column types: one row of a table each. How a value is laid out in memory, read from text, printed
- * and compared (text forms as Doris 4.x loads them; half rounds away from zero). */
+/* Column types: memory layout, parsing, printing and comparison. Text forms follow Doris 4.x,
+ * except as listed in docs/doris-compatibility.md. All functions are thread-safe. */
 #ifndef TG_COMMON_MODEL_TYPES_H
 #define TG_COMMON_MODEL_TYPES_H
 
@@ -11,7 +11,7 @@
 #include "common/base/buf.h"
 #include "common/base/err.h"
 
-/* The numbers are part of every format: append only. */
+/* These values are stored on disk: append only. */
 enum type_kind {
     TYPE_BOOLEAN = 1,
     TYPE_TINYINT = 2,
@@ -32,12 +32,12 @@ enum type_kind {
 
 enum {
     DECIMAL_PRECISION_MAX = 38,
-    DECIMAL_PRECISION_64_MAX = 18, /* up to here a decimal is 8 bytes, above 16 */
+    DECIMAL_PRECISION_64_MAX = 18, /* the highest precision stored in 8 bytes */
     DATETIME_SCALE_MAX = 6,
     CHAR_LENGTH_MAX = 255,
     VARCHAR_LENGTH_MAX = 65533,
-    STRING_BYTES_MAX = 1048576, /* STRING, JSON: longer values are refused as too long */
-    TYPE_TEXT_MAX = 64          /* the longest text of a fixed-width value, with its zero */
+    STRING_BYTES_MAX = 1048576, /* longest STRING or JSON value */
+    TYPE_TEXT_MAX = 64          /* longest text of a fixed-width value, including the NUL */
 };
 
 struct column_type {
@@ -59,12 +59,12 @@ bool type_is_bytes(struct column_type type);
 
 /* "VARCHAR(20)", "DECIMAL(15,2)", "DATETIME(3)". */
 void type_print_name(struct column_type type, struct buf *out);
-/* Doris's name in _schema answers: "VARCHAR", "DECIMAL64", "DATETIMEV2". */
+/* Doris's name in _schema responses: "VARCHAR", "DECIMAL64", "DATETIMEV2". */
 const char *type_schema_name(struct column_type type);
-/* Checks bounds of precision, scale, length. TG_INVALID with a reason. */
+/* Checks precision, scale and length. Returns 0 or TG_INVALID. */
 int type_validate(struct column_type type, struct tg_errmsg *msg);
 
-/* A fixed-width value: the low type_width bytes count. */
+/* A fixed-width value, in the first type_width bytes. */
 union type_value {
     int8_t i8;
     int16_t i16;
@@ -76,7 +76,7 @@ union type_value {
     uint8_t bytes[16];
 };
 
-/* The packed forms of DATE and DATETIME and back. The parts are not checked. */
+/* Pack and unpack DATE and DATETIME without validation. */
 #define DATETIME_DAY_BITS 37
 static inline uint32_t type_pack_date(uint32_t year, uint32_t month, uint32_t day)
 {
@@ -95,12 +95,11 @@ static inline uint64_t type_datetime_us(int64_t datetime)
     return (uint64_t)datetime & ((UINT64_C(1) << DATETIME_DAY_BITS) - 1);
 }
 
-/* Why a text did not become a value. */
 enum type_parse_result {
     TYPE_PARSED = 0,
-    /* Not a value of the type, or beyond its range: NULL, in strict mode a filtered row. */
+    /* Malformed or out of range. */
     TYPE_BAD,
-    /* Bytes longer than the column allows: non-strict cuts (at a UTF-8 border), strict filters. */
+    /* Longer than the column allows. */
     TYPE_TOO_LONG,
     /* Only with type_rules.exact: the value is set, but it was rounded or truncated. */
     TYPE_INEXACT
@@ -124,19 +123,18 @@ bool type_from_instant(struct column_type type, int64_t unix_us, const struct ti
                        union type_value *value);
 /* Checks bytes for CHAR/VARCHAR (length), STRING (limit), JSON (well formed). */
 enum type_parse_result type_check_bytes(struct column_type type, const char *text, size_t len);
-/* How many of the bytes fit the column: len itself, or where to cut (at a UTF-8 border). */
-size_t type_cut_bytes(struct column_type type, const char *text, size_t len);
+/* The length of the longest prefix that fits the column and ends at a character boundary. */
+size_t type_truncated_len(struct column_type type, const char *text, size_t len);
 
-/* Value to text: the form that reads print and that type_parse reads back. Returns the length. */
+/* Formats a value as reads return it; type_parse is the inverse. Returns the length. */
 size_t type_print(struct column_type type, const void *value, char out[TYPE_TEXT_MAX]);
-/* The same for many values of one type: writes without a NUL, returns the end. May write up to
- * TYPE_TEXT_MAX bytes from `to` on, whatever the text's length. scale: the type's. */
+/* For bulk output: writes no NUL and returns the end. May overwrite TYPE_TEXT_MAX bytes at `to`.
+ * `scale` is the type's scale. */
 typedef char *type_printer(const void *value, unsigned scale, char *to);
 /* For fixed-width types; never NULL. */
 type_printer *type_printer_of(struct column_type type);
-/* True where JSON output prints the text bare (numbers, booleans as 1/0); others are quoted.
- * LARGEINT and DECIMAL print bare too: their digits are exact in the text. inf and nan are quoted.
- * JSON columns print as they are. */
+/* Whether JSON output is unquoted: true for all numbers and for booleans (1 or 0). The caller must
+ * still quote inf and nan. */
 bool type_json_is_bare(struct column_type type);
 
 /* <0, 0, >0; FLOAT and DOUBLE order NaN last. For bytes use slice_compare. */

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A column of values while rows are loaded, merged or read: growth, appending, comparing. */
+/* Growing, copying and comparing column vectors. */
 #include "common/model/vector.h"
 
 #include <stdlib.h>
 
 enum {
-    VECTOR_ROWS_MIN = 64,    /* the first allocation */
-    VECTOR_BYTES_MIN = 1024, /* the same for bytes */
-    VECTOR_SLACK = 16        /* what a 16-byte copy may write behind the end */
+    VECTOR_ROWS_MIN = 64,    /* initial row capacity */
+    VECTOR_BYTES_MIN = 1024, /* initial byte capacity */
+    VECTOR_SLACK = 16        /* lets 16-byte copies overrun the end */
 };
 
 void vector_init(struct vector *vector, struct column_type type)
@@ -51,8 +51,7 @@ static int grow_rows(struct vector *vector, uint64_t needed)
             return TG_NOMEM;
         vector->ends = ends;
     }
-    /* The null bytes follow the capacity whether they are in use or only kept from an earlier use.
-     */
+    /* An allocated null array grows with the capacity even while it is unused. */
     if (vector->nulls != NULL) {
         uint8_t *nulls = realloc(vector->nulls, capacity);
         if (nulls == NULL)
@@ -226,8 +225,7 @@ static void gather_bytes(struct vector *vector, const struct vector *from, const
     uint32_t *ends = vector->ends + vector->rows;
     for (uint32_t i = 0; i < count; i++) {
         struct slice bytes = vector_bytes(from, order[i]);
-        /* Most strings are short: one 16-byte copy, into the slack if need be. Reading over the
-         * source's end is safe too, it has the same slack. */
+        /* Most strings fit one 16-byte copy. Both vectors have slack for the overrun. */
         if (bytes.len <= VECTOR_SLACK)
             memcpy(to, bytes.data, VECTOR_SLACK);
         else

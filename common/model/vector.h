@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A column of values while rows are loaded, merged or read: fixed-width values or bytes, with
- * nulls. */
+/* An in-memory column of nullable fixed-width or variable-length values. Not thread-safe. */
 #ifndef TG_COMMON_MODEL_VECTOR_H
 #define TG_COMMON_MODEL_VECTOR_H
 
@@ -15,9 +14,9 @@
 struct vector {
     struct column_type type;
     uint8_t width;  /* bytes of a fixed value; 0 = bytes column */
-    bool has_nulls; /* nulls is in use: one byte a row, 1 = null */
+    bool has_nulls; /* `nulls` is valid: one byte per row, 1 for NULL */
     uint32_t rows;
-    uint32_t capacity; /* rows that fixed, ends and nulls have room for */
+    uint32_t capacity; /* allocated rows of fixed, ends and nulls */
     uint8_t *fixed;    /* rows × width; a null's value is zero */
     uint32_t *ends;    /* bytes column: end offset of row i in bytes; a null is empty */
     uint8_t *bytes;
@@ -32,17 +31,17 @@ enum { VECTOR_ROWS_MAX = 16 * 1024 * 1024, VECTOR_BYTES_MAX = 1 << 30 };
 void vector_init(struct vector *vector, struct column_type type);
 void vector_close(struct vector *vector);
 void vector_clear(struct vector *vector); /* rows = 0; keeps the memory */
-/* Room for `rows` more rows and `bytes` more bytes. 0, TG_NOMEM or TG_LIMIT. */
+/* Reserves `rows` more rows and `bytes` more bytes. Returns 0, TG_NOMEM or TG_LIMIT. */
 int vector_reserve(struct vector *vector, uint32_t rows, size_t bytes);
-/* Switches nulls on, all existing rows not null. 0 or TG_NOMEM. */
+/* Enables the null array if it is not yet in use. Returns 0 or TG_NOMEM. */
 int vector_use_nulls(struct vector *vector);
 
-/* Append one row; room must have been reserved. */
+/* Append one row into reserved space. */
 void vector_push_fixed(struct vector *vector, const void *value);
 void vector_push_bytes(struct vector *vector, const void *bytes, size_t len);
 /* vector_use_nulls is called if needed: 0 or TG_NOMEM. */
 int vector_push_null(struct vector *vector);
-/* The same with reservation: 0, TG_NOMEM or TG_LIMIT. */
+/* Reserve and append one row. Return 0, TG_NOMEM or TG_LIMIT. */
 int vector_append_fixed(struct vector *vector, const void *value);
 int vector_append_bytes(struct vector *vector, const void *bytes, size_t len);
 int vector_append_null(struct vector *vector);

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A digest over the versions of one tablet, each on top of those before it. The coordinators' log
- * gives one, and what a participant has bound gives one: if they are equal, it holds the same
- * versions with the same rowsets. */
+/* A hash chain over the versions of a tablet. Coordinators compute it from the Raft log and
+ * participants from their local state; equal digests mean the same versions and rowsets. */
 #ifndef TG_COMMON_MODEL_VERSION_CHAIN_H
 #define TG_COMMON_MODEL_VERSION_CHAIN_H
 
@@ -13,14 +12,14 @@
 
 struct chain_version {
     version_t version;
-    version_t prev; /* that touched the tablet before it, 0 if none */
+    version_t prev; /* the previous version that changed the tablet; 0 if none */
     txn_id txn;
-    bool replace; /* everything below it is replaced */
+    bool replace; /* replaces all earlier versions */
     uint32_t rowset_count;
 };
 
-/* A chain without versions is all zero. Adds a version; its rowsets follow, each with
- * version_chain_add_rowset, in ascending order. */
+/* Adds a version to the chain, which starts as all zeros. Then add its rowsets in ascending order
+ * with version_chain_add_rowset. */
 void version_chain_add(struct digest *chain, const struct chain_version *version);
 void version_chain_add_rowset(struct digest *chain, rowset_id rowset, const struct digest *digest);
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The careful way through a CSV row. */
+/* The CSV slow path: splits one row byte by byte and decodes fields. */
 #include "participant/format/csv_row.h"
 
 #include <ctype.h>
@@ -13,7 +13,7 @@ static bool matches(const struct load_separator *separator, const uint8_t *text,
     return len - at >= separator->len && memcmp(text + at, separator->bytes, separator->len) == 0;
 }
 
-/* A column separator at `at`, unless a line delimiter begins inside it: lines are cut first. */
+/* Whether a column separator starts at `at`. An overlapping line delimiter takes precedence. */
 static bool is_column(const struct csv_format *format, const uint8_t *text, size_t at, size_t len)
 {
     if (!matches(&format->column, text, at, len))
@@ -24,8 +24,8 @@ static bool is_column(const struct csv_format *format, const uint8_t *text, size
     return true;
 }
 
-/* From behind the opening quote to behind the closing one; false, and to the end of the text, if it
- * is not there. */
+/* Advances *at from after the opening quote to after the closing one. If there is none, advances to
+ * the end and returns false. */
 static bool skip_enclosed(const struct csv_format *format, const uint8_t *text, size_t *at,
                           size_t len, bool final)
 {
@@ -40,7 +40,7 @@ static bool skip_enclosed(const struct csv_format *format, const uint8_t *text, 
         } else if (c != enclose) {
             i++;
         } else if (i + 1 == len && !final) {
-            break; /* closing, or the first half of a doubled one: not known yet */
+            break; /* may be the first half of a doubled quote */
         } else if (i + 1 < len && text[i + 1] == enclose) {
             i += 2;
         } else {
@@ -55,7 +55,7 @@ static bool skip_enclosed(const struct csv_format *format, const uint8_t *text, 
 bool csv_row_split(const struct csv_format *format, const uint8_t *text, size_t from, size_t len,
                    bool final, uint32_t *begins, uint32_t *ends, struct csv_row *row)
 {
-    /* Behind the text there may be the rest of a separator: near its end nothing is decided. */
+    /* A separator may continue in the next chunk, so decide nothing this close to the end. */
     const size_t look_ahead = final ? 0 : (size_t)format->column.len + format->line.len - 2;
     const uint8_t column = format->column.bytes[0];
     const uint8_t line = format->line.bytes[0];
@@ -155,7 +155,7 @@ static size_t unescape(const struct csv_format *format, const uint8_t *from, siz
     return n;
 }
 
-bool csv_field_finish(const struct csv_format *format, uint8_t *text, size_t *side,
+bool csv_field_decode(const struct csv_format *format, uint8_t *text, size_t *side,
                       struct csv_field *field)
 {
     const uint8_t *begin = text + field->begin;
@@ -177,7 +177,7 @@ bool csv_field_finish(const struct csv_format *format, uint8_t *text, size_t *si
         field->begin++;
         field->end--;
     } else if (is_null_text(begin, len)) {
-        return true; /* NULL is NULL before escapes are looked at */
+        return true; /* \N is recognized before unescaping */
     }
     bool rewrite = (escape >= 0 && memchr(begin, escape, len) != NULL) ||
                    (doubled >= 0 && memchr(begin, doubled, len) != NULL);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One CSV row, byte by byte: every rule in one place, for what the masks of csv_scan.h cannot
- * judge. And the finishing of a field: quotes off, escapes undone. */
+/* The complete CSV syntax, one row at a time, for input that the fast paths of csv_scan.h cannot
+ * handle. Also decodes fields and checks header lines. */
 #ifndef TG_PARTICIPANT_FORMAT_CSV_ROW_H
 #define TG_PARTICIPANT_FORMAT_CSV_ROW_H
 
@@ -11,26 +11,27 @@
 #include "participant/format/csv_format.h"
 
 struct csv_row {
-    size_t end;     /* of its text, before the delimiter (and before strip_cr) */
+    size_t end;     /* offset of the line delimiter; strip_cr is not applied */
     size_t next;    /* where the next row begins */
-    uint32_t found; /* fields; only the first format->columns are in begins, ends */
+    uint32_t found; /* field count; at most format->columns positions are stored */
     bool open;      /* the text ended inside an enclosed field */
 };
 
-/* Splits the row at text[from]. False: its end is not in text[0, len) (never when final, unless
- * from == len). */
+/* Splits the row at text[from]. Returns false if the row is incomplete, which with `final` happens
+ * only when from == len. */
 bool csv_row_split(const struct csv_format *format, const uint8_t *text, size_t from, size_t len,
                    bool final, uint32_t *begins, uint32_t *ends, struct csv_row *row);
 
-/* What finishing makes of a field. */
+/* A field's position in the text. */
 struct csv_field {
     uint32_t begin;
     uint32_t end;
     bool literal; /* the text is \N but not NULL */
 };
-/* Strips quotes and undoes escapes of text[field->begin, field->end). A text that changes inside is
- * written to text + *side (room for its length), and *side moves on. */
-bool csv_field_finish(const struct csv_format *format, uint8_t *text, size_t *side,
+/* Strips quotes and decodes escape sequences, updating *field. A field that must be rewritten is
+ * copied to text + *side, which needs space for it, and *side advances. Returns false if an escape
+ * sequence produced invalid UTF-8. */
+bool csv_field_decode(const struct csv_format *format, uint8_t *text, size_t *side,
                       struct csv_field *field);
 
 /* Checks a line that is about to be skipped for signs that it hides rows or a wrong encoding.

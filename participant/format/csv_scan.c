@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Bit masks of separators. SSE2 is enough (measured: AVX2 gains little); elsewhere the compiler's
- * vectors do it. The loops exist twice, once with the processor's bit counting, chosen at run time.
- */
+/* Separator bit masks, with SSE2 where available (AVX2 measured little faster). Each loop is
+ * compiled with and without POPCNT/BMI, and the variant is chosen at run time. */
 #include "participant/format/csv_scan.h"
 
 #include <string.h>
@@ -9,7 +8,7 @@
 #ifdef __SSE2__
 #include <emmintrin.h>
 
-/* Four registers by name: an array of them would live in memory. */
+/* Named members stay in registers; an array would be spilled. */
 struct lane {
     __m128i a, b, c, d;
 };
@@ -71,35 +70,35 @@ static inline uint64_t lane_high(const struct lane *lane)
 
 #define ALWAYS_INLINE static inline __attribute__((always_inline))
 
-/* Bits of the first n bytes. */
+/* A mask of the first n bytes. */
 static inline uint64_t low_bits(size_t n)
 {
     return n >= 64 ? ~UINT64_C(0) : (UINT64_C(1) << n) - 1;
 }
 
-/* Writes the places of mask's bits. Eight at a time, more than are there: the surplus is
- * overwritten by the next call (this is what CSV_SCAN_SLACK is for). */
-ALWAYS_INLINE void write_places(uint64_t mask, uint32_t base, uint32_t count, uint32_t *ends)
+/* Writes the positions of the set bits, eight at a time. Surplus entries are overwritten by the
+ * next call or land in CSV_SCAN_SLACK. */
+ALWAYS_INLINE void write_positions(uint64_t mask, uint32_t base, uint32_t count, uint32_t *ends)
 {
-#define WRITE_PLACE(i)                                                        \
+#define WRITE_POSITION(i)                                                     \
     do {                                                                      \
         ends[i] = base + (uint32_t)__builtin_ctzll(mask | UINT64_C(1) << 63); \
         mask &= mask - 1;                                                     \
     } while (0)
     for (uint32_t done = 0; done < count; done += 8, ends += 8) {
-        WRITE_PLACE(0);
-        WRITE_PLACE(1);
-        WRITE_PLACE(2);
-        WRITE_PLACE(3);
-        WRITE_PLACE(4);
-        WRITE_PLACE(5);
-        WRITE_PLACE(6);
-        WRITE_PLACE(7);
+        WRITE_POSITION(0);
+        WRITE_POSITION(1);
+        WRITE_POSITION(2);
+        WRITE_POSITION(3);
+        WRITE_POSITION(4);
+        WRITE_POSITION(5);
+        WRITE_POSITION(6);
+        WRITE_POSITION(7);
     }
-#undef WRITE_PLACE
+#undef WRITE_POSITION
 }
 
-/* Whole groups of four, a few more than there are: the slack has room for them. */
+/* Works in groups of four and may overrun into CSV_SCAN_SLACK. */
 static void begins_from_ends(size_t from, const uint32_t *ends, uint32_t count, uint32_t *begins)
 {
     begins[0] = (uint32_t)from;
@@ -130,7 +129,7 @@ ALWAYS_INLINE void scan_plain(const uint8_t *text, size_t from, size_t len, uint
             lines_here &= low_bits(len - at);
         }
         uint32_t here = (uint32_t)__builtin_popcountll(mask);
-        write_places(mask, (uint32_t)at, here, ends + count);
+        write_positions(mask, (uint32_t)at, here, ends + count);
         count += here;
         lines += (uint32_t)__builtin_popcountll(lines_here);
     }
@@ -140,7 +139,7 @@ ALWAYS_INLINE void scan_plain(const uint8_t *text, size_t from, size_t len, uint
     found->high = high != 0;
 }
 
-/* Bit i of the answer: parity of bits 0..i. */
+/* Bit i of the result is the parity of bits 0..i. */
 static inline uint64_t prefix_xor(uint64_t bits)
 {
     bits ^= bits << 1;
@@ -152,8 +151,8 @@ static inline uint64_t prefix_xor(uint64_t bits)
     return bits;
 }
 
-/* Quotes toggle "inside". That is right if every quote that opens stands at the start of a field,
- * or right behind one that closed (a doubled quote: a quote as data). */
+/* Each quote toggles "inside". This is correct if every opening quote starts a field or directly
+ * follows a closing quote (a doubled quote). */
 ALWAYS_INLINE void scan_quoted(const uint8_t *text, size_t from, size_t len, uint8_t column,
                                uint8_t line, uint8_t enclose, uint32_t *ends, uint32_t capacity,
                                struct csv_found *found)
@@ -162,7 +161,7 @@ ALWAYS_INLINE void scan_quoted(const uint8_t *text, size_t from, size_t len, uin
     uint32_t lines = 0;
     uint64_t high = 0;
     uint64_t seen = 0;
-    uint64_t wrong = 0;
+    uint64_t misplaced = 0;
     uint64_t inside_before = 0;   /* all ones while inside */
     uint64_t may_open_before = 1; /* the byte before this lane ended a field or closed a quote */
     size_t at = from;
@@ -179,11 +178,11 @@ ALWAYS_INLINE void scan_quoted(const uint8_t *text, size_t from, size_t len, uin
 
         high |= lane_high(&lane);
         seen |= quotes;
-        wrong |= (quotes & inside) & ~(may_open << 1 | may_open_before);
+        misplaced |= (quotes & inside) & ~(may_open << 1 | may_open_before);
         inside_before = 0 - (inside >> 63);
         may_open_before = may_open >> 63;
         uint32_t here = (uint32_t)__builtin_popcountll(mask);
-        write_places(mask, (uint32_t)at, here, ends + count);
+        write_positions(mask, (uint32_t)at, here, ends + count);
         count += here;
         lines += (uint32_t)__builtin_popcountll(lines_here);
     }
@@ -192,7 +191,7 @@ ALWAYS_INLINE void scan_quoted(const uint8_t *text, size_t from, size_t len, uin
     found->scanned = at < len ? at : len;
     found->high = high != 0;
     found->quotes = seen != 0;
-    found->irregular = wrong != 0;
+    found->irregular = misplaced != 0;
 }
 
 typedef void plain_function(const uint8_t *, size_t, size_t, uint8_t, uint8_t, uint32_t *, uint32_t,
@@ -200,14 +199,15 @@ typedef void plain_function(const uint8_t *, size_t, size_t, uint8_t, uint8_t, u
 typedef void quoted_function(const uint8_t *, size_t, size_t, uint8_t, uint8_t, uint8_t, uint32_t *,
                              uint32_t, struct csv_found *);
 
-static void plain_any(const uint8_t *text, size_t from, size_t len, uint8_t column, uint8_t line,
-                      uint32_t *ends, uint32_t capacity, struct csv_found *found)
+static void plain_generic(const uint8_t *text, size_t from, size_t len, uint8_t column,
+                          uint8_t line, uint32_t *ends, uint32_t capacity, struct csv_found *found)
 {
     scan_plain(text, from, len, column, line, ends, capacity, found);
 }
 
-static void quoted_any(const uint8_t *text, size_t from, size_t len, uint8_t column, uint8_t line,
-                       uint8_t enclose, uint32_t *ends, uint32_t capacity, struct csv_found *found)
+static void quoted_generic(const uint8_t *text, size_t from, size_t len, uint8_t column,
+                           uint8_t line, uint8_t enclose, uint32_t *ends, uint32_t capacity,
+                           struct csv_found *found)
 {
     scan_quoted(text, from, len, column, line, enclose, ends, capacity, found);
 }
@@ -234,8 +234,8 @@ static bool has_popcnt(void)
     return __builtin_cpu_supports("popcnt") && __builtin_cpu_supports("bmi");
 }
 #else
-#define plain_popcnt  plain_any
-#define quoted_popcnt quoted_any
+#define plain_popcnt  plain_generic
+#define quoted_popcnt quoted_generic
 
 static bool has_popcnt(void)
 {
@@ -246,7 +246,7 @@ static bool has_popcnt(void)
 void csv_scan_plain(const uint8_t *text, size_t from, size_t len, uint8_t column, uint8_t line,
                     uint32_t *begins, uint32_t *ends, uint32_t capacity, struct csv_found *found)
 {
-    plain_function *scan = has_popcnt() ? plain_popcnt : plain_any;
+    plain_function *scan = has_popcnt() ? plain_popcnt : plain_generic;
 
     *found = (struct csv_found){0};
     scan(text, from, len, column, line, ends, capacity, found);
@@ -257,19 +257,20 @@ void csv_scan_quoted(const uint8_t *text, size_t from, size_t len, uint8_t colum
                      uint8_t enclose, uint32_t *begins, uint32_t *ends, uint32_t capacity,
                      struct csv_found *found)
 {
-    quoted_function *scan = has_popcnt() ? quoted_popcnt : quoted_any;
+    quoted_function *scan = has_popcnt() ? quoted_popcnt : quoted_generic;
 
     *found = (struct csv_found){0};
     scan(text, from, len, column, line, enclose, ends, capacity, found);
     begins_from_ends(from, ends, found->count, begins);
 }
 
-uint32_t csv_scan_places(const uint8_t *text, size_t from, size_t len, const uint8_t *pattern,
-                         uint32_t pattern_len, uint32_t *places, uint32_t capacity, size_t *scanned)
+uint32_t csv_scan_candidates(const uint8_t *text, size_t from, size_t len, const uint8_t *pattern,
+                             uint32_t pattern_len, uint32_t *positions, uint32_t capacity,
+                             size_t *scanned)
 {
     uint32_t count = 0;
     size_t at = from;
-    size_t limit = len >= pattern_len ? len - pattern_len + 1 : 0; /* places are below this */
+    size_t limit = len >= pattern_len ? len - pattern_len + 1 : 0; /* exclusive */
 
     for (; at < limit && count + 64 <= capacity; at += 64) {
         struct lane lane = lane_load(text + at);
@@ -279,7 +280,7 @@ uint32_t csv_scan_places(const uint8_t *text, size_t from, size_t len, const uin
             mask &= lane_equal(&next, pattern[1]);
         }
         for (; mask != 0; mask &= mask - 1)
-            places[count++] = (uint32_t)(at + (size_t)__builtin_ctzll(mask));
+            positions[count++] = (uint32_t)(at + (size_t)__builtin_ctzll(mask));
     }
     *scanned = at < limit ? at : len;
     return count;

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The CSV splitter: owns the chunk, chooses how to look at it, and makes rows.
+/* Buffers CSV input and splits it by the fastest method that applies:
  *
- * Three ways, each right for all that it accepts, the fast ones first:
- *   masks       one-byte separators; quotes by toggling (csv_scan_plain, csv_scan_quoted)
- *   places      longer separators: where they may begin, then a walk over these places
- *   row by row  csv_row_split: whatever the others refuse
- * The chunk: [0, len) text, padding, [side, side + capacity) rewritten fields, padding. */
+ * - bit masks, for single-byte separators with regular quoting;
+ * - candidate positions, for longer separators without quoting;
+ * - csv_row_split, for everything else.
+ *
+ * The buffer holds the text, padding, a side area for unescaped fields, and padding again. */
 #include "participant/format/csv_splitter.h"
 
 #include <stdlib.h>
@@ -18,32 +18,32 @@
 #include "participant/format/csv_scan.h"
 
 enum {
-    POSITIONS_MAX = 64 * 1024, /* separators of one split */
-    POSITION_BYTES = 4,        /* of text for one of them: small bodies get small arrays */
-    BAD_MAX = 4096,            /* bad rows of one split */
-    BAD_BYTES = 64,            /* the same of a bad row */
-    BAD_LINE_MAX = 64 * 1024   /* bytes of a too long row that are shown */
+    POSITIONS_MAX = 64 * 1024, /* separators per batch */
+    POSITION_BYTES = 4,        /* assumed bytes per field; sizes arrays for small bodies */
+    BAD_MAX = 4096,            /* bad rows per batch */
+    BAD_BYTES = 64,            /* assumed bytes per bad row */
+    BAD_LINE_MAX = 64 * 1024   /* bytes of an oversized row that are reported */
 };
 
 struct csv_splitter {
     struct csv_format format;
     size_t chunk_bytes;
     uint8_t *data;
-    size_t capacity; /* of the text; the allocation has more behind it */
+    size_t capacity; /* of the text area */
     size_t len;
-    size_t from; /* where the first row that was not given out begins */
+    size_t from; /* start of the first unconsumed row */
     bool may_rewrite;
-    bool at_start;    /* nothing was looked at yet: a BOM may stand here */
+    bool at_start;    /* the signature has not been checked yet */
     bool skipping;    /* inside a row that is too long */
     bool broken;      /* see field_rows.broken */
     bool wide_header; /* a skipped line had enough fields to hide a row, and no row has followed */
     uint32_t skip_lines;
-    uint32_t positions; /* capacity of the arrays */
-    uint32_t bad_max;   /* and of the list of bad rows */
+    uint32_t positions; /* capacity of begins and ends */
+    uint32_t bad_max;   /* capacity of bad */
     uint32_t *begins;
     uint32_t *ends;
-    uint32_t *column_places; /* for separators of several bytes */
-    uint32_t *line_places;
+    uint32_t *column_candidates; /* only for multi-byte separators */
+    uint32_t *line_candidates;
     struct slice *lines;
     uint32_t row_capacity;
     struct field_bad *bad;
@@ -75,7 +75,7 @@ int csv_splitter_open(const struct csv_format *format, size_t chunk_bytes,
     if (chunk_bytes < CSV_CHUNK_BYTES_MIN)
         chunk_bytes = CSV_CHUNK_BYTES_MIN;
     s->format = *format;
-    /* A '\r' that separates columns does not belong to the line's end. */
+    /* A '\r' in the column separator is not part of a line ending. */
     if (memchr(format->column.bytes, '\r', format->column.len) != NULL)
         s->format.strip_cr = false;
     s->chunk_bytes = chunk_bytes;
@@ -83,10 +83,10 @@ int csv_splitter_open(const struct csv_format *format, size_t chunk_bytes,
     s->skip_lines = format->skip_lines;
     s->at_start = true;
     s->may_rewrite = format->enclose >= 0 || format->escape >= 0;
-    size_t most = chunk_bytes / POSITION_BYTES + CSV_SCAN_SLACK;
-    s->positions = most < POSITIONS_MAX ? (uint32_t)most : POSITIONS_MAX;
-    most = chunk_bytes / BAD_BYTES + 1;
-    s->bad_max = most < BAD_MAX ? (uint32_t)most : BAD_MAX;
+    size_t limit = chunk_bytes / POSITION_BYTES + CSV_SCAN_SLACK;
+    s->positions = limit < POSITIONS_MAX ? (uint32_t)limit : POSITIONS_MAX;
+    limit = chunk_bytes / BAD_BYTES + 1;
+    s->bad_max = limit < BAD_MAX ? (uint32_t)limit : BAD_MAX;
     if (s->positions < format->columns + CSV_SCAN_SLACK)
         s->positions = format->columns + CSV_SCAN_SLACK;
     s->row_capacity = s->positions / (format->columns - format->last_optional) + 1;
@@ -97,12 +97,12 @@ int csv_splitter_open(const struct csv_format *format, size_t chunk_bytes,
     s->bad = malloc((s->bad_max + 1) * sizeof *s->bad); /* one more for fail_body */
     s->data = malloc(data_bytes(s, s->capacity));
     if (is_wide(format)) {
-        s->column_places = malloc(entries * sizeof *s->column_places);
-        s->line_places = malloc(entries * sizeof *s->line_places);
+        s->column_candidates = malloc(entries * sizeof *s->column_candidates);
+        s->line_candidates = malloc(entries * sizeof *s->line_candidates);
     }
     if (s->begins == NULL || s->ends == NULL || s->lines == NULL || s->bad == NULL ||
         s->data == NULL ||
-        (is_wide(format) && (s->column_places == NULL || s->line_places == NULL))) {
+        (is_wide(format) && (s->column_candidates == NULL || s->line_candidates == NULL))) {
         csv_splitter_close(s);
         return TG_NOMEM;
     }
@@ -117,8 +117,8 @@ void csv_splitter_close(struct csv_splitter *splitter)
         return;
     free(splitter->begins);
     free(splitter->ends);
-    free(splitter->column_places);
-    free(splitter->line_places);
+    free(splitter->column_candidates);
+    free(splitter->line_candidates);
     free(splitter->lines);
     free(splitter->bad);
     free(splitter->literals);
@@ -126,7 +126,7 @@ void csv_splitter_close(struct csv_splitter *splitter)
     free(splitter);
 }
 
-/* Twice the room; the old text moves to the front of it. */
+/* Doubles the buffer and moves the unconsumed text to its start. */
 static int grow(struct csv_splitter *s)
 {
     size_t capacity = s->capacity * 2;
@@ -143,7 +143,7 @@ static int grow(struct csv_splitter *s)
     return 0;
 }
 
-int csv_splitter_room(struct csv_splitter *splitter, uint8_t **at, size_t *len)
+int csv_splitter_buffer(struct csv_splitter *splitter, uint8_t **at, size_t *len)
 {
     struct csv_splitter *s = splitter;
 
@@ -173,7 +173,7 @@ void csv_splitter_filled(struct csv_splitter *splitter, size_t n)
     splitter->len += n;
 }
 
-/* ---- rows out of positions ---- */
+/* ---- building rows ---- */
 
 static void add_bad(struct csv_splitter *s, enum field_bad_kind kind, uint32_t found, size_t begin,
                     size_t end)
@@ -218,10 +218,9 @@ static bool is_ignored(const struct csv_splitter *s, size_t begin, size_t end)
            memcmp(s->data + begin, "\\.", 2) == 0;
 }
 
-/* Takes the row whose `found` fields stand at begins[at], ends[at] (only format.columns of them
- * need to): into its place in the table, or into the list of bad rows. */
-static void take_row(struct csv_splitter *s, uint32_t at, uint32_t found, size_t begin, size_t end,
-                     bool check_utf8)
+/* Adds the row whose field positions start at index `at` to the batch, or to the bad rows. */
+static void add_row(struct csv_splitter *s, uint32_t at, uint32_t found, size_t begin, size_t end,
+                    bool check_utf8)
 {
     const uint32_t columns = s->format.columns;
 
@@ -245,8 +244,8 @@ static void take_row(struct csv_splitter *s, uint32_t at, uint32_t found, size_t
     s->lines[s->rows++] = slice_of(s->data + begin, end - begin);
 }
 
-/* All rows have the right number of fields and good bytes: only '\r' and blanks are left to see. */
-static void take_regular(struct csv_splitter *s, uint32_t rows)
+/* Fast path: every row has the expected field count and is valid UTF-8. */
+static void add_regular_rows(struct csv_splitter *s, uint32_t rows)
 {
     const uint32_t columns = s->format.columns;
     size_t begin = s->from;
@@ -262,7 +261,7 @@ static void take_regular(struct csv_splitter *s, uint32_t rows)
     s->from = begin;
 }
 
-/* Whether `rows` rows of `columns` fields each are all that was found. */
+/* Whether every complete row has the expected field count. */
 static bool is_regular(const struct csv_splitter *s, const struct csv_found *found)
 {
     const uint32_t columns = s->format.columns;
@@ -275,23 +274,22 @@ static bool is_regular(const struct csv_splitter *s, const struct csv_found *fou
     return true;
 }
 
-/* Rows from positions of one-byte separators, each row judged by itself. Stops when the list of bad
- * rows is full. */
-static void take_irregular(struct csv_splitter *s, const struct csv_found *found, bool check_utf8)
+/* Checks the scanned rows one by one, until the list of bad rows is full. */
+static void add_checked_rows(struct csv_splitter *s, const struct csv_found *found, bool check_utf8)
 {
     uint32_t first = 0;
 
     for (uint32_t i = 0; i < found->count && s->bad_count < s->bad_max; i++) {
         if (s->data[s->ends[i]] != s->format.line.bytes[0])
             continue;
-        size_t next = (size_t)s->ends[i] + 1; /* take_row may write there */
-        take_row(s, first, i + 1 - first, s->from, s->ends[i], check_utf8);
+        size_t next = (size_t)s->ends[i] + 1; /* take_row may overwrite ends[i] */
+        add_row(s, first, i + 1 - first, s->from, s->ends[i], check_utf8);
         s->from = next;
         first = i + 1;
     }
 }
 
-/* False: quotes stand where toggling cannot judge them; nothing was taken. */
+/* Returns false, consuming nothing, if the quoting is irregular. */
 static bool split_by_masks(struct csv_splitter *s)
 {
     const struct csv_format *f = &s->format;
@@ -307,64 +305,63 @@ static bool split_by_masks(struct csv_splitter *s)
         return false;
     bool check_utf8 = found.high && !utf8_valid(s->data + s->from, found.scanned - s->from);
     if (!check_utf8 && is_regular(s, &found))
-        take_regular(s, found.lines);
+        add_regular_rows(s, found.lines);
     else
-        take_irregular(s, &found, check_utf8);
+        add_checked_rows(s, &found, check_utf8);
     return true;
 }
 
-/* Longer separators, no enclose: the lines' places cut rows, the columns' places inside them cut
- * fields. */
-static void split_by_places(struct csv_splitter *s)
+/* Multi-byte separators without quoting: finds lines first, then the fields within each. */
+static void split_by_candidates(struct csv_splitter *s)
 {
     const struct csv_format *f = &s->format;
     size_t scanned;
     size_t columns_scanned;
-    uint32_t lines = csv_scan_places(s->data, s->from, s->len, f->line.bytes, f->line.len,
-                                     s->line_places, s->positions, &scanned);
-    uint32_t columns = csv_scan_places(s->data, s->from, s->len, f->column.bytes, f->column.len,
-                                       s->column_places, s->positions, &columns_scanned);
+    uint32_t lines = csv_scan_candidates(s->data, s->from, s->len, f->line.bytes, f->line.len,
+                                         s->line_candidates, s->positions, &scanned);
+    uint32_t columns = csv_scan_candidates(s->data, s->from, s->len, f->column.bytes, f->column.len,
+                                           s->column_candidates, s->positions, &columns_scanned);
     bool high = csv_scan_high(s->data + s->from, s->len - s->from);
     uint32_t c = 0;
 
     for (uint32_t l = 0; l < lines && s->bad_count < s->bad_max; l++) {
-        size_t end = s->line_places[l];
+        size_t end = s->line_candidates[l];
         if (end < s->from || memcmp(s->data + end, f->line.bytes, f->line.len) != 0)
             continue;
-        /* A line whose columns were not all found has to wait; so has one that may find no room. */
+        /* Defer a line that was not fully scanned or might not fit the arrays. */
         uint32_t at = s->rows * f->columns;
         if (end + f->line.len > columns_scanned || at + f->columns > s->positions)
             break;
         uint32_t found = 0;
         size_t begin = s->from;
-        for (; c < columns && s->column_places[c] < end; c++) {
-            size_t place = s->column_places[c];
-            if (place < begin || place + f->column.len > end ||
-                memcmp(s->data + place, f->column.bytes, f->column.len) != 0)
+        for (; c < columns && s->column_candidates[c] < end; c++) {
+            size_t position = s->column_candidates[c];
+            if (position < begin || position + f->column.len > end ||
+                memcmp(s->data + position, f->column.bytes, f->column.len) != 0)
                 continue;
             if (found < f->columns) {
                 s->begins[at + found] = (uint32_t)begin;
-                s->ends[at + found] = (uint32_t)place;
+                s->ends[at + found] = (uint32_t)position;
             }
             found++;
-            begin = place + f->column.len;
+            begin = position + f->column.len;
         }
         if (found < f->columns) {
             s->begins[at + found] = (uint32_t)begin;
             s->ends[at + found] = (uint32_t)end;
         }
-        take_row(s, at, found + 1, s->from, end, high);
+        add_row(s, at, found + 1, s->from, end, high);
         s->from = end + f->line.len;
     }
 }
 
-static void split_row_by_row(struct csv_splitter *s, bool final, uint32_t most)
+static void split_row_by_row(struct csv_splitter *s, bool final, uint32_t limit)
 {
     const uint32_t columns = s->format.columns;
     struct csv_row row;
     bool high = csv_scan_high(s->data + s->from, s->len - s->from);
 
-    for (; most > 0 && s->bad_count < s->bad_max; most--) {
+    for (; limit > 0 && s->bad_count < s->bad_max; limit--) {
         uint32_t at = s->rows * columns;
         if (at + columns > s->positions ||
             !csv_row_split(&s->format, s->data, s->from, s->len, final, s->begins + at,
@@ -373,12 +370,12 @@ static void split_row_by_row(struct csv_splitter *s, bool final, uint32_t most)
         if (row.open)
             add_bad(s, FIELD_BAD_OPEN, 0, s->from, row.end);
         else
-            take_row(s, at, row.found, s->from, row.end, high);
+            add_row(s, at, row.found, s->from, row.end, high);
         s->from = row.next;
     }
 }
 
-/* ---- what is done once around the rows ---- */
+/* ---- per-batch and per-body work ---- */
 
 static int add_literal(struct csv_splitter *s, uint32_t row, uint32_t field)
 {
@@ -394,8 +391,8 @@ static int add_literal(struct csv_splitter *s, uint32_t row, uint32_t field)
     return 0;
 }
 
-/* Quotes off and escapes undone, in the rows at hand. */
-static int finish_fields(struct csv_splitter *s)
+/* Unquotes and unescapes the fields of the batch. */
+static int decode_fields(struct csv_splitter *s)
 {
     const struct csv_format *f = &s->format;
 
@@ -414,7 +411,7 @@ static int finish_fields(struct csv_splitter *s)
             uint8_t byte = s->data[field.begin];
             if (!escapes && byte != f->enclose && (!f->trim_double_quotes || byte != '"'))
                 continue;
-            if (!csv_field_finish(f, s->data, &s->side, &field)) {
+            if (!csv_field_decode(f, s->data, &s->side, &field)) {
                 fail_body(s, "an octal or hexadecimal escape sequence is not valid UTF-8",
                           s->lines[r]);
                 return 0;
@@ -471,7 +468,7 @@ static bool read_preamble(struct csv_splitter *s, bool final)
     return !s->broken;
 }
 
-/* The rest of a row that is too long: to behind its delimiter. False: it goes on. */
+/* Skips the rest of an oversized row. Returns false if more input is needed. */
 static bool skip_long_row(struct csv_splitter *s, bool final)
 {
     const struct load_separator *line = &s->format.line;
@@ -488,7 +485,7 @@ static bool skip_long_row(struct csv_splitter *s, bool final)
     return final;
 }
 
-static void give(struct csv_splitter *s, bool done, struct field_rows *rows)
+static void export_batch(struct csv_splitter *s, bool done, struct field_rows *rows)
 {
     *rows = (struct field_rows){.text = (const char *)s->data,
                                 .rows = s->rows,
@@ -529,7 +526,7 @@ static void split_whole_rows(struct csv_splitter *s)
     if (narrow && !escapes && split_by_masks(s))
         return;
     if (!narrow && !escapes && s->format.enclose < 0)
-        split_by_places(s);
+        split_by_candidates(s);
     else
         split_row_by_row(s, false, UINT32_MAX);
 }
@@ -541,8 +538,8 @@ static bool split_batch(struct csv_splitter *s, bool final)
 
     if (s->from < s->len)
         split_whole_rows(s);
-    /* The ways above want to see a delimiter, and one of them found no room for a row of very many
-     * fields: both are rare enough for the careful way. */
+    /* The fast paths cannot split a last row without a delimiter, or a row with more fields than
+     * the position arrays hold. */
     if (s->from == before && s->from < s->len)
         split_row_by_row(s, final, 1);
     if (s->from == before && s->len - s->from >= CSV_ROW_BYTES_MAX && !final) {
@@ -574,10 +571,10 @@ int csv_splitter_split(struct csv_splitter *splitter, bool final, struct field_r
                   "the body has no rows, but a skipped header line has more fields than a row; "
                   "check line_delimiter",
                   unread(s));
-    if (finish_fields(s) != 0)
+    if (decode_fields(s) != 0)
         return TG_NOMEM;
     if (s->broken)
         s->from = s->len;
-    give(s, done || s->broken, rows);
+    export_batch(s, done || s->broken, rows);
     return 0;
 }

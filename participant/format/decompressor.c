@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* gz and raw deflate by zlib, bz2 and lz4 by libarchive's filters. */
+/* Decompresses gzip and raw deflate with zlib, and bzip2 and LZ4 with libarchive. */
 #include "participant/format/decompressor.h"
 
 #include <archive.h>
@@ -16,26 +16,26 @@ struct decompressor {
     struct load_source *inner;
     enum load_compression kind;
     bool inner_ended;
-    uint64_t deadline_ms; /* of the read under way */
+    uint64_t deadline_ms; /* of the current read */
     uint64_t output;
     uint64_t output_max;
     /* zlib */
     z_stream z;
     bool z_open;
-    bool in_member; /* bytes of a member were read, its end was not */
-    bool complete;  /* raw deflate: its end was read, nothing may follow */
+    bool in_member; /* inside a gzip member or deflate stream */
+    bool complete;  /* the raw deflate stream has ended */
     /* libarchive */
     struct archive *archive;
     bool header_read;
     bool ended;
-    int inner_err; /* of the source, met inside libarchive */
+    int inner_err; /* error from `inner` during a libarchive callback */
     struct tg_errmsg inner_msg;
     uint8_t input[]; /* DECOMPRESSOR_INPUT_BYTES */
 };
 
-static int damaged(struct tg_errmsg *msg, const char *why)
+static int fail_corrupt(struct tg_errmsg *msg, const char *reason)
 {
-    return tg_fail(msg, TG_CORRUPT, "[INTERNAL_ERROR]decompression failed: %s", why);
+    return tg_fail(msg, TG_CORRUPT, "[INTERNAL_ERROR]decompression failed: %s", reason);
 }
 
 static int refill(struct decompressor *d, size_t *n, struct tg_errmsg *msg)
@@ -52,8 +52,8 @@ static int inflate_more(struct decompressor *d, uint8_t *out, size_t cap, size_t
 {
     d->z.next_out = out;
     d->z.avail_out = (uInt)(cap < UINT32_MAX ? cap : UINT32_MAX);
-    const uInt room = d->z.avail_out;
-    while (d->z.avail_out == room) {
+    const uInt capacity = d->z.avail_out;
+    while (d->z.avail_out == capacity) {
         if (d->z.avail_in == 0 && !d->inner_ended) {
             size_t len = 0;
             int err = refill(d, &len, msg);
@@ -64,11 +64,11 @@ static int inflate_more(struct decompressor *d, uint8_t *out, size_t cap, size_t
         }
         if (d->z.avail_in == 0) {
             if (d->in_member)
-                return damaged(msg, "the body is cut off");
+                return fail_corrupt(msg, "the body is truncated");
             break;
         }
         if (d->complete)
-            return damaged(msg, "bytes behind the end");
+            return fail_corrupt(msg, "unexpected data after the end of the stream");
         d->in_member = true;
         int rc = inflate(&d->z, Z_NO_FLUSH);
         if (rc == Z_STREAM_END) { /* another member may follow */
@@ -76,14 +76,14 @@ static int inflate_more(struct decompressor *d, uint8_t *out, size_t cap, size_t
             d->complete = d->kind == LOAD_DEFLATE;
             inflateReset(&d->z);
         } else if (rc != Z_OK && rc != Z_BUF_ERROR) {
-            return damaged(msg, d->z.msg != NULL ? d->z.msg : "bad data");
+            return fail_corrupt(msg, d->z.msg != NULL ? d->z.msg : "bad data");
         }
     }
-    *n = room - d->z.avail_out;
+    *n = capacity - d->z.avail_out;
     return 0;
 }
 
-static la_ssize_t give_input(struct archive *archive, void *data, const void **bytes)
+static la_ssize_t on_archive_read(struct archive *archive, void *data, const void **bytes)
 {
     struct decompressor *d = data;
     size_t n = 0;
@@ -94,7 +94,7 @@ static la_ssize_t give_input(struct archive *archive, void *data, const void **b
     d->inner_err = refill(d, &n, &d->inner_msg);
     if (d->inner_err == 0)
         return (la_ssize_t)n;
-    archive_set_error(archive, ARCHIVE_FAILED, "the body broke off");
+    archive_set_error(archive, ARCHIVE_FAILED, "could not read the body");
     return ARCHIVE_FATAL;
 }
 
@@ -102,8 +102,8 @@ static int archive_failed(struct decompressor *d, struct tg_errmsg *msg)
 {
     if (d->inner_err != 0)
         return tg_fail(msg, d->inner_err, "%s", d->inner_msg.text);
-    const char *why = archive_error_string(d->archive);
-    return damaged(msg, why != NULL ? why : "bad data");
+    const char *reason = archive_error_string(d->archive);
+    return fail_corrupt(msg, reason != NULL ? reason : "bad data");
 }
 
 static int read_header(struct decompressor *d, struct tg_errmsg *msg)
@@ -112,7 +112,7 @@ static int read_header(struct decompressor *d, struct tg_errmsg *msg)
     int wanted = d->kind == LOAD_BZ2 ? ARCHIVE_FILTER_BZIP2 : ARCHIVE_FILTER_LZ4;
 
     d->header_read = true;
-    int rc = archive_read_open(d->archive, d, NULL, give_input, NULL);
+    int rc = archive_read_open(d->archive, d, NULL, on_archive_read, NULL);
     if (rc == ARCHIVE_OK)
         rc = archive_read_next_header(d->archive, &entry);
     if (rc == ARCHIVE_EOF && d->inner->received == 0) { /* an empty body */
@@ -121,11 +121,11 @@ static int read_header(struct decompressor *d, struct tg_errmsg *msg)
     }
     if (rc != ARCHIVE_OK && rc != ARCHIVE_WARN)
         return archive_failed(d, msg);
-    /* What no filter wants is passed through as it is: that must not be loaded. */
+    /* libarchive passes unrecognized input through unchanged. */
     if (archive_filter_code(d->archive, 0) != wanted)
-        return damaged(msg, "the body is not compressed as compress_type says");
+        return fail_corrupt(msg, "the body does not match compress_type");
     if (archive_filter_count(d->archive) > 2) /* the raw input counts as one */
-        return damaged(msg, "the body is compressed more than once");
+        return fail_corrupt(msg, "the body is compressed more than once");
     return 0;
 }
 
@@ -146,7 +146,7 @@ static int archive_more(struct decompressor *d, uint8_t *out, size_t cap, size_t
     d->ended = got == 0;
     /* libarchive stops silently at bytes that do not start another stream. */
     if (d->ended && (uint64_t)archive_filter_bytes(d->archive, -1) != d->inner->received)
-        return damaged(msg, "unexpected data after the end of the stream");
+        return fail_corrupt(msg, "unexpected data after the end of the stream");
     return 0;
 }
 

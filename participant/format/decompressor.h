@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A compressed body read as if it were not: a load_source around another one. Streams; what is cut
- * off or damaged is an error, never a shorter body. */
+/* A load_source that decompresses another one as a stream. Truncated or corrupt input fails with
+ * TG_CORRUPT; it never appears as a shorter body. */
 #ifndef TG_PARTICIPANT_FORMAT_DECOMPRESSOR_H
 #define TG_PARTICIPANT_FORMAT_DECOMPRESSOR_H
 
@@ -11,7 +11,8 @@ enum { DECOMPRESSOR_INPUT_BYTES = 64 * 1024 };
 
 struct decompressor;
 
-/* kind: not LOAD_PLAIN. inner must outlive it. TG_NOMEM, TG_UNSUPPORTED. */
+/* `kind` is not LOAD_PLAIN, and `inner` must outlive the decompressor. Reads fail with TG_TOO_LARGE
+ * once the output exceeds output_max bytes. Returns 0, TG_NOMEM or TG_UNSUPPORTED. */
 int decompressor_open(enum load_compression kind, struct load_source *inner, uint64_t output_max,
                       struct decompressor **decompressor);
 void decompressor_close(struct decompressor *decompressor);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Files of refused rows. A file is written whole when its load ends. Names carry their time, so
- * that the folder itself says what is old: <wall microseconds>_<random>, both 16 hex digits. */
+/* Error log files, each written once when its load ends. A name is <wall clock
+ * microseconds>_<random>, 16 hex digits each, so expiry needs no other metadata. */
 #include "participant/format/error_log.h"
 
 #include <dirent.h>
@@ -34,7 +34,7 @@ struct error_logs {
     struct entry entries[ERROR_LOG_FILES_MAX];
 };
 
-/* Only names that this file makes: nothing that could lead out of the folder. */
+/* Accepts only generated names, which rules out path traversal. */
 static bool is_name(const char *name)
 {
     return strlen(name) == NAME_LEN && strspn(name, "0123456789abcdef") == 16 && name[16] == '_' &&
@@ -65,17 +65,17 @@ static void remove_oldest(struct error_logs *logs, uint32_t count)
     memmove(logs->entries, logs->entries + count, logs->count * sizeof logs->entries[0]);
 }
 
-/* Makes room for one more file of `bytes`, and drops what is too old. */
-static void make_room(struct error_logs *logs, uint64_t bytes)
+/* Removes expired files, then the oldest ones until a new file of `bytes` fits. */
+static void evict(struct error_logs *logs, uint64_t bytes)
 {
     uint64_t now = clock_wall_us(logs->clock);
     uint32_t drop = 0;
     uint64_t left = logs->bytes;
 
     while (drop < logs->count) {
-        uint64_t made = strtoull(logs->entries[drop].name, NULL, 16);
-        bool old = made + ERROR_LOG_KEEP_US < now;
-        if (!old && logs->count - drop < ERROR_LOG_FILES_MAX &&
+        uint64_t created_us = strtoull(logs->entries[drop].name, NULL, 16);
+        bool expired = created_us + ERROR_LOG_KEEP_US < now;
+        if (!expired && logs->count - drop < ERROR_LOG_FILES_MAX &&
             left + bytes <= ERROR_LOG_TOTAL_BYTES_MAX)
             break;
         left -= logs->entries[drop].bytes;
@@ -85,7 +85,7 @@ static void make_room(struct error_logs *logs, uint64_t bytes)
         remove_oldest(logs, drop);
 }
 
-/* Lists what an earlier run left; strangers in the folder are let be. */
+/* Indexes the files of an earlier run. Unrelated files are ignored. */
 static void find_files(struct error_logs *logs, DIR *dir)
 {
     char path[PATH_BYTES];
@@ -104,7 +104,7 @@ static void find_files(struct error_logs *logs, DIR *dir)
         logs->bytes += entry->bytes;
     }
     qsort(logs->entries, logs->count, sizeof logs->entries[0], compare_names);
-    make_room(logs, 0);
+    evict(logs, 0);
 }
 
 int error_logs_open(const char *dir, struct clock *clock, struct random_source *random,
@@ -113,19 +113,20 @@ int error_logs_open(const char *dir, struct clock *clock, struct random_source *
     struct error_logs *l = calloc(1, sizeof *l);
     if (l == NULL || (l->dir = strdup(dir)) == NULL) {
         free(l);
-        return tg_fail(msg, TG_NOMEM, "no memory for the error log");
+        return tg_fail(msg, TG_NOMEM, "could not open the error log: out of memory");
     }
     l->clock = clock;
     l->random = random;
     pthread_mutex_init(&l->lock, NULL);
-    DIR *folder = NULL;
-    if ((mkdir(dir, 0755) != 0 && errno != EEXIST) || (folder = opendir(dir)) == NULL) {
-        int err = tg_fail(msg, TG_IO, "error log folder %s: %s", dir, strerror(errno));
+    DIR *listing = NULL;
+    if ((mkdir(dir, 0755) != 0 && errno != EEXIST) || (listing = opendir(dir)) == NULL) {
+        int err = tg_fail(msg, TG_IO, "could not open error log directory \"%s\": %s", dir,
+                          strerror(errno));
         error_logs_close(l);
         return err;
     }
-    find_files(l, folder);
-    closedir(folder);
+    find_files(l, listing);
+    closedir(listing);
     *logs = l;
     return 0;
 }
@@ -184,7 +185,7 @@ void error_log_add(struct error_log *log, const char *reason, struct slice line)
 {
     if (log->rows == 0)
         snprintf(log->first, sizeof log->first, "%s", reason);
-    if (!error_log_has_room(log))
+    if (!error_log_has_space(log))
         return;
     log->rows++;
     size_t shown = line.len < ERROR_LOG_LINE_MAX ? line.len : ERROR_LOG_LINE_MAX;
@@ -227,7 +228,7 @@ const char *error_log_finish(struct error_log *log)
     if (log->name[0] != 0)
         return log->name;
     pthread_mutex_lock(&logs->lock);
-    make_room(logs, log->text.len);
+    evict(logs, log->text.len);
     struct entry *entry = &logs->entries[logs->count];
     snprintf(entry->name, sizeof entry->name, "%016" PRIx64 "_%016" PRIx64,
              clock_wall_us(logs->clock), random_u64(logs->random));
@@ -237,7 +238,7 @@ const char *error_log_finish(struct error_log *log)
         logs->bytes += entry->bytes;
         logs->count++;
     } else {
-        log_warn("error_log", "write failed path=%s", log_quote(path));
+        log_warn("error_log", "could not write error log path=%s", log_quote(path));
     }
     pthread_mutex_unlock(&logs->lock);
     return log->name[0] != 0 ? log->name : NULL;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Keys by words, values by eight bytes at a time. */
+/* Matches keys and scans values eight bytes at a time. */
 #include "participant/format/json_flat.h"
 
 #include <stdlib.h>
@@ -33,7 +33,7 @@ static bool is_plain(struct slice name)
     return true;
 }
 
-static bool has_room(struct json_flat *flat)
+static bool reserve_key(struct json_flat *flat)
 {
     if (flat->count < flat->capacity)
         return true;
@@ -53,7 +53,7 @@ void json_flat_learn(struct json_flat *flat, struct slice name, int32_t field)
     uint8_t first[FLAT_KEY_WORD_BYTES] = {0};
     uint8_t mask[FLAT_KEY_WORD_BYTES] = {0};
 
-    if (flat->texts.err == 0 && (!is_plain(name) || !has_room(flat)))
+    if (flat->texts.err == 0 && (!is_plain(name) || !reserve_key(flat)))
         flat->texts.err = TG_LIMIT;
     if (flat->texts.err != 0)
         return;
@@ -85,23 +85,23 @@ void json_flat_learn_end(struct json_flat *flat)
 
 bool json_flat_should_try(struct json_flat *flat)
 {
-    if (flat->rest == 0)
+    if (flat->backoff == 0)
         return flat->count > 0;
-    flat->rest--;
+    flat->backoff--;
     return false;
 }
 
-void json_flat_tried(struct json_flat *flat, bool good)
+void json_flat_tried(struct json_flat *flat, bool matched)
 {
-    if (good) {
+    if (matched) {
         flat->failures = 0;
         return;
     }
-    /* The first failure may be an odd row; the row behind it is tried at once. */
-    flat->rest = flat->failures;
+    /* Exponential backoff, starting at zero: a single miss may be just one unusual row. */
+    flat->backoff = flat->failures;
     flat->failures = flat->failures * 2 + 1;
-    if (flat->failures > FLAT_REST_MAX)
-        flat->failures = FLAT_REST_MAX;
+    if (flat->failures > FLAT_BACKOFF_MAX)
+        flat->failures = FLAT_BACKOFF_MAX;
 }
 
 /* ---- reading ---- */
@@ -123,8 +123,8 @@ const uint8_t *json_flat_key(const struct json_flat *flat, const struct flat_key
     return p + key->len;
 }
 
-/* Top bits of bytes that end a plain string: the quote, or what only the real parser may judge. The
- * lowest mark is right; behind it there may be wrong ones. */
+/* Sets the top bit of each quote, backslash, control or non-ASCII byte. Only the lowest mark is
+ * reliable. */
 static inline uint64_t mark_special(uint64_t word)
 {
     uint64_t quote = word ^ ONES * '"';
@@ -156,12 +156,12 @@ static const uint8_t *read_string(const uint8_t *p, const uint8_t *end, struct f
     return at + 1;
 }
 
-/* Behind the digits that begin at p; not far behind the end if there is no end of them. */
+/* Skips the digits at p. May return up to 7 bytes past `end`. */
 static inline const uint8_t *skip_digits(const uint8_t *p, const uint8_t *end)
 {
     for (;;) {
         uint64_t w = load_u64le(p) ^ ONES * '0';
-        uint64_t marks = (w | (w + ONES * 0x76)) & TOPS; /* not 0..9: the lowest mark is right */
+        uint64_t marks = (w | (w + ONES * 0x76)) & TOPS; /* marks the first non-digit */
 
         if (marks != 0)
             return p + (unsigned)__builtin_ctzll(marks) / 8;
@@ -171,7 +171,7 @@ static inline const uint8_t *skip_digits(const uint8_t *p, const uint8_t *end)
     }
 }
 
-/* Without exponent. */
+/* Exponents are left to the full parser. */
 static const uint8_t *read_number(const uint8_t *p, const uint8_t *end, struct flat_value *value)
 {
     const uint8_t *whole = p + (*p == '-');

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Documents out of the body, and rows out of documents. */
+/* Splits a body into JSON documents, and documents into rows. */
 #include "participant/format/json_parser.h"
 
 #include <stdlib.h>
@@ -10,12 +10,12 @@
 #include "participant/format/body_signature.h"
 #include "participant/format/json_rows.h"
 
-enum { PADDING = 64, SHOWN_BYTES = 64 * 1024 };
+enum { PADDING = 64, EXCERPT_BYTES = 64 * 1024 };
 
 enum mode { BY_LINE, ARRAY, DOCUMENT };
 
-/* Where in the outer array the text goes on. */
-enum place { BEFORE_ARRAY, BEFORE_FIRST, BEFORE_ELEMENT, BEHIND_ELEMENT, BEHIND_ARRAY };
+/* The position within the outer array. */
+enum array_state { BEFORE_ARRAY, BEFORE_FIRST, BEFORE_ELEMENT, AFTER_ELEMENT, AFTER_ARRAY };
 
 struct json_parser {
     const struct load_options *options;
@@ -26,15 +26,15 @@ struct json_parser {
     size_t from;
     bool at_start;
     bool broken;
-    bool skipping;    /* the rest of a line that is too long */
-    bool may_be_flat; /* a line is a row, and its keys are columns */
+    bool skipping;    /* inside an oversized line */
+    bool may_be_flat; /* the options allow the json_flat fast path */
     uint64_t base;    /* body offset of data[0] */
     uint64_t
         searched; /* body offset up to which no multi-line document starts; avoids rescanning */
-    enum place place;
+    enum array_state array_state;
     struct json_pool *pool;
     struct json_doc *doc;
-    /* Elements of an array inside a document that are still to be given out. */
+    /* An array in the current document that has elements left for the next batch. */
     bool in_array;
     bool root_per_element; /* json_root applies to each element, not to the document */
     struct json_iter iter;
@@ -79,13 +79,13 @@ void json_parser_close(struct json_parser *parser)
     free(parser);
 }
 
-/* How long one document may get. */
+/* The size limit of one document. */
 static size_t document_max(const struct json_parser *p)
 {
     return p->mode == DOCUMENT ? JSON_DOCUMENT_BYTES_MAX : JSON_ROW_BYTES_MAX;
 }
 
-int json_parser_room(struct json_parser *parser, uint8_t **at, size_t *len)
+int json_parser_buffer(struct json_parser *parser, uint8_t **at, size_t *len)
 {
     struct json_parser *p = parser;
     size_t left = p->len - p->from;
@@ -112,7 +112,7 @@ int json_parser_room(struct json_parser *parser, uint8_t **at, size_t *len)
 size_t json_parser_memory(const struct json_parser *parser)
 {
     size_t text = parser->capacity + PADDING;
-    /* A copy of the text and its values, about, where it is one document or a large row. */
+    /* A large document is parsed outside the pool; estimate its copy and its values. */
     bool large = parser->mode == DOCUMENT || parser->capacity > 2 * JSON_CHUNK_BYTES;
     return text + json_pool_bytes(parser->pool) + (large ? 2 * text : 0);
 }
@@ -143,21 +143,21 @@ static void skip_blanks(struct json_parser *p)
         p->from++;
 }
 
-static struct slice shown(struct slice line)
+static struct slice excerpt(struct slice line)
 {
-    return slice_of(line.data, line.len < SHOWN_BYTES ? line.len : SHOWN_BYTES);
+    return slice_of(line.data, line.len < EXCERPT_BYTES ? line.len : EXCERPT_BYTES);
 }
 
-/* A row that says why nothing behind it can be read. */
-static int break_off(struct json_parser *p, struct slice line, const char *why)
+/* Fails the whole load, reporting `line` as the last bad row. */
+static int fail_body(struct json_parser *p, struct slice line, const char *reason)
 {
     p->broken = true;
     p->from = p->len;
-    return json_rows_add_bad(p->rows, shown(line),
-                             "Parse json data for JsonDoc failed. code: 3, error info: %s", why);
+    return json_rows_add_bad(p->rows, excerpt(line),
+                             "Parse json data for JsonDoc failed. code: 3, error info: %s", reason);
 }
 
-/* Gives out rows of the open array until it ends or the batch is full. */
+/* Adds elements of the current array until it ends or the batch is full. */
 static int continue_array(struct json_parser *p)
 {
     const struct json_value *element;
@@ -177,9 +177,10 @@ static int continue_array(struct json_parser *p)
     return err;
 }
 
-/* Rows of a whole document. line: its text, or empty for "print each row". */
-static int take_document(struct json_parser *p, const struct json_value *root, struct slice line,
-                         struct slice row_line)
+/* Adds the rows of a document. The error log gets `line` for document errors and `row_line` for row
+ * errors (see json_rows_add). */
+static int add_document(struct json_parser *p, const struct json_value *root, struct slice line,
+                        struct slice row_line)
 {
     const struct json_value *value = root;
 
@@ -189,13 +190,13 @@ static int take_document(struct json_parser *p, const struct json_value *root, s
     if (p->options->has_json_root && !p->root_per_element) {
         value = json_path_find(&p->options->json_root, root);
         if (value == NULL)
-            return json_rows_add_bad(p->rows, shown(line), "JSON Root not found.");
+            return json_rows_add_bad(p->rows, excerpt(line), "JSON Root not found.");
     }
     enum json_kind kind = json_value_kind(value);
     if (p->options->strip_outer_array) {
         if (kind == JSON_OBJECT)
             return json_rows_add_bad(
-                p->rows, shown(line),
+                p->rows, excerpt(line),
                 "JSON data is not an array-object, `strip_outer_array` must be FALSE.");
         if (kind == JSON_ARRAY) {
             p->in_array = true;
@@ -204,7 +205,7 @@ static int take_document(struct json_parser *p, const struct json_value *root, s
             return continue_array(p);
         }
     } else if (kind == JSON_ARRAY) {
-        return json_rows_add_bad(p->rows, shown(line),
+        return json_rows_add_bad(p->rows, excerpt(line),
                                  "JSON data is array-object, `strip_outer_array` must be TRUE.");
     }
     return json_rows_add(p->rows, value, row_line);
@@ -265,25 +266,25 @@ static int extend_line(struct json_parser *p, struct slice *line, bool final)
     return 0;
 }
 
-static int take_line(struct json_parser *p, struct slice line, bool final)
+static int add_line(struct json_parser *p, struct slice line, bool final)
 {
-    struct tg_errmsg why;
+    struct tg_errmsg reason;
 
     line = trim(line);
     if (line.len == 0 || (p->may_be_flat && json_rows_add_flat(p->rows, line)))
         return 0;
-    int err = json_doc_parse(line.data, line.len, p->pool, &p->doc, &why);
+    int err = json_doc_parse(line.data, line.len, p->pool, &p->doc, &reason);
     if (err == TG_SYNTAX && p->options->multi_line && (err = extend_line(p, &line, final)) == 0)
-        err = json_doc_parse(line.data, line.len, p->pool, &p->doc, &why);
+        err = json_doc_parse(line.data, line.len, p->pool, &p->doc, &reason);
     if (err == TG_NOMEM || err == TG_INCOMPLETE)
         return err;
     if (err != 0) {
         p->doc = NULL;
-        return json_rows_add_bad(p->rows, shown(line),
+        return json_rows_add_bad(p->rows, excerpt(line),
                                  "Parse json data for JsonDoc failed. code: 3, error info: %s",
-                                 why.text);
+                                 reason.text);
     }
-    return take_document(p, json_doc_root(p->doc), line, line);
+    return add_document(p, json_doc_root(p->doc), line, line);
 }
 
 static const uint8_t *find_line_end(const struct json_parser *p)
@@ -313,9 +314,9 @@ static int split_lines(struct json_parser *p, bool final)
             p->skipping = end == NULL;
         else if (end == NULL && !final) {
             p->skipping = true;
-            err = json_rows_add_bad(p->rows, shown(line), "the row is too long");
+            err = json_rows_add_bad(p->rows, excerpt(line), "the row is too long");
         } else {
-            err = take_line(p, line, final);
+            err = add_line(p, line, final);
         }
     }
     return err == TG_INCOMPLETE ? 0 : err;
@@ -323,13 +324,13 @@ static int split_lines(struct json_parser *p, bool final)
 
 /* ---- element by element ---- */
 
-/* The element at p->from. TG_INCOMPLETE: it goes on behind the text. */
-static int take_element(struct json_parser *p, bool final)
+/* Adds the element at p->from. Returns TG_INCOMPLETE if more input is needed. */
+static int add_element(struct json_parser *p, bool final)
 {
     struct slice rest = slice_of(p->data + p->from, p->len - p->from);
-    struct tg_errmsg why;
+    struct tg_errmsg reason;
     size_t used;
-    int err = json_doc_parse_first(rest.data, rest.len, p->pool, &p->doc, &used, &why);
+    int err = json_doc_parse_first(rest.data, rest.len, p->pool, &p->doc, &used, &reason);
 
     if (err != 0)
         p->doc = NULL;
@@ -338,50 +339,50 @@ static int take_element(struct json_parser *p, bool final)
     if (!final && (err == TG_INCOMPLETE || used == rest.len)) {
         if (rest.len < JSON_ROW_BYTES_MAX)
             return TG_INCOMPLETE;
-        return break_off(p, rest, "an element of the array is too long");
+        return fail_body(p, rest, "an element of the array is too long");
     }
     if (err != 0)
-        return break_off(p, rest, why.text);
+        return fail_body(p, rest, reason.text);
     p->from += used;
-    p->place = BEHIND_ELEMENT;
+    p->array_state = AFTER_ELEMENT;
     return json_rows_add(p->rows, json_doc_root(p->doc), slice_of(rest.data, used));
 }
 
-/* One step inside the array: a bracket, a comma, an element. */
+/* Consumes one bracket, comma or element. */
 static int step_array(struct json_parser *p, bool final)
 {
     uint8_t c = p->data[p->from];
     struct slice rest = slice_of(p->data + p->from, p->len - p->from);
 
-    switch (p->place) {
+    switch (p->array_state) {
     case BEFORE_ARRAY:
         if (c == '{') {
             p->broken = true;
             p->from = p->len;
             return json_rows_add_bad(
-                p->rows, shown(rest),
+                p->rows, excerpt(rest),
                 "JSON data is not an array-object, `strip_outer_array` must be FALSE.");
         }
         if (c != '[')
-            return break_off(p, rest, "an array is expected");
+            return fail_body(p, rest, "expected an array");
         p->from++;
-        p->place = BEFORE_FIRST;
+        p->array_state = BEFORE_FIRST;
         return 0;
     case BEFORE_FIRST:
     case BEFORE_ELEMENT:
-        if (c != ']' || p->place == BEFORE_ELEMENT)
-            return take_element(p, final);
+        if (c != ']' || p->array_state == BEFORE_ELEMENT)
+            return add_element(p, final);
         p->from++;
-        p->place = BEHIND_ARRAY;
+        p->array_state = AFTER_ARRAY;
         return 0;
-    case BEHIND_ELEMENT:
+    case AFTER_ELEMENT:
         if (c != ',' && c != ']')
-            return break_off(p, rest, "',' or ']' is expected behind an element");
+            return fail_body(p, rest, "expected ',' or ']' after an array element");
         p->from++;
-        p->place = c == ',' ? BEFORE_ELEMENT : BEHIND_ARRAY;
+        p->array_state = c == ',' ? BEFORE_ELEMENT : AFTER_ARRAY;
         return 0;
-    case BEHIND_ARRAY:
-        return break_off(p, rest, "unexpected text behind the array");
+    case AFTER_ARRAY:
+        return fail_body(p, rest, "unexpected text after the array");
     }
     return 0;
 }
@@ -396,39 +397,41 @@ static int split_array(struct json_parser *p, bool final)
         if (err != 0)
             return err == TG_INCOMPLETE ? 0 : err;
     }
-    if (final && p->from == p->len && !p->broken && p->place != BEFORE_ARRAY &&
-        p->place != BEHIND_ARRAY && !json_rows_full(p->rows))
-        return break_off(p, slice_of(p->data, 0), "the array is not closed");
+    if (final && p->from == p->len && !p->broken && p->array_state != BEFORE_ARRAY &&
+        p->array_state != AFTER_ARRAY && !json_rows_full(p->rows))
+        return fail_body(p, slice_of(p->data, 0), "the array is not closed");
     return 0;
 }
 
-/* ---- as a whole ---- */
+/* ---- single document ---- */
 
 static int split_document(struct json_parser *p, bool final)
 {
-    struct tg_errmsg why;
+    struct tg_errmsg reason;
     struct slice all = slice_of(p->data + p->from, p->len - p->from);
 
     if (!final) {
         if (all.len < JSON_DOCUMENT_BYTES_MAX)
             return 0;
-        return break_off(p, all, "the document is too long: read it by line, or as an array");
+        return fail_body(p, all,
+                         "the document is too large; use read_json_by_line, or strip_outer_array "
+                         "without json_root");
     }
     skip_blanks(p);
     if (p->from == p->len)
         return 0;
     p->from = p->len;
-    int err = json_doc_parse(all.data, all.len, p->pool, &p->doc, &why);
+    int err = json_doc_parse(all.data, all.len, p->pool, &p->doc, &reason);
     if (err == TG_NOMEM)
         return err;
     if (err == 0)
-        return take_document(p, json_doc_root(p->doc), all, slice_of(NULL, 0));
+        return add_document(p, json_doc_root(p->doc), all, slice_of(NULL, 0));
     p->doc = NULL;
-    if (p->options->strip_outer_array) /* never a part of an array */
-        return break_off(p, all, why.text);
-    return json_rows_add_bad(p->rows, shown(all),
+    if (p->options->strip_outer_array) /* max_filter_ratio must not excuse a whole array */
+        return fail_body(p, all, reason.text);
+    return json_rows_add_bad(p->rows, excerpt(all),
                              "Parse json data for JsonDoc failed. code: 3, error info: %s",
-                             why.text);
+                             reason.text);
 }
 
 static int check_signature(struct json_parser *p)
@@ -438,7 +441,7 @@ static int check_signature(struct json_parser *p)
 
     p->from = body_signature_bom(start);
     p->at_start = false;
-    return error != NULL ? break_off(p, start, error) : 0;
+    return error != NULL ? fail_body(p, start, error) : 0;
 }
 
 int json_parser_split(struct json_parser *parser, bool final, struct field_rows *rows)
@@ -461,7 +464,7 @@ int json_parser_split(struct json_parser *parser, bool final, struct field_rows 
     }
     if (err != 0)
         return err;
-    json_rows_give(p->rows, rows);
+    json_rows_export(p->rows, rows);
     rows->done = !p->in_array && !json_rows_full(p->rows);
     rows->broken = p->broken;
     return 0;

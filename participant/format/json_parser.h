@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* JSON text in pieces to rows of field texts. Used like csv_splitter.h: room, filled, split.
+/* Splits streamed JSON into batches of rows. It is called like csv_splitter.h, and has three modes:
  *
- *   read_json_by_line            each line is a document; a bad one is a bad row
- *   strip_outer_array            the body is one array, read element by element; what is malformed
- *                                breaks the load as a whole (rows->broken)
- *   neither, or with json_root   the body is one document, up to JSON_DOCUMENT_BYTES_MAX
+ * - read_json_by_line: each line is a document, and a malformed one is a bad row.
+ * - strip_outer_array: one array, streamed by element; a syntax error fails the load.
+ * - Neither, or an array with json_root: one document of up to JSON_DOCUMENT_BYTES_MAX.
  *
- * Numbers stay the text that they were; a key that is absent gets the column's default, null is
- * NULL. */
+ * Numbers keep their source text. A missing key gets the column's default; null is NULL. */
 #ifndef TG_PARTICIPANT_FORMAT_JSON_PARSER_H
 #define TG_PARTICIPANT_FORMAT_JSON_PARSER_H
 
@@ -27,14 +25,14 @@ enum {
 
 struct json_parser;
 
-/* mapping and options must outlive the parser. TG_NOMEM. */
+/* `mapping` and `options` must outlive the parser. Returns 0 or TG_NOMEM. */
 int json_parser_open(const struct row_mapping *mapping, const struct load_options *options,
                      size_t chunk_bytes, struct json_parser **parser);
 void json_parser_close(struct json_parser *parser);
-int json_parser_room(struct json_parser *parser, uint8_t **at, size_t *len);
+int json_parser_buffer(struct json_parser *parser, uint8_t **at, size_t *len);
 size_t json_parser_memory(const struct json_parser *parser);
 void json_parser_filled(struct json_parser *parser, size_t n);
-/* See csv_splitter_split. TG_NOMEM. */
+/* See csv_splitter_split. */
 int json_parser_split(struct json_parser *parser, bool final, struct field_rows *rows);
 
 #endif

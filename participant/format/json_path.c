@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Parsing and following simple JSON paths. */
+/* Parses and evaluates JSON paths. */
 #include "participant/format/json_path.h"
 
 #include <stdlib.h>
@@ -15,10 +15,10 @@ void json_path_close(struct json_path *path)
     *path = (struct json_path){0};
 }
 
-static int bad_path(const char *text, size_t len, const char *why, struct tg_errmsg *msg)
+static int bad_path(const char *text, size_t len, const char *reason, struct tg_errmsg *msg)
 {
     return tg_fail(msg, TG_INVALID, "[INVALID_ARGUMENT]Invalid json path: %.*s (%s)",
-                   (int)(len > 100 ? 100 : len), text, why);
+                   (int)(len > 100 ? 100 : len), text, reason);
 }
 
 static int add_name(struct json_path *path, const char *name, size_t len)
@@ -30,9 +30,9 @@ static int add_name(struct json_path *path, const char *name, size_t len)
     return 0;
 }
 
-/* The step that begins at text[*at] ('.' or '['); moves *at behind it. */
+/* Parses the step at text[*at] and advances *at. */
 static int parse_step(const char *text, size_t len, size_t *at, struct json_path *path,
-                      const char **why)
+                      const char **reason)
 {
     size_t i = *at;
 
@@ -41,14 +41,14 @@ static int parse_step(const char *text, size_t len, size_t *at, struct json_path
         size_t begin = ++i;
         for (; i < len && text[i] >= '0' && text[i] <= '9' && index < INDEX_MAX / 10; i++)
             index = index * 10 + (uint32_t)(text[i] - '0');
-        *why = "only a non-negative index is supported in []";
+        *reason = "only a non-negative index is supported in []";
         if (i == begin || i == len || text[i] != ']')
             return TG_INVALID;
         path->steps[path->count++] = (struct json_path_step){.index = index};
         *at = i + 1;
         return 0;
     }
-    *why = "a name is expected behind '.'";
+    *reason = "expected '.' and a name; recursive descent is not supported";
     if (text[i] != '.' || ++i == len)
         return TG_INVALID;
     size_t begin = i;
@@ -56,7 +56,7 @@ static int parse_step(const char *text, size_t len, size_t *at, struct json_path
         begin = ++i;
         while (i < len && strchr("\"\\", text[i]) == NULL)
             i++;
-        *why = "a quoted name must be closed and contain no backslash";
+        *reason = "a quoted name must be closed and contain no backslash";
         if (i == len || text[i] != '"')
             return TG_INVALID;
         *at = i + 1;
@@ -66,12 +66,12 @@ static int parse_step(const char *text, size_t len, size_t *at, struct json_path
         i++;
     if (i == begin)
         return TG_INVALID;
-    *why =
+    *reason =
         "wildcards, filters and functions are not supported; put a literal name in double quotes";
     for (size_t k = begin; k < i; k++)
         if (strchr("*?()]{},|'\"`\\", text[k]) != NULL)
             return TG_INVALID;
-    *why = "a name that starts or ends with a space must be in double quotes";
+    *reason = "a name that starts or ends with a space must be in double quotes";
     if (text[begin] == ' ' || text[i - 1] == ' ')
         return TG_INVALID;
     *at = i;
@@ -91,14 +91,14 @@ int json_path_parse(const char *text, size_t len, struct json_path *path, struct
     if (path->steps == NULL)
         return tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
     while (at < len) {
-        const char *why = "too many steps";
+        const char *reason = "too many steps";
         int err = TG_INVALID;
         if (path->count < JSON_PATH_STEPS_MAX)
-            err = parse_step(text, len, &at, path, &why);
+            err = parse_step(text, len, &at, path, &reason);
         if (err != 0) {
             json_path_close(path);
             return err == TG_NOMEM ? tg_fail(msg, err, "[INTERNAL_ERROR]out of memory")
-                                   : bad_path(text, len, why, msg);
+                                   : bad_path(text, len, reason, msg);
         }
     }
     return 0;
@@ -137,8 +137,8 @@ static int fill_paths(const struct json_value *root, struct json_paths *paths,
 
     if (json_value_kind(root) != JSON_ARRAY || count == 0)
         return tg_fail(msg, TG_INVALID,
-                       "[INVALID_ARGUMENT]Invalid json path: jsonpaths must be "
-                       "an array of texts such as [\"$.k1\", \"$.k2\"]");
+                       "[INVALID_ARGUMENT]Invalid json path: jsonpaths must be an array of strings "
+                       "such as [\"$.k1\", \"$.k2\"]");
     if (count > JSON_PATHS_MAX)
         return tg_fail(msg, TG_LIMIT, "[INVALID_ARGUMENT]more than %d jsonpaths", JSON_PATHS_MAX);
     paths->paths = calloc(count, sizeof *paths->paths);
@@ -147,10 +147,10 @@ static int fill_paths(const struct json_value *root, struct json_paths *paths,
     json_iter_init(&iter, root);
     while (json_iter_element(&iter, &element)) {
         if (json_value_kind(element) != JSON_STRING)
-            return tg_fail(msg, TG_INVALID,
-                           "[INVALID_ARGUMENT]Invalid json path: element %u of "
-                           "jsonpaths is not a text",
-                           paths->count);
+            return tg_fail(
+                msg, TG_INVALID,
+                "[INVALID_ARGUMENT]Invalid json path: element %u of jsonpaths is not a string",
+                paths->count);
         struct slice text = json_value_text(element);
         int err =
             json_path_parse((const char *)text.data, text.len, &paths->paths[paths->count], msg);

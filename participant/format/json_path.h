@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Simple JSON paths: $.k, $.a.b, $.c[2], $.t."a.b", and "$" or "$." for the whole. */
+/* JSON paths that select one value: $.k, $.a.b, $.c[2], $.t."a.b", and $ or $. for the root. */
 #ifndef TG_PARTICIPANT_FORMAT_JSON_PATH_H
 #define TG_PARTICIPANT_FORMAT_JSON_PATH_H
 
@@ -10,15 +10,15 @@
 enum { JSON_PATH_STEPS_MAX = 32, JSON_PATHS_MAX = 1024 + 64 };
 
 struct json_path_step {
-    char *name; /* NULL: an index */
+    char *name; /* NULL for an array index */
     uint32_t index;
 };
 struct json_path {
-    uint32_t count;               /* 0 = the whole value */
+    uint32_t count;               /* 0 for the root */
     struct json_path_step *steps; /* owned */
 };
 
-/* TG_INVALID with a reason, TG_NOMEM; *path is empty then. */
+/* Returns 0, TG_INVALID or TG_NOMEM. On failure *path is empty. */
 int json_path_parse(const char *text, size_t len, struct json_path *path, struct tg_errmsg *msg);
 void json_path_close(struct json_path *path);
 /* The value at the path below root; NULL if there is none. */
@@ -29,7 +29,7 @@ struct json_paths {
     uint32_t count;
     struct json_path *paths; /* owned */
 };
-/* A JSON array of path texts: the jsonpaths header. */
+/* Parses the jsonpaths header, a JSON array of paths. Fails as above, or with TG_LIMIT. */
 int json_paths_parse(const char *text, struct json_paths *paths, struct tg_errmsg *msg);
 void json_paths_close(struct json_paths *paths);
 

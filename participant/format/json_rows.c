@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rows of JSON objects. Objects of one file mostly have their keys in the same order, so the key is
- * guessed to be the field behind the last one; a hash table answers when it is not. */
+/* Turns JSON objects into rows. Keys usually come in column order, so a lookup tries the next field
+ * first and falls back to a hash table. */
 #include "participant/format/json_rows.h"
 
 #include <stdarg.h>
@@ -11,9 +11,9 @@
 #include "participant/format/json_flat.h"
 
 enum { MEMBERS_MAX = 2048, PADDING = 64, REASON_MAX = 4096 };
-enum { ROW_BYTES_MIN = 4 }; /* of text for one row of a batch */
+enum { ROW_BYTES_MIN = 4 }; /* assumed input bytes per row; sizes the arrays */
 
-/* Where a text lies that many rows share, at the front of the text buffer. */
+/* A constant at the start of the text buffer, shared by all rows. */
 struct shared_text {
     uint32_t begin;
     uint32_t end;
@@ -41,21 +41,21 @@ struct json_rows {
     uint32_t rows_max;
     uint32_t rows;
     struct buf text;
-    size_t text_front;        /* the shared texts end here */
+    size_t text_front;        /* end of the shared constants */
     struct field_rule *rules; /* per field */
     struct json_pool *pool;   /* for strings that may hold JSON text */
     uint32_t *begins;
     uint32_t *ends;
     struct slice *lines;
-    uint32_t *line_at;     /* place in text of a printed line, plus 1; 0: the line is elsewhere */
+    uint32_t *line_at;     /* 1 + offset in `text` of a serialized row; 0 if it has source text */
     struct field_bad *bad; /* bad_max */
     uint32_t bad_max;
     uint32_t bad_count;
     struct field_literal *literals;
     uint32_t literal_count;
     uint32_t literal_capacity;
-    uint32_t *seen; /* per field: stamp of the row that has it */
-    uint32_t stamp;
+    uint32_t *seen; /* per field: the last row_number that set it */
+    uint32_t row_number;
     uint32_t *name_len;
     uint32_t slot_mask;
     int32_t *slots;             /* field + 1, 0 = free */
@@ -200,7 +200,7 @@ bool json_rows_full(const struct json_rows *rows)
 
 /* ---- bad rows ---- */
 
-/* A line of no length is printed from value, behind the reason in its memory. */
+/* If `line` is empty, the value is serialized into the same allocation as the reason. */
 int json_rows_reject(struct json_rows *r, const struct json_value *value, struct slice line,
                      const char *reason)
 {
@@ -239,7 +239,7 @@ int json_rows_add_bad(struct json_rows *rows, struct slice line, const char *for
     return err;
 }
 
-static int add_nothing_found(struct json_rows *r, const struct json_value *value, struct slice line)
+static int reject_unmatched(struct json_rows *r, const struct json_value *value, struct slice line)
 {
     struct buf reason = BUF_INIT;
     int err = TG_NOMEM;
@@ -282,7 +282,7 @@ static inline void put_shared(struct json_rows *r, uint32_t field, struct shared
 enum row_fault { FAULT_NONE, FAULT_NULL, FAULT_ABSENT };
 
 /* The state of the row being built. */
-struct filling {
+struct row_state {
     uint32_t found;    /* fields present in the object */
     bool stored;       /* one of them feeds a visible column */
     bool stray_delete; /* see FIELD_STRAY_SIGN */
@@ -292,13 +292,13 @@ struct filling {
 };
 
 /* Keeps the first fault, but prefers one in the key, which also disqualifies a delete. */
-static void note_fault(const struct json_rows *r, struct filling *filling, enum row_fault fault,
+static void note_fault(const struct json_rows *r, struct row_state *row_state, enum row_fault fault,
                        uint32_t field)
 {
-    if (filling->fault == FAULT_NONE ||
-        (r->rules[field].is_unique_key && !r->rules[filling->field].is_unique_key)) {
-        filling->fault = fault;
-        filling->field = field;
+    if (row_state->fault == FAULT_NONE ||
+        (r->rules[field].is_unique_key && !r->rules[row_state->field].is_unique_key)) {
+        row_state->fault = fault;
+        row_state->field = field;
     }
 }
 
@@ -318,17 +318,17 @@ static void append_document_string(struct json_rows *r, struct slice text)
 }
 
 /* Sets a field of the current row. Allocation failures are recorded in r->text.err. */
-static void put_value(struct json_rows *r, struct filling *filling, uint32_t field,
+static void put_value(struct json_rows *r, struct row_state *row_state, uint32_t field,
                       enum json_kind kind, struct slice text, const struct json_value *value)
 {
     const struct field_rule *rule = &r->rules[field];
     size_t at = (size_t)r->rows * r->columns + field;
 
-    r->seen[field] = r->stamp;
-    filling->found++;
-    filling->stored |= rule->is_stored;
+    r->seen[field] = r->row_number;
+    row_state->found++;
+    row_state->stored |= rule->is_stored;
     if (kind == JSON_NULL && rule->rejects_null)
-        note_fault(r, filling, FAULT_NULL, field);
+        note_fault(r, row_state, FAULT_NULL, field);
     if (kind == JSON_NULL || kind == JSON_BOOL) {
         put_shared(r, field, kind == JSON_NULL ? rule->null : rule->bools[json_value_bool(value)]);
         return;
@@ -347,7 +347,7 @@ static void put_value(struct json_rows *r, struct filling *filling, uint32_t fie
     r->ends[at] = (uint32_t)r->text.len;
 }
 
-/* Field of a key, -1 if none. *guess: the field that it is thought to be. */
+/* Returns the index of the field with this name, trying `guess` first. */
 static int find_field(const struct json_rows *r, struct slice name, uint32_t guess)
 {
     if (guess < r->columns && name.len == r->name_len[guess] &&
@@ -372,21 +372,21 @@ static bool means_delete(struct slice text)
     return slice_equal_str(text, "1") || slice_equal_str(text, "delete");
 }
 
-static void fill_member(struct json_rows *r, struct filling *filling, struct slice name,
+static void fill_member(struct json_rows *r, struct row_state *row_state, struct slice name,
                         enum json_kind kind, struct slice text, const struct json_value *value)
 {
-    int field = find_field(r, name, filling->guess);
+    int field = find_field(r, name, row_state->guess);
 
     if (field == FIELD_STRAY_SIGN)
-        filling->stray_delete |= means_delete(text) || json_value_bool(value);
+        row_state->stray_delete |= means_delete(text) || json_value_bool(value);
     if (field < 0)
         return;
-    filling->guess = (uint32_t)field + 1;
-    if (r->seen[field] != r->stamp) /* the first of duplicate keys wins */
-        put_value(r, filling, (uint32_t)field, kind, text, value);
+    row_state->guess = (uint32_t)field + 1;
+    if (r->seen[field] != r->row_number) /* the first of duplicate keys wins */
+        put_value(r, row_state, (uint32_t)field, kind, text, value);
 }
 
-/* The keys of this row, for those behind it. Not where one comes twice. */
+/* Records this row's keys for the fast path, unless one is duplicated. */
 static void learn_keys(struct json_rows *r, size_t count, uint32_t found)
 {
     uint32_t known = 0;
@@ -403,7 +403,7 @@ static void learn_keys(struct json_rows *r, size_t count, uint32_t found)
         r->flat.count = 0;
 }
 
-static void fill_by_keys(struct json_rows *r, struct filling *filling,
+static void fill_by_keys(struct json_rows *r, struct row_state *row_state,
                          const struct json_value *object)
 {
     size_t count = json_object_fields(object, r->members, MEMBERS_MAX);
@@ -413,18 +413,18 @@ static void fill_by_keys(struct json_rows *r, struct filling *filling,
 
     if (count <= MEMBERS_MAX) {
         for (size_t i = 0; i < count; i++)
-            fill_member(r, filling, r->members[i].name, r->members[i].kind, r->members[i].text,
+            fill_member(r, row_state, r->members[i].name, r->members[i].kind, r->members[i].text,
                         r->members[i].value);
-        if (r->flat.rest == 0 && filling->stored)
-            learn_keys(r, count, filling->found);
+        if (r->flat.backoff == 0 && row_state->stored)
+            learn_keys(r, count, row_state->found);
         return;
     }
     json_iter_init(&iter, object);
     while (json_iter_member(&iter, &name, &value))
-        fill_member(r, filling, name, json_value_kind(value), json_value_text(value), value);
+        fill_member(r, row_state, name, json_value_kind(value), json_value_text(value), value);
 }
 
-static void fill_by_paths(struct json_rows *r, struct filling *filling,
+static void fill_by_paths(struct json_rows *r, struct row_state *row_state,
                           const struct json_value *object)
 {
     const struct json_paths *paths = &r->options->jsonpaths;
@@ -437,17 +437,17 @@ static void fill_by_paths(struct json_rows *r, struct filling *filling,
         else if (r->mapping->fields[i].is_sign) /* announced, but without a path of its own */
             value = json_value_get(object, r->mapping->fields[i].name);
         if (value != NULL)
-            put_value(r, filling, i, json_value_kind(value), json_value_text(value), value);
+            put_value(r, row_state, i, json_value_kind(value), json_value_text(value), value);
     }
 }
 
-static void fill_absent(struct json_rows *r, struct filling *filling)
+static void fill_absent(struct json_rows *r, struct row_state *row_state)
 {
     for (uint32_t i = 0; i < r->columns; i++) {
-        if (r->seen[i] == r->stamp)
+        if (r->seen[i] == r->row_number)
             continue;
         if (r->rules[i].rejects_absent)
-            note_fault(r, filling, FAULT_ABSENT, i);
+            note_fault(r, row_state, FAULT_ABSENT, i);
         put_shared(r, i, r->rules[i].absent);
     }
 }
@@ -464,24 +464,25 @@ static bool may_be_delete(const struct json_rows *r)
                             "0");
 }
 
-static inline bool is_rejected(const struct json_rows *r, const struct filling *filling)
+static inline bool is_rejected(const struct json_rows *r, const struct row_state *row_state)
 {
-    return filling->stray_delete || (filling->fault != FAULT_NONE &&
-                                     (r->rules[filling->field].is_unique_key || !may_be_delete(r)));
+    return row_state->stray_delete ||
+           (row_state->fault != FAULT_NONE &&
+            (r->rules[row_state->field].is_unique_key || !may_be_delete(r)));
 }
 
-static int add_refused(struct json_rows *r, const struct json_value *value, struct slice line,
-                       const struct filling *filling)
+static int reject_faulty(struct json_rows *r, const struct json_value *value, struct slice line,
+                         const struct row_state *row_state)
 {
     char reason[REASON_MAX];
 
-    if (filling->stray_delete)
+    if (row_state->stray_delete)
         return json_rows_reject(r, value, line,
                                 "the row is marked as a delete by __op or " COLUMN_NAME_DELETE_SIGN
                                 ", but that key is not listed in columns or hidden_columns");
     const struct row_target *target =
-        &r->mapping->targets[r->mapping->fields[filling->field].target];
-    if (filling->fault == FAULT_NULL)
+        &r->mapping->targets[r->mapping->fields[row_state->field].target];
+    if (row_state->fault == FAULT_NULL)
         snprintf(reason, sizeof reason, "Json value is null, but the column `%s` is not nullable.",
                  target->name);
     else
@@ -493,25 +494,25 @@ static int add_refused(struct json_rows *r, const struct json_value *value, stru
 int json_rows_add(struct json_rows *rows, const struct json_value *value, struct slice line)
 {
     struct json_rows *r = rows;
-    struct filling filling = {0};
+    struct row_state row_state = {0};
     size_t text_before = r->text.len;
     uint32_t literals_before = r->literal_count;
 
     if (json_value_kind(value) != JSON_OBJECT)
         return json_rows_reject(r, value, line, "Not an json object or json array");
-    r->stamp++;
+    r->row_number++;
     if (r->options->jsonpaths.count > 0)
-        fill_by_paths(r, &filling, value);
+        fill_by_paths(r, &row_state, value);
     else
-        fill_by_keys(r, &filling, value);
+        fill_by_keys(r, &row_state, value);
     if (r->text.err != 0)
         return TG_NOMEM;
-    fill_absent(r, &filling);
-    if (!filling.stored || is_rejected(r, &filling)) {
+    fill_absent(r, &row_state);
+    if (!row_state.stored || is_rejected(r, &row_state)) {
         r->text.len = text_before;
         r->literal_count = literals_before;
-        return !filling.stored ? add_nothing_found(r, value, line)
-                               : add_refused(r, value, line, &filling);
+        return !row_state.stored ? reject_unmatched(r, value, line)
+                                 : reject_faulty(r, value, line, &row_state);
     }
     r->lines[r->rows] = line;
     r->line_at[r->rows] = 0;
@@ -524,7 +525,7 @@ int json_rows_add(struct json_rows *rows, const struct json_value *value, struct
     return r->text.err;
 }
 
-/* ---- lines that are all alike ---- */
+/* ---- fast path for uniform lines ---- */
 
 static void put_text(struct json_rows *r, uint32_t field, const struct flat_value *value)
 {
@@ -541,21 +542,21 @@ static void put_text(struct json_rows *r, uint32_t field, const struct flat_valu
     r->ends[at] = (uint32_t)r->text.len;
 }
 
-/* The value at p to its field. Behind it, or NULL where the parser must look. */
+/* Stores the value at p. Returns the position after it, or NULL to use the full parser. */
 static const uint8_t *put_flat(struct json_rows *r, int32_t field, const uint8_t *p,
                                const uint8_t *end)
 {
     struct flat_value value;
-    const uint8_t *behind = json_flat_value(p, end, &value);
+    const uint8_t *next = json_flat_value(p, end, &value);
 
-    if (behind == NULL || field == FIELD_UNKNOWN)
-        return behind;
+    if (next == NULL || field == FIELD_UNKNOWN)
+        return next;
     if (field == FIELD_STRAY_SIGN) {
         bool has_text = value.kind == JSON_NUMBER || value.kind == JSON_STRING;
-        return has_text && !means_delete(slice_of(value.text, value.len)) ? behind : NULL;
+        return has_text && !means_delete(slice_of(value.text, value.len)) ? next : NULL;
     }
     const struct field_rule *rule = &r->rules[field];
-    r->seen[field] = r->stamp;
+    r->seen[field] = r->row_number;
     if (value.kind == JSON_NULL) {
         if (rule->rejects_null)
             return NULL;
@@ -567,10 +568,10 @@ static const uint8_t *put_flat(struct json_rows *r, int32_t field, const uint8_t
     } else {
         put_text(r, (uint32_t)field, &value);
     }
-    return behind;
+    return next;
 }
 
-/* True if all of the line is an object with the keys that were learned. */
+/* Whether the entire line is an object with the recorded keys. */
 static bool read_flat(struct json_rows *r, struct slice line, uint32_t *found)
 {
     const struct json_flat *flat = &r->flat;
@@ -592,22 +593,22 @@ static bool read_flat(struct json_rows *r, struct slice line, uint32_t *found)
 bool json_rows_add_flat(struct json_rows *rows, struct slice line)
 {
     struct json_rows *r = rows;
-    struct filling filling = {0};
+    struct row_state row_state = {0};
     size_t text_before = r->text.len;
-    bool good;
+    bool matched;
 
     if (!json_flat_should_try(&r->flat))
         return false;
-    /* All texts lie in the line, one behind another. */
+    /* The values together cannot be longer than the line. */
     if (buf_reserve(&r->text, line.len + FLAT_SLACK) != 0)
         return false;
-    r->stamp++;
-    good = read_flat(r, line, &filling.found) && filling.found > 0;
-    if (good && filling.found < r->columns)
-        fill_absent(r, &filling);
-    good = good && !is_rejected(r, &filling);
-    json_flat_tried(&r->flat, good);
-    if (!good) {
+    r->row_number++;
+    matched = read_flat(r, line, &row_state.found) && row_state.found > 0;
+    if (matched && row_state.found < r->columns)
+        fill_absent(r, &row_state);
+    matched = matched && !is_rejected(r, &row_state);
+    json_flat_tried(&r->flat, matched);
+    if (!matched) {
         r->text.len = text_before;
         return false;
     }
@@ -616,11 +617,11 @@ bool json_rows_add_flat(struct json_rows *rows, struct slice line)
     return true;
 }
 
-void json_rows_give(struct json_rows *rows, struct field_rows *out)
+void json_rows_export(struct json_rows *rows, struct field_rows *out)
 {
     struct json_rows *r = rows;
 
-    /* The converter reads ahead of a field. */
+    /* The converter reads past the end of a field. */
     if (buf_reserve(&r->text, PADDING) == 0)
         memset(r->text.data + r->text.len, 0, PADDING);
     for (uint32_t i = 0; i < r->rows; i++)

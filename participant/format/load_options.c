@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* From headers to load_options: a table of small readers, called in order; the first that refuses
- * gives the message. */
+/* Parses load headers in groups. The first group that fails provides the error message. */
 #include "participant/format/load_options.h"
 
 #include <errno.h>
@@ -57,7 +56,7 @@ static int unsupported(const struct reader *r, const char *name, const char *val
                    value);
 }
 
-/* Whole numbers as std::stoi takes them, but nothing may follow. */
+/* Parses like Doris's std::stoi, but rejects trailing characters. */
 static int parse_int(const struct reader *r, const char *name, const char *value, int64_t *number)
 {
     char *end;
@@ -101,7 +100,7 @@ static int read_transaction(const struct reader *r)
     const char *txn = header(r, "txn_id");
     const char *comment = header(r, "comment");
 
-    /* Rows that shall wait for a commit must not show at once because of a capital letter. */
+    /* Doris treats "True" as false, which would publish rows that should wait for a commit. */
     o->two_phase_commit = two_phase != NULL && strcmp(two_phase, "true") == 0;
     if (two_phase != NULL && !o->two_phase_commit && strcasecmp(two_phase, "false") != 0)
         return tg_fail(r->msg, TG_INVALID,
@@ -229,7 +228,7 @@ static int read_time_zone(const struct reader *r)
     return 0;
 }
 
-/* Header value of one byte, -1 if absent. */
+/* Reads a single-character header; *byte is -1 if it is absent. */
 static int read_byte(const struct reader *r, const char *name, int *byte)
 {
     const char *value = header(r, name);
@@ -240,7 +239,7 @@ static int read_byte(const struct reader *r, const char *name, int *byte)
     if (value[1] != 0)
         return tg_fail(r->msg, TG_INVALID, INVALID "%s must be single-char, actually is %.64s",
                        name, value);
-    /* Any other one is a part of a character. */
+    /* A higher byte would match inside UTF-8 characters. */
     if ((unsigned char)value[0] >= 0x80)
         return tg_fail(r->msg, TG_INVALID, INVALID "%s must be an ASCII character", name);
     *byte = (unsigned char)value[0];
@@ -281,7 +280,7 @@ static int read_csv(const struct reader *r)
         return err;
     if (lines < 0)
         return tg_fail(r->msg, TG_INVALID, INVALID "Invalid 'skip_lines': %lld", (long long)lines);
-    if (o->skip_lines == 0) /* csv_with_names knows how many itself */
+    if (o->skip_lines == 0) /* csv_with_names overrides skip_lines */
         o->skip_lines = (uint32_t)lines;
     return 0;
 }
@@ -352,7 +351,7 @@ static int read_merge(const struct reader *r)
     return 0;
 }
 
-/* Wishes that would change what is stored are refused, never passed over in silence. */
+/* Unsupported headers that would change what is stored must fail the load. */
 static int refuse_unsupported(const struct reader *r)
 {
     static const struct {
@@ -386,13 +385,13 @@ static int refuse_unsupported(const struct reader *r)
     if (strcasecmp(group, "sync_mode") != 0 && strcasecmp(group, "async_mode") != 0)
         return tg_fail(r->msg, TG_INVALID,
                        INVALID "group_commit can only be [async_mode, sync_mode, off_mode]");
-    if (r->options->two_phase_commit) /* ignored there, as everywhere */
+    if (r->options->two_phase_commit) /* Doris ignores group_commit here too */
         return 0;
     return unsupported(r, "group_commit", group);
 }
 
-/* Headers that change nothing here but must be well formed. */
-static int check_harmless(const struct reader *r)
+/* Validates headers that have no effect here. */
+static int check_ignored(const struct reader *r)
 {
     const char *parallelism = header(r, "send_batch_parallelism");
     const char *memory = header(r, "exec_mem_limit");
@@ -410,11 +409,11 @@ static int check_harmless(const struct reader *r)
 int load_options_parse(load_header_lookup *lookup, void *ctx, const char *default_label,
                        struct load_options *options, struct tg_errmsg *msg)
 {
-    /* Transaction and label first: the answer to whatever fails later echoes them. */
+    /* The transaction and label come first, because error responses echo them. */
     static int (*const READERS[])(const struct reader *) = {
         read_transaction, read_label,     read_format,        read_compression,
         read_limits,      read_time_zone, read_csv,           read_json,
-        read_columns,     read_merge,     refuse_unsupported, check_harmless};
+        read_columns,     read_merge,     refuse_unsupported, check_ignored};
     struct reader reader = {lookup, ctx, default_label, options, msg};
 
     *options = (struct load_options){.enclose = -1, .escape = -1};

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The headers of a _stream_load request as one checked value. Pure: what is asked for is judged
- * here before any transaction begins; what depends on the table is judged once its schema is known
- * (row_mapping.h). Semantics: those of Doris 4.x. */
+/* The validated headers of a _stream_load request, parsed before its transaction begins. Checks
+ * that need the schema are in row_mapping.h. Semantics follow Doris 4.x, except as listed in
+ * docs/doris-compatibility.md. */
 #ifndef TG_PARTICIPANT_FORMAT_LOAD_OPTIONS_H
 #define TG_PARTICIPANT_FORMAT_LOAD_OPTIONS_H
 
@@ -32,24 +32,24 @@ enum {
 };
 
 struct load_options {
-    char label[LABEL_BYTES]; /* given, or the caller's; "" for a load in a begun transaction */
+    char label[LABEL_BYTES]; /* from the header, else default_label; may be "" with txn_id */
     char comment[LOAD_COMMENT_MAX];
     enum load_format format;
     enum load_compression compression;
     uint64_t timeout_ms;
     bool two_phase_commit;
-    txn_id join; /* header txn_id: the transaction this load belongs to; 0 = one of its own */
+    txn_id join; /* txn_id header: the transaction to join; 0 to begin a new one */
 
     double max_filter_ratio;
     bool strict_mode;
     struct time_zone zone;
     bool delete_rows; /* merge_type DELETE: every row deletes its key */
     struct load_names columns;
-    bool hidden_delete_sign; /* hidden_columns: one more field, the delete sign */
+    bool hidden_delete_sign; /* hidden_columns announces a delete sign field */
 
     struct load_separator column_separator;
     struct load_separator line_delimiter;
-    bool strip_cr; /* the default line delimiter: a '\r' before it goes too */
+    bool strip_cr; /* drop one '\r' before the line delimiter */
     int enclose;   /* byte, -1 = none */
     int escape;    /* byte, -1 = none */
     enum csv_dialect dialect;
@@ -63,16 +63,15 @@ struct load_options {
     bool has_json_root;
     struct json_path json_root;
     struct json_paths jsonpaths;
-    char *jsonpaths_text; /* as given, for messages; NULL if none. owned */
+    char *jsonpaths_text; /* for error messages; owned, may be NULL */
 };
 
 /* The value of a header (name in lower case), NULL if absent or empty. */
 typedef const char *load_header_lookup(void *ctx, const char *name);
 
-/* default_label: used when none is given and the load has a transaction of its own. On failure
- * (TG_INVALID, TG_UNSUPPORTED, TG_LIMIT, TG_NOMEM) msg is the Message for the client; label,
- * comment and two_phase_commit are set as far as they could be read, for the answer. Close it
- * either way. */
+/* Returns 0, or TG_INVALID, TG_UNSUPPORTED, TG_LIMIT, TG_IO or TG_NOMEM with the client's message
+ * in `msg`. After a failure, label, comment and two_phase_commit are still usable for the response.
+ * The caller closes `options` in either case. */
 int load_options_parse(load_header_lookup *lookup, void *ctx, const char *default_label,
                        struct load_options *options, struct tg_errmsg *msg);
 void load_options_close(struct load_options *options);

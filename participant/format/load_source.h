@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Where a load's body comes from: pulled by the load's thread. An HTTP request, a file, a test. */
+/* The byte stream of a load's body, read by the load's worker thread. */
 #ifndef TG_PARTICIPANT_FORMAT_LOAD_SOURCE_H
 #define TG_PARTICIPANT_FORMAT_LOAD_SOURCE_H
 
@@ -9,15 +9,14 @@
 #include "common/base/err.h"
 
 struct load_source {
-    /* Up to cap bytes of the body into out, waiting for at least one; *n = 0 at its end.
-     * deadline_ms on the load's clock. TG_TIMEOUT; TG_CLOSED: the sender is gone or broke the
-     * frame; TG_CANCELED: the load was told to stop; TG_CORRUPT, TG_NOMEM. msg says what happened.
-     */
+    /* Reads 1..cap bytes, blocking until deadline_ms on the load's clock; *n is 0 at the end. Fails
+     * with TG_TIMEOUT, TG_CLOSED (client disconnect or bad framing), TG_CANCELED, TG_CORRUPT,
+     * TG_TOO_LARGE or TG_NOMEM, and sets `msg`. */
     int (*read)(struct load_source *source, uint8_t *out, size_t cap, uint64_t deadline_ms,
                 size_t *n, struct tg_errmsg *msg);
-    /* The transaction has begun: the body may come. NULL if nobody needs to know. */
+    /* Called when the load is ready for the body. May be NULL. */
     void (*accept)(struct load_source *source);
-    uint64_t received; /* bytes of the body so far, as they came */
+    uint64_t received; /* body bytes so far, before decompression */
     void *ctx;
 };
 

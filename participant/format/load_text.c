@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Separators, lists of names and time zones of load headers. */
+/* Parses the separator and column list headers. */
 #include "participant/format/load_text.h"
 
 #include <stdbool.h>
@@ -25,7 +25,7 @@ static int separator_too_long(struct tg_errmsg *msg)
                    LOAD_SEPARATOR_MAX);
 }
 
-/* Every "\x" is dropped wherever it stands; the rest is hex digits in pairs. */
+/* As in Doris, every "\x" is ignored and the rest must be pairs of hex digits. */
 static int separator_hex(const char *value, struct load_separator *separator, struct tg_errmsg *msg)
 {
     int high = -1;
@@ -119,7 +119,7 @@ static const char *skip_blanks(const char *p)
     return p;
 }
 
-/* Reads one name at *at; moves *at behind it and the blanks that follow. */
+/* Parses one name and advances *at past it and any whitespace. */
 static int parse_name(const char **at, char name[NAME_BYTES], struct tg_errmsg *msg)
 {
     const char *p = skip_blanks(*at);
@@ -155,13 +155,13 @@ static int parse_name(const char **at, char name[NAME_BYTES], struct tg_errmsg *
 int load_names_parse(const char *value, struct load_names *names, struct tg_errmsg *msg)
 {
     const char *p = value;
-    size_t most = 1;
+    size_t capacity = 1;
 
     for (const char *q = value; *q != 0; q++)
-        most += *q == ',';
-    if (most > LOAD_COLUMNS_MAX)
+        capacity += *q == ',';
+    if (capacity > LOAD_COLUMNS_MAX)
         return tg_fail(msg, TG_LIMIT, ANALYSIS "columns: more than %d names", LOAD_COLUMNS_MAX);
-    names->names = calloc(most, NAME_BYTES);
+    names->names = calloc(capacity, NAME_BYTES);
     if (names->names == NULL)
         return tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
     for (;;) {

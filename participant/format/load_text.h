@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Small texts of load headers: separators with escapes or as hex, lists of names, time zones. */
+/* The syntax of the separator and column list headers. */
 #ifndef TG_PARTICIPANT_FORMAT_LOAD_TEXT_H
 #define TG_PARTICIPANT_FORMAT_LOAD_TEXT_H
 
@@ -23,20 +23,20 @@ static inline bool load_separator_has(const struct load_separator *separator, in
     return memchr(separator->bytes, byte, separator->len) != NULL;
 }
 
-/* "\x0102", "\x01\x02", or text with \t \n \r \\ \' \". TG_INVALID with the message for the client,
- * also for what is not UTF-8: a body is, and would be cut inside a character. */
+/* Parses "\x0102", "\x01\x02", or text with \t \n \r \\ \' \". Returns 0 or TG_INVALID. The result
+ * must be valid UTF-8, or it could match inside a character. */
 int load_text_separator(const char *value, struct load_separator *separator, struct tg_errmsg *msg);
-/* A separator as people read it: control characters escaped. Appends to out. */
+/* Appends the separator with unprintable bytes escaped. */
 void load_text_print_separator(const struct load_separator *separator, struct buf *out);
 
-/* Names in order, as they were written (without back-quotes). */
+/* Unquoted names, in header order. */
 struct load_names {
     uint32_t count;
     char (*names)[NAME_BYTES]; /* owned */
 };
 void load_names_close(struct load_names *names);
-/* "a, `b`, c": TG_UNSUPPORTED for `name = expression`, TG_INVALID for what is no list of names,
- * TG_LIMIT, TG_NOMEM. *names was zero. */
+/* Parses "a, `b`, c" into a zeroed *names, which the caller closes in either case. Returns 0,
+ * TG_UNSUPPORTED for `name = expression`, TG_INVALID, TG_LIMIT or TG_NOMEM. */
 int load_names_parse(const char *value, struct load_names *names, struct tg_errmsg *msg);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Conversion column by column. The normal case costs nothing for errors: the batch converter's
- * answer is one word, and only when it is not zero are the rows looked at one by one. */
+/* Converts a batch column by column. Rows are examined individually only in columns for which
+ * type_convert_column reports an error or a NULL. */
 #include "participant/format/row_converter.h"
 
 #include <stdlib.h>
@@ -8,19 +8,19 @@
 
 #include "common/model/type_convert.h"
 
-enum { SHOWN_BYTES = 32 };
+enum { EXCERPT_BYTES = 32 };
 
 /* Why a row was dropped. */
 enum drop {
     DROP_NONE = 0,
-    DROP_VALUE,  /* strict mode: no value of the type */
-    DROP_LENGTH, /* strict mode: too long */
+    DROP_VALUE,  /* invalid value in strict mode */
+    DROP_LENGTH, /* too long, in strict mode or for a unique key */
     DROP_KEY,    /* a unique key that the column cannot hold exactly */
-    DROP_NULL,   /* NULL in a column that takes none */
-    DROP_SIGN    /* a delete sign where rows cannot be deleted */
+    DROP_NULL,   /* NULL in a NOT NULL column */
+    DROP_SIGN    /* a delete in a DUPLICATE table */
 };
 
-/* One row with the value that targets without a field have. */
+/* Builds a one-row vector with the default of a column that has no field. */
 static int make_constant(const struct row_target *target, const struct time_zone *zone,
                          struct vector *constant)
 {
@@ -95,7 +95,7 @@ void row_converter_close(struct row_converter *converter)
     *c = (struct row_converter){0};
 }
 
-static int make_room(struct row_converter *c, uint32_t rows)
+static int reserve_rows(struct row_converter *c, uint32_t rows)
 {
     if (rows <= c->capacity)
         return 0;
@@ -131,7 +131,7 @@ static uint64_t convert_range(struct row_converter *c, const struct field_rows *
                                rows->columns, end - begin, rules, out, c->bad + begin);
 }
 
-/* A field that says \N as text: two characters for a bytes column, no value for others. */
+/* Appends a literal \N, which is valid only in a string column. */
 static uint64_t push_literal(struct row_converter *c, uint32_t row, struct vector *out)
 {
     int err;
@@ -163,11 +163,11 @@ static uint64_t convert_field(struct row_converter *c, const struct field_rows *
     return flags | convert_range(c, rows, field, done, rows->rows, &rules, out);
 }
 
-static void drop(struct row_converter *c, uint32_t row, enum drop why, uint32_t target)
+static void drop(struct row_converter *c, uint32_t row, enum drop reason, uint32_t target)
 {
     if (c->dropped[row] != DROP_NONE)
         return;
-    c->dropped[row] = (uint8_t)why;
+    c->dropped[row] = (uint8_t)reason;
     c->dropped_column[row] = (uint16_t)target;
 }
 
@@ -207,8 +207,9 @@ static bool has_field(const struct field_rows *rows, int field)
     return field >= 0 && (uint32_t)field < rows->columns;
 }
 
-/* Judges the rows of a column that has bad values or nulls. Clears c->bad. */
-static bool judge(struct row_converter *c, uint32_t rows, uint32_t index)
+/* Drops the rows whose value in this column is unacceptable, and clears c->bad. Returns whether any
+ * were dropped. */
+static bool filter_column(struct row_converter *c, uint32_t rows, uint32_t index)
 {
     const struct row_target *target = &c->mapping->targets[index];
     const struct vector *column = &c->columns[index];
@@ -221,18 +222,18 @@ static bool judge(struct row_converter *c, uint32_t rows, uint32_t index)
 
     for (uint32_t r = 0; r < rows; r++) {
         uint8_t bad = c->bad[r];
-        enum drop why = DROP_NONE;
+        enum drop reason = DROP_NONE;
         if (bad == CONVERT_BAD_TOO_LONG && (strict || is_exact(target)))
-            why = DROP_LENGTH;
+            reason = DROP_LENGTH;
         else if (bad == CONVERT_BAD_VALUE && strict)
-            why = DROP_VALUE;
+            reason = DROP_VALUE;
         else if (bad != 0 && is_exact(target))
-            why = DROP_KEY;
+            reason = DROP_KEY;
         else if (!target->nullable && vector_is_null(column, r))
-            why = DROP_NULL;
+            reason = DROP_NULL;
         c->bad[r] = 0;
-        if (why != DROP_NONE && (deletes == NULL || deletes[r] == 0)) {
-            drop(c, r, why, index);
+        if (reason != DROP_NONE && (deletes == NULL || deletes[r] == 0)) {
+            drop(c, r, reason, index);
             any = true;
         }
     }
@@ -248,7 +249,7 @@ static int convert_target(struct row_converter *c, const struct field_rows *rows
     vector_clear(column);
     if (!has_field(rows, target->field)) {
         int err = vector_gather(column, &c->constants[index], c->zeros, rows->rows);
-        return err != 0 ? err : target->absent == NULL && judge(c, rows->rows, index);
+        return err != 0 ? err : target->absent == NULL && filter_column(c, rows->rows, index);
     }
     uint64_t flags = convert_field(c, rows, (uint32_t)target->field, is_exact(target), column);
     if (flags & CONVERT_NOMEM)
@@ -258,10 +259,10 @@ static int convert_target(struct row_converter *c, const struct field_rows *rows
     if (c->options->empty_field_as_null && c->options->format == LOAD_CSV &&
         null_empty(c, rows, (uint32_t)target->field, column, &flags) != 0)
         return TG_NOMEM;
-    return flags != 0 && judge(c, rows->rows, index);
+    return flags != 0 && filter_column(c, rows->rows, index);
 }
 
-/* Rows of a table without a delete sign must not ask for deletion. */
+/* Drops rows that set the delete sign in a DUPLICATE table. */
 static int check_sign(struct row_converter *c, const struct field_rows *rows)
 {
     int any = 0;
@@ -281,7 +282,7 @@ static int check_sign(struct row_converter *c, const struct field_rows *rows)
     return any;
 }
 
-/* ---- what is told of bad rows ---- */
+/* ---- error reporting ---- */
 
 static void print_drop(const struct row_converter *c, const struct field_rows *rows, uint32_t row,
                        struct buf *out)
@@ -305,7 +306,7 @@ static void print_drop(const struct row_converter *c, const struct field_rows *r
         buf_printf(out,
                    "column_name[%s], the length of input is too long than schema. first 32 bytes "
                    "of input str: [%.*s] schema length: %u; actual length: %d; ",
-                   target->name, len < SHOWN_BYTES ? len : SHOWN_BYTES, text,
+                   target->name, len < EXCERPT_BYTES ? len : EXCERPT_BYTES, text,
                    target->type.length != 0 ? target->type.length : STRING_BYTES_MAX, len);
         break;
     case DROP_KEY:
@@ -350,7 +351,7 @@ static void print_bad(const struct row_converter *c, uint32_t columns, const str
     }
 }
 
-static void tell(struct row_converter *c, struct buf *reason, struct slice line)
+static void log_row(struct row_converter *c, struct buf *reason, struct slice line)
 {
     const char *text = buf_cstr(reason);
     if (text != NULL)
@@ -358,24 +359,24 @@ static void tell(struct row_converter *c, struct buf *reason, struct slice line)
     buf_clear(reason);
 }
 
-static void tell_bad_rows(struct row_converter *c, const struct field_rows *rows, bool any_dropped)
+static void log_bad_rows(struct row_converter *c, const struct field_rows *rows, bool any_dropped)
 {
     struct buf reason = BUF_INIT;
 
-    for (uint32_t i = 0; i < rows->bad_count && error_log_has_room(c->log); i++) {
+    for (uint32_t i = 0; i < rows->bad_count && error_log_has_space(c->log); i++) {
         print_bad(c, rows->columns, &rows->bad[i], &reason);
-        tell(c, &reason, rows->bad[i].line);
+        log_row(c, &reason, rows->bad[i].line);
     }
-    for (uint32_t r = 0; any_dropped && r < rows->rows && error_log_has_room(c->log); r++) {
+    for (uint32_t r = 0; any_dropped && r < rows->rows && error_log_has_space(c->log); r++) {
         if (c->dropped[r] == DROP_NONE)
             continue;
         print_drop(c, rows, r, &reason);
-        tell(c, &reason, rows->lines[r]);
+        log_row(c, &reason, rows->lines[r]);
     }
     buf_close(&reason);
 }
 
-/* The rows that stay; clears the marks. */
+/* Selects the rows that were not dropped, and clears c->dropped. */
 static void select_rows(struct row_converter *c, uint32_t rows, struct row_batch *batch)
 {
     uint32_t count = 0;
@@ -394,7 +395,7 @@ int row_converter_run(struct row_converter *converter, const struct field_rows *
 {
     struct row_converter *c = converter;
     int any_dropped = 0;
-    int err = make_room(c, rows->rows);
+    int err = reserve_rows(c, rows->rows);
 
     /* The delete sign is stored last but converted first: the checks of other columns need it. */
     const uint32_t count = c->mapping->target_count;
@@ -414,7 +415,7 @@ int row_converter_run(struct row_converter *converter, const struct field_rows *
                                 .rows = rows->rows,
                                 .count = rows->rows};
     if (rows->bad_count > 0 || any_dropped)
-        tell_bad_rows(c, rows, any_dropped);
+        log_bad_rows(c, rows, any_dropped);
     if (any_dropped)
         select_rows(c, rows->rows, batch);
     c->total += (uint64_t)rows->rows + rows->bad_count;

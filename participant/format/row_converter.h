@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rows of texts to columns of values, whole columns at a time; rows that must not be loaded are
- * counted, told to the error log, and left out of the selection. */
+/* Converts batches of field text to typed columns. Filtered rows are counted, written to the error
+ * log and left out of the selection. One thread at a time. */
 #ifndef TG_PARTICIPANT_FORMAT_ROW_CONVERTER_H
 #define TG_PARTICIPANT_FORMAT_ROW_CONVERTER_H
 
@@ -15,8 +15,8 @@ struct row_batch {
     struct vector *columns;
     uint32_t column_count;
     uint32_t rows;            /* in the vectors */
-    const uint32_t *selected; /* those to be loaded; NULL: all */
-    uint32_t count;           /* how many are to be loaded */
+    const uint32_t *selected; /* indexes of the rows to load; NULL for all */
+    uint32_t count;           /* number of rows to load */
 };
 
 struct row_converter {
@@ -24,24 +24,25 @@ struct row_converter {
     const struct load_options *options;
     struct error_log *log;
     uint64_t total;    /* rows seen */
-    uint64_t filtered; /* of them refused */
+    uint64_t filtered; /* rows rejected */
     struct vector *columns;
     struct vector *constants; /* one row each: for targets without a field */
-    struct vector sign;       /* a delete sign where there must be none */
-    uint32_t capacity;        /* rows that the arrays below have room for */
+    struct vector sign;       /* scratch for row_mapping.sign_field */
+    uint32_t capacity;        /* of the per-row arrays below */
     uint8_t *bad;
-    uint8_t *dropped;         /* enum of row_converter.c, 0 = stays */
-    uint16_t *dropped_column; /* which target is the reason */
+    uint8_t *dropped;         /* enum drop; 0 if the row is kept */
+    uint16_t *dropped_column; /* the target that caused the drop */
     uint32_t *selected;
     uint32_t *zeros;
 };
 
-/* All pointers must outlive the converter. TG_NOMEM; TG_INVALID if a default is no value. */
+/* All arguments must outlive the converter. Returns 0, TG_NOMEM, or TG_INVALID for a default that
+ * does not parse. */
 int row_converter_init(struct row_converter *converter, const struct row_mapping *mapping,
                        const struct load_options *options, struct error_log *log);
 void row_converter_close(struct row_converter *converter);
 
-/* batch is valid until the next call. 0, TG_NOMEM, TG_LIMIT. */
+/* *batch is valid until the next call. Returns 0, TG_NOMEM or TG_LIMIT. */
 int row_converter_run(struct row_converter *converter, const struct field_rows *rows,
                       struct row_batch *batch);
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* From headers and schema to the mapping of fields to columns. */
+/* Builds the mapping from input fields to table columns. */
 #include "participant/format/row_mapping.h"
 
 #include <stdio.h>
@@ -150,11 +150,11 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
     if (options->delete_rows && !mapping->unique)
         return tg_fail(msg, TG_INVALID,
                        ANALYSIS "load by MERGE or DELETE is only supported in unique tables.");
-    uint32_t most =
+    uint32_t capacity =
         (options->columns.count > 0 ? options->columns.count : schema->column_count) + 1;
     mapping->target_count = schema_stored_count(schema);
     mapping->targets = calloc(mapping->target_count, sizeof *mapping->targets);
-    mapping->fields = calloc(most, sizeof *mapping->fields);
+    mapping->fields = calloc(capacity, sizeof *mapping->fields);
     if (mapping->targets == NULL || mapping->fields == NULL ||
         fill_targets(schema, options, now_us, mapping) != 0)
         return tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");

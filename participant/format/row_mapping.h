@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which field of the file feeds which stored column, and what feeds the others. Made once per load,
- * from its headers and the table's schema. */
+/* Maps input fields to stored columns and provides defaults for the other columns. Built once per
+ * load from its headers and the table's schema. */
 #ifndef TG_PARTICIPANT_FORMAT_ROW_MAPPING_H
 #define TG_PARTICIPANT_FORMAT_ROW_MAPPING_H
 
@@ -12,21 +12,20 @@
 #include "participant/format/load_options.h"
 
 struct row_field {
-    char name[NAME_BYTES]; /* as listed: the key of a JSON load */
-    int target;            /* stored column, -1: read and passed over */
+    char name[NAME_BYTES]; /* as listed; matched against JSON keys */
+    int target;            /* index of the stored column; -1 if the field is not stored */
     bool is_sign;
 };
 
 struct row_target {
     struct column_type type;
     uint32_t column_id;
-    const char *name; /* inside the schema */
+    const char *name; /* points into the schema */
     bool nullable;
     bool is_unique_key; /* identifies the row, so it is never converted with loss */
     bool is_sign;       /* the delete sign */
-    int field;          /* -1: the same value in every row */
-    /* What a row gets that does not bring the value: \N for NULL. text is NULL where such a row is
-     * refused. Owned. */
+    int field;          /* -1 if every row gets `absent` */
+    /* The text for rows that omit the value (\N for NULL), or NULL if it is required. Owned. */
     char *absent;
 };
 
@@ -35,7 +34,7 @@ struct row_mapping {
     struct row_field *fields;
     uint32_t target_count; /* stored columns, in stored order */
     struct row_target *targets;
-    int sign_field; /* a delete sign for a table that has none: must be 0; -1 = none */
+    int sign_field; /* in a DUPLICATE table, a delete sign field that must be 0; else -1 */
     bool unique;    /* a UNIQUE table: the last target is the delete sign */
     /* The last field is a delete sign that hidden_columns announces but `columns` does not list.
      * Connectors send that combination both with and without the field. */
@@ -45,8 +44,8 @@ struct row_mapping {
 /* Whether a field of this name is a delete sign: Doris's hidden column or StarRocks's __op. */
 bool row_mapping_is_sign_name(struct slice name);
 
-/* now_us: wall clock, for columns whose default is the current time. TG_INVALID with the message
- * for the client, TG_NOMEM. schema must outlive the mapping. Close it either way. */
+/* now_us is the Unix time for CURRENT_TIMESTAMP defaults. `schema` must outlive the mapping.
+ * Returns 0, TG_INVALID or TG_NOMEM; the caller closes `mapping` in either case. */
 int row_mapping_build(const struct schema *schema, const struct load_options *options,
                       uint64_t now_us, struct row_mapping *mapping, struct tg_errmsg *msg);
 /* The CSV syntax of the load. */

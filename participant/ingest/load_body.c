@@ -46,8 +46,8 @@ static void reader_close(struct reader *reader)
 
 static int reader_room(struct reader *reader, uint8_t **at, size_t *len)
 {
-    return reader->csv != NULL ? csv_splitter_room(reader->csv, at, len)
-                               : json_parser_room(reader->json, at, len);
+    return reader->csv != NULL ? csv_splitter_buffer(reader->csv, at, len)
+                               : json_parser_buffer(reader->json, at, len);
 }
 
 static size_t reader_memory(const struct reader *reader)

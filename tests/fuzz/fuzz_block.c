@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Any bytes as a block: opened and decoded, or refused. The magic, length, version and checksum are
- * put right first, so that the fuzzer spends its time behind them. */
+/* Fuzzes block decoding. The magic number, length, version and checksum are fixed up first so that
+ * inputs reach the column decoders. */
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,7 +12,7 @@
 #include "common/model/rowset_block.h"
 #include "common/model/vector.h"
 
-/* More than this is not decoded: a short block may rightly stand for a very long column. */
+/* A small valid block can decode to a huge column, so limit the output. */
 enum { DECODED_MAX = 1024 * 1024, FUZZ_COLUMNS_MAX = 64 };
 
 static void put_frame(uint8_t *bytes, size_t size)
@@ -26,7 +26,7 @@ static void put_frame(uint8_t *bytes, size_t size)
     store_u64le(bytes + sum_at, checksum64(bytes, sum_at));
 }
 
-/* A window of a column that decodes as a whole holds what the whole holds there. */
+/* A window must match the same rows of the full decode. */
 static void decode_window(struct block_decoder *decoder, const struct block *block, uint32_t index,
                           const struct vector *whole)
 {

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Any bytes as CSV with any separators: nothing is read out of bounds, and the rows are the same
- * however the body is cut. */
+/* Fuzzes the CSV splitter with arbitrary separators. Rows must not depend on chunk boundaries. */
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -28,7 +27,7 @@ static struct digest split(const struct csv_format *format, const uint8_t *body,
     while (!final) {
         uint8_t *to;
         size_t room;
-        TG_CHECK(csv_splitter_room(splitter, &to, &room) == 0);
+        TG_CHECK(csv_splitter_buffer(splitter, &to, &room) == 0);
         size_t n = len - at < room ? len - at : room;
         if (n > 0)
             memcpy(to, body + at, n);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Any bytes as a compressed body: refused, or the same content however the body is cut. The first
- * byte is the kind and the size of the pieces. */
+/* Fuzzes decompression, whose output must not depend on chunk boundaries. The first byte selects
+ * the codec and the chunk size. */
 #include <stdint.h>
 #include <string.h>
 
@@ -36,7 +36,7 @@ static int read_body(struct load_source *source, uint8_t *out, size_t cap, uint6
     return 0;
 }
 
-/* 0 with the content's digest, or why not. Content beyond OUTPUT_MAX is not looked at. */
+/* Computes the digest of up to OUTPUT_MAX bytes of output. Returns 0 or an error. */
 static int decompress(enum load_compression kind, const uint8_t *bytes, size_t len, size_t piece,
                       struct digest *digest)
 {

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Any bytes as the body of a JSON load, in every form of documents: no crash, fields inside their
- * text, and the same number of rows however the body is cut. */
+/* Fuzzes the JSON parser in all modes. The row count must not depend on chunk boundaries. */
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -30,7 +29,7 @@ static const char *lookup(void *ctx, const char *name)
     return NULL;
 }
 
-/* Good and bad rows; *broken as it comes out. */
+/* Returns the number of valid and bad rows. */
 static uint64_t parse(const struct row_mapping *mapping, const struct load_options *options,
                       const uint8_t *body, size_t len, size_t chunk, bool *broken)
 {
@@ -44,7 +43,7 @@ static uint64_t parse(const struct row_mapping *mapping, const struct load_optio
     while (!final && !*broken) {
         uint8_t *to;
         size_t room;
-        TG_CHECK(json_parser_room(parser, &to, &room) == 0);
+        TG_CHECK(json_parser_buffer(parser, &to, &room) == 0);
         size_t n = len - at < room ? len - at : room;
         if (n > 0)
             memcpy(to, body + at, n);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Any lines `name:value` as the headers of a load, and a line of Authorization: refused with a
- * sentence, or options within their bounds. */
+/* Fuzzes load headers and Authorization, given as `name:value` lines. The result is an error
+ * message or options within their limits. */
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -28,8 +28,8 @@ static const char *lookup(void *ctx, const char *name)
     return NULL;
 }
 
-/* Cuts the text at newlines and colons. */
-static void cut(char *text, struct headers *headers)
+/* Splits the text at newlines and colons. */
+static void split_headers(char *text, struct headers *headers)
 {
     headers->count = 0;
     for (char *line = text; line != NULL && headers->count < HEADERS_MAX;) {
@@ -70,7 +70,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         memcpy(text, data, size);
     text[size] = '\0';
     (void)auth_parse_basic(text, &basic, &msg);
-    cut(text, &headers);
+    split_headers(text, &headers);
     msg.text[0] = '\0';
     if (load_options_parse(lookup, &headers, "label", &options, &msg) == 0) {
         check(&options);

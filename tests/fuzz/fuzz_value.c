@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Any text as a value of any type: none, or a value whose own text is read as the same value, and
- * the fast path for whole columns says what the careful one says. Then as a point in time. */
+/* Fuzzes value and timestamp parsing. Parsed values must round-trip through text, and bulk
+ * conversion must agree with type_parse. */
 #include <stdint.h>
 #include <string.h>
 
@@ -14,7 +14,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 enum { HEAD_BYTES = 4, TEXT_MAX = 2000 };
 
-/* The text of a value is read as that value again. */
+/* Printing and parsing must round-trip. */
 static void check_print(struct column_type type, const union type_value *value)
 {
     char text[TYPE_TEXT_MAX];
@@ -26,7 +26,7 @@ static void check_print(struct column_type type, const union type_value *value)
     TG_CHECK(type_compare(type, value, &again) == 0);
 }
 
-/* One row through the way that loads take. */
+/* Converts the text as a one-row column. */
 static void check_column(struct column_type type, const char *text, size_t len,
                          const struct type_rules *rules, enum type_parse_result result,
                          const union type_value *value)
@@ -82,7 +82,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     memset(&value, 0, sizeof value);
     if (type_is_bytes(type)) {
         result = type_check_bytes(type, text, len);
-        TG_CHECK(type_cut_bytes(type, text, len) <= len);
+        TG_CHECK(type_truncated_len(type, text, len) <= len);
     } else {
         result = type_parse(type, text, len, &rules, &value);
         if (result == TYPE_PARSED)

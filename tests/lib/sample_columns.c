@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Made-up columns. */
+/* Generated test columns. */
 #include "tests/lib/sample_columns.h"
 
 #include <stdio.h>

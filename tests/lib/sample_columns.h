@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Made-up columns of every type and shape, the same on every run. */
+/* Deterministic test columns of every type and value distribution. */
 #ifndef TG_TESTS_LIB_SAMPLE_COLUMNS_H
 #define TG_TESTS_LIB_SAMPLE_COLUMNS_H
 
@@ -21,7 +21,7 @@ enum { SAMPLE_TYPES = 17 };
 /* All kinds, DECIMAL in both widths, DATETIME with and without a fraction. */
 extern const struct column_type sample_types[SAMPLE_TYPES];
 
-/* A well-mixed number of a counter. */
+/* Hashes a counter. */
 uint64_t sample_mix(uint64_t counter);
 /* Appends `rows` rows to an initialised vector of any type; aborts when out of memory. */
 void sample_column(struct vector *vector, enum sample_shape shape, enum sample_nulls nulls,

@@ -57,7 +57,7 @@ static int run_csv(void *data)
         uint8_t *to;
         size_t room;
         struct field_rows rows = {0};
-        err = csv_splitter_room(splitter, &to, &room);
+        err = csv_splitter_buffer(splitter, &to, &room);
         if (err != 0)
             break;
         size_t n = sizeof body - 1 - at < room ? sizeof body - 1 - at : room;
@@ -103,7 +103,7 @@ static int parse_json(const struct row_mapping *mapping, const struct load_optio
         uint8_t *to;
         size_t room;
         struct field_rows rows = {0};
-        err = json_parser_room(parser, &to, &room);
+        err = json_parser_buffer(parser, &to, &room);
         if (err != 0)
             break;
         size_t n = sizeof body - 1 - at < room ? sizeof body - 1 - at : room;

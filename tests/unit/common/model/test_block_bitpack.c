@@ -22,7 +22,7 @@ static uint64_t low_bits(uint64_t value, unsigned bits)
     return bits == 0 ? 0 : value >> (64 - bits);
 }
 
-static void every_width_comes_back_as_it_went_in(void **state)
+static void test_round_trip_32(void **state)
 {
     (void)state;
     uint32_t values[COUNT_MAX];
@@ -33,14 +33,14 @@ static void every_width_comes_back_as_it_went_in(void **state)
             uint32_t count = counts[c];
             for (uint32_t i = 0; i < count; i++)
                 values[i] = (uint32_t)low_bits(sample_mix(i + 1000 * bits), bits);
-            if (count > 0) /* the greatest value is among them */
+            if (count > 0) /* include the maximum */
                 values[count / 2] = (uint32_t)low_bits(UINT64_MAX, bits);
             size_t size = block_bitpack_size(count, bits);
             memset(packed, GUARD, sizeof packed);
             block_bitpack_encode(values, count, bits, packed);
             for (int g = 0; g < GUARDS; g++)
                 assert_int_equal(packed[size + (size_t)g], GUARD);
-            /* Exactly as large as said, so that reading one byte too many is noticed. */
+            /* Exact size, so that ASan detects an overread. */
             uint8_t *exact = malloc(size + 1);
             memcpy(exact, packed, size);
             exact = realloc(exact, size > 0 ? size : 1);
@@ -52,7 +52,7 @@ static void every_width_comes_back_as_it_went_in(void **state)
     }
 }
 
-static void widths_up_to_64_come_back_too(void **state)
+static void test_round_trip_64(void **state)
 {
     (void)state;
     static uint64_t values[COUNT_MAX];
@@ -74,8 +74,8 @@ static void widths_up_to_64_come_back_too(void **state)
     }
 }
 
-/* The layout itself, so that a change of both routines at once is noticed. */
-static void number_i_lies_in_lane_i_modulo_8(void **state)
+/* Pins the layout; a round trip would miss a matching change in both directions. */
+static void test_lane_layout(void **state)
 {
     (void)state;
     uint32_t values[BITPACK_GROUP] = {0};
@@ -85,13 +85,13 @@ static void number_i_lies_in_lane_i_modulo_8(void **state)
     for (size_t i = 0; i < sizeof packed; i++)
         assert_int_equal(packed[i], i == 5 * 4 ? 0x40 : i == 5 * 4 + 1 ? 0x01 : 0);
 
-    uint32_t few[] = {1, 2, 3}; /* a last group: bit after bit */
+    uint32_t few[] = {1, 2, 3}; /* a partial group is sequential */
     block_bitpack_encode(few, 3, 3, packed);
     assert_int_equal(packed[0], (1 | 2 << 3 | 3 << 6) & 0xFF);
     assert_int_equal(packed[1], 3 >> 2);
 }
 
-static void width_is_the_bits_of_the_greatest_value(void **state)
+static void test_width(void **state)
 {
     (void)state;
     assert_int_equal(block_bitpack_width(0), 0);
@@ -104,10 +104,10 @@ static void width_is_the_bits_of_the_greatest_value(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(every_width_comes_back_as_it_went_in),
-        cmocka_unit_test(widths_up_to_64_come_back_too),
-        cmocka_unit_test(number_i_lies_in_lane_i_modulo_8),
-        cmocka_unit_test(width_is_the_bits_of_the_greatest_value),
+        cmocka_unit_test(test_round_trip_32),
+        cmocka_unit_test(test_round_trip_64),
+        cmocka_unit_test(test_lane_layout),
+        cmocka_unit_test(test_width),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

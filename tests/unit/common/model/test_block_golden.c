@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Blocks and descriptions that an earlier build wrote: data written once opens for ever. The files
- * are never written anew; a new format version gets new files beside them
- * (TIDEGATE_WRITE_GOLDEN=<folder> makes this program write what it would compare with). */
+/* Blocks and rowset metadata written by earlier builds stay readable. Never regenerate these files;
+ * add new ones for a new format version with TIDEGATE_WRITE_GOLDEN=<directory>. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -17,7 +16,7 @@
 
 enum { ROWS = 600, FILE_MAX = 256 * 1024, PATH_BYTES = 4096, COLUMNS_MOST = 32 };
 
-/* The generator must never change: it is what the files hold. */
+/* The golden files depend on this generator; do not change it. */
 static uint64_t golden_mix(uint64_t counter)
 {
     uint64_t z = (counter + 1) * UINT64_C(0x9E3779B97F4A7C15);
@@ -148,7 +147,7 @@ static void encode_columns(const struct vector *vectors, uint32_t count, struct 
     block_encoder_close(encoder);
 }
 
-/* Reads a golden file; where writing is asked for, writes `fresh` first. */
+/* Reads a golden file, first writing `fresh` to it if TIDEGATE_WRITE_GOLDEN is set. */
 static size_t golden_file(const char *name, const struct buf *fresh, uint8_t *bytes)
 {
     char path[PATH_BYTES];
@@ -214,20 +213,20 @@ static void check_file(const char *name, const struct golden_column *columns, ui
     buf_close(&fresh);
 }
 
-static void all_types_of_version_1_still_open(void **state)
+static void test_v1_types(void **state)
 {
     (void)state;
     check_file("block-v1-types.bin", types_file, sizeof types_file / sizeof types_file[0]);
 }
 
-static void all_encodings_of_version_1_still_open(void **state)
+static void test_v1_encodings(void **state)
 {
     (void)state;
     check_file("block-v1-encodings.bin", encodings_file,
                sizeof encodings_file / sizeof encodings_file[0]);
 }
 
-static void descriptions_of_version_1_still_open(void **state)
+static void test_v1_rowset_metadata(void **state)
 {
     (void)state;
     struct rowset_meta meta;
@@ -259,7 +258,7 @@ static void descriptions_of_version_1_still_open(void **state)
     rowset_meta_init(&back);
     assert_int_equal(rowset_meta_decode(&cursor, &back), 0);
     assert_int_equal(cursor_finish(&cursor), 0);
-    /* One version has one form, so the same description must give the same bytes. */
+    /* The encoding is canonical. */
     assert_int_equal(len, fresh.len);
     assert_memory_equal(bytes, fresh.data, len);
     assert_int_equal(back.txn, meta.txn);
@@ -275,9 +274,9 @@ static void descriptions_of_version_1_still_open(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(all_types_of_version_1_still_open),
-        cmocka_unit_test(all_encodings_of_version_1_still_open),
-        cmocka_unit_test(descriptions_of_version_1_still_open),
+        cmocka_unit_test(test_v1_types),
+        cmocka_unit_test(test_v1_encodings),
+        cmocka_unit_test(test_v1_rowset_metadata),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -102,7 +102,7 @@ static void check_ordering(const struct column_type types[COLUMNS], uint64_t see
     free(keys);
 }
 
-static void test_keys_sort_as_their_rows_do(void **state)
+static void test_key_order(void **state)
 {
     (void)state;
     static const struct column_type SETS[][COLUMNS] = {
@@ -194,7 +194,7 @@ static FILE *open_golden(void)
     return fopen(path, "r");
 }
 
-static void test_the_bytes_of_keys_and_the_hash_are_those_of_the_golden_file(void **state)
+static void test_golden_keys_and_hashes(void **state)
 {
     (void)state;
     FILE *file = open_golden();
@@ -229,7 +229,7 @@ static void test_zero_bytes_are_escaped(void **state)
     vector_close(&vector);
 }
 
-static void test_the_hash_does_not_depend_on_where_batches_begin(void **state)
+static void test_hash_ignores_batching(void **state)
 {
     (void)state;
     static const struct column_type TYPES[COLUMNS] = {T(INT), VARCHAR(20), T(DOUBLE), DEC(38, 2)};
@@ -252,8 +252,7 @@ static void test_the_hash_does_not_depend_on_where_batches_begin(void **state)
         vector_close(&vectors[c]);
 }
 
-/* Rows 0, stride, 2 stride … must fall evenly into the buckets: chi-squared stays near the number
- * of buckets. */
+/* A chi-squared test of the bucket distribution of 0, stride, 2 stride, and so on. */
 static void check_distribution(struct column_type type, int64_t stride, uint32_t buckets)
 {
     enum { N = 50000 };
@@ -275,7 +274,7 @@ static void check_distribution(struct column_type type, int64_t stride, uint32_t
     double expected = (double)N / buckets, chi = 0;
     for (uint32_t b = 0; b < buckets; b++)
         chi += (counts[b] - expected) * (counts[b] - expected) / expected;
-    /* Its spread is sqrt(2 buckets): six of them. */
+    /* Allow six standard deviations of sqrt(2 buckets). */
     if (chi > buckets + 6 * sqrt(2.0 * buckets))
         fail_msg("stride %lld, %u buckets: chi-squared %.1f", (long long)stride, buckets, chi);
     free(hashes);
@@ -283,7 +282,7 @@ static void check_distribution(struct column_type type, int64_t stride, uint32_t
     vector_close(&vector);
 }
 
-static void test_regular_numbers_spread_evenly_over_buckets(void **state)
+static void test_bucket_distribution(void **state)
 {
     (void)state;
     static const int64_t STRIDES[] = {1, 2, 10, 64, 1000, 4096, 1 << 20, (int64_t)1 << 40};
@@ -297,11 +296,11 @@ static void test_regular_numbers_spread_evenly_over_buckets(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_keys_sort_as_their_rows_do),
-        cmocka_unit_test(test_the_bytes_of_keys_and_the_hash_are_those_of_the_golden_file),
+        cmocka_unit_test(test_key_order),
+        cmocka_unit_test(test_golden_keys_and_hashes),
         cmocka_unit_test(test_zero_bytes_are_escaped),
-        cmocka_unit_test(test_the_hash_does_not_depend_on_where_batches_begin),
-        cmocka_unit_test(test_regular_numbers_spread_evenly_over_buckets),
+        cmocka_unit_test(test_hash_ignores_batching),
+        cmocka_unit_test(test_bucket_distribution),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The description of a rowset: its blocks, and its bytes. */
+/* Rowset metadata and its encoding. */
 #include "common/model/rowset.h"
 
 #include <setjmp.h>
@@ -65,7 +65,7 @@ static void assert_meta_equal(const struct rowset_meta *a, const struct rowset_m
     }
 }
 
-static void descriptions_of_any_size_come_back(void **state)
+static void test_round_trip(void **state)
 {
     (void)state;
     static const uint32_t counts[] = {0, 1, 2, 9, 5000};
@@ -90,7 +90,7 @@ static void descriptions_of_any_size_come_back(void **state)
     rowset_meta_close(&back);
 }
 
-static void long_keys_are_cut(void **state)
+static void test_long_keys_are_truncated(void **state)
 {
     (void)state;
     char key[200];
@@ -105,7 +105,7 @@ static void long_keys_are_cut(void **state)
     rowset_meta_close(&meta);
 }
 
-static void blocks_out_of_order_are_refused(void **state)
+static void test_unordered_blocks_fail(void **state)
 {
     (void)state;
     struct rowset_meta meta;
@@ -142,7 +142,7 @@ static int decode(const struct buf *bytes, size_t len)
     return err;
 }
 
-static void sums_that_do_not_match_are_corrupt(void **state)
+static void test_wrong_totals_fail(void **state)
 {
     (void)state;
     struct buf out = BUF_INIT;
@@ -161,7 +161,7 @@ static void sums_that_do_not_match_are_corrupt(void **state)
     buf_close(&out);
 }
 
-static void damaged_descriptions_are_found(void **state)
+static void test_corrupt_metadata(void **state)
 {
     (void)state;
     struct rowset_meta meta;
@@ -197,11 +197,11 @@ static void damaged_descriptions_are_found(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(descriptions_of_any_size_come_back),
-        cmocka_unit_test(long_keys_are_cut),
-        cmocka_unit_test(blocks_out_of_order_are_refused),
-        cmocka_unit_test(sums_that_do_not_match_are_corrupt),
-        cmocka_unit_test(damaged_descriptions_are_found),
+        cmocka_unit_test(test_round_trip),
+        cmocka_unit_test(test_long_keys_are_truncated),
+        cmocka_unit_test(test_unordered_blocks_fail),
+        cmocka_unit_test(test_wrong_totals_fail),
+        cmocka_unit_test(test_corrupt_metadata),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Blocks: what was encoded is what is decoded, and each shape gets its encoding. */
+/* Block round trips and the choice of encodings. */
 #include "common/model/rowset_block.h"
 
 #include <setjmp.h>
@@ -69,7 +69,7 @@ static uint8_t *encode_one(struct fixture *f, const struct vector *vector, uint3
     return exact;
 }
 
-/* The first, the last, some in between: what a window gives is what the whole gives there. */
+/* The first, last and some middle windows match the full decode. */
 static void windows_come_back(struct fixture *f, const struct block *block,
                               const struct vector *vector, uint32_t begin)
 {
@@ -110,7 +110,7 @@ static struct block_column round_trip(struct fixture *f, const struct vector *ve
     return column;
 }
 
-static void every_type_and_shape_comes_back(void **state)
+static void test_round_trip(void **state)
 {
     static const uint32_t row_counts[] = {1, 2, 100, 255, 256, 257, 1000, 8192};
     for (int t = 0; t < SAMPLE_TYPES; t++) {
@@ -127,7 +127,7 @@ static void every_type_and_shape_comes_back(void **state)
     }
 }
 
-static void the_largest_blocks_come_back(void **state)
+static void test_largest_blocks(void **state)
 {
     for (int t = 0; t < SAMPLE_TYPES; t++) {
         for (int shape = 0; shape < SAMPLE_SHAPES; shape++) {
@@ -152,7 +152,7 @@ static struct vector column_of(struct column_type type, const __int128 *values, 
 }
 
 /* Extremes side by side: ranges and differences that only fit modulo 2^64. */
-static void extreme_numbers_come_back(void **state)
+static void test_extreme_numbers(void **state)
 {
     const __int128 huge = (__int128)1 << 126;
     const __int128 values[] = {INT64_MIN, INT64_MAX, 0, -1, INT64_MIN, INT64_MAX, 1, huge, -huge};
@@ -166,7 +166,7 @@ static void extreme_numbers_come_back(void **state)
         round_trip(*state, &vector, 0, count);
         vector_close(&vector);
     }
-    /* Around the borders of 31, 32 and 33 bits to both sides of the first value. */
+    /* Offsets of about 31, 32 and 33 bits on both sides of the first value. */
     static const int64_t steps[] = {INT32_MAX,  (int64_t)INT32_MAX + 1,
                                     INT32_MIN,  (int64_t)INT32_MIN - 1,
                                     UINT32_MAX, (int64_t)UINT32_MAX + 1};
@@ -183,14 +183,14 @@ static void extreme_numbers_come_back(void **state)
     }
 }
 
-static void strings_of_every_length_come_back(void **state)
+static void test_string_lengths(void **state)
 {
     static char text[100000];
     for (size_t i = 0; i < sizeof text; i++)
         text[i] = (char)('a' + sample_mix(i) % 26);
     struct vector vector;
     vector_init(&vector, (struct column_type){.kind = TYPE_STRING});
-    for (uint32_t len = 0; len < 70; len++) { /* twice, so that a dictionary pays */
+    for (uint32_t len = 0; len < 70; len++) { /* repeat it to get a dictionary */
         assert_int_equal(vector_append_bytes(&vector, text + len, len), 0);
         assert_int_equal(vector_append_bytes(&vector, text + len, len), 0);
     }
@@ -201,7 +201,7 @@ static void strings_of_every_length_come_back(void **state)
     round_trip(*state, &vector, 140, 1);
     vector_close(&vector);
 
-    /* Values that differ only behind their first 16 bytes, and only in length. */
+    /* Values that differ only after the first 16 bytes, or only in length. */
     vector_init(&vector, (struct column_type){.kind = TYPE_STRING});
     for (uint32_t i = 0; i < 2000; i++) {
         char value[64] = "the same sixteen bytes, then ";
@@ -213,7 +213,7 @@ static void strings_of_every_length_come_back(void **state)
     vector_close(&vector);
 
     vector_init(&vector, (struct column_type){.kind = TYPE_STRING});
-    for (int i = 0; i < 300; i++) /* nothing but empty strings: no memory of bytes at all */
+    for (int i = 0; i < 300; i++) /* only empty strings, so `bytes` is never allocated */
         assert_int_equal(vector_append_bytes(&vector, "", 0), 0);
     round_trip(*state, &vector, 0, 300);
     assert_int_equal(vector_append_null(&vector), 0);
@@ -221,7 +221,7 @@ static void strings_of_every_length_come_back(void **state)
     vector_close(&vector);
 }
 
-/* Encoding of 8192 made-up numbers. */
+/* The encoding chosen for 8192 generated numbers. */
 static int encoding_of(struct fixture *f, struct column_type type, int64_t (*value)(uint32_t row))
 {
     struct vector vector;
@@ -273,7 +273,7 @@ static int64_t falling(uint32_t row)
     return -(int64_t)row * 1000 - (int64_t)(sample_mix(row) % 100);
 }
 
-static void each_shape_gets_its_encoding(void **state)
+static void test_integer_encoding_choice(void **state)
 {
     const struct column_type bigint = {.kind = TYPE_BIGINT};
     const struct column_type largeint = {.kind = TYPE_LARGEINT};
@@ -325,7 +325,7 @@ static struct block_column text_column(struct fixture *f, enum text_shape shape)
     return column;
 }
 
-static void each_kind_of_text_gets_its_encoding(void **state)
+static void test_string_encoding_choice(void **state)
 {
     assert_int_equal(text_column(*state, FEW_WORDS).encoding, BLOCK_DICTIONARY);
     assert_int_equal(text_column(*state, ONE_WORD).encoding, BLOCK_CONSTANT);
@@ -341,11 +341,11 @@ static void each_kind_of_text_gets_its_encoding(void **state)
     struct block_column noise = text_column(*state, NOISE);
     assert_int_equal(noise.encoding, BLOCK_PLAIN);
     assert_int_equal(noise.flags, 0);
-    /* Of 2,000 words more than half of the first 512 are new: the dictionary is given up. */
+    /* More than half of the first 512 values are distinct, so no dictionary is used. */
     assert_int_equal(text_column(*state, MANY_WORDS).encoding, BLOCK_PLAIN);
 }
 
-static void nulls_cost_what_they_should(void **state)
+static void test_null_overhead(void **state)
 {
     struct vector vector;
     vector_init(&vector, (struct column_type){.kind = TYPE_BIGINT});
@@ -375,7 +375,7 @@ static void nulls_cost_what_they_should(void **state)
     vector_close(&vector);
 }
 
-static void ranges_are_those_of_values_that_are_not_null(void **state)
+static void test_range_ignores_nulls(void **state)
 {
     struct fixture *f = *state;
     struct vector vector;
@@ -406,13 +406,13 @@ static void ranges_are_those_of_values_that_are_not_null(void **state)
     assert_true(block_column_range(&block, 0, &min, &max));
     assert_true(min.f64 == 0.25 && max.f64 == 1e300);
     free(bytes);
-    bytes = encode_one(f, &vector, 0, 4, &block); /* below zero the bits order the other way */
+    bytes = encode_one(f, &vector, 0, 4, &block); /* negative floats sort in reverse bit order */
     assert_false(block_column_range(&block, 0, &min, &max));
     free(bytes);
     vector_close(&vector);
 }
 
-static void blocks_append_to_a_vector_and_find_columns_by_id(void **state)
+static void test_append_and_find(void **state)
 {
     struct fixture *f = *state;
     struct vector numbers;
@@ -461,7 +461,7 @@ static void blocks_append_to_a_vector_and_find_columns_by_id(void **state)
     vector_close(&texts);
 }
 
-static void the_same_rows_give_the_same_bytes(void **state)
+static void test_deterministic_encoding(void **state)
 {
     struct fixture *f = *state;
     struct block_encoder *fresh = block_encoder_open();
@@ -484,7 +484,7 @@ static void the_same_rows_give_the_same_bytes(void **state)
     block_encoder_close(fresh);
 }
 
-static void limits_are_kept_and_leave_the_buffer_alone(void **state)
+static void test_limits(void **state)
 {
     struct fixture *f = *state;
     struct vector vector;
@@ -505,17 +505,17 @@ static void limits_are_kept_and_leave_the_buffer_alone(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(every_type_and_shape_comes_back),
-        cmocka_unit_test(the_largest_blocks_come_back),
-        cmocka_unit_test(extreme_numbers_come_back),
-        cmocka_unit_test(strings_of_every_length_come_back),
-        cmocka_unit_test(each_shape_gets_its_encoding),
-        cmocka_unit_test(each_kind_of_text_gets_its_encoding),
-        cmocka_unit_test(nulls_cost_what_they_should),
-        cmocka_unit_test(ranges_are_those_of_values_that_are_not_null),
-        cmocka_unit_test(blocks_append_to_a_vector_and_find_columns_by_id),
-        cmocka_unit_test(the_same_rows_give_the_same_bytes),
-        cmocka_unit_test(limits_are_kept_and_leave_the_buffer_alone),
+        cmocka_unit_test(test_round_trip),
+        cmocka_unit_test(test_largest_blocks),
+        cmocka_unit_test(test_extreme_numbers),
+        cmocka_unit_test(test_string_lengths),
+        cmocka_unit_test(test_integer_encoding_choice),
+        cmocka_unit_test(test_string_encoding_choice),
+        cmocka_unit_test(test_null_overhead),
+        cmocka_unit_test(test_range_ignores_nulls),
+        cmocka_unit_test(test_append_and_find),
+        cmocka_unit_test(test_deterministic_encoding),
+        cmocka_unit_test(test_limits),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Schemas: built, refused with a reason, found, copied, encoded. */
+/* Schema construction, validation, lookup and encoding. */
 #include "common/model/schema.h"
 
 #include <setjmp.h>
@@ -63,7 +63,7 @@ static void assert_same_schema(const struct schema *a, const struct schema *b)
     buf_close(&y);
 }
 
-static void test_columns_get_ids_and_are_found_by_name_in_any_case(void **state)
+static void test_column_lookup(void **state)
 {
     (void)state;
     struct schema schema;
@@ -82,7 +82,7 @@ static void test_columns_get_ids_and_are_found_by_name_in_any_case(void **state)
     schema_close(&schema);
 }
 
-static void test_only_unique_tables_store_the_delete_sign(void **state)
+static void test_delete_sign_column(void **state)
 {
     (void)state;
     struct schema schema;
@@ -97,7 +97,7 @@ static void test_only_unique_tables_store_the_delete_sign(void **state)
     schema_close(&schema);
 }
 
-static void test_a_schema_reads_back_as_it_was_written(void **state)
+static void test_round_trip(void **state)
 {
     (void)state;
     struct schema schema, copy, back;
@@ -121,7 +121,7 @@ static void test_a_schema_reads_back_as_it_was_written(void **state)
     buf_close(&bytes);
 }
 
-static void test_cut_or_changed_bytes_are_never_accepted_as_a_broken_schema(void **state)
+static void test_corrupt_encoding(void **state)
 {
     (void)state;
     struct schema schema, back;
@@ -165,16 +165,16 @@ static void assert_column_refused(const struct schema_column *column, int err, c
     build(&schema);
     assert_int_equal(schema_add_column(&schema, column, &msg), err);
     if (strstr(msg.text, reason) == NULL)
-        fail_msg("'%s' does not say '%s'", msg.text, reason);
+        fail_msg("'%s' does not contain '%s'", msg.text, reason);
     assert_int_equal(schema.column_count, 4);
     schema_close(&schema);
 }
 
-static void test_bad_columns_are_refused_with_a_reason(void **state)
+static void test_invalid_columns(void **state)
 {
     (void)state;
     struct schema_column column = column_of("ID", T(INT), false);
-    assert_column_refused(&column, TG_EXISTS, "column 'ID' is named twice");
+    assert_column_refused(&column, TG_EXISTS, "column 'ID' is specified more than once");
     column = column_of("", T(INT), false);
     assert_column_refused(&column, TG_INVALID, "no name");
     column = column_of("a\tb", T(INT), false);
@@ -189,7 +189,7 @@ static void test_bad_columns_are_refused_with_a_reason(void **state)
     assert_column_refused(&column, TG_INVALID, "longer than 64 bytes");
 }
 
-/* A table of one INT key and the column; says what schema_validate thinks. */
+/* Validates a table of one INT key and the given column. */
 static int validate_with(const struct schema_column *column, struct tg_errmsg *msg)
 {
     struct schema schema;
@@ -202,7 +202,7 @@ static int validate_with(const struct schema_column *column, struct tg_errmsg *m
     return err;
 }
 
-static void test_defaults_must_be_values_of_their_columns(void **state)
+static void test_defaults(void **state)
 {
     (void)state;
     static const struct {
@@ -213,16 +213,20 @@ static void test_defaults_must_be_values_of_their_columns(void **state)
         const char *reason; /* NULL: fine */
     } ROWS[] = {
         {{.kind = TYPE_INT}, DEFAULT_TEXT, "7", true, NULL},
-        {{.kind = TYPE_INT}, DEFAULT_TEXT, "x", true, "default 'x' is not a value of its type"},
-        {{.kind = TYPE_TINYINT}, DEFAULT_TEXT, "300", true, "is not a value"},
+        {{.kind = TYPE_INT},
+         DEFAULT_TEXT,
+         "x",
+         true,
+         "default 'x' is not valid for the column type"},
+        {{.kind = TYPE_TINYINT}, DEFAULT_TEXT, "300", true, "is not valid"},
         {{.kind = TYPE_VARCHAR, .length = 3}, DEFAULT_TEXT, "abc", true, NULL},
         {{.kind = TYPE_VARCHAR, .length = 3}, DEFAULT_TEXT, "abcd", true, "4 bytes is too long"},
-        {{.kind = TYPE_JSON}, DEFAULT_TEXT, "{", true, "is not a value"},
+        {{.kind = TYPE_JSON}, DEFAULT_TEXT, "{", true, "is not valid"},
         {{.kind = TYPE_INT}, DEFAULT_NULL, NULL, true, NULL},
-        {{.kind = TYPE_INT}, DEFAULT_NULL, NULL, false, "DEFAULT NULL, but it is NOT NULL"},
+        {{.kind = TYPE_INT}, DEFAULT_NULL, NULL, false, "DEFAULT NULL conflicts with NOT NULL"},
         {{.kind = TYPE_DATETIME}, DEFAULT_NOW, NULL, false, NULL},
         {{.kind = TYPE_INT}, DEFAULT_NOW, NULL, false, "only be the default of DATE and DATETIME"},
-        {{.kind = TYPE_INT}, DEFAULT_TEXT, NULL, false, "does not fit its kind"},
+        {{.kind = TYPE_INT}, DEFAULT_TEXT, NULL, false, "does not match the default kind"},
         {{.kind = TYPE_INT}, 9, NULL, false, "unknown kind of default"},
     };
     for (size_t i = 0; i < sizeof ROWS / sizeof *ROWS; i++) {
@@ -234,7 +238,7 @@ static void test_defaults_must_be_values_of_their_columns(void **state)
         int err = validate_with(&column, &msg);
         assert_int_equal(err, ROWS[i].reason == NULL ? 0 : TG_INVALID);
         if (ROWS[i].reason != NULL && strstr(msg.text, ROWS[i].reason) == NULL)
-            fail_msg("'%s' does not say '%s'", msg.text, ROWS[i].reason);
+            fail_msg("'%s' does not contain '%s'", msg.text, ROWS[i].reason);
     }
 }
 
@@ -243,10 +247,10 @@ static void assert_invalid(const struct schema *schema, int err, const char *rea
     struct tg_errmsg msg = {""};
     assert_int_equal(schema_validate(schema, &msg), err);
     if (strstr(msg.text, reason) == NULL)
-        fail_msg("'%s' does not say '%s'", msg.text, reason);
+        fail_msg("'%s' does not contain '%s'", msg.text, reason);
 }
 
-static void test_keys_stand_first_and_have_types_that_can_be_keys(void **state)
+static void test_key_rules(void **state)
 {
     (void)state;
     struct schema schema;
@@ -255,7 +259,7 @@ static void test_keys_stand_first_and_have_types_that_can_be_keys(void **state)
     add(&schema, "v", T(INT), false);
     assert_invalid(&schema, TG_INVALID, "no key column");
     add(&schema, "k", T(INT), true);
-    assert_invalid(&schema, TG_INVALID, "key column 'k' stands behind column 'v'");
+    assert_invalid(&schema, TG_INVALID, "key column 'k' follows non-key column 'v'");
     schema_close(&schema);
 
     static const uint8_t KINDS[] = {TYPE_FLOAT, TYPE_DOUBLE, TYPE_STRING, TYPE_JSON};
@@ -279,7 +283,7 @@ static void test_keys_stand_first_and_have_types_that_can_be_keys(void **state)
     schema_close(&schema);
 }
 
-static void test_there_is_a_largest_number_of_columns(void **state)
+static void test_column_limit(void **state)
 {
     (void)state;
     struct schema schema;
@@ -308,14 +312,10 @@ static void test_there_is_a_largest_number_of_columns(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_columns_get_ids_and_are_found_by_name_in_any_case),
-        cmocka_unit_test(test_only_unique_tables_store_the_delete_sign),
-        cmocka_unit_test(test_a_schema_reads_back_as_it_was_written),
-        cmocka_unit_test(test_cut_or_changed_bytes_are_never_accepted_as_a_broken_schema),
-        cmocka_unit_test(test_bad_columns_are_refused_with_a_reason),
-        cmocka_unit_test(test_defaults_must_be_values_of_their_columns),
-        cmocka_unit_test(test_keys_stand_first_and_have_types_that_can_be_keys),
-        cmocka_unit_test(test_there_is_a_largest_number_of_columns),
+        cmocka_unit_test(test_column_lookup),   cmocka_unit_test(test_delete_sign_column),
+        cmocka_unit_test(test_round_trip),      cmocka_unit_test(test_corrupt_encoding),
+        cmocka_unit_test(test_invalid_columns), cmocka_unit_test(test_defaults),
+        cmocka_unit_test(test_key_rules),       cmocka_unit_test(test_column_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

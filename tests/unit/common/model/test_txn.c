@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The moves between transaction states, all of them. */
+/* All transaction state transitions. */
 #include "common/model/txn.h"
 
 #include <setjmp.h>
@@ -11,7 +11,7 @@
 
 enum { STATES = TXN_PRECOMMITTED + 1 };
 
-static void test_exactly_the_drawn_moves_are_allowed(void **state)
+static void test_allowed_transitions(void **state)
 {
     (void)state;
     static const bool MAY[STATES][STATES] = {
@@ -28,7 +28,7 @@ static void test_exactly_the_drawn_moves_are_allowed(void **state)
     assert_false(txn_state_may_move((enum txn_state)77, TXN_ABORTED));
 }
 
-static void test_final_states_allow_no_move(void **state)
+static void test_final_states(void **state)
 {
     (void)state;
     for (int from = 0; from < STATES; from++) {
@@ -39,7 +39,7 @@ static void test_final_states_allow_no_move(void **state)
     }
 }
 
-static void test_states_have_the_names_that_clients_know(void **state)
+static void test_state_names(void **state)
 {
     (void)state;
     assert_string_equal(txn_state_name(TXN_UNKNOWN), "UNKNOWN");
@@ -58,9 +58,9 @@ static void test_states_have_the_names_that_clients_know(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_exactly_the_drawn_moves_are_allowed),
-        cmocka_unit_test(test_final_states_allow_no_move),
-        cmocka_unit_test(test_states_have_the_names_that_clients_know),
+        cmocka_unit_test(test_allowed_transitions),
+        cmocka_unit_test(test_final_states),
+        cmocka_unit_test(test_state_names),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Columns of fields give what type_parse gives field by field, with nulls and bad fields marked. */
+/* Bulk conversion matches type_parse and marks NULL and invalid fields. */
 #include "common/model/type_convert.h"
 
 #include <setjmp.h>
@@ -34,8 +34,7 @@ static void fields_make(struct fields *fields, const char *const *texts, uint32_
     for (uint32_t i = 0; i < count; i++)
         len += strlen(texts[i]) + 1;
     fields->text = malloc(len + READABLE);
-    memset(fields->text, '7',
-           len + READABLE); /* digits behind the end must not become part of a value */
+    memset(fields->text, '7', len + READABLE); /* digits past the end must be ignored */
     for (uint32_t i = 0; i < count; i++) {
         size_t n = strlen(texts[i]);
         memcpy(fields->text + at, texts[i], n);
@@ -129,7 +128,7 @@ static void check_column(struct column_type type, const struct fields *fields)
     vector_close(&out);
 }
 
-static void test_a_column_equals_its_fields_read_one_by_one(void **state)
+static void test_matches_type_parse(void **state)
 {
     (void)state;
     static const struct column_type TYPES[] = {
@@ -144,7 +143,7 @@ static void test_a_column_equals_its_fields_read_one_by_one(void **state)
     free(fields.text);
 }
 
-static void test_a_clean_column_has_no_nulls_and_no_flags(void **state)
+static void test_clean_column(void **state)
 {
     (void)state;
     static const char *const TEXTS[] = {"5", "6", "-7"};
@@ -165,9 +164,8 @@ static void test_a_clean_column_has_no_nulls_and_no_flags(void **state)
     free(fields.text);
 }
 
-/* Every odd text alone among plain ones: a tile of rows that is read in one go must notice it
- * wherever it stands, and what comes before and behind must stay right. */
-static void test_one_odd_field_is_noticed_among_plain_ones(void **state)
+/* Puts each unusual field at various positions of a tile; its neighbors must be unaffected. */
+static void test_tile_fallback(void **state)
 {
     static const struct column_type types[] = {
         {.kind = TYPE_TINYINT},
@@ -222,7 +220,7 @@ static void test_one_odd_field_is_noticed_among_plain_ones(void **state)
         }
 }
 
-static void test_the_stride_picks_one_column_of_a_table_of_separators(void **state)
+static void test_stride(void **state)
 {
     (void)state;
     static const char *const TEXTS[] = {"1", "a", "2", "bb", "\\N", "ccc", "4", ""};
@@ -251,7 +249,7 @@ static void test_the_stride_picks_one_column_of_a_table_of_separators(void **sta
     free(fields.text);
 }
 
-static void test_long_strings_are_cut_between_characters_and_marked(void **state)
+static void test_string_truncation(void **state)
 {
     (void)state;
     static const char *const TEXTS[] = {"ok", "too long", "\xC3\xA4\xC3\xB6", "\\N", "", "a"};
@@ -301,7 +299,7 @@ static void test_bad_json_becomes_null(void **state)
     free(fields.text);
 }
 
-static void test_a_full_vector_takes_nothing(void **state)
+static void test_full_vector(void **state)
 {
     (void)state;
     static const uint32_t BEGINS[1] = {0}, ENDS[1] = {0};
@@ -317,13 +315,10 @@ static void test_a_full_vector_takes_nothing(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_column_equals_its_fields_read_one_by_one),
-        cmocka_unit_test(test_a_clean_column_has_no_nulls_and_no_flags),
-        cmocka_unit_test(test_one_odd_field_is_noticed_among_plain_ones),
-        cmocka_unit_test(test_the_stride_picks_one_column_of_a_table_of_separators),
-        cmocka_unit_test(test_long_strings_are_cut_between_characters_and_marked),
-        cmocka_unit_test(test_bad_json_becomes_null),
-        cmocka_unit_test(test_a_full_vector_takes_nothing),
+        cmocka_unit_test(test_matches_type_parse), cmocka_unit_test(test_clean_column),
+        cmocka_unit_test(test_tile_fallback),      cmocka_unit_test(test_stride),
+        cmocka_unit_test(test_string_truncation),  cmocka_unit_test(test_bad_json_becomes_null),
+        cmocka_unit_test(test_full_vector),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

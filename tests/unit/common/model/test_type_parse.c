@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Texts of every type and the values they become, by what reads would print. */
+/* Parsing of every type, checked through the printed value. */
 #include "common/model/types.h"
 
 #include <setjmp.h>
@@ -28,7 +28,7 @@ struct sample {
 
 static void check_sample(const struct sample *sample, int64_t tz_offset_us)
 {
-    /* An exact copy, so that a sanitizer sees any read behind the text. */
+    /* Exact size, so that ASan detects an overread. */
     size_t len = strlen(sample->text);
     char *text = malloc(len > 0 ? len : 1);
     union type_value value;
@@ -333,7 +333,7 @@ static void test_datetimes(void **state)
     check_all(SAMPLES, COUNT(SAMPLES), 0);
 }
 
-static void test_offsets_are_converted_into_the_zone_of_the_load(void **state)
+static void test_utc_offsets(void **state)
 {
     (void)state;
     static const struct sample IN_UTC[] = {
@@ -363,22 +363,22 @@ static void test_offsets_are_converted_into_the_zone_of_the_load(void **state)
     check_all(IN_SHANGHAI, COUNT(IN_SHANGHAI), HOURS(8));
 }
 
-static void test_bytes_are_limited_and_cut_between_characters(void **state)
+static void test_string_limits(void **state)
 {
     (void)state;
     struct column_type four = {.kind = TYPE_VARCHAR, .length = 4};
     assert_int_equal(type_check_bytes(four, "abcd", 4), TYPE_PARSED);
     assert_int_equal(type_check_bytes(four, "abcde", 5), TYPE_TOO_LONG);
-    assert_int_equal(type_cut_bytes(four, "abcde", 5), 4);
-    assert_int_equal(type_cut_bytes(four, "ab", 2), 2);
-    assert_int_equal(type_cut_bytes(four, "abc\xC3\xA4", 5), 3);
-    assert_int_equal(type_cut_bytes(four, "a\xE2\x82\xAC\xE2\x82\xAC", 7), 4);
-    assert_int_equal(type_cut_bytes(four, "abc\xF0\x9F\x98\x80", 7), 3);
-    assert_int_equal(type_cut_bytes(four, "\x80\x80\x80\x80\x80\x80", 6), 4);
+    assert_int_equal(type_truncated_len(four, "abcde", 5), 4);
+    assert_int_equal(type_truncated_len(four, "ab", 2), 2);
+    assert_int_equal(type_truncated_len(four, "abc\xC3\xA4", 5), 3);
+    assert_int_equal(type_truncated_len(four, "a\xE2\x82\xAC\xE2\x82\xAC", 7), 4);
+    assert_int_equal(type_truncated_len(four, "abc\xF0\x9F\x98\x80", 7), 3);
+    assert_int_equal(type_truncated_len(four, "\x80\x80\x80\x80\x80\x80", 6), 4);
     assert_int_equal(type_check_bytes(T(STRING), "", 0), TYPE_PARSED);
 }
 
-static void test_json_must_be_well_formed(void **state)
+static void test_json_validation(void **state)
 {
     (void)state;
     static const char *const GOOD[] = {"{}",    "[1,2.5,\"x\"]", "null",
@@ -429,7 +429,7 @@ static union type_value random_value(struct column_type type, uint64_t *seed)
     return value;
 }
 
-static void test_every_printed_value_reads_back(void **state)
+static void test_print_round_trip(void **state)
 {
     (void)state;
     static const struct column_type TYPES[] = {
@@ -451,7 +451,7 @@ static void test_every_printed_value_reads_back(void **state)
     }
 }
 
-static void test_doubles_agree_with_the_c_library(void **state)
+static void test_doubles_match_libc(void **state)
 {
     (void)state;
     uint64_t seed = 7;
@@ -481,11 +481,11 @@ int main(void)
         cmocka_unit_test(test_decimals),
         cmocka_unit_test(test_dates),
         cmocka_unit_test(test_datetimes),
-        cmocka_unit_test(test_offsets_are_converted_into_the_zone_of_the_load),
-        cmocka_unit_test(test_bytes_are_limited_and_cut_between_characters),
-        cmocka_unit_test(test_json_must_be_well_formed),
-        cmocka_unit_test(test_every_printed_value_reads_back),
-        cmocka_unit_test(test_doubles_agree_with_the_c_library),
+        cmocka_unit_test(test_utc_offsets),
+        cmocka_unit_test(test_string_limits),
+        cmocka_unit_test(test_json_validation),
+        cmocka_unit_test(test_print_round_trip),
+        cmocka_unit_test(test_doubles_match_libc),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

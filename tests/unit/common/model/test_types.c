@@ -19,7 +19,7 @@
 #define TEXT(k, n) ((struct column_type){.kind = TYPE_##k, .length = (n)})
 #define COUNT(a)   (sizeof(a) / sizeof *(a))
 
-static void test_each_type_has_its_names_and_width(void **state)
+static void test_names_and_widths(void **state)
 {
     (void)state;
     static const struct {
@@ -60,7 +60,7 @@ static void test_each_type_has_its_names_and_width(void **state)
     }
 }
 
-static void test_parameters_out_of_bounds_are_refused_with_a_reason(void **state)
+static void test_invalid_parameters(void **state)
 {
     (void)state;
     static const struct {
@@ -91,7 +91,7 @@ static void assert_order(struct column_type type, const void *smaller, const voi
     assert_int_equal(type_compare(type, smaller, smaller), 0);
 }
 
-static void test_values_order_by_their_meaning(void **state)
+static void test_ordering(void **state)
 {
     (void)state;
     assert_order(T(TINYINT), &(int8_t){-1}, &(int8_t){1});
@@ -119,7 +119,7 @@ static void assert_double_prints(double value, const char *expected)
     assert_string_equal(text, expected);
 }
 
-static void test_doubles_print_with_as_few_digits_as_read_back(void **state)
+static void test_print_doubles(void **state)
 {
     (void)state;
     assert_double_prints(0.1, "0.1");
@@ -159,7 +159,7 @@ static void assert_int_prints(int64_t value)
     }
 }
 
-static void test_integers_and_decimals_print_at_every_length(void **state)
+static void test_print_integers_and_decimals(void **state)
 {
     (void)state;
     assert_int_prints(INT64_MIN);
@@ -186,11 +186,9 @@ static void test_integers_and_decimals_print_at_every_length(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_each_type_has_its_names_and_width),
-        cmocka_unit_test(test_parameters_out_of_bounds_are_refused_with_a_reason),
-        cmocka_unit_test(test_values_order_by_their_meaning),
-        cmocka_unit_test(test_integers_and_decimals_print_at_every_length),
-        cmocka_unit_test(test_doubles_print_with_as_few_digits_as_read_back),
+        cmocka_unit_test(test_names_and_widths), cmocka_unit_test(test_invalid_parameters),
+        cmocka_unit_test(test_ordering),         cmocka_unit_test(test_print_integers_and_decimals),
+        cmocka_unit_test(test_print_doubles),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -52,7 +52,7 @@ static void assert_same_row(const struct vector *a, uint32_t a_row, const struct
         assert_true(slice_equal(vector_bytes(a, a_row), vector_bytes(b, b_row)));
 }
 
-static void test_appended_values_are_there(void **state)
+static void test_append(void **state)
 {
     (void)state;
     struct vector v;
@@ -77,7 +77,7 @@ static void test_appended_values_are_there(void **state)
     assert_int_equal(v.capacity, 0);
 }
 
-static void test_bytes_keep_their_borders(void **state)
+static void test_string_boundaries(void **state)
 {
     (void)state;
     struct vector v;
@@ -95,7 +95,7 @@ static void test_bytes_keep_their_borders(void **state)
     vector_close(&v);
 }
 
-static void test_gather_takes_the_rows_in_the_given_order(void **state)
+static void test_gather(void **state)
 {
     (void)state;
     enum { ROWS = 500 };
@@ -120,7 +120,7 @@ static void test_gather_takes_the_rows_in_the_given_order(void **state)
     }
 }
 
-static void test_a_range_is_appended_as_it_is(void **state)
+static void test_append_range(void **state)
 {
     (void)state;
     for (size_t t = 0; t < COUNT(TYPES); t++) {
@@ -146,7 +146,7 @@ static void test_a_range_is_appended_as_it_is(void **state)
     }
 }
 
-static void test_nulls_come_first_and_equal_each_other(void **state)
+static void test_null_ordering(void **state)
 {
     (void)state;
     struct vector v;
@@ -161,7 +161,7 @@ static void test_nulls_come_first_and_equal_each_other(void **state)
     vector_close(&v);
 }
 
-static void test_a_vector_has_an_end(void **state)
+static void test_size_limit(void **state)
 {
     (void)state;
     struct vector v;
@@ -177,12 +177,9 @@ static void test_a_vector_has_an_end(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_appended_values_are_there),
-        cmocka_unit_test(test_bytes_keep_their_borders),
-        cmocka_unit_test(test_gather_takes_the_rows_in_the_given_order),
-        cmocka_unit_test(test_a_range_is_appended_as_it_is),
-        cmocka_unit_test(test_nulls_come_first_and_equal_each_other),
-        cmocka_unit_test(test_a_vector_has_an_end),
+        cmocka_unit_test(test_append),        cmocka_unit_test(test_string_boundaries),
+        cmocka_unit_test(test_gather),        cmocka_unit_test(test_append_range),
+        cmocka_unit_test(test_null_ordering), cmocka_unit_test(test_size_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

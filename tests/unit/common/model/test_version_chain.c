@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The digest over a tablet's versions tells apart whatever differs. */
+/* The version chain digest depends on all of its inputs. */
 #include "common/model/version_chain.h"
 
 #include <setjmp.h>
@@ -19,7 +19,7 @@ static struct digest chain_of(struct chain_version version, rowset_id rowset, ui
     return chain;
 }
 
-static void test_every_part_of_a_version_counts(void **state)
+static void test_digest_covers_all_fields(void **state)
 {
     (void)state;
     const struct chain_version version = {
@@ -44,7 +44,7 @@ static void test_every_part_of_a_version_counts(void **state)
     assert_false(digest_equal(&chain, &other));
 }
 
-static void test_order_counts(void **state)
+static void test_digest_depends_on_order(void **state)
 {
     (void)state;
     const struct chain_version a = {.version = 1, .txn = 1};
@@ -61,8 +61,8 @@ static void test_order_counts(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_every_part_of_a_version_counts),
-        cmocka_unit_test(test_order_counts),
+        cmocka_unit_test(test_digest_covers_all_fields),
+        cmocka_unit_test(test_digest_depends_on_order),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

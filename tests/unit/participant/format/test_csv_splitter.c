@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rows do not depend on where the body was cut, and are those of a naive reference. */
+/* CSV splitting matches a naive reference and does not depend on chunk boundaries. */
 #include "participant/format/csv_splitter.h"
 
 #include <setjmp.h>
@@ -50,8 +50,8 @@ static void print_rows(const struct field_rows *rows, struct buf *good, struct b
     }
 }
 
-/* Splits body, given in pieces of `piece` bytes, with chunks of `chunk` bytes: good rows, then bad
- * ones. */
+/* Feeds the body in `piece`-byte writes to a `chunk`-byte buffer. Prints valid rows, then bad
+ * rows. */
 static char *split(const struct csv_format *format, const char *body, size_t len, size_t chunk,
                    size_t piece)
 {
@@ -65,7 +65,7 @@ static char *split(const struct csv_format *format, const char *body, size_t len
     while (!final) {
         uint8_t *to;
         size_t room;
-        assert_int_equal(csv_splitter_room(splitter, &to, &room), 0);
+        assert_int_equal(csv_splitter_buffer(splitter, &to, &room), 0);
         while (room > 0 && at < len) {
             size_t n = piece < room ? piece : room;
             n = n < len - at ? n : len - at;
@@ -103,7 +103,7 @@ static void check(const struct csv_format *format, const char *body, const char 
     free(got);
 }
 
-static void test_a_last_row_needs_no_delimiter_and_half_a_delimiter_is_data(void **state)
+static void test_last_row_without_delimiter(void **state)
 {
     (void)state;
     struct csv_format format = format_of("|", "@@", 2);
@@ -112,7 +112,7 @@ static void test_a_last_row_needs_no_delimiter_and_half_a_delimiter_is_data(void
     check(&format, "1|aa@@2|bb@@3|cc@", "<1><aa>\n<2><bb>\n<3><cc@>\n--\n");
 }
 
-static void test_separators_match_leftmost_and_do_not_overlap(void **state)
+static void test_overlapping_separators(void **state)
 {
     (void)state;
     struct csv_format format = format_of("||", "\\n", 4);
@@ -123,14 +123,14 @@ static void test_separators_match_leftmost_and_do_not_overlap(void **state)
     check(&format, "a####b\n", "<a><><b>\n--\n");
 }
 
-static void test_lines_are_cut_before_columns(void **state)
+static void test_line_delimiter_takes_precedence(void **state)
 {
     (void)state;
     struct csv_format format = format_of("|@|", "|@|\\n", 2);
     check(&format, "1|@|a|@|\n2|@|b|@|\n", "<1><a>\n<2><b>\n--\n");
 }
 
-static void test_lf_and_crlf_may_be_mixed(void **state)
+static void test_mixed_lf_and_crlf(void **state)
 {
     (void)state;
     struct csv_format format = format_of(",", "\\n", 2);
@@ -139,11 +139,11 @@ static void test_lf_and_crlf_may_be_mixed(void **state)
     check(&format, "5,a\rb\n", "<5><a\rb>\n--\n");
     format = format_of(",", "\\r\\n", 2);
     check(&format, "1,abc\r\n2,def\r\n", "<1><abc>\n<2><def>\n--\n");
-    format = format_of("\\r", "\\n", 2); /* then it is a separator everywhere */
+    format = format_of("\\r", "\\n", 2); /* a '\r' separator is never stripped */
     check(&format, "1\rabc\n2\r\n", "<1><abc>\n<2><>\n--\n");
 }
 
-static void test_enclosed_fields_hold_separators_wherever_the_body_is_cut(void **state)
+static void test_quoted_separators(void **state)
 {
     (void)state;
     struct csv_format format = format_of(",", "\\n", 2);
@@ -154,7 +154,7 @@ static void test_enclosed_fields_hold_separators_wherever_the_body_is_cut(void *
           "<1><{\"t\": \"v\", \"u\": 2}>\n<2><a\nb>\n--\n");
 }
 
-static void test_quotes_follow_the_four_x_rules(void **state)
+static void test_doris_quoting_rules(void **state)
 {
     (void)state;
     struct csv_format format = format_of(",", "\\n", 2);
@@ -167,7 +167,7 @@ static void test_quotes_follow_the_four_x_rules(void **state)
     check(&format, "1,\"\n", "--\n4 0 1,\"\n\n");
 }
 
-static void test_an_enclosed_field_that_never_ends_takes_the_rest(void **state)
+static void test_unclosed_quote(void **state)
 {
     (void)state;
     struct csv_format format = format_of(",", "\\n", 3);
@@ -175,7 +175,7 @@ static void test_an_enclosed_field_that_never_ends_takes_the_rest(void **state)
     check(&format, "1,\"a,b\n2,c,d\n", "--\n4 0 1,\"a,b\n2,c,d\n\n");
 }
 
-static void test_a_quoted_null_mark_is_text(void **state)
+static void test_quoted_null_marker(void **state)
 {
     (void)state;
     struct csv_format format = format_of(",", "\\n", 3);
@@ -189,7 +189,7 @@ static void test_a_quoted_null_mark_is_text(void **state)
     check(&format, "\\N,\\\\N\n", "<\\N><!\\N>\n--\n");
 }
 
-static void test_blank_lines_are_no_rows(void **state)
+static void test_blank_lines_are_skipped(void **state)
 {
     (void)state;
     struct csv_format format = format_of(",", "\\n", 2);
@@ -199,14 +199,14 @@ static void test_blank_lines_are_no_rows(void **state)
     check(&format, "1\n\n2\r\n\r\n3", "<1>\n<2>\n<3>\n--\n");
 }
 
-static void test_rows_of_the_wrong_width_are_told(void **state)
+static void test_wrong_field_count(void **state)
 {
     (void)state;
     struct csv_format format = format_of(",", "\\n", 2);
     check(&format, "1\n1,2\n1,2,3\n4,5\n", "<1><2>\n<4><5>\n--\n1 1 1\n1 3 1,2,3\n");
 }
 
-static void test_a_line_that_is_not_utf8_is_bad_alone(void **state)
+static void test_invalid_utf8_row(void **state)
 {
     (void)state;
     struct csv_format format = format_of(",", "\\n", 2);
@@ -215,7 +215,7 @@ static void test_a_line_that_is_not_utf8_is_bad_alone(void **state)
     check(&format, "1||\xC3\xA4\n2||\xFF\n3||c\n", "<1><\xC3\xA4>\n<3><c>\n--\n2 0 2||\xFF\n");
 }
 
-static void test_a_byte_order_mark_goes_and_lines_are_skipped(void **state)
+static void test_bom_and_skip_lines(void **state)
 {
     (void)state;
     struct csv_format format = format_of(",", "\\n", 2);
@@ -228,7 +228,7 @@ static void test_a_byte_order_mark_goes_and_lines_are_skipped(void **state)
     check(&format, "k,v", "--\n");
 }
 
-static void test_a_row_of_very_many_fields_is_one_bad_row(void **state)
+static void test_huge_field_count(void **state)
 {
     (void)state;
     struct csv_format format = format_of(",", "\\n", 2);
@@ -302,7 +302,7 @@ static char *reference(const struct csv_format *format, const char *body, size_t
     return (char *)buf_take(&good, &len);
 }
 
-static void test_random_bodies_split_as_the_reference_does(void **state)
+static void test_random_input_matches_reference(void **state)
 {
     (void)state;
     static const struct {
@@ -330,9 +330,8 @@ static void test_random_bodies_split_as_the_reference_does(void **state)
     }
 }
 
-/* Quoted bodies: masks (big chunks) and the byte machine (an escape byte that never escapes
- * anything, put far away) agree. */
-static void test_random_quoted_bodies_do_not_depend_on_the_way_they_are_read(void **state)
+/* The fast and slow paths agree on quoted input. */
+static void test_fast_and_slow_paths_agree(void **state)
 {
     (void)state;
     static const char LETTERS[] = "a\"\"\"\",,\n\nb\r";
@@ -356,12 +355,12 @@ static void test_random_quoted_bodies_do_not_depend_on_the_way_they_are_read(voi
         char more[sizeof body + 8] = "~~,,,\n";
         memcpy(more + 6, body, len);
         char *masks = split(&format, more, len + 6, 4096, len + 6);
-        char *careful = split(&escaped, more, len + 6, 4096, len + 6);
-        assert_string_equal(careful, masks);
+        char *slow = split(&escaped, more, len + 6, 4096, len + 6);
+        assert_string_equal(slow, masks);
         free(masks);
         free(whole);
         free(pieces);
-        free(careful);
+        free(slow);
     }
 }
 
@@ -395,21 +394,21 @@ static void test_random_escapes_ignore_chunking(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_last_row_needs_no_delimiter_and_half_a_delimiter_is_data),
-        cmocka_unit_test(test_separators_match_leftmost_and_do_not_overlap),
-        cmocka_unit_test(test_lines_are_cut_before_columns),
-        cmocka_unit_test(test_lf_and_crlf_may_be_mixed),
-        cmocka_unit_test(test_enclosed_fields_hold_separators_wherever_the_body_is_cut),
-        cmocka_unit_test(test_quotes_follow_the_four_x_rules),
-        cmocka_unit_test(test_an_enclosed_field_that_never_ends_takes_the_rest),
-        cmocka_unit_test(test_a_quoted_null_mark_is_text),
-        cmocka_unit_test(test_blank_lines_are_no_rows),
-        cmocka_unit_test(test_rows_of_the_wrong_width_are_told),
-        cmocka_unit_test(test_a_line_that_is_not_utf8_is_bad_alone),
-        cmocka_unit_test(test_a_byte_order_mark_goes_and_lines_are_skipped),
-        cmocka_unit_test(test_a_row_of_very_many_fields_is_one_bad_row),
-        cmocka_unit_test(test_random_bodies_split_as_the_reference_does),
-        cmocka_unit_test(test_random_quoted_bodies_do_not_depend_on_the_way_they_are_read),
+        cmocka_unit_test(test_last_row_without_delimiter),
+        cmocka_unit_test(test_overlapping_separators),
+        cmocka_unit_test(test_line_delimiter_takes_precedence),
+        cmocka_unit_test(test_mixed_lf_and_crlf),
+        cmocka_unit_test(test_quoted_separators),
+        cmocka_unit_test(test_doris_quoting_rules),
+        cmocka_unit_test(test_unclosed_quote),
+        cmocka_unit_test(test_quoted_null_marker),
+        cmocka_unit_test(test_blank_lines_are_skipped),
+        cmocka_unit_test(test_wrong_field_count),
+        cmocka_unit_test(test_invalid_utf8_row),
+        cmocka_unit_test(test_bom_and_skip_lines),
+        cmocka_unit_test(test_huge_field_count),
+        cmocka_unit_test(test_random_input_matches_reference),
+        cmocka_unit_test(test_fast_and_slow_paths_agree),
         cmocka_unit_test(test_random_escapes_ignore_chunking),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Compressed bodies: read whole or refused. */
+/* A compressed body is either read completely or rejected. */
 #include "participant/format/decompressor.h"
 
 #include <setjmp.h>
@@ -80,7 +80,7 @@ static char *make_text(void)
     return text;
 }
 
-static void test_gz_of_several_members_is_read_in_any_pieces(void **state)
+static void test_multi_member_gzip(void **state)
 {
     static uint8_t packed[200000];
     char *text = make_text();
@@ -98,7 +98,7 @@ static void test_gz_of_several_members_is_read_in_any_pieces(void **state)
     free(text);
 }
 
-static void test_a_body_that_is_cut_off_or_damaged_is_refused(void **state)
+static void test_corrupt_body_fails(void **state)
 {
     static uint8_t packed[200000];
     char *text = make_text();
@@ -121,7 +121,7 @@ static void test_a_body_that_is_cut_off_or_damaged_is_refused(void **state)
     free(text);
 }
 
-static void test_raw_deflate_is_read_and_nothing_may_follow_it(void **state)
+static void test_raw_deflate(void **state)
 {
     uint8_t packed[200];
     int err;
@@ -131,7 +131,7 @@ static void test_raw_deflate_is_read_and_nothing_may_follow_it(void **state)
     assert_int_equal(err, 0);
     assert_string_equal(out, "1\tone\n");
     free(out);
-    /* Not even what would be another body, wherever the first one's end is cut off. */
+    /* A second stream is rejected too, at any chunk boundary. */
     memcpy(packed + len, packed, len);
     for (size_t piece = 1; piece <= 2 * len; piece++) {
         free(run(LOAD_DEFLATE, packed, 2 * len, piece, &err));
@@ -139,7 +139,7 @@ static void test_raw_deflate_is_read_and_nothing_may_follow_it(void **state)
     }
 }
 
-static void test_bz2_and_lz4_frames_are_read_whole_or_refused(void **state)
+static void test_bzip2_and_lz4(void **state)
 {
     /* "1\tone\n" as bzip2 and lz4 write it */
     static const uint8_t BZ2[] = {0x42, 0x5a, 0x68, 0x39, 0x31, 0x41, 0x59, 0x26, 0x53, 0x59, 0x48,
@@ -169,7 +169,7 @@ static void test_bz2_and_lz4_frames_are_read_whole_or_refused(void **state)
     }
 }
 
-static void test_an_empty_body_is_empty(void **state)
+static void test_empty_body(void **state)
 {
     static const enum load_compression KINDS[] = {LOAD_GZ, LOAD_DEFLATE, LOAD_BZ2, LOAD_LZ4};
     int err;
@@ -185,11 +185,9 @@ static void test_an_empty_body_is_empty(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_gz_of_several_members_is_read_in_any_pieces),
-        cmocka_unit_test(test_a_body_that_is_cut_off_or_damaged_is_refused),
-        cmocka_unit_test(test_raw_deflate_is_read_and_nothing_may_follow_it),
-        cmocka_unit_test(test_bz2_and_lz4_frames_are_read_whole_or_refused),
-        cmocka_unit_test(test_an_empty_body_is_empty),
+        cmocka_unit_test(test_multi_member_gzip), cmocka_unit_test(test_corrupt_body_fails),
+        cmocka_unit_test(test_raw_deflate),       cmocka_unit_test(test_bzip2_and_lz4),
+        cmocka_unit_test(test_empty_body),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

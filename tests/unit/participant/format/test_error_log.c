@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Files of refused rows: what they say, who may read what, how long they stay. */
+/* Error log content, access and retention. */
 #include "participant/format/error_log.h"
 
 #include <setjmp.h>
@@ -47,7 +47,7 @@ static void write_one(struct fixture *f, char name[ERROR_LOG_NAME_BYTES])
     error_log_close(&log);
 }
 
-static void test_a_row_is_told_with_its_reason(void **state)
+static void test_row_format(void **state)
 {
     struct fixture *f = *state;
     char name[ERROR_LOG_NAME_BYTES];
@@ -59,7 +59,7 @@ static void test_a_row_is_told_with_its_reason(void **state)
     buf_close(&text);
 }
 
-static void test_a_load_without_bad_rows_leaves_nothing(void **state)
+static void test_no_file_without_errors(void **state)
 {
     struct fixture *f = *state;
     struct error_log log;
@@ -69,7 +69,7 @@ static void test_a_load_without_bad_rows_leaves_nothing(void **state)
     error_log_close(&log);
 }
 
-static void test_rows_and_lines_are_bounded(void **state)
+static void test_size_limits(void **state)
 {
     struct fixture *f = *state;
     struct error_log log;
@@ -89,7 +89,7 @@ static void test_rows_and_lines_are_bounded(void **state)
     free(line);
 }
 
-static void test_no_name_leads_out_of_the_folder(void **state)
+static void test_path_traversal_fails(void **state)
 {
     static const char *const NAMES[] = {"",
                                         ".",
@@ -108,7 +108,7 @@ static void test_no_name_leads_out_of_the_folder(void **state)
     buf_close(&text);
 }
 
-static void test_old_files_go_when_a_new_one_comes_also_after_a_restart(void **state)
+static void test_expiry_across_restart(void **state)
 {
     struct fixture *f = *state;
     char old[ERROR_LOG_NAME_BYTES];
@@ -128,7 +128,7 @@ static void test_old_files_go_when_a_new_one_comes_also_after_a_restart(void **s
     buf_close(&text);
 }
 
-static void test_the_number_of_files_is_bounded(void **state)
+static void test_file_count_limit(void **state)
 {
     struct fixture *f = *state;
     char first[ERROR_LOG_NAME_BYTES];
@@ -148,14 +148,12 @@ static void test_the_number_of_files_is_bounded(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_a_row_is_told_with_its_reason, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_a_load_without_bad_rows_leaves_nothing, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_rows_and_lines_are_bounded, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_no_name_leads_out_of_the_folder, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_old_files_go_when_a_new_one_comes_also_after_a_restart,
-                                        setup, teardown),
-        cmocka_unit_test_setup_teardown(test_the_number_of_files_is_bounded, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_row_format, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_no_file_without_errors, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_size_limits, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_path_traversal_fails, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_expiry_across_restart, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_file_count_limit, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

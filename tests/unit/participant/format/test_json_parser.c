@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* JSON bodies to rows: forms of documents, keys, values, and independence of where pieces end. */
+/* JSON document forms, keys and values, at every chunk size. */
 #include "participant/format/json_parser.h"
 
 #include <setjmp.h>
@@ -93,7 +93,7 @@ static char *parse(struct fixture *f, const char *body, size_t chunk)
     while (!final && !broken) {
         uint8_t *to;
         size_t room;
-        assert_int_equal(json_parser_room(parser, &to, &room), 0);
+        assert_int_equal(json_parser_buffer(parser, &to, &room), 0);
         size_t n = len - at < room ? len - at : room;
         memcpy(to, body + at, n);
         json_parser_filled(parser, n);
@@ -130,7 +130,7 @@ static void check(const char *const *headers, const char *body, const char *expe
 
 #define HEADERS(...) ((const char *const[]){"format", "json", __VA_ARGS__, NULL, NULL})
 
-static void test_lines_are_documents(void **state)
+static void test_json_lines(void **state)
 {
     (void)state;
     check(HEADERS("read_json_by_line", "true"),
@@ -139,14 +139,14 @@ static void test_lines_are_documents(void **state)
           "<1><x><2>\n<[1,2]><y\n><{\"k\":null}>\n<\\N><dflt><3>\n");
 }
 
-static void test_first_of_equal_keys_counts_and_booleans_are_numbers(void **state)
+static void test_duplicate_keys_and_booleans(void **state)
 {
     (void)state;
     check(HEADERS("read_json_by_line", "true"), "{\"a\":true,\"a\":2,\"A\":5,\"b\":false}\n",
           "<1><0><0>\n");
 }
 
-static void test_null_is_null_and_refused_where_it_must_not_be(void **state)
+static void test_nulls(void **state)
 {
     (void)state;
     check(HEADERS("read_json_by_line", "true"),
@@ -155,7 +155,7 @@ static void test_null_is_null_and_refused_where_it_must_not_be(void **state)
           "bad Json value is null, but the column `c` is not nullable. [{\"a\":1,\"c\":null}]\n");
 }
 
-static void test_an_array_is_read_element_by_element(void **state)
+static void test_outer_array(void **state)
 {
     (void)state;
     check(HEADERS("strip_outer_array", "true"), " [ {\"a\":\"]\"} , {\"a\":2}\n,{\"x\":1}, 7 ] \n",
@@ -165,7 +165,7 @@ static void test_an_array_is_read_element_by_element(void **state)
           "bad Not an json object or json array [7]\n");
 }
 
-static void test_a_number_or_word_of_an_array_may_be_cut_anywhere(void **state)
+static void test_scalars_across_chunks(void **state)
 {
     (void)state;
     check(HEADERS("strip_outer_array", "true"), "[ 22232232.25,\r-1.5e+7, true ,null,{\"a\":1}]",
@@ -176,7 +176,7 @@ static void test_a_number_or_word_of_an_array_may_be_cut_anywhere(void **state)
           "bad Not an json object or json array [null]\n");
 }
 
-/* The rows before the fault may come out in several batches: only the end is compared. */
+/* Compares only the end, because the rows before the error depend on batching. */
 static void check_broken(const char *body)
 {
     struct fixture f;
@@ -189,7 +189,7 @@ static void check_broken(const char *body)
     teardown(&f);
 }
 
-static void test_a_malformed_array_breaks_the_load(void **state)
+static void test_malformed_array_fails(void **state)
 {
     static const char *const BODIES[] = {"[{\"a\":1},{\"a\":\"x\\q\"}]",
                                          "[{\"a\":1},{\"a\":2}",
@@ -206,7 +206,7 @@ static void test_a_malformed_array_breaks_the_load(void **state)
         check_broken(BODIES[i]);
 }
 
-static void test_empty_bodies_have_no_rows(void **state)
+static void test_empty_body(void **state)
 {
     (void)state;
     check(HEADERS("strip_outer_array", "true"), "[]", "");
@@ -216,7 +216,7 @@ static void test_empty_bodies_have_no_rows(void **state)
     check(HEADERS("read_json_by_line", "false"), "", "");
 }
 
-static void test_a_whole_body_may_be_one_object(void **state)
+static void test_single_document(void **state)
 {
     (void)state;
     check(HEADERS("read_json_by_line", "false"), "{\"a\":\n1\n}\n", "<1><dflt><0>\n");
@@ -224,7 +224,7 @@ static void test_a_whole_body_may_be_one_object(void **state)
           "bad JSON data is array-object, `strip_outer_array` must be TRUE. [[{\"a\":1}]]\n");
 }
 
-static void test_a_root_is_followed_before_rows_are_made(void **state)
+static void test_json_root(void **state)
 {
     (void)state;
     check(HEADERS("read_json_by_line", "true", "json_root", "$.d.r"),
@@ -237,7 +237,7 @@ static void test_a_root_is_followed_before_rows_are_made(void **state)
           "check columns and jsonpaths: [{\"z\":1}]\n");
 }
 
-static void test_lines_may_be_arrays(void **state)
+static void test_lines_of_arrays(void **state)
 {
     (void)state;
     check(HEADERS("read_json_by_line", "true", "strip_outer_array", "true"),
@@ -246,7 +246,7 @@ static void test_lines_may_be_arrays(void **state)
           "must be FALSE. [{\"a\":3}]\n");
 }
 
-static void test_paths_pick_values(void **state)
+static void test_jsonpaths(void **state)
 {
     (void)state;
     check(HEADERS("read_json_by_line", "true", "jsonpaths",
@@ -255,7 +255,7 @@ static void test_paths_pick_values(void **state)
           "<1><two><3>\n<\\N><dflt><4>\n");
 }
 
-static void test_bad_lines_are_bad_rows(void **state)
+static void test_malformed_lines_are_filtered(void **state)
 {
     (void)state;
     check(HEADERS("read_json_by_line", "true"), "{\"a\":1}\n{\"a\":}\n[1]\n7\n{\"a\":2}\n",
@@ -266,7 +266,7 @@ static void test_bad_lines_are_bad_rows(void **state)
           "bad Not an json object or json array [7]\n");
 }
 
-/* ---- lines that are all alike, and those that only look so ---- */
+/* ---- the fast path ---- */
 
 static const char *const VALUES[] = {
     "1",
@@ -307,7 +307,7 @@ static const char *const KEYS[] = {
     "\"A\"", "\"\\u0061\"",
 };
 
-/* A line of some objects' shape: now and then with a value, a key or a mark out of the ordinary. */
+/* Appends a mostly uniform line, occasionally with an unusual value, key or punctuation. */
 static void add_line(struct random_source *random, unsigned order, struct buf *out)
 {
     static const unsigned ORDERS[][5] = {{0, 1, 2, 3, 4}, {2, 3, 0, 1, 4}, {1, 0, 2, 4, 3}};
@@ -338,8 +338,8 @@ static void append_apart(const char *text, struct buf *rows, struct buf *bad)
     buf_append_str(bad, text + len);
 }
 
-/* A file read as one gives what its lines give, each read by a parser that knows no row before. */
-static void test_lines_alike_give_what_each_line_gives(void **state)
+/* A fresh parser per line never takes the fast path, so it serves as the reference. */
+static void test_fast_path_matches_parser(void **state)
 {
     struct random_seeded random;
     struct fixture f;
@@ -417,19 +417,19 @@ static void test_multi_line_documents_ignore_chunking(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_lines_are_documents),
-        cmocka_unit_test(test_first_of_equal_keys_counts_and_booleans_are_numbers),
-        cmocka_unit_test(test_null_is_null_and_refused_where_it_must_not_be),
-        cmocka_unit_test(test_an_array_is_read_element_by_element),
-        cmocka_unit_test(test_a_number_or_word_of_an_array_may_be_cut_anywhere),
-        cmocka_unit_test(test_a_malformed_array_breaks_the_load),
-        cmocka_unit_test(test_empty_bodies_have_no_rows),
-        cmocka_unit_test(test_a_whole_body_may_be_one_object),
-        cmocka_unit_test(test_a_root_is_followed_before_rows_are_made),
-        cmocka_unit_test(test_lines_may_be_arrays),
-        cmocka_unit_test(test_paths_pick_values),
-        cmocka_unit_test(test_bad_lines_are_bad_rows),
-        cmocka_unit_test(test_lines_alike_give_what_each_line_gives),
+        cmocka_unit_test(test_json_lines),
+        cmocka_unit_test(test_duplicate_keys_and_booleans),
+        cmocka_unit_test(test_nulls),
+        cmocka_unit_test(test_outer_array),
+        cmocka_unit_test(test_scalars_across_chunks),
+        cmocka_unit_test(test_malformed_array_fails),
+        cmocka_unit_test(test_empty_body),
+        cmocka_unit_test(test_single_document),
+        cmocka_unit_test(test_json_root),
+        cmocka_unit_test(test_lines_of_arrays),
+        cmocka_unit_test(test_jsonpaths),
+        cmocka_unit_test(test_malformed_lines_are_filtered),
+        cmocka_unit_test(test_fast_path_matches_parser),
         cmocka_unit_test(test_multi_line_documents_ignore_chunking),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What each header means, and the message for each that is refused. */
+/* Load header parsing and its error messages. */
 #include "participant/format/load_options.h"
 
 #include <setjmp.h>
@@ -33,7 +33,7 @@ static int parse(const char *const *pairs, struct load_options *options, struct 
 #define PARSE(options, ...) \
     parse((const char *const[]){__VA_ARGS__, NULL, NULL}, options, &(struct tg_errmsg){{0}})
 
-static void test_no_headers_give_the_defaults(void **state)
+static void test_defaults(void **state)
 {
     struct load_options o;
     (void)state;
@@ -53,7 +53,7 @@ static void test_no_headers_give_the_defaults(void **state)
     load_options_close(&o);
 }
 
-static void test_separators_are_text_with_escapes_or_hex(void **state)
+static void test_separators(void **state)
 {
     static const struct {
         const char *value, *bytes;
@@ -72,7 +72,7 @@ static void test_separators_are_text_with_escapes_or_hex(void **state)
     }
 }
 
-static void test_booleans_are_true_in_any_case_but_two_phase_commit(void **state)
+static void test_boolean_headers(void **state)
 {
     struct load_options o;
     (void)state;
@@ -87,7 +87,7 @@ static void test_booleans_are_true_in_any_case_but_two_phase_commit(void **state
     load_options_close(&o);
 }
 
-static void test_time_zones_are_offsets_or_zones_without_daylight_saving(void **state)
+static void test_time_zones(void **state)
 {
     static const struct {
         const char *value;
@@ -103,7 +103,7 @@ static void test_time_zones_are_offsets_or_zones_without_daylight_saving(void **
     }
 }
 
-static void test_columns_are_plain_names(void **state)
+static void test_column_list(void **state)
 {
     struct load_options o;
     (void)state;
@@ -118,7 +118,7 @@ static void test_columns_are_plain_names(void **state)
     load_options_close(&o);
 }
 
-static void test_csv_with_names_skips_its_lines(void **state)
+static void test_csv_with_names(void **state)
 {
     struct load_options o;
     (void)state;
@@ -127,7 +127,7 @@ static void test_csv_with_names_skips_its_lines(void **state)
     load_options_close(&o);
 }
 
-static void test_a_load_in_a_begun_transaction_has_no_label_of_its_own(void **state)
+static void test_txn_id_has_no_default_label(void **state)
 {
     struct load_options o;
     (void)state;
@@ -137,7 +137,7 @@ static void test_a_load_in_a_begun_transaction_has_no_label_of_its_own(void **st
     load_options_close(&o);
 }
 
-static void test_refused_headers_say_why(void **state)
+static void test_error_messages(void **state)
 {
     static const struct {
         const char *name, *value, *message;
@@ -196,7 +196,7 @@ static void test_refused_headers_say_why(void **state)
     }
 }
 
-static void test_json_paths_are_checked(void **state)
+static void test_json_paths(void **state)
 {
     struct load_options o;
     (void)state;
@@ -221,15 +221,15 @@ static void test_json_paths_are_checked(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_no_headers_give_the_defaults),
-        cmocka_unit_test(test_separators_are_text_with_escapes_or_hex),
-        cmocka_unit_test(test_booleans_are_true_in_any_case_but_two_phase_commit),
-        cmocka_unit_test(test_time_zones_are_offsets_or_zones_without_daylight_saving),
-        cmocka_unit_test(test_columns_are_plain_names),
-        cmocka_unit_test(test_csv_with_names_skips_its_lines),
-        cmocka_unit_test(test_a_load_in_a_begun_transaction_has_no_label_of_its_own),
-        cmocka_unit_test(test_refused_headers_say_why),
-        cmocka_unit_test(test_json_paths_are_checked),
+        cmocka_unit_test(test_defaults),
+        cmocka_unit_test(test_separators),
+        cmocka_unit_test(test_boolean_headers),
+        cmocka_unit_test(test_time_zones),
+        cmocka_unit_test(test_column_list),
+        cmocka_unit_test(test_csv_with_names),
+        cmocka_unit_test(test_txn_id_has_no_default_label),
+        cmocka_unit_test(test_error_messages),
+        cmocka_unit_test(test_json_paths),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Damaged and lying blocks: an error that says so, never wrong rows, never a crash. */
+/* Corrupt and malformed blocks fail cleanly. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -61,7 +61,7 @@ static void put_checksum(uint8_t *bytes, size_t len)
     store_u64le(bytes + at, checksum64(bytes, at));
 }
 
-static void every_flipped_byte_is_found(void **state)
+static void test_flipped_bytes(void **state)
 {
     (void)state;
     size_t len;
@@ -77,7 +77,7 @@ static void every_flipped_byte_is_found(void **state)
     free(bytes);
 }
 
-static void every_truncation_is_found(void **state)
+static void test_truncation(void **state)
 {
     (void)state;
     size_t len;
@@ -91,7 +91,7 @@ static void every_truncation_is_found(void **state)
     free(bytes);
 }
 
-static void another_version_is_unsupported(void **state)
+static void test_unknown_version(void **state)
 {
     (void)state;
     size_t len;
@@ -102,7 +102,7 @@ static void another_version_is_unsupported(void **state)
     free(bytes);
 }
 
-static void impossible_headers_are_found_behind_a_right_checksum(void **state)
+static void test_invalid_headers(void **state)
 {
     (void)state;
     static const struct {
@@ -138,7 +138,7 @@ static void impossible_headers_are_found_behind_a_right_checksum(void **state)
     }
 }
 
-/* Decodes all columns of a block that opens; each gives its rows or an error and no rows. */
+/* Each column either decodes fully or fails without adding rows. */
 static void decode_all(struct block_decoder *decoder, const uint8_t *bytes, size_t len)
 {
     struct block block;
@@ -163,7 +163,7 @@ static void decode_all(struct block_decoder *decoder, const uint8_t *bytes, size
     }
 }
 
-static void lies_with_a_right_checksum_never_crash(void **state)
+static void test_random_malformed_data(void **state)
 {
     (void)state;
     struct block_decoder *decoder = block_decoder_open();
@@ -187,7 +187,7 @@ static void lies_with_a_right_checksum_never_crash(void **state)
     block_decoder_close(decoder);
 }
 
-static void each_byte_of_each_parameter_may_lie(void **state)
+static void test_malformed_parameters(void **state)
 {
     (void)state;
     struct block_decoder *decoder = block_decoder_open();
@@ -195,7 +195,7 @@ static void each_byte_of_each_parameter_may_lie(void **state)
         size_t len;
         uint8_t *bytes = make_block(300, seed, &len);
         for (uint32_t i = 0; i < COLUMNS; i++) {
-            /* Widths, counts and codes stand at the front of a column's data. */
+            /* Widths, counts and codes are at the start of a column's data. */
             uint32_t at =
                 load_u32le(bytes + BLOCK_HEADER_BYTES + i * ENTRY_BYTES + ENTRY_AT_OFFSET);
             for (uint32_t front = 0; front < 110 && at + front < len - BLOCK_TRAILER_BYTES;
@@ -218,12 +218,9 @@ static void each_byte_of_each_parameter_may_lie(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(every_flipped_byte_is_found),
-        cmocka_unit_test(every_truncation_is_found),
-        cmocka_unit_test(another_version_is_unsupported),
-        cmocka_unit_test(impossible_headers_are_found_behind_a_right_checksum),
-        cmocka_unit_test(lies_with_a_right_checksum_never_crash),
-        cmocka_unit_test(each_byte_of_each_parameter_may_lie),
+        cmocka_unit_test(test_flipped_bytes),         cmocka_unit_test(test_truncation),
+        cmocka_unit_test(test_unknown_version),       cmocka_unit_test(test_invalid_headers),
+        cmocka_unit_test(test_random_malformed_data), cmocka_unit_test(test_malformed_parameters),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
