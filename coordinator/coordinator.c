@@ -1,10 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One coordinator: the order of its start.
+/* Coordinator startup: lock the data directory, listen for RPC, run the preflight check or wait to
+ * join if the directory is empty, start Raft and the daemons, then listen for HTTP.
  *
- *   lock the directory ▶ listen for RPC ▶ (empty directory: is there a cluster already?) ▶ raft
- *   ▶ the parts around it ▶ listen for HTTP
- *
- * Everything runs on one loop; the thread pool serves raft's disk work only. */
+ * Everything runs on one event loop. libuv's thread pool only does Raft's disk I/O. */
 #include "coordinator/coordinator.h"
 
 #include <inttypes.h>
@@ -18,7 +16,7 @@
 #include "coordinator/coordinator_parts.h"
 #include "coordinator/data_dir.h"
 
-/* ---- parts ---- */
+/* ---- components ---- */
 
 static uint16_t port_of(const char *address)
 {
@@ -69,7 +67,7 @@ static int open_raft(struct coordinator *c, struct tg_errmsg *msg)
     options.heartbeat_ms = (unsigned)c->options->heartbeat_ms;
     options.snapshot_bytes = c->options->snapshot_bytes;
     options.disk_reserve_bytes = c->options->disk_reserve_bytes;
-    coordinator_peers_tell(c, &options);
+    coordinator_peers_set_callbacks(c, &options);
     return raft_node_open(c->loop, &options, clock_system(), &observer, &c->raft, msg);
 }
 
@@ -156,14 +154,14 @@ static int start_timers(struct coordinator *c)
     return 0;
 }
 
-static void fail_start(struct coordinator *c, int err, const char *why)
+static void fail_start(struct coordinator *c, int err, const char *reason)
 {
-    log_error("coordinator", "cannot_start error=%s why=%s", tg_err_name(err),
-              log_quote(why[0] != '\0' ? why : tg_err_sentence(err)));
+    log_error("coordinator", "cannot_start error=%s reason=%s", tg_err_name(err),
+              log_quote(reason[0] != '\0' ? reason : tg_err_sentence(err)));
     coordinator_stop(c, 1);
 }
 
-/* The directory is known to be fit: take part. */
+/* Starts serving, once the data directory is known to be safe to use. */
 static void serve(struct coordinator *c)
 {
     struct tg_errmsg msg = {{0}};
@@ -192,23 +190,23 @@ static void serve(struct coordinator *c)
              c->own->http, c->own->rpc, c->own->raft, c->options->data_dir);
 }
 
-static void preflight_done(void *data, int err, const char *sentence)
+static void preflight_done(void *data, int err, const char *reason)
 {
     struct coordinator *c = data;
 
     if (err != 0)
-        fail_start(c, err, sentence);
+        fail_start(c, err, reason);
     else
         serve(c);
 }
 
-static void join_done(void *data, int err, const char *sentence,
+static void join_done(void *data, int err, const char *reason,
                       const struct coordinator_infos *infos)
 {
     struct coordinator *c = data;
 
     if (err != 0) {
-        fail_start(c, err, sentence);
+        fail_start(c, err, reason);
         return;
     }
     log_info("join", "admitted id=%" PRIu64, c->dispatch.self);
@@ -260,7 +258,7 @@ static int start(struct coordinator *c, struct tg_errmsg *msg)
 
 int coordinator_run(const struct coordinator_options *options)
 {
-    static struct coordinator c; /* large; one a process */
+    static struct coordinator c; /* too large for the stack */
     struct tg_errmsg msg = {{0}};
     int err;
 
@@ -268,7 +266,7 @@ int coordinator_run(const struct coordinator_options *options)
     c.lock = -1;
     err = loop_open(&c.loop, &msg);
     if (err != 0) {
-        log_error("coordinator", "cannot_start error=%s why=%s", tg_err_name(err),
+        log_error("coordinator", "cannot_start error=%s reason=%s", tg_err_name(err),
                   log_quote(msg.text));
         return 1;
     }

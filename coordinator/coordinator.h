@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One coordinator: makes the parts, introduces them to each other, orders start and end. */
+/* The coordinator process: creates and connects its components, and orders startup and shutdown. */
 #ifndef TG_COORDINATOR_COORDINATOR_H
 #define TG_COORDINATOR_COORDINATOR_H
 
 #include "coordinator/options.h"
 
-/* Runs until SIGTERM or SIGINT. Returns the process's exit status: 0 after an ordered end, 1 if it
- * could not start (the reason is logged). */
+/* Runs until SIGTERM or SIGINT. Returns the exit status: 0 after a clean shutdown, 1 if startup
+ * failed (the reason is logged). */
 int coordinator_run(const struct coordinator_options *options);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The parts of a coordinator, as its root's files share them. */
+/* The coordinator's components, shared by the files of this directory. */
 #ifndef TG_COORDINATOR_COORDINATOR_PARTS_H
 #define TG_COORDINATOR_COORDINATOR_PARTS_H
 
@@ -20,10 +20,10 @@
 #include "coordinator/txn/sweep_daemon.h"
 
 enum {
-    COORDINATOR_TICK_MS = 50,         /* publisher's retries, ends of waits */
-    COORDINATOR_HTTP_GRACE_MS = 3000, /* for requests under way at a stop */
-    COORDINATOR_HAND_OVER_MS = 1000,  /* for the hand-over of the leadership at a stop */
-    COORDINATOR_STAY_MS = 300,        /* that one who has handed over still votes for entries */
+    COORDINATOR_TICK_MS = 50,         /* publish retries and wait timeouts */
+    COORDINATOR_HTTP_GRACE_MS = 3000, /* at shutdown, for requests in flight */
+    COORDINATOR_TRANSFER_MS = 1000,   /* at shutdown, for the leadership transfer */
+    COORDINATOR_LINGER_MS = 300,      /* how long to keep replicating after the transfer */
     COORDINATOR_PUBLISH_RPC_MS = 10000
 };
 
@@ -41,9 +41,9 @@ struct coordinator {
     struct rpc_server *rpc;
     struct preflight *preflight;
     struct join *join;
-    bool joins;                     /* raft starts from an empty directory that was admitted */
-    struct coordinator_infos known; /* what a joining one was told; else empty */
-    uint64_t peers_seen;            /* coordinators.changes when the peers were set last */
+    bool joins;                     /* admitted to a cluster with an empty directory */
+    struct coordinator_infos known; /* the members reported on admission; otherwise empty */
+    uint64_t peers_seen;            /* coordinators.changes at the last peer update */
     struct peer_watch *peer_watch;
     struct members_daemon *members;
     struct raft_node *raft;
@@ -60,38 +60,39 @@ struct coordinator {
     struct http_server *http;
     struct loop_timer *tick;
     struct loop_timer *sweep;
-    struct consensus_request init; /* CLUSTER_INIT under way */
-    bool init_under_way;
-    struct consensus_request limits; /* SET_LIMITS under way */
-    bool limits_under_way;
-    uint64_t leader_seen; /* what was logged last */
-    uint64_t alive_seen;  /* bit per index of members */
+    struct consensus_request init; /* for CLUSTER_INIT */
+    bool init_in_flight;
+    struct consensus_request limits; /* for SET_LIMITS */
+    bool limits_in_flight;
+    uint64_t leader_seen; /* last leader logged */
+    uint64_t alive_seen;  /* liveness last logged, one bit per member index */
     struct clock_watch clock_watch;
 
     bool stopping;
-    unsigned stop_waits; /* for the HTTP server and the hand-over */
-    bool handing_over;
-    bool handed_over; /* and only stays for a moment */
-    struct loop_timer *hand_over;
+    unsigned stop_pending; /* pending shutdown steps: HTTP server, leadership transfer */
+    bool transferring;
+    bool transferred;
+    struct loop_timer *transfer_timer;
     int status;
 };
 
-/* coordinator_peers.c: who the other coordinators are. Takes them from the options … */
+/* coordinator_peers.c. Initializes the peer list from the options. */
 int coordinator_peers_init(struct coordinator *coordinator, struct tg_errmsg *msg);
-/* … and later from what is applied, if that has changed. */
+/* Updates the peer list if the replicated membership has changed. */
 void coordinator_peers_refresh(struct coordinator *coordinator);
-/* Opens what watches and changes them, once raft is open. */
+/* Starts peer polling and the membership daemon. Raft must be open. */
 int coordinator_peers_open(struct coordinator *coordinator, struct tg_errmsg *msg);
-/* What raft asks about them. */
+/* Installs the callbacks through which Raft queries peer status. */
 struct raft_node_options;
-void coordinator_peers_tell(struct coordinator *coordinator, struct raft_node_options *options);
-/* coordinator_watch.c: what follows from leadership, from applied batches and from time. */
+void coordinator_peers_set_callbacks(struct coordinator *coordinator,
+                                     struct raft_node_options *options);
+/* coordinator_watch.c: callbacks for leadership changes, applied entries and timers. */
 void coordinator_watch_leadership(void *coordinator, bool leads);
 void coordinator_watch_applied(void *coordinator);
 void coordinator_watch_tick(void *coordinator);
 void coordinator_watch_sweep(void *coordinator);
 void coordinator_watch_metrics(void *coordinator);
-/* coordinator_stop.c: ends the process with that status, in order. */
+/* coordinator_stop.c: starts a graceful shutdown with the given exit status. */
 void coordinator_stop(struct coordinator *coordinator, int status);
 void coordinator_stop_on_signal(void *coordinator);
 

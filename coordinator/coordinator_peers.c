@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who the other coordinators are: at first as the options say, then as the replicated list says,
- * where the options may still say otherwise where one of them is reached. */
+/* Maintains the list of peer coordinators. It comes from the options at first and from the
+ * replicated membership later. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -47,7 +47,7 @@ static void info_of_address(const struct coordinator_address *address,
     memcpy(info->http, address->http, sizeof info->http);
 }
 
-static bool has(const struct coordinator_infos *infos, uint64_t id)
+static bool contains(const struct coordinator_infos *infos, uint64_t id)
 {
     for (uint32_t i = 0; i < infos->count; i++)
         if (infos->list[i].id == id)
@@ -55,8 +55,9 @@ static bool has(const struct coordinator_infos *infos, uint64_t id)
     return false;
 }
 
-/* The list, or as long as there is none, or it does not reach so far, the options. */
-static void gather(const struct coordinator *c, struct coordinator_infos *infos)
+/* Merges the replicated membership with the options, which override addresses and add ids that the
+ * membership has not assigned yet. */
+static void collect_peers(const struct coordinator *c, struct coordinator_infos *infos)
 {
     const struct coordinators *coordinators = &consensus_state(c->dispatch.consensus)->coordinators;
 
@@ -69,7 +70,7 @@ static void gather(const struct coordinator *c, struct coordinator_infos *infos)
             info_of_address(address, &infos->list[i]);
     }
     for (uint32_t i = 0; i < c->address_count && infos->count < COORDINATORS_MAX; i++)
-        if (c->addresses[i].id >= infos->next_id && !has(infos, c->addresses[i].id))
+        if (c->addresses[i].id >= infos->next_id && !contains(infos, c->addresses[i].id))
             info_of_address(&c->addresses[i], &infos->list[infos->count++]);
 }
 
@@ -79,7 +80,7 @@ static void set_peers(struct coordinator *c)
     struct dispatch *dispatch = &c->dispatch;
     struct coordinator_infos infos;
 
-    gather(c, &infos);
+    collect_peers(c, &infos);
     dispatch->peer_count = infos.count;
     for (uint32_t i = 0; i < infos.count; i++) {
         dispatch->peers[i].id = infos.list[i].id;
@@ -92,24 +93,24 @@ static void set_peers(struct coordinator *c)
     peer_watch_set(c->peer_watch, &infos);
 }
 
-/* This coordinator was taken out of the cluster: nobody sends it anything any more. */
+/* Shuts down after this coordinator has been removed from the cluster. */
 static void leave(struct coordinator *c)
 {
     if (c->stopping)
         return;
-    log_warn("coordinator", "removed id=%" PRIu64 " why=%s", c->dispatch.self,
-             log_quote("it is no member of the cluster any more, and ends"));
+    log_warn("coordinator", "removed id=%" PRIu64 " reason=%s", c->dispatch.self,
+             log_quote("no longer a member of the cluster; shutting down"));
     coordinator_stop(c, 0);
 }
 
-/* Others may know what the log did not reach here any more: ids are given once, so one below the
- * next that is not in the list is gone for good. */
-static void heard(void *data, const struct msg_status_reply *status)
+/* A removed member may never receive the log entry that removed it. Ids are not reused, so an id
+ * below a peer's next_id that is missing from its list has been removed. */
+static void on_peer_status(void *data, const struct msg_status_reply *status)
 {
     struct coordinator *c = data;
 
     if (c->dispatch.self < status->coordinators.next_id &&
-        !has(&status->coordinators, c->dispatch.self))
+        !contains(&status->coordinators, c->dispatch.self))
         leave(c);
 }
 
@@ -136,8 +137,8 @@ int coordinator_peers_open(struct coordinator *c, struct tg_errmsg *msg)
 
     for (uint32_t i = 0; i < c->address_count; i++)
         info_of_address(&c->addresses[i], &founders.list[founders.count++]);
-    int err = peer_watch_open(c->loop, c->options->cluster_secret, clock, c->dispatch.self, heard,
-                              c, &c->peer_watch, msg);
+    int err = peer_watch_open(c->loop, c->options->cluster_secret, clock, c->dispatch.self,
+                              on_peer_status, c, &c->peer_watch, msg);
     if (err == 0)
         err = members_daemon_open(consensus, clock, c->dispatch.self, &founders, &c->members);
     if (err == 0)
@@ -151,9 +152,9 @@ int coordinator_peers_open(struct coordinator *c, struct tg_errmsg *msg)
     return err;
 }
 
-/* ---- what raft asks ---- */
+/* ---- callbacks for Raft ---- */
 
-static bool votes(const struct coordinator *c, uint64_t id)
+static bool is_voter(const struct coordinator *c, uint64_t id)
 {
     const struct coordinator_record *record =
         coordinators_find(&consensus_state(c->dispatch.consensus)->coordinators, id);
@@ -202,13 +203,13 @@ static bool someone_has_room(void *data)
     const struct coordinator *c = data;
 
     for (uint32_t i = 0; i < c->dispatch.peer_count; i++)
-        if (c->dispatch.peers[i].id != c->dispatch.self && votes(c, c->dispatch.peers[i].id) &&
+        if (c->dispatch.peers[i].id != c->dispatch.self && is_voter(c, c->dispatch.peers[i].id) &&
             c->peer_watch != NULL && fit(data, c->dispatch.peers[i].id))
             return true;
     return false;
 }
 
-void coordinator_peers_tell(struct coordinator *c, struct raft_node_options *options)
+void coordinator_peers_set_callbacks(struct coordinator *c, struct raft_node_options *options)
 {
     options->clock_state = clock_state;
     options->fit = fit;

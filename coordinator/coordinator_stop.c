@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The end of a coordinator, in order: requests under way finish while the leadership is handed
- * over; then raft closes, which ends whatever still waits for the log; then the rest. */
+/* Graceful shutdown. Requests in flight finish while leadership is transferred. Then Raft closes,
+ * failing pending proposals, and finally the remaining components close. */
 #include "common/base/log.h"
 #include "coordinator/coordinator_parts.h"
 
@@ -12,7 +12,7 @@ static void rpc_closed(void *data)
     loop_stop(c->loop);
 }
 
-/* Consensus is closed: nobody calls back any more. */
+/* Raft is closed and makes no more callbacks. */
 static void close_rest(void *data)
 {
     struct coordinator *c = data;
@@ -34,14 +34,14 @@ static void close_rest(void *data)
 
 static void close_raft(struct coordinator *c)
 {
-    c->handlers.phase = STATUS_LOOKS; /* calls that still come are sent elsewhere … */
-    c->handlers.silent = true;        /* … and nothing is told of the cluster */
+    c->handlers.phase = STATUS_LOOKS; /* redirect further requests */
+    c->handlers.silent = true;        /* and stop reporting cluster status */
     if (c->tick != NULL)
         loop_timer_close(c->tick);
     if (c->sweep != NULL)
         loop_timer_close(c->sweep);
-    if (c->hand_over != NULL)
-        loop_timer_close(c->hand_over);
+    if (c->transfer_timer != NULL)
+        loop_timer_close(c->transfer_timer);
     query_waits_end(&c->waits);
     sweep_daemon_close(c->sweeper);
     publish_daemon_close(c->publisher);
@@ -59,61 +59,61 @@ static void close_raft(struct coordinator *c)
         close_rest(c);
 }
 
-static void one_ended(struct coordinator *c)
+static void step_done(struct coordinator *c)
 {
-    if (--c->stop_waits == 0)
+    if (--c->stop_pending == 0)
         close_raft(c);
 }
 
 static void http_closed(void *data)
 {
-    one_ended(data);
+    step_done(data);
 }
 
-/* Comes once for the process: by the end of the hand-over or by the timer, whichever is first. When
- * others stop at the same time nobody may be left to take over. */
-static void end_hand_over(struct coordinator *c)
+/* Runs when the transfer finishes or times out, whichever is first. If the other coordinators are
+ * also stopping, there may be none to take over. */
+static void finish_transfer(struct coordinator *c)
 {
-    if (!c->handing_over)
+    if (!c->transferring)
         return;
-    c->handing_over = false;
-    loop_timer_stop(c->hand_over);
-    one_ended(c);
+    c->transferring = false;
+    loop_timer_stop(c->transfer_timer);
+    step_done(c);
 }
 
-/* The new leader's first entries need a majority, and its connection to a third one may be an old
- * one that it is yet to find broken: this one stays until that is settled. */
-static void handed_over(void *data, int err)
+/* Keep running briefly: the new leader needs a majority for its first entries, and may not have
+ * noticed yet that its connection to a third coordinator is broken. */
+static void on_transferred(void *data, int err)
 {
     struct coordinator *c = data;
 
     if (err != 0) {
-        end_hand_over(c);
-    } else if (c->handing_over) {
+        finish_transfer(c);
+    } else if (c->transferring) {
         log_info("coordinator", "leadership_handed_over");
-        c->handed_over = true;
-        loop_timer_start(c->hand_over, COORDINATOR_STAY_MS, 0);
+        c->transferred = true;
+        loop_timer_start(c->transfer_timer, COORDINATOR_LINGER_MS, 0);
     }
 }
 
-static void on_hand_over_timer(void *data)
+static void on_transfer_timer(void *data)
 {
     struct coordinator *c = data;
 
-    if (!c->handed_over)
-        log_warn("coordinator", "leadership_not_taken_over");
-    end_hand_over(c);
+    if (!c->transferred)
+        log_warn("coordinator", "leadership_transfer_timed_out");
+    finish_transfer(c);
 }
 
-static void hand_over(struct coordinator *c)
+static void start_transfer(struct coordinator *c)
 {
-    c->hand_over = loop_timer_open(c->loop, on_hand_over_timer, c);
-    if (c->hand_over == NULL)
+    c->transfer_timer = loop_timer_open(c->loop, on_transfer_timer, c);
+    if (c->transfer_timer == NULL)
         return;
-    c->handing_over = true;
-    c->stop_waits++;
-    loop_timer_start(c->hand_over, COORDINATOR_HAND_OVER_MS, 0);
-    raft_node_transfer(c->raft, handed_over, c);
+    c->transferring = true;
+    c->stop_pending++;
+    loop_timer_start(c->transfer_timer, COORDINATOR_TRANSFER_MS, 0);
+    raft_node_transfer(c->raft, on_transferred, c);
 }
 
 void coordinator_stop(struct coordinator *c, int status)
@@ -122,14 +122,14 @@ void coordinator_stop(struct coordinator *c, int status)
         return;
     c->stopping = true;
     c->status = status;
-    c->stop_waits = 1;
+    c->stop_pending = 1;
     if (c->http != NULL) {
-        c->stop_waits++;
+        c->stop_pending++;
         http_server_close(c->http, COORDINATOR_HTTP_GRACE_MS, http_closed, c);
     }
     if (c->http != NULL && c->dispatch.peer_count > 1)
-        hand_over(c);
-    one_ended(c);
+        start_transfer(c);
+    step_done(c);
 }
 
 void coordinator_stop_on_signal(void *data)

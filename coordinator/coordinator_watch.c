@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What follows from leadership, from applied batches and from time. */
+/* Reacts to leadership changes, applied entries and timers, and exports metrics. */
 #include <inttypes.h>
 #include <string.h>
 
@@ -12,46 +12,46 @@
 
 /* ---- leadership ---- */
 
-static void init_ended(struct consensus_request *request, int err,
-                       const struct apply_result *result)
+static void on_cluster_init(struct consensus_request *request, int err,
+                            const struct apply_result *result)
 {
     struct coordinator *c = request->data;
 
-    c->init_under_way = false;
+    c->init_in_flight = false;
     if (err == 0 && result->err == 0)
         log_info("coordinator", "cluster_formed uuid=%s",
                  consensus_state(c->dispatch.consensus)->cluster_uuid);
 }
 
-/* The first leader of a new cluster gives it its identity. */
+/* The first leader of a new cluster assigns its UUID. */
 static void form_cluster(struct coordinator *c)
 {
     struct command command = {.type = COMMAND_CLUSTER_INIT};
     uint8_t bytes[16];
     struct uuid uuid;
 
-    if (c->init_under_way || consensus_state(c->dispatch.consensus)->cluster_uuid[0] != '\0')
+    if (c->init_in_flight || consensus_state(c->dispatch.consensus)->cluster_uuid[0] != '\0')
         return;
     random_fill(random_system(), bytes, sizeof bytes);
     uuid = uuid_v4(bytes);
     uuid_print(&uuid, command.cluster_init.uuid);
-    c->init_under_way = true;
-    c->init.done = init_ended;
+    c->init_in_flight = true;
+    c->init.done = on_cluster_init;
     c->init.data = c;
     consensus_propose(c->dispatch.consensus, &command, &c->init);
 }
 
-static void limits_ended(struct consensus_request *request, int err,
-                         const struct apply_result *result)
+static void on_limits_set(struct consensus_request *request, int err,
+                          const struct apply_result *result)
 {
     struct coordinator *c = request->data;
 
     (void)err;
     (void)result;
-    c->limits_under_way = false;
+    c->limits_in_flight = false;
 }
 
-/* What the leader's options say and the state does not. */
+/* Proposes the leader's configured limits if they differ from the replicated ones. */
 static void set_limits(struct coordinator *c)
 {
     const struct state_limits *now = &consensus_state(c->dispatch.consensus)->limits;
@@ -63,7 +63,7 @@ static void set_limits(struct coordinator *c)
             .label_memory_max = c->options->label_memory_max}};
     const struct limits *wanted = &command.limits.limits;
 
-    if (c->limits_under_way ||
+    if (c->limits_in_flight ||
         (now->running_txns_per_db_max == wanted->running_txns_per_db_max &&
          now->unpublished_per_table_max == wanted->unpublished_per_table_max &&
          now->label_memory_max == wanted->label_memory_max))
@@ -73,8 +73,8 @@ static void set_limits(struct coordinator *c)
              "label_memory_max=%" PRIu64,
              wanted->running_txns_per_db_max, wanted->unpublished_per_table_max,
              wanted->label_memory_max);
-    c->limits_under_way = true;
-    c->limits.done = limits_ended;
+    c->limits_in_flight = true;
+    c->limits.done = on_limits_set;
     c->limits.data = c;
     consensus_propose(c->dispatch.consensus, &command, &c->limits);
 }
@@ -84,9 +84,9 @@ void coordinator_watch_leadership(void *data, bool leads)
     struct coordinator *c = data;
     const struct consensus *consensus = c->dispatch.consensus;
 
-    if (c->txns == NULL) /* the parts are closed already */
+    if (c->txns == NULL) /* shutting down */
         return;
-    log_info("coordinator", "%s term=%" PRIu64, leads ? "leads" : "leads_no_more",
+    log_info("coordinator", "%s term=%" PRIu64, leads ? "became_leader" : "lost_leadership",
              consensus->ops->term(consensus));
     publish_daemon_reset(c->publisher);
     repair_daemon_reset(c->repairer);
@@ -117,7 +117,7 @@ void coordinator_watch_applied(void *data)
                     clock_monotonic_ms(c->dispatch.clock));
 }
 
-/* ---- time ---- */
+/* ---- timers ---- */
 
 static void log_leader(struct coordinator *c)
 {
@@ -134,7 +134,7 @@ static void log_leader(struct coordinator *c)
                  consensus->ops->term(consensus));
 }
 
-/* The leader says who of the participants came and went. */
+/* Logs changes in participant liveness. Leader only. */
 static void log_participants(struct coordinator *c)
 {
     const struct members *members = &consensus_state(c->dispatch.consensus)->members;
@@ -151,7 +151,7 @@ static void log_participants(struct coordinator *c)
             log_info("participants", "alive node=%u http=%s", members->list[i].node,
                      members->list[i].http);
         else
-            log_warn("participants", "silent node=%u http=%s lease_ms=%" PRIu64,
+            log_warn("participants", "lease_expired node=%u http=%s lease_ms=%" PRIu64,
                      members->list[i].node, members->list[i].http, c->health.lease_ms);
     }
 }
@@ -175,7 +175,7 @@ void coordinator_watch_tick(void *data)
     }
 }
 
-static void look_at_clock(struct coordinator *c)
+static void check_clock(struct coordinator *c)
 {
     int64_t jump = clock_watch_look(&c->clock_watch, clock_wall_us(c->dispatch.clock),
                                     clock_monotonic_us(c->dispatch.clock));
@@ -189,7 +189,7 @@ void coordinator_watch_sweep(void *data)
     struct coordinator *c = data;
 
     if (c->dispatch.clock != NULL)
-        look_at_clock(c);
+        check_clock(c);
     if (!consensus_is_leader(c->dispatch.consensus))
         return;
     sweep_daemon_run(c->sweeper);
@@ -217,43 +217,42 @@ void coordinator_watch_metrics(void *data)
     struct raft_node_stats raft;
 
     raft_node_stats(c->raft, &raft);
-    set("tidegate_raft_is_leader", "1 on the leading coordinator", raft.is_leader);
+    set("tidegate_raft_is_leader", "1 if this coordinator is the leader", raft.is_leader);
     set("tidegate_raft_leader", "raft id of the leader, 0 if unknown", raft.leader);
     set("tidegate_raft_term", "raft term", raft.term);
-    set("tidegate_raft_applied_index", "last applied entry", raft.applied_index);
-    set("tidegate_raft_last_index", "last entry of the log", raft.last_index);
-    set_count("tidegate_raft_times_led", "leaderships since the start", raft.times_led);
-    set_count("tidegate_raft_batches_proposed", "entries proposed since the start",
-              raft.batches_proposed);
-    set_count("tidegate_raft_commands_proposed", "commands proposed since the start",
-              raft.commands_proposed);
-    set_count("tidegate_raft_bytes_proposed", "bytes proposed since the start",
-              raft.bytes_proposed);
-    set_count("tidegate_raft_snapshots_taken", "snapshots since the start", raft.snapshots_taken);
-    set_count("tidegate_raft_links_refused", "links refused since the start", raft.links_refused);
-    set_count("tidegate_raft_stalls", "turns of the loop later than a heartbeat", raft.stalls);
-    set("tidegate_raft_append_ms", "how long the oldest write to the own log has been under way",
+    set("tidegate_raft_applied_index", "index of the last applied entry", raft.applied_index);
+    set("tidegate_raft_last_index", "index of the last log entry", raft.last_index);
+    set_count("tidegate_raft_times_led", "times this coordinator became leader", raft.times_led);
+    set_count("tidegate_raft_batches_proposed", "log entries proposed", raft.batches_proposed);
+    set_count("tidegate_raft_commands_proposed", "commands proposed", raft.commands_proposed);
+    set_count("tidegate_raft_bytes_proposed", "bytes proposed", raft.bytes_proposed);
+    set_count("tidegate_raft_snapshots_taken", "snapshots taken", raft.snapshots_taken);
+    set_count("tidegate_raft_links_refused", "inbound Raft connections rejected",
+              raft.links_refused);
+    set_count("tidegate_raft_stalls", "event loop stalls longer than the heartbeat interval",
+              raft.stalls);
+    set("tidegate_raft_append_ms", "age of the oldest in-flight write to the local log",
         raft.append_ms);
     set("tidegate_disk_free_bytes", "free space for the log", raft.disk_free_bytes);
     set("tidegate_transactions_open", "PREPARE and PRECOMMITTED transactions",
         state->txns.open.count);
-    set("tidegate_transactions_publishing", "transactions that some replica has yet to bind",
+    set("tidegate_transactions_publishing", "transactions not yet published on all replicas",
         state->txns.publishing.count);
     set("tidegate_transactions_finished", "finished transactions whose labels are kept",
         state->txns.finished.count);
-    set("tidegate_labels_bytes", "memory that finished transactions count for",
+    set("tidegate_labels_bytes", "memory accounted to finished transactions",
         state->txns.finished_bytes);
-    set("tidegate_replicas_behind", "replicas that are being repaired, or cannot be yet",
+    set("tidegate_replicas_behind", "lagging replicas, under repair or waiting for it",
         state->catalog.behind_count);
-    set("tidegate_clones", "clones ordered and not ended, on the leader",
+    set("tidegate_clones", "clones in flight (leader only)",
         c->repairer != NULL ? repair_daemon_active(c->repairer) : 0);
     set_count("tidegate_clock_jumps_total", "jumps of this machine's wall clock",
               c->clock_watch.jumps);
     uint64_t wall = clock_wall_us(c->dispatch.clock);
-    set("tidegate_clock_behind_us", "by how much the last stamp is later than the wall clock",
+    set("tidegate_clock_behind_us", "how far the wall clock is behind the last log timestamp",
         state->stamp_us > wall ? state->stamp_us - wall : 0);
     set("tidegate_participants", "registered participants", state->members.count);
     set("tidegate_http_connections", "open HTTP connections", http_server_connections(c->http));
-    set_count("tidegate_rpc_bad_frames", "frames refused since the start",
+    set_count("tidegate_rpc_bad_frames", "invalid RPC frames and failed handshakes",
               rpc_server_bad_frames(c->rpc));
 }

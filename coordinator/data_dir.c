@@ -21,30 +21,31 @@ int data_dir_open(const char *data_dir, int *lock, char raft_dir[DATA_DIR_RAFT_B
 
     *lock = -1;
     if (mkdir(data_dir, 0755) != 0 && errno != EEXIST)
-        return tg_fail(msg, TG_IO, "cannot make data_dir %s: %s", data_dir, strerror(errno));
+        return tg_fail(msg, TG_IO, "could not create data_dir \"%s\": %s", data_dir,
+                       strerror(errno));
     snprintf(path, sizeof path, "%s/lock", data_dir);
     *lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0644);
     if (*lock < 0)
-        return tg_fail(msg, TG_IO, "cannot open %s: %s", path, strerror(errno));
+        return tg_fail(msg, TG_IO, "could not open \"%s\": %s", path, strerror(errno));
     if (flock(*lock, LOCK_EX | LOCK_NB) != 0) {
         close(*lock);
         *lock = -1;
-        return tg_fail(msg, TG_BUSY, "another coordinator runs on %s", data_dir);
+        return tg_fail(msg, TG_BUSY,
+                       "could not lock data_dir \"%s\": another coordinator runs on it", data_dir);
     }
     snprintf(raft_dir, DATA_DIR_RAFT_BYTES, "%s/raft", data_dir);
     return raft_dir_prepare(raft_dir, msg);
 }
 
-/* What the lock's file says; *id 0: nothing, or what a power cut left of it. */
-static int claimed(int lock, uint64_t *id, struct tg_errmsg *msg)
+/* Reads the owner's id from the lock file. *id is 0 if the file is empty or was torn by a crash. */
+static int read_owner(int lock, uint64_t *id, struct tg_errmsg *msg)
 {
     char text[24] = {0};
     char end;
 
     *id = 0;
     if (pread(lock, text, sizeof text - 1, 0) < 0)
-        return tg_fail(msg, TG_IO, "cannot read the lock of the data directory: %s",
-                       strerror(errno));
+        return tg_fail(msg, TG_IO, "could not read lock file in data_dir: %s", strerror(errno));
     if (sscanf(text, "%20" SCNu64 "%c", id, &end) != 2 || end != '\n')
         *id = 0;
     return 0;
@@ -54,22 +55,23 @@ int data_dir_claim(int lock, uint64_t id, bool fresh, struct tg_errmsg *msg)
 {
     uint64_t owner;
     char text[24];
-    int err = claimed(lock, &owner, msg);
+    int err = read_owner(lock, &owner, msg);
 
     if (err != 0 || owner == id)
         return err;
     if (owner != 0 && !fresh)
         return tg_fail(msg, TG_REFUSED,
-                       "this data directory belongs to coordinator %" PRIu64 ", not to %" PRIu64,
+                       "data directory belongs to coordinator %" PRIu64 ", not to %" PRIu64
+                       "; check coordinator_id and data_dir" PRIu64,
                        owner, id);
     int len = snprintf(text, sizeof text, "%" PRIu64 "\n", id);
     if (ftruncate(lock, 0) == 0 && pwrite(lock, text, (size_t)len, 0) == len &&
         fdatasync(lock) == 0)
         return 0;
     if (errno != ENOSPC)
-        return tg_fail(msg, TG_IO, "cannot write the lock of the data directory: %s",
+        return tg_fail(msg, TG_IO, "could not write coordinator id to lock file: %s",
                        strerror(errno));
-    /* It has to start on a full disk, too. */
-    log_warn("coordinator", "no room to write whose the data directory is");
+    /* A coordinator must be able to start on a full disk. */
+    log_warn("coordinator", "could not write coordinator id to lock file: disk full");
     return 0;
 }

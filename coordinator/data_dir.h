@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A coordinator's data directory: its lock, and where raft's part is. */
+/* A coordinator's data directory: the lock file and the Raft subdirectory. */
 #ifndef TG_COORDINATOR_DATA_DIR_H
 #define TG_COORDINATOR_DATA_DIR_H
 
@@ -10,15 +10,14 @@
 
 enum { DATA_DIR_RAFT_BYTES = OPTION_PATH_BYTES + 16 };
 
-/* Makes it if its parent exists, and locks it: two processes on one directory would write one log.
- * *lock is a file descriptor, to be closed at the end, -1 on failure. TG_BUSY, TG_IO,
- * TG_TOO_LARGE. */
+/* Creates the directory if its parent exists, and locks it against other processes. The caller
+ * closes the descriptor *lock unless it is -1. Returns TG_BUSY, TG_IO or TG_TOO_LARGE. */
 int data_dir_open(const char *path, int *lock, char raft_dir[DATA_DIR_RAFT_BYTES],
                   struct tg_errmsg *msg);
 
-/* Writes into the locked directory whose it is, unless that is known: then it must be id. fresh:
- * nothing of raft's is in it, and whose it was does not matter. A vote and a log speak for one
- * coordinator; under another id they would speak twice. TG_REFUSED with a sentence, TG_IO. */
+/* Records id as the directory's owner. Returns TG_REFUSED if it has another owner, because reusing
+ * a vote and log under a second id would count them twice. `fresh` means there is no Raft state, so
+ * any previous owner is ignored. May return TG_IO. */
 int data_dir_claim(int lock, uint64_t id, bool fresh, struct tg_errmsg *msg);
 
 #endif

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Waits until the log has admitted this coordinator: asks all that it knows who leads and who else
- * there is, and the one that leads whether it may start. */
+/* Polls the known coordinators to find the leader, and the leader until this node is admitted. */
 #include "coordinator/join.h"
 
 #include <errno.h>
@@ -17,25 +16,25 @@
 
 enum { JOIN_PATH_BYTES = 1200, JOIN_TEXT_BYTES = 64, JOIN_PEERS_MAX = DISPATCH_PEERS_MAX };
 
-/* ---- the number ---- */
+/* ---- the nonce ---- */
 
-/* TG_NOT_FOUND if there is none for this id. One that cannot be read may be the one that the log has
- * admitted: another in its place would wait for ever. */
+/* Returns TG_NOT_FOUND if there is no nonce for this id. A read error is fatal: the stored nonce
+ * may already be admitted, and a replacement never would be. */
 static int read_nonce(const char *path, uint64_t id, uint64_t *nonce, struct tg_errmsg *msg)
 {
     char text[JOIN_TEXT_BYTES] = "";
-    uint64_t whose = 0;
+    uint64_t owner = 0;
     int fd = open(path, O_RDONLY | O_CLOEXEC);
 
     if (fd < 0 && errno == ENOENT)
         return TG_NOT_FOUND;
     ssize_t n = fd < 0 ? -1 : read(fd, text, sizeof text - 1);
-    int why = errno;
+    int saved_errno = errno;
     if (fd >= 0)
         close(fd);
     if (n < 0)
-        return tg_fail(msg, TG_IO, "cannot read %s: %s", path, strerror(why));
-    if (n == 0 || sscanf(text, "%" SCNu64 " %" SCNx64, &whose, nonce) != 2 || whose != id ||
+        return tg_fail(msg, TG_IO, "could not read \"%s\": %s", path, strerror(saved_errno));
+    if (n == 0 || sscanf(text, "%" SCNu64 " %" SCNx64, &owner, nonce) != 2 || owner != id ||
         *nonce == 0)
         return TG_NOT_FOUND;
     return 0;
@@ -55,23 +54,23 @@ static int write_nonce(const char *data_dir, const char *path, uint64_t id, uint
                        struct tg_errmsg *msg)
 {
     char text[JOIN_TEXT_BYTES];
-    char fresh[JOIN_PATH_BYTES + 8];
+    char temp_path[JOIN_PATH_BYTES + 8];
     int len = snprintf(text, sizeof text, "%" PRIu64 " %016" PRIx64 "\n", id, nonce);
 
-    snprintf(fresh, sizeof fresh, "%s.new", path);
-    int fd = open(fresh, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-    bool good = fd >= 0 && write(fd, text, (size_t)len) == len && fsync(fd) == 0;
-    int why = errno;
+    snprintf(temp_path, sizeof temp_path, "%s.new", path);
+    int fd = open(temp_path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    bool ok = fd >= 0 && write(fd, text, (size_t)len) == len && fsync(fd) == 0;
+    int saved_errno = errno;
 
     if (fd >= 0 && close(fd) != 0)
-        good = false;
-    if (good && (rename(fresh, path) != 0 || sync_dir(data_dir) != 0)) {
-        good = false;
-        why = errno;
+        ok = false;
+    if (ok && (rename(temp_path, path) != 0 || sync_dir(data_dir) != 0)) {
+        ok = false;
+        saved_errno = errno;
     }
-    return good ? 0
-                : tg_fail(msg, why == ENOSPC ? TG_NOSPACE : TG_IO, "cannot write %s: %s", path,
-                          strerror(why));
+    return ok ? 0
+              : tg_fail(msg, saved_errno == ENOSPC ? TG_NOSPACE : TG_IO,
+                        "could not write \"%s\": %s", path, strerror(saved_errno));
 }
 
 int join_nonce(const char *data_dir, uint64_t id, struct random_source *random, uint64_t *nonce,
@@ -95,7 +94,7 @@ struct join_peer {
     struct join *join;
     uint64_t id;
     char rpc[ADDRESS_BYTES];
-    bool asked;
+    bool in_flight;
 };
 
 struct join {
@@ -105,23 +104,23 @@ struct join {
     struct rpc_pool pool;
     struct loop_timer *timer;
     bool closing;
-    bool over;
+    bool finished;
     uint64_t logged_ms;
     uint32_t count;
     struct join_peer peers[JOIN_PEERS_MAX];
-    void (*done)(void *data, int err, const char *sentence, const struct coordinator_infos *infos);
+    void (*done)(void *data, int err, const char *reason, const struct coordinator_infos *infos);
     void *data;
 };
 
-static void end(struct join *join, int err, const char *sentence,
-                const struct coordinator_infos *infos)
+static void finish(struct join *join, int err, const char *reason,
+                   const struct coordinator_infos *infos)
 {
-    join->over = true;
+    join->finished = true;
     loop_timer_stop(join->timer);
-    join->done(join->data, err, sentence, infos);
+    join->done(join->data, err, reason, infos);
 }
 
-static void know(struct join *join, uint64_t id, const char *rpc)
+static void add_peer(struct join *join, uint64_t id, const char *rpc)
 {
     for (uint32_t i = 0; i < join->count; i++)
         if (join->peers[i].id == id)
@@ -133,30 +132,31 @@ static void know(struct join *join, uint64_t id, const char *rpc)
     snprintf(peer->rpc, sizeof peer->rpc, "%s", rpc);
 }
 
-static void on_verdict(void *data, const struct rpc_reply *reply)
+static void on_join_response(void *data, const struct rpc_reply *reply)
 {
     struct join_peer *peer = data;
     struct join *join = peer->join;
-    struct msg_coordinator_reply answer;
+    struct msg_coordinator_reply response;
 
-    peer->asked = false;
-    if (join->closing || join->over)
+    peer->in_flight = false;
+    if (join->closing || join->finished)
         return;
     if (reply->err == TG_REFUSED) {
-        end(join, TG_REFUSED, reply->message, NULL);
+        finish(join, TG_REFUSED, reply->message, NULL);
         return;
     }
-    if (reply->err != 0 || msg_coordinator_reply_decode(reply->head, &answer) != 0)
+    if (reply->err != 0 || msg_coordinator_reply_decode(reply->head, &response) != 0)
         return;
-    if (answer.admitted) {
-        end(join, 0, "", &answer.coordinators);
+    if (response.admitted) {
+        finish(join, 0, "", &response.coordinators);
         return;
     }
     uint64_t now = loop_now_ms(join->loop);
     if (now - join->logged_ms >= JOIN_LOG_MS) {
         join->logged_ms = now;
-        log_info("join", "waiting id=%" PRIu64 " cluster=%s why=%s", join->self,
-                 answer.cluster_uuid, log_quote("it has to be added: tidegate coordinator add"));
+        log_info("join", "waiting id=%" PRIu64 " cluster=%s reason=%s", join->self,
+                 response.cluster_uuid,
+                 log_quote("not yet a member; run: tidegate coordinator add"));
     }
 }
 
@@ -170,42 +170,42 @@ static void on_status(void *data, const struct rpc_reply *reply)
     struct buf head = BUF_INIT;
     struct rpc_client *client;
 
-    peer->asked = false;
-    if (join->closing || join->over || reply->err != 0 ||
+    peer->in_flight = false;
+    if (join->closing || join->finished || reply->err != 0 ||
         msg_status_reply_decode(reply->head, &status) != 0)
         return;
     for (uint32_t i = 0; i < status.coordinators.count; i++)
-        know(join, status.coordinators.list[i].id, status.coordinators.list[i].rpc);
+        add_peer(join, status.coordinators.list[i].id, status.coordinators.list[i].rpc);
     if (status.leader == 0 || status.leader != status.coordinator ||
         (client = rpc_pool_client(&join->pool, peer->id, peer->rpc, NULL)) == NULL)
         return;
     msg_coordinator_encode(&message, &head);
-    peer->asked = true;
+    peer->in_flight = true;
     rpc_client_call(client, MSG_COORDINATOR, slice_of(head.data, head.len), slice_of(NULL, 0),
-                    JOIN_ASK_MS, on_verdict, peer);
+                    JOIN_TIMEOUT_MS, on_join_response, peer);
     buf_close(&head);
 }
 
-static void ask(void *data)
+static void poll_peers(void *data)
 {
     struct join *join = data;
 
     for (uint32_t i = 0; i < join->count; i++) {
         struct join_peer *peer = &join->peers[i];
         struct rpc_client *client =
-            peer->asked ? NULL : rpc_pool_client(&join->pool, peer->id, peer->rpc, NULL);
+            peer->in_flight ? NULL : rpc_pool_client(&join->pool, peer->id, peer->rpc, NULL);
 
         if (client == NULL)
             continue;
-        peer->asked = true;
-        rpc_client_call(client, MSG_STATUS, slice_of(NULL, 0), slice_of(NULL, 0), JOIN_ASK_MS,
+        peer->in_flight = true;
+        rpc_client_call(client, MSG_STATUS, slice_of(NULL, 0), slice_of(NULL, 0), JOIN_TIMEOUT_MS,
                         on_status, peer);
     }
 }
 
 int join_start(struct loop *loop, const struct dispatch *dispatch, const char *secret,
                uint64_t nonce,
-               void (*done)(void *data, int err, const char *sentence,
+               void (*done)(void *data, int err, const char *reason,
                             const struct coordinator_infos *infos),
                void *data, struct join **join, struct tg_errmsg *msg)
 {
@@ -215,7 +215,7 @@ int join_start(struct loop *loop, const struct dispatch *dispatch, const char *s
     if (err == 0)
         err = rpc_pool_init(&j->pool, loop, secret, msg);
     if (err == 0) {
-        j->timer = loop_timer_open(loop, ask, j);
+        j->timer = loop_timer_open(loop, poll_peers, j);
         err = j->timer == NULL ? tg_fail(msg, TG_NOMEM, "out of memory") : 0;
     }
     if (err != 0) {
@@ -228,7 +228,7 @@ int join_start(struct loop *loop, const struct dispatch *dispatch, const char *s
     j->done = done;
     j->data = data;
     for (uint32_t i = 0; i < dispatch->peer_count; i++)
-        know(j, dispatch->peers[i].id, dispatch->peers[i].rpc);
+        add_peer(j, dispatch->peers[i].id, dispatch->peers[i].rpc);
     loop_timer_start(j->timer, 0, JOIN_PAUSE_MS);
     *join = j;
     return 0;

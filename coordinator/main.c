@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tidegate-coordinator: arguments, one coordinator. */
+/* Entry point of tidegate-coordinator. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,7 +10,7 @@
 
 #define PURPOSE                                                                                    \
     "Keeps the catalog, transactions, versions and members of a Tidegate cluster in a replicated " \
-    "log, and answers clients over HTTP."
+    "log, and serves clients over HTTP."
 
 static int print(struct buf *text)
 {
@@ -19,7 +19,7 @@ static int print(struct buf *text)
     return fflush(stdout) == 0 ? 0 : 1;
 }
 
-/* Takes a flag that is no option, so that no configuration file can have it, out of the arguments. */
+/* Removes flag from argv. Such flags are not options, so a configuration file cannot set them. */
 static bool take_flag(int *argc, char **argv, const char *flag)
 {
     for (int i = 1; i < *argc; i++)
@@ -47,10 +47,10 @@ int main(int argc, char **argv)
     bool version = false;
     int err;
 
-    /* raft's disk work runs there, several writes at once; read when the first loop is made. */
+    /* Raft issues concurrent disk writes in this pool. Must be set before the first loop opens. */
     setenv("UV_THREADPOOL_SIZE", "16", 0);
-    bool recovers = take_flag(&argc, argv, RECOVER_FLAG);
-    bool accepts = recovers && take_flag(&argc, argv, RECOVER_ACCEPT);
+    bool recover = take_flag(&argc, argv, RECOVER_FLAG);
+    bool accept_loss = recover && take_flag(&argc, argv, RECOVER_ACCEPT);
     if (wants_example(argc, argv)) {
         config_print_example(table, coordinator_option_count, &text);
         return print(&text);
@@ -61,10 +61,11 @@ int main(int argc, char **argv)
                                 &version, &msg);
     if (err == 0 && help) {
         config_print_help(table, coordinator_option_count, "tidegate-coordinator", PURPOSE, &text);
-        buf_append_str(&text, "\n  --print-example-config\n        Print an annotated "
-                              "configuration file and exit.\n"
-                              "  " RECOVER_FLAG " [" RECOVER_ACCEPT "]\n        After the loss of "
-                              "a majority: make this one the only member (docs/operations.md).\n");
+        buf_append_str(&text,
+                       "\n  --print-example-config\n        Print an annotated "
+                       "configuration file and exit.\n"
+                       "  " RECOVER_FLAG " [" RECOVER_ACCEPT "]\n        After losing "
+                       "a majority, make this coordinator the only member (docs/operations.md).\n");
         return print(&text);
     }
     if (err == 0 && version) {
@@ -80,5 +81,5 @@ int main(int argc, char **argv)
         return 2;
     }
     log_set_level(level);
-    return recovers ? recover_run(&options, accepts) : coordinator_run(&options);
+    return recover ? recover_run(&options, accept_loss) : coordinator_run(&options);
 }

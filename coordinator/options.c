@@ -31,90 +31,81 @@
 
 const struct config_option coordinator_option_table[] = {
     NUMBER(coordinator_id, 1, UINT32_MAX, "1",
-           "Number of this coordinator in the list of coordinators; never used again for an empty "
-           "data directory.",
-           "Node"),
-    TEXT(data_dir, "", "Directory for this node's data; made if its parent exists. Required.",
-         NULL),
-    TEXT(log_level, "info", "What is logged at least: debug, info, warn or error.", NULL),
+           "Id of this coordinator. Never reuse an id with an empty data directory.", "Node"),
+    TEXT(data_dir, "", "Data directory; created if its parent exists. Required.", NULL),
+    TEXT(log_level, "info", "Minimum log level: debug, info, warn or error.", NULL),
 
     TEXT(host, "127.0.0.1", "IPv4 address to listen on.", "Network"),
-    NUMBER(http_port, 1, 65535, "8030",
-           "Port for clients; used if the option coordinators is empty, which names it otherwise.",
+    NUMBER(http_port, 1, 65535, "8030", "HTTP port for clients. Ignored if coordinators is set.",
            NULL),
-    NUMBER(raft_port, 1, 65535, "9010", "The same for the other coordinators' log.", NULL),
-    NUMBER(rpc_port, 1, 65535, "9020", "The same for calls from participants and coordinators.",
-           NULL),
+    NUMBER(raft_port, 1, 65535, "9010",
+           "Port for Raft replication. Ignored if coordinators is set.", NULL),
+    NUMBER(rpc_port, 1, 65535, "9020",
+           "Port for RPC from other nodes. Ignored if coordinators is set.", NULL),
     NUMBER(http_connections_max, 16, 65536, "8192",
-           "Open HTTP connections; further ones are answered 503.", NULL),
-    NUMBER(rpc_connections_max, 16, 4096, "256", "Open connections of other nodes.", NULL),
+           "Maximum number of HTTP connections; further ones receive a 503.", NULL),
+    NUMBER(rpc_connections_max, 16, 4096, "256", "Maximum number of RPC connections.", NULL),
     FLAG(strict_expect, "false",
-         "Refuse a _stream_load without an Expect header, as Apache Doris does.", NULL),
+         "Reject a _stream_load without an Expect header, as Apache Doris does.", NULL),
 
     TEXT(coordinators, "",
-         "Coordinators as id=host:raft_port:rpc_port:http_port, separated by commas, this one "
-         "included: all of a new cluster; later those that shall be found at the start, since the "
-         "cluster keeps the list itself. Empty: this one alone.",
+         "Comma-separated id=host:raft_port:rpc_port:http_port entries, including this "
+         "coordinator. List every member of a new cluster; afterwards the cluster maintains the "
+         "list itself. Empty means a single coordinator.",
          "Cluster"),
-    FLAG(bootstrap, "false",
-         "Form a new cluster if the data directory is empty; without effect otherwise.", NULL),
+    FLAG(bootstrap, "false", "Form a new cluster if the data directory is empty.", NULL),
     FLAG(join, "false",
-         "With an empty data directory: wait to be added to the cluster of the other coordinators "
-         "(tidegate coordinator add); without effect otherwise. coordinator_id must never have "
-         "been used before.",
+         "If the data directory is empty, wait to be added to an existing cluster (tidegate "
+         "coordinator add). Requires a coordinator_id that has never been used.",
          NULL),
     TEXT(cluster_secret, "tidegate",
          "Secret that all nodes of the cluster share; change it on a real network.", NULL),
-    TEXT(root_password, "", "Password of the user root, the same on all nodes.", NULL),
+    TEXT(root_password, "", "Password of the root user; must be the same on all nodes.", NULL),
     FLAG(allow_empty_password, "false",
-         "Start with an empty root password although others can reach this node.", NULL),
+         "Allow an empty root_password when host is not a loopback address.", NULL),
 
     NUMBER(election_timeout_ms, 50, 60000, "600",
-           "Milliseconds without a word of the leader after which a new one is elected.",
+           "Milliseconds without contact from the leader before an election starts.",
            "Failure detection"),
     NUMBER(heartbeat_ms, 5, 10000, "60",
-           "Milliseconds between two words of the leader; at most a third of the election timeout.",
-           NULL),
+           "Milliseconds between leader heartbeats; at most a third of election_timeout_ms.", NULL),
     NUMBER(participant_lease_ms, 200, 600000, "5000",
-           "Milliseconds without a heartbeat after which a participant counts as dead and its "
+           "Milliseconds without a heartbeat before a participant is considered dead and its "
            "unfinished loads are aborted.",
            NULL),
 
     NUMBER(replace_dead_after_s, 0, 31536000, "600",
-           "Seconds of silence after which the copies on a participant are made anew on others; 0: "
-           "never.",
+           "Seconds without a heartbeat before a participant's replicas are rebuilt on other "
+           "nodes; 0 disables replacement.",
            NULL),
-    FLAG(balance, "true", "Move tablets so that all participants hold as many.", NULL),
+    FLAG(balance, "true", "Move tablets to spread them evenly across participants.", NULL),
 
     NUMBER(precommit_timeout_s, 1, 31536000, "3600",
-           "Seconds after which a precommitted transaction that nobody commits is aborted.",
+           "Seconds before a precommitted transaction is aborted unless it is committed.",
            "Transactions"),
     NUMBER(label_keep_s, 43200, 31536000, "43200",
-           "Seconds for which labels and outcomes of finished transactions are kept.", NULL),
+           "Seconds to retain the labels and outcomes of finished transactions.", NULL),
     NUMBER(commit_visible_wait_ms, 0, 600000, "2000",
-           "Milliseconds for which the answer to a two-phase commit waits until it is visible.",
-           NULL),
+           "Milliseconds a two-phase commit waits for visibility before responding.", NULL),
     NUMBER(publish_wait_s, 1, 86400, "300",
-           "Seconds after which one good replica of each tablet suffices to make a committed "
+           "Seconds after which one healthy replica per tablet is enough to make a committed "
            "transaction visible.",
            NULL),
     NUMBER(max_running_txn_num_per_db, 1, UINT32_MAX, "10000",
-           "Transactions of a database that may be unfinished at once; the leader's value holds.",
-           NULL),
-    NUMBER(max_unpublished_per_table, 1, UINT32_MAX, "1000",
-           "Committed transactions of a table that may wait to become visible; the leader's value "
-           "holds.",
-           NULL),
-    BYTES(
-        label_memory_max, 64 * 1024, 64 * GIB, "256m",
-        "Memory for labels of finished transactions, beyond which none begins; the leader's value "
-        "holds.",
+           "Maximum unfinished transactions per database. The leader's value applies.", NULL),
+    NUMBER(
+        max_unpublished_per_table, 1, UINT32_MAX, "1000",
+        "Maximum committed but not yet visible transactions per table. The leader's value applies.",
         NULL),
+    BYTES(label_memory_max, 64 * 1024, 64 * GIB, "256m",
+          "Memory limit for the labels of finished transactions; above it, new transactions are "
+          "rejected. The leader's value applies.",
+          NULL),
 
-    BYTES(snapshot_bytes, 64 * 1024, 16 * GIB, "32m", "Bytes of log between two snapshots.",
+    BYTES(snapshot_bytes, 64 * 1024, 16 * GIB, "32m", "Bytes of Raft log between snapshots.",
           "Storage"),
     BYTES(disk_reserve_bytes, 0, 1024 * GIB, "256m",
-          "Free space on the disk below which no new work is begun.", NULL),
+          "Free disk space below which new work is rejected.", NULL),
 };
 const size_t coordinator_option_count =
     sizeof coordinator_option_table / sizeof coordinator_option_table[0];
@@ -169,9 +160,8 @@ static int parse_address(const char *entry, struct coordinator_address *out, str
     return err != 0 ? err : fill_address(id, host, ports[0], ports[1], ports[2], out, msg);
 }
 
-static int check_known(const struct coordinator_options *options,
-                       const struct coordinator_address *list, uint32_t count,
-                       struct tg_errmsg *msg)
+static int check_ids(const struct coordinator_options *options,
+                     const struct coordinator_address *list, uint32_t count, struct tg_errmsg *msg)
 {
     bool found = false;
 
@@ -179,11 +169,11 @@ static int check_known(const struct coordinator_options *options,
         found = found || list[i].id == options->coordinator_id;
         for (uint32_t j = 0; j < i; j++)
             if (list[i].id == list[j].id)
-                return tg_fail(msg, TG_INVALID, "coordinators: the id %lu is given twice",
+                return tg_fail(msg, TG_INVALID, "coordinators: duplicate id %lu",
                                (unsigned long)list[i].id);
     }
     if (!found)
-        return tg_fail(msg, TG_INVALID, "coordinators: this coordinator's id %lu is not among them",
+        return tg_fail(msg, TG_INVALID, "coordinators: no entry for coordinator_id %lu",
                        (unsigned long)options->coordinator_id);
     return 0;
 }
@@ -204,18 +194,18 @@ int coordinator_options_addresses(const struct coordinator_options *options,
                             msg);
     }
     snprintf(copy, sizeof copy, "%s", options->coordinators);
-    for (char *one = strtok_r(copy, ", ", &save); one != NULL && err == 0;
-         one = strtok_r(NULL, ", ", &save)) {
+    for (char *item = strtok_r(copy, ", ", &save); item != NULL && err == 0;
+         item = strtok_r(NULL, ", ", &save)) {
         if (*count == COORDINATORS_MAX)
-            return tg_fail(msg, TG_INVALID, "coordinators: there may be at most %d",
+            return tg_fail(msg, TG_INVALID, "coordinators: too many entries (limit %d)",
                            COORDINATORS_MAX);
-        err = parse_address(one, &out[*count], msg);
+        err = parse_address(item, &out[*count], msg);
         ++*count;
     }
-    return err != 0 ? err : check_known(options, out, *count, msg);
+    return err != 0 ? err : check_ids(options, out, *count, msg);
 }
 
-/* ---- the rest ---- */
+/* ---- validation ---- */
 
 static bool is_loopback(const char *host)
 {

@@ -51,7 +51,7 @@ struct coordinator_options {
 extern const struct config_option coordinator_option_table[];
 extern const size_t coordinator_option_count;
 
-/* One coordinator of the cluster, out of the list. */
+/* One entry of the coordinators option. */
 struct coordinator_address {
     uint64_t id;
     char raft[ADDRESS_BYTES]; /* host:port */
@@ -59,13 +59,12 @@ struct coordinator_address {
     char http[ADDRESS_BYTES];
 };
 
-/* "1=10.0.0.1:9010:9020:8030,2=…" (id=host:raft:rpc:http), or, if that option is empty, this node
- * alone, from host and ports. The node's own entry must be in it. TG_INVALID with a sentence. */
+/* Parses the coordinators option, which must include this node. If it is empty, returns one entry
+ * built from host and the port options. Returns TG_INVALID on failure. */
 int coordinator_options_addresses(const struct coordinator_options *options,
                                   struct coordinator_address out[COORDINATORS_MAX], uint32_t *count,
                                   struct tg_errmsg *msg);
-/* What no table can say: addresses, a password for a node that others can reach. TG_INVALID with a
- * sentence. */
+/* Validates what the option table cannot express. Returns TG_INVALID on failure. */
 int coordinator_options_check(const struct coordinator_options *options, struct tg_errmsg *msg);
 
 #endif

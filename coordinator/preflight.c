@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Is there a cluster already? */
+/* Checks that no cluster exists before bootstrapping one. */
 #include "coordinator/preflight.h"
 
 #include <stdlib.h>
@@ -11,8 +11,8 @@
 
 struct peer_view {
     struct preflight *preflight;
-    bool heard_none; /* it said, since this node is up, that there is no cluster */
-    bool ready;      /* it has looked around too, or takes part already */
+    bool no_cluster; /* it reported that no cluster exists */
+    bool ready;      /* it has finished its own check or is serving */
 };
 
 struct preflight {
@@ -21,26 +21,26 @@ struct preflight {
     enum status_phase *phase;
     struct rpc_pool pool;
     struct loop_timer *timer;
-    void (*done)(void *data, int err, const char *sentence);
+    void (*done)(void *data, int err, const char *reason);
     void *data;
     bool closing;
-    bool over;
-    bool asked; /* a round is under way */
-    unsigned waits_for;
+    bool finished;
+    bool in_round;
+    unsigned in_flight;
     uint64_t began_ms;
     uint64_t logged_ms;
     struct peer_view peers[DISPATCH_PEERS_MAX];
 };
 
-static void end(struct preflight *p, int err, const char *sentence)
+static void finish(struct preflight *p, int err, const char *reason)
 {
-    p->over = true;
+    p->finished = true;
     loop_timer_stop(p->timer);
-    p->done(p->data, err, sentence);
+    p->done(p->data, err, reason);
 }
 
-/* Enough of them: all, or, when some have been silent for long, a majority with this node. */
-static bool suffices(const struct preflight *p, unsigned others)
+/* Requires all coordinators at first, and a majority after PREFLIGHT_WAIT_ALL_MS. */
+static bool enough_peers(const struct preflight *p, unsigned others)
 {
     unsigned total = p->dispatch->peer_count;
     bool late = loop_now_ms(p->loop) - p->began_ms >= PREFLIGHT_WAIT_ALL_MS;
@@ -48,33 +48,34 @@ static bool suffices(const struct preflight *p, unsigned others)
     return others + 1 == total || (late && (others + 1) * 2 > total);
 }
 
-static void count(const struct preflight *p, unsigned *heard, unsigned *ready)
+static void count(const struct preflight *p, unsigned *responded, unsigned *ready)
 {
-    *heard = 0;
+    *responded = 0;
     *ready = 0;
     for (uint32_t i = 0; i < p->dispatch->peer_count; i++) {
-        *heard += p->peers[i].heard_none;
-        *ready += p->peers[i].heard_none && p->peers[i].ready;
+        *responded += p->peers[i].no_cluster;
+        *ready += p->peers[i].no_cluster && p->peers[i].ready;
     }
 }
 
-static void round_ended(struct preflight *p)
+static void finish_round(struct preflight *p)
 {
     uint64_t now = loop_now_ms(p->loop);
-    unsigned heard;
+    unsigned responded;
     unsigned ready;
 
-    count(p, &heard, &ready);
-    if (suffices(p, heard))
+    count(p, &responded, &ready);
+    if (enough_peers(p, responded))
         *p->phase = STATUS_READY;
-    if (suffices(p, ready)) {
-        end(p, 0, "");
+    if (enough_peers(p, ready)) {
+        finish(p, 0, "");
         return;
     }
     if (now - p->logged_ms >= PREFLIGHT_LOG_MS) {
         p->logged_ms = now;
-        log_info("preflight", "waiting reached=%u of=%u why=%s", heard + 1, p->dispatch->peer_count,
-                 log_quote("a new cluster is formed once its coordinators are up"));
+        log_info("preflight", "waiting reached=%u of=%u reason=%s", responded + 1,
+                 p->dispatch->peer_count,
+                 log_quote("all coordinators must be reachable to form a new cluster"));
     }
     loop_timer_start(p->timer, PREFLIGHT_PAUSE_MS, 0);
 }
@@ -83,12 +84,12 @@ static void refuse(struct preflight *p, const struct msg_status_reply *status)
 {
     struct tg_errmsg msg;
 
-    tg_fail(&msg, TG_REFUSED,
-            "coordinator %lu belongs to cluster %s already, but the data directory here is empty: "
-            "bring the old directory back, or remove this coordinator from the cluster and join "
-            "with a new id",
-            (unsigned long)status->coordinator, status->cluster_uuid);
-    end(p, TG_REFUSED, msg.text);
+    tg_fail(
+        &msg, TG_REFUSED,
+        "coordinator %lu belongs to cluster %s already, but the local data directory is empty; "
+        "restore the directory, or remove this coordinator from the cluster and join with a new id",
+        (unsigned long)status->coordinator, status->cluster_uuid);
+    finish(p, TG_REFUSED, msg.text);
 }
 
 static void on_status(void *data, const struct rpc_reply *reply)
@@ -97,29 +98,28 @@ static void on_status(void *data, const struct rpc_reply *reply)
     struct preflight *p = peer->preflight;
     struct msg_status_reply status;
 
-    p->waits_for--;
-    if (p->closing || p->over)
+    p->in_flight--;
+    if (p->closing || p->finished)
         return;
     if (reply->err == 0 && msg_status_reply_decode(reply->head, &status) == 0 &&
         !status.of_cluster) {
-        /* Once everybody said that there is no cluster, one that exists was formed meanwhile, and
-         * this node is of it. */
+        /* A cluster that appears after all peers reported none was formed with this node. */
         if (status.cluster_uuid[0] != '\0' && *p->phase != STATUS_READY) {
             refuse(p, &status);
             return;
         }
-        peer->heard_none = true;
+        peer->no_cluster = true;
         peer->ready = status.phase != STATUS_LOOKS;
     }
-    if (p->waits_for == 0)
+    if (p->in_flight == 0)
         loop_timer_start(p->timer, 0, 0);
 }
 
-static void ask(struct preflight *p)
+static void start_round(struct preflight *p)
 {
     const struct dispatch *dispatch = p->dispatch;
 
-    /* New connections each round: an old one may be resting for a second before it tries again. */
+    /* Reconnect every round, to avoid up to a second of backoff. */
     rpc_pool_close(&p->pool);
     for (uint32_t i = 0; i < dispatch->peer_count; i++) {
         const struct dispatch_peer *to = &dispatch->peers[i];
@@ -130,33 +130,32 @@ static void ask(struct preflight *p)
         client = rpc_pool_client(&p->pool, to->id, to->rpc, NULL);
         if (client == NULL)
             continue;
-        p->waits_for++;
+        p->in_flight++;
         p->peers[i].preflight = p;
-        rpc_client_call(client, MSG_STATUS, slice_of(NULL, 0), slice_of(NULL, 0), PREFLIGHT_ASK_MS,
-                        on_status, &p->peers[i]);
+        rpc_client_call(client, MSG_STATUS, slice_of(NULL, 0), slice_of(NULL, 0),
+                        PREFLIGHT_TIMEOUT_MS, on_status, &p->peers[i]);
     }
-    if (p->waits_for == 0)
+    if (p->in_flight == 0)
         loop_timer_start(p->timer, PREFLIGHT_PAUSE_MS, 0);
 }
 
-/* Each firing either ends a round or begins one. */
-static void fire(void *data)
+/* The timer alternately starts and finishes a round. */
+static void on_timer(void *data)
 {
     struct preflight *p = data;
 
-    if (p->asked) {
-        p->asked = false;
-        round_ended(p);
+    if (p->in_round) {
+        p->in_round = false;
+        finish_round(p);
     } else {
-        p->asked = true;
-        ask(p);
+        p->in_round = true;
+        start_round(p);
     }
 }
 
 int preflight_start(struct loop *loop, const struct dispatch *dispatch, const char *secret,
-                    enum status_phase *phase,
-                    void (*done)(void *data, int err, const char *sentence), void *data,
-                    struct preflight **preflight, struct tg_errmsg *msg)
+                    enum status_phase *phase, void (*done)(void *data, int err, const char *reason),
+                    void *data, struct preflight **preflight, struct tg_errmsg *msg)
 {
     struct preflight *p = calloc(1, sizeof *p);
     int err = p == NULL ? tg_fail(msg, TG_NOMEM, "out of memory") : 0;
@@ -164,7 +163,7 @@ int preflight_start(struct loop *loop, const struct dispatch *dispatch, const ch
     if (err == 0)
         err = rpc_pool_init(&p->pool, loop, secret, msg);
     if (err == 0) {
-        p->timer = loop_timer_open(loop, fire, p);
+        p->timer = loop_timer_open(loop, on_timer, p);
         err = p->timer == NULL ? tg_fail(msg, TG_NOMEM, "out of memory") : 0;
     }
     if (err != 0) {

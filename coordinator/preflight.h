@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Before a coordinator forms a new cluster from an empty directory it asks the others whether there
- * is one already: a node that lost its disk must not come back under its old id (rule 12).
+/* Checks with the other coordinators that no cluster exists before bootstrapping from an empty
+ * directory. A node that lost its disk must not return under its old id (rule 12 in
+ * docs/transactions.md).
  *
- * It goes on once it has heard from each of them that there is none, and each says the same of
- * itself: so nobody finds a cluster that was formed while it was still asking. If some stay silent,
- * a majority does after a while; those that were missing then have to join. */
+ * Bootstrap proceeds when every peer reports no cluster and has finished its own check, so no peer
+ * mistakes the new cluster for an old one. After a timeout a majority is enough, and the missing
+ * coordinators have to join later. */
 #ifndef TG_COORDINATOR_PREFLIGHT_H
 #define TG_COORDINATOR_PREFLIGHT_H
 
@@ -13,21 +14,20 @@
 #include "coordinator/rpc/dispatch_call.h"
 
 enum {
-    PREFLIGHT_ASK_MS = 400,        /* one round of questions */
+    PREFLIGHT_TIMEOUT_MS = 400,    /* per request */
     PREFLIGHT_PAUSE_MS = 20,       /* between rounds */
-    PREFLIGHT_WAIT_ALL_MS = 10000, /* after it a majority suffices */
-    PREFLIGHT_LOG_MS = 5000        /* between two lines that say what it waits for */
+    PREFLIGHT_WAIT_ALL_MS = 10000, /* after this, a majority is enough */
+    PREFLIGHT_LOG_MS = 5000        /* between progress messages */
 };
 
 struct preflight;
 
-/* done comes once, never from inside: 0, or TG_REFUSED with the sentence for the operator.
- * dispatch: self and the peers are read. phase is kept up to date meanwhile. */
+/* `done` is called once, asynchronously, with 0 or with TG_REFUSED and an error message. Only self
+ * and the peers are read from dispatch. *phase is updated as the check progresses. */
 int preflight_start(struct loop *loop, const struct dispatch *dispatch, const char *secret,
-                    enum status_phase *phase,
-                    void (*done)(void *data, int err, const char *sentence), void *data,
-                    struct preflight **preflight, struct tg_errmsg *msg);
-/* Also while it is under way: then done is not called. NULL is fine. Not from inside done. */
+                    enum status_phase *phase, void (*done)(void *data, int err, const char *reason),
+                    void *data, struct preflight **preflight, struct tg_errmsg *msg);
+/* Cancels the check if it is in progress. Accepts NULL. Must not be called from `done`. */
 void preflight_close(struct preflight *preflight);
 
 #endif

@@ -25,21 +25,19 @@ static void explain(const struct raft_recover *recover)
            " of term %" PRIu64 "\n",
            recover->id, recover->term, recover->last_index, recover->last_term);
     if (recover->write) {
-        printf("coordinator %" PRIu64
-               " is the only member now. Start it; never start another one of the old cluster\n"
-               "again; then add new ones, with empty directories and fresh ids.\n",
-               recover->id);
+        printf(
+            "coordinator %" PRIu64
+            " is the only member now. Start it, then add new coordinators with empty\n"
+            "directories and unused ids. Never restart another coordinator of the old cluster.\n",
+            recover->id);
         return;
     }
-    puts(
-        "Nothing was changed. With " RECOVER_ACCEPT
-        " this coordinator becomes the only member of its\n"
-        "cluster. Do that only if a majority of the coordinators is lost for good, and on the one\n"
-        "of those left whose log ends last: at the greatest term, and there at the greatest "
-        "index.\n"
-        "What only the lost ones knew, answered or not, is lost. None of the others, lost or "
-        "left,\n"
-        "may ever be started again on its old directory: two clusters would go on under one name.");
+    puts("Nothing was changed. With " RECOVER_ACCEPT
+         " this coordinator becomes the only member of its\n"
+         "cluster. Do this only if a majority of the coordinators is permanently lost. Use the\n"
+         "survivor with the most recent log: the highest term, then the highest index.\n"
+         "Entries held only by the lost coordinators are lost, even if they were acknowledged.\n"
+         "Never restart any other coordinator on its old directory: the cluster would split.");
 }
 
 int recover_run(const struct coordinator_options *options, bool accepted)

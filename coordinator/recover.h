@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tidegate-coordinator --recover-alone: after a majority was lost for good, one that is left becomes
- * the whole cluster, to which others are then added. */
+/* tidegate-coordinator --recover-alone: after the permanent loss of a majority, makes one surviving
+ * coordinator the only member of the cluster. */
 #ifndef TG_COORDINATOR_RECOVER_H
 #define TG_COORDINATOR_RECOVER_H
 
@@ -11,8 +11,8 @@
 #define RECOVER_FLAG   "--recover-alone"
 #define RECOVER_ACCEPT "--accept-loss"
 
-/* Says what is in the directory and, unless the loss is accepted, what would have to be accepted.
- * Returns the process' exit status: 0 if it was done, 1 if not. */
+/* Prints the log position, then recovers if `accepted` and otherwise explains the consequences.
+ * Returns the exit status: 0 if it recovered, 1 if not. */
 int recover_run(const struct coordinator_options *options, bool accepted);
 
 #endif

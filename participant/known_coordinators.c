@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The coordinators that this node was told of, one address a line. */
+/* The coordinator address cache: a text file with one address per line. */
 #include "participant/known_coordinators.h"
 
 #include <errno.h>
@@ -47,25 +47,25 @@ void known_coordinators_set(struct known_coordinators *known,
 int known_coordinators_save(struct known_coordinators *known, const char *data_dir)
 {
     char path[KNOWN_PATH_BYTES];
-    char fresh[KNOWN_PATH_BYTES + 8];
+    char temp_path[KNOWN_PATH_BYTES + 8];
 
     if (!known->changed)
         return 0;
     snprintf(path, sizeof path, "%s/coordinators", data_dir);
-    snprintf(fresh, sizeof fresh, "%s.new", path);
-    FILE *file = fopen(fresh, "we");
-    bool good = file != NULL;
-    for (uint32_t i = 0; i < known->count && good; i++)
-        good = fprintf(file, "%s\n", known->list[i]) > 0;
-    good = good && fflush(file) == 0 && fsync(fileno(file)) == 0;
-    int why = errno;
+    snprintf(temp_path, sizeof temp_path, "%s.new", path);
+    FILE *file = fopen(temp_path, "we");
+    bool ok = file != NULL;
+    for (uint32_t i = 0; i < known->count && ok; i++)
+        ok = fprintf(file, "%s\n", known->list[i]) > 0;
+    ok = ok && fflush(file) == 0 && fsync(fileno(file)) == 0;
+    int saved_errno = errno;
     if (file != NULL && fclose(file) != 0)
-        good = false;
-    if (good && rename(fresh, path) != 0) {
-        good = false;
-        why = errno;
+        ok = false;
+    if (ok && rename(temp_path, path) != 0) {
+        ok = false;
+        saved_errno = errno;
     }
-    if (good)
+    if (ok)
         known->changed = false;
-    return good ? 0 : why == ENOSPC ? TG_NOSPACE : TG_IO;
+    return ok ? 0 : saved_errno == ENOSPC ? TG_NOSPACE : TG_IO;
 }

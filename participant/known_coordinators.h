@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The coordinators that this node was told of, remembered in DIR/coordinators: when all that its
- * options name were replaced while it was down, it still finds the cluster. */
+/* Caches the coordinators' RPC addresses in DATA_DIR/coordinators, so that a participant still
+ * finds the cluster after every coordinator in its options has been replaced. Not thread-safe. */
 #ifndef TG_PARTICIPANT_KNOWN_COORDINATORS_H
 #define TG_PARTICIPANT_KNOWN_COORDINATORS_H
 
@@ -16,11 +16,11 @@ struct known_coordinators {
     bool changed; /* since the last save */
 };
 
-/* A file that is missing or damaged says nothing: the options name some. */
+/* A missing or corrupt file is not an error, because the options also list coordinators. */
 void known_coordinators_load(struct known_coordinators *known, const char *data_dir);
 void known_coordinators_set(struct known_coordinators *known,
                             const char (*addresses)[ADDRESS_BYTES], uint32_t count);
-/* Writes them if they changed. May block. TG_IO, TG_NOSPACE: tried again with the next call. */
+/* Writes the file if the list changed. Blocks. After TG_IO or TG_NOSPACE the next call retries. */
 int known_coordinators_save(struct known_coordinators *known, const char *data_dir);
 
 #endif

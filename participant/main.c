@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tidegate-participant: options, one participant, its exit status. */
+/* Entry point of tidegate-participant. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,9 +7,9 @@
 #include "common/base/log.h"
 #include "participant/participant.h"
 
-#define PURPOSE                                                                                  \
-    "Keeps the rows of a Tidegate cluster: takes loads over HTTP, stores them invisibly, binds " \
-    "them to versions when the coordinators say so, and answers reads as of any version."
+#define PURPOSE                                                                                \
+    "Stores the rows of a Tidegate cluster: accepts loads over HTTP, makes them visible when " \
+    "the coordinators publish them, and serves reads as of any version."
 
 static int print(struct buf *text)
 {
@@ -33,7 +33,7 @@ int main(int argc, char **argv)
     bool version = false;
     int err;
 
-    /* The pool also reads disks for heartbeats and saves: more than libuv's four. */
+    /* Heartbeats and identity updates block on disk I/O in this pool; libuv's default is 4. */
     setenv("UV_THREADPOOL_SIZE", "8", 0);
     if (wants_example(argc, argv)) {
         config_print_example(participant_option_table, participant_option_count, &text);
@@ -57,7 +57,7 @@ int main(int argc, char **argv)
     if (err == 0)
         err = participant_options_check(&options, &msg);
     if (err == 0 && log_level_parse(options.log_level, &level) != 0)
-        err = tg_fail(&msg, TG_INVALID, "log_level '%s' is none of debug, info, warn, error",
+        err = tg_fail(&msg, TG_INVALID, "log_level must be debug, info, warn or error, not \"%s\"",
                       options.log_level);
     if (err != 0) {
         fprintf(stderr, "tidegate-participant: %s\n", msg.text);

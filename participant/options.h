@@ -49,8 +49,7 @@ struct participant_options {
 extern const struct config_option participant_option_table[];
 extern const size_t participant_option_count;
 
-/* What no table can say: addresses, a password for a node that others can reach. TG_INVALID with a
- * sentence. */
+/* Validates what the option table cannot express. Returns TG_INVALID on failure. */
 int participant_options_check(const struct participant_options *options, struct tg_errmsg *msg);
 
 #endif

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One participant: its parts made, introduced to each other, started and closed in order.
+/* Participant startup and shutdown.
  *
- * One loop carries HTTP, RPC and membership. Loads and reads run on threads of their own and talk
- * to the loop by posts. Closing goes from the outside in: no new requests, loads and reads ended,
- * coordinators asked no more, the workers' threads joined (off the loop, which they may still need), then the loop itself, then
- * the store. */
+ * One event loop runs HTTP, RPC and membership. Loads and reads run on worker threads and post to
+ * the loop. Shutdown stops accepting requests, cancels loads, reads and coordinator calls, joins
+ * the workers (off the loop, which they may still need), stops the loop and closes the store. */
 #include "participant/participant.h"
 
 #include <inttypes.h>
@@ -29,7 +28,7 @@
 #include "participant/store/rowset_drop.h"
 #include "participant/store/rowset_store.h"
 
-enum { EXIT_FENCED = 3, HTTP_GRACE_MS = 3000, RPC_CONNECTIONS_MAX = 1024, CLOCK_LOOK_MS = 1000 };
+enum { EXIT_FENCED = 3, HTTP_GRACE_MS = 3000, RPC_CONNECTIONS_MAX = 1024, CLOCK_CHECK_MS = 1000 };
 
 struct participant {
     const struct participant_options *options;
@@ -39,7 +38,7 @@ struct participant {
     struct node_identity identity;
     struct live_requests *requests;
     struct leader_client *coordinators;
-    struct known_coordinators known; /* membership's hooks never run at the same time */
+    struct known_coordinators known; /* no lock: membership hooks never run concurrently */
     struct peer_clients *peers;
     struct membership *membership;
     struct gc *gc;
@@ -58,12 +57,12 @@ struct participant {
     struct loop_work closing;
     bool stopping;
     int status;
-    atomic_uint_fast64_t heartbeat_ms; /* when the last heartbeat was begun */
-    txn_id staged_after;               /* where the next heartbeat's list goes on */
+    atomic_uint_fast64_t heartbeat_ms; /* when the last heartbeat was started */
+    txn_id staged_after;               /* cursor for the next heartbeat's list */
     tablet_id tablets_after;
 };
 
-/* ---- membership's hooks ---- */
+/* ---- membership hooks ---- */
 
 static int save_identity(void *data, const struct membership_record *record)
 {
@@ -84,7 +83,7 @@ static void joined(void *data)
 {
     struct participant *p = data;
 
-    /* The answer to a registration may come while this node ends: its servers are gone then. */
+    /* Registration may complete during shutdown, after the servers have closed. */
     if (p->stopping)
         return;
     p->api.joined = true;
@@ -128,16 +127,16 @@ static int fill_heartbeat(void *data, struct msg_heartbeat *message)
     return store_disk(p->store, &message->disk_free_bytes, &message->disk_total_bytes);
 }
 
-static void heartbeat_answered(void *data, struct msg_heartbeat_reply *reply)
+static void on_heartbeat_response(void *data, struct msg_heartbeat_reply *reply)
 {
     struct participant *p = data;
 
     for (uint32_t i = 0; i < reply->stopped_count; i++)
         live_requests_stop(p->requests, reply->stopped[i]);
-    /* Heartbeats go on until the loads have ended; the collector ends with the other workers. */
+    /* Heartbeats continue during shutdown, when the garbage collector may already be closed. */
     for (uint32_t i = 0; i < reply->dead_count && !p->stopping; i++)
         gc_drop_txn(p->gc, reply->dead[i]);
-    /* A tablet that moved away may have been ordered back since the leader said so. */
+    /* A tablet that moved away may have been assigned here again since this response was built. */
     for (uint32_t i = 0; i < reply->dropped_count && !p->stopping; i++)
         if (!cloner_ordered_since(p->cloner, reply->dropped[i], atomic_load(&p->heartbeat_ms)))
             gc_drop_tablet(p->gc, reply->dropped[i]);
@@ -149,18 +148,18 @@ static void heartbeat_answered(void *data, struct msg_heartbeat_reply *reply)
 
 static void stop(void *data);
 
-static void fenced(void *data, int err, const char *sentence)
+static void fenced(void *data, int err, const char *reason)
 {
     struct participant *p = data;
 
-    log_error("participant", "fenced err=%s reason=%s", tg_err_name(err), log_quote(sentence));
+    log_error("participant", "fenced error=%s reason=%s", tg_err_name(err), log_quote(reason));
     p->status = EXIT_FENCED;
     p->api.joined = false;
     stop(p);
 }
 
-/* Nothing here depends on the wall clock but what people read: they are told when it jumps. */
-static void look_at_clock(void *data)
+/* Only displayed times depend on the wall clock, so a jump is just logged. */
+static void check_clock(void *data)
 {
     struct participant *p = data;
     struct clock *clock = clock_system();
@@ -171,7 +170,7 @@ static void look_at_clock(void *data)
         log_warn("participant", "clock jumped ms=%" PRId64, jump / 1000);
 }
 
-/* ---- opening ---- */
+/* ---- startup ---- */
 
 static int open_store(struct participant *p, struct tg_errmsg *msg)
 {
@@ -186,11 +185,11 @@ static int open_store(struct participant *p, struct tg_errmsg *msg)
     if (err == 0) {
         err = tablet_set_open(p->store, &p->tablets);
         if (err != 0)
-            tg_fail(msg, err, "the tablets' versions cannot be read: %s", tg_err_sentence(err));
+            tg_fail(msg, err, "could not load tablet versions: %s", tg_err_sentence(err));
     }
     if (err == TG_CORRUPT) {
-        struct tg_errmsg why = *msg;
-        tg_fail(msg, err, "%s (%s)", lmdb_guard_advice, why.text);
+        struct tg_errmsg cause = *msg;
+        tg_fail(msg, err, "%s (%s)", lmdb_guard_advice, cause.text);
     }
     return err != 0 ? tg_wrap(msg, err, "%s", p->options->data_dir) : 0;
 }
@@ -245,7 +244,7 @@ static int open_workers(struct participant *p, struct tg_errmsg *msg)
         err = api_read_open(p->loop, p->coordinators, &context, (unsigned)p->options->scans_max,
                             &p->api.read);
     if (err != 0)
-        tg_fail(msg, err, "the worker threads cannot be started: %s", tg_err_sentence(err));
+        tg_fail(msg, err, "could not start worker threads: %s", tg_err_sentence(err));
     return err;
 }
 
@@ -276,24 +275,25 @@ static int open_load(struct participant *p, struct tg_errmsg *msg)
     return api_load_open(&options, &p->api.load, msg);
 }
 
-/* Before GET /metrics prints. On the loop, so nothing here may wait. */
+/* Runs on the loop before each GET /metrics, so it must not block. */
 static void refresh_metrics(void *data)
 {
     struct participant *p = data;
 
     metric_set(metric_gauge("tidegate_http_connections", "open HTTP connections", NULL, 0),
                (int64_t)http_server_connections(p->http));
-    metric_set_count(metric_counter("tidegate_rpc_bad_frames", "frames refused", NULL, 0),
+    metric_set_count(metric_counter("tidegate_rpc_bad_frames",
+                                    "invalid RPC frames and failed handshakes", NULL, 0),
                      rpc_server_bad_frames(p->rpc));
-    metric_set_count(metric_counter("tidegate_clone_rounds", "clones that ended well", NULL, 0),
+    metric_set_count(metric_counter("tidegate_clone_rounds", "successful clones", NULL, 0),
                      cloner_rounds(p->cloner));
     metric_set_count(metric_counter("tidegate_clone_bytes", "bytes fetched by clones", NULL, 0),
                      cloner_bytes(p->cloner));
     struct load_memory *memory = api_load_memory(p->api.load);
-    metric_set(metric_gauge("tidegate_loads_memory_bytes", "memory that loads hold", NULL, 0),
+    metric_set(metric_gauge("tidegate_loads_memory_bytes", "memory used by loads", NULL, 0),
                (int64_t)atomic_load(&memory->used));
     metric_set_count(metric_counter("tidegate_loads_memory_refused_total",
-                                    "loads refused because their memory was used up", NULL, 0),
+                                    "loads rejected by the memory limit", NULL, 0),
                      atomic_load(&memory->refused));
     uint64_t open_rowsets;
     uint64_t open_bytes;
@@ -308,16 +308,15 @@ static void refresh_metrics(void *data)
         p->clock_watch.jumps);
     struct scrubber_state scrub;
     scrubber_look(p->scrubber, &scrub);
-    metric_set_count(metric_counter("tidegate_scrub_passes", "passes over all data", NULL, 0),
+    metric_set_count(metric_counter("tidegate_scrub_passes", "completed scrub passes", NULL, 0),
                      scrub.passes);
-    metric_set_count(metric_counter("tidegate_scrub_bytes", "bytes read by them", NULL, 0),
+    metric_set_count(metric_counter("tidegate_scrub_bytes", "bytes read by the scrubber", NULL, 0),
                      scrub.bytes);
     metric_set_count(
-        metric_counter("tidegate_scrub_damaged", "tablets found damaged by them", NULL, 0),
+        metric_counter("tidegate_scrub_damaged", "corrupt tablets found by the scrubber", NULL, 0),
         scrub.damaged);
-    metric_set(
-        metric_gauge("tidegate_scrub_tablet", "being read; 0: no pass is under way", NULL, 0),
-        (int64_t)scrub.tablet);
+    metric_set(metric_gauge("tidegate_scrub_tablet", "tablet being scrubbed, 0 if idle", NULL, 0),
+               (int64_t)scrub.tablet);
     metric_set(metric_gauge("tidegate_joined", "1 while this node serves its cluster", NULL, 0),
                p->api.joined);
 }
@@ -367,7 +366,7 @@ static int open_membership(struct participant *p, struct tg_errmsg *msg)
     struct membership_hooks hooks = {.save = save_identity,
                                      .joined = joined,
                                      .fill = fill_heartbeat,
-                                     .answered = heartbeat_answered,
+                                     .answered = on_heartbeat_response,
                                      .fenced = fenced,
                                      .data = p};
     struct membership_record record = {0};
@@ -375,7 +374,7 @@ static int open_membership(struct participant *p, struct tg_errmsg *msg)
     int err = store_identity_load(p->store, &identity);
 
     if (err != 0)
-        return tg_fail(msg, err, "the node's identity cannot be read");
+        return tg_fail(msg, err, "could not read the node identity from the store");
     known_coordinators_load(&p->known, p->options->data_dir);
     leader_client_learn(p->coordinators, p->known.list, p->known.count);
     if (snprintf(options.http, sizeof options.http, "%s:%u", host, http_server_port(p->http)) >=
@@ -394,7 +393,7 @@ static int open_membership(struct participant *p, struct tg_errmsg *msg)
                            &p->identity, &p->membership);
 }
 
-/* ---- closing ---- */
+/* ---- shutdown ---- */
 
 static void left_cluster(void *data)
 {
@@ -410,11 +409,11 @@ static void rpc_closed(void *data)
 
     p->rpc = NULL;
     membership_close(p->membership, left_cluster, p);
-    leader_client_close(p->coordinators); /* ends what membership waits for */
+    leader_client_close(p->coordinators); /* cancels membership's pending call */
     p->coordinators = NULL;
 }
 
-/* Off the loop: joins threads that may still wait for it. */
+/* Runs off the loop, because the threads it joins may be waiting for the loop. */
 static void close_workers(struct loop_work *work)
 {
     struct participant *p = work->data;
@@ -441,11 +440,11 @@ static void http_closed(void *data)
     struct participant *p = data;
 
     p->http = NULL;
-    p->handlers.readers = NULL; /* peers go elsewhere from now on */
+    p->handlers.readers = NULL; /* reject further peer requests */
     p->handlers.cloner = NULL;
     p->handlers.source = NULL;
     p->handlers.gc = NULL;
-    leader_client_shutdown(p->coordinators); /* what threads wait for, for hours if nobody leads */
+    leader_client_shutdown(p->coordinators); /* wakes threads that are waiting for a leader */
     p->closing = (struct loop_work){.work = close_workers, .done = workers_closed, .data = p};
     loop_work_start(p->loop, &p->closing);
 }
@@ -465,9 +464,8 @@ static void stop(void *data)
     http_server_close(p->http, HTTP_GRACE_MS, http_closed, p);
 }
 
-/* What a failed start leaves, or what is left after the loop has ended. The store goes before what
- * its writers' answers touch: calls of other nodes may still be on their way through it, whose
- * bindings are shown in the tablets and whose answers are posted to the loop. */
+/* Runs after the loop has stopped. The store closes first, because its pending writes still update
+ * the tablets and post their completions to the loop. */
 static void close_rest(struct participant *p)
 {
     peer_clients_close(p->peers);
@@ -485,8 +483,7 @@ int participant_run(const struct participant_options *options)
     struct tg_errmsg msg = {{0}};
     int err;
 
-    /* Big blocks are used again and again: giving them back to the kernel each time costs page
-     * faults. */
+    /* Large buffers are reused constantly; returning them to the kernel costs page faults. */
     mallopt(M_MMAP_THRESHOLD, 64 << 20);
     mallopt(M_TRIM_THRESHOLD, 128 << 20);
     p.options = options;
@@ -510,13 +507,13 @@ int participant_run(const struct participant_options *options)
     if (err == 0)
         err = loop_on_stop_signal(p.loop, stop, &p);
     if (err != 0) {
-        log_error("participant", "cannot_start err=%s reason=%s", tg_err_name(err),
+        log_error("participant", "cannot_start error=%s reason=%s", tg_err_name(err),
                   log_quote(msg.text));
-        return 1; /* the process ends: nothing was served, nothing is half-written */
+        return 1; /* nothing was served, so no cleanup is needed */
     }
-    p.clock_timer = loop_timer_open(p.loop, look_at_clock, &p);
+    p.clock_timer = loop_timer_open(p.loop, check_clock, &p);
     if (p.clock_timer != NULL)
-        loop_timer_start(p.clock_timer, CLOCK_LOOK_MS, CLOCK_LOOK_MS);
+        loop_timer_start(p.clock_timer, CLOCK_CHECK_MS, CLOCK_CHECK_MS);
     membership_start(p.membership);
     loop_run(p.loop);
     close_rest(&p);

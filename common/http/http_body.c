@@ -19,10 +19,10 @@ void http_body_init(struct http_body *body, enum http_body_kind kind, uint64_t l
         body->state = length == 0 ? DONE : DATA;
 }
 
-static enum http_body_event http_body_break(struct http_body *body, const char *why)
+static enum http_body_event http_body_fail(struct http_body *body, const char *reason)
 {
     body->state = BROKEN;
-    body->why = why;
+    body->reason = reason;
     return HTTP_BODY_BROKEN;
 }
 
@@ -49,35 +49,35 @@ static void http_body_begin_chunk(struct http_body *body)
 static bool http_body_size_byte(struct http_body *body, uint8_t byte)
 {
     if (++body->line_bytes > HTTP_CHUNK_LINE_BYTES_MAX)
-        return http_body_break(body, "chunk size line too long"), false;
+        return http_body_fail(body, "chunk size line too long"), false;
     if (body->state == SIZE) {
         int digit = http_body_digit(byte);
         if (digit >= 0) {
             if (++body->digits > HTTP_CHUNK_DIGITS_MAX)
-                return http_body_break(body, "chunk size too large"), false;
+                return http_body_fail(body, "chunk size too large"), false;
             body->left = body->left * 16 + (uint64_t)digit;
             return true;
         }
         if (body->digits == 0 || (byte != ';' && byte != '\r'))
-            return http_body_break(body, "malformed chunk size"), false;
+            return http_body_fail(body, "malformed chunk size"), false;
         body->state = byte == ';' ? EXTENSION : SIZE_LF;
         return true;
     }
     if (byte == '\r')
         body->state = SIZE_LF;
     else if ((byte < ' ' && byte != '\t') || byte == 0x7f)
-        return http_body_break(body, "malformed chunk extension"), false;
+        return http_body_fail(body, "malformed chunk extension"), false;
     return true;
 }
 
-/* One byte of the lines behind the last chunk; what they say is ignored. */
+/* Consumes one byte of the trailer section. Trailers are validated but ignored. */
 static bool http_body_trailer_byte(struct http_body *body, uint8_t byte)
 {
     if (++body->trailer_bytes > HTTP_TRAILER_BYTES_MAX)
-        return http_body_break(body, "trailers too long"), false;
+        return http_body_fail(body, "trailers too long"), false;
     if (body->state == TRAILER_LF) {
         if (byte != '\n')
-            return http_body_break(body, "malformed trailer"), false;
+            return http_body_fail(body, "malformed trailer"), false;
         body->state = body->trailer_line_empty ? DONE : TRAILER;
         body->trailer_line_empty = true;
         return true;
@@ -88,7 +88,7 @@ static bool http_body_trailer_byte(struct http_body *body, uint8_t byte)
     }
     if ((byte < ' ' && byte != '\t') || byte == 0x7f ||
         (body->trailer_line_empty && (byte == ' ' || byte == '\t')))
-        return http_body_break(body, "malformed trailer"), false;
+        return http_body_fail(body, "malformed trailer"), false;
     body->trailer_line_empty = false;
     return true;
 }
@@ -102,18 +102,18 @@ static bool http_body_frame_byte(struct http_body *body, uint8_t byte)
         return http_body_size_byte(body, byte);
     case SIZE_LF:
         if (byte != '\n')
-            return http_body_break(body, "malformed chunk size"), false;
+            return http_body_fail(body, "malformed chunk size"), false;
         body->state = body->left > 0 ? DATA : TRAILER;
         body->trailer_line_empty = true;
         return true;
     case DATA_CR:
         if (byte != '\r')
-            return http_body_break(body, "chunk longer than its size"), false;
+            return http_body_fail(body, "chunk longer than its size"), false;
         body->state = DATA_LF;
         return true;
     case DATA_LF:
         if (byte != '\n')
-            return http_body_break(body, "chunk longer than its size"), false;
+            return http_body_fail(body, "chunk longer than its size"), false;
         http_body_begin_chunk(body);
         return true;
     default:

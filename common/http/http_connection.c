@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One HTTP connection: bytes in, requests out; answers written; the careful end. */
+/* One HTTP connection: reading requests, writing responses, and lingering close. */
 #include "common/http/http_connection.h"
 
 #include <netinet/in.h>
@@ -27,15 +27,15 @@ void http_connection_wake(struct http_connection *connection)
         loop_turn_hook_arm(connection->server->loop, &connection->hook);
 }
 
-size_t http_connection_waiting(const struct http_connection *connection)
+size_t http_connection_unsent(const struct http_connection *connection)
 {
-    size_t in_kernel_queue = 0;
+    size_t in_write_queue = 0;
     if (connection->write_busy)
-        in_kernel_queue = uv_stream_get_write_queue_size((const uv_stream_t *)&connection->tcp);
-    return connection->out.len + in_kernel_queue;
+        in_write_queue = uv_stream_get_write_queue_size((const uv_stream_t *)&connection->tcp);
+    return connection->out.len + in_write_queue;
 }
 
-/* ---- the end ---- */
+/* ---- closing ---- */
 
 static void http_connection_on_closed(uv_handle_t *handle)
 {
@@ -55,7 +55,7 @@ static void http_connection_on_closed(uv_handle_t *handle)
     http_server_maybe_closed(server);
 }
 
-static void http_connection_cut(struct http_connection *connection, bool reset)
+static void http_connection_terminate(struct http_connection *connection, bool reset)
 {
     if (connection->state == HTTP_CONNECTION_CLOSING)
         return;
@@ -66,7 +66,7 @@ static void http_connection_cut(struct http_connection *connection, bool reset)
     connection->exchange = NULL;
     if (exchange != NULL) {
         if (!exchange->body_done)
-            http_exchange_break_body(exchange, TG_CLOSED, "the connection was lost", 0);
+            http_exchange_fail_body(exchange, TG_CLOSED, "connection lost", 0);
         http_exchange_free(exchange);
     }
     if (!reset || uv_tcp_close_reset(&connection->tcp, http_connection_on_closed) != 0)
@@ -75,7 +75,7 @@ static void http_connection_cut(struct http_connection *connection, bool reset)
 
 void http_connection_close(struct http_connection *connection)
 {
-    http_connection_cut(connection, false);
+    http_connection_terminate(connection, false);
 }
 
 static void http_connection_on_shutdown(uv_shutdown_t *request, int status)
@@ -84,9 +84,9 @@ static void http_connection_on_shutdown(uv_shutdown_t *request, int status)
     (void)status;
 }
 
-/* Everything is written. Closing at once, with input unread or still coming, would make the kernel
- * send a reset that can overtake the answer: so only our half is closed, and the rest of the input
- * is read and dropped. */
+/* Lingering close (RFC 9112 section 9.6). Closing with unread input makes the kernel send a reset,
+ * which can destroy the response before the client reads it. So shut down only the write side and
+ * discard further input. */
 static void http_connection_linger(struct http_connection *connection)
 {
     if (connection->peer_ended) {
@@ -107,24 +107,25 @@ static void http_connection_linger(struct http_connection *connection)
     http_connection_update_reading(connection);
 }
 
-/* An answer to something that never became an exchange. */
-static void http_connection_refuse(struct http_connection *connection, int status, const char *why)
+/* Sends an error response for a request that never reached a handler. */
+static void http_connection_reject(struct http_connection *connection, int status,
+                                   const char *reason)
 {
-    log_debug("http", "request refused status=%d why=%s", status, log_quote(why));
-    size_t len = strlen(why);
-    struct http_answer answer = {.status = status,
-                                 .content_type = "text/plain;charset=utf-8",
-                                 .framing = HTTP_ANSWER_LENGTH,
-                                 .length = len + 1,
-                                 .now = time(NULL)};
-    http_answer_head(&connection->out, &answer);
-    buf_append(&connection->out, why, len);
+    log_debug("http", "request refused status=%d reason=%s", status, log_quote(reason));
+    size_t len = strlen(reason);
+    struct http_response_head response = {.status = status,
+                                          .content_type = "text/plain;charset=utf-8",
+                                          .framing = HTTP_RESPONSE_LENGTH,
+                                          .length = len + 1,
+                                          .now = time(NULL)};
+    http_response_write_head(&connection->out, &response);
+    buf_append(&connection->out, reason, len);
     buf_append_str(&connection->out, "\n");
     connection->state = HTTP_CONNECTION_FINISHING;
     http_connection_wake(connection);
 }
 
-/* ---- out ---- */
+/* ---- writing ---- */
 
 static void http_connection_on_write(uv_write_t *request, int status)
 {
@@ -144,7 +145,7 @@ static void http_connection_flush(struct http_connection *connection)
     struct buf *out = &connection->out;
     if (connection->write_busy)
         return;
-    if (out->err != 0) { /* even if nothing of the answer found room: the client waits */
+    if (out->err != 0) { /* checked first: out may be empty because allocation failed */
         http_connection_close(connection);
         return;
     }
@@ -170,7 +171,7 @@ static void http_connection_flush(struct http_connection *connection)
         }
         connection->write_busy = true;
         connection->progress_ms = http_connection_now(connection);
-        connection->last_waiting = 0;
+        connection->last_unsent = 0;
     } else if (out->capacity > HTTP_OUT_KEEP_BYTES) {
         buf_close(out);
     } else {
@@ -178,7 +179,7 @@ static void http_connection_flush(struct http_connection *connection)
     }
 }
 
-/* ---- in ---- */
+/* ---- reading ---- */
 
 static void http_connection_begin_exchange(struct http_connection *connection, const uint8_t *head,
                                            size_t len)
@@ -191,9 +192,9 @@ static void http_connection_begin_exchange(struct http_connection *connection, c
     }
     memcpy(exchange->text, head, len);
     int status = 0;
-    const char *why = NULL;
-    if (http_head_parse(&exchange->head, exchange->text, len, &status, &why) != 0) {
-        http_connection_refuse(connection, status, why);
+    const char *reason = NULL;
+    if (http_head_parse(&exchange->head, exchange->text, len, &status, &reason) != 0) {
+        http_connection_reject(connection, status, reason);
         free(exchange);
         return;
     }
@@ -219,14 +220,14 @@ static void http_connection_end_body(struct http_exchange *exchange)
     http_connection_wake(exchange->connection);
 }
 
-/* Decodes what the exchange wants of the bytes; returns how many were used. */
+/* Decodes as much of the body as the exchange accepts. Returns the bytes consumed. */
 static size_t http_connection_handle_body(struct http_connection *connection, const uint8_t *bytes,
                                           size_t len)
 {
     struct http_exchange *exchange = connection->exchange;
     const uint8_t *at = bytes;
     const uint8_t *end = bytes + len;
-    /* A body that was complete before the sink came still owes it an end. */
+    /* Runs even without input, because the sink of an empty body still needs on_end. */
     while (http_exchange_wants_body(exchange)) {
         struct slice piece = {0};
         enum http_body_event event = http_body_next(&exchange->body, &at, end, &piece);
@@ -240,7 +241,7 @@ static size_t http_connection_handle_body(struct http_connection *connection, co
             break;
         }
         if (event == HTTP_BODY_BROKEN) {
-            http_exchange_break_body(exchange, TG_CORRUPT, exchange->body.why, 400);
+            http_exchange_fail_body(exchange, TG_CORRUPT, exchange->body.reason, 400);
             break;
         }
         if (exchange->dropping)
@@ -255,7 +256,7 @@ static size_t http_connection_handle_head(struct http_connection *connection, co
                                           size_t len)
 {
     size_t skipped = 0;
-    if (connection->scan.at == 0) /* blank lines after a body that somebody sent too much of */
+    if (connection->scan.at == 0) /* skip empty lines before a request (RFC 9112 section 2.2) */
         while (len - skipped >= 2 && memcmp(bytes + skipped, "\r\n", 2) == 0)
             skipped += 2;
     bytes += skipped;
@@ -270,7 +271,7 @@ static size_t http_connection_handle_head(struct http_connection *connection, co
     if (err == TG_INCOMPLETE)
         return skipped;
     if (err != 0) {
-        http_connection_refuse(connection, connection->scan.status, connection->scan.why);
+        http_connection_reject(connection, connection->scan.status, connection->scan.reason);
         return skipped + len;
     }
     memset(&connection->scan, 0, sizeof connection->scan);
@@ -280,7 +281,7 @@ static size_t http_connection_handle_head(struct http_connection *connection, co
     return skipped + end;
 }
 
-/* Uses what can be used of the bytes; the rest has to wait. */
+/* Processes as much input as the current state allows. Returns the bytes consumed. */
 static size_t http_connection_handle(struct http_connection *connection, const uint8_t *bytes,
                                      size_t len)
 {
@@ -303,17 +304,17 @@ static size_t http_connection_handle(struct http_connection *connection, const u
     return at;
 }
 
-/* Never NULL, so that it can be counted from. */
-static struct slice http_connection_held(const struct http_connection *connection)
+/* The data pointer is never NULL, so pointer arithmetic on it is defined. */
+static struct slice http_connection_buffered(const struct http_connection *connection)
 {
     static const uint8_t nothing;
     return slice_of(connection->in.len > 0 ? connection->in.data : &nothing, connection->in.len);
 }
 
-static void http_connection_handle_held(struct http_connection *connection)
+static void http_connection_handle_buffered(struct http_connection *connection)
 {
-    struct slice held = http_connection_held(connection);
-    size_t used = http_connection_handle(connection, held.data, held.len);
+    struct slice buffered = http_connection_buffered(connection);
+    size_t used = http_connection_handle(connection, buffered.data, buffered.len);
     if (used == connection->in.len)
         buf_close(&connection->in);
     else if (used > 0)
@@ -335,13 +336,13 @@ static void http_connection_on_bytes(struct http_connection *connection, const u
         buf_append(&connection->in, bytes + used, len - used);
     } else {
         buf_append(&connection->in, bytes, len);
-        http_connection_handle_held(connection);
+        http_connection_handle_buffered(connection);
     }
     if (connection->in.err != 0)
         http_connection_close(connection);
 }
 
-/* The client will send nothing more. With its request complete it may well wait for the answer. */
+/* Handles end of input. A client that sent a complete request may still be reading the response. */
 static void http_connection_on_end(struct http_connection *connection)
 {
     struct http_exchange *exchange = connection->exchange;
@@ -351,18 +352,18 @@ static void http_connection_on_end(struct http_connection *connection)
         http_connection_close(connection);
         return;
     }
-    if (exchange->body_done || exchange->answered)
+    if (exchange->body_done || exchange->responded)
         return;
-    /* What is held, or only its end, may be all that is missing. */
-    if (!exchange->body_broken &&
+    /* The buffered input may still complete the body. */
+    if (!exchange->body_failed &&
         (connection->in.len > 0 || http_body_is_complete(&exchange->body)))
         return;
     if ((MUTANT(20) && exchange->body.kind == HTTP_BODY_BY_LENGTH) ||
         (MUTANT(21) && exchange->body.kind == HTTP_BODY_BY_CHUNKS))
         http_connection_end_body(exchange);
-    http_exchange_break_body(exchange, TG_CLOSED,
-                             "the client closed the connection inside the body", 0);
-    if (!exchange->answered)
+    http_exchange_fail_body(exchange, TG_CLOSED,
+                            "client closed the connection before the end of the request body", 0);
+    if (!exchange->responded)
         http_connection_close(connection);
 }
 
@@ -389,9 +390,8 @@ static void http_connection_on_read(uv_stream_t *stream, ssize_t nread, const uv
     http_connection_update_reading(connection);
 }
 
-/* Reads on only where the bytes can be used, or where one buffer of them may be held: so a client
- * that goes away is noticed, and one that pipelines or overruns a paused sink is slowed down by
- * TCP. */
+/* Reads at most one buffer ahead of what can be processed. That detects disconnects, while TCP flow
+ * control slows down a client that pipelines or outruns a paused sink. */
 static void http_connection_update_reading(struct http_connection *connection)
 {
     bool wanted = false;
@@ -412,14 +412,15 @@ static void http_connection_update_reading(struct http_connection *connection)
         http_connection_close(connection);
 }
 
-bool http_connection_body_is_here(const struct http_exchange *exchange)
+bool http_exchange_body_received(const struct http_exchange *exchange)
 {
     const struct http_connection *connection = exchange->connection;
-    if (exchange->body_broken || exchange->head.request.framing == HTTP_BODY_BOTH)
+    if (exchange->body_failed || exchange->head.request.framing == HTTP_BODY_BOTH)
         return false;
     if (exchange->body_done)
         return true;
-    struct slice rest = connection->handling ? connection->rest : http_connection_held(connection);
+    struct slice rest =
+        connection->handling ? connection->rest : http_connection_buffered(connection);
     struct http_body probe = exchange->body;
     const uint8_t *at = rest.data;
     struct slice piece;
@@ -430,28 +431,28 @@ bool http_connection_body_is_here(const struct http_exchange *exchange)
     return event == HTTP_BODY_DONE;
 }
 
-/* ---- the end of a turn ---- */
+/* ---- end-of-turn processing ---- */
 
-/* The answer is with the kernel. Returns true if another request may follow. */
+/* Called once the response is written. Returns true if another request may follow. */
 static bool http_connection_finish_exchange(struct http_connection *connection)
 {
     struct http_exchange *exchange = connection->exchange;
-    bool again = exchange->keep_alive && exchange->body_done && !connection->server->closing;
+    bool reuse = exchange->keep_alive && exchange->body_done && !connection->server->closing;
     if (connection->peer_ended && connection->in.len == 0)
-        again = false;
+        reuse = false;
     connection->exchange = NULL;
-    connection->state = again ? HTTP_CONNECTION_HEAD : HTTP_CONNECTION_FINISHING;
+    connection->state = reuse ? HTTP_CONNECTION_HEAD : HTTP_CONNECTION_FINISHING;
     connection->deadline_ms =
         http_connection_now(connection) + connection->server->options.idle_timeout_ms;
     http_exchange_free(exchange);
     return connection->state == HTTP_CONNECTION_HEAD;
 }
 
-static void http_connection_tell_drain(struct http_connection *connection)
+static void http_connection_notify_drain(struct http_connection *connection)
 {
     struct http_exchange *exchange = connection->exchange;
-    if (exchange == NULL || !exchange->was_full || exchange->answer_done ||
-        http_connection_waiting(connection) >= HTTP_WRITE_HIGH / 2)
+    if (exchange == NULL || !exchange->was_full || exchange->response_done ||
+        http_connection_unsent(connection) >= HTTP_WRITE_HIGH / 2)
         return;
     exchange->was_full = false;
     if (exchange->on_drain != NULL)
@@ -462,21 +463,21 @@ static void http_connection_tell_drain(struct http_connection *connection)
 static bool http_connection_step(struct http_connection *connection)
 {
     struct http_exchange *exchange = connection->exchange;
-    if (exchange != NULL && (exchange->abort_asked || exchange->break_asked)) {
-        http_connection_cut(connection, exchange->break_asked);
+    if (exchange != NULL && (exchange->abort_requested || exchange->reset_requested)) {
+        http_connection_terminate(connection, exchange->reset_requested);
         return false;
     }
     if (connection->in.len > 0 || (exchange != NULL && http_exchange_wants_body(exchange)))
-        http_connection_handle_held(connection);
+        http_connection_handle_buffered(connection);
     if (connection->state != HTTP_CONNECTION_CLOSING)
         http_connection_on_end(connection);
     if (connection->state != HTTP_CONNECTION_CLOSING)
         http_connection_flush(connection);
     if (connection->state == HTTP_CONNECTION_CLOSING)
         return false;
-    http_connection_tell_drain(connection);
+    http_connection_notify_drain(connection);
     exchange = connection->exchange;
-    if (exchange != NULL && (exchange->abort_asked || exchange->break_asked))
+    if (exchange != NULL && (exchange->abort_requested || exchange->reset_requested))
         return true;
     if (connection->out.len > 0)
         return !connection->write_busy;
@@ -486,10 +487,10 @@ static bool http_connection_step(struct http_connection *connection)
         http_connection_linger(connection);
         return false;
     }
-    if (exchange == NULL || !exchange->answer_done)
+    if (exchange == NULL || !exchange->response_done)
         return false;
-    bool again = http_connection_finish_exchange(connection);
-    return connection->state == HTTP_CONNECTION_FINISHING || (again && connection->in.len > 0);
+    bool reuse = http_connection_finish_exchange(connection);
+    return connection->state == HTTP_CONNECTION_FINISHING || (reuse && connection->in.len > 0);
 }
 
 static void http_connection_turn(struct loop_turn_hook *hook)
@@ -501,9 +502,9 @@ static void http_connection_turn(struct loop_turn_hook *hook)
         http_connection_update_reading(connection);
 }
 
-/* ---- time ---- */
+/* ---- timeouts ---- */
 
-/* A reset does not show on a socket nobody reads; the kernel knows it. */
+/* libuv does not report a reset on a socket that is not being read, so query the kernel. */
 static bool http_connection_is_dead(const struct http_connection *connection)
 {
     uv_os_fd_t fd;
@@ -519,8 +520,8 @@ void http_connection_sweep(struct http_connection *connection, uint64_t now_ms)
         return;
     if (connection->write_busy) {
         size_t waiting = uv_stream_get_write_queue_size((uv_stream_t *)&connection->tcp);
-        if (waiting != connection->last_waiting) {
-            connection->last_waiting = waiting;
+        if (waiting != connection->last_unsent) {
+            connection->last_unsent = waiting;
             connection->progress_ms = now_ms;
         } else if (now_ms - connection->progress_ms > connection->server->options.idle_timeout_ms) {
             http_connection_close(connection);
@@ -535,22 +536,22 @@ void http_connection_sweep(struct http_connection *connection, uint64_t now_ms)
     if (now_ms < connection->deadline_ms || connection->state == HTTP_CONNECTION_FINISHING)
         return;
     if (connection->state == HTTP_CONNECTION_HEAD && connection->in.len > 0)
-        http_connection_refuse(connection, 408, "the request head took too long");
+        http_connection_reject(connection, 408, "timed out reading the request headers");
     else
         http_connection_close(connection);
 }
 
-/* ---- the beginning ---- */
+/* ---- accepting ---- */
 
 void http_connection_accept(struct http_server *server)
 {
     struct http_connection *connection = calloc(1, sizeof *connection);
     if (connection == NULL || uv_tcp_init(loop_uv(server->loop), &connection->tcp) != 0) {
         free(connection);
-        server->one_waits = true;
+        server->accept_pending = true;
         return;
     }
-    server->one_waits = false;
+    server->accept_pending = false;
     connection->server = server;
     connection->tcp.data = connection;
     connection->hook = (struct loop_turn_hook){.run = http_connection_turn, .data = connection};
@@ -570,7 +571,7 @@ void http_connection_accept(struct http_server *server)
     tcp_prepare(&connection->tcp);
     tcp_peer(&connection->tcp, connection->peer, sizeof connection->peer);
     if (server->connection_count > limit)
-        http_connection_refuse(connection, 503, "too many connections");
+        http_connection_reject(connection, 503, "too many connections");
     else
         http_connection_update_reading(connection);
 }

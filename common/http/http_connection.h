@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Insides of the HTTP server, shared by its files: a connection and the exchange it carries.
+/* Internals of the HTTP server: a connection and its current exchange.
  *
- *   HEAD ──head complete──▶ EXCHANGE ──answered, body complete, keep-alive──▶ HEAD
- *     │                        │
- *     └─ bad head, time ─▶ FINISHING ◀─ answered, but the body is not complete, or no keep-alive
- *                              │ everything written, our half closed
+ *   HEAD ──head complete──▶ EXCHANGE ──responded, body complete, keep-alive──▶ HEAD
+ *     │                        │ responded, but body incomplete or no keep-alive
+ *     └─ invalid, timeout ─▶ FINISHING
+ *                              │ response written, write side shut down
  *                              ▼
- *                           LINGER: what still comes is read and dropped, within limits ──▶ CLOSING
+ *                           LINGER (discards input, within limits) ──▶ CLOSING
  *
- * User callbacks may call back into the exchange at any point, so nothing is freed or finished
- * under them: an answer only queues bytes and arms the connection's hook, and the hook, at the end
- * of the turn, writes, finishes and goes on. */
+ * Handler callbacks may re-enter the exchange, so nothing is freed while they run. Responding only
+ * queues bytes and arms the connection's hook, which writes them and advances the state at the end
+ * of the loop turn. */
 #ifndef TG_COMMON_HTTP_HTTP_CONNECTION_H
 #define TG_COMMON_HTTP_HTTP_CONNECTION_H
 
@@ -21,10 +21,10 @@
 #include "common/http/http_server.h"
 
 enum {
-    HTTP_SWEEP_MS = 250,    /* how often deadlines are looked at */
-    HTTP_REFUSALS_MAX = 64, /* connections over the limit that still get their 503 */
-    HTTP_OUT_BYTES_MAX = 256 * 1024 * 1024, /* a stream whose writer ignores stream_full is cut */
-    HTTP_OUT_KEEP_BYTES = 16 * 1024 /* larger output memory is given back when it is empty */
+    HTTP_SWEEP_MS = 250,    /* interval between timeout checks */
+    HTTP_REFUSALS_MAX = 64, /* connections over the limit that still receive a 503 */
+    HTTP_OUT_BYTES_MAX = 256 * 1024 * 1024, /* a stream that queues more is aborted */
+    HTTP_OUT_KEEP_BYTES = 16 * 1024         /* larger output buffers are freed when empty */
 };
 
 enum http_connection_state {
@@ -41,20 +41,20 @@ struct http_exchange {
     struct http_body_sink sink;
     bool has_sink;
     bool paused;
-    bool dropping;    /* nobody wants the body any more */
-    bool body_seen;   /* at least one byte of it came */
+    bool dropping;    /* the rest of the body is discarded */
+    bool body_seen;   /* at least one byte was received */
     bool body_done;   /* complete */
-    bool body_broken; /* will never be complete */
+    bool body_failed; /* will never be complete */
     uint64_t dropped;
 
-    bool answered;    /* its head is queued */
-    bool answer_done; /* all of it is queued */
-    bool keep_alive;  /* promised in the answer */
+    bool responded;     /* the response head is queued */
+    bool response_done; /* the whole response is queued */
+    bool keep_alive;    /* as announced in the response */
     bool head_only;
-    bool chunked; /* the streamed answer is */
+    bool chunked; /* the streamed response is chunked */
     bool was_full;
-    bool abort_asked;
-    bool break_asked; /* abort, and let the client see that it was one */
+    bool abort_requested;
+    bool reset_requested; /* abort with a TCP reset */
     void (*on_drain)(void *data);
     void *drain_data;
     void (*on_close)(void *data);
@@ -74,18 +74,18 @@ struct http_connection {
     enum http_connection_state state;
     struct http_exchange *exchange;
     struct http_head_scan scan;
-    struct buf in;      /* bytes that came but could not be used yet */
-    struct slice rest;  /* what lies behind the byte that is being handled */
-    bool handling;      /* rest is about bytes of a read under way, not about `in` */
+    struct buf in;      /* received but not yet processed */
+    struct slice rest;  /* input following the bytes being processed */
+    bool handling;      /* input is being processed; `rest` is valid */
     struct buf out;     /* queued in this turn */
-    struct buf writing; /* handed to the kernel */
+    struct buf writing; /* passed to uv_write */
     bool write_busy;
     bool reading;
-    bool peer_ended; /* the client closed its half */
+    bool peer_ended; /* the client shut down its write side */
     char peer[64];
     uint64_t deadline_ms;
     uint64_t drain_left;
-    size_t last_waiting; /* bytes unwritten at the last sweep */
+    size_t last_unsent; /* bytes unwritten at the last sweep */
     uint64_t progress_ms;
 };
 
@@ -100,34 +100,35 @@ struct http_server {
     struct http_connection *connections;
     size_t connection_count;
     struct loop_timer *sweep;
-    bool one_waits; /* for memory: libuv hands out no other connection before it is taken */
+    bool accept_pending; /* out of memory; libuv reports no more until this one is accepted */
     struct loop_timer *grace;
     void (*closed)(void *data);
     void *closed_data;
 };
 
-/* A connection that the listener has waiting. */
+/* Accepts the listener's pending connection. */
 void http_connection_accept(struct http_server *server);
-/* Cuts it. The exchange, if any, is told. Not from under a user's callback about this connection.
- */
+/* Closes immediately and notifies the exchange, if any. Must not be called from a handler callback
+ * of this connection. */
 void http_connection_close(struct http_connection *connection);
-/* Looks at the deadlines. */
+/* Enforces timeouts. */
 void http_connection_sweep(struct http_connection *connection, uint64_t now_ms);
-/* Something changed: the hook has to look at it at the end of the turn. */
+/* Schedules end-of-turn processing. */
 void http_connection_wake(struct http_connection *connection);
-/* Bytes not yet with the kernel. */
-size_t http_connection_waiting(const struct http_connection *connection);
-/* True if what is left of the body has already come (or there is nothing left of it). */
-bool http_connection_body_is_here(const struct http_exchange *exchange);
-/* A connection's memory is gone. */
+/* Bytes not yet written to the socket. */
+size_t http_connection_unsent(const struct http_connection *connection);
+/* True if the rest of the body, if any, has already been received. */
+bool http_exchange_body_received(const struct http_exchange *exchange);
+/* Frees a closing server once its listener and all connections are closed. */
 void http_server_maybe_closed(struct http_server *server);
 
 /* http_exchange.c: */
-/* The exchange is over: on_close and the memory. */
+/* Calls on_close and frees the exchange. */
 void http_exchange_free(struct http_exchange *exchange);
-/* The body will not be complete: tells the sink; then, if nobody answered, answers `status` (0: not
- * at all). */
-void http_exchange_break_body(struct http_exchange *exchange, int err, const char *why, int status);
+/* Fails the body and notifies the sink. Responds with `status` unless it is 0 or the handler has
+ * responded. */
+void http_exchange_fail_body(struct http_exchange *exchange, int err, const char *reason,
+                             int status);
 /* True if bytes of the body should be read and decoded now. */
 bool http_exchange_wants_body(const struct http_exchange *exchange);
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Request heads: strict scan, llhttp, and our own rules on framing. */
+/* Parses the request line and headers: a strict scan, llhttp, then framing rules. */
 #include "common/http/http_header.h"
 
 #include <ctype.h>
@@ -10,21 +10,21 @@
 #include "common/base/err.h"
 
 enum {
-    HTTP_FIRST_LINE_REST = 64,      /* method, blanks and version around the target */
-    HTTP_CONTENT_LENGTH_DIGITS = 18 /* fits into 63 bits */
+    HTTP_REQUEST_LINE_OVERHEAD = 64, /* method, spaces and version around the target */
+    HTTP_CONTENT_LENGTH_DIGITS = 18  /* fits into 63 bits */
 };
 
 /* ---- scan ---- */
 
-static int http_head_refuse(struct http_head_scan *scan, int err, int status, const char *why)
+static int http_head_scan_fail(struct http_head_scan *scan, int err, int status, const char *reason)
 {
     scan->status = status;
-    scan->why = why;
+    scan->reason = reason;
     return err;
 }
 
-/* What may stand in a head: the parser accepts a lone CR as a line's end in places, and folded
- * lines (both have been used to smuggle requests), so neither reaches it. */
+/* llhttp accepts folded lines and, in places, a bare CR as a line ending. Both enable request
+ * smuggling, so they are rejected before it runs. */
 int http_head_scan(struct http_head_scan *scan, const uint8_t *bytes, size_t len, size_t *end)
 {
     size_t limit = len < HTTP_HEAD_BYTES_MAX ? len : HTTP_HEAD_BYTES_MAX;
@@ -34,7 +34,8 @@ int http_head_scan(struct http_head_scan *scan, const uint8_t *bytes, size_t len
         bool after_cr = at > 0 && bytes[at - 1] == '\r';
         if (byte == '\n') {
             if (!after_cr)
-                return http_head_refuse(scan, TG_INVALID, 400, "line feed without carriage return");
+                return http_head_scan_fail(scan, TG_INVALID, 400,
+                                           "line feed without carriage return");
             if (at - scan->line_start == 1 && scan->first_line_done) {
                 *end = at + 1;
                 return 0;
@@ -42,19 +43,21 @@ int http_head_scan(struct http_head_scan *scan, const uint8_t *bytes, size_t len
             scan->first_line_done = true;
             scan->line_start = at + 1;
         } else if (after_cr) {
-            return http_head_refuse(scan, TG_INVALID, 400, "carriage return without line feed");
+            return http_head_scan_fail(scan, TG_INVALID, 400, "carriage return without line feed");
         } else if (byte == '\r') {
             continue;
         } else if (at == scan->line_start && (byte == ' ' || byte == '\t')) {
-            return http_head_refuse(scan, TG_INVALID, 400, "folded header line");
+            return http_head_scan_fail(scan, TG_INVALID, 400, "folded header line");
         } else if ((byte < ' ' && byte != '\t') || byte == 0x7f) {
-            return http_head_refuse(scan, TG_INVALID, 400, "control character in the head");
-        } else if (!scan->first_line_done && at >= HTTP_TARGET_BYTES_MAX + HTTP_FIRST_LINE_REST) {
-            return http_head_refuse(scan, TG_TOO_LARGE, 414, "request target too long");
+            return http_head_scan_fail(scan, TG_INVALID, 400,
+                                       "control character in request headers");
+        } else if (!scan->first_line_done &&
+                   at >= HTTP_TARGET_BYTES_MAX + HTTP_REQUEST_LINE_OVERHEAD) {
+            return http_head_scan_fail(scan, TG_TOO_LARGE, 414, "request target too long");
         }
     }
     if (scan->at >= HTTP_HEAD_BYTES_MAX)
-        return http_head_refuse(scan, TG_TOO_LARGE, 431, "request head too large");
+        return http_head_scan_fail(scan, TG_TOO_LARGE, 431, "request headers too large");
     return TG_INCOMPLETE;
 }
 
@@ -74,7 +77,7 @@ struct http_head_parse {
     bool complete;
 };
 
-/* The parser hands out const text; it is ours and writable (http_head_parse got it as such). */
+/* Casting away const is safe: llhttp points into the writable text given to http_head_parse. */
 static void http_head_extend(struct http_head_span *span, const char *at, size_t len)
 {
     if (span->start == NULL)
@@ -124,16 +127,16 @@ static int http_head_on_complete(llhttp_t *parser)
 static const char *http_head_end_span(struct http_head_span span)
 {
     if (span.len == 0)
-        return ""; /* an empty span may point behind its line: nothing is to be written there */
+        return ""; /* an empty span may point past its line, so do not write there */
     while (span.len > 0 && (span.start[span.len - 1] == ' ' || span.start[span.len - 1] == '\t'))
         span.len--;
     span.start[span.len] = '\0';
     return span.start;
 }
 
-/* Names in lower case. The parser, as some distributions build it, lets blanks and empty names
- * through. */
-static bool http_head_take_headers(struct http_head *head, struct http_head_parse *parse)
+/* Lower-cases and validates names. Some distributions' llhttp builds accept spaces and empty
+ * names. */
+static bool http_head_parse_headers(struct http_head *head, struct http_head_parse *parse)
 {
     for (size_t i = 0; i < parse->count; i++) {
         struct http_head_span name = parse->name[i];
@@ -153,28 +156,28 @@ static bool http_head_take_headers(struct http_head *head, struct http_head_pars
     return true;
 }
 
-static int http_head_deny(int *status, const char **why, int code, const char *sentence)
+static int http_head_fail(int *status, const char **reason, int code, const char *message)
 {
     *status = code;
-    *why = sentence;
+    *reason = message;
     return code == 413 || code == 414 || code == 431 ? TG_TOO_LARGE : TG_INVALID;
 }
 
-/* Path and query. The absolute form (http://host/path), which proxies send, means the same as its
- * path. */
-static int http_head_take_target(struct http_head *head, char *target, char *spare, int *status,
-                                 const char **why)
+/* Splits the target into path and query. For the absolute form that proxies send
+ * (http://host/path), the authority is ignored. */
+static int http_head_parse_target(struct http_head *head, char *target, char *spare, int *status,
+                                  const char **reason)
 {
     if (strlen(target) > HTTP_TARGET_BYTES_MAX)
-        return http_head_deny(status, why, 414, "request target too long");
+        return http_head_fail(status, reason, 414, "request target too long");
     if (strncasecmp(target, "http://", 7) == 0) {
         target += 7;
         target += strcspn(target, "/?#");
     }
     if (target[0] != '/' && strcmp(target, "*") != 0)
-        return http_head_deny(status, why, 400, "request target is not a path");
+        return http_head_fail(status, reason, 400, "request target is not a path");
     if (strchr(target, '#') != NULL)
-        return http_head_deny(status, why, 400, "request target with a fragment");
+        return http_head_fail(status, reason, 400, "request target must not contain a fragment");
     size_t path_len = strcspn(target, "?");
     memcpy(spare, target, path_len);
     spare[path_len] = '\0';
@@ -209,7 +212,7 @@ static bool http_head_length(const char *text, uint64_t *length)
     return true;
 }
 
-static int http_head_take_framing(struct http_head *head, int *status, const char **why)
+static int http_head_parse_framing(struct http_head *head, int *status, const char **reason)
 {
     struct http_request *request = &head->request;
     unsigned hosts = 0;
@@ -224,11 +227,12 @@ static int http_head_take_framing(struct http_head *head, int *status, const cha
         } else if (strcmp(name, "content-length") == 0) {
             lengths++;
             if (!http_head_length(value, &request->content_length))
-                return http_head_deny(status, why, 400, "Content-Length is not a number");
+                return http_head_fail(status, reason, 400, "Content-Length is not a number");
         } else if (strcmp(name, "transfer-encoding") == 0) {
             encodings++;
             if (strcasecmp(value, "chunked") != 0)
-                return http_head_deny(status, why, 501, "only Transfer-Encoding: chunked is known");
+                return http_head_fail(status, reason, 501,
+                                      "only Transfer-Encoding: chunked is supported");
         } else if (strcmp(name, "expect") == 0) {
             request->has_expect = true;
             if (strcasecmp(value, "100-continue") == 0 && head->minor_version == 1)
@@ -241,19 +245,22 @@ static int http_head_take_framing(struct http_head *head, int *status, const cha
         }
     }
     if (hosts > 1 || (hosts == 0 && head->minor_version == 1))
-        return http_head_deny(status, why, 400, "there must be exactly one Host header");
+        return http_head_fail(status, reason, 400, "there must be exactly one Host header");
     if (lengths > 1 || encodings > 1)
-        return http_head_deny(status, why, 400, "repeated framing header");
+        return http_head_fail(status, reason, 400,
+                              "duplicate Content-Length or Transfer-Encoding header");
     if (encodings == 1 && head->minor_version == 0)
-        return http_head_deny(status, why, 400, "Transfer-Encoding in HTTP/1.0");
+        return http_head_fail(status, reason, 400, "Transfer-Encoding is not allowed in HTTP/1.0");
     if (encodings == 1 && lengths == 1 && strcmp(request->method, "PUT") != 0)
-        return http_head_deny(status, why, 400, "both Content-Length and Transfer-Encoding");
+        return http_head_fail(status, reason, 400,
+                              "request has both Content-Length and Transfer-Encoding");
     request->framing = encodings == 1 ? (lengths == 1 ? HTTP_BODY_BOTH : HTTP_BODY_CHUNKED)
                                       : (lengths == 1 ? HTTP_BODY_LENGTH : HTTP_BODY_NONE);
     return 0;
 }
 
-int http_head_parse(struct http_head *head, char *text, size_t len, int *status, const char **why)
+int http_head_parse(struct http_head *head, char *text, size_t len, int *status,
+                    const char **reason)
 {
     memset(&head->request, 0, sizeof head->request);
     struct http_head_parse parse;
@@ -268,26 +275,26 @@ int http_head_parse(struct http_head *head, char *text, size_t len, int *status,
     llhttp_t parser;
     llhttp_init(&parser, HTTP_REQUEST, &settings);
     parser.data = &parse;
-    /* Both framing headers are refused below, with an answer of the handler's own for uploads. */
+    /* A request with both framing headers is rejected later; see HTTP_BODY_BOTH. */
     llhttp_set_lenient_chunked_length(&parser, 1);
     enum llhttp_errno rc = llhttp_execute(&parser, text, len);
     if (parse.too_many)
-        return http_head_deny(status, why, 431, "too many headers");
+        return http_head_fail(status, reason, 431, "too many headers");
     if (rc == HPE_INVALID_VERSION)
-        return http_head_deny(status, why, 505, "only HTTP/1.0 and HTTP/1.1 are spoken");
+        return http_head_fail(status, reason, 505, "only HTTP/1.0 and HTTP/1.1 are supported");
     if (!parse.complete)
-        return http_head_deny(status, why, 400, "malformed request head");
+        return http_head_fail(status, reason, 400, "malformed request line or headers");
     if (parser.http_major != 1 || parser.http_minor > 1)
-        return http_head_deny(status, why, 505, "only HTTP/1.0 and HTTP/1.1 are spoken");
+        return http_head_fail(status, reason, 505, "only HTTP/1.0 and HTTP/1.1 are supported");
     head->minor_version = parser.http_minor;
     head->request.method = llhttp_method_name((llhttp_method_t)parser.method);
     if (parse.target.start == NULL)
-        return http_head_deny(status, why, 400, "malformed request head");
+        return http_head_fail(status, reason, 400, "malformed request line or headers");
     parse.target.start[parse.target.len] = '\0';
-    if (!http_head_take_headers(head, &parse))
-        return http_head_deny(status, why, 400, "malformed header name");
-    int err = http_head_take_target(head, parse.target.start, text + len + 1, status, why);
+    if (!http_head_parse_headers(head, &parse))
+        return http_head_fail(status, reason, 400, "malformed header name");
+    int err = http_head_parse_target(head, parse.target.start, text + len + 1, status, reason);
     if (err == 0)
-        err = http_head_take_framing(head, status, why);
+        err = http_head_parse_framing(head, status, reason);
     return err;
 }

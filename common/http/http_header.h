@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Bytes to a request head. Pure, and the only file that knows the parser library: first a strict
- * scan of our own (line ends, folded lines, control characters, size), then the parser, then the
- * rules it leaves open. */
+/* Parses a request head: the request line and the headers. Does no I/O, and is the only user of
+ * llhttp. A strict scan (line endings, folding, control characters, size) runs before llhttp, and
+ * framing rules are checked after it. */
 #ifndef TG_COMMON_HTTP_HTTP_HEADER_H
 #define TG_COMMON_HTTP_HTTP_HEADER_H
 
@@ -11,18 +11,18 @@
 
 #include "common/http/http_server.h"
 
-/* Where a scan stands; all zero at the start of a head. */
+/* State of an incremental scan. Zero it before each request. */
 struct http_head_scan {
-    size_t at;         /* bytes looked at */
+    size_t at;         /* bytes scanned */
     size_t line_start; /* where the current line begins */
     bool first_line_done;
-    int status;      /* after an error: the HTTP status to answer with */
-    const char *why; /* after an error: one sentence */
+    int status;         /* on failure: the HTTP status */
+    const char *reason; /* on failure: a static error message */
 };
 
-/* bytes begin at the head's first byte and may grow from call to call (at any address). 0: *end is
- * the head's length with its blank line. TG_INCOMPLETE: more is needed. TG_INVALID or TG_TOO_LARGE:
- * scan->status, scan->why. */
+/* Finds the end of the head. bytes starts at its first byte; the buffer may grow or move between
+ * calls. Returns 0 with the length, including the empty line, in *end; TG_INCOMPLETE if more bytes
+ * are needed; or TG_INVALID or TG_TOO_LARGE. */
 int http_head_scan(struct http_head_scan *scan, const uint8_t *bytes, size_t len, size_t *end);
 
 struct http_head {
@@ -31,15 +31,16 @@ struct http_head {
     struct http_header headers[HTTP_HEADERS_MAX];
 };
 
-/* How much memory http_head_parse needs at text for a head of len bytes. */
+/* Buffer size that http_head_parse needs for a head of len bytes. */
 static inline size_t http_head_text_bytes(size_t len)
 {
     return 2 * len + 2;
 }
 
-/* Parses a head that http_head_scan accepted. text holds its len bytes in http_head_text_bytes(len)
- * of memory and becomes the strings of head. Returns 0, or TG_INVALID or TG_TOO_LARGE with the
- * status to answer and a sentence. request.peer is left empty. */
-int http_head_parse(struct http_head *head, char *text, size_t len, int *status, const char **why);
+/* Parses, in place, a head accepted by http_head_scan. text holds its len bytes in a buffer of
+ * http_head_text_bytes(len), and head's strings point into it. Returns TG_INVALID or TG_TOO_LARGE
+ * with an HTTP status and a static error message. request.peer is left empty. */
+int http_head_parse(struct http_head *head, char *text, size_t len, int *status,
+                    const char **reason);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Looking things up in a request: headers, query parameters, percent escapes. */
+/* Request accessors: headers, query parameters and percent-encoding. */
 #include <stdio.h>
 #include <string.h>
 
@@ -15,7 +15,7 @@ const char *http_request_header(const struct http_request *request, const char *
     return NULL;
 }
 
-static bool contradicts(const struct http_request *request, const char *name)
+static bool has_conflicting_values(const struct http_request *request, const char *name)
 {
     const char *first = NULL;
     for (size_t i = 0; i < request->header_count; i++) {
@@ -32,7 +32,7 @@ const char *http_request_contradiction(const struct http_request *request, const
                                        size_t count)
 {
     for (size_t i = 0; i < count; i++)
-        if (contradicts(request, names[i]))
+        if (has_conflicting_values(request, names[i]))
             return names[i];
     return NULL;
 }
@@ -45,7 +45,7 @@ static int http_hex(uint8_t byte)
     return byte >= 'a' && byte <= 'f' ? byte - 'a' + 10 : -1;
 }
 
-static int http_decode(struct slice text, bool plus_is_blank, char *out, size_t cap)
+static int http_decode(struct slice text, bool plus_is_space, char *out, size_t cap)
 {
     size_t len = 0;
     for (size_t i = 0; i < text.len; i++) {
@@ -54,10 +54,10 @@ static int http_decode(struct slice text, bool plus_is_blank, char *out, size_t 
             int high = i + 2 < text.len ? http_hex(text.data[i + 1]) : -1;
             int low = i + 2 < text.len ? http_hex(text.data[i + 2]) : -1;
             if (high < 0 || low < 0 || high + low == 0)
-                return TG_INVALID; /* %00 would cut the text short */
+                return TG_INVALID; /* %00 would truncate the string */
             byte = (uint8_t)(high * 16 + low);
             i += 2;
-        } else if (byte == '+' && plus_is_blank) {
+        } else if (byte == '+' && plus_is_space) {
             byte = ' ';
         }
         if (len + 1 >= cap)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Answer heads. */
+/* Serializes status lines, response headers and chunk sizes. */
 #include "common/http/http_response.h"
 
 #include <stdio.h>
@@ -55,7 +55,7 @@ const char *http_status_text(int status)
 }
 
 /* strftime would follow the process's locale. */
-static void http_answer_date(struct buf *out, time_t now)
+static void http_response_write_date(struct buf *out, time_t now)
 {
     static const char days[7][4] = {"Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"};
     static const char months[12][4] = {"Jan", "Feb", "Mar", "Apr", "May", "Jun",
@@ -67,27 +67,27 @@ static void http_answer_date(struct buf *out, time_t now)
                months[tm.tm_mon], tm.tm_year + 1900, tm.tm_hour, tm.tm_min, tm.tm_sec);
 }
 
-void http_answer_head(struct buf *out, const struct http_answer *answer)
+void http_response_write_head(struct buf *out, const struct http_response_head *response)
 {
-    buf_printf(out, "HTTP/1.1 %d %s\r\n", answer->status, http_status_text(answer->status));
-    http_answer_date(out, answer->now);
-    if (answer->content_type != NULL) {
+    buf_printf(out, "HTTP/1.1 %d %s\r\n", response->status, http_status_text(response->status));
+    http_response_write_date(out, response->now);
+    if (response->content_type != NULL) {
         buf_append_str(out, "Content-Type: ");
-        buf_append_str(out, answer->content_type);
+        buf_append_str(out, response->content_type);
         buf_append_str(out, "\r\n");
     }
-    if (answer->framing == HTTP_ANSWER_LENGTH)
-        buf_printf(out, "Content-Length: %zu\r\n", answer->length);
-    else if (answer->framing == HTTP_ANSWER_CHUNKED)
+    if (response->framing == HTTP_RESPONSE_LENGTH)
+        buf_printf(out, "Content-Length: %zu\r\n", response->length);
+    else if (response->framing == HTTP_RESPONSE_CHUNKED)
         buf_append_str(out, "Transfer-Encoding: chunked\r\n");
     buf_append_str(out,
-                   answer->keep_alive ? "Connection: keep-alive\r\n" : "Connection: close\r\n");
-    if (answer->headers != NULL)
-        buf_append_str(out, answer->headers);
+                   response->keep_alive ? "Connection: keep-alive\r\n" : "Connection: close\r\n");
+    if (response->headers != NULL)
+        buf_append_str(out, response->headers);
     buf_append_str(out, "\r\n");
 }
 
-void http_answer_chunk_begin(struct buf *out, size_t len)
+void http_response_write_chunk_size(struct buf *out, size_t len)
 {
     char line[24];
     int n = snprintf(line, sizeof line, "%zx\r\n", len);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* HTTP server: the listener, the sweep over deadlines, the orderly end. */
+/* HTTP server: the listener, the timeout sweep and graceful shutdown. */
 #include "common/http/http_server.h"
 
 #include <stdlib.h>
@@ -27,13 +27,11 @@ static void http_server_listener_closed(uv_handle_t *handle)
     http_server_maybe_closed(server);
 }
 
-/* Without descriptors left, libuv takes the connection with a spare one and closes it, so that the
- * client is not left waiting; here it is only told. */
 static void http_server_on_connection(uv_stream_t *listener, int status)
 {
     struct http_server *server = listener->data;
     if (status != 0) {
-        log_warn("http", "cannot accept error=%s", log_quote(uv_strerror(status)));
+        log_warn("http", "could not accept connection error=%s", log_quote(uv_strerror(status)));
         return;
     }
     if (server->connections == NULL)
@@ -47,13 +45,13 @@ static void http_server_sweep(void *data)
     uint64_t now = loop_now_ms(server->loop);
     for (struct http_connection *at = server->connections; at != NULL; at = at->next)
         http_connection_sweep(at, now);
-    if (server->one_waits && !server->closing)
+    if (server->accept_pending && !server->closing)
         http_connection_accept(server);
-    if (server->connections == NULL && !server->one_waits)
+    if (server->connections == NULL && !server->accept_pending)
         loop_timer_stop(server->sweep);
 }
 
-static void http_server_cut_all(void *data)
+static void http_server_close_all(void *data)
 {
     struct http_server *server = data;
     for (struct http_connection *at = server->connections; at != NULL; at = at->next)
@@ -78,19 +76,19 @@ int http_server_open(struct loop *loop, const struct http_server_options *option
 {
     struct http_server *server = calloc(1, sizeof *server);
     if (server == NULL)
-        return tg_fail(msg, TG_NOMEM, "no memory for an HTTP server");
+        return tg_fail(msg, TG_NOMEM, "could not create HTTP server: out of memory");
     server->loop = loop;
     server->options = *options;
     http_server_defaults(&server->options);
     server->handlers = *handlers;
     server->listener.data = server;
     server->sweep = loop_timer_open(loop, http_server_sweep, server);
-    server->grace = loop_timer_open(loop, http_server_cut_all, server);
+    server->grace = loop_timer_open(loop, http_server_close_all, server);
     if (server->sweep == NULL || server->grace == NULL) {
         loop_timer_close(server->sweep);
         loop_timer_close(server->grace);
         free(server);
-        return tg_fail(msg, TG_NOMEM, "no memory for an HTTP server");
+        return tg_fail(msg, TG_NOMEM, "could not create HTTP server: out of memory");
     }
     int err =
         tcp_listen(loop, &server->listener, options->host, options->port, http_server_on_connection,

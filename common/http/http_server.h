@@ -1,19 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* HTTP/1.1 server on one loop: connections, streamed bodies with back-pressure, answers whole or
- * streamed. Life of a request, all on the loop's thread:
+/* An HTTP/1.1 server with streamed request and response bodies and backpressure.
  *
- *   head complete ─▶ handlers.on_request: looks at http_exchange_request(), then calls
- *     either   http_exchange_respond     an early answer: no 100; the body is dropped (bounded);
- *                                        the connection closes unless it was complete already
- *     or       http_exchange_read_body   100 Continue is sent if it was asked for; then
- *                sink.on_body …          pieces, and at last
- *                sink.on_end             or sink.on_abort: the client went away or broke the frame
- *              http_exchange_respond or http_exchange_stream_begin, at any time
- *   finally    on_close, exactly once    the exchange's memory goes away after it returns
+ * An exchange is one request and its response. Once the headers have arrived:
  *
- * A handler on another thread posts to the loop. After on_close no function of the exchange may be
- * called; a handler that works elsewhere keeps its own flag (set by on_close on the loop) to know.
- */
+ *   1. handlers.on_request is called.
+ *   2. To receive the body, the handler calls http_exchange_read_body, which sends 100 Continue if
+ *      requested. The sink gets on_body calls, then on_end or on_abort.
+ *   3. At any time, the handler calls http_exchange_respond or http_exchange_stream_begin. If the
+ *      body has not fully arrived, it is discarded and the connection closes after the response.
+ *   4. on_close is called exactly once, and the exchange is freed.
+ *
+ * All functions and callbacks run on the loop thread. A handler that finishes asynchronously must
+ * use on_close to learn that the exchange is gone. */
 #ifndef TG_COMMON_HTTP_HTTP_SERVER_H
 #define TG_COMMON_HTTP_HTTP_SERVER_H
 
@@ -29,22 +27,22 @@ enum {
     HTTP_HEAD_BYTES_MAX = 32 * 1024,
     HTTP_HEADERS_MAX = 128,
     HTTP_TARGET_BYTES_MAX = 8 * 1024,
-    /* Of a body nobody wants, before the connection is cut. */
+    /* Limits on discarding an unread body before the connection is closed. */
     HTTP_DRAIN_BYTES_MAX = 16 * 1024 * 1024,
     HTTP_DRAIN_MS_MAX = 5000
 };
 
 struct http_header {
     const char *name;  /* lower case */
-    const char *value; /* blanks trimmed at both ends; "" when empty */
+    const char *value; /* whitespace trimmed; may be "" */
 };
 
 enum http_framing {
     HTTP_BODY_NONE, /* neither Content-Length nor chunked */
     HTTP_BODY_LENGTH,
     HTTP_BODY_CHUNKED,
-    /* Both headers came: only _stream_load's PUT lets this reach the handler, to refuse it in the
-     * words that its clients know; the connection closes after the answer. */
+    /* Both headers are present. Only a PUT reaches the handler like this, so that _stream_load can
+     * reject it with Doris's message. The connection closes after the response. */
     HTTP_BODY_BOTH
 };
 
@@ -60,39 +58,36 @@ struct http_request {
     bool expect_continue; /* Expect: 100-continue */
     bool has_expect;      /* an Expect header of any value */
     bool keep_alive;
-    char peer[64]; /* client's address, "127.0.0.1" */
+    char peer[64]; /* the client's IP address */
 };
 
-/* NULL if the header is absent or empty (for loads an empty value equals absent). name in lower
- * case. */
+/* Returns NULL if the header is absent or empty (Doris treats both alike). name is lower case. */
 const char *http_request_header(const struct http_request *request, const char *name);
-/* The first of these headers that came more than once and not always with the same value, so that
- * nobody can say which one was meant; NULL if there is none. */
+/* Returns the first of names that occurs more than once with different values, or NULL. */
 const char *http_request_contradiction(const struct http_request *request, const char *const *names,
                                        size_t count);
-/* Query parameter, percent-decoded ('+' is a blank, as forms and client libraries write it), into
- * out; TG_NOT_FOUND, TG_INVALID (bad escape), TG_TOO_LARGE. The n-th of that name. */
+/* Decodes the nth (from 0) query parameter called name into out; '+' is a space. Returns
+ * TG_NOT_FOUND, TG_INVALID (bad escape) or TG_TOO_LARGE. */
 int http_request_query(const struct http_request *request, const char *name, unsigned nth,
                        char *out, size_t cap);
-/* The first query parameter whose name is none of the known ones, as it was written and cut to cap,
- * into out; TG_NOT_FOUND if there is none. A misspelt parameter must not be taken for an absent
- * one. */
+/* Copies the name of the first query parameter not in `known` to out, undecoded and truncated to
+ * cap, so that handlers can reject misspellings. Returns TG_NOT_FOUND if all are known. */
 int http_request_stranger(const struct http_request *request, const char *const *known,
                           size_t count, char *out, size_t cap);
 /* Percent-decodes one path segment; '+' stays '+'. TG_INVALID or TG_TOO_LARGE. */
 int http_decode_segment(struct slice text, char *out, size_t cap);
-void http_encode_userinfo(const char *text, struct buf *out); /* everything reserved as %XX */
+void http_encode_userinfo(const char *text, struct buf *out); /* escapes all reserved bytes */
 
 struct http_exchange;
 struct http_server;
 
 struct http_body_sink {
-    /* Bytes of the body, de-chunked. They are the sink's only during the call. */
+    /* Decoded body bytes, valid only during the call. */
     void (*on_body)(void *data, const uint8_t *bytes, size_t len);
     /* The body is complete and correctly framed. */
     void (*on_end)(void *data);
-    /* The client went away or broke the framing before the end. No more calls but on_close. */
-    void (*on_abort)(void *data, int err, const char *why);
+    /* The client disconnected or sent invalid framing. Only on_close follows. */
+    void (*on_abort)(void *data, int err, const char *reason);
     void *data;
 };
 
@@ -102,52 +97,52 @@ struct http_server_handlers {
 };
 
 struct http_server_options {
-    const char *host; /* dotted quad */
-    uint16_t port;    /* 0 = any free one */
-    /* of these, 0 = the default */
-    unsigned connections_max;  /* 1 024; beyond it new ones get 503 and are closed */
-    uint64_t head_timeout_ms;  /* 10 000 */
-    uint64_t idle_timeout_ms;  /* 60 000: keep-alive without a request; an answer nobody reads */
-    uint64_t drain_timeout_ms; /* 5 000: linger after an early answer */
+    const char *host; /* name or IP address to listen on */
+    uint16_t port;    /* 0: any free port */
+    /* For the following, 0 selects the default shown. */
+    unsigned connections_max;  /* 1024; further connections receive a 503 */
+    uint64_t head_timeout_ms;  /* 10000: receiving the request head */
+    uint64_t idle_timeout_ms;  /* 60000: idle keep-alive, or a stalled response */
+    uint64_t drain_timeout_ms; /* 5000: lingering after an early response */
 };
 
-/* Before the loop runs, or on it. Options and handlers are copied; host is needed during the call.
- * TG_NOMEM; TG_INVALID, TG_IO: the address cannot be listened on, msg says why. */
+/* Starts listening; may be called before the loop runs. Copies options and handlers. Returns
+ * TG_NOMEM, or TG_INVALID or TG_IO if it cannot listen on the address. */
 int http_server_open(struct loop *loop, const struct http_server_options *options,
                      const struct http_server_handlers *handlers, struct http_server **server,
                      struct tg_errmsg *msg);
 uint16_t http_server_port(const struct http_server *server);
-/* Stops listening; connections without a request close, others finish. closed is called when all
- * are gone (at most grace_ms later, then they are cut). */
+/* Stops listening and closes idle connections. Requests in flight get grace_ms to finish. `closed`
+ * is called when all connections are closed. */
 void http_server_close(struct http_server *server, uint64_t grace_ms, void (*closed)(void *data),
                        void *data);
 size_t http_server_connections(const struct http_server *server);
 
 const struct http_request *http_exchange_request(const struct http_exchange *exchange);
-/* data for the handler's own use; on_close is called exactly once at the end of the exchange, also
- * when the connection was lost. */
+/* Sets the callback that runs exactly once when the exchange ends, even if the connection is
+ * lost. */
 void http_exchange_on_close(struct http_exchange *exchange, void (*on_close)(void *data),
                             void *data);
-/* Begins (or goes on) delivering the body. */
+/* Starts or resumes delivering the body to sink, which is copied. */
 void http_exchange_read_body(struct http_exchange *exchange, const struct http_body_sink *sink);
-/* Back-pressure: no on_body between pause and resume (at most one socket buffer of 64 KiB already
- * read is held). */
+/* Backpressure: on_body is not called while paused. At most 64 KiB of input is buffered. */
 void http_exchange_pause(struct http_exchange *exchange);
 void http_exchange_resume(struct http_exchange *exchange);
-/* Makes on_body stop for good: what still comes is drained within limits and dropped. */
+/* Stops on_body permanently. The rest of the body is discarded, up to the drain limits. */
 void http_exchange_drop_body(struct http_exchange *exchange);
 
-/* A whole answer. headers: extra header lines "Name: value\r\n…" or NULL. The bytes are copied.
- * Content-Length, Connection, Date and, if content_type is not NULL, Content-Type are added. HEAD
- * answers carry no body. */
+/* Sends a complete response, copying body. headers holds extra "Name: value\r\n" lines or is NULL.
+ * Content-Length, Connection, Date and (unless NULL) Content-Type are added. The body is omitted
+ * for HEAD. */
 void http_exchange_respond(struct http_exchange *exchange, int status, const char *content_type,
                            const char *headers, const void *body, size_t len);
-/* Closes the connection without any answer (rule 11: an outcome that cannot be known). */
+/* Closes the connection without a response, for when the outcome is unknown (rule 11 in
+ * docs/transactions.md). */
 void http_exchange_abort(struct http_exchange *exchange);
 
-/* A streamed answer (chunked). write copies; when more than HTTP_WRITE_HIGH bytes wait, on_drain is
- * called once they went below half of it. Ends with stream_end, or with stream_abort (the client
- * sees a broken frame, never a result that looks whole). */
+/* Sends a chunked response. stream_write copies its bytes. Once stream_full is true (more than
+ * HTTP_WRITE_HIGH bytes are queued), wait for on_drain. Finish with stream_end, or with
+ * stream_abort, which the client sees as an error and never as a complete response. */
 enum { HTTP_WRITE_HIGH = 1024 * 1024 };
 void http_exchange_stream_begin(struct http_exchange *exchange, int status,
                                 const char *content_type, const char *headers,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Credentials of users (Basic) and proofs of nodes (HMAC). */
+/* HTTP Basic credentials and the HMAC proofs that authenticate nodes. */
 #include "common/net/auth.h"
 
 #include <openssl/crypto.h>
@@ -13,7 +13,7 @@
 
 enum {
     AUTH_DECODED_BYTES = AUTH_USER_BYTES + AUTH_PASSWORD_BYTES,
-    AUTH_PROVED_BYTES_MAX = 512 /* role, its zero and the nonces */
+    AUTH_PROVED_BYTES_MAX = 512 /* role, NUL and the signed bytes */
 };
 
 static int auth_no_basic(struct tg_errmsg *msg)
@@ -37,8 +37,8 @@ int auth_parse_basic(const char *header, struct auth_basic *basic, struct tg_err
         return auth_no_basic(msg);
     }
     text[len] = '\0';
-    /* The first colon ends the user; a password may hold more of them. A user "name@cluster" is
-     * "name". */
+    /* The first colon ends the user name; the password may contain more. As in Doris, user
+     * "name@cluster" means "name". */
     char *colon = strchr(text, ':');
     size_t user_len = colon == NULL ? 0 : strcspn(text, "@:");
     size_t password_len = colon == NULL ? 0 : strlen(colon + 1);
@@ -56,7 +56,7 @@ int auth_parse_basic(const char *header, struct auth_basic *basic, struct tg_err
 
 bool auth_equal(const void *a, size_t a_len, const void *b, size_t b_len)
 {
-    /* Lengths may differ visibly, contents may not. */
+    /* Timing may reveal the length, but not the contents. */
     return a_len == b_len && CRYPTO_memcmp(a, b, a_len) == 0;
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The event loop of a thread: libuv, a queue of posted calls, and hooks for the end of a turn. */
+/* The event loop: libuv, a queue of posted calls, and end-of-turn hooks. */
 #include "common/net/loop.h"
 
 #include <openssl/crypto.h>
@@ -14,9 +14,9 @@
 #include "common/base/log.h"
 
 enum {
-    /* Hooks that arm each other wait for the next turn after so many. */
+    /* Keeps hooks that re-arm each other from starving I/O. */
     LOOP_HOOKS_PER_TURN_MAX = 64 * 1024,
-    LOOP_CLOSE_MS_MAX = 10 * 1000 /* for handles of others to finish closing */
+    LOOP_CLOSE_MS_MAX = 10 * 1000 /* how long loop_close waits for open handles */
 };
 
 struct loop {
@@ -24,12 +24,12 @@ struct loop {
     uv_async_t wake;
     uv_prepare_t before_poll;
     uv_check_t after_poll;
-    uv_idle_t restless; /* runs while a hook is armed, so that no poll blocks on top of it */
-    uv_timer_t close_limit;
+    uv_idle_t idle; /* active while a hook is armed, so that poll does not block */
+    uv_timer_t close_timer;
     uv_signal_t signals[2];
     uv_work_t pool_start;
     bool has_signals;
-    bool stop_asked;
+    bool stop_requested;
     void (*on_stop)(void *data);
     void *on_stop_data;
 
@@ -58,7 +58,7 @@ static struct loop_call *loop_take_calls(struct loop *loop)
     return call;
 }
 
-/* Runs what is queued now; what these calls post themselves waits for the next turn. */
+/* Runs the calls queued so far. Calls that they post run in the next turn. */
 static bool loop_run_calls(struct loop *loop)
 {
     struct loop_call *call = loop_take_calls(loop);
@@ -87,7 +87,7 @@ void loop_post(struct loop *loop, struct loop_call *call)
     bool first = loop->calls == NULL;
     *loop->calls_end = call;
     loop->calls_end = &call->next;
-    /* Under the lock, so that loop_close cannot take the handle away in between. */
+    /* Under the lock, so that loop_close cannot close the handle concurrently. */
     if (first)
         uv_async_send(&loop->wake);
     pthread_mutex_unlock(&loop->lock);
@@ -107,7 +107,7 @@ static void loop_run_hooks(struct loop *loop)
         hook->run(hook);
     }
     if (loop->armed == NULL)
-        uv_idle_stop(&loop->restless);
+        uv_idle_stop(&loop->idle);
 }
 
 static void loop_before_poll(uv_prepare_t *handle)
@@ -120,7 +120,7 @@ static void loop_after_poll(uv_check_t *handle)
     loop_run_hooks(handle->data);
 }
 
-static void loop_restless(uv_idle_t *handle)
+static void loop_on_idle(uv_idle_t *handle)
 {
     (void)handle;
 }
@@ -156,10 +156,10 @@ void loop_turn_hook_arm(struct loop *loop, struct loop_turn_hook *hook)
     hook->next = NULL;
     *loop->armed_end = hook;
     loop->armed_end = &hook->next;
-    uv_idle_start(&loop->restless, loop_restless);
+    uv_idle_start(&loop->idle, loop_on_idle);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void loop_pool_work(uv_work_t *work)
 {
@@ -172,26 +172,26 @@ static void loop_pool_done(uv_work_t *work, int status)
     (void)status;
 }
 
-static void loop_no_thread(int number)
+static void loop_on_thread_failure(int number)
 {
     (void)number;
     tg_no_memory(__FILE__, __LINE__);
 }
 
-/* The first work starts the threads of the pool. They inherit the signal mask: with everything
- * blocked no signal interrupts a system call of theirs half way. Where no thread can be made, libuv
- * aborts; that is a lack of memory, and not a fault of the program. */
+/* The first work item starts libuv's pool threads. They inherit the signal mask, so block all
+ * signals to keep their system calls from being interrupted. libuv aborts if it cannot create a
+ * thread; report that as out of memory instead of crashing. */
 static void loop_start_pool(struct loop *loop)
 {
-    struct sigaction no_thread = {.sa_handler = loop_no_thread};
-    struct sigaction usual;
+    struct sigaction no_thread = {.sa_handler = loop_on_thread_failure};
+    struct sigaction previous_action;
     sigset_t all;
     sigset_t before;
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    sigaction(SIGABRT, &no_thread, &usual);
+    sigaction(SIGABRT, &no_thread, &previous_action);
     uv_queue_work(&loop->uv, &loop->pool_start, loop_pool_work, loop_pool_done);
-    sigaction(SIGABRT, &usual, NULL);
+    sigaction(SIGABRT, &previous_action, NULL);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
 }
 
@@ -216,9 +216,8 @@ static void loop_crypto_free(void *memory, const char *file, int line)
     free(memory);
 }
 
-/* Where they get no memory libuv aborts, and OpenSSL crashes: the process had better end with a
- * sentence. */
-static void loop_set_memory(void)
+/* When allocation fails, libuv aborts and OpenSSL crashes. Exit with an error message instead. */
+static void loop_set_allocators(void)
 {
     uv_replace_allocator(tg_must_malloc, tg_must_realloc, tg_must_calloc, free);
     CRYPTO_set_mem_functions(loop_crypto_malloc, loop_crypto_realloc, loop_crypto_free);
@@ -227,20 +226,21 @@ static void loop_set_memory(void)
 int loop_open(struct loop **out, struct tg_errmsg *msg)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
-    pthread_once(&once, loop_set_memory);
+    pthread_once(&once, loop_set_allocators);
     struct loop *loop = calloc(1, sizeof *loop);
     if (loop == NULL)
-        return tg_fail(msg, TG_NOMEM, "no memory for an event loop");
+        return tg_fail(msg, TG_NOMEM, "could not create event loop: out of memory");
     int rc = uv_loop_init(&loop->uv);
     if (rc != 0) {
         free(loop);
-        return tg_fail(msg, TG_IO, "cannot make an event loop: %s", uv_strerror(rc));
+        return tg_fail(msg, TG_IO, "could not create event loop: %s", uv_strerror(rc));
     }
     rc = uv_async_init(&loop->uv, &loop->wake, loop_on_wake);
     if (rc != 0) {
         uv_loop_close(&loop->uv);
         free(loop);
-        return tg_fail(msg, TG_IO, "cannot make a wake-up handle: %s", uv_strerror(rc));
+        return tg_fail(msg, TG_IO, "could not create event loop wake-up handle: %s",
+                       uv_strerror(rc));
     }
     signal(SIGPIPE, SIG_IGN);
     loop->calls_end = &loop->calls;
@@ -250,8 +250,8 @@ int loop_open(struct loop **out, struct tg_errmsg *msg)
     loop->wake.data = loop;
     uv_prepare_init(&loop->uv, &loop->before_poll);
     uv_check_init(&loop->uv, &loop->after_poll);
-    uv_idle_init(&loop->uv, &loop->restless);
-    uv_timer_init(&loop->uv, &loop->close_limit);
+    uv_idle_init(&loop->uv, &loop->idle);
+    uv_timer_init(&loop->uv, &loop->close_timer);
     loop->before_poll.data = loop;
     loop->after_poll.data = loop;
     uv_prepare_start(&loop->before_poll, loop_before_poll);
@@ -261,7 +261,7 @@ int loop_open(struct loop **out, struct tg_errmsg *msg)
     return 0;
 }
 
-static void loop_tell_ended(struct loop *loop)
+static void loop_notify_ended(struct loop *loop)
 {
     pthread_mutex_lock(&loop->lock);
     loop->ended = true;
@@ -289,7 +289,7 @@ void loop_run(struct loop *loop)
     loop_run_hooks(loop);
     loop->running = false;
     atomic_store(&loop->stopping, false);
-    loop_tell_ended(loop);
+    loop_notify_ended(loop);
 }
 
 void loop_stop(struct loop *loop)
@@ -300,7 +300,7 @@ void loop_stop(struct loop *loop)
     pthread_mutex_unlock(&loop->lock);
 }
 
-static void loop_close_took_too_long(uv_timer_t *timer)
+static void loop_on_close_timeout(uv_timer_t *timer)
 {
     uv_stop(timer->loop);
 }
@@ -317,21 +317,20 @@ void loop_close(struct loop *loop)
 {
     if (loop == NULL)
         return;
-    /* Our own handles no longer count as a reason to run; those of others do until they are closed.
-     */
+    /* Unreference our own handles, so that uv_run returns once all others are closed. */
     uv_unref((uv_handle_t *)&loop->wake);
     uv_unref((uv_handle_t *)&loop->before_poll);
     uv_unref((uv_handle_t *)&loop->after_poll);
     uv_update_time(&loop->uv);
-    uv_timer_start(&loop->close_limit, loop_close_took_too_long, LOOP_CLOSE_MS_MAX, 0);
-    uv_unref((uv_handle_t *)&loop->close_limit);
+    uv_timer_start(&loop->close_timer, loop_on_close_timeout, LOOP_CLOSE_MS_MAX, 0);
+    uv_unref((uv_handle_t *)&loop->close_timer);
     do
         uv_run(&loop->uv, UV_RUN_DEFAULT);
     while (loop_run_calls(loop));
 
     uv_handle_t *own[] = {(uv_handle_t *)&loop->wake, (uv_handle_t *)&loop->before_poll,
-                          (uv_handle_t *)&loop->after_poll, (uv_handle_t *)&loop->restless,
-                          (uv_handle_t *)&loop->close_limit};
+                          (uv_handle_t *)&loop->after_poll, (uv_handle_t *)&loop->idle,
+                          (uv_handle_t *)&loop->close_timer};
     for (size_t i = 0; i < sizeof own / sizeof own[0]; i++)
         uv_close(own[i], NULL);
     if (loop->has_signals) {
@@ -341,12 +340,12 @@ void loop_close(struct loop *loop)
     unsigned left = 0;
     uv_walk(&loop->uv, loop_close_leftover, &left);
     if (left > 0)
-        log_warn("loop", "handles left open at the end count=%u", left);
+        log_warn("loop", "handles left open at shutdown count=%u", left);
     uv_run(&loop->uv, UV_RUN_NOWAIT);
     int rc = uv_loop_close(&loop->uv);
     if (rc != 0) {
-        /* Work of somebody is still in a pool thread: its memory must outlive us. */
-        log_warn("loop", "loop still busy at its end error=%s", uv_strerror(rc));
+        /* A pool thread still refers to the loop, so it cannot be freed. */
+        log_warn("loop", "loop still busy at shutdown error=%s", uv_strerror(rc));
         return;
     }
     pthread_mutex_destroy(&loop->lock);
@@ -405,7 +404,7 @@ void loop_end_watch_remove(struct loop *loop, struct loop_end_watch *watch)
 
 /* ---- work in the pool ---- */
 
-_Static_assert(sizeof(uv_work_t) <= LOOP_WORK_ROOM, "libuv's part has room in a loop_work");
+_Static_assert(sizeof(uv_work_t) <= LOOP_WORK_IMPL_BYTES, "uv_work_t must fit in loop_work");
 
 static void loop_work_run(uv_work_t *request)
 {
@@ -457,7 +456,7 @@ static void loop_timer_fire(uv_timer_t *uv)
 
 void loop_timer_start(struct loop_timer *timer, uint64_t after_ms, uint64_t repeat_ms)
 {
-    /* Before the loop runs its cached time is that of loop_open, perhaps long ago. */
+    /* Until the loop runs, its cached time is stale. */
     if (!timer->loop->running)
         uv_update_time(&timer->loop->uv);
     uv_timer_start(&timer->uv, loop_timer_fire, after_ms, repeat_ms);
@@ -484,9 +483,9 @@ void loop_timer_close(struct loop_timer *timer)
 static void loop_on_signal(uv_signal_t *handle, int number)
 {
     struct loop *loop = handle->data;
-    if (loop->stop_asked)
+    if (loop->stop_requested)
         _exit(128 + number);
-    loop->stop_asked = true;
+    loop->stop_requested = true;
     loop->on_stop(loop->on_stop_data);
 }
 

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One event loop and its thread's manners: posts from other threads, work in the pool that finishes
- * on the loop, timers, signals, and hooks that run once at the end of each turn (so that everything
- * that gathered during the turn leaves in one write). Everything but loop_post is for the loop's
- * own thread. */
+/* An event loop on libuv: calls posted from other threads, thread pool work, timers, signals, and
+ * hooks that run at the end of a turn (one loop iteration), which are used to coalesce writes.
+ * Functions must be called on the loop thread unless marked thread-safe. */
 #ifndef TG_COMMON_NET_LOOP_H
 #define TG_COMMON_NET_LOOP_H
 
@@ -18,45 +17,46 @@ struct uv_loop_s;
 int loop_open(struct loop **loop, struct tg_errmsg *msg);
 /* Runs until loop_stop. */
 void loop_run(struct loop *loop);
-/* Any thread. The run returns after the current turn. */
+/* Thread-safe. Makes loop_run return after the current turn. */
 void loop_stop(struct loop *loop);
-/* After run returned and users closed their things: lets handles finish closing, then frees. */
+/* Waits for closing handles, then frees the loop. Call after loop_run has returned and all users
+ * have closed their handles. */
 void loop_close(struct loop *loop);
-/* The libuv loop, for those few that may know libuv (common/net, consensus, the roots). */
+/* The underlying libuv loop, for the modules that are allowed to use libuv. */
 struct uv_loop_s *loop_uv(struct loop *loop);
-/* True on the thread that runs it. */
+/* Thread-safe. True on the loop thread. */
 bool loop_is_here(const struct loop *loop);
 /* Cached monotonic time of this turn, in milliseconds. */
 uint64_t loop_now_ms(const struct loop *loop);
 
-/* A call to be made on the loop. The caller owns it; it must live until it ran, and may then be
- * posted again. */
+/* A callback to run on the loop. Owned by the caller; it must stay valid until it has run, and may
+ * then be posted again. */
 struct loop_call {
     void (*run)(struct loop_call *call);
     void *data;
-    struct loop_call *next; /* the loop's */
+    struct loop_call *next; /* private */
 };
-/* Any thread. Runs in order of posting. */
+/* Thread-safe. Calls run in the order they were posted. */
 void loop_post(struct loop *loop, struct loop_call *call);
 
-enum { LOOP_WORK_ROOM = 160 };
+enum { LOOP_WORK_IMPL_BYTES = 160 };
 
-/* Work for a thread of the pool, whose end is told on the loop. Caller-owned like loop_call. It asks
- * for no memory, so that it can be started where nothing may fail: when a program ends. */
+/* Work for libuv's thread pool, with a completion callback on the loop. Owned by the caller.
+ * Starting it does not allocate and cannot fail, so it is usable during shutdown. */
 struct loop_work {
     void (*work)(struct loop_work *work); /* in a pool thread */
     void (*done)(struct loop_work *work); /* on the loop */
     void *data;
-    _Alignas(16) unsigned char impl[LOOP_WORK_ROOM]; /* the loop's */
+    _Alignas(16) unsigned char impl[LOOP_WORK_IMPL_BYTES]; /* private */
 };
 void loop_work_start(struct loop *loop, struct loop_work *work);
 
 struct loop_timer;
-/* A timer that calls back on the loop; repeat_ms 0 = once per start. NULL on TG_NOMEM. */
+/* Creates a stopped timer, or returns NULL if out of memory. With repeat_ms 0 it fires once. */
 struct loop_timer *loop_timer_open(struct loop *loop, void (*fire)(void *data), void *data);
 void loop_timer_start(struct loop_timer *timer, uint64_t after_ms, uint64_t repeat_ms);
 void loop_timer_stop(struct loop_timer *timer);
-void loop_timer_close(struct loop_timer *timer); /* memory is freed when the loop allows it */
+void loop_timer_close(struct loop_timer *timer); /* accepts NULL; frees asynchronously */
 
 /* Calls `run` at the end of every turn in which loop_turn_hook_arm was called since its last run.
  */
@@ -70,24 +70,23 @@ void loop_turn_hook_add(struct loop *loop, struct loop_turn_hook *hook);
 void loop_turn_hook_remove(struct loop *loop, struct loop_turn_hook *hook);
 void loop_turn_hook_arm(struct loop *loop, struct loop_turn_hook *hook);
 
-/* One buffer of LOOP_SCRATCH_BYTES for the read callbacks of this loop: what it holds is good until
- * the callback that read into it returns, so a thousand idle connections need no buffer of their
- * own. */
+/* A read buffer shared by all connections of the loop, so that idle connections need none. Its
+ * contents are valid until the read callback returns. */
 enum { LOOP_SCRATCH_BYTES = 64 * 1024 };
 uint8_t *loop_scratch(struct loop *loop);
 
-/* Tells threads that wait for something from the loop that it has ended. Any thread. */
+/* Notifies a thread that is waiting on the loop when the loop stops. Thread-safe. */
 struct loop_end_watch {
     void (*ended)(struct loop_end_watch *watch); /* on the loop's thread, when loop_run returns */
     void *data;
-    struct loop_end_watch *previous, *next; /* the loop's */
+    struct loop_end_watch *previous, *next; /* private */
 };
-/* False, and not added, if the loop has already ended. */
+/* Returns false, without adding the watch, if the loop has already stopped. */
 bool loop_end_watch_add(struct loop *loop, struct loop_end_watch *watch);
-/* After this `ended` is not running and will not be called. Harmless if it was called already. */
+/* On return, `ended` is not running and will not be called. Safe if it was already called. */
 void loop_end_watch_remove(struct loop *loop, struct loop_end_watch *watch);
 
-/* SIGTERM and SIGINT call `stop` once, on the loop; a second one ends the process at once. */
+/* The first SIGTERM or SIGINT calls `stop` on the loop; a second one exits immediately. */
 int loop_on_stop_signal(struct loop *loop, void (*stop)(void *data), void *data);
 
 #endif

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* RPC between nodes: frames on TCP, a msgpack head, a raw payload, a checksum. Both sides
- * authenticate with the cluster secret before anything else is read. Pure frame codec: rpc_frame.h.
- */
+/* RPC between nodes over TCP. A message is a msgpack header and a raw payload, in a checksummed
+ * frame (rpc_frame.h). Both sides authenticate with the cluster secret before any frame is read
+ * (rpc_hello.h). All functions and callbacks run on the loop thread. */
 #ifndef TG_COMMON_RPC_RPC_H
 #define TG_COMMON_RPC_RPC_H
 
@@ -16,8 +16,8 @@
 enum {
     RPC_HEAD_BYTES_MAX = 8 * 1024 * 1024,
     RPC_PAYLOAD_BYTES_MAX = 32 * 1024 * 1024,
-    RPC_CALLS_MAX = 4096, /* outstanding per connection; more are refused with TG_BUSY */
-    /* Waiting to be written per connection; more: TG_BUSY. */
+    RPC_CALLS_MAX = 4096, /* in flight per connection; further calls fail with TG_BUSY */
+    /* Unsent bytes per connection; further calls fail with TG_BUSY. */
     RPC_QUEUED_BYTES_MAX = 128 * 1024 * 1024
 };
 
@@ -26,78 +26,77 @@ enum {
 struct rpc_server;
 struct rpc_request;
 
-/* Called on the loop for each request. head and payload live until rpc_request_reply (or _drop). */
+/* Called for each request. The handler must eventually respond with exactly one of the functions
+ * below, which frees the request with its header and payload. */
 typedef void rpc_handler(void *ctx, struct rpc_request *request);
 
 uint16_t rpc_request_type(const struct rpc_request *request);
 struct slice rpc_request_head(const struct rpc_request *request);
 struct slice rpc_request_payload(const struct rpc_request *request);
-/* Answers: err (0 or an enum tg_err), a head (msgpack or empty) and a payload, both copied (payload
- * may be moved in with rpc_request_reply_take). On the loop only. Frees the request. A dead
- * connection swallows it. */
-void rpc_request_reply(struct rpc_request *request, int err, struct slice head,
+/* Responds with err (0 or an enum tg_err) and copies of header and payload. The response is
+ * discarded if the connection has closed. */
+void rpc_request_reply(struct rpc_request *request, int err, struct slice header,
                        struct slice payload);
-/* The same; takes over the memory of both bufs (emptied). */
-void rpc_request_reply_take(struct rpc_request *request, int err, struct buf *head,
+/* Like rpc_request_reply, but takes ownership of both buffers and leaves them empty. */
+void rpc_request_reply_take(struct rpc_request *request, int err, struct buf *header,
                             struct buf *payload);
-/* Answers an error with a sentence, which the caller finds in its reply's message. */
+/* Responds with an error; the caller receives text as rpc_reply.message. */
 void rpc_request_fail(struct rpc_request *request, int err, const char *text);
-/* Both: a verdict (0 or an enum tg_err) with its sentence ("" for none) and a head, copied, which
- * says more about it. */
-void rpc_request_verdict(struct rpc_request *request, int err, const char *text, struct slice head);
-/* Gives up on it: the caller gets TG_CANCELED. */
+/* Responds with a status, an error message ("" for none) and a copy of header. */
+void rpc_request_verdict(struct rpc_request *request, int err, const char *text,
+                         struct slice header);
+/* Responds with TG_CANCELED. */
 void rpc_request_drop(struct rpc_request *request);
 
 struct rpc_server_options {
     const char *host;
-    uint16_t port; /* 0 = any */
+    uint16_t port; /* 0: any free port */
     const char *secret;
-    unsigned connections_max; /* 0 = 1 024 */
+    unsigned connections_max; /* 0: 1024 */
 };
 int rpc_server_open(struct loop *loop, const struct rpc_server_options *options,
                     rpc_handler *handler, void *ctx, struct rpc_server **server,
                     struct tg_errmsg *msg);
 uint16_t rpc_server_port(const struct rpc_server *server);
-/* Frames that were refused so far (bad magic, version, length, checksum, proof): each closed its
- * connection. */
+/* Number of connections closed because of an invalid frame or a failed handshake. */
 uint64_t rpc_server_bad_frames(const struct rpc_server *server);
 void rpc_server_close(struct rpc_server *server, void (*closed)(void *data), void *data);
 
 /* ---- client ---- */
 
-/* A pipelined connection to one address, opened on first use, reopened with back-off (50 ms
- * doubling to 1 s). Calls made while it is down wait until it is up or their deadline passes. */
+/* A pipelined connection to one address. It is opened on first use and reopened with backoff (50
+ * ms, doubling to 1 s). While it is down, calls wait until it is up or they time out. */
 struct rpc_client;
 
 struct rpc_reply {
-    int err;           /* the server's verdict, or TG_TIMEOUT, TG_UNREACHABLE (not sent for sure),
-                          TG_CLOSED (sent, connection lost: the outcome is unknown) */
+    /* The server's status; TG_UNREACHABLE if the request was not sent; TG_TIMEOUT or TG_CLOSED if
+     * it was sent and the outcome is unknown. */
+    int err;
     struct slice head; /* valid during the callback */
     struct slice payload;
-    const char *message; /* sentence beside err, "" if none */
+    const char *message; /* error message, "" if none */
 };
 typedef void rpc_done(void *data, const struct rpc_reply *reply);
 
-/* Before the loop runs, or on it. Copies address and secret; does not connect yet. TG_INVALID;
- * TG_NOMEM. */
+/* Copies address and secret; does not connect yet. May be called before the loop runs. Returns
+ * TG_INVALID for a malformed address, or TG_NOMEM. */
 int rpc_client_open(struct loop *loop, const char *address /* "127.0.0.1:9020" */,
                     const char *secret, struct rpc_client **client, struct tg_errmsg *msg);
-/* On the loop. head and payload are copied; done is called exactly once, never from inside this
- * call. */
-void rpc_client_call(struct rpc_client *client, uint16_t type, struct slice head,
+/* Copies header and payload. `done` is called exactly once, never from within this function. */
+void rpc_client_call(struct rpc_client *client, uint16_t type, struct slice header,
                      struct slice payload, uint64_t timeout_ms, rpc_done *done, void *data);
-/* The same, taking over both bufs' memory: for big payloads. */
-void rpc_client_call_take(struct rpc_client *client, uint16_t type, struct buf *head,
+/* Like rpc_client_call, but takes ownership of both buffers, to avoid copying large payloads. */
+void rpc_client_call_take(struct rpc_client *client, uint16_t type, struct buf *header,
                           struct buf *payload, uint64_t timeout_ms, rpc_done *done, void *data);
-/* Without patience calls wait for a connection until their deadline. With it, a node that could not
- * be reached for so long is given up: calls end with TG_UNREACHABLE when the next attempt fails,
- * which a call hastens (the shortest back-off is kept), and at once when that attempt has itself
- * lasted so long without an answer. 0: no patience limit, the default. */
-void rpc_client_set_patience(struct rpc_client *client, uint64_t patience_ms);
+/* Makes calls fail fast once the peer has been unreachable for this long. A new call then triggers
+ * a connection attempt after the minimum backoff and fails with TG_UNREACHABLE if that attempt
+ * fails, or immediately if the current attempt has also lasted this long. With 0, the default,
+ * calls wait until they time out. */
+void rpc_client_set_patience(struct rpc_client *client, uint64_t fail_fast_ms);
 const char *rpc_client_address(const struct rpc_client *client);
 size_t rpc_client_queued_bytes(const struct rpc_client *client);
 bool rpc_client_connected(const struct rpc_client *client);
-/* Outstanding calls end with TG_CANCELED. */
+/* Calls in flight complete with TG_CANCELED before this returns. Accepts NULL. */
 void rpc_client_close(struct rpc_client *client);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Outstanding calls of one RPC client: found by id in one step, kept in order in lists. */
+/* The in-flight calls of an RPC client: a table for O(1) lookup by id, and ordered lists. */
 #ifndef TG_COMMON_RPC_RPC_CALL_TABLE_H
 #define TG_COMMON_RPC_RPC_CALL_TABLE_H
 
@@ -18,8 +18,8 @@ struct rpc_call {
     uint64_t id;
     uint64_t deadline_ms;
     uint16_t type;
-    int err;         /* RPC_CALL_FAILED */
-    const char *why; /* RPC_CALL_FAILED */
+    int err;            /* RPC_CALL_FAILED */
+    const char *reason; /* RPC_CALL_FAILED */
     struct buf head;
     struct buf payload;
     rpc_done *done;
@@ -33,8 +33,7 @@ struct rpc_call_list {
 void rpc_call_list_append(struct rpc_call_list *list, struct rpc_call *call);
 void rpc_call_list_remove(struct rpc_call_list *list, struct rpc_call *call);
 
-/* The low bits of an id are a slot, the rest counts up, so that an id does not come again in the
- * life of a connection. */
+/* The low bits of an id are its slot. The high bits are a counter, so ids are never reused. */
 struct rpc_call_table {
     struct rpc_call *slots[RPC_CALLS_MAX];
     uint16_t free_slots[RPC_CALLS_MAX];
@@ -43,7 +42,7 @@ struct rpc_call_table {
 };
 
 void rpc_call_table_init(struct rpc_call_table *table);
-/* Gives the call its id; false if RPC_CALLS_MAX are in. */
+/* Assigns the call an id. Returns false if the table already holds RPC_CALLS_MAX calls. */
 bool rpc_call_table_add(struct rpc_call_table *table, struct rpc_call *call);
 struct rpc_call *rpc_call_table_find(struct rpc_call_table *table, uint64_t id);
 void rpc_call_table_remove(struct rpc_call_table *table, struct rpc_call *call);

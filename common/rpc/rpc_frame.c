@@ -12,10 +12,10 @@
 enum {
     RPC_FRAME_MAGIC = 0x46524754, /* "TGRF" */
     RPC_FRAME_VERSION = 1,
-    RPC_READER_DIRECT_MIN = 16 * 1024 /* less than this missing is copied out of a shared buffer */
+    RPC_READER_DIRECT_MIN = 16 * 1024 /* smaller remainders are read through the shared buffer */
 };
 
-static uint64_t rpc_frame_head_sum(const struct rpc_frame *frame)
+static uint64_t rpc_frame_header_sum(const struct rpc_frame *frame)
 {
     uint64_t sum = checksum64(frame->head.data, frame->head.len);
     return frame->text.len == 0 ? sum : sum ^ checksum64(frame->text.data, frame->text.len);
@@ -26,63 +26,63 @@ static uint64_t rpc_frame_payload_sum(const struct rpc_frame *frame)
     return frame->payload.len == 0 ? 0 : checksum64(frame->payload.data, frame->payload.len);
 }
 
-void rpc_frame_encode(const struct rpc_frame *frame, uint8_t header[RPC_FRAME_HEADER_BYTES])
+void rpc_frame_encode(const struct rpc_frame *frame, uint8_t preamble[RPC_FRAME_PREAMBLE_BYTES])
 {
-    store_u32le(header, RPC_FRAME_MAGIC);
-    header[4] = RPC_FRAME_VERSION;
-    header[5] = frame->flags;
-    store_u16le(header + 6, frame->type);
-    store_u64le(header + 8, frame->id);
-    store_u32le(header + 16, (uint32_t)frame->err);
-    store_u32le(header + 20, (uint32_t)frame->text.len);
-    store_u32le(header + 24, (uint32_t)frame->head.len);
-    store_u32le(header + 28, (uint32_t)frame->payload.len);
-    store_u64le(header + 32, rpc_frame_head_sum(frame));
-    store_u64le(header + 40, rpc_frame_payload_sum(frame));
-    store_u64le(header + 48, checksum64(header, 48));
+    store_u32le(preamble, RPC_FRAME_MAGIC);
+    preamble[4] = RPC_FRAME_VERSION;
+    preamble[5] = frame->flags;
+    store_u16le(preamble + 6, frame->type);
+    store_u64le(preamble + 8, frame->id);
+    store_u32le(preamble + 16, (uint32_t)frame->err);
+    store_u32le(preamble + 20, (uint32_t)frame->text.len);
+    store_u32le(preamble + 24, (uint32_t)frame->head.len);
+    store_u32le(preamble + 28, (uint32_t)frame->payload.len);
+    store_u64le(preamble + 32, rpc_frame_header_sum(frame));
+    store_u64le(preamble + 40, rpc_frame_payload_sum(frame));
+    store_u64le(preamble + 48, checksum64(preamble, 48));
 }
 
-static int rpc_frame_refuse(int err, const char *sentence, const char **why)
+static int rpc_frame_fail(int err, const char *sentence, const char **reason)
 {
-    *why = sentence;
+    *reason = sentence;
     return err;
 }
 
-int rpc_frame_decode(const uint8_t header[RPC_FRAME_HEADER_BYTES], struct rpc_frame_header *out,
-                     const char **why)
+int rpc_frame_decode(const uint8_t preamble[RPC_FRAME_PREAMBLE_BYTES],
+                     struct rpc_frame_preamble *out, const char **reason)
 {
-    if (load_u32le(header) != RPC_FRAME_MAGIC)
-        return rpc_frame_refuse(TG_CORRUPT, "not a frame", why);
-    if (header[4] != RPC_FRAME_VERSION)
-        return rpc_frame_refuse(TG_UNSUPPORTED, "unknown frame version", why);
-    if (load_u64le(header + 48) != checksum64(header, 48))
-        return rpc_frame_refuse(TG_CORRUPT, "frame header does not match its checksum", why);
+    if (load_u32le(preamble) != RPC_FRAME_MAGIC)
+        return rpc_frame_fail(TG_CORRUPT, "invalid frame magic number", reason);
+    if (preamble[4] != RPC_FRAME_VERSION)
+        return rpc_frame_fail(TG_UNSUPPORTED, "unsupported frame version", reason);
+    if (load_u64le(preamble + 48) != checksum64(preamble, 48))
+        return rpc_frame_fail(TG_CORRUPT, "frame preamble checksum mismatch", reason);
     struct rpc_frame *frame = &out->frame;
-    frame->flags = header[5];
-    frame->type = load_u16le(header + 6);
-    frame->id = load_u64le(header + 8);
-    frame->err = (int)load_u32le(header + 16);
-    frame->text = slice_of(NULL, load_u32le(header + 20));
-    frame->head = slice_of(NULL, load_u32le(header + 24));
-    frame->payload = slice_of(NULL, load_u32le(header + 28));
-    out->head_sum = load_u64le(header + 32);
-    out->payload_sum = load_u64le(header + 40);
+    frame->flags = preamble[5];
+    frame->type = load_u16le(preamble + 6);
+    frame->id = load_u64le(preamble + 8);
+    frame->err = (int)load_u32le(preamble + 16);
+    frame->text = slice_of(NULL, load_u32le(preamble + 20));
+    frame->head = slice_of(NULL, load_u32le(preamble + 24));
+    frame->payload = slice_of(NULL, load_u32le(preamble + 28));
+    out->header_sum = load_u64le(preamble + 32);
+    out->payload_sum = load_u64le(preamble + 40);
     if ((frame->flags & ~RPC_FRAME_REPLY) != 0)
-        return rpc_frame_refuse(TG_UNSUPPORTED, "unknown frame flag", why);
+        return rpc_frame_fail(TG_UNSUPPORTED, "unknown frame flag", reason);
     if (frame->err > 0 || (frame->err != 0 && frame->flags == 0))
-        return rpc_frame_refuse(TG_CORRUPT, "frame with an impossible error", why);
+        return rpc_frame_fail(TG_CORRUPT, "invalid error code in frame", reason);
     if (frame->text.len > RPC_FRAME_TEXT_BYTES_MAX)
-        return rpc_frame_refuse(TG_TOO_LARGE, "frame's text is too long", why);
+        return rpc_frame_fail(TG_TOO_LARGE, "frame error message is too long", reason);
     if (frame->head.len > RPC_HEAD_BYTES_MAX)
-        return rpc_frame_refuse(TG_TOO_LARGE, "frame's head is too long", why);
+        return rpc_frame_fail(TG_TOO_LARGE, "frame header is too long", reason);
     if (frame->payload.len > RPC_PAYLOAD_BYTES_MAX)
-        return rpc_frame_refuse(TG_TOO_LARGE, "frame's payload is too long", why);
+        return rpc_frame_fail(TG_TOO_LARGE, "frame payload is too long", reason);
     return 0;
 }
 
-int rpc_frame_open(struct rpc_frame_header *header, const uint8_t *body, const char **why)
+int rpc_frame_open(struct rpc_frame_preamble *preamble, const uint8_t *body, const char **reason)
 {
-    struct rpc_frame *frame = &header->frame;
+    struct rpc_frame *frame = &preamble->frame;
     if (frame->text.len > 0) {
         frame->text.data = body;
         body += frame->text.len;
@@ -93,10 +93,10 @@ int rpc_frame_open(struct rpc_frame_header *header, const uint8_t *body, const c
     }
     if (frame->payload.len > 0)
         frame->payload.data = body;
-    if (rpc_frame_head_sum(frame) != header->head_sum)
-        return rpc_frame_refuse(TG_CORRUPT, "frame's head does not match its checksum", why);
-    if (rpc_frame_payload_sum(frame) != header->payload_sum)
-        return rpc_frame_refuse(TG_CORRUPT, "frame's payload does not match its checksum", why);
+    if (rpc_frame_header_sum(frame) != preamble->header_sum)
+        return rpc_frame_fail(TG_CORRUPT, "frame header checksum mismatch", reason);
+    if (rpc_frame_payload_sum(frame) != preamble->payload_sum)
+        return rpc_frame_fail(TG_CORRUPT, "frame payload checksum mismatch", reason);
     return 0;
 }
 
@@ -113,11 +113,11 @@ void rpc_reader_close(struct rpc_reader *reader)
 
 uint8_t *rpc_reader_space(struct rpc_reader *reader, size_t *len)
 {
-    size_t missing = reader->body_len - reader->body_have;
+    size_t missing = reader->body_len - reader->body_received;
     if (reader->body == NULL || missing < RPC_READER_DIRECT_MIN)
         return NULL;
     *len = missing;
-    return reader->body + reader->body_have;
+    return reader->body + reader->body_received;
 }
 
 static size_t rpc_reader_take(uint8_t *to, size_t have, size_t want, const uint8_t *bytes,
@@ -131,30 +131,31 @@ static size_t rpc_reader_take(uint8_t *to, size_t have, size_t want, const uint8
 
 static int rpc_reader_begin_body(struct rpc_reader *reader)
 {
-    int err = rpc_frame_decode(reader->header_bytes, &reader->header, &reader->why);
+    int err = rpc_frame_decode(reader->preamble_bytes, &reader->preamble, &reader->reason);
     if (err != 0)
         return err;
-    const struct rpc_frame *frame = &reader->header.frame;
-    reader->body_have = 0;
+    const struct rpc_frame *frame = &reader->preamble.frame;
+    reader->body_received = 0;
     reader->body_len = frame->text.len + frame->head.len + frame->payload.len;
     if (reader->body_len == 0)
         return 0;
     reader->body = malloc(reader->body_len);
     return reader->body != NULL ? 0
-                                : rpc_frame_refuse(TG_NOMEM, "no memory for a frame", &reader->why);
+                                : rpc_frame_fail(TG_NOMEM, "could not receive frame: out of memory",
+                                                 &reader->reason);
 }
 
 int rpc_reader_feed(struct rpc_reader *reader, const uint8_t *bytes, size_t len,
                     rpc_reader_frame *on_frame, void *data)
 {
     while (len > 0) {
-        if (reader->header_have < RPC_FRAME_HEADER_BYTES) {
-            size_t n = rpc_reader_take(reader->header_bytes, reader->header_have,
-                                       RPC_FRAME_HEADER_BYTES, bytes, len);
-            reader->header_have += n;
+        if (reader->preamble_len < RPC_FRAME_PREAMBLE_BYTES) {
+            size_t n = rpc_reader_take(reader->preamble_bytes, reader->preamble_len,
+                                       RPC_FRAME_PREAMBLE_BYTES, bytes, len);
+            reader->preamble_len += n;
             bytes += n;
             len -= n;
-            if (reader->header_have < RPC_FRAME_HEADER_BYTES)
+            if (reader->preamble_len < RPC_FRAME_PREAMBLE_BYTES)
                 return 0;
             int err = rpc_reader_begin_body(reader);
             if (err != 0)
@@ -162,23 +163,23 @@ int rpc_reader_feed(struct rpc_reader *reader, const uint8_t *bytes, size_t len,
         }
         if (reader->body != NULL) {
             size_t n =
-                rpc_reader_take(reader->body, reader->body_have, reader->body_len, bytes, len);
-            reader->body_have += n;
+                rpc_reader_take(reader->body, reader->body_received, reader->body_len, bytes, len);
+            reader->body_received += n;
             bytes += n;
             len -= n;
         }
-        if (reader->body_have < reader->body_len)
+        if (reader->body_received < reader->body_len)
             return 0;
-        int err = rpc_frame_open(&reader->header, reader->body, &reader->why);
+        int err = rpc_frame_open(&reader->preamble, reader->body, &reader->reason);
         if (err != 0)
             return err;
-        /* The frame leaves with its body before the callee can come back to this reader. */
-        struct rpc_frame frame = reader->header.frame;
+        /* Reset the reader first, because the callback may re-enter it. */
+        struct rpc_frame frame = reader->preamble.frame;
         uint8_t *body = reader->body;
         reader->body = NULL;
         reader->body_len = 0;
-        reader->body_have = 0;
-        reader->header_have = 0;
+        reader->body_received = 0;
+        reader->preamble_len = 0;
         if (!on_frame(data, &frame, body))
             return 0;
     }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Mutual proof of the cluster secret at the start of a link. */
+/* The handshake: mutual authentication with the cluster secret. */
 #include "common/rpc/rpc_hello.h"
 
 #include <stdio.h>
@@ -43,9 +43,9 @@ void rpc_hello_init(struct rpc_hello *hello, const char *service, const char *se
     }
 }
 
-static int rpc_hello_refuse(struct rpc_hello *hello, int err, const char *why)
+static int rpc_hello_fail(struct rpc_hello *hello, int err, const char *reason)
 {
-    hello->why = why;
+    hello->reason = reason;
     return err;
 }
 
@@ -54,11 +54,11 @@ static int rpc_hello_check_proof(struct rpc_hello *hello, const char *side, cons
     unsigned char expected[AUTH_PROOF_BYTES];
     rpc_hello_proof(hello, side, expected);
     if (!auth_equal(expected, sizeof expected, proof, AUTH_PROOF_BYTES))
-        return rpc_hello_refuse(hello, TG_DENIED, "the peer does not know the cluster secret");
+        return rpc_hello_fail(hello, TG_DENIED, "the peer does not know the cluster secret");
     return 0;
 }
 
-/* The accepting side has got the peer's nonce and proof. */
+/* Accepting side: handles the peer's nonce and proof. */
 static int rpc_hello_accept(struct rpc_hello *hello, const uint8_t *body, struct buf *out)
 {
     memcpy(hello->nonces + AUTH_NONCE_BYTES, body, AUTH_NONCE_BYTES);
@@ -73,18 +73,17 @@ static int rpc_hello_accept(struct rpc_hello *hello, const uint8_t *body, struct
     return 0;
 }
 
-/* The connecting side: first a nonce comes and is answered, then the peer's proof, both of one
- * size. */
+/* Connecting side: handles the peer's nonce, then its proof. Both messages have the same size. */
 static int rpc_hello_connect(struct rpc_hello *hello, const uint8_t *body, struct buf *out)
 {
-    if (!hello->answered) {
+    if (!hello->proof_sent) {
         memcpy(hello->nonces, body, AUTH_NONCE_BYTES);
         unsigned char proof[AUTH_PROOF_BYTES];
         rpc_hello_proof(hello, "connect", proof);
         rpc_hello_prefix(out);
         buf_append(out, hello->nonces + AUTH_NONCE_BYTES, AUTH_NONCE_BYTES);
         buf_append(out, proof, sizeof proof);
-        hello->answered = true;
+        hello->proof_sent = true;
         hello->in_len = 0;
         return 0;
     }
@@ -106,12 +105,13 @@ int rpc_hello_feed(struct rpc_hello *hello, const uint8_t *bytes, size_t len, si
             memcpy(hello->in + hello->in_len, bytes + *used, n);
         hello->in_len += n;
         *used += n;
-        /* The prefix is looked at as soon as it is there: a stranger need not send the rest. */
+        /* Check the prefix early: a client of another protocol may never send the rest. */
         if (hello->in_len >= RPC_HELLO_PREFIX_BYTES) {
             if (load_u32le(hello->in) != RPC_HELLO_MAGIC)
-                return rpc_hello_refuse(hello, TG_CORRUPT, "the peer does not speak this protocol");
+                return rpc_hello_fail(hello, TG_CORRUPT,
+                                      "peer is not a Tidegate node; check the address and port");
             if (load_u32le(hello->in + 4) != RPC_HELLO_VERSION)
-                return rpc_hello_refuse(hello, TG_UNSUPPORTED, "unknown version of the hello");
+                return rpc_hello_fail(hello, TG_UNSUPPORTED, "unsupported handshake version");
         }
         if (hello->in_len < want)
             return TG_INCOMPLETE;

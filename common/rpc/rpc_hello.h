@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The first bytes of a link between nodes: each side proves that it knows the cluster secret before
- * either reads anything else. Pure: random numbers are handed in.
+/* The handshake on a link between nodes: each side proves that it knows the cluster secret.
+ * The state machine does no I/O; the caller supplies the nonce.
  *
  *   accepting side                              connecting side
  *     magic, version, nonce A ───────────────────▶
  *     ◀──────────────── magic, version, nonce B, HMAC(secret, "<service> connect", A B)
  *     magic, version, HMAC(secret, "<service> accept", A B) ─▶
  *
- * The connecting side proves itself first, so that a stranger who knocks learns a random number
- * only. */
+ * The connecting side authenticates first, so an unauthenticated client never receives an HMAC
+ * to attack offline. */
 #ifndef TG_COMMON_RPC_RPC_HELLO_H
 #define TG_COMMON_RPC_RPC_HELLO_H
 
@@ -22,28 +22,28 @@
 enum {
     RPC_HELLO_PREFIX_BYTES = 8,
     RPC_HELLO_MESSAGE_BYTES_MAX = RPC_HELLO_PREFIX_BYTES + AUTH_NONCE_BYTES + AUTH_PROOF_BYTES,
-    RPC_HELLO_MS_MAX = 5000 /* for all of it */
+    RPC_HELLO_MS_MAX = 5000 /* for the whole handshake */
 };
 
 struct rpc_hello {
     const char *service; /* "rpc", "raft" */
     const char *secret;
     bool accepting;
-    bool answered; /* connecting side: the first message came */
+    bool proof_sent; /* connecting side only */
     bool done;
     unsigned char nonces[2 * AUTH_NONCE_BYTES]; /* A, then B */
     uint8_t in[RPC_HELLO_MESSAGE_BYTES_MAX];
     size_t in_len;
-    const char *why; /* after an error */
+    const char *reason; /* static error message, set on failure */
 };
 
-/* service and secret must outlive the hello. nonce: fresh random bytes, see rpc_hello_nonce. What
- * is to be sent at once (the accepting side's first message) is appended to out. */
+/* service and secret must outlive the handshake. nonce comes from rpc_hello_nonce. On the accepting
+ * side, the first message is appended to out. */
 void rpc_hello_init(struct rpc_hello *hello, const char *service, const char *secret,
                     bool accepting, const unsigned char nonce[AUTH_NONCE_BYTES], struct buf *out);
-/* Takes bytes from the peer; *used of them belonged to the hello. Appends what is to be sent to
- * out. 0: done, the rest of the bytes are the link's; TG_INCOMPLETE: more is needed; TG_CORRUPT,
- * TG_UNSUPPORTED (version), TG_DENIED (wrong proof): close, hello->why says why. */
+/* Consumes *used of the peer's bytes and appends any response to out. Returns 0 when the handshake
+ * is complete and TG_INCOMPLETE if more bytes are needed. After TG_CORRUPT, TG_UNSUPPORTED
+ * (version) or TG_DENIED (wrong secret), close the connection. */
 int rpc_hello_feed(struct rpc_hello *hello, const uint8_t *bytes, size_t len, size_t *used,
                    struct buf *out);
 /* Random bytes from the kernel. 0 or TG_IO. */

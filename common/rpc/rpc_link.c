@@ -43,8 +43,8 @@ void rpc_link_close(struct rpc_link *link)
     link->up = false;
     link->reading = false;
     loop_turn_hook_remove(link->loop, &link->hook);
-    loop_timer_close(link->limit);
-    link->limit = NULL;
+    loop_timer_close(link->timeout);
+    link->timeout = NULL;
     rpc_link_free_segments(link->queue);
     link->queue = NULL;
     link->queue_end = &link->queue;
@@ -52,20 +52,20 @@ void rpc_link_close(struct rpc_link *link)
     uv_close((uv_handle_t *)&link->tcp, rpc_link_on_close);
 }
 
-static void rpc_link_lost(struct rpc_link *link, int err, const char *why)
+static void rpc_link_lost(struct rpc_link *link, int err, const char *reason)
 {
     if (link->closing)
         return;
     rpc_link_close(link);
-    link->handlers->on_lost(link->data, err, why);
+    link->handlers->on_lost(link->data, err, reason);
 }
 
-static void rpc_link_too_slow(void *data)
+static void rpc_link_on_timeout(void *data)
 {
-    rpc_link_lost(data, TG_TIMEOUT, "connecting took too long");
+    rpc_link_lost(data, TG_TIMEOUT, "timed out connecting");
 }
 
-/* ---- out ---- */
+/* ---- sending ---- */
 
 static struct rpc_segment *rpc_link_new_segment(struct rpc_link *link, bool open)
 {
@@ -104,19 +104,19 @@ static void rpc_link_append_buf(struct rpc_link *link, struct buf *part)
     buf_init(part);
 }
 
-void rpc_link_send(struct rpc_link *link, struct rpc_frame *frame, struct buf *head,
+void rpc_link_send(struct rpc_link *link, struct rpc_frame *frame, struct buf *header,
                    struct buf *payload)
 {
     if (link->closing)
         return;
-    frame->head = head == NULL ? slice_of(NULL, 0) : slice_of(head->data, head->len);
+    frame->head = header == NULL ? slice_of(NULL, 0) : slice_of(header->data, header->len);
     frame->payload = payload == NULL ? slice_of(NULL, 0) : slice_of(payload->data, payload->len);
-    uint8_t header[RPC_FRAME_HEADER_BYTES];
-    rpc_frame_encode(frame, header);
-    rpc_link_append(link, header, sizeof header);
+    uint8_t preamble[RPC_FRAME_PREAMBLE_BYTES];
+    rpc_frame_encode(frame, preamble);
+    rpc_link_append(link, preamble, sizeof preamble);
     if (frame->text.len > 0)
         rpc_link_append(link, frame->text.data, frame->text.len);
-    rpc_link_append_buf(link, head);
+    rpc_link_append_buf(link, header);
     rpc_link_append_buf(link, payload);
     loop_turn_hook_arm(link->loop, &link->hook);
 }
@@ -155,7 +155,7 @@ static void rpc_link_on_write(uv_write_t *write, int status)
     link->handlers->on_written(link->data);
 }
 
-/* Takes up to RPC_LINK_SEGMENTS_MAX pieces from the queue into `writing`. */
+/* Moves up to RPC_LINK_SEGMENTS_MAX segments from the queue to `writing`. */
 static unsigned rpc_link_gather(struct rpc_link *link, uv_buf_t bufs[RPC_LINK_SEGMENTS_MAX])
 {
     unsigned count = 0;
@@ -174,8 +174,7 @@ static unsigned rpc_link_gather(struct rpc_link *link, uv_buf_t bufs[RPC_LINK_SE
     return count;
 }
 
-/* First an attempt to write at once: if the socket takes everything, the turn is over without a
- * callback. */
+/* Tries a synchronous write first, which saves a callback if the socket accepts everything. */
 static void rpc_link_flush(struct loop_turn_hook *hook)
 {
     struct rpc_link *link = hook->data;
@@ -214,7 +213,7 @@ static void rpc_link_flush(struct loop_turn_hook *hook)
         link->handlers->on_written(link->data);
 }
 
-/* ---- in ---- */
+/* ---- receiving ---- */
 
 static void rpc_link_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
 {
@@ -247,20 +246,20 @@ static void rpc_link_on_bytes(struct rpc_link *link, const uint8_t *bytes, size_
         if (err == TG_INCOMPLETE)
             return;
         if (err != 0) {
-            rpc_link_lost(link, err, link->hello.why);
+            rpc_link_lost(link, err, link->hello.reason);
             return;
         }
         bytes += used;
         len -= used;
         link->up = true;
-        loop_timer_stop(link->limit);
+        loop_timer_stop(link->timeout);
         link->handlers->on_up(link->data);
         if (link->closing)
             return;
     }
     int err = rpc_reader_feed(&link->reader, bytes, len, rpc_link_frame, link);
     if (err != 0)
-        rpc_link_lost(link, err, link->reader.why);
+        rpc_link_lost(link, err, link->reader.reason);
 }
 
 static void rpc_link_on_read(uv_stream_t *stream, ssize_t nread, const uv_buf_t *buf)
@@ -269,7 +268,7 @@ static void rpc_link_on_read(uv_stream_t *stream, ssize_t nread, const uv_buf_t 
     if (link->closing || nread == 0)
         return;
     if (nread == UV_EOF)
-        rpc_link_lost(link, TG_CLOSED, "the peer closed the connection");
+        rpc_link_lost(link, TG_CLOSED, "connection closed by peer");
     else if (nread < 0)
         rpc_link_lost(link, TG_CLOSED, uv_strerror((int)nread));
     else
@@ -291,7 +290,7 @@ void rpc_link_resume(struct rpc_link *link)
     link->reading = uv_read_start((uv_stream_t *)&link->tcp, rpc_link_alloc, rpc_link_on_read) == 0;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 int rpc_link_init(struct rpc_link *link, struct loop *loop, const char *service, const char *secret,
                   bool accepting, const struct rpc_link_handlers *handlers, void *data)
@@ -304,11 +303,11 @@ int rpc_link_init(struct rpc_link *link, struct loop *loop, const char *service,
     link->handlers = handlers;
     link->data = data;
     link->queue_end = &link->queue;
-    link->limit = loop_timer_open(loop, rpc_link_too_slow, link);
-    if (link->limit == NULL)
+    link->timeout = loop_timer_open(loop, rpc_link_on_timeout, link);
+    if (link->timeout == NULL)
         return TG_NOMEM;
     if (uv_tcp_init(loop_uv(loop), &link->tcp) != 0) {
-        loop_timer_close(link->limit);
+        loop_timer_close(link->timeout);
         return TG_IO;
     }
     link->tcp.data = link;
@@ -328,12 +327,12 @@ void rpc_link_start(struct rpc_link *link)
     tcp_prepare_peer(&link->tcp);
     tcp_peer(&link->tcp, link->peer, sizeof link->peer);
     link->started = true;
-    loop_timer_start(link->limit, RPC_HELLO_MS_MAX, 0);
+    loop_timer_start(link->timeout, RPC_HELLO_MS_MAX, 0);
     if (link->queue != NULL)
         loop_turn_hook_arm(link->loop, &link->hook);
     rpc_link_resume(link);
     if (!link->reading)
-        rpc_link_lost(link, TG_IO, "the connection cannot be read");
+        rpc_link_lost(link, TG_IO, "could not start reading from the connection");
 }
 
 static void rpc_link_on_connect(uv_connect_t *connect, int status)
@@ -350,7 +349,7 @@ static void rpc_link_on_connect(uv_connect_t *connect, int status)
 void rpc_link_connect(struct rpc_link *link, const struct sockaddr *address)
 {
     link->connect.data = link;
-    loop_timer_start(link->limit, RPC_HELLO_MS_MAX, 0);
+    loop_timer_start(link->timeout, RPC_HELLO_MS_MAX, 0);
     int rc = uv_tcp_connect(&link->connect, &link->tcp, address, rpc_link_on_connect);
     if (rc != 0)
         rpc_link_lost(link, TG_UNREACHABLE, uv_strerror(rc));

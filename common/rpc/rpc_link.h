@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One RPC connection, either end of it: hello, frames in, frames out. All frames of a loop turn
- * leave in one write. On the loop only. */
+/* Either end of an RPC connection: the handshake, then frames in both directions. Frames queued
+ * during one loop turn are sent in one write. Loop thread only. */
 #ifndef TG_COMMON_RPC_RPC_LINK_H
 #define TG_COMMON_RPC_RPC_LINK_H
 
@@ -15,19 +15,19 @@
 
 enum {
     RPC_LINK_COPY_MAX = 16 * 1024, /* larger parts of a frame are queued without a copy */
-    /* Small frames are gathered into pieces of about this size. */
+    /* Small frames are coalesced into segments of about this size. */
     RPC_LINK_SEGMENT_BYTES = 64 * 1024,
-    RPC_LINK_SEGMENTS_MAX = 512 /* pieces in one write */
+    RPC_LINK_SEGMENTS_MAX = 512 /* segments per write */
 };
 
 struct rpc_link_handlers {
-    void (*on_up)(void *data); /* the hello is done */
-    /* As rpc_reader_frame; the result is ignored once the link is closing. */
+    void (*on_up)(void *data); /* the handshake succeeded */
+    /* The callee owns body, as in rpc_reader_frame. */
     void (*on_frame)(void *data, const struct rpc_frame *frame, uint8_t *body);
-    void (*on_written)(void *data); /* fewer bytes are queued than before */
-    /* Once, if the link ends by itself; it is closing already. */
-    void (*on_lost)(void *data, int err, const char *why);
-    void (*on_closed)(void *data); /* last of all: the link's memory may go */
+    void (*on_written)(void *data); /* queued_bytes has decreased */
+    /* Called once if the link fails, not after rpc_link_close. The link is already closing. */
+    void (*on_lost)(void *data, int err, const char *reason);
+    void (*on_closed)(void *data); /* the last callback; may free the link */
 };
 
 struct rpc_segment;
@@ -37,7 +37,7 @@ struct rpc_link {
     uv_tcp_t tcp;
     uv_connect_t connect;
     uv_write_t write;
-    struct loop_timer *limit; /* for connect and hello */
+    struct loop_timer *timeout; /* for connecting and the handshake */
     struct loop_turn_hook hook;
     struct rpc_hello hello;
     struct rpc_reader reader;
@@ -46,7 +46,7 @@ struct rpc_link {
     struct rpc_segment *queue, **queue_end;
     struct rpc_segment *writing;
     size_t writing_bytes;
-    size_t queued_bytes; /* not yet with the kernel */
+    size_t queued_bytes; /* not yet written to the socket */
     bool started;
     bool up;
     bool reading;
@@ -55,17 +55,16 @@ struct rpc_link {
     char peer[64];
 };
 
-/* service and secret as in rpc_hello_init. 0, TG_NOMEM or TG_IO; then there is nothing to close. */
+/* See rpc_hello_init for service and secret. After TG_NOMEM or TG_IO there is nothing to close. */
 int rpc_link_init(struct rpc_link *link, struct loop *loop, const char *service, const char *secret,
                   bool accepting, const struct rpc_link_handlers *handlers, void *data);
-/* Accepting side: link->tcp was accepted. Begins the hello. */
+/* Starts the handshake once link->tcp has been accepted. */
 void rpc_link_start(struct rpc_link *link);
 /* Connecting side. */
 void rpc_link_connect(struct rpc_link *link, const struct sockaddr *address);
-/* Queues a frame (parts within their caps). head and payload may be NULL; their memory may be
- * taken, and they are empty afterwards. frame's head and payload are set from them. Nothing happens
- * on a closing link. */
-void rpc_link_send(struct rpc_link *link, struct rpc_frame *frame, struct buf *head,
+/* Queues a frame with the given header and payload, which may be NULL and must be within their size
+ * limits. Both buffers are left empty. Does nothing if the link is closing. */
+void rpc_link_send(struct rpc_link *link, struct rpc_frame *frame, struct buf *header,
                    struct buf *payload);
 void rpc_link_pause(struct rpc_link *link);
 void rpc_link_resume(struct rpc_link *link);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One RPC connection to each node of a kind. */
+/* RPC clients by node id. */
 #include "common/rpc/rpc_pool.h"
 
 #include <stdio.h>
@@ -11,7 +11,7 @@ int rpc_pool_init(struct rpc_pool *pool, struct loop *loop, const char *secret,
     memset(pool, 0, sizeof *pool);
     pool->loop = loop;
     if (strlen(secret) >= sizeof pool->secret)
-        return tg_fail(msg, TG_TOO_LARGE, "the cluster secret is longer than %zu bytes",
+        return tg_fail(msg, TG_TOO_LARGE, "cluster_secret is longer than %zu bytes",
                        sizeof pool->secret - 1);
     snprintf(pool->secret, sizeof pool->secret, "%s", secret);
     return 0;
@@ -23,12 +23,12 @@ void rpc_pool_close(struct rpc_pool *pool)
         rpc_client_close(pool->nodes[--pool->count].client);
 }
 
-static struct rpc_pool_node *oldest(struct rpc_pool *pool)
+static struct rpc_pool_node *least_recently_used(struct rpc_pool *pool)
 {
     struct rpc_pool_node *found = &pool->nodes[0];
 
     for (unsigned i = 1; i < pool->count; i++)
-        if (pool->nodes[i].turn < found->turn)
+        if (pool->nodes[i].last_use < found->last_use)
             found = &pool->nodes[i];
     return found;
 }
@@ -38,27 +38,27 @@ struct rpc_client *rpc_pool_client(struct rpc_pool *pool, uint64_t node, const c
 {
     struct rpc_pool_node *found = NULL;
     struct rpc_client *client;
-    struct rpc_client *moved = NULL;
+    struct rpc_client *replaced = NULL;
 
     for (unsigned i = 0; i < pool->count && found == NULL; i++)
         if (pool->nodes[i].node == node)
             found = &pool->nodes[i];
     if (found != NULL)
-        found->turn = ++pool->turns;
+        found->last_use = ++pool->uses;
     if (found != NULL && strcmp(rpc_client_address(found->client), address) == 0)
         return found->client;
     if (rpc_client_open(pool->loop, address, pool->secret, &client, msg) != 0)
         return NULL;
     rpc_client_set_patience(client, pool->patience_ms);
     if (found == NULL && pool->count == RPC_POOL_NODES_MAX)
-        found = oldest(pool);
+        found = least_recently_used(pool);
     if (found != NULL)
-        moved = found->client;
+        replaced = found->client;
     else
         found = &pool->nodes[pool->count++];
     found->node = node;
     found->client = client;
-    found->turn = ++pool->turns;
-    rpc_client_close(moved); /* last: its calls' callbacks may come here again */
+    found->last_use = ++pool->uses;
+    rpc_client_close(replaced); /* last, because its callbacks may re-enter the pool */
     return found->client;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One RPC connection to each node of a kind, opened when first needed and again when the node has
- * moved. On the loop only. */
+/* One RPC client per node id, opened on first use and replaced when the node's address changes.
+ * Loop thread only. */
 #ifndef TG_COMMON_RPC_RPC_POOL_H
 #define TG_COMMON_RPC_RPC_POOL_H
 
@@ -15,23 +15,23 @@ enum { RPC_POOL_NODES_MAX = 64, RPC_POOL_SECRET_BYTES = 256 };
 struct rpc_pool {
     struct loop *loop;
     char secret[RPC_POOL_SECRET_BYTES];
-    uint64_t patience_ms; /* of all connections (rpc_client_set_patience) */
-    uint64_t turns;
+    uint64_t patience_ms; /* fail-fast limit of new clients; 0 by default */
+    uint64_t uses;
     unsigned count;
     struct rpc_pool_node {
         uint64_t node;
         struct rpc_client *client;
-        uint64_t turn; /* when it was asked for last */
+        uint64_t last_use; /* value of `uses` at the last lookup */
     } nodes[RPC_POOL_NODES_MAX];
 };
 
-/* TG_TOO_LARGE if the secret is. Whoever wants patience limited sets patience_ms afterwards. */
+/* Returns TG_TOO_LARGE if the secret is too long. */
 int rpc_pool_init(struct rpc_pool *pool, struct loop *loop, const char *secret,
                   struct tg_errmsg *msg);
-/* Calls under way end with TG_CANCELED. */
+/* Closes all clients; calls in flight complete with TG_CANCELED. The pool remains usable. */
 void rpc_pool_close(struct rpc_pool *pool);
-/* The node's connection at that address, NULL with a reason in msg. Beyond RPC_POOL_NODES_MAX the
- * one that was not asked for the longest goes: a node that left the cluster. */
+/* Returns the node's client, owned by the pool, or NULL with msg set. A full pool evicts the least
+ * recently used client, which normally belongs to a node that has left the cluster. */
 struct rpc_client *rpc_pool_client(struct rpc_pool *pool, uint64_t node, const char *address,
                                    struct tg_errmsg *msg);
 

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* RPC server: accepts links, hands their requests to one handler, sends its answers when they come.
- */
+/* RPC server: accepts connections, passes requests to a handler and sends its responses. */
 #include <stdlib.h>
 #include <string.h>
 #include <uv.h>
@@ -11,19 +10,19 @@
 #include "common/rpc/rpc.h"
 #include "common/rpc/rpc_link.h"
 
-enum { RPC_ACCEPT_AGAIN_MS = 100 };
+enum { RPC_ACCEPT_RETRY_MS = 100 };
 
 struct rpc_connection {
     struct rpc_link link;
     struct rpc_server *server;
     struct rpc_connection *previous, *next;
-    struct rpc_request *requests; /* not answered yet */
+    struct rpc_request *requests; /* awaiting a response */
     unsigned request_count;
     size_t request_bytes;
 };
 
 struct rpc_request {
-    struct rpc_connection *connection; /* NULL once it is gone */
+    struct rpc_connection *connection; /* NULL once the connection has closed */
     struct rpc_request *previous, *next;
     struct rpc_frame frame;
     uint8_t *body;
@@ -40,7 +39,7 @@ struct rpc_server {
     char *secret;
     unsigned connections_max;
     unsigned connection_count;
-    struct loop_timer *again; /* for a connection that there was no memory for */
+    struct loop_timer *accept_retry; /* retries an accept that ran out of memory */
     struct rpc_connection *connections;
     uint64_t bad_frames;
     void (*closed)(void *data);
@@ -69,9 +68,8 @@ static size_t rpc_request_bytes(const struct rpc_request *request)
     return request->frame.head.len + request->frame.payload.len;
 }
 
-/* The peer is not read from while it has too much with us: calls, their bytes, or answers it does
- * not take. */
-static void rpc_connection_balance(struct rpc_connection *connection)
+/* Backpressure: stop reading while the peer has too many pending requests or unread responses. */
+static void rpc_connection_update_reading(struct rpc_connection *connection)
 {
     if (connection->request_count >= RPC_CALLS_MAX ||
         connection->request_bytes > RPC_QUEUED_BYTES_MAX ||
@@ -94,8 +92,8 @@ static void rpc_request_unlink(struct rpc_request *request)
     connection->request_bytes -= rpc_request_bytes(request);
 }
 
-static void rpc_request_answer(struct rpc_request *request, int err, const char *text,
-                               struct buf *head, struct buf *payload)
+static void rpc_request_send_response(struct rpc_request *request, int err, const char *text,
+                                      struct buf *header, struct buf *payload)
 {
     struct rpc_connection *connection = request->connection;
     if (connection != NULL) {
@@ -104,71 +102,73 @@ static void rpc_request_answer(struct rpc_request *request, int err, const char 
                                   .id = request->frame.id,
                                   .err = err,
                                   .text = slice_of(text, strnlen(text, RPC_FRAME_TEXT_BYTES_MAX))};
-        size_t head_len = head == NULL ? 0 : head->len;
+        size_t header_len = header == NULL ? 0 : header->len;
         size_t payload_len = payload == NULL ? 0 : payload->len;
-        const char *refused = NULL;
-        if (head_len > RPC_HEAD_BYTES_MAX || payload_len > RPC_PAYLOAD_BYTES_MAX) {
+        const char *failure = NULL;
+        if (header_len > RPC_HEAD_BYTES_MAX || payload_len > RPC_PAYLOAD_BYTES_MAX) {
             frame.err = TG_TOO_LARGE;
-            refused = "the answer does not fit into a frame";
-        } else if (connection->link.queued_bytes + head_len + payload_len > RPC_QUEUED_BYTES_MAX) {
+            failure = "response exceeds the maximum frame size";
+        } else if (connection->link.queued_bytes + header_len + payload_len >
+                   RPC_QUEUED_BYTES_MAX) {
             frame.err = TG_BUSY;
-            refused = "too many answers wait for the caller to read them";
+            failure = "send queue to the caller is full";
         }
-        if (refused != NULL) {
-            frame.text = slice_str(refused);
-            head = NULL;
+        if (failure != NULL) {
+            frame.text = slice_str(failure);
+            header = NULL;
             payload = NULL;
         }
-        rpc_link_send(&connection->link, &frame, head, payload);
+        rpc_link_send(&connection->link, &frame, header, payload);
         rpc_request_unlink(request);
-        rpc_connection_balance(connection);
+        rpc_connection_update_reading(connection);
     }
     free(request->body);
     free(request);
 }
 
-void rpc_request_reply_take(struct rpc_request *request, int err, struct buf *head,
+void rpc_request_reply_take(struct rpc_request *request, int err, struct buf *header,
                             struct buf *payload)
 {
-    TG_CHECK_MEMORY((head == NULL || head->err == 0) && (payload == NULL || payload->err == 0));
-    rpc_request_answer(request, err, "", head, payload);
-    if (head != NULL)
-        buf_close(head);
+    TG_CHECK_MEMORY((header == NULL || header->err == 0) && (payload == NULL || payload->err == 0));
+    rpc_request_send_response(request, err, "", header, payload);
+    if (header != NULL)
+        buf_close(header);
     if (payload != NULL)
         buf_close(payload);
 }
 
-void rpc_request_reply(struct rpc_request *request, int err, struct slice head,
+void rpc_request_reply(struct rpc_request *request, int err, struct slice header,
                        struct slice payload)
 {
-    struct buf head_copy = BUF_INIT;
+    struct buf header_copy = BUF_INIT;
     struct buf payload_copy = BUF_INIT;
     if (request->connection != NULL) {
-        buf_append(&head_copy, head.data, head.len);
+        buf_append(&header_copy, header.data, header.len);
         buf_append(&payload_copy, payload.data, payload.len);
     }
-    rpc_request_reply_take(request, err, &head_copy, &payload_copy);
+    rpc_request_reply_take(request, err, &header_copy, &payload_copy);
 }
 
 void rpc_request_fail(struct rpc_request *request, int err, const char *text)
 {
     TG_CHECK(err < 0);
-    rpc_request_answer(request, err, text == NULL ? "" : text, NULL, NULL);
+    rpc_request_send_response(request, err, text == NULL ? "" : text, NULL, NULL);
 }
 
-void rpc_request_verdict(struct rpc_request *request, int err, const char *text, struct slice head)
+void rpc_request_verdict(struct rpc_request *request, int err, const char *text,
+                         struct slice header)
 {
     struct buf copy = BUF_INIT;
     if (request->connection != NULL)
-        buf_append(&copy, head.data, head.len);
+        buf_append(&copy, header.data, header.len);
     TG_CHECK_MEMORY(copy.err == 0);
-    rpc_request_answer(request, err, text == NULL ? "" : text, &copy, NULL);
+    rpc_request_send_response(request, err, text == NULL ? "" : text, &copy, NULL);
     buf_close(&copy);
 }
 
 void rpc_request_drop(struct rpc_request *request)
 {
-    rpc_request_fail(request, TG_CANCELED, "the call was dropped");
+    rpc_request_fail(request, TG_CANCELED, "request was dropped");
 }
 
 /* ---- connections ---- */
@@ -177,14 +177,14 @@ static void rpc_server_maybe_closed(struct rpc_server *server)
 {
     if (!server->closing || !server->listener_closed || server->connections != NULL)
         return;
-    loop_timer_close(server->again);
+    loop_timer_close(server->accept_retry);
     if (server->closed != NULL)
         server->closed(server->closed_data);
     free(server->secret);
     free(server);
 }
 
-static void rpc_connection_forget_requests(struct rpc_connection *connection)
+static void rpc_connection_detach_requests(struct rpc_connection *connection)
 {
     while (connection->requests != NULL) {
         struct rpc_request *request = connection->requests;
@@ -214,28 +214,29 @@ static void rpc_connection_on_frame(void *data, const struct rpc_frame *frame, u
     connection->requests = request;
     connection->request_count++;
     connection->request_bytes += rpc_request_bytes(request);
-    rpc_connection_balance(connection);
+    rpc_connection_update_reading(connection);
     if ((frame->flags & RPC_FRAME_REPLY) != 0)
-        rpc_request_fail(request, TG_INVALID, "an answer nobody asked for");
+        rpc_request_fail(request, TG_INVALID, "expected a request, received a response");
     else
         connection->server->handler(connection->server->ctx, request);
 }
 
 static void rpc_connection_on_written(void *data)
 {
-    rpc_connection_balance(data);
+    rpc_connection_update_reading(data);
 }
 
-static void rpc_connection_on_lost(void *data, int err, const char *why)
+static void rpc_connection_on_lost(void *data, int err, const char *reason)
 {
     struct rpc_connection *connection = data;
-    rpc_connection_forget_requests(connection);
+    rpc_connection_detach_requests(connection);
     if (err == TG_CORRUPT || err == TG_UNSUPPORTED || err == TG_TOO_LARGE || err == TG_DENIED) {
         connection->server->bad_frames++;
-        log_warn("rpc", "connection refused peer=%s error=%s why=%s", connection->link.peer,
-                 tg_err_name(err), log_quote(why));
+        log_warn("rpc", "connection refused peer=%s error=%s reason=%s", connection->link.peer,
+                 tg_err_name(err), log_quote(reason));
     } else {
-        log_debug("rpc", "connection ended peer=%s why=%s", connection->link.peer, log_quote(why));
+        log_debug("rpc", "connection ended peer=%s reason=%s", connection->link.peer,
+                  log_quote(reason));
     }
 }
 
@@ -265,19 +266,19 @@ static void rpc_server_on_connection(uv_stream_t *listener, int status)
 {
     struct rpc_server *server = listener->data;
     if (status != 0) {
-        log_warn("rpc", "cannot accept error=%s", log_quote(uv_strerror(status)));
+        log_warn("rpc", "could not accept connection error=%s", log_quote(uv_strerror(status)));
         return;
     }
     struct rpc_connection *connection = calloc(1, sizeof *connection);
     if (connection == NULL) {
-        loop_timer_start(server->again, RPC_ACCEPT_AGAIN_MS, 0);
+        loop_timer_start(server->accept_retry, RPC_ACCEPT_RETRY_MS, 0);
         return;
     }
     int err = rpc_link_init(&connection->link, server->loop, "rpc", server->secret, true,
                             &rpc_connection_handlers, connection);
     if (err != 0) {
         free(connection);
-        loop_timer_start(server->again, RPC_ACCEPT_AGAIN_MS, 0);
+        loop_timer_start(server->accept_retry, RPC_ACCEPT_RETRY_MS, 0);
         return;
     }
     connection->server = server;
@@ -298,10 +299,10 @@ static void rpc_server_on_connection(uv_stream_t *listener, int status)
     rpc_link_start(&connection->link);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
-/* libuv hands out no other connection before the one is taken that waits. */
-static void rpc_server_accept_again(void *data)
+/* libuv reports no further connections until the pending one has been accepted. */
+static void rpc_server_retry_accept(void *data)
 {
     struct rpc_server *server = data;
     if (!server->closing)
@@ -321,11 +322,11 @@ int rpc_server_open(struct loop *loop, const struct rpc_server_options *options,
     struct rpc_server *server = calloc(1, sizeof *server);
     char *secret = server == NULL ? NULL : strdup(options->secret);
     if (secret != NULL)
-        server->again = loop_timer_open(loop, rpc_server_accept_again, server);
-    if (secret == NULL || server->again == NULL) {
+        server->accept_retry = loop_timer_open(loop, rpc_server_retry_accept, server);
+    if (secret == NULL || server->accept_retry == NULL) {
         free(secret);
         free(server);
-        return tg_fail(msg, TG_NOMEM, "no memory for an RPC server");
+        return tg_fail(msg, TG_NOMEM, "could not create RPC server: out of memory");
     }
     server->loop = loop;
     server->handler = handler;
@@ -360,7 +361,7 @@ void rpc_server_close(struct rpc_server *server, void (*closed)(void *data), voi
     server->closed_data = data;
     uv_close((uv_handle_t *)&server->listener, rpc_server_listener_closed);
     for (struct rpc_connection *at = server->connections; at != NULL; at = at->next) {
-        rpc_connection_forget_requests(at);
+        rpc_connection_detach_requests(at);
         rpc_link_close(&at->link);
     }
 }

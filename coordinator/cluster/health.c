@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Participants as this leader has heard them. */
+/* Participant leases, and responses to heartbeats. */
 #include "coordinator/cluster/health.h"
 
 #include <stdlib.h>
@@ -83,7 +83,7 @@ int health_heard(struct health *health, struct msg_heartbeat *message, uint64_t 
     message->damaged_count = 0;
     node->epoch = message->epoch;
     node->heard_ms = now_ms;
-    node->doubtful = false;
+    node->suspect = false;
     node->request_high = message->request_high;
     node->disk_free_bytes = message->disk_free_bytes;
     node->disk_total_bytes = message->disk_total_bytes;
@@ -121,14 +121,14 @@ void health_doubt(struct health *health, node_id node)
     struct health_node *n = (struct health_node *)health_find(health, node);
 
     if (n != NULL)
-        n->doubtful = true;
+        n->suspect = true;
 }
 
 bool health_is_reachable(const struct health *health, node_id node, uint64_t now_ms)
 {
     const struct health_node *n = health_find(health, node);
 
-    return health_is_alive(health, node, now_ms) && (n == NULL || !n->doubtful);
+    return health_is_alive(health, node, now_ms) && (n == NULL || !n->suspect);
 }
 
 bool health_load_is_lost(const struct health *health, const struct members *members,
@@ -154,14 +154,13 @@ static bool must_stop(const struct state *state, const struct msg_heartbeat *mes
     return txn != NULL && txn->state == TXN_ABORTED;
 }
 
-/* Ids are never used twice, so one that was given out and is unknown belongs to a table that is
- * gone. */
+/* Ids are never reused, so an assigned id missing from the catalog belongs to a dropped table. */
 static bool is_dropped(const struct state *state, tablet_id id)
 {
     return id < state->next_tablet && catalog_tablet(&state->catalog, id) == NULL;
 }
 
-/* It moved away, or the clone of a move that was given up is left. */
+/* The replica moved away, or is left over from an abandoned move. */
 static bool is_retired(const struct state *state, tablet_id id, node_id node)
 {
     const struct tablet *tablet = catalog_tablet(&state->catalog, id);
@@ -177,8 +176,8 @@ bool health_has_retired(const struct state *state, const struct msg_heartbeat *m
     return false;
 }
 
-int health_answer(const struct state *state, const struct msg_heartbeat *message, bool proven,
-                  struct msg_heartbeat_reply *reply)
+int health_answer(const struct state *state, const struct msg_heartbeat *message,
+                  bool after_barrier, struct msg_heartbeat_reply *reply)
 {
     memset(reply, 0, sizeof *reply);
     reply->dead = calloc(message->staged_count + 1, sizeof *reply->dead);
@@ -198,7 +197,7 @@ int health_answer(const struct state *state, const struct msg_heartbeat *message
             reply->stopped[reply->stopped_count++] = message->live[i];
     for (uint32_t i = 0; i < message->tablet_count; i++)
         if (is_dropped(state, message->tablets[i]) ||
-            (proven && is_retired(state, message->tablets[i], message->node)))
+            (after_barrier && is_retired(state, message->tablets[i], message->node)))
             reply->dropped[reply->dropped_count++] = message->tablets[i];
     reply->txn_low_water = state->txn_low_water;
     reply->closed_us = state->stamp_us;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Participants as this leader has heard them: leases and live loads. Soft: begins anew with each
- * leadership. */
+/* The leader's view of participants: leases and running loads. This state is not replicated and is
+ * reset on every leadership change. Times are monotonic and passed in by the caller. */
 #ifndef TG_COORDINATOR_CLUSTER_HEALTH_H
 #define TG_COORDINATOR_CLUSTER_HEALTH_H
 
@@ -13,14 +13,14 @@
 struct health_node {
     node_id node;
     uint64_t epoch;        /* of the last heartbeat; 0 = none yet under this leader */
-    uint64_t heard_ms;     /* monotonic; when it was heard last, or when this leadership began */
+    uint64_t heard_ms;     /* time of the last heartbeat */
     uint64_t request_high; /* from that heartbeat */
     uint64_t *live;        /* ascending; owned */
     uint32_t live_count;
-    bool doubtful; /* a call could not reach it since */
+    bool suspect; /* an RPC failed since the last heartbeat */
     uint64_t disk_free_bytes;
     uint64_t disk_total_bytes;
-    struct damaged_version *damaged; /* from that heartbeat, until somebody took them; owned */
+    struct damaged_version *damaged; /* reported corruption, until it is taken; owned */
     uint32_t damaged_count;
 };
 
@@ -33,35 +33,36 @@ struct health {
 
 void health_init(struct health *health, uint64_t lease_ms, uint64_t now_ms);
 void health_close(struct health *health);
-/* A leadership begins: every lease starts with its full time, because nobody listened before. */
+/* Call on becoming leader. Every participant starts with a full lease. */
 void health_reset(struct health *health, uint64_t now_ms);
-/* Takes over the message's live list. TG_LIMIT with too many nodes. */
+/* Records a heartbeat, taking ownership of its live load and corruption lists. Returns TG_LIMIT if
+ * the table is full. */
 int health_heard(struct health *health, struct msg_heartbeat *message, uint64_t now_ms);
-/* Forgets who is no member (any more), so that there is room for others. */
+/* Evicts nodes that are no longer members. */
 void health_keep_members(struct health *health, const struct members *members);
-/* What a node reported as damaged and nobody took yet; the caller frees it. NULL if none. */
+/* Removes and returns the corrupt versions a node reported, or NULL. The caller frees them. */
 struct damaged_version *health_take_damaged(struct health *health, node_id node, uint32_t *count);
 const struct health_node *health_find(const struct health *health, node_id node);
-/* Heard within the lease. A node never heard has the full lease from the leadership's begin. */
+/* True while the lease is valid. Before the first heartbeat it runs from the start of
+ * leadership. */
 bool health_is_alive(const struct health *health, node_id node, uint64_t now_ms);
-/* A call did not reach the node: until it is heard again it should not be sent clients. */
+/* Records a failed RPC. Clients are not redirected to the node until its next heartbeat. */
 void health_doubt(struct health *health, node_id node);
-/* Alive, and not doubtful. */
+/* True if clients may be redirected to the node. */
 bool health_is_reachable(const struct health *health, node_id node, uint64_t now_ms);
-/* How long it has not been heard; since the leadership's begin, if never. */
+/* Time since the last heartbeat, or since the start of leadership if there was none. */
 uint64_t health_silent_ms(const struct health *health, node_id node, uint64_t now_ms);
-/* The load with that key cannot be running any more: its node's lease has run out, its epoch is
- * over, or its node's last heartbeat was made after the request was given out and does not list it
- * (rule 7). */
+/* True if the load cannot still be running: its node's lease expired, its epoch ended, or a
+ * heartbeat sent after the load began does not list it (rule 7 in docs/transactions.md). */
 bool health_load_is_lost(const struct health *health, const struct members *members,
                          const struct request_key *key, uint64_t now_ms);
-/* Whether the node names tablets that have no replica on it, by this state. */
+/* True if the heartbeat lists tablets that no longer have a replica on the node. */
 bool health_has_retired(const struct state *state, const struct msg_heartbeat *message);
-/* What a heartbeat is answered: pure. proven: the state is that of a moment after the heartbeat came
- * (a barrier was passed). Only then the node is told to drop tablets that moved away: unlike all
- * else that it is told, this may have been otherwise before and may be again. The reply's lists are
- * the caller's to close. 0 or TG_NOMEM. */
-int health_answer(const struct state *state, const struct msg_heartbeat *message, bool proven,
-                  struct msg_heartbeat_reply *reply);
+/* Builds the response to a heartbeat; the caller closes it. Tablets that moved away are reported as
+ * dropped only if after_barrier, meaning that state reflects a Raft barrier passed after the
+ * heartbeat arrived: a tablet can move back, so stale state is not safe for this. Returns 0 or
+ * TG_NOMEM. */
+int health_answer(const struct state *state, const struct msg_heartbeat *message,
+                  bool after_barrier, struct msg_heartbeat_reply *reply);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* How a coordinator reaches participants: one call interface, implemented on RPC clients in
- * production and by a simulated network in tests. */
+/* The interface through which a coordinator calls participants. It is implemented with RPC in
+ * production and with a simulated network in tests. */
 #ifndef TG_COORDINATOR_CLUSTER_PARTICIPANTS_H
 #define TG_COORDINATOR_CLUSTER_PARTICIPANTS_H
 
@@ -10,19 +10,18 @@
 #include "common/proto/msg_clone.h"
 #include "common/proto/msg_publish.h"
 
-/* reply is NULL unless err is 0. err: 0, TG_FENCED, TG_TIMEOUT, TG_UNREACHABLE, TG_CLOSED …: none
- * of them means that nothing was bound. */
+/* reply is NULL unless err is 0. After any error the publish may still have been applied. */
 typedef void participants_publish_done(void *data, int err, const struct msg_publish_reply *reply);
 
-/* The same for a clone. */
+/* Likewise for a clone. */
 typedef void participants_clone_done(void *data, int err, const struct msg_clone_reply *reply);
 
 struct participants {
     const struct participants_ops *ops;
 };
 struct participants_ops {
-    /* address: the member's rpc address. done is called once, never from inside. The message stays
-     * the caller's. */
+    /* address is the member's RPC address. `done` is called once, asynchronously. The caller keeps
+     * ownership of message. */
     void (*publish)(struct participants *participants, node_id node, const char *address,
                     const struct msg_publish *message, uint64_t timeout_ms,
                     participants_publish_done *done, void *data);

@@ -1,85 +1,85 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What follows from the other coordinators' words. */
+/* Derives liveness, clock skew and disk status from peer status reports. */
 #include "coordinator/cluster/peer_status.h"
 
 #include <string.h>
 
-const struct peer_word *peer_words_find(const struct peer_words *words, uint64_t id)
+const struct peer_word *peer_words_find(const struct peer_words *peers, uint64_t id)
 {
-    for (uint32_t i = 0; i < words->count; i++)
-        if (words->list[i].id == id)
-            return &words->list[i];
+    for (uint32_t i = 0; i < peers->count; i++)
+        if (peers->list[i].id == id)
+            return &peers->list[i];
     return NULL;
 }
 
-void peer_words_set(struct peer_words *words, uint64_t self, const struct coordinator_infos *infos)
+void peer_words_set(struct peer_words *peers, uint64_t self, const struct coordinator_infos *infos)
 {
-    struct peer_words old = *words;
+    struct peer_words old = *peers;
 
-    words->count = 0;
-    for (uint32_t i = 0; i < infos->count && words->count < PEER_WORDS_MAX; i++) {
+    peers->count = 0;
+    for (uint32_t i = 0; i < infos->count && peers->count < PEER_WORDS_MAX; i++) {
         const struct peer_word *known = peer_words_find(&old, infos->list[i].id);
-        struct peer_word *word = &words->list[words->count];
+        struct peer_word *peer = &peers->list[peers->count];
 
         if (infos->list[i].id == self)
             continue;
-        words->count++;
+        peers->count++;
         if (known != NULL)
-            *word = *known;
+            *peer = *known;
         else
-            *word = (struct peer_word){.id = infos->list[i].id};
-        memcpy(word->rpc, infos->list[i].rpc, sizeof word->rpc);
+            *peer = (struct peer_word){.id = infos->list[i].id};
+        memcpy(peer->rpc, infos->list[i].rpc, sizeof peer->rpc);
     }
 }
 
-void peer_words_heard(struct peer_words *words, const struct msg_status_reply *status,
+void peer_words_heard(struct peer_words *peers, const struct msg_status_reply *status,
                       uint64_t asked_us)
 {
-    struct peer_word *word = (struct peer_word *)peer_words_find(words, status->coordinator);
+    struct peer_word *peer = (struct peer_word *)peer_words_find(peers, status->coordinator);
 
-    if (word == NULL || status->phase != STATUS_SERVES)
+    if (peer == NULL || status->phase != STATUS_SERVES)
         return;
-    word->asked_us = asked_us > 0 ? asked_us : 1;
-    word->wall_us = status->wall_us;
-    word->leader = status->leader;
-    word->applied_index = status->applied_index;
-    word->room = status->room;
-    word->disk_free_bytes = status->disk_free_bytes;
+    peer->asked_us = asked_us > 0 ? asked_us : 1;
+    peer->wall_us = status->wall_us;
+    peer->leader = status->leader;
+    peer->applied_index = status->applied_index;
+    peer->room = status->room;
+    peer->disk_free_bytes = status->disk_free_bytes;
 }
 
-static bool heard_within(const struct peer_word *word, uint64_t now_us, uint64_t ms)
+static bool responded_within(const struct peer_word *peer, uint64_t now_us, uint64_t ms)
 {
-    return word->asked_us != 0 && now_us - word->asked_us <= ms * 1000;
+    return peer->asked_us != 0 && now_us - peer->asked_us <= ms * 1000;
 }
 
-bool peer_words_is_alive(const struct peer_words *words, uint64_t id, uint64_t now_us)
+bool peer_words_is_alive(const struct peer_words *peers, uint64_t id, uint64_t now_us)
 {
-    const struct peer_word *word = peer_words_find(words, id);
+    const struct peer_word *peer = peer_words_find(peers, id);
 
-    return word != NULL && heard_within(word, now_us, PEER_ALIVE_MS);
+    return peer != NULL && responded_within(peer, now_us, PEER_ALIVE_MS);
 }
 
-/* The peer read its clock after it was asked, so it now shows no more than this: a slow network
- * can only make this node look less ahead than it is. */
-bool peer_words_ahead(const struct peer_word *word, uint64_t wall_us, uint64_t now_us,
+/* The peer read its clock after the request was sent, so network delay can only make this an
+ * underestimate. */
+bool peer_words_ahead(const struct peer_word *peer, uint64_t wall_us, uint64_t now_us,
                       int64_t *ahead_us)
 {
-    if (!heard_within(word, now_us, PEER_FRESH_MS))
+    if (!responded_within(peer, now_us, PEER_FRESH_MS))
         return false;
-    *ahead_us = (int64_t)(wall_us - (word->wall_us + (now_us - word->asked_us)));
+    *ahead_us = (int64_t)(wall_us - (peer->wall_us + (now_us - peer->asked_us)));
     return true;
 }
 
-enum peer_clock peer_words_clock(const struct peer_words *words, uint64_t wall_us, uint64_t now_us)
+enum peer_clock peer_words_clock(const struct peer_words *peers, uint64_t wall_us, uint64_t now_us)
 {
     int64_t sorted[PEER_WORDS_MAX];
     uint32_t count = 0;
 
-    for (uint32_t i = 0; i < words->count; i++) {
+    for (uint32_t i = 0; i < peers->count; i++) {
         int64_t ahead;
         uint32_t at = count;
 
-        if (!peer_words_ahead(&words->list[i], wall_us, now_us, &ahead))
+        if (!peer_words_ahead(&peers->list[i], wall_us, now_us, &ahead))
             continue;
         for (; at > 0 && sorted[at - 1] > ahead; at--)
             sorted[at] = sorted[at - 1];
@@ -87,38 +87,39 @@ enum peer_clock peer_words_clock(const struct peer_words *words, uint64_t wall_u
         count++;
     }
     if (count == 0)
-        return words->count == 0 ? PEER_CLOCK_GOOD : PEER_CLOCK_UNKNOWN;
+        return peers->count == 0 ? PEER_CLOCK_GOOD : PEER_CLOCK_UNKNOWN;
     return sorted[(count - 1) / 2] > PEER_CLOCK_AHEAD_US_MAX ? PEER_CLOCK_AHEAD : PEER_CLOCK_GOOD;
 }
 
-/* All clocks as they are before the own one: a peer is ahead if it is before most of the others. */
-bool peer_words_is_fit(const struct peer_words *words, uint64_t id, uint64_t wall_us,
+/* Offsets are relative to the local clock. A peer is ineligible if it is ahead of most others. */
+bool peer_words_is_fit(const struct peer_words *peers, uint64_t id, uint64_t wall_us,
                        uint64_t now_us)
 {
-    const struct peer_word *word = peer_words_find(words, id);
+    const struct peer_word *peer = peer_words_find(peers, id);
     uint32_t others = 1; /* this node */
-    uint32_t passed = 0;
-    int64_t mine;
-    int64_t its;
+    uint32_t ahead_of = 0;
+    int64_t offset;
+    int64_t other_offset;
 
-    if (!peer_words_is_alive(words, id, now_us) || word->room != STATUS_ROOM_FREE ||
-        !peer_words_ahead(word, wall_us, now_us, &mine))
+    if (!peer_words_is_alive(peers, id, now_us) || peer->room != STATUS_ROOM_FREE ||
+        !peer_words_ahead(peer, wall_us, now_us, &offset))
         return false;
-    passed += -mine > PEER_CLOCK_AHEAD_US_MAX;
-    for (uint32_t i = 0; i < words->count; i++) {
-        if (words->list[i].id == id || !peer_words_ahead(&words->list[i], wall_us, now_us, &its))
+    ahead_of += -offset > PEER_CLOCK_AHEAD_US_MAX;
+    for (uint32_t i = 0; i < peers->count; i++) {
+        if (peers->list[i].id == id ||
+            !peer_words_ahead(&peers->list[i], wall_us, now_us, &other_offset))
             continue;
         others++;
-        passed += its - mine > PEER_CLOCK_AHEAD_US_MAX;
+        ahead_of += other_offset - offset > PEER_CLOCK_AHEAD_US_MAX;
     }
-    return passed * 2 <= others;
+    return ahead_of * 2 <= others;
 }
 
-const struct peer_word *peer_words_short_of_room(const struct peer_words *words, uint64_t now_us)
+const struct peer_word *peer_words_short_of_room(const struct peer_words *peers, uint64_t now_us)
 {
-    for (uint32_t i = 0; i < words->count; i++)
-        if (heard_within(&words->list[i], now_us, PEER_FRESH_MS) &&
-            words->list[i].room != STATUS_ROOM_FREE)
-            return &words->list[i];
+    for (uint32_t i = 0; i < peers->count; i++)
+        if (responded_within(&peers->list[i], now_us, PEER_FRESH_MS) &&
+            peers->list[i].room != STATUS_ROOM_FREE)
+            return &peers->list[i];
     return NULL;
 }

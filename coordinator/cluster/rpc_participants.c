@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* struct participants on RPC. */
+/* Implements struct participants with RPC. */
 #include "coordinator/cluster/rpc_participants.h"
 
 #include <stdlib.h>
@@ -13,14 +13,14 @@
 _Static_assert((size_t)PUBLISH_BYTES_MAX <= RPC_HEAD_BYTES_MAX, "a publish fits into a frame");
 
 struct rpc_participants {
-    struct participants base; /* first: the seam's pointer is ours */
+    struct participants base; /* must be first */
     struct rpc_pool pool;
-    struct health *health; /* that is told of nodes out of reach; may be NULL */
+    struct health *health; /* notified of unreachable nodes; may be NULL */
 };
 
-/* A call whose answer somebody waits for: of one kind or the other. */
-struct wait {
-    struct loop_call later; /* to answer a refusal from outside the call */
+/* A publish or clone request in flight. */
+struct pending {
+    struct loop_call later; /* reports an immediate failure asynchronously */
     participants_publish_done *published;
     participants_clone_done *cloned;
     void *data;
@@ -28,52 +28,52 @@ struct wait {
     node_id node;
 };
 
-/* A participant that is gone is known so to the next caller, long before its lease ends. */
-static void note(const struct wait *wait, int err)
+/* Stops redirects to a failed participant without waiting for its lease to expire. */
+static void record_failure(const struct pending *pending, int err)
 {
-    if ((err == TG_UNREACHABLE || err == TG_CLOSED) && wait->participants->health != NULL)
-        health_doubt(wait->participants->health, wait->node);
+    if ((err == TG_UNREACHABLE || err == TG_CLOSED) && pending->participants->health != NULL)
+        health_doubt(pending->participants->health, pending->node);
 }
 
 static void on_published(void *data, const struct rpc_reply *reply)
 {
-    struct wait *wait = data;
-    struct msg_publish_reply answer = {0};
-    int err = reply->err != 0 ? reply->err : msg_publish_reply_decode(reply->head, &answer);
+    struct pending *pending = data;
+    struct msg_publish_reply response = {0};
+    int err = reply->err != 0 ? reply->err : msg_publish_reply_decode(reply->head, &response);
 
-    note(wait, reply->err);
-    wait->published(wait->data, err, err == 0 ? &answer : NULL);
+    record_failure(pending, reply->err);
+    pending->published(pending->data, err, err == 0 ? &response : NULL);
     if (err == 0)
-        msg_publish_reply_close(&answer);
-    free(wait);
+        msg_publish_reply_close(&response);
+    free(pending);
 }
 
 static void on_cloned(void *data, const struct rpc_reply *reply)
 {
-    struct wait *wait = data;
-    struct msg_clone_reply answer = {0};
-    int err = reply->err != 0 ? reply->err : msg_clone_reply_decode(reply->head, &answer);
+    struct pending *pending = data;
+    struct msg_clone_reply response = {0};
+    int err = reply->err != 0 ? reply->err : msg_clone_reply_decode(reply->head, &response);
 
-    note(wait, reply->err);
-    wait->cloned(wait->data, err, err == 0 ? &answer : NULL);
-    free(wait);
+    record_failure(pending, reply->err);
+    pending->cloned(pending->data, err, err == 0 ? &response : NULL);
+    free(pending);
 }
 
-static void refuse_later(struct loop_call *later)
+static void fail_later(struct loop_call *later)
 {
-    struct wait *wait = later->data;
+    struct pending *pending = later->data;
 
-    if (wait->published != NULL)
-        wait->published(wait->data, TG_UNREACHABLE, NULL);
+    if (pending->published != NULL)
+        pending->published(pending->data, TG_UNREACHABLE, NULL);
     else
-        wait->cloned(wait->data, TG_UNREACHABLE, NULL);
-    free(wait);
+        pending->cloned(pending->data, TG_UNREACHABLE, NULL);
+    free(pending);
 }
 
-/* Takes head and wait over. */
+/* Takes ownership of the buffer and of pending. */
 static void call(struct rpc_participants *participants, node_id node, const char *address,
                  uint16_t type, struct buf *head, uint64_t timeout_ms, rpc_done *done,
-                 struct wait *wait)
+                 struct pending *pending)
 {
     struct tg_errmsg msg = {{0}};
     struct buf payload = BUF_INIT;
@@ -82,48 +82,48 @@ static void call(struct rpc_participants *participants, node_id node, const char
     if (client == NULL || head->err != 0) {
         log_warn("participants", "cannot_call node=%u reason=%s", node, log_quote(msg.text));
         buf_close(head);
-        wait->later = (struct loop_call){.run = refuse_later, .data = wait};
-        loop_post(participants->pool.loop, &wait->later);
+        pending->later = (struct loop_call){.run = fail_later, .data = pending};
+        loop_post(participants->pool.loop, &pending->later);
         return;
     }
-    rpc_client_call_take(client, type, head, &payload, timeout_ms, done, wait);
+    rpc_client_call_take(client, type, head, &payload, timeout_ms, done, pending);
 }
 
-static struct wait *new_wait(struct participants *base, node_id node, void *data)
+static struct pending *new_pending(struct participants *base, node_id node, void *data)
 {
-    struct wait *wait = calloc(1, sizeof *wait);
+    struct pending *pending = calloc(1, sizeof *pending);
 
-    TG_CHECK_MEMORY(wait != NULL);
-    wait->participants = (struct rpc_participants *)base;
-    wait->node = node;
-    wait->data = data;
-    return wait;
+    TG_CHECK_MEMORY(pending != NULL);
+    pending->participants = (struct rpc_participants *)base;
+    pending->node = node;
+    pending->data = data;
+    return pending;
 }
 
 static void publish(struct participants *base, node_id node, const char *address,
                     const struct msg_publish *message, uint64_t timeout_ms,
                     participants_publish_done *done, void *data)
 {
-    struct wait *wait = new_wait(base, node, data);
+    struct pending *pending = new_pending(base, node, data);
     struct buf head = BUF_INIT;
 
-    wait->published = done;
+    pending->published = done;
     msg_publish_encode(message, &head);
     call((struct rpc_participants *)base, node, address, MSG_PUBLISH, &head, timeout_ms,
-         on_published, wait);
+         on_published, pending);
 }
 
 static void clone_tablet(struct participants *base, node_id node, const char *address,
                          const struct msg_clone *message, uint64_t timeout_ms,
                          participants_clone_done *done, void *data)
 {
-    struct wait *wait = new_wait(base, node, data);
+    struct pending *pending = new_pending(base, node, data);
     struct buf head = BUF_INIT;
 
-    wait->cloned = done;
+    pending->cloned = done;
     msg_clone_encode(message, &head);
     call((struct rpc_participants *)base, node, address, MSG_CLONE, &head, timeout_ms, on_cloned,
-         wait);
+         pending);
 }
 
 static const struct participants_ops ops = {.publish = publish, .clone = clone_tablet};
@@ -135,7 +135,7 @@ int rpc_participants_open(struct loop *loop, const char *secret,
     int err;
 
     if (p == NULL)
-        return tg_fail(msg, TG_NOMEM, "no memory for the participants' connections");
+        return tg_fail(msg, TG_NOMEM, "could not create participant connections: out of memory");
     p->base.ops = &ops;
     err = rpc_pool_init(&p->pool, loop, secret, msg);
     if (err != 0) {

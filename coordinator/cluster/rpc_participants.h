@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* struct participants on RPC. */
+/* Implements struct participants with RPC. Loop thread only. */
 #ifndef TG_COORDINATOR_CLUSTER_RPC_PARTICIPANTS_H
 #define TG_COORDINATOR_CLUSTER_RPC_PARTICIPANTS_H
 
@@ -9,13 +9,12 @@
 
 struct rpc_participants;
 
-/* The loop must outlive it. TG_TOO_LARGE (the secret), TG_NOMEM. */
+/* The loop must outlive the object. Returns TG_NOMEM, or TG_TOO_LARGE if the secret is too long. */
 int rpc_participants_open(struct loop *loop, const char *secret,
                           struct rpc_participants **participants, struct tg_errmsg *msg);
-/* Calls under way end with TG_CANCELED. */
+/* Calls in flight complete with TG_CANCELED. */
 void rpc_participants_close(struct rpc_participants *participants);
-/* Nodes that a call does not reach become doubtful there. health must outlive the calls; NULL: no
- * longer. */
+/* Reports unreachable nodes to health, which must outlive the calls. NULL stops reporting. */
 struct health;
 void rpc_participants_watch(struct rpc_participants *participants, struct health *health);
 struct participants *rpc_participants_calls(struct rpc_participants *participants);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A connection that has to prove itself before raft sees it. */
+/* Authenticates a connection before it is handed to libraft. */
 #include "coordinator/consensus/raft_link.h"
 
 #include <stdio.h>
@@ -13,21 +13,21 @@
 
 enum {
     RAFT_LINK_IDENTITY_MAGIC = 0x49524754, /* "TGRI" */
-    RAFT_LINK_VERDICT_MAGIC = 0x56524754,  /* "TGRV" */
+    RAFT_LINK_ACK_MAGIC = 0x56524754,      /* "TGRV" */
     RAFT_LINK_VERSION = 2,
     RAFT_LINK_PROVED_BYTES = 2 * AUTH_NONCE_BYTES + 16 + ADDRESS_BYTES,
-    RAFT_LINK_ADDRESS_AT = 24,
-    RAFT_LINK_PROOF_AT = RAFT_LINK_ADDRESS_AT + ADDRESS_BYTES
+    RAFT_LINK_ADDRESS_OFFSET = 24,
+    RAFT_LINK_PROOF_OFFSET = RAFT_LINK_ADDRESS_OFFSET + ADDRESS_BYTES
 };
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void raft_link_free(uv_handle_t *handle)
 {
     free(handle->data);
 }
 
-/* Tells the owner, then lets the timer go and the memory with it. */
+/* Notifies the owner. The link is freed when its timer has closed. */
 static void raft_link_end(struct raft_link *link, struct uv_stream_s *stream)
 {
     link->on_end(link, stream);
@@ -72,13 +72,13 @@ uv_stream_t *raft_link_stream(struct raft_link *link)
     return (uv_stream_t *)link->tcp;
 }
 
-void raft_link_abort(struct raft_link *link, int err, const char *why)
+void raft_link_abort(struct raft_link *link, int err, const char *reason)
 {
     if (link->ending)
         return;
     link->ending = true;
     link->err = err;
-    snprintf(link->why, sizeof link->why, "%s", why);
+    snprintf(link->reason, sizeof link->reason, "%s", reason);
     uv_timer_stop(&link->timer);
     if (link->resolving)
         uv_cancel((uv_req_t *)&link->resolve);
@@ -96,15 +96,15 @@ static void raft_link_hand_over(struct raft_link *link)
     raft_link_end(link, stream);
 }
 
-static void raft_link_on_late(uv_timer_t *timer)
+static void raft_link_on_timeout(uv_timer_t *timer)
 {
     struct raft_link *link = timer->data;
-    raft_link_abort(link, TG_TIMEOUT, "the peer did not prove itself in time");
+    raft_link_abort(link, TG_TIMEOUT, "timed out connecting or authenticating");
 }
 
-/* ---- bytes ---- */
+/* ---- handshake ---- */
 
-/* These few bytes always fit into the buffer of a connection that has just been made. */
+/* Handshake messages always fit in the socket buffer of a new connection. */
 static void raft_link_send(struct raft_link *link, struct buf *out)
 {
     if (out->len == 0 || link->ending)
@@ -114,7 +114,7 @@ static void raft_link_send(struct raft_link *link, struct buf *out)
     if (rc < 0)
         raft_link_abort(link, TG_CLOSED, uv_strerror(rc));
     else if ((size_t)rc != out->len)
-        raft_link_abort(link, TG_CLOSED, "the peer takes no bytes");
+        raft_link_abort(link, TG_CLOSED, "short write during handshake");
 }
 
 static void raft_link_prove(const struct raft_link *link, uint64_t from, uint64_t to,
@@ -143,63 +143,63 @@ static void raft_link_send_identity(struct raft_link *link)
     buf_close(&out);
 }
 
-static int raft_link_judge(struct raft_link *link, const char **why)
+static int raft_link_verify_identity(struct raft_link *link, const char **reason)
 {
     const uint8_t *m = link->message;
     uint64_t from = load_u64le(m + 8);
     uint64_t to = load_u64le(m + 16);
     unsigned char proof[AUTH_PROOF_BYTES];
-    *why = "this is no identity of a raft server";
+    *reason = "invalid identity message";
     if (load_u32le(m) != RAFT_LINK_IDENTITY_MAGIC)
         return TG_CORRUPT;
     if (load_u32le(m + 4) != RAFT_LINK_VERSION)
         return TG_UNSUPPORTED;
-    raft_link_prove(link, from, to, m + RAFT_LINK_ADDRESS_AT, proof);
-    *why = "the identity's proof is wrong";
-    if (!auth_equal(proof, sizeof proof, m + RAFT_LINK_PROOF_AT, AUTH_PROOF_BYTES))
+    raft_link_prove(link, from, to, m + RAFT_LINK_ADDRESS_OFFSET, proof);
+    *reason = "invalid HMAC in identity message";
+    if (!auth_equal(proof, sizeof proof, m + RAFT_LINK_PROOF_OFFSET, AUTH_PROOF_BYTES))
         return TG_DENIED;
-    *why = "the identity's address is too long";
-    if (m[RAFT_LINK_ADDRESS_AT + ADDRESS_BYTES - 1] != 0)
+    *reason = "address in identity message is too long";
+    if (m[RAFT_LINK_ADDRESS_OFFSET + ADDRESS_BYTES - 1] != 0)
         return TG_CORRUPT;
     link->from = from;
     link->to = to;
-    memcpy(link->address, m + RAFT_LINK_ADDRESS_AT, ADDRESS_BYTES);
-    *why = "this server is not expected here";
+    memcpy(link->address, m + RAFT_LINK_ADDRESS_OFFSET, ADDRESS_BYTES);
+    *reason = "unexpected coordinator id; check the coordinators option";
     return link->check_identity(link, from, to);
 }
 
-static void raft_link_answer_identity(struct raft_link *link)
+static void raft_link_handle_identity(struct raft_link *link)
 {
-    const char *why;
-    int err = raft_link_judge(link, &why);
+    const char *reason;
+    int err = raft_link_verify_identity(link, &reason);
     struct buf out = BUF_INIT;
-    buf_append_u32le(&out, RAFT_LINK_VERDICT_MAGIC);
+    buf_append_u32le(&out, RAFT_LINK_ACK_MAGIC);
     buf_append_u32le(&out, (uint32_t)err);
     raft_link_send(link, &out);
     buf_close(&out);
     if (err != 0)
-        raft_link_abort(link, err, why);
+        raft_link_abort(link, err, reason);
     else if (!link->ending)
         raft_link_hand_over(link);
 }
 
-static void raft_link_take_verdict(struct raft_link *link)
+static void raft_link_handle_ack(struct raft_link *link)
 {
     int err = (int)load_u32le(link->message + 4);
-    if (load_u32le(link->message) != RAFT_LINK_VERDICT_MAGIC)
-        raft_link_abort(link, TG_CORRUPT, "this is no verdict of a raft server");
+    if (load_u32le(link->message) != RAFT_LINK_ACK_MAGIC)
+        raft_link_abort(link, TG_CORRUPT, "invalid response to identity message");
     else if (err != 0)
         raft_link_abort(link, TG_REFUSED, tg_err_sentence(err));
     else
         raft_link_hand_over(link);
 }
 
-/* Identity or verdict, after the hello. The peer has nothing more to say until it is answered. */
-static void raft_link_take_message(struct raft_link *link, const uint8_t *bytes, size_t len)
+/* Receives the identity or the acknowledgement. The peer must not send anything after it yet. */
+static void raft_link_receive_message(struct raft_link *link, const uint8_t *bytes, size_t len)
 {
-    size_t want = link->accepting ? RAFT_LINK_IDENTITY_BYTES : RAFT_LINK_VERDICT_BYTES;
+    size_t want = link->accepting ? RAFT_LINK_IDENTITY_BYTES : RAFT_LINK_ACK_BYTES;
     if (len > want - link->message_len) {
-        raft_link_abort(link, TG_CORRUPT, "the peer said more than it should");
+        raft_link_abort(link, TG_CORRUPT, "unexpected data after handshake message");
         return;
     }
     if (len > 0)
@@ -208,12 +208,12 @@ static void raft_link_take_message(struct raft_link *link, const uint8_t *bytes,
     if (link->message_len < want)
         return;
     if (link->accepting)
-        raft_link_answer_identity(link);
+        raft_link_handle_identity(link);
     else
-        raft_link_take_verdict(link);
+        raft_link_handle_ack(link);
 }
 
-static void raft_link_take(struct raft_link *link, const uint8_t *bytes, size_t len)
+static void raft_link_receive(struct raft_link *link, const uint8_t *bytes, size_t len)
 {
     size_t used = 0;
     if (!link->hello.done) {
@@ -223,17 +223,17 @@ static void raft_link_take(struct raft_link *link, const uint8_t *bytes, size_t 
             raft_link_send(link, &out);
         buf_close(&out);
         if (err != 0 && err != TG_INCOMPLETE)
-            raft_link_abort(link, err, link->hello.why);
+            raft_link_abort(link, err, link->hello.reason);
         if (err != 0 || link->ending)
             return;
         if (!link->accepting)
             raft_link_send_identity(link);
     }
     if (!link->ending)
-        raft_link_take_message(link, bytes + used, len - used);
+        raft_link_receive_message(link, bytes + used, len - used);
 }
 
-static void raft_link_on_space(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
+static void raft_link_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
 {
     struct raft_link *link = handle->data;
     (void)suggested;
@@ -244,19 +244,20 @@ static void raft_link_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *bu
 {
     struct raft_link *link = stream->data;
     if (n > 0)
-        raft_link_take(link, (const uint8_t *)buf->base, (size_t)n);
+        raft_link_receive(link, (const uint8_t *)buf->base, (size_t)n);
     else if (n < 0)
-        raft_link_abort(link, TG_CLOSED, n == UV_EOF ? "the peer closed" : uv_strerror((int)n));
+        raft_link_abort(link, TG_CLOSED,
+                        n == UV_EOF ? "connection closed by peer" : uv_strerror((int)n));
 }
 
-/* ---- beginning ---- */
+/* ---- connecting and accepting ---- */
 
 static void raft_link_begin(struct raft_link *link)
 {
     unsigned char nonce[AUTH_NONCE_BYTES];
     tcp_prepare_peer(link->tcp);
     if (rpc_hello_nonce(nonce) != 0) {
-        raft_link_abort(link, TG_IO, "no random bytes");
+        raft_link_abort(link, TG_IO, "could not generate a nonce");
         return;
     }
     struct buf out = BUF_INIT;
@@ -265,15 +266,15 @@ static void raft_link_begin(struct raft_link *link)
     buf_close(&out);
     if (link->ending)
         return;
-    int rc = uv_read_start((uv_stream_t *)link->tcp, raft_link_on_space, raft_link_on_read);
+    int rc = uv_read_start((uv_stream_t *)link->tcp, raft_link_alloc, raft_link_on_read);
     if (rc != 0)
         raft_link_abort(link, TG_IO, uv_strerror(rc));
 }
 
-void raft_link_accepted(struct raft_link *link, uint64_t limit_ms)
+void raft_link_accepted(struct raft_link *link, uint64_t timeout_ms)
 {
     tcp_peer(link->tcp, link->peer, sizeof link->peer);
-    uv_timer_start(&link->timer, raft_link_on_late, limit_ms, 0);
+    uv_timer_start(&link->timer, raft_link_on_timeout, timeout_ms, 0);
     raft_link_begin(link);
 }
 
@@ -333,12 +334,12 @@ static void raft_link_resolve(struct raft_link *link, const char *host, uint16_t
         link->resolving = true;
 }
 
-void raft_link_connect(struct raft_link *link, const char *address, uint64_t limit_ms)
+void raft_link_connect(struct raft_link *link, const char *address, uint64_t timeout_ms)
 {
     char host[TCP_HOST_BYTES];
     uint16_t port;
     snprintf(link->peer, sizeof link->peer, "%s", address);
-    uv_timer_start(&link->timer, raft_link_on_late, limit_ms, 0);
+    uv_timer_start(&link->timer, raft_link_on_timeout, timeout_ms, 0);
     if (tcp_split_address(address, host, &port, NULL) != 0)
         raft_link_abort(link, TG_INVALID, "the address is not host:port");
     else

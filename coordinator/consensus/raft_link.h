@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One connection of raft's transport from its first byte until raft takes it: hello, identity,
- * verdict, each within one time limit. */
+/* A Raft connection during its handshake, which raft_transport.h describes. Loop thread only. */
 #ifndef TG_COORDINATOR_CONSENSUS_RAFT_LINK_H
 #define TG_COORDINATOR_CONSENSUS_RAFT_LINK_H
 
@@ -15,26 +14,26 @@
 
 enum {
     RAFT_LINK_IDENTITY_BYTES = 24 + ADDRESS_BYTES + AUTH_PROOF_BYTES,
-    RAFT_LINK_VERDICT_BYTES = 8,
-    RAFT_LINK_WHY_BYTES = 160,
-    RAFT_LINK_IN_BYTES = 512 /* read at once; nothing on a link is longer before it is raft's */
+    RAFT_LINK_ACK_BYTES = 8,
+    RAFT_LINK_REASON_BYTES = 160,
+    RAFT_LINK_IN_BYTES = 512 /* read buffer; larger than any handshake message */
 };
 
 struct raft_link {
-    /* The owner's. */
+    /* Set by the owner. */
     void *owner;
     struct raft_link *next;
-    /* stream is the caller's now (allocated with raft_malloc), or NULL after a failure. Called
-     * once; the link frees itself afterwards. On failure never from inside a call of the owner. */
+    /* Called once, after which the link frees itself. The callee takes ownership of stream (from
+     * raft_malloc), which is NULL on failure. Never called from within a raft_link function. */
     void (*on_end)(struct raft_link *link, struct uv_stream_s *stream);
     int (*check_identity)(struct raft_link *link, uint64_t from, uint64_t to); /* 0 or TG_REFUSED */
     struct raft_uv_connect *request;
     uint64_t from, to;           /* set by the owner when connecting, by the peer when accepting */
-    char address[ADDRESS_BYTES]; /* the same: where from is reached */
+    char address[ADDRESS_BYTES]; /* likewise: the Raft address of `from` */
 
-    /* After a failure. */
+    /* Set on failure. */
     int err;
-    char why[RAFT_LINK_WHY_BYTES];
+    char reason[RAFT_LINK_REASON_BYTES];
 
     char peer[ADDRESS_BYTES]; /* for the log */
     struct loop *loop;
@@ -47,20 +46,20 @@ struct raft_link {
     uv_connect_t connecting;
     uv_getaddrinfo_t resolve;
     struct rpc_hello hello;
-    uint8_t message[RAFT_LINK_IDENTITY_BYTES]; /* identity or verdict, as far as it came */
+    uint8_t message[RAFT_LINK_IDENTITY_BYTES]; /* partial identity or acknowledgement */
     size_t message_len;
     uint8_t in[RAFT_LINK_IN_BYTES];
 };
 
 /* NULL on TG_NOMEM. secret must outlive the link. */
 struct raft_link *raft_link_open(struct loop *loop, const char *secret, bool accepting);
-/* To accept into. */
+/* The stream to pass to uv_accept. */
 uv_stream_t *raft_link_stream(struct raft_link *link);
-/* The stream is accepted: begin. */
-void raft_link_accepted(struct raft_link *link, uint64_t limit_ms);
-/* Connects to host:port and introduces itself as link->from to link->to. */
-void raft_link_connect(struct raft_link *link, const char *address, uint64_t limit_ms);
-/* Ends it with this error unless it is ending already. */
-void raft_link_abort(struct raft_link *link, int err, const char *why);
+/* Starts the handshake after uv_accept. */
+void raft_link_accepted(struct raft_link *link, uint64_t timeout_ms);
+/* Connects to host:port and identifies itself as link->from to link->to. */
+void raft_link_connect(struct raft_link *link, const char *address, uint64_t timeout_ms);
+/* Fails the link, unless it is already closing. */
+void raft_link_abort(struct raft_link *link, int err, const char *reason);
 
 #endif

@@ -14,10 +14,10 @@
 #include "common/rpc/rpc_hello.h"
 #include "coordinator/consensus/raft_link.h"
 
-enum { RAFT_TRANSPORT_AGAIN_MS = 100 };
+enum { RAFT_TRANSPORT_ACCEPT_RETRY_MS = 100 };
 
 struct raft_transport {
-    struct raft_uv_transport uv; /* uv.impl is this */
+    struct raft_uv_transport uv; /* uv.impl points back to this struct */
     struct loop *loop;
     struct raft_transport_options options;
     char own_address[ADDRESS_BYTES];
@@ -26,20 +26,19 @@ struct raft_transport {
     uint64_t next_id;
     uint64_t id;
     uv_tcp_t listener;
-    struct loop_timer *again; /* for a connection that there was no memory for */
+    struct loop_timer *accept_retry; /* retries an accept that ran out of memory */
     uint16_t port;
     bool listening; /* the listener is open */
     bool closing;
     bool freeing;
     raft_uv_accept_cb accepted;
     raft_uv_transport_close_cb closed;
-    struct raft_link *links; /* that are not raft's yet */
-    uint32_t pending;        /* of those, the ones that came in */
+    struct raft_link *links; /* handshakes in progress */
+    uint32_t pending;        /* how many of them are inbound */
     struct raft_transport_stats stats;
 };
 
-/* The end of closing: raft is told once, and the memory goes when both it and the owner are done.
- */
+/* Completes closing: notifies libraft once, and frees the transport if the owner has closed it. */
 static void raft_transport_maybe_end(struct raft_transport *transport)
 {
     if (!transport->closing || transport->listening || transport->links != NULL)
@@ -60,19 +59,19 @@ static void raft_transport_on_listener_closed(uv_handle_t *handle)
     raft_transport_maybe_end(transport);
 }
 
-static void raft_transport_shut(struct raft_transport *transport)
+static void raft_transport_shutdown(struct raft_transport *transport)
 {
     if (transport->closing)
         return;
     transport->closing = true;
-    loop_timer_close(transport->again);
+    loop_timer_close(transport->accept_retry);
     if (transport->listening)
         uv_close((uv_handle_t *)&transport->listener, raft_transport_on_listener_closed);
     for (struct raft_link *link = transport->links; link != NULL; link = link->next)
-        raft_link_abort(link, TG_CANCELED, "the transport closes");
+        raft_link_abort(link, TG_CANCELED, "transport is closing");
 }
 
-/* ---- who may speak ---- */
+/* ---- admission ---- */
 
 static const struct raft_transport_server *
 raft_transport_find(const struct raft_transport *transport, uint64_t id)
@@ -105,7 +104,8 @@ static int raft_transport_check_identity(struct raft_link *link, uint64_t from, 
     return 0;
 }
 
-static void raft_transport_count(struct raft_transport *transport, const struct raft_link *link)
+static void raft_transport_record_failure(struct raft_transport *transport,
+                                          const struct raft_link *link)
 {
     struct raft_transport_stats *stats = &transport->stats;
     if (!link->accepting) {
@@ -132,10 +132,10 @@ static void raft_transport_count(struct raft_transport *transport, const struct 
         stats->refused_garbage++;
         break;
     }
-    log_warn("raft", "link refused peer=%s why=%s", link->peer, log_quote(link->why));
+    log_warn("raft", "link refused peer=%s reason=%s", link->peer, log_quote(link->reason));
 }
 
-/* ---- ends of links ---- */
+/* ---- handshake completion ---- */
 
 static void raft_transport_unlink(struct raft_transport *transport, struct raft_link *link)
 {
@@ -147,8 +147,7 @@ static void raft_transport_unlink(struct raft_transport *transport, struct raft_
         transport->pending--;
 }
 
-/* A link is ready (then stream is raft's) or has failed (then its socket is closed); it is freed
- * after this. */
+/* Passes the stream to libraft, or reports the failure if it is NULL. */
 static void raft_transport_on_link(struct raft_link *link, struct uv_stream_s *stream)
 {
     struct raft_transport *transport = link->owner;
@@ -160,15 +159,15 @@ static void raft_transport_on_link(struct raft_link *link, struct uv_stream_s *s
             transport->accepted(&transport->uv, link->from,
                                 server != NULL ? server->address : link->address, stream);
         } else {
-            raft_transport_count(transport, link);
+            raft_transport_record_failure(transport, link);
         }
     } else {
         int status = 0;
         if (stream == NULL) {
             status = link->err == TG_CANCELED ? RAFT_CANCELED : RAFT_NOCONNECTION;
-            raft_transport_count(transport, link);
-            log_debug("raft", "no link to=%lu address=%s why=%s", (unsigned long)link->to,
-                      link->peer, log_quote(link->why));
+            raft_transport_record_failure(transport, link);
+            log_debug("raft", "could not connect to=%lu address=%s reason=%s",
+                      (unsigned long)link->to, link->peer, log_quote(link->reason));
         } else {
             transport->stats.connected++;
         }
@@ -203,9 +202,9 @@ static void raft_transport_on_connection(uv_stream_t *listener, int status)
     }
     struct raft_link *link = raft_transport_new_link(transport, true);
     if (link == NULL) {
-        /* libuv tells of no other one before this one is accepted. */
-        log_error("raft", "no memory for a connection");
-        loop_timer_start(transport->again, RAFT_TRANSPORT_AGAIN_MS, 0);
+        /* libuv reports no further connections until this one has been accepted. */
+        log_error("raft", "could not accept connection: out of memory");
+        loop_timer_start(transport->accept_retry, RAFT_TRANSPORT_ACCEPT_RETRY_MS, 0);
         return;
     }
     int rc = uv_accept(listener, raft_link_stream(link));
@@ -214,18 +213,18 @@ static void raft_transport_on_connection(uv_stream_t *listener, int status)
     else if (transport->accepted == NULL)
         raft_link_abort(link, TG_CLOSED, "raft has not started");
     else if (transport->pending > RAFT_TRANSPORT_PENDING_MAX)
-        raft_link_abort(link, TG_BUSY, "too many connections have not proven themselves");
+        raft_link_abort(link, TG_BUSY, "too many unauthenticated connections");
     else
         raft_link_accepted(link, RAFT_TRANSPORT_ACCEPT_MS_MAX);
 }
 
-static void raft_transport_accept_again(void *data)
+static void raft_transport_retry_accept(void *data)
 {
     struct raft_transport *transport = data;
     raft_transport_on_connection((uv_stream_t *)&transport->listener, 0);
 }
 
-/* ---- what raft calls ---- */
+/* ---- struct raft_uv_transport ---- */
 
 static int raft_transport_init(struct raft_uv_transport *uv, raft_id id, const char *address)
 {
@@ -246,7 +245,7 @@ static int raft_transport_connect(struct raft_uv_transport *uv, struct raft_uv_c
                                   raft_id id, const char *address, raft_uv_connect_cb cb)
 {
     struct raft_transport *transport = uv->impl;
-    /* Where a server lives is configuration; the log's address only names it. */
+    /* The address in libraft's configuration may be outdated, so prefer the server list. */
     const struct raft_transport_server *server = raft_transport_find(transport, id);
     struct raft_link *link = raft_transport_new_link(transport, false);
     if (link == NULL)
@@ -264,11 +263,11 @@ static void raft_transport_on_close(struct raft_uv_transport *uv, raft_uv_transp
 {
     struct raft_transport *transport = uv->impl;
     transport->closed = cb;
-    raft_transport_shut(transport);
+    raft_transport_shutdown(transport);
     raft_transport_maybe_end(transport);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static int raft_transport_split(const char *address, char host[TCP_HOST_BYTES], uint16_t *port,
                                 struct tg_errmsg *msg)
@@ -293,10 +292,10 @@ int raft_transport_open(struct loop *loop, const struct raft_transport_options *
         return err;
     struct raft_transport *transport = calloc(1, sizeof *transport);
     if (transport != NULL)
-        transport->again = loop_timer_open(loop, raft_transport_accept_again, transport);
-    if (transport == NULL || transport->again == NULL) {
+        transport->accept_retry = loop_timer_open(loop, raft_transport_retry_accept, transport);
+    if (transport == NULL || transport->accept_retry == NULL) {
         free(transport);
-        return tg_fail(msg, TG_NOMEM, "no memory for raft's transport");
+        return tg_fail(msg, TG_NOMEM, "could not create Raft transport: out of memory");
     }
     transport->loop = loop;
     transport->options = *options;
@@ -312,7 +311,7 @@ int raft_transport_open(struct loop *loop, const struct raft_transport_options *
     err = tcp_listen(loop, &transport->listener, host, port, raft_transport_on_connection,
                      raft_transport_on_listener_closed, &transport->port, msg);
     if (err != 0) {
-        loop_timer_close(transport->again);
+        loop_timer_close(transport->accept_retry);
         transport->closing = true;
         transport->freeing = true;
         return err;
@@ -341,6 +340,6 @@ void raft_transport_close(struct raft_transport *transport)
     if (transport == NULL)
         return;
     transport->freeing = true;
-    raft_transport_shut(transport);
+    raft_transport_shutdown(transport);
     raft_transport_maybe_end(transport);
 }

@@ -1,23 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The links between coordinators: raft's connections over TCP without delay, handed to raft only
- * after both sides have proven the cluster secret and the connecting side has said, under the same
- * proof, who it is and whom it wants.
+/* The TCP transport for libraft. A connection is handed to libraft only after both sides have
+ * authenticated with the cluster secret and the connecting side has identified itself.
  *
  *   connecting side                         accepting side
- *     ◀──── hello (common/net/rpc_hello, service "raft") ────▶
- *     identity, 120 bytes ────────────────────▶
- *     ◀───────────────────────── verdict, 8 bytes
- *     raft's messages ────────────────────────▶
+ *     ◀──── handshake (common/rpc/rpc_hello.h, service "raft") ────▶
+ *     identity ───────────────────────────────▶
+ *     ◀──────────────────────── acknowledgement
+ *     Raft messages ──────────────────────────▶
  *
- *   identity, little-endian: magic "TGRI" u32, version 2 u32, from u64, to u64, the address of
- *   from's raft port (64 bytes, zeros behind it), and HMAC-SHA256(secret, "raft identity", nonces of
- *   the hello, from, to, address) in 32 bytes.
- *   verdict: magic "TGRV" u32, 0 or an enum tg_err as u32.
+ *   identity (little-endian): magic "TGRI" u32, version 2 u32, from u64, to u64, the sender's Raft
+ *   address (NUL-padded to ADDRESS_BYTES), and the 32 bytes of HMAC-SHA256(secret,
+ *   "raft identity", handshake nonces, from, to, address).
+ *   acknowledgement: magic "TGRV" u32, then 0 or an enum tg_err as u32.
  *
- * A server that is not known here, but proves the secret, is taken for a newer member, which has
- * said where it is; one that was a member and is none any more is refused.
+ * An authenticated server with an unknown id is accepted as a newer member, at the address it
+ * sent. A removed member is rejected.
  *
- * raft uses each link in one direction, so two servers have two links. */
+ * libraft uses each link in one direction, so every pair of servers has two. Loop thread only. */
 #ifndef TG_COORDINATOR_CONSENSUS_RAFT_TRANSPORT_H
 #define TG_COORDINATOR_CONSENSUS_RAFT_TRANSPORT_H
 
@@ -29,10 +28,10 @@
 #include "common/net/loop.h"
 
 enum {
-    RAFT_TRANSPORT_CONNECT_MS_MAX = 2000, /* connect, hello and verdict together */
-    RAFT_TRANSPORT_ACCEPT_MS_MAX = 5000,  /* hello and identity of a connection that came in */
-    RAFT_TRANSPORT_SERVERS_MAX = 2 * COORDINATORS_MAX, /* named by the options and by the log */
-    RAFT_TRANSPORT_PENDING_MAX = 64 /* connections that have not proven themselves yet */
+    RAFT_TRANSPORT_CONNECT_MS_MAX = 2000,              /* outbound: connect and handshake */
+    RAFT_TRANSPORT_ACCEPT_MS_MAX = 5000,               /* inbound: handshake */
+    RAFT_TRANSPORT_SERVERS_MAX = 2 * COORDINATORS_MAX, /* from the options and the log */
+    RAFT_TRANSPORT_PENDING_MAX = 64                    /* unauthenticated inbound connections */
 };
 
 struct raft_transport_server {
@@ -41,33 +40,34 @@ struct raft_transport_server {
 };
 
 struct raft_transport_options {
-    const char *secret;         /* the cluster's; must outlive the transport */
+    const char *secret;         /* must outlive the transport */
     const char *listen_address; /* host:port; port 0 is for tests */
-    const char *own_address;    /* told to peers that do not know this server; copied */
+    const char *own_address;    /* advertised to peers; copied */
 };
 
 struct raft_transport;
 
-/* Why connections were refused, since the start. */
+/* Connection counters since startup. */
 struct raft_transport_stats {
     uint64_t accepted, connected;
     uint64_t refused_garbage, refused_proof, refused_identity, refused_late, refused_crowd;
     uint64_t connect_failed;
 };
 
-/* Listens at once (so that the port is known), but speaks only after raft started it. TG_IO,
- * TG_INVALID, TG_NOMEM. */
+/* Listens immediately, but rejects connections until libraft starts. Returns TG_IO, TG_INVALID or
+ * TG_NOMEM. */
 int raft_transport_open(struct loop *loop, const struct raft_transport_options *options,
                         struct raft_transport **out, struct tg_errmsg *msg);
-/* All that are known, this one included; copied. Any other id below next_id was a member once. */
+/* Copies the list of known servers, including this one. Any other id below next_id belongs to a
+ * removed member. */
 void raft_transport_set_servers(struct raft_transport *transport,
                                 const struct raft_transport_server *servers, uint32_t count,
                                 uint64_t next_id);
 uint16_t raft_transport_port(const struct raft_transport *transport);
-/* What raft_uv_init takes. */
+/* The argument for raft_uv_init. */
 struct raft_uv_transport *raft_transport_uv(struct raft_transport *transport);
 const struct raft_transport_stats *raft_transport_stats(const struct raft_transport *transport);
-/* Frees when the loop has let the handles go; closes them if raft did not. */
+/* Closes any handles that libraft has not, and frees the transport asynchronously. */
 void raft_transport_close(struct raft_transport *transport);
 
 #endif

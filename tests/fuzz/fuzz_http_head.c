@@ -72,11 +72,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     TG_CHECK(text != NULL);
     memcpy(text, data, end);
     int status = 0;
-    const char *why = NULL;
-    if (http_head_parse(&head, text, end, &status, &why) == 0)
+    const char *reason = NULL;
+    if (http_head_parse(&head, text, end, &status, &reason) == 0)
         check_head(&head);
     else
-        TG_CHECK(status >= 400 && why != NULL);
+        TG_CHECK(status >= 400 && reason != NULL);
     free(text);
 
     enum http_body_event at_once;

@@ -73,17 +73,17 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     check_stream(data, size);
     check_hello(data, size, true);
     check_hello(data, size, false);
-    if (size < RPC_FRAME_HEADER_BYTES)
+    if (size < RPC_FRAME_PREAMBLE_BYTES)
         return 0;
     uint8_t *fixed = malloc(size);
     TG_CHECK(fixed != NULL);
     memcpy(fixed, data, size);
     /* one frame over all the bytes there are, so that its sums can be right */
-    size_t body = size - RPC_FRAME_HEADER_BYTES;
+    size_t body = size - RPC_FRAME_PREAMBLE_BYTES;
     size_t text = load_u32le(fixed + 20) % (body + 1);
     size_t head = load_u32le(fixed + 24) % (body - text + 1);
     size_t rest = body - text - head;
-    const uint8_t *at = fixed + RPC_FRAME_HEADER_BYTES;
+    const uint8_t *at = fixed + RPC_FRAME_PREAMBLE_BYTES;
     struct rpc_frame frame = {.flags = fixed[5],
                               .type = load_u16le(fixed + 6),
                               .id = load_u64le(fixed + 8),

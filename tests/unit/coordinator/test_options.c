@@ -78,8 +78,8 @@ static void test_a_bad_list_is_refused_with_its_reason(void **state)
     refuse("1=h:1:2:99999", "is not id=host");
     refuse("0=h:1:2:3", "is not id=host");
     refuse("1=:1:2:3", "is not id=host");
-    refuse("1=h:1:2:3,1=h:4:5:6", "given twice");
-    refuse("2=h:1:2:3", "is not among them");
+    refuse("1=h:1:2:3,1=h:4:5:6", "duplicate id");
+    refuse("2=h:1:2:3", "no entry for");
     refuse("1=h:1:2:3,2=h:1:2:3,3=h:1:2:3,4=h:1:2:3,5=h:1:2:3,6=h:1:2:3,7=h:1:2:3,8=h:1:2:3,"
            "9=h:1:2:3,10=h:1:2:3",
            "at most 9");

@@ -25,7 +25,7 @@ struct node {
     struct preflight *preflight;
     unsigned ended;
     int err;
-    char sentence[600];
+    char reason[600];
 };
 
 struct fixture {
@@ -101,13 +101,13 @@ static int teardown(void **state)
     return 0;
 }
 
-static void on_done(void *data, int err, const char *sentence)
+static void on_done(void *data, int err, const char *reason)
 {
     struct node *node = data;
 
     node->ended++;
     node->err = err;
-    snprintf(node->sentence, sizeof node->sentence, "%s", sentence);
+    snprintf(node->reason, sizeof node->reason, "%s", reason);
     if (err == 0)
         node->handlers.phase = STATUS_SERVES;
     loop_stop(node->fixture->loop);
@@ -166,7 +166,7 @@ static void test_an_empty_directory_is_refused_where_a_cluster_is(void **state)
     start(&f->nodes[0]);
     run_until_ended(f, &f->nodes[0]);
     assert_int_equal(f->nodes[0].err, TG_REFUSED);
-    assert_non_null(strstr(f->nodes[0].sentence, "belongs to cluster"));
+    assert_non_null(strstr(f->nodes[0].reason, "belongs to cluster"));
 }
 
 /* The whole cluster is restarted, one node without its disk: the others have not applied their log

@@ -32,7 +32,7 @@ static enum http_body_event decode(enum http_body_kind kind, uint64_t length, co
             buf_append(out, piece.data, piece.len);
         *left = len - from - (size_t)(at - piece_memory);
         assert_true(event != HTTP_BODY_MORE || at == piece_memory + n);
-        assert_true((event == HTTP_BODY_BROKEN) == (body.why != NULL));
+        assert_true((event == HTTP_BODY_BROKEN) == (body.reason != NULL));
         free(piece_memory);
         from = ends[i];
     }

@@ -196,7 +196,7 @@ static void test_slow_heads_and_idle_connections_end_but_slow_bodies_do_not(void
     int idle = http_fixture_dial(fixture);
     http_fixture_put_text(idle, "GET /echo " H "\r\n");
     http_fixture_expect_answer(idle, "HTTP/1.1 200", "");
-    http_fixture_expect_answer(head, "HTTP/1.1 408", "the request head took too long\n");
+    http_fixture_expect_answer(head, "HTTP/1.1 408", "timed out reading the request headers\n");
     assert_true(http_fixture_is_closed(head));
     assert_true(http_fixture_is_closed(silent));
     assert_true(http_fixture_is_closed(idle));

@@ -16,7 +16,7 @@ struct parsed {
     struct http_head head;
     char *text;
     int status; /* 0: accepted */
-    const char *why;
+    const char *reason;
 };
 
 /* Scans in two pieces cut at `cut`, then parses. */
@@ -38,11 +38,11 @@ static void parse_bytes(struct parsed *parsed, const char *bytes, size_t len, si
         parsed->status = -1;
     } else if (err != 0) {
         parsed->status = scan.status;
-        parsed->why = scan.why;
+        parsed->reason = scan.reason;
     } else {
         parsed->text = malloc(http_head_text_bytes(end));
         memcpy(parsed->text, whole, end);
-        err = http_head_parse(&parsed->head, parsed->text, end, &parsed->status, &parsed->why);
+        err = http_head_parse(&parsed->head, parsed->text, end, &parsed->status, &parsed->reason);
         assert_int_equal(err == 0, parsed->status == 0);
     }
     free(whole);

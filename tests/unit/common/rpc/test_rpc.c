@@ -486,9 +486,9 @@ static void test_frames_before_the_hello_are_refused(void **state)
     struct fixture *fixture = *state;
     int fd = dial(fixture);
     struct rpc_frame frame = {.type = ECHO, .id = 1};
-    uint8_t header[RPC_FRAME_HEADER_BYTES];
-    rpc_frame_encode(&frame, header);
-    assert_int_equal(write(fd, header, sizeof header), (ssize_t)sizeof header);
+    uint8_t preamble[RPC_FRAME_PREAMBLE_BYTES];
+    rpc_frame_encode(&frame, preamble);
+    assert_int_equal(write(fd, preamble, sizeof preamble), (ssize_t)sizeof preamble);
     assert_true(read_to_end(fd));
     close(fd);
     assert_int_equal(count_bad_frames(fixture), 1);
@@ -499,9 +499,9 @@ static void test_a_corrupt_frame_closes_the_connection_and_is_counted(void **sta
     struct fixture *fixture = *state;
     int fd = dial_with_hello(fixture);
     struct rpc_frame frame = {.type = ECHO, .id = 1, .head = slice_str("good head")};
-    uint8_t header[RPC_FRAME_HEADER_BYTES];
-    rpc_frame_encode(&frame, header);
-    assert_int_equal(write(fd, header, sizeof header), (ssize_t)sizeof header);
+    uint8_t preamble[RPC_FRAME_PREAMBLE_BYTES];
+    rpc_frame_encode(&frame, preamble);
+    assert_int_equal(write(fd, preamble, sizeof preamble), (ssize_t)sizeof preamble);
     assert_int_equal(write(fd, "bad! head", 9), 9);
     assert_true(read_to_end(fd));
     close(fd);

@@ -32,9 +32,9 @@ static bool seen_frame(void *data, const struct rpc_frame *frame, uint8_t *body)
 
 static void append_frame(struct buf *out, const struct rpc_frame *frame)
 {
-    uint8_t header[RPC_FRAME_HEADER_BYTES];
-    rpc_frame_encode(frame, header);
-    buf_append(out, header, sizeof header);
+    uint8_t preamble[RPC_FRAME_PREAMBLE_BYTES];
+    rpc_frame_encode(frame, preamble);
+    buf_append(out, preamble, sizeof preamble);
     buf_append(out, frame->text.data, frame->text.len);
     buf_append(out, frame->head.data, frame->head.len);
     buf_append(out, frame->payload.data, frame->payload.len);
@@ -95,7 +95,7 @@ static void test_a_frame_without_body_is_a_frame(void **state)
     struct buf bytes = BUF_INIT;
     append_frame(&bytes, &empty);
     append_frame(&bytes, &empty);
-    assert_int_equal(bytes.len, 2 * RPC_FRAME_HEADER_BYTES);
+    assert_int_equal(bytes.len, 2 * RPC_FRAME_PREAMBLE_BYTES);
     struct rpc_reader reader;
     struct seen seen = {0};
     rpc_reader_init(&reader);
@@ -119,7 +119,7 @@ static void test_any_flipped_bit_is_noticed(void **state)
         int err = rpc_reader_feed(&reader, bytes.data, bytes.len, seen_frame, &seen);
         bytes.data[bit / 8] ^= (uint8_t)(1U << bit % 8);
         assert_true(err == TG_CORRUPT || err == TG_UNSUPPORTED);
-        assert_non_null(reader.why);
+        assert_non_null(reader.reason);
         assert_int_equal(seen.count, 0);
         rpc_reader_close(&reader);
     }
@@ -128,15 +128,15 @@ static void test_any_flipped_bit_is_noticed(void **state)
 
 static int decode_with(size_t offset, uint32_t value)
 {
-    uint8_t header[RPC_FRAME_HEADER_BYTES];
+    uint8_t preamble[RPC_FRAME_PREAMBLE_BYTES];
     struct rpc_frame empty = {.type = 7, .id = 1};
-    rpc_frame_encode(&empty, header);
-    store_u32le(header + offset, value);
-    store_u64le(header + 48, checksum64(header, 48)); /* a liar that knows how to sum */
-    struct rpc_frame_header out;
-    const char *why = NULL;
-    int err = rpc_frame_decode(header, &out, &why);
-    assert_true((err == 0) == (why == NULL));
+    rpc_frame_encode(&empty, preamble);
+    store_u32le(preamble + offset, value);
+    store_u64le(preamble + 48, checksum64(preamble, 48)); /* a liar that knows how to sum */
+    struct rpc_frame_preamble out;
+    const char *reason = NULL;
+    int err = rpc_frame_decode(preamble, &out, &reason);
+    assert_true((err == 0) == (reason == NULL));
     return err;
 }
 
@@ -164,14 +164,14 @@ static void test_a_large_body_is_read_to_its_place(void **state)
     for (size_t i = 0; i < len; i++)
         payload[i] = (uint8_t)(i * 31);
     struct rpc_frame frame = {.type = 1, .id = 2, .payload = slice_of(payload, len)};
-    uint8_t header[RPC_FRAME_HEADER_BYTES];
-    rpc_frame_encode(&frame, header);
+    uint8_t preamble[RPC_FRAME_PREAMBLE_BYTES];
+    rpc_frame_encode(&frame, preamble);
     struct rpc_reader reader;
     struct seen seen = {0};
     rpc_reader_init(&reader);
     size_t space = 0;
     assert_null(rpc_reader_space(&reader, &space));
-    assert_int_equal(rpc_reader_feed(&reader, header, sizeof header, seen_frame, &seen), 0);
+    assert_int_equal(rpc_reader_feed(&reader, preamble, sizeof preamble, seen_frame, &seen), 0);
     size_t sent = 0;
     while (sent < len) {
         uint8_t *to = rpc_reader_space(&reader, &space);
