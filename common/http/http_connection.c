@@ -21,21 +21,18 @@ static uint64_t http_connection_now(const struct http_connection *connection)
     return loop_now_ms(connection->server->loop);
 }
 
-void http_connection_wake(struct http_connection *connection)
-{
-    if (connection->state != HTTP_CONNECTION_CLOSING)
-        loop_turn_hook_arm(connection->server->loop, &connection->hook);
-}
-
-size_t http_connection_unsent(const struct http_connection *connection)
-{
-    size_t in_write_queue = 0;
-    if (connection->write_busy)
-        in_write_queue = uv_stream_get_write_queue_size((const uv_stream_t *)&connection->tcp);
-    return connection->out.len + in_write_queue;
-}
-
 /* ---- closing ---- */
+
+void http_server_maybe_closed(struct http_server *server)
+{
+    if (!server->closing || !server->listener_closed || server->connections != NULL)
+        return;
+    loop_timer_close(server->sweep);
+    loop_timer_close(server->grace);
+    if (server->closed != NULL)
+        server->closed(server->closed_data);
+    free(server);
+}
 
 static void http_connection_on_closed(uv_handle_t *handle)
 {
@@ -304,13 +301,6 @@ static size_t http_connection_handle(struct http_connection *connection, const u
     return at;
 }
 
-/* The data pointer is never NULL, so pointer arithmetic on it is defined. */
-static struct slice http_connection_buffered(const struct http_connection *connection)
-{
-    static const uint8_t nothing;
-    return slice_of(connection->in.len > 0 ? connection->in.data : &nothing, connection->in.len);
-}
-
 static void http_connection_handle_buffered(struct http_connection *connection)
 {
     struct slice buffered = http_connection_buffered(connection);
@@ -410,25 +400,6 @@ static void http_connection_update_reading(struct http_connection *connection)
     else if (uv_read_start((uv_stream_t *)&connection->tcp, http_connection_alloc,
                            http_connection_on_read) != 0)
         http_connection_close(connection);
-}
-
-bool http_exchange_body_received(const struct http_exchange *exchange)
-{
-    const struct http_connection *connection = exchange->connection;
-    if (exchange->body_failed || exchange->head.request.framing == HTTP_BODY_BOTH)
-        return false;
-    if (exchange->body_done)
-        return true;
-    struct slice rest =
-        connection->handling ? connection->rest : http_connection_buffered(connection);
-    struct http_body probe = exchange->body;
-    const uint8_t *at = rest.data;
-    struct slice piece;
-    enum http_body_event event;
-    do
-        event = http_body_next(&probe, &at, rest.data + rest.len, &piece);
-    while (event == HTTP_BODY_PIECE);
-    return event == HTTP_BODY_DONE;
 }
 
 /* ---- end-of-turn processing ---- */

@@ -106,6 +106,30 @@ struct http_server {
     void *closed_data;
 };
 
+/* Schedules end-of-turn processing. */
+static inline void http_connection_wake(struct http_connection *connection)
+{
+    if (connection->state != HTTP_CONNECTION_CLOSING)
+        loop_turn_hook_arm(connection->server->loop, &connection->hook);
+}
+
+/* Bytes not yet written to the socket. */
+static inline size_t http_connection_unsent(const struct http_connection *connection)
+{
+    size_t in_write_queue = 0;
+    if (connection->write_busy)
+        in_write_queue = uv_stream_get_write_queue_size((const uv_stream_t *)&connection->tcp);
+    return connection->out.len + in_write_queue;
+}
+
+/* The data pointer is never NULL, so pointer arithmetic on it is defined. */
+static inline struct slice http_connection_buffered(const struct http_connection *connection)
+{
+    static const uint8_t nothing;
+    return slice_of(connection->in.len > 0 ? connection->in.data : &nothing, connection->in.len);
+}
+
+/* http_connection.c: */
 /* Accepts the listener's pending connection. */
 void http_connection_accept(struct http_server *server);
 /* Closes immediately and notifies the exchange, if any. Must not be called from a handler callback
@@ -113,12 +137,7 @@ void http_connection_accept(struct http_server *server);
 void http_connection_close(struct http_connection *connection);
 /* Enforces timeouts. */
 void http_connection_sweep(struct http_connection *connection, uint64_t now_ms);
-/* Schedules end-of-turn processing. */
-void http_connection_wake(struct http_connection *connection);
-/* Bytes not yet written to the socket. */
-size_t http_connection_unsent(const struct http_connection *connection);
-/* True if the rest of the body, if any, has already been received. */
-bool http_exchange_body_received(const struct http_exchange *exchange);
+
 /* Frees a closing server once its listener and all connections are closed. */
 void http_server_maybe_closed(struct http_server *server);
 

@@ -103,6 +103,26 @@ void http_exchange_drop_body(struct http_exchange *exchange)
 
 /* ---- responses ---- */
 
+/* True if the rest of the body, if any, has already been received. */
+static bool http_exchange_body_received(const struct http_exchange *exchange)
+{
+    const struct http_connection *connection = exchange->connection;
+    if (exchange->body_failed || exchange->head.request.framing == HTTP_BODY_BOTH)
+        return false;
+    if (exchange->body_done)
+        return true;
+    struct slice rest =
+        connection->handling ? connection->rest : http_connection_buffered(connection);
+    struct http_body probe = exchange->body;
+    const uint8_t *at = rest.data;
+    struct slice piece;
+    enum http_body_event event;
+    do
+        event = http_body_next(&probe, &at, rest.data + rest.len, &piece);
+    while (event == HTTP_BODY_PIECE);
+    return event == HTTP_BODY_DONE;
+}
+
 /* Decides on keep-alive and queues the response head. */
 static void http_exchange_send_head(struct http_exchange *exchange, int status,
                                     const char *content_type, const char *headers,

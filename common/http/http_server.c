@@ -9,17 +9,6 @@
 #include "common/http/http_connection.h"
 #include "common/net/tcp.h"
 
-void http_server_maybe_closed(struct http_server *server)
-{
-    if (!server->closing || !server->listener_closed || server->connections != NULL)
-        return;
-    loop_timer_close(server->sweep);
-    loop_timer_close(server->grace);
-    if (server->closed != NULL)
-        server->closed(server->closed_data);
-    free(server);
-}
-
 static void http_server_listener_closed(uv_handle_t *handle)
 {
     struct http_server *server = handle->data;

@@ -24,15 +24,11 @@ static void rpc_link_free_segments(struct rpc_segment *segment)
     }
 }
 
-static void rpc_link_maybe_closed(struct rpc_link *link)
-{
-    rpc_reader_close(&link->reader);
-    link->handlers->on_closed(link->data);
-}
-
 static void rpc_link_on_close(uv_handle_t *handle)
 {
-    rpc_link_maybe_closed(handle->data);
+    struct rpc_link *link = handle->data;
+    rpc_reader_close(&link->reader);
+    link->handlers->on_closed(link->data);
 }
 
 void rpc_link_close(struct rpc_link *link)
