@@ -10,8 +10,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/base/address.h"
 #include "common/base/log.h"
-#include "common/net/tcp.h"
 #include "coordinator/consensus/raft_dir.h"
 #include "coordinator/coordinator_parts.h"
 #include "coordinator/data_dir.h"
@@ -20,10 +20,10 @@
 
 static uint16_t port_of(const char *address)
 {
-    char host[TCP_HOST_BYTES];
+    char host[HOST_BYTES];
     uint16_t port = 0;
 
-    tcp_split_address(address, host, &port, NULL);
+    address_split(address, host, &port, NULL);
     return port;
 }
 

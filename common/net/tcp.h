@@ -1,42 +1,50 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What every TCP socket of ours gets: no delay, an address from text, a listener on a port. */
+/* Listening, connecting and socket options for TCP. Loop thread only. */
 #ifndef TG_COMMON_NET_TCP_H
 #define TG_COMMON_NET_TCP_H
 
 #include <stddef.h>
 #include <stdint.h>
-#include <sys/socket.h>
 #include <uv.h>
 
+#include "common/base/address.h"
 #include "common/base/err.h"
 #include "common/net/loop.h"
 
 enum {
-    TCP_BACKLOG = 1024,   /* connections the kernel holds until they are accepted */
-    TCP_HOST_BYTES = 256, /* a host name with its zero */
-    TCP_KEEPALIVE_S = 15, /* silence before a peer is probed */
-    /* Bytes unacknowledged for so long end a connection between nodes. */
-    TCP_UNACKNOWLEDGED_MS = 30 * 1000
+    TCP_BACKLOG = 1024,
+    TCP_KEEPALIVE_S = 5, /* idle time before a peer is probed */
+    /* A link between nodes fails when data or probes stay unacknowledged this long. This is how
+     * a vanished IP address is detected. */
+    TCP_UNACKNOWLEDGED_MS = 10 * 1000
 };
 
-/* "host:port" into its parts. TG_INVALID if there is no port in 1..65535 or the host does not fit.
- */
-int tcp_split_address(const char *address, char host[TCP_HOST_BYTES], uint16_t *port,
-                      struct tg_errmsg *msg);
-/* A numeric address or a name (which asks the resolver, blocking) as a socket address. TG_INVALID.
- */
-int tcp_resolve(const char *host, uint16_t port, struct sockaddr_storage *address,
-                struct tg_errmsg *msg);
-/* Inits and binds handle and listens; *bound is the port it got. handle->data is kept. On failure
- * handle is closed with `on_close` (its memory must live until then). TG_INVALID or TG_IO. */
+/* Initializes handle (keeping handle->data) and listens on the first local address of host; "::"
+ * also accepts IPv4. *bound receives the port. Blocks to resolve a name, so call it only at
+ * startup. On TG_INVALID or TG_IO the handle is closed with on_close. */
 int tcp_listen(struct loop *loop, uv_tcp_t *handle, const char *host, uint16_t port,
                uv_connection_cb on_connection, uv_close_cb on_close, uint16_t *bound,
                struct tg_errmsg *msg);
-/* Right after accept or connect: TCP_NODELAY. */
+
+struct tcp_dial;
+/* err is 0, TG_NOT_FOUND (the address did not resolve) or TG_UNREACHABLE. reason is valid during
+ * the call. */
+typedef void tcp_dial_done(void *data, int err, const char *reason);
+
+/* Resolves address afresh and connects handle, which must be initialized and have no socket. All
+ * IP addresses are tried, with staggered starts (RFC 8305), and the first to connect is used.
+ * timeout_ms applies to resolving and to connecting separately. `done` is called once, never from
+ * within this function; the returned object is invalid from then on. */
+struct tcp_dial *tcp_dial(uv_tcp_t *handle, const char *address, uint64_t timeout_ms,
+                          tcp_dial_done *done, void *data);
+/* Abandons a dial without blocking or calling `done`. Accepts NULL. */
+void tcp_dial_cancel(struct tcp_dial *dial);
+
+/* Sets TCP_NODELAY on a new connection. */
 void tcp_prepare(uv_tcp_t *handle);
-/* And for links between nodes: keep-alive, and an end to bytes that nobody acknowledges. */
+/* For links between nodes: also enables keepalive and TCP_UNACKNOWLEDGED_MS. */
 void tcp_prepare_peer(uv_tcp_t *handle);
-/* The other side's address as text, "" if it has gone. */
+/* Writes the remote IP address to out, or "" if the connection is gone. */
 void tcp_peer(const uv_tcp_t *handle, char *out, size_t cap);
 
 #endif

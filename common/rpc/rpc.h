@@ -65,7 +65,8 @@ void rpc_server_close(struct rpc_server *server, void (*closed)(void *data), voi
 /* ---- client ---- */
 
 /* A pipelined connection to one address. It is opened on first use and reopened with backoff (50
- * ms, doubling to 1 s). While it is down, calls wait until it is up or they time out. */
+ * ms, doubling to 1 s). While it is down, calls wait until it is up or they time out. The host name
+ * is resolved for every attempt; one that does not resolve is treated as a peer that is down. */
 struct rpc_client;
 
 struct rpc_reply {
@@ -93,6 +94,10 @@ void rpc_client_call_take(struct rpc_client *client, uint16_t type, struct buf *
  * fails, or immediately if the current attempt has also lasted this long. With 0, the default,
  * calls wait until they time out. */
 void rpc_client_set_patience(struct rpc_client *client, uint64_t fail_fast_ms);
+/* Call when a response came from the wrong node: a stale DNS record may have led to an IP address
+ * that another node has taken over. Closes the connection if it is idle and was made by name, so
+ * that the next call resolves again. Done automatically on TG_FENCED and TG_NOT_LEADER. */
+void rpc_client_reresolve(struct rpc_client *client);
 const char *rpc_client_address(const struct rpc_client *client);
 size_t rpc_client_queued_bytes(const struct rpc_client *client);
 bool rpc_client_connected(const struct rpc_client *client);

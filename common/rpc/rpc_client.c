@@ -7,17 +7,22 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
-#include <uv.h>
 
 #include "common/base/check.h"
 #include "common/base/log.h"
-#include "common/net/tcp.h"
+#include "common/net/log_throttle.h"
+#include "common/net/resolver.h"
 #include "common/rpc/rpc.h"
 #include "common/rpc/rpc_call_table.h"
 #include "common/rpc/rpc_link.h"
 
-enum { RPC_CLIENT_BACKOFF_MIN_MS = 50, RPC_CLIENT_BACKOFF_MAX_MS = 1000 };
+enum {
+    RPC_CLIENT_BACKOFF_MIN_MS = 50,
+    RPC_CLIENT_BACKOFF_MAX_MS = 1000,
+    RPC_CLIENT_WARN_AFTER_MS =
+        5000,                      /* shorter outages, such as restarts, are not worth a warning */
+    RPC_CLIENT_RERESOLVE_MS = 1000 /* minimum age of a link that rpc_client_reresolve replaces */
+};
 
 struct rpc_client_link;
 
@@ -25,7 +30,8 @@ struct rpc_client {
     struct loop *loop;
     char *address;
     char *secret;
-    struct sockaddr_storage socket_address;
+    bool by_name;                 /* the address may resolve differently next time */
+    struct tg_errmsg unreachable; /* error message for calls that could not be sent */
     struct rpc_client_link *link; /* NULL while idle or backing off */
     struct loop_timer *backoff;
     struct loop_timer *deadline;
@@ -142,14 +148,16 @@ static void rpc_client_on_deadline(void *data)
         client->deadline_at_ms = next;
         loop_timer_start(client->deadline, next - now, 0);
     }
+    atomic_fetch_add(&client->refcount, 1); /* a callback may close the client */
     while (expired.first != NULL) {
         struct rpc_call *call = expired.first;
         rpc_call_list_remove(&expired, call);
         if (call->state == RPC_CALL_WAITING)
-            rpc_client_finish_err(call, TG_UNREACHABLE, "timed out waiting for a connection");
+            rpc_client_finish_err(call, TG_UNREACHABLE, client->unreachable.text);
         else
             rpc_client_finish_err(call, TG_TIMEOUT, "timed out waiting for the response");
     }
+    rpc_client_release(client);
 }
 
 static void rpc_client_watch_deadline(struct rpc_client *client, uint64_t deadline_ms)
@@ -196,6 +204,28 @@ static void rpc_client_shorten_backoff(struct rpc_client *client)
             elapsed < RPC_CLIENT_BACKOFF_MIN_MS ? RPC_CLIENT_BACKOFF_MIN_MS - elapsed : 0, 0);
 }
 
+static void rpc_client_set_error(struct rpc_client *client, const char *reason)
+{
+    tg_fail(&client->unreachable, TG_UNREACHABLE, "%s cannot be reached: %s", client->address,
+            reason);
+}
+
+static void rpc_client_disconnect(struct rpc_client *client)
+{
+    if (client->link == NULL)
+        return;
+    client->link->client = NULL;
+    rpc_link_close(&client->link->link);
+    client->link = NULL;
+}
+
+void rpc_client_reresolve(struct rpc_client *client)
+{
+    if (client->by_name && rpc_client_connected(client) && client->sent.first == NULL &&
+        loop_now_ms(client->loop) - client->tried_ms >= RPC_CLIENT_RERESOLVE_MS)
+        rpc_client_disconnect(client);
+}
+
 static void rpc_client_on_up(void *data)
 {
     struct rpc_client_link *link = data;
@@ -204,6 +234,7 @@ static void rpc_client_on_up(void *data)
         return;
     client->backoff_ms = 0;
     client->down_since_ms = 0;
+    rpc_client_set_error(client, "timed out connecting");
     while (client->waiting.first != NULL) {
         struct rpc_call *call = client->waiting.first;
         rpc_call_list_remove(&client->waiting, call);
@@ -226,6 +257,8 @@ static void rpc_client_on_frame(void *data, const struct rpc_frame *frame, uint8
         struct rpc_reply reply = {
             .err = frame->err, .head = frame->head, .payload = frame->payload, .message = text};
         rpc_client_remove_call(client, call);
+        if (reply.err == TG_FENCED || reply.err == TG_NOT_LEADER)
+            rpc_client_reresolve(client);
         rpc_client_finish(call, &reply);
     }
     free(body);
@@ -253,8 +286,12 @@ static void rpc_client_on_lost(void *data, int err, const char *reason)
     if (client->down_since_ms == 0)
         client->down_since_ms = client->lost_ms;
     loop_timer_start(client->backoff, client->backoff_ms, 0);
-    if (err == TG_DENIED || err == TG_CORRUPT)
-        log_warn("rpc", "link refused peer=%s error=%s reason=%s", client->address,
+    rpc_client_set_error(client, reason);
+    bool serious = err == TG_DENIED || err == TG_CORRUPT || err == TG_UNSUPPORTED ||
+                   err == TG_NOT_FOUND ||
+                   client->lost_ms - client->down_since_ms >= RPC_CLIENT_WARN_AFTER_MS;
+    if (serious && log_throttle_allow(reason, client->address, client->lost_ms))
+        log_warn("rpc", "connection failed peer=%s error=%s reason=%s", client->address,
                  tg_err_name(err), log_quote(reason));
     else
         log_debug("rpc", "link lost peer=%s reason=%s", client->address, log_quote(reason));
@@ -262,7 +299,7 @@ static void rpc_client_on_lost(void *data, int err, const char *reason)
     rpc_client_fail_all(client, &client->sent, TG_CLOSED,
                         "connection lost before the response arrived");
     if (!client->closed && rpc_client_should_fail_fast(client))
-        rpc_client_fail_all(client, &client->waiting, TG_UNREACHABLE, "cannot be reached");
+        rpc_client_fail_all(client, &client->waiting, TG_UNREACHABLE, client->unreachable.text);
     rpc_client_release(client);
 }
 
@@ -291,7 +328,7 @@ static void rpc_client_connect(struct rpc_client *client)
     atomic_fetch_add(&client->refcount, 1);
     client->link = link;
     client->tried_ms = loop_now_ms(client->loop);
-    rpc_link_connect(&link->link, (struct sockaddr *)&client->socket_address);
+    rpc_link_connect(&link->link, client->address);
 }
 
 static void rpc_client_on_backoff_end(void *data)
@@ -339,7 +376,7 @@ void rpc_client_call_take(struct rpc_client *client, uint16_t type, struct buf *
     } else if (rpc_client_queued_bytes(client) + bytes > RPC_QUEUED_BYTES_MAX) {
         rpc_client_reject(client, call, TG_BUSY, "send queue to this node is full");
     } else if (rpc_client_is_unresponsive(client)) {
-        rpc_client_reject(client, call, TG_UNREACHABLE, "cannot be reached");
+        rpc_client_reject(client, call, TG_UNREACHABLE, client->unreachable.text);
     } else if (!rpc_call_table_add(&client->table, call)) {
         rpc_client_reject(client, call, TG_BUSY, "too many requests in flight to this node");
     } else {
@@ -395,19 +432,16 @@ bool rpc_client_connected(const struct rpc_client *client)
 int rpc_client_open(struct loop *loop, const char *address, const char *secret,
                     struct rpc_client **out, struct tg_errmsg *msg)
 {
-    char host[TCP_HOST_BYTES];
+    char host[HOST_BYTES];
     uint16_t port;
-    struct sockaddr_storage socket_address;
-    int err = tcp_split_address(address, host, &port, msg);
-    if (err == 0)
-        err = tcp_resolve(host, port, &socket_address, msg);
+    int err = address_split(address, host, &port, msg);
     if (err != 0)
         return err;
     struct rpc_client *client = calloc(1, sizeof *client);
     if (client == NULL)
         return tg_fail(msg, TG_NOMEM, "could not create RPC client: out of memory");
     client->loop = loop;
-    client->socket_address = socket_address;
+    client->by_name = resolver_needs_lookup(host);
     client->address = strdup(address);
     client->secret = strdup(secret);
     client->backoff = loop_timer_open(loop, rpc_client_on_backoff_end, client);
@@ -417,6 +451,7 @@ int rpc_client_open(struct loop *loop, const char *address, const char *secret,
     client->hook = (struct loop_turn_hook){.run = rpc_client_complete_failed, .data = client};
     loop_turn_hook_add(loop, &client->hook);
     rpc_call_table_init(&client->table);
+    rpc_client_set_error(client, "timed out connecting");
     atomic_store(&client->refcount, 1);
     *out = client;
     return 0;
@@ -430,11 +465,7 @@ void rpc_client_close(struct rpc_client *client)
     loop_timer_close(client->backoff);
     loop_timer_close(client->deadline);
     loop_turn_hook_remove(client->loop, &client->hook);
-    if (client->link != NULL) {
-        client->link->client = NULL;
-        rpc_link_close(&client->link->link);
-        client->link = NULL;
-    }
+    rpc_client_disconnect(client);
     struct rpc_call_list *lists[] = {&client->failed, &client->sent, &client->waiting};
     for (size_t i = 0; i < 3; i++)
         rpc_client_fail_all(client, lists[i], TG_CANCELED, "RPC client was closed");

@@ -54,7 +54,9 @@ static int rpc_hello_check_proof(struct rpc_hello *hello, const char *side, cons
     unsigned char expected[AUTH_PROOF_BYTES];
     rpc_hello_proof(hello, side, expected);
     if (!auth_equal(expected, sizeof expected, proof, AUTH_PROOF_BYTES))
-        return rpc_hello_fail(hello, TG_DENIED, "the peer does not know the cluster secret");
+        return rpc_hello_fail(hello, TG_DENIED,
+                              "authentication failed: cluster_secret differs between the nodes, or "
+                              "a Raft port is used as an RPC port or vice versa");
     return 0;
 }
 
@@ -63,14 +65,13 @@ static int rpc_hello_accept(struct rpc_hello *hello, const uint8_t *body, struct
 {
     memcpy(hello->nonces + AUTH_NONCE_BYTES, body, AUTH_NONCE_BYTES);
     int err = rpc_hello_check_proof(hello, "connect", body + AUTH_NONCE_BYTES);
-    if (err != 0)
-        return err;
-    unsigned char proof[AUTH_PROOF_BYTES];
-    rpc_hello_proof(hello, "accept", proof);
+    unsigned char proof[AUTH_PROOF_BYTES] = {0};
+    if (err == 0)
+        rpc_hello_proof(hello, "accept", proof);
     rpc_hello_prefix(out);
     buf_append(out, proof, sizeof proof);
-    hello->done = true;
-    return 0;
+    hello->done = err == 0;
+    return err;
 }
 
 /* Connecting side: handles the peer's nonce, then its proof. Both messages have the same size. */

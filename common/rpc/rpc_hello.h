@@ -8,7 +8,7 @@
  *     magic, version, HMAC(secret, "<service> accept", A B) ─▶
  *
  * The connecting side authenticates first, so an unauthenticated client never receives an HMAC
- * to attack offline. */
+ * to attack offline. It receives zeros instead, so that it too can report the wrong secret. */
 #ifndef TG_COMMON_RPC_RPC_HELLO_H
 #define TG_COMMON_RPC_RPC_HELLO_H
 
@@ -43,7 +43,7 @@ void rpc_hello_init(struct rpc_hello *hello, const char *service, const char *se
                     bool accepting, const unsigned char nonce[AUTH_NONCE_BYTES], struct buf *out);
 /* Consumes *used of the peer's bytes and appends any response to out. Returns 0 when the handshake
  * is complete and TG_INCOMPLETE if more bytes are needed. After TG_CORRUPT, TG_UNSUPPORTED
- * (version) or TG_DENIED (wrong secret), close the connection. */
+ * (version) or TG_DENIED (wrong secret), send out and close. */
 int rpc_hello_feed(struct rpc_hello *hello, const uint8_t *bytes, size_t len, size_t *used,
                    struct buf *out);
 /* Random bytes from the kernel. 0 or TG_IO. */

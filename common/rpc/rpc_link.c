@@ -39,6 +39,7 @@ void rpc_link_close(struct rpc_link *link)
     link->up = false;
     link->reading = false;
     loop_turn_hook_remove(link->loop, &link->hook);
+    tcp_dial_cancel(link->dial);
     loop_timer_close(link->timeout);
     link->timeout = NULL;
     rpc_link_free_segments(link->queue);
@@ -58,7 +59,7 @@ static void rpc_link_lost(struct rpc_link *link, int err, const char *reason)
 
 static void rpc_link_on_timeout(void *data)
 {
-    rpc_link_lost(data, TG_TIMEOUT, "timed out connecting");
+    rpc_link_lost(data, TG_TIMEOUT, "handshake timed out");
 }
 
 /* ---- sending ---- */
@@ -242,6 +243,7 @@ static void rpc_link_on_bytes(struct rpc_link *link, const uint8_t *bytes, size_
         if (err == TG_INCOMPLETE)
             return;
         if (err != 0) {
+            rpc_link_flush(&link->hook); /* the rejection, if any */
             rpc_link_lost(link, err, link->hello.reason);
             return;
         }
@@ -331,22 +333,17 @@ void rpc_link_start(struct rpc_link *link)
         rpc_link_lost(link, TG_IO, "could not start reading from the connection");
 }
 
-static void rpc_link_on_connect(uv_connect_t *connect, int status)
+static void rpc_link_on_connect(void *data, int err, const char *reason)
 {
-    struct rpc_link *link = connect->data;
-    if (link->closing)
-        return;
-    if (status != 0)
-        rpc_link_lost(link, TG_UNREACHABLE, uv_strerror(status));
+    struct rpc_link *link = data;
+    link->dial = NULL;
+    if (err != 0)
+        rpc_link_lost(link, err, reason);
     else
         rpc_link_start(link);
 }
 
-void rpc_link_connect(struct rpc_link *link, const struct sockaddr *address)
+void rpc_link_connect(struct rpc_link *link, const char *address)
 {
-    link->connect.data = link;
-    loop_timer_start(link->timeout, RPC_HELLO_MS_MAX, 0);
-    int rc = uv_tcp_connect(&link->connect, &link->tcp, address, rpc_link_on_connect);
-    if (rc != 0)
-        rpc_link_lost(link, TG_UNREACHABLE, uv_strerror(rc));
+    link->dial = tcp_dial(&link->tcp, address, RPC_HELLO_MS_MAX, rpc_link_on_connect, link);
 }

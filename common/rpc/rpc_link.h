@@ -35,9 +35,9 @@ struct rpc_segment;
 struct rpc_link {
     struct loop *loop;
     uv_tcp_t tcp;
-    uv_connect_t connect;
+    struct tcp_dial *dial; /* while connecting */
     uv_write_t write;
-    struct loop_timer *timeout; /* for connecting and the handshake */
+    struct loop_timer *timeout; /* for the handshake */
     struct loop_turn_hook hook;
     struct rpc_hello hello;
     struct rpc_reader reader;
@@ -60,8 +60,8 @@ int rpc_link_init(struct rpc_link *link, struct loop *loop, const char *service,
                   bool accepting, const struct rpc_link_handlers *handlers, void *data);
 /* Starts the handshake once link->tcp has been accepted. */
 void rpc_link_start(struct rpc_link *link);
-/* Connecting side. */
-void rpc_link_connect(struct rpc_link *link, const struct sockaddr *address);
+/* Connects to "host:port" and starts the handshake. Fails asynchronously, through on_lost. */
+void rpc_link_connect(struct rpc_link *link, const char *address);
 /* Queues a frame with the given header and payload, which may be NULL and must be within their size
  * limits. Both buffers are left empty. Does nothing if the link is closing. */
 void rpc_link_send(struct rpc_link *link, struct rpc_frame *frame, struct buf *header,

@@ -6,6 +6,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "common/net/log_throttle.h"
 #include "common/net/tcp.h"
 #include "common/rpc/rpc.h"
 #include "common/rpc/rpc_link.h"
@@ -232,8 +233,10 @@ static void rpc_connection_on_lost(void *data, int err, const char *reason)
     rpc_connection_detach_requests(connection);
     if (err == TG_CORRUPT || err == TG_UNSUPPORTED || err == TG_TOO_LARGE || err == TG_DENIED) {
         connection->server->bad_frames++;
-        log_warn("rpc", "connection refused peer=%s error=%s reason=%s", connection->link.peer,
-                 tg_err_name(err), log_quote(reason));
+        if (log_throttle_allow(reason, connection->link.peer,
+                               loop_now_ms(connection->server->loop)))
+            log_warn("rpc", "connection refused peer=%s error=%s reason=%s", connection->link.peer,
+                     tg_err_name(err), log_quote(reason));
     } else {
         log_debug("rpc", "connection ended peer=%s reason=%s", connection->link.peer,
                   log_quote(reason));
@@ -292,7 +295,8 @@ static void rpc_server_on_connection(uv_stream_t *listener, int status)
         return;
     }
     if (server->connection_count > server->connections_max) {
-        log_warn("rpc", "too many connections limit=%u", server->connections_max);
+        if (log_throttle_allow("rpc limit", "", loop_now_ms(server->loop)))
+            log_warn("rpc", "too many connections limit=%u", server->connections_max);
         rpc_link_close(&connection->link);
         return;
     }

@@ -13,6 +13,7 @@ struct peer_request {
     struct peer_watch *watch;
     uint64_t id; /* 0: free */
     uint64_t sent_us;
+    struct rpc_client *client;
 };
 
 struct peer_watch {
@@ -33,10 +34,13 @@ static void on_status(void *data, const struct rpc_reply *reply)
     struct peer_request *request = data;
     struct peer_watch *watch = request->watch;
     struct msg_status_reply status;
+    uint64_t expected = request->id;
 
     request->id = 0;
     if (watch->closing || reply->err != 0 || msg_status_reply_decode(reply->head, &status) != 0)
         return;
+    if (status.coordinator != expected)
+        rpc_client_reresolve(request->client);
     peer_words_heard(&watch->peers, &status, request->sent_us);
     if (watch->on_update != NULL)
         watch->on_update(watch->data, &status);
@@ -68,6 +72,7 @@ static void poll_peers(void *data)
         if (client == NULL)
             continue;
         request->watch = watch;
+        request->client = client;
         request->id = peer->id;
         request->sent_us = clock_monotonic_us(watch->clock);
         rpc_client_call(client, MSG_STATUS, slice_of(NULL, 0), slice_of(NULL, 0), PEER_ANSWER_MS,

@@ -34,18 +34,12 @@ static void raft_link_end(struct raft_link *link, struct uv_stream_s *stream)
     uv_close((uv_handle_t *)&link->timer, raft_link_free);
 }
 
-static void raft_link_maybe_end(struct raft_link *link)
-{
-    if (link->ending && link->tcp == NULL && !link->resolving)
-        raft_link_end(link, NULL);
-}
-
 static void raft_link_on_tcp_closed(uv_handle_t *handle)
 {
     struct raft_link *link = handle->data;
     raft_free(link->tcp);
     link->tcp = NULL;
-    raft_link_maybe_end(link);
+    raft_link_end(link, NULL);
 }
 
 struct raft_link *raft_link_open(struct loop *loop, const char *secret, bool accepting)
@@ -80,8 +74,7 @@ void raft_link_abort(struct raft_link *link, int err, const char *reason)
     link->err = err;
     snprintf(link->reason, sizeof link->reason, "%s", reason);
     uv_timer_stop(&link->timer);
-    if (link->resolving)
-        uv_cancel((uv_req_t *)&link->resolve);
+    tcp_dial_cancel(link->dial);
     uv_close((uv_handle_t *)link->tcp, raft_link_on_tcp_closed);
 }
 
@@ -99,7 +92,7 @@ static void raft_link_hand_over(struct raft_link *link)
 static void raft_link_on_timeout(uv_timer_t *timer)
 {
     struct raft_link *link = timer->data;
-    raft_link_abort(link, TG_TIMEOUT, "timed out connecting or authenticating");
+    raft_link_abort(link, TG_TIMEOUT, "handshake timed out");
 }
 
 /* ---- handshake ---- */
@@ -189,7 +182,8 @@ static void raft_link_handle_ack(struct raft_link *link)
     if (load_u32le(link->message) != RAFT_LINK_ACK_MAGIC)
         raft_link_abort(link, TG_CORRUPT, "invalid response to identity message");
     else if (err != 0)
-        raft_link_abort(link, TG_REFUSED, tg_err_sentence(err));
+        raft_link_abort(link, TG_REFUSED,
+                        "peer rejected the coordinator ids; check the coordinators option");
     else
         raft_link_hand_over(link);
 }
@@ -219,8 +213,7 @@ static void raft_link_receive(struct raft_link *link, const uint8_t *bytes, size
     if (!link->hello.done) {
         struct buf out = BUF_INIT;
         int err = rpc_hello_feed(&link->hello, bytes, len, &used, &out);
-        if (err == 0 || err == TG_INCOMPLETE)
-            raft_link_send(link, &out);
+        raft_link_send(link, &out);
         buf_close(&out);
         if (err != 0 && err != TG_INCOMPLETE)
             raft_link_abort(link, err, link->hello.reason);
@@ -255,6 +248,7 @@ static void raft_link_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *bu
 static void raft_link_begin(struct raft_link *link)
 {
     unsigned char nonce[AUTH_NONCE_BYTES];
+    uv_timer_start(&link->timer, raft_link_on_timeout, link->timeout_ms, 0);
     tcp_prepare_peer(link->tcp);
     if (rpc_hello_nonce(nonce) != 0) {
         raft_link_abort(link, TG_IO, "could not generate a nonce");
@@ -274,74 +268,23 @@ static void raft_link_begin(struct raft_link *link)
 void raft_link_accepted(struct raft_link *link, uint64_t timeout_ms)
 {
     tcp_peer(link->tcp, link->peer, sizeof link->peer);
-    uv_timer_start(&link->timer, raft_link_on_timeout, timeout_ms, 0);
+    link->timeout_ms = timeout_ms;
     raft_link_begin(link);
 }
 
-static void raft_link_on_connected(uv_connect_t *request, int status)
+static void raft_link_on_connected(void *data, int err, const char *reason)
 {
-    struct raft_link *link = request->data;
-    if (link->ending)
-        return;
-    if (status != 0)
-        raft_link_abort(link, TG_UNREACHABLE, uv_strerror(status));
+    struct raft_link *link = data;
+    link->dial = NULL;
+    if (err != 0)
+        raft_link_abort(link, err, reason);
     else
         raft_link_begin(link);
 }
 
-static void raft_link_connect_to(struct raft_link *link, const struct sockaddr *address)
-{
-    link->connecting.data = link;
-    int rc = uv_tcp_connect(&link->connecting, link->tcp, address, raft_link_on_connected);
-    if (rc != 0)
-        raft_link_abort(link, TG_UNREACHABLE, uv_strerror(rc));
-}
-
-static void raft_link_on_resolved(uv_getaddrinfo_t *request, int status, struct addrinfo *found)
-{
-    struct raft_link *link = request->data;
-    link->resolving = false;
-    if (link->ending) {
-        uv_freeaddrinfo(found);
-        raft_link_maybe_end(link);
-        return;
-    }
-    if (status != 0)
-        raft_link_abort(link, TG_UNREACHABLE, uv_strerror(status));
-    else
-        raft_link_connect_to(link, found->ai_addr);
-    uv_freeaddrinfo(found);
-}
-
-/* Names are asked for in the pool: a slow resolver must not stop the loop. */
-static void raft_link_resolve(struct raft_link *link, const char *host, uint16_t port)
-{
-    struct sockaddr_storage address;
-    if (uv_ip4_addr(host, port, (struct sockaddr_in *)&address) == 0 ||
-        uv_ip6_addr(host, port, (struct sockaddr_in6 *)&address) == 0) {
-        raft_link_connect_to(link, (struct sockaddr *)&address);
-        return;
-    }
-    struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
-    char service[8];
-    snprintf(service, sizeof service, "%u", (unsigned)port);
-    link->resolve.data = link;
-    int rc = uv_getaddrinfo(loop_uv(link->loop), &link->resolve, raft_link_on_resolved, host,
-                            service, &hints);
-    if (rc != 0)
-        raft_link_abort(link, TG_UNREACHABLE, uv_strerror(rc));
-    else
-        link->resolving = true;
-}
-
 void raft_link_connect(struct raft_link *link, const char *address, uint64_t timeout_ms)
 {
-    char host[TCP_HOST_BYTES];
-    uint16_t port;
     snprintf(link->peer, sizeof link->peer, "%s", address);
-    uv_timer_start(&link->timer, raft_link_on_timeout, timeout_ms, 0);
-    if (tcp_split_address(address, host, &port, NULL) != 0)
-        raft_link_abort(link, TG_INVALID, "the address is not host:port");
-    else
-        raft_link_resolve(link, host, port);
+    link->timeout_ms = timeout_ms;
+    link->dial = tcp_dial(link->tcp, address, timeout_ms, raft_link_on_connected, link);
 }

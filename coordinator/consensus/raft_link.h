@@ -40,11 +40,10 @@ struct raft_link {
     const char *secret;
     bool accepting;
     bool ending;
-    bool resolving;
     uv_tcp_t *tcp;
     uv_timer_t timer;
-    uv_connect_t connecting;
-    uv_getaddrinfo_t resolve;
+    uint64_t timeout_ms;   /* for the handshake */
+    struct tcp_dial *dial; /* while connecting */
     struct rpc_hello hello;
     uint8_t message[RAFT_LINK_IDENTITY_BYTES]; /* partial identity or acknowledgement */
     size_t message_len;

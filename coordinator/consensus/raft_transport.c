@@ -10,6 +10,7 @@
 #include "common/base/endian.h"
 #include "common/base/log.h"
 #include "common/net/auth.h"
+#include "common/net/log_throttle.h"
 #include "common/net/tcp.h"
 #include "common/rpc/rpc_hello.h"
 #include "coordinator/consensus/raft_link.h"
@@ -97,8 +98,9 @@ static int raft_transport_check_identity(struct raft_link *link, uint64_t from, 
     const struct raft_transport *transport = link->owner;
     if (to != transport->id || from == transport->id || from == 0 ||
         (from < transport->next_id && raft_transport_find(transport, from) == NULL)) {
-        log_warn("raft", "identity refused peer=%s from=%lu to=%lu here=%lu", link->peer,
-                 (unsigned long)from, (unsigned long)to, (unsigned long)transport->id);
+        if (log_throttle_allow("raft identity", link->peer, loop_now_ms(transport->loop)))
+            log_warn("raft", "identity refused peer=%s from=%lu to=%lu here=%lu", link->peer,
+                     (unsigned long)from, (unsigned long)to, (unsigned long)transport->id);
         return TG_REFUSED;
     }
     return 0;
@@ -108,7 +110,14 @@ static void raft_transport_record_failure(struct raft_transport *transport,
                                           const struct raft_link *link)
 {
     struct raft_transport_stats *stats = &transport->stats;
+    uint64_t now = loop_now_ms(transport->loop);
     if (!link->accepting) {
+        /* A peer that is merely down is reported by the RPC client that polls its status. */
+        bool warn = link->err != TG_CANCELED && link->err != TG_CLOSED &&
+                    link->err != TG_UNREACHABLE &&
+                    log_throttle_allow(link->reason, link->peer, now);
+        log_write(warn ? LOG_WARN : LOG_DEBUG, "raft", "connection failed to=%lu peer=%s reason=%s",
+                  (unsigned long)link->to, link->peer, log_quote(link->reason));
         stats->connect_failed++;
         return;
     }
@@ -132,7 +141,8 @@ static void raft_transport_record_failure(struct raft_transport *transport,
         stats->refused_garbage++;
         break;
     }
-    log_warn("raft", "link refused peer=%s reason=%s", link->peer, log_quote(link->reason));
+    if (log_throttle_allow(tg_err_name(link->err), link->peer, now))
+        log_warn("raft", "link refused peer=%s reason=%s", link->peer, log_quote(link->reason));
 }
 
 /* ---- handshake completion ---- */
@@ -166,8 +176,6 @@ static void raft_transport_on_link(struct raft_link *link, struct uv_stream_s *s
         if (stream == NULL) {
             status = link->err == TG_CANCELED ? RAFT_CANCELED : RAFT_NOCONNECTION;
             raft_transport_record_failure(transport, link);
-            log_debug("raft", "could not connect to=%lu address=%s reason=%s",
-                      (unsigned long)link->to, link->peer, log_quote(link->reason));
         } else {
             transport->stats.connected++;
         }
@@ -269,23 +277,21 @@ static void raft_transport_on_close(struct raft_uv_transport *uv, raft_uv_transp
 
 /* ---- lifecycle ---- */
 
-static int raft_transport_split(const char *address, char host[TCP_HOST_BYTES], uint16_t *port,
+static int raft_transport_split(const char *address, char host[HOST_BYTES], uint16_t *port,
                                 struct tg_errmsg *msg)
 {
     size_t len = strlen(address);
-    if (len > 2 && len < TCP_HOST_BYTES && strcmp(address + len - 2, ":0") == 0) {
-        memcpy(host, address, len - 2);
-        host[len - 2] = '\0';
+    if (len > 2 && strcmp(address + len - 2, ":0") == 0) {
         *port = 0;
-        return 0;
+        return address_parse_host(address, len - 2, host, msg);
     }
-    return tcp_split_address(address, host, port, msg);
+    return address_split(address, host, port, msg);
 }
 
 int raft_transport_open(struct loop *loop, const struct raft_transport_options *options,
                         struct raft_transport **out, struct tg_errmsg *msg)
 {
-    char host[TCP_HOST_BYTES];
+    char host[HOST_BYTES];
     uint16_t port;
     int err = raft_transport_split(options->listen_address, host, &port, msg);
     if (err != 0)

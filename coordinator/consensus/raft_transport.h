@@ -28,8 +28,8 @@
 #include "common/net/loop.h"
 
 enum {
-    RAFT_TRANSPORT_CONNECT_MS_MAX = 2000,              /* outbound: connect and handshake */
-    RAFT_TRANSPORT_ACCEPT_MS_MAX = 5000,               /* inbound: handshake */
+    RAFT_TRANSPORT_CONNECT_MS_MAX = 2000, /* outbound: each of resolve, connect, handshake */
+    RAFT_TRANSPORT_ACCEPT_MS_MAX = 5000,  /* inbound: handshake */
     RAFT_TRANSPORT_SERVERS_MAX = 2 * COORDINATORS_MAX, /* from the options and the log */
     RAFT_TRANSPORT_PENDING_MAX = 64                    /* unauthenticated inbound connections */
 };

@@ -4,9 +4,9 @@
 #include <stdint.h>
 #include <string.h>
 
+#include "common/base/address.h"
 #include "common/base/check.h"
 #include "common/base/uuid.h"
-#include "common/net/tcp.h"
 #include "coordinator/options.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -16,7 +16,7 @@ static void check_list(const char *text, size_t len)
     static struct coordinator_options options; /* large */
     struct coordinator_address list[COORDINATORS_MAX];
     struct tg_errmsg msg = {""};
-    char host[TCP_HOST_BYTES];
+    char host[HOST_BYTES];
     uint32_t count = 0;
     uint16_t port;
 
@@ -33,16 +33,16 @@ static void check_list(const char *text, size_t len)
     TG_CHECK(count >= 1 && count <= COORDINATORS_MAX);
     for (uint32_t i = 0; i < count; i++) {
         TG_CHECK(list[i].id != 0);
-        TG_CHECK(tcp_split_address(list[i].raft, host, &port, &msg) == 0 && port != 0);
-        TG_CHECK(tcp_split_address(list[i].rpc, host, &port, &msg) == 0 && port != 0);
-        TG_CHECK(tcp_split_address(list[i].http, host, &port, &msg) == 0 && port != 0);
+        TG_CHECK(address_split(list[i].raft, host, &port, &msg) == 0 && port != 0);
+        TG_CHECK(address_split(list[i].rpc, host, &port, &msg) == 0 && port != 0);
+        TG_CHECK(address_split(list[i].http, host, &port, &msg) == 0 && port != 0);
     }
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     char text[OPTION_LIST_BYTES];
-    char host[TCP_HOST_BYTES];
+    char host[HOST_BYTES];
     struct tg_errmsg msg = {""};
     struct uuid uuid;
     uint16_t port = 0;
@@ -53,7 +53,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     text[size] = '\0';
     check_list(text, strlen(text));
     msg.text[0] = '\0';
-    if (tcp_split_address(text, host, &port, &msg) == 0)
+    if (address_split(text, host, &port, &msg) == 0)
         TG_CHECK(port != 0 && strlen(host) < strlen(text));
     else
         TG_CHECK(msg.text[0] != '\0');
