@@ -12,6 +12,7 @@
 #include "common/base/log.h"
 #include "common/base/mutant.h"
 #include "common/http/http_response.h"
+#include "common/net/log_throttle.h"
 #include "common/net/tcp.h"
 
 static void http_connection_update_reading(struct http_connection *connection);
@@ -44,7 +45,10 @@ static void http_connection_on_closed(uv_handle_t *handle)
         connection->previous->next = connection->next;
     else
         server->connections = connection->next;
-    server->connection_count--;
+    if (connection->rejected_slot == NULL)
+        server->connection_count--;
+    else if (*connection->rejected_slot == connection)
+        *connection->rejected_slot = NULL;
     buf_close(&connection->in);
     buf_close(&connection->out);
     buf_close(&connection->writing);
@@ -514,6 +518,24 @@ void http_connection_sweep(struct http_connection *connection, uint64_t now_ms)
 
 /* ---- accepting ---- */
 
+/* Every connection over the limit receives a 503. To bound the descriptors in use, each displaces
+ * the oldest rejected connection that is still lingering. */
+static void http_connection_reject_excess(struct http_connection *connection)
+{
+    struct http_server *server = connection->server;
+    struct http_connection **slot = &server->rejected[server->rejected_total++ % HTTP_REFUSALS_MAX];
+    if (*slot != NULL)
+        http_connection_close(*slot);
+    *slot = connection;
+    connection->rejected_slot = slot;
+    server->connection_count--;
+    if (log_throttle_allow("http limit", "", http_connection_now(connection)))
+        log_warn("http", "too many connections http_connections_max=%u rejected_total=%zu",
+                 server->options.connections_max, server->rejected_total);
+    http_connection_reject(connection, 503, "too many connections");
+    http_connection_flush(connection); /* now: it may be displaced within this turn */
+}
+
 void http_connection_accept(struct http_server *server)
 {
     struct http_connection *connection = calloc(1, sizeof *connection);
@@ -533,16 +555,14 @@ void http_connection_accept(struct http_server *server)
     server->connections = connection;
     server->connection_count++;
     connection->deadline_ms = loop_now_ms(server->loop) + server->options.head_timeout_ms;
-    size_t limit = server->options.connections_max;
-    if (uv_accept((uv_stream_t *)&server->listener, (uv_stream_t *)&connection->tcp) != 0 ||
-        server->connection_count > limit + HTTP_REFUSALS_MAX) {
+    if (uv_accept((uv_stream_t *)&server->listener, (uv_stream_t *)&connection->tcp) != 0) {
         http_connection_close(connection);
         return;
     }
     tcp_prepare(&connection->tcp);
     tcp_peer(&connection->tcp, connection->peer, sizeof connection->peer);
-    if (server->connection_count > limit)
-        http_connection_reject(connection, 503, "too many connections");
+    if (server->connection_count > server->options.connections_max)
+        http_connection_reject_excess(connection);
     else
         http_connection_update_reading(connection);
 }

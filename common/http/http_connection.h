@@ -22,7 +22,7 @@
 
 enum {
     HTTP_SWEEP_MS = 250,    /* interval between timeout checks */
-    HTTP_REFUSALS_MAX = 64, /* connections over the limit that still receive a 503 */
+    HTTP_REFUSALS_MAX = 64, /* rejected connections that may linger after their 503 */
     HTTP_OUT_BYTES_MAX = 256 * 1024 * 1024, /* a stream that queues more is aborted */
     HTTP_OUT_KEEP_BYTES = 16 * 1024         /* larger output buffers are freed when empty */
 };
@@ -51,7 +51,12 @@ struct http_exchange {
     bool response_done; /* the whole response is queued */
     bool keep_alive;    /* as announced in the response */
     bool head_only;
-    bool chunked; /* the streamed response is chunked */
+    bool buffering; /* a stream to an HTTP/1.0 client is being collected in `buffered` */
+    struct {
+        int status;
+        struct buf headers;
+        struct buf body;
+    } buffered;
     bool was_full;
     bool abort_requested;
     bool reset_requested; /* abort with a TCP reset */
@@ -83,6 +88,7 @@ struct http_connection {
     bool reading;
     bool peer_ended; /* the client shut down its write side */
     char peer[64];
+    struct http_connection **rejected_slot; /* set if it exceeded the connection limit */
     uint64_t deadline_ms;
     uint64_t drain_left;
     size_t last_unsent; /* bytes unwritten at the last sweep */
@@ -98,7 +104,9 @@ struct http_server {
     bool closing;
     uint16_t port;
     struct http_connection *connections;
-    size_t connection_count;
+    size_t connection_count;                             /* excluding rejected ones */
+    struct http_connection *rejected[HTTP_REFUSALS_MAX]; /* ring; entries may be NULL */
+    size_t rejected_total;
     struct loop_timer *sweep;
     bool accept_pending; /* out of memory; libuv reports no more until this one is accepted */
     struct loop_timer *grace;

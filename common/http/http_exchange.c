@@ -22,6 +22,8 @@ void http_exchange_free(struct http_exchange *exchange)
 {
     if (exchange->on_close != NULL)
         exchange->on_close(exchange->close_data);
+    buf_close(&exchange->buffered.headers);
+    buf_close(&exchange->buffered.body);
     free(exchange);
 }
 
@@ -131,8 +133,7 @@ static void http_exchange_send_head(struct http_exchange *exchange, int status,
     struct http_connection *connection = exchange->connection;
     exchange->responded = true;
     exchange->keep_alive = exchange->head.request.keep_alive && !connection->server->closing &&
-                           !connection->peer_ended && framing != HTTP_RESPONSE_UNTIL_END &&
-                           http_exchange_body_received(exchange);
+                           !connection->peer_ended && http_exchange_body_received(exchange);
     /* Responding discards the unread part of the body. */
     exchange->dropping = true;
     if (status == 204 || status == 304) {
@@ -174,11 +175,17 @@ void http_exchange_stream_begin(struct http_exchange *exchange, int status,
 {
     if (exchange->responded || exchange->abort_requested)
         return;
-    exchange->chunked = exchange->head.minor_version == 1;
+    if (exchange->head.minor_version == 0) {
+        exchange->buffering = true;
+        exchange->buffered.status = status;
+        if (content_type != NULL)
+            buf_printf(&exchange->buffered.headers, "Content-Type: %s\r\n", content_type);
+        buf_append_str(&exchange->buffered.headers, headers != NULL ? headers : "");
+        return;
+    }
     exchange->on_drain = on_drain;
     exchange->drain_data = data;
-    http_exchange_send_head(exchange, status, content_type, headers,
-                            exchange->chunked ? HTTP_RESPONSE_CHUNKED : HTTP_RESPONSE_UNTIL_END, 0);
+    http_exchange_send_head(exchange, status, content_type, headers, HTTP_RESPONSE_CHUNKED, 0);
 }
 
 static bool http_exchange_is_streaming(const struct http_exchange *exchange)
@@ -187,16 +194,49 @@ static bool http_exchange_is_streaming(const struct http_exchange *exchange)
            !exchange->reset_requested;
 }
 
+static void http_exchange_fail_buffered(struct http_exchange *exchange, int status,
+                                        const char *text)
+{
+    exchange->buffering = false;
+    http_exchange_respond(exchange, status, "text/plain;charset=utf-8", NULL, text, strlen(text));
+}
+
+static void http_exchange_buffer(struct http_exchange *exchange, const void *bytes, size_t len)
+{
+    if (len <= HTTP_BUFFERED_BYTES_MAX - exchange->buffered.body.len)
+        buf_append(&exchange->buffered.body, bytes, len);
+    else
+        http_exchange_fail_buffered(
+            exchange, 505,
+            "response is too large for HTTP/1.0, which cannot signal truncation; use HTTP/1.1 "
+            "(in nginx, set \"proxy_http_version 1.1\")\n");
+}
+
+static void http_exchange_send_buffered(struct http_exchange *exchange)
+{
+    struct buf *body = &exchange->buffered.body;
+    const char *headers = buf_cstr(&exchange->buffered.headers);
+    exchange->buffering = false;
+    if (body->err != 0 || exchange->buffered.headers.err != 0)
+        http_exchange_fail_buffered(exchange, 503, "could not buffer response: out of memory\n");
+    else
+        http_exchange_respond(exchange, exchange->buffered.status, NULL, headers, body->data,
+                              body->len);
+    buf_close(body);
+}
+
 void http_exchange_stream_write(struct http_exchange *exchange, const void *bytes, size_t len)
 {
     struct buf *out = &exchange->connection->out;
+    if (exchange->buffering) {
+        http_exchange_buffer(exchange, bytes, len);
+        return;
+    }
     if (!http_exchange_is_streaming(exchange) || len == 0 || exchange->head_only)
         return;
-    if (exchange->chunked)
-        http_response_write_chunk_size(out, len);
+    http_response_write_chunk_size(out, len);
     buf_append(out, bytes, len);
-    if (exchange->chunked)
-        buf_append_str(out, "\r\n");
+    buf_append_str(out, "\r\n");
     if (http_exchange_stream_full(exchange))
         exchange->was_full = true;
     if (out->len > HTTP_OUT_BYTES_MAX)
@@ -211,9 +251,11 @@ bool http_exchange_stream_full(const struct http_exchange *exchange)
 
 void http_exchange_stream_end(struct http_exchange *exchange)
 {
+    if (exchange->buffering)
+        http_exchange_send_buffered(exchange);
     if (!http_exchange_is_streaming(exchange))
         return;
-    if (exchange->chunked && !exchange->head_only)
+    if (!exchange->head_only)
         buf_append_str(&exchange->connection->out, "0\r\n\r\n");
     exchange->response_done = true;
     http_connection_wake(exchange->connection);
@@ -221,6 +263,10 @@ void http_exchange_stream_end(struct http_exchange *exchange)
 
 void http_exchange_stream_abort(struct http_exchange *exchange)
 {
+    if (exchange->buffering)
+        http_exchange_fail_buffered(
+            exchange, 500,
+            "request failed before the response was complete; retry, or see the server log\n");
     if (exchange->response_done)
         return;
     exchange->reset_requested = true;

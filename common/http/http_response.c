@@ -82,6 +82,8 @@ void http_response_write_head(struct buf *out, const struct http_response_head *
         buf_append_str(out, "Transfer-Encoding: chunked\r\n");
     buf_append_str(out,
                    response->keep_alive ? "Connection: keep-alive\r\n" : "Connection: close\r\n");
+    if (response->status == 401) /* required by RFC 9110 section 15.5.2 */
+        buf_append_str(out, "WWW-Authenticate: Basic realm=\"tidegate\", charset=\"UTF-8\"\r\n");
     if (response->headers != NULL)
         buf_append_str(out, response->headers);
     buf_append_str(out, "\r\n");

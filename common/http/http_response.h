@@ -13,8 +13,7 @@
 enum http_response_framing {
     HTTP_RESPONSE_LENGTH,
     HTTP_RESPONSE_CHUNKED,
-    HTTP_RESPONSE_UNTIL_END, /* HTTP/1.0: the end of the connection is the end of the answer */
-    HTTP_RESPONSE_NO_BODY    /* 204, 304 */
+    HTTP_RESPONSE_NO_BODY /* 204, 304 */
 };
 
 struct http_response_head {

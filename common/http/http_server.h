@@ -142,8 +142,12 @@ void http_exchange_abort(struct http_exchange *exchange);
 
 /* Sends a chunked response. stream_write copies its bytes. Once stream_full is true (more than
  * HTTP_WRITE_HIGH bytes are queued), wait for on_drain. Finish with stream_end, or with
- * stream_abort, which the client sees as an error and never as a complete response. */
-enum { HTTP_WRITE_HIGH = 1024 * 1024 };
+ * stream_abort, which the client sees as an error and never as a complete response.
+ *
+ * HTTP/1.0 has no chunks, and a body delimited by closing the connection looks complete even if
+ * the server crashed. For such clients the stream is buffered and sent with a Content-Length, or
+ * replaced by a 505 response if it exceeds HTTP_BUFFERED_BYTES_MAX. */
+enum { HTTP_WRITE_HIGH = 1024 * 1024, HTTP_BUFFERED_BYTES_MAX = 4 * 1024 * 1024 };
 void http_exchange_stream_begin(struct http_exchange *exchange, int status,
                                 const char *content_type, const char *headers,
                                 void (*on_drain)(void *data), void *data);
