@@ -33,7 +33,7 @@ static int open_rpc(struct coordinator *c, struct tg_errmsg *msg)
         .host = c->options->host,
         .port = port_of(c->own->rpc),
         .secret = c->options->cluster_secret,
-        .connections_max = (unsigned)c->options->rpc_connections_max,
+        .connections_max = c->connections.rpc,
     };
 
     c->handlers.dispatch = &c->dispatch;
@@ -48,13 +48,12 @@ static int open_raft(struct coordinator *c, struct tg_errmsg *msg)
                                           .applied = coordinator_watch_applied,
                                           .data = c};
     struct raft_node_options options;
-    char listen[OPTION_TEXT_BYTES + 8];
+    char listen[ADDRESS_BYTES];
 
     raft_node_options_init(&options);
     options.id = c->options->coordinator_id;
     options.dir = c->raft_dir;
-    snprintf(listen, sizeof listen, "%s:%u", c->options->host, (unsigned)port_of(c->own->raft));
-    options.listen_address = listen;
+    options.listen_address = address_format(listen, c->options->host, port_of(c->own->raft));
     options.server_count = c->address_count;
     for (uint32_t i = 0; i < c->address_count; i++) {
         options.servers[i].id = c->addresses[i].id;
@@ -132,7 +131,7 @@ static int open_http(struct coordinator *c, struct tg_errmsg *msg)
     struct http_server_options options = {
         .host = c->options->host,
         .port = port_of(c->own->http),
-        .connections_max = (unsigned)c->options->http_connections_max,
+        .connections_max = c->connections.http,
         .head_timeout_ms = 10000,
         .idle_timeout_ms = 60000,
         .drain_timeout_ms = HTTP_DRAIN_MS_MAX,
@@ -264,6 +263,9 @@ int coordinator_run(const struct coordinator_options *options)
 
     c.options = options;
     c.lock = -1;
+    c.connections =
+        fd_limit_apply((struct connection_limits){.http = (unsigned)options->http_connections_max,
+                                                  .rpc = (unsigned)options->rpc_connections_max});
     err = loop_open(&c.loop, &msg);
     if (err != 0) {
         log_error("coordinator", "cannot_start error=%s reason=%s", tg_err_name(err),

@@ -4,6 +4,7 @@
 #define TG_COORDINATOR_COORDINATOR_PARTS_H
 
 #include "common/base/clock_watch.h"
+#include "common/net/fd_limit.h"
 #include "coordinator/api/api.h"
 #include "coordinator/cluster/peer_watch.h"
 #include "coordinator/cluster/rpc_participants.h"
@@ -32,6 +33,7 @@ struct coordinator {
     struct coordinator_address addresses[COORDINATORS_MAX];
     uint32_t address_count;
     const struct coordinator_address *own;
+    struct connection_limits connections;
     struct loop *loop;
     int lock; /* file descriptor of the data directory's lock, -1 if none */
     char raft_dir[DATA_DIR_RAFT_BYTES];

@@ -2,10 +2,11 @@
 /* The coordinator's options. */
 #include "coordinator/options.h"
 
-#include <arpa/inet.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "common/net/auth.h"
 
 #define FIELD(name) offsetof(struct coordinator_options, name)
 #define TEXT(name, initial, help, section)                                                        \
@@ -35,7 +36,8 @@ const struct config_option coordinator_option_table[] = {
     TEXT(data_dir, "", "Data directory; created if its parent exists. Required.", NULL),
     TEXT(log_level, "info", "Minimum log level: debug, info, warn or error.", NULL),
 
-    TEXT(host, "127.0.0.1", "IPv4 address to listen on.", "Network"),
+    TEXT(host, "127.0.0.1",
+         "IP address or host name to listen on; 0.0.0.0 or :: means all interfaces.", "Network"),
     NUMBER(http_port, 1, 65535, "8030", "HTTP port for clients. Ignored if coordinators is set.",
            NULL),
     NUMBER(raft_port, 1, 65535, "9010",
@@ -58,8 +60,8 @@ const struct config_option coordinator_option_table[] = {
          "If the data directory is empty, wait to be added to an existing cluster (tidegate "
          "coordinator add). Requires a coordinator_id that has never been used.",
          NULL),
-    TEXT(cluster_secret, "tidegate",
-         "Secret that all nodes of the cluster share; change it on a real network.", NULL),
+    TEXT(cluster_secret, AUTH_DEFAULT_SECRET,
+         "Secret shared by all nodes. Must be changed unless host is a loopback address.", NULL),
     TEXT(root_password, "", "Password of the root user; must be the same on all nodes.", NULL),
     FLAG(allow_empty_password, "false",
          "Allow an empty root_password when host is not a loopback address.", NULL),
@@ -119,7 +121,9 @@ static int take_port(char **at, const char *entry, char end, unsigned *port, str
 
     if (stop == *at || *stop != end || value == 0 || value > 65535)
         return tg_fail(msg, TG_INVALID,
-                       "coordinators: '%s' is not id=host:raft_port:rpc_port:http_port", entry);
+                       "coordinators: '%.300s' is not id=host:raft_port:rpc_port:http_port (write "
+                       "an IPv6 host in brackets)",
+                       entry);
     *port = (unsigned)value;
     *at = stop + (end != '\0');
     return 0;
@@ -128,15 +132,20 @@ static int take_port(char **at, const char *entry, char end, unsigned *port, str
 static int fill_address(uint64_t id, const char *host, unsigned raft, unsigned rpc, unsigned http,
                         struct coordinator_address *out, struct tg_errmsg *msg)
 {
+    if (host_is_wildcard(host))
+        return tg_fail(
+            msg, TG_INVALID,
+            "cannot advertise the wildcard address %s; set coordinators to "
+            "id=host:raft_port:rpc_port:http_port entries with hosts that other nodes can reach",
+            host);
     out->id = id;
-    snprintf(out->raft, sizeof out->raft, "%s:%u", host, raft);
-    snprintf(out->rpc, sizeof out->rpc, "%s:%u", host, rpc);
-    if (snprintf(out->http, sizeof out->http, "%s:%u", host, http) >= ADDRESS_BYTES - 1)
-        return tg_fail(msg, TG_INVALID, "coordinators: the host name '%s' is too long", host);
+    address_format(out->raft, host, (uint16_t)raft);
+    address_format(out->rpc, host, (uint16_t)rpc);
+    address_format(out->http, host, (uint16_t)http);
     return 0;
 }
 
-/* entry: "1=127.0.0.1:9010:9020:8030" */
+/* entry: "1=127.0.0.1:9010:9020:8030" or "1=[::1]:9010:9020:8030" */
 static int parse_address(const char *entry, struct coordinator_address *out, struct tg_errmsg *msg)
 {
     char copy[OPTION_LIST_BYTES];
@@ -145,12 +154,16 @@ static int parse_address(const char *entry, struct coordinator_address *out, str
 
     snprintf(copy, sizeof copy, "%s", entry);
     unsigned long long id = strtoull(copy, &at, 10);
-    char *colon = strchr(copy, ':');
+    char *bracket = strchr(at, ']');
+    char *colon = strchr(bracket != NULL ? bracket : at, ':');
     if (at == copy || *at != '=' || id == 0 || colon == NULL || colon == at + 1)
         return tg_fail(msg, TG_INVALID,
-                       "coordinators: '%s' is not id=host:raft_port:rpc_port:http_port", entry);
-    const char *host = at + 1;
-    *colon = '\0';
+                       "coordinators: '%.300s' is not id=host:raft_port:rpc_port:http_port (write "
+                       "an IPv6 host in brackets)",
+                       entry);
+    char host[HOST_BYTES];
+    if (address_parse_host(at + 1, (size_t)(colon - at - 1), host, msg) != 0)
+        return tg_wrap(msg, TG_INVALID, "coordinators");
     at = colon + 1;
     int err = take_port(&at, entry, ':', &ports[0], msg);
     if (err == 0)
@@ -207,32 +220,22 @@ int coordinator_options_addresses(const struct coordinator_options *options,
 
 /* ---- validation ---- */
 
-static bool is_loopback(const char *host)
-{
-    return strncmp(host, "127.", 4) == 0;
-}
-
-int coordinator_options_check(const struct coordinator_options *options, struct tg_errmsg *msg)
+int coordinator_options_check(struct coordinator_options *options, struct tg_errmsg *msg)
 {
     struct coordinator_address list[COORDINATORS_MAX];
-    struct in_addr address;
     uint32_t count;
 
     if (options->data_dir[0] == '\0')
         return tg_fail(msg, TG_INVALID, "data_dir is required");
-    if (inet_pton(AF_INET, options->host, &address) != 1)
-        return tg_fail(msg, TG_INVALID, "host '%s' is not an IPv4 address", options->host);
-    if (options->cluster_secret[0] == '\0')
-        return tg_fail(msg, TG_INVALID, "cluster_secret must not be empty");
+    if (address_parse_host(options->host, strlen(options->host), options->host, msg) != 0)
+        return tg_wrap(msg, TG_INVALID, "host");
     if (options->heartbeat_ms * 3 > options->election_timeout_ms)
         return tg_fail(
             msg, TG_INVALID, "heartbeat_ms %lu is more than a third of election_timeout_ms %lu",
             (unsigned long)options->heartbeat_ms, (unsigned long)options->election_timeout_ms);
-    if (!is_loopback(options->host) && options->root_password[0] == '\0' &&
-        !options->allow_empty_password)
-        return tg_fail(msg, TG_INVALID,
-                       "host %s can be reached by others and root_password is empty: set it, or "
-                       "set allow_empty_password",
-                       options->host);
+    if (auth_check_options(options->host, options->cluster_secret,
+                           options->root_password[0] != '\0' || options->allow_empty_password,
+                           msg) != 0)
+        return TG_INVALID;
     return coordinator_options_addresses(options, list, &count, msg);
 }

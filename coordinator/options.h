@@ -8,7 +8,7 @@
 #include "common/base/config.h"
 #include "common/model/ids.h"
 
-enum { OPTION_PATH_BYTES = 1024, OPTION_TEXT_BYTES = 256, OPTION_LIST_BYTES = 1024 };
+enum { OPTION_PATH_BYTES = 1024, OPTION_TEXT_BYTES = 256, OPTION_LIST_BYTES = 4096 };
 
 struct coordinator_options {
     uint64_t coordinator_id;
@@ -64,7 +64,8 @@ struct coordinator_address {
 int coordinator_options_addresses(const struct coordinator_options *options,
                                   struct coordinator_address out[COORDINATORS_MAX], uint32_t *count,
                                   struct tg_errmsg *msg);
-/* Validates what the option table cannot express. Returns TG_INVALID on failure. */
-int coordinator_options_check(const struct coordinator_options *options, struct tg_errmsg *msg);
+/* Validates what the option table cannot express, and removes the brackets from IPv6 hosts.
+ * Returns TG_INVALID on failure. */
+int coordinator_options_check(struct coordinator_options *options, struct tg_errmsg *msg);
 
 #endif

@@ -2,10 +2,10 @@
 /* The participant's options. */
 #include "participant/options.h"
 
-#include <arpa/inet.h>
 #include <string.h>
 
 #include "common/model/ids.h"
+#include "common/net/auth.h"
 
 #define FIELD(name) offsetof(struct participant_options, name)
 #define TEXT(name, initial, help, section)                                                        \
@@ -38,9 +38,12 @@ const struct config_option participant_option_table[] = {
          NULL),
     TEXT(log_level, "info", "Minimum log level: debug, info, warn or error.", NULL),
 
-    TEXT(host, "127.0.0.1", "IPv4 address to listen on.", "Network"),
+    TEXT(host, "127.0.0.1",
+         "IP address or host name to listen on; 0.0.0.0 or :: means all interfaces.", "Network"),
     TEXT(advertise_host, "",
-         "Address that others are told to reach this node at; empty means host.", NULL),
+         "Host name or IP address at which nodes and clients reach this node. Defaults to host; "
+         "required if host is 0.0.0.0 or ::.",
+         NULL),
     NUMBER(http_port, 0, 65535, "8040", "HTTP port for loads and reads; 0 picks a free port.",
            NULL),
     NUMBER(rpc_port, 0, 65535, "8060", "Port for RPC from other nodes; 0 picks a free port.", NULL),
@@ -49,8 +52,8 @@ const struct config_option participant_option_table[] = {
 
     TEXT(coordinators, "127.0.0.1:9020", "Comma-separated RPC addresses of the coordinators.",
          "Cluster"),
-    TEXT(cluster_secret, "tidegate",
-         "Secret that all nodes of the cluster share; change it on a real network.", NULL),
+    TEXT(cluster_secret, AUTH_DEFAULT_SECRET,
+         "Secret shared by all nodes. Must be changed unless host is a loopback address.", NULL),
     TEXT(root_password, "", "Password of the root user; must be the same on all nodes.", NULL),
     FLAG(allow_empty_password, "false",
          "Allow an empty root_password when host is not a loopback address.", NULL),
@@ -95,26 +98,25 @@ const struct config_option participant_option_table[] = {
 const size_t participant_option_count =
     sizeof participant_option_table / sizeof participant_option_table[0];
 
-static bool is_loopback(const char *host)
+int participant_options_check(struct participant_options *options, struct tg_errmsg *msg)
 {
-    return strncmp(host, "127.", 4) == 0;
-}
-
-int participant_options_check(const struct participant_options *options, struct tg_errmsg *msg)
-{
-    struct in_addr address;
+    char *advertised = options->advertise_host;
 
     if (options->data_dir[0] == 0)
         return tg_fail(msg, TG_INVALID, "data_dir is required");
-    if (inet_pton(AF_INET, options->host, &address) != 1)
-        return tg_fail(msg, TG_INVALID, "host '%s' is not an IPv4 address", options->host);
-    if (options->cluster_secret[0] == 0)
-        return tg_fail(msg, TG_INVALID, "cluster_secret must not be empty");
-    if (!is_loopback(options->host) && options->root_password[0] == 0 &&
-        !options->allow_empty_password)
+    if (address_parse_host(options->host, strlen(options->host), options->host, msg) != 0)
+        return tg_wrap(msg, TG_INVALID, "host");
+    if (auth_check_options(options->host, options->cluster_secret,
+                           options->root_password[0] != '\0' || options->allow_empty_password,
+                           msg) != 0)
+        return TG_INVALID;
+    const char *source = advertised[0] != '\0' ? advertised : options->host;
+    if (address_parse_host(source, strlen(source), advertised, msg) != 0)
+        return tg_wrap(msg, TG_INVALID, "advertise_host");
+    if (host_is_wildcard(advertised))
         return tg_fail(msg, TG_INVALID,
-                       "host %s can be reached by others and root_password is empty: set it, or "
-                       "set allow_empty_password",
-                       options->host);
+                       "cannot advertise the wildcard address %s; set advertise_host to a name or "
+                       "address at which other nodes and clients can reach this node",
+                       advertised);
     return 0;
 }

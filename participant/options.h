@@ -7,7 +7,7 @@
 
 #include "common/base/config.h"
 
-enum { OPTION_PATH_BYTES = 1024, OPTION_TEXT_BYTES = 256, OPTION_LIST_BYTES = 1024 };
+enum { OPTION_PATH_BYTES = 1024, OPTION_TEXT_BYTES = 256, OPTION_LIST_BYTES = 4096 };
 
 struct participant_options {
     uint64_t participant_id;
@@ -49,7 +49,8 @@ struct participant_options {
 extern const struct config_option participant_option_table[];
 extern const size_t participant_option_count;
 
-/* Validates what the option table cannot express. Returns TG_INVALID on failure. */
-int participant_options_check(const struct participant_options *options, struct tg_errmsg *msg);
+/* Validates what the option table cannot express, and removes the brackets from IPv6 hosts.
+ * Defaults advertise_host to host. Returns TG_INVALID on failure. */
+int participant_options_check(struct participant_options *options, struct tg_errmsg *msg);
 
 #endif

@@ -16,6 +16,7 @@
 #include "common/base/log.h"
 #include "common/base/metrics.h"
 #include "common/base/random.h"
+#include "common/net/fd_limit.h"
 #include "participant/api/api.h"
 #include "participant/api/rpc_handlers.h"
 #include "participant/ingest/load_memory.h"
@@ -82,14 +83,16 @@ static int save_identity(void *data, const struct membership_record *record)
 static void joined(void *data)
 {
     struct participant *p = data;
+    char http[ADDRESS_BYTES];
+    char rpc[ADDRESS_BYTES];
 
     /* Registration may complete during shutdown, after the servers have closed. */
     if (p->stopping)
         return;
     p->api.joined = true;
-    log_info("participant", "serving node=%u http=%s:%u rpc=%s:%u", atomic_load(&p->identity.node),
-             p->options->host, http_server_port(p->http), p->options->host,
-             rpc_server_port(p->rpc));
+    log_info("participant", "serving node=%u http=%s rpc=%s", atomic_load(&p->identity.node),
+             address_format(http, p->options->advertise_host, http_server_port(p->http)),
+             address_format(rpc, p->options->advertise_host, rpc_server_port(p->rpc)));
 }
 
 static int fill_heartbeat(void *data, struct msg_heartbeat *message)
@@ -323,16 +326,18 @@ static void refresh_metrics(void *data)
 
 static int open_servers(struct participant *p, struct tg_errmsg *msg)
 {
+    struct connection_limits limits = fd_limit_apply((struct connection_limits){
+        .http = (unsigned)p->options->http_connections_max, .rpc = RPC_CONNECTIONS_MAX});
     struct rpc_server_options rpc = {
         .host = p->options->host,
         .port = (uint16_t)p->options->rpc_port,
         .secret = p->options->cluster_secret,
-        .connections_max = RPC_CONNECTIONS_MAX,
+        .connections_max = limits.rpc,
     };
     struct http_server_options http = {
         .host = p->options->host,
         .port = (uint16_t)p->options->http_port,
-        .connections_max = (unsigned)p->options->http_connections_max,
+        .connections_max = limits.http,
     };
     struct http_server_handlers handlers = {.on_request = api_on_request, .ctx = &p->api};
 
@@ -358,8 +363,7 @@ static int open_servers(struct participant *p, struct tg_errmsg *msg)
 
 static int open_membership(struct participant *p, struct tg_errmsg *msg)
 {
-    const char *host =
-        p->options->advertise_host[0] != 0 ? p->options->advertise_host : p->options->host;
+    const char *host = p->options->advertise_host;
     struct membership_options options = {.wanted = (node_id)p->options->participant_id,
                                          .heartbeat_ms = p->options->heartbeat_ms,
                                          .rejoin = p->options->rejoin};
@@ -377,11 +381,8 @@ static int open_membership(struct participant *p, struct tg_errmsg *msg)
         return tg_fail(msg, err, "could not read the node identity from the store");
     known_coordinators_load(&p->known, p->options->data_dir);
     leader_client_learn(p->coordinators, p->known.list, p->known.count);
-    if (snprintf(options.http, sizeof options.http, "%s:%u", host, http_server_port(p->http)) >=
-            (int)sizeof options.http ||
-        snprintf(options.rpc, sizeof options.rpc, "%s:%u", host, rpc_server_port(p->rpc)) >=
-            (int)sizeof options.rpc)
-        return tg_fail(msg, TG_INVALID, "the host name is too long");
+    address_format(options.http, host, http_server_port(p->http));
+    address_format(options.rpc, host, rpc_server_port(p->rpc));
     api_load_set_address(p->api.load, options.http);
     memcpy(record.node_uuid, identity.node_uuid, sizeof record.node_uuid);
     memcpy(record.cluster_uuid, identity.cluster_uuid, sizeof record.cluster_uuid);

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/address.h"
 #include "common/base/check.h"
 
 enum {
@@ -72,4 +73,25 @@ void auth_prove(const char *secret, const char *role, const void *nonces, size_t
     TG_CHECK(HMAC(EVP_sha256(), secret, (int)strlen(secret), text, role_len + len, proof,
                   &proof_len) != NULL);
     TG_CHECK(proof_len == AUTH_PROOF_BYTES);
+}
+
+int auth_check_options(const char *host, const char *secret, bool has_password,
+                       struct tg_errmsg *msg)
+{
+    if (secret[strspn(secret, " \t\r\n")] == '\0')
+        return tg_fail(msg, TG_INVALID, "cluster_secret must not be empty");
+    if (host_is_loopback(host))
+        return 0;
+    if (!has_password)
+        return tg_fail(msg, TG_INVALID,
+                       "host %s is not a loopback address and root_password is empty; set it, or "
+                       "set allow_empty_password",
+                       host);
+    if (strcmp(secret, AUTH_DEFAULT_SECRET) == 0)
+        return tg_fail(msg, TG_INVALID,
+                       "host %s is not a loopback address and cluster_secret has its default "
+                       "value, so anyone could join the cluster; set the same random "
+                       "cluster_secret on all nodes (for example from \"openssl rand -hex 32\")",
+                       host);
+    return 0;
 }

@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The file descriptor budget of a server process. */
+#include "common/net/fd_limit.h"
+
+#include <inttypes.h>
+#include <sys/param.h>
+#include <sys/resource.h>
+
+#include "common/base/check.h"
+#include "common/base/log.h"
+
+enum { RESERVED_FDS = 384 };
+
+struct connection_limits fd_limit_fit(struct connection_limits wanted, uint64_t open_files)
+{
+    uint64_t available = MAX(open_files - MIN(RESERVED_FDS, open_files * 3 / 4), 4);
+    /* When descriptors are scarce, RPC is guaranteed a quarter of them. */
+    uint64_t http = MIN(wanted.http, available - MIN(wanted.rpc, available / 4));
+    return (struct connection_limits){(unsigned)http, (unsigned)MIN(wanted.rpc, available - http)};
+}
+
+struct connection_limits fd_limit_apply(struct connection_limits wanted)
+{
+    struct rlimit limit;
+    TG_CHECK(getrlimit(RLIMIT_NOFILE, &limit) == 0);
+    struct rlimit raised = {limit.rlim_max, limit.rlim_max};
+    uint64_t open_files = setrlimit(RLIMIT_NOFILE, &raised) == 0 ? limit.rlim_max : limit.rlim_cur;
+    struct connection_limits fitted = fd_limit_fit(wanted, open_files);
+
+    if (fitted.http < wanted.http || fitted.rpc < wanted.rpc)
+        log_warn("process",
+                 "connection limits reduced http_connections_max=%u rpc_connections_max=%u "
+                 "open_files=%" PRIu64 " needed=%u reason=%s",
+                 fitted.http, fitted.rpc, open_files, wanted.http + wanted.rpc + RESERVED_FDS,
+                 log_quote("the limit on open files is too low; raise ulimit -Hn or LimitNOFILE"));
+    return fitted;
+}

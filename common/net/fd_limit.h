@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Fits connection limits to the process's limit on open files. */
+#ifndef TG_COMMON_NET_FD_LIMIT_H
+#define TG_COMMON_NET_FD_LIMIT_H
+
+#include <stdint.h>
+
+struct connection_limits {
+    unsigned http;
+    unsigned rpc; /* inbound */
+};
+
+/* Reduces `wanted` so that, out of open_files descriptors, enough remain for storage, outbound
+ * links and 503 responses. Both results are at least 1. */
+struct connection_limits fd_limit_fit(struct connection_limits wanted, uint64_t open_files);
+/* Raises the soft RLIMIT_NOFILE to the hard limit and fits `wanted` to it, logging a warning if
+ * it had to be reduced. Call once at startup. */
+struct connection_limits fd_limit_apply(struct connection_limits wanted);
+
+#endif
