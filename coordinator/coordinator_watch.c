@@ -194,6 +194,7 @@ void coordinator_watch_sweep(void *data)
         return;
     sweep_daemon_run(c->sweeper);
     log_participants(c);
+    rpc_participants_probe(c->participants, &consensus_state(c->dispatch.consensus)->members);
     form_cluster(c);
     set_limits(c);
 }

@@ -62,7 +62,7 @@ int data_dir_claim(int lock, uint64_t id, bool fresh, struct tg_errmsg *msg)
     if (owner != 0 && !fresh)
         return tg_fail(msg, TG_REFUSED,
                        "data directory belongs to coordinator %" PRIu64 ", not to %" PRIu64
-                       "; check coordinator_id and data_dir" PRIu64,
+                       "; check coordinator_id and data_dir",
                        owner, id);
     int len = snprintf(text, sizeof text, "%" PRIu64 "\n", id);
     if (ftruncate(lock, 0) == 0 && pwrite(lock, text, (size_t)len, 0) == len &&

@@ -212,6 +212,13 @@ if(NOT SANITIZE AND NOT FUZZ)
   endif()
 endif()
 
+# Fake DNS, preloaded by test_network.py.
+add_library(dns_shim MODULE integration/dns_shim.c)
+target_link_libraries(dns_shim PRIVATE tidegate_flags ${CMAKE_DL_LIBS})
+target_compile_options(dns_shim PRIVATE -fno-sanitize=all)
+target_link_options(dns_shim PRIVATE -fno-sanitize=all)
+set_target_properties(dns_shim PROPERTIES LIBRARY_OUTPUT_DIRECTORY "${CMAKE_BINARY_DIR}/bin/tests")
+
 # Fuzz targets: with FUZZ=ON real libFuzzer programs; otherwise the same functions replay the
 # committed corpus (tests/fuzz/corpus/<name>/) as ordinary tests.
 file(GLOB sources CONFIGURE_DEPENDS "${CMAKE_CURRENT_SOURCE_DIR}/fuzz/fuzz_*.c")

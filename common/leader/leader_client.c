@@ -270,6 +270,8 @@ static void on_probe_reply(void *data, const struct rpc_reply *reply)
             set_leader(c, peer);
         else if (status.leader != 0 && c->probes < 2 * c->peer_count) /* hints can form a cycle */
             hint = find_peer(c, status.leader_rpc);
+        if (hint == peer) /* a follower responded at the leader's address */
+            rpc_client_reresolve(c->peers[peer]);
     }
     /* Advance on success too: the next discovery should try the failed leader last. */
     c->probed = (peer + 1) % c->peer_count;

@@ -222,9 +222,10 @@ struct tcp_dial *tcp_dial(uv_tcp_t *handle, const char *address, uint64_t timeou
     dial->request.done = &dial->resolved;
     uv_timer_init(handle->loop, &dial->timer);
     dial->timer.data = dial;
-    uv_update_time(handle->loop); /* stale if the loop is not running yet */
-    uv_timer_start(&dial->timer, dial_on_timeout, timeout_ms, 0);
     if (address_split(address, host, &dial->port, NULL) == 0) {
+        uv_update_time(handle->loop); /* stale if the loop is not running yet */
+        if (resolver_needs_lookup(host))
+            uv_timer_start(&dial->timer, dial_on_timeout, timeout_ms, 0);
         resolver_start(&dial->request, host);
     } else {
         dial->request.result.error = "invalid address";

@@ -81,6 +81,10 @@ int health_heard(struct health *health, struct msg_heartbeat *message, uint64_t 
     node->damaged_count = message->damaged_count;
     message->damaged = NULL;
     message->damaged_count = 0;
+    if (node->epoch != message->epoch || !health_is_alive(health, node->node, now_ms)) {
+        node->unreachable = false;
+        node->reached_ms = now_ms;
+    }
     node->epoch = message->epoch;
     node->heard_ms = now_ms;
     node->suspect = false;
@@ -124,11 +128,32 @@ void health_doubt(struct health *health, node_id node)
         n->suspect = true;
 }
 
+bool health_probed(struct health *health, node_id node, bool ok, uint64_t now_ms)
+{
+    struct health_node *n = (struct health_node *)health_find(health, node);
+
+    if (n == NULL)
+        return false;
+    bool was_unreachable = n->unreachable;
+    if (ok)
+        n->reached_ms = now_ms;
+    /* Compared with the last heartbeat, not the clock: a node that is down is left to its lease. */
+    n->unreachable = n->heard_ms > n->reached_ms + HEALTH_UNREACHABLE_MS;
+    return n->unreachable != was_unreachable;
+}
+
+bool health_is_online(const struct health *health, node_id node, uint64_t now_ms)
+{
+    const struct health_node *n = health_find(health, node);
+
+    return health_is_alive(health, node, now_ms) && (n == NULL || !n->unreachable);
+}
+
 bool health_is_reachable(const struct health *health, node_id node, uint64_t now_ms)
 {
     const struct health_node *n = health_find(health, node);
 
-    return health_is_alive(health, node, now_ms) && (n == NULL || !n->suspect);
+    return health_is_online(health, node, now_ms) && (n == NULL || !n->suspect);
 }
 
 bool health_load_is_lost(const struct health *health, const struct members *members,

@@ -10,6 +10,11 @@
 #include "common/proto/msg_member.h"
 #include "coordinator/state/state.h"
 
+enum {
+    HEALTH_PROBE_MS = 1000,      /* interval at which the leader probes each participant */
+    HEALTH_UNREACHABLE_MS = 3000 /* how long heartbeats may arrive without a successful probe */
+};
+
 struct health_node {
     node_id node;
     uint64_t epoch;        /* of the last heartbeat; 0 = none yet under this leader */
@@ -17,7 +22,9 @@ struct health_node {
     uint64_t request_high; /* from that heartbeat */
     uint64_t *live;        /* ascending; owned */
     uint32_t live_count;
-    bool suspect; /* an RPC failed since the last heartbeat */
+    bool suspect;        /* an RPC failed since the last heartbeat */
+    bool unreachable;    /* it sends heartbeats, but probes fail */
+    uint64_t reached_ms; /* last successful probe, or when the node came up */
     uint64_t disk_free_bytes;
     uint64_t disk_total_bytes;
     struct damaged_version *damaged; /* reported corruption, until it is taken; owned */
@@ -48,6 +55,10 @@ const struct health_node *health_find(const struct health *health, node_id node)
 bool health_is_alive(const struct health *health, node_id node, uint64_t now_ms);
 /* Records a failed RPC. Clients are not redirected to the node until its next heartbeat. */
 void health_doubt(struct health *health, node_id node);
+/* Records the outcome of a probe. Returns true if the node became unreachable or recovered. */
+bool health_probed(struct health *health, node_id node, bool ok, uint64_t now_ms);
+/* Alive and not unreachable. This is the status shown to operators. */
+bool health_is_online(const struct health *health, node_id node, uint64_t now_ms);
 /* True if clients may be redirected to the node. */
 bool health_is_reachable(const struct health *health, node_id node, uint64_t now_ms);
 /* Time since the last heartbeat, or since the start of leadership if there was none. */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/base/clock.h"
 #include "common/base/log.h"
 #include "common/proto/message.h"
 #include "common/rpc/rpc_pool.h"
@@ -16,9 +17,10 @@ struct rpc_participants {
     struct participants base; /* must be first */
     struct rpc_pool pool;
     struct health *health; /* notified of unreachable nodes; may be NULL */
+    uint64_t probed_ms;
 };
 
-/* A publish or clone request in flight. */
+/* A request in flight. */
 struct pending {
     struct loop_call later; /* reports an immediate failure asynchronously */
     participants_publish_done *published;
@@ -65,7 +67,7 @@ static void fail_later(struct loop_call *later)
 
     if (pending->published != NULL)
         pending->published(pending->data, TG_UNREACHABLE, NULL);
-    else
+    else if (pending->cloned != NULL)
         pending->cloned(pending->data, TG_UNREACHABLE, NULL);
     free(pending);
 }
@@ -124,6 +126,47 @@ static void clone_tablet(struct participants *base, node_id node, const char *ad
     msg_clone_encode(message, &head);
     call((struct rpc_participants *)base, node, address, MSG_CLONE, &head, timeout_ms, on_cloned,
          pending);
+}
+
+static void on_probed(void *data, const struct rpc_reply *reply)
+{
+    struct pending *pending = data;
+
+    if (reply->err != TG_CANCELED &&
+        health_probed(pending->participants->health, pending->node, reply->err == 0,
+                      clock_monotonic_ms(clock_system()))) {
+        if (reply->err == 0)
+            log_info("participants", "reachable node=%u", pending->node);
+        else
+            log_warn(
+                "participants", "unreachable node=%u reason=%s hint=%s", pending->node,
+                log_quote(reply->err == TG_FENCED ? "another participant responds at its address"
+                                                  : reply->message),
+                log_quote("the node sends heartbeats; check its advertise_host, DNS and firewall"));
+    }
+    free(pending);
+}
+
+/* The probe is an empty publish, which also verifies the identity of the node that responds. */
+void rpc_participants_probe(struct rpc_participants *participants, const struct members *members)
+{
+    uint64_t now = clock_monotonic_ms(clock_system());
+
+    TG_CHECK(participants->health != NULL);
+    if (now - participants->probed_ms < HEALTH_PROBE_MS)
+        return;
+    participants->probed_ms = now;
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct member *member = &members->list[i];
+        struct msg_publish message = {.node = member->node, .epoch = member->epoch};
+        struct buf header = BUF_INIT;
+
+        if (!health_is_alive(participants->health, member->node, now))
+            continue;
+        msg_publish_encode(&message, &header);
+        call(participants, member->node, member->rpc, MSG_PUBLISH, &header, HEALTH_UNREACHABLE_MS,
+             on_probed, new_pending(&participants->base, member->node, NULL));
+    }
 }
 
 static const struct participants_ops ops = {.publish = publish, .clone = clone_tablet};

@@ -17,6 +17,11 @@ void rpc_participants_close(struct rpc_participants *participants);
 /* Reports unreachable nodes to health, which must outlive the calls. NULL stops reporting. */
 struct health;
 void rpc_participants_watch(struct rpc_participants *participants, struct health *health);
+/* Checks that each live member can be reached at its advertised address, which its heartbeats do
+ * not prove. The leader calls this periodically, after rpc_participants_watch; probes are sent at
+ * most every HEALTH_PROBE_MS. */
+struct members;
+void rpc_participants_probe(struct rpc_participants *participants, const struct members *members);
 struct participants *rpc_participants_calls(struct rpc_participants *participants);
 
 #endif

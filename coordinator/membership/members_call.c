@@ -174,7 +174,8 @@ static void candidate_answered(void *data, const struct rpc_reply *reply)
         err = tg_fail(&msg, TG_REFUSED,
                       "coordinator %lu does not answer at %s: start it first, with the option join "
                       "(%s)",
-                      (unsigned long)call->message.id, call->message.rpc, tg_err_sentence(err));
+                      (unsigned long)call->message.id, call->message.rpc,
+                      reply->err != 0 ? reply->message : tg_err_sentence(err));
     else if (status.coordinator != call->message.id)
         err = tg_fail(&msg, TG_REFUSED, "at %s is coordinator %lu, not %lu", call->message.rpc,
                       (unsigned long)status.coordinator, (unsigned long)call->message.id);

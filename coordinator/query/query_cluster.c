@@ -7,7 +7,7 @@
 
 static bool is_alive(const struct query_call *call, const struct member *member)
 {
-    return health_is_alive(call->context.health, member->node, query_now_ms(call));
+    return health_is_online(call->context.health, member->node, query_now_ms(call));
 }
 
 int query_print_backends(const struct query_call *call, struct json_writer *out,

@@ -80,7 +80,7 @@ static void print_node(const struct query_call *call, const struct member *membe
     json_writer_key(out, "rpc");
     json_writer_str(out, member->rpc);
     json_writer_key(out, "alive");
-    json_writer_bool(out, is_alive(call, member->node));
+    json_writer_bool(out, health_is_online(call->context.health, member->node, query_now_ms(call)));
     json_writer_key(out, "silent_ms");
     json_writer_uint(out, health_silent_ms(call->context.health, member->node, query_now_ms(call)));
     json_writer_key(out, "state");

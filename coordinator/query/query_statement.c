@@ -42,7 +42,7 @@ static uint32_t find_candidates(const struct query_call *call, node_id out[NODES
             bool full = seen != NULL && seen->disk_total_bytes > 0 &&
                         seen->disk_free_bytes < seen->disk_total_bytes / 10;
 
-            if (full == (turn == 1) && health_is_alive(health, node, now) &&
+            if (full == (turn == 1) && health_is_online(health, node, now) &&
                 !state->members.list[i].draining)
                 out[count++] = node;
         }

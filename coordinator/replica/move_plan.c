@@ -61,7 +61,7 @@ static void classify_members(struct plan *p)
         bool full = seen != NULL && seen->disk_total_bytes > 0 &&
                     seen->disk_free_bytes < seen->disk_total_bytes / FULL_PART;
 
-        p->alive[i] = health_is_alive(p->health, node, p->now_ms);
+        p->alive[i] = health_is_online(p->health, node, p->now_ms);
         p->dead[i] = !p->alive[i] && p->options->replace_dead_ms > 0 &&
                      health_silent_ms(p->health, node, p->now_ms) >= p->options->replace_dead_ms;
         p->source[i] = p->alive[i] && !members->list[i].draining;

@@ -89,6 +89,13 @@ static void handle_publish(struct rpc_handlers *handlers, struct rpc_request *re
         rpc_request_fail(request, TG_FENCED, "this participant has registered anew");
         return;
     }
+    if (message.bind_count == 0) { /* the leader's probe, which must not wait for the disk */
+        struct buf empty = BUF_INIT;
+        msg_publish_close(&message);
+        msg_publish_reply_encode(&(struct msg_publish_reply){0}, &empty);
+        rpc_request_reply_take(request, 0, &empty, NULL);
+        return;
+    }
     publish_apply(handlers->store, handlers->tablets, handlers->clock, &message, published,
                   new_answer(handlers, request));
 }

@@ -79,10 +79,13 @@ static void test_a_bad_list_is_refused_with_its_reason(void **state)
     refuse("0=h:1:2:3", "is not id=host");
     refuse("1=:1:2:3", "is not id=host");
     refuse("1=h:1:2:3,1=h:4:5:6", "duplicate id");
+    refuse("1=::1:1:2:3", "brackets");
+    refuse("1=[h]:1:2:3", "not a host name");
+    refuse("1=h:1:2:3,2=[::]:1:2:3", "wildcard");
     refuse("2=h:1:2:3", "no entry for");
     refuse("1=h:1:2:3,2=h:1:2:3,3=h:1:2:3,4=h:1:2:3,5=h:1:2:3,6=h:1:2:3,7=h:1:2:3,8=h:1:2:3,"
            "9=h:1:2:3,10=h:1:2:3",
-           "at most 9");
+           "limit 9");
 }
 
 static void test_an_empty_password_stays_on_loopback(void **state)
@@ -92,7 +95,8 @@ static void test_an_empty_password_stays_on_loopback(void **state)
 
     (void)state;
     set_defaults(&options);
-    strcpy(options.host, "0.0.0.0");
+    strcpy(options.host, "10.0.0.1");
+    strcpy(options.cluster_secret, "private");
     assert_int_equal(coordinator_options_check(&options, &msg), TG_INVALID);
     assert_non_null(strstr(msg.text, "root_password"));
     options.allow_empty_password = true;

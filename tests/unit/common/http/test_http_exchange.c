@@ -101,7 +101,7 @@ static void test_both_framings_are_answered_and_closed(void **state)
     fd = http_fixture_dial(*state);
     http_fixture_put_text(fd, "POST /echo " H
                               "Content-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 400", "both Content-Length and Transfer-Encoding\n");
+    http_fixture_expect_answer(fd, "HTTP/1.1 400", "request has both Content-Length and Transfer-Encoding\n");
     assert_true(http_fixture_is_closed(fd));
     close(fd);
 }
@@ -155,18 +155,22 @@ static void test_a_stream_waits_for_its_reader(void **state)
     close(fd);
 }
 
-static void test_a_stream_to_http_1_0_ends_with_the_connection(void **state)
+static void test_http_1_0_stream_is_never_truncated(void **state)
 {
-    int fd = http_fixture_dial(*state);
-    http_fixture_put_text(fd, "GET /stream HTTP/1.0\r\nConnection: keep-alive\r\n\r\n");
-    struct buf in = BUF_INIT;
-    const char *text = http_fixture_get_until(fd, &in, NULL);
-    assert_non_null(strstr(text, "Connection: close\r\n"));
-    assert_null(strstr(text, "chunked"));
-    size_t head_len = (size_t)(strstr(text, "\r\n\r\n") + 4 - text);
-    assert_int_equal(in.len - head_len, STREAM_BYTES);
-    buf_close(&in);
-    close(fd);
+    static const char *const cases[][3] = {
+        {"GET /stream HTTP/1.0\r\n\r\n", "HTTP/1.1 505", "proxy_http_version 1.1"},
+        {"GET /broken_stream HTTP/1.0\r\n\r\n", "HTTP/1.1 500", "request failed"},
+    };
+    for (size_t i = 0; i < 2; i++) {
+        int fd = http_fixture_dial(*state);
+        struct buf in = BUF_INIT;
+        http_fixture_put_text(fd, cases[i][0]);
+        const char *text = http_fixture_get_until(fd, &in, NULL);
+        assert_ptr_equal(strstr(text, cases[i][1]), text);
+        assert_non_null(strstr(text, cases[i][2]));
+        buf_close(&in);
+        close(fd);
+    }
 }
 
 static void test_a_broken_stream_never_looks_whole(void **state)
@@ -229,7 +233,7 @@ int main(void)
         HTTP_TEST(test_both_framings_are_answered_and_closed),
         HTTP_TEST(test_a_slow_reader_slows_the_client_and_loses_nothing),
         HTTP_TEST(test_a_stream_waits_for_its_reader),
-        HTTP_TEST(test_a_stream_to_http_1_0_ends_with_the_connection),
+        HTTP_TEST(test_http_1_0_stream_is_never_truncated),
         HTTP_TEST(test_a_broken_stream_never_looks_whole),
         HTTP_TEST(test_head_answers_have_no_body),
         HTTP_TEST(test_broken_chunks_abort_the_body_with_400),

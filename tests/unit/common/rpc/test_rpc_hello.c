@@ -97,12 +97,12 @@ static void test_a_wrong_secret_is_denied_and_learns_nothing(void **state)
     (void)state;
     struct pair pair;
     pair_init(&pair, "rpc", "right", "wrong");
-    size_t greeting = pair.to_client.len;
     pair_talk(&pair, 1000);
     assert_int_equal(pair.server_err, TG_DENIED);
-    assert_int_equal(pair.client_err, TG_INCOMPLETE);
-    assert_true(greeting > 0);
-    assert_int_equal(pair.to_client.len, 0); /* no proof went out */
+    assert_int_equal(pair.client_err, TG_DENIED);
+    assert_false(pair.server.done);
+    const uint8_t no_proof[AUTH_PROOF_BYTES] = {0};
+    assert_memory_equal(pair.client.in + RPC_HELLO_PREFIX_BYTES, no_proof, sizeof no_proof);
     pair_close(&pair);
 }
 

@@ -148,9 +148,34 @@ static void test_who_cannot_be_reached_is_sent_no_clients_until_it_is_heard(void
     health_close(&health);
 }
 
+static void test_failed_probes_outweigh_heartbeats(void **state)
+{
+    struct health health;
+    struct msg_heartbeat heartbeat = {.node = 1, .epoch = 1};
+
+    (void)state;
+    health_init(&health, 5000, 0);
+    health_heard(&health, &heartbeat, 1000);
+    assert_false(health_probed(&health, 1, false, 4500)); /* it may simply be down */
+    health_heard(&health, &heartbeat, 4600);
+    assert_true(health_probed(&health, 1, false, 4700));
+    health_heard(&health, &heartbeat, 4800);
+    assert_true(health_is_alive(&health, 1, 4800));
+    assert_false(health_is_online(&health, 1, 4800));
+    assert_false(health_is_reachable(&health, 1, 4800));
+    assert_true(health_probed(&health, 1, true, 4900));
+    assert_true(health_is_online(&health, 1, 4900));
+
+    heartbeat.epoch++; /* failures during a restart do not count */
+    health_heard(&health, &heartbeat, 9000);
+    assert_false(health_probed(&health, 1, false, 9001));
+    health_close(&health);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_failed_probes_outweigh_heartbeats),
         cmocka_unit_test(test_a_lease_begins_with_the_leadership),
         cmocka_unit_test(test_the_number_of_nodes_is_bounded),
         cmocka_unit_test(test_staged_rowsets_die_on_the_logs_word_only),
