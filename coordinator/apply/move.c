@@ -64,8 +64,7 @@ static int find_tablet(const struct state *state, const struct command_move *com
 {
     *tablet = catalog_tablet(&state->catalog, command->tablet);
     if (*tablet == NULL || (*tablet)->table->dropped)
-        return tg_fail(msg, TG_NOT_FOUND, "tablet %" PRIu64 " does not exist" PRIu64,
-                       command->tablet);
+        return tg_fail(msg, TG_NOT_FOUND, "tablet %" PRIu64 " does not exist", command->tablet);
     return 0;
 }
 

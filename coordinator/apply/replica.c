@@ -161,7 +161,7 @@ int apply_declare_lost(struct state *state, const struct command_lost *command,
 {
     struct tablet *tablet = catalog_tablet(&state->catalog, command->tablet);
     if (tablet == NULL || tablet->table->dropped)
-        return tg_fail(&result->msg, TG_NOT_FOUND, "tablet %" PRIu64 " does not exist" PRIu64,
+        return tg_fail(&result->msg, TG_NOT_FOUND, "tablet %" PRIu64 " does not exist",
                        command->tablet);
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         if (tablet->replicas[i].node != 0 && !tablet->replicas[i].behind)

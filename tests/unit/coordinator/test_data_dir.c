@@ -35,7 +35,9 @@ static void test_the_directory_of_another_coordinator_is_refused(void **state)
     assert_int_equal(claim(path, 1, true, &msg), 0);
     assert_int_equal(claim(path, 1, false, &msg), 0);
     assert_int_equal(claim(path, 12, false, &msg), TG_REFUSED);
-    assert_string_equal(msg.text, "data directory belongs to coordinator 1, not to 12; check coordinator_id and data_dir");
+    assert_string_equal(
+        msg.text,
+        "data directory belongs to coordinator 1, not to 12; check coordinator_id and data_dir");
     assert_int_equal(claim(path, 1, false, &msg), 0);
 }
 

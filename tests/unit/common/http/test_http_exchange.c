@@ -101,7 +101,8 @@ static void test_both_framings_are_answered_and_closed(void **state)
     fd = http_fixture_dial(*state);
     http_fixture_put_text(fd, "POST /echo " H
                               "Content-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 400", "request has both Content-Length and Transfer-Encoding\n");
+    http_fixture_expect_answer(fd, "HTTP/1.1 400",
+                               "request has both Content-Length and Transfer-Encoding\n");
     assert_true(http_fixture_is_closed(fd));
     close(fd);
 }
