@@ -194,7 +194,8 @@ static int raft_fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
     shell->applied = true;
     shell->snapshots_restored++;
     raft_fsm_begin_interval(shell, index);
-    FAILPOINT("snapshot.installed_before_segment_delete");
+    if (shell->started) /* received from the leader, not loaded at startup */
+        FAILPOINT("snapshot.installed_before_segment_delete");
     raft_free(buf->base);
     return 0;
 }

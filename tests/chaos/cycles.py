@@ -1,10 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Serialisability (rule 9): a history without a circle of dependencies is that of transactions one
-after the other, in an order that agrees with the clock on the wall.
+"""Strict serializability: the dependency graph of the history must be acyclic.
 
-A table is a list to which versions append. From the order of versions and from what reads saw follow
-write-write, write-read and read-write dependencies, from times those of the clock; Tarjan's algorithm
-finds circles in time linear in their number."""
+A table is a list to which versions append. Version order and reads give the write-write, write-read
+and read-write edges; timestamps give the real-time edges. Tarjan's algorithm finds the cycles."""
 
 
 class Graph:
@@ -17,13 +15,13 @@ class Graph:
         self.next.append([])
         return len(self.names) - 1
 
-    def edge(self, a, b, why):
+    def edge(self, a, b, kind):
         if a != b:
-            self.next[a].append((b, why))
+            self.next[a].append((b, kind))
 
-    def circles(self):
-        """Sets of nodes of which each leads to each, larger than one."""
-        index, low, on, stack, found = {}, {}, set(), [], []
+    def cycles(self):
+        """The strongly connected components with more than one node."""
+        index, low, on_stack, stack, found = {}, {}, set(), [], []
         for root in range(len(self.names)):
             if root in index:
                 continue
@@ -33,46 +31,46 @@ class Graph:
                 if at == 0:
                     index[node] = low[node] = len(index)
                     stack.append(node)
-                    on.add(node)
+                    on_stack.add(node)
                 for k in range(at, len(self.next[node])):
                     other = self.next[node][k][0]
                     if other not in index:
                         work += [(node, k + 1), (other, 0)]
                         break
-                    if other in on:
+                    if other in on_stack:
                         low[node] = min(low[node], index[other])
                 else:
                     if low[node] == index[node]:
-                        found.append(self._pop(node, stack, on))
+                        found.append(self._pop(node, stack, on_stack))
                     if work:
-                        above = work[-1][0]
-                        low[above] = min(low[above], low[node])
-        return [circle for circle in found if len(circle) > 1]
+                        parent = work[-1][0]
+                        low[parent] = min(low[parent], low[node])
+        return [cycle for cycle in found if len(cycle) > 1]
 
     @staticmethod
-    def _pop(node, stack, on):
-        circle = []
+    def _pop(node, stack, on_stack):
+        cycle = []
         while True:
-            circle.append(stack.pop())
-            on.discard(circle[-1])
-            if circle[-1] == node:
-                return circle
+            cycle.append(stack.pop())
+            on_stack.discard(cycle[-1])
+            if cycle[-1] == node:
+                return cycle
 
-    def told(self, circle):
-        inside = set(circle)
+    def describe(self, cycle):
+        inside = set(cycle)
         edges = [
-            f"{self.names[a]} -{why}-> {self.names[b]}"
-            for a in circle
-            for b, why in self.next[a]
+            f"{self.names[a]} -{kind}-> {self.names[b]}"
+            for a in cycle
+            for b, kind in self.next[a]
             if b in inside and self.names[a] and self.names[b]
         ]
-        names = [self.names[node] for node in circle if self.names[node]]
-        return f"a circle of {names[:8]}: {edges[:8]}"
+        names = [self.names[node] for node in cycle if self.names[node]]
+        return f"dependency cycle among {names[:8]}: {edges[:8]}"
 
 
 def add_times(graph, timed):
-    """timed: (begin, end or None, node). What ended before another began comes before it: through a
-    chain of moments, so that there are no more edges than calls."""
+    """Adds real-time edges for `timed`, a list of (begin, end or None, node). A chain of auxiliary
+    nodes keeps the number of edges linear."""
     events = [(begin, 1, node) for begin, _, node in timed]
     events += [(end, 0, node) for _, end, node in timed if end is not None]
     moment = None
@@ -88,7 +86,7 @@ def add_times(graph, timed):
             moment = later
 
 
-def circles(feeds, ops, scans):
+def cycles(feeds, ops, scans):
     graph = Graph()
     owner, timed = {}, []
     for op in ops:
@@ -107,7 +105,7 @@ def circles(feeds, ops, scans):
         groups.setdefault(key, []).append(scan)
     for reads in groups.values():
         node = graph.node(" + ".join(f"read of {r.table} {r.version}" for r in reads))
-        # A read of the past is not one of now.
+        # Historical reads have no real-time constraint.
         if all(read.how == "newest" for read in reads):
             timed.append((min(r.begin for r in reads), max(r.end for r in reads), node))
         for read in reads:
@@ -116,4 +114,4 @@ def circles(feeds, ops, scans):
             if (read.table, read.version + 1) in owner:
                 graph.edge(node, owner[read.table, read.version + 1], "rw")
     add_times(graph, timed)
-    return [graph.told(circle) for circle in graph.circles()]
+    return [graph.describe(cycle) for cycle in graph.cycles()]

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Preloaded into a node: its wall clock runs off, its syncs fail or its disk is slow, as a mapped
- * page says. */
+/* Preloaded into a node to offset its wall clock, fail its syncs or throttle its writes. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -18,17 +17,17 @@
 
 enum {
     SLICE_MS = 20,
-    SYNC_BYTES = 4096, /* what a sync costs a slow disk besides what was written */
+    SYNC_BYTES = 4096, /* a sync takes as long as writing this much */
 };
 
-/* Written by tests/chaos/nodes.py (FaultPage). */
+/* Shared memory; FaultPage in tests/lib/faults.py has the same layout. */
 struct faults {
     int64_t clock_ns;     /* added to the wall clock */
-    int32_t sync_errors;  /* so many of the next syncs fail with EIO */
-    int32_t syncs_failed; /* so many did */
-    char file[240];       /* whose sync failed last */
-    int64_t write_rate;   /* bytes a second that its disk takes; 0 for no limit */
-    int64_t slowed;       /* so many writes came late */
+    int32_t sync_errors;  /* number of upcoming syncs that fail with EIO */
+    int32_t syncs_failed; /* number that have failed */
+    char file[240];       /* path of the last failed sync */
+    int64_t write_rate;   /* bytes per second; 0 for no limit */
+    int64_t slowed;       /* number of delayed writes */
 };
 
 static struct faults *faults;
@@ -40,7 +39,7 @@ __attribute__((constructor)) static void open_page(void)
     void *symbol = dlsym(RTLD_NEXT, "clock_gettime");
     int fd = path != NULL ? open(path, O_RDWR | O_CLOEXEC) : -1;
 
-    /* What POSIX says of dlsym: a cast through the pointer's own bytes. */
+    /* The POSIX idiom for converting the result of dlsym to a function pointer. */
     *(void **)&real_clock_gettime = symbol;
     if (fd < 0)
         return;
@@ -96,8 +95,8 @@ time_t time(time_t *out)
     return now.tv_sec;
 }
 
-/* Waits as long as a slow disk takes for so many bytes, or until it is fast again. */
-static void take_time(size_t bytes)
+/* Sleeps for the time `bytes` take at the current rate, or until the limit is removed. */
+static void throttle(size_t bytes)
 {
     int64_t rate = faults != NULL ? __atomic_load_n(&faults->write_rate, __ATOMIC_RELAXED) : 0;
     int64_t left_ms = rate > 0 ? (int64_t)bytes * 1000 / rate : 0;
@@ -121,14 +120,14 @@ static bool is_file(int fd)
 
 ssize_t pwrite(int fd, const void *data, size_t len, off_t at)
 {
-    take_time(len);
+    throttle(len);
     return syscall(SYS_pwrite64, fd, data, len, at);
 }
 
 ssize_t write(int fd, const void *data, size_t len)
 {
     if (faults != NULL && faults->write_rate > 0 && is_file(fd))
-        take_time(len);
+        throttle(len);
     return syscall(SYS_write, fd, data, len);
 }
 
@@ -139,7 +138,7 @@ ssize_t writev(int fd, const struct iovec *parts, int count)
     for (int i = 0; i < count; i++)
         len += parts[i].iov_len;
     if (faults != NULL && faults->write_rate > 0 && is_file(fd))
-        take_time(len);
+        throttle(len);
     return syscall(SYS_writev, fd, parts, count);
 }
 
@@ -161,12 +160,12 @@ static int sync_fails(int fd)
 
 int fsync(int fd)
 {
-    take_time(SYNC_BYTES);
+    throttle(SYNC_BYTES);
     return sync_fails(fd) ? -1 : (int)syscall(SYS_fsync, fd);
 }
 
 int fdatasync(int fd)
 {
-    take_time(SYNC_BYTES);
+    throttle(SYNC_BYTES);
     return sync_fails(fd) ? -1 : (int)syscall(SYS_fdatasync, fd);
 }

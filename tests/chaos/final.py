@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""After a round: all transactions end, all copies are good again, and everything is read once more."""
+"""The end of a round: waits for transactions and repairs to finish, then reads everything back."""
 
 import json
 import random
@@ -8,27 +8,27 @@ import time
 import leaks
 import wire
 from history import parse
-from readers import Puller, Scanner
+from readers import FeedConsumer, Scanner
 from writers import DB, Writer
 
-QUIET_S = 30  # all transactions are final within this
-REPAIR_S = 60  # … and all replicas good again within this
-COLLECT_S = 30  # … and nothing is left to collect
-FEED_S = 60  # a follower has caught up within this
+QUIET_S = 30  # deadline for all transactions to finish
+REPAIR_S = 60  # deadline for all replicas to be healthy
+COLLECT_S = 30  # deadline for garbage collection
+FEED_S = 60  # deadline for a feed consumer to catch up
 TIMELINE_MAX = 10000
-END = ("VISIBLE", "ABORTED", "UNKNOWN")
+FINAL_STATES = ("VISIBLE", "ABORTED", "UNKNOWN")
 
 
 class Final:
     def __init__(self, run):
         self.run = run
         self.history = run.history
-        self.nodes = run.nodes
+        self.cluster = run.cluster
         self.slow = run.options.slow
 
-    def play(self):
-        if not self.settle() or not self.works_again():
-            self.wrong("the cluster does not work any more: the final reads are left out")
+    def execute(self):
+        if not self.settle() or not self.accepts_loads():
+            self.violation("the cluster did not recover; skipping the final reads")
             return
         self.repaired()
         self.finals()
@@ -43,41 +43,41 @@ class Final:
     def fact(self, what, **more):
         self.history.log(p="final", type="info", f=what, **more)
 
-    def wrong(self, text):
+    def violation(self, text):
         self.fact("violation", text=text)
 
     def state(self, label, node, tries=30):
         for _ in range(tries):
             try:
                 path = f"/api/{DB}/get_load_state?label={label}"
-                answer = wire.ask(node, "GET", path, timeout=5).json()
-                if answer["code"] == 0:
-                    return answer["data"]
-            except wire.Broken:
+                response = wire.request(node, "GET", path, timeout=5).json()
+                if response["code"] == 0:
+                    return response["data"]
+            except wire.NoResponse:
                 pass
             time.sleep(0.3)
-        return "unanswered"
+        return "no response"
 
     def settle(self):
-        """Waits until every transaction is over; forgotten precommitted ones are aborted."""
+        """Waits until every transaction has finished, aborting abandoned precommitted ones."""
         begin = time.monotonic()
         labels = list(dict.fromkeys(op.label for op in self.history.ops))
         while labels and time.monotonic() - begin < QUIET_S * self.slow:
-            still = []
+            pending = []
             for at, label in enumerate(labels):
                 if time.monotonic() - begin > QUIET_S * self.slow:
-                    still += labels[at:]
+                    pending += labels[at:]
                     break
                 state = self.state(label, random.choice(self.run.coordinators), tries=3)
                 if state == "PRECOMMITTED":
                     self.abort(label)
-                if state not in END:
-                    still.append(label)
-            labels = still
+                if state not in FINAL_STATES:
+                    pending.append(label)
+            labels = pending
             if labels:
                 time.sleep(0.5)
         took = round(time.monotonic() - begin, 1)
-        self.history.counts["quiet after s"] = took
+        self.history.counts["settled after s"] = took
         self.fact("settled", s=took, open=labels)
         return not labels
 
@@ -85,11 +85,11 @@ class Final:
         headers = {"label": label, "txn_operation": "abort"}
         try:
             node = random.choice(self.run.coordinators)
-            wire.ask(node, "PUT", f"/api/{DB}/_stream_load_2pc", headers)
-        except wire.Broken:
+            wire.request(node, "PUT", f"/api/{DB}/_stream_load_2pc", headers)
+        except wire.NoResponse:
             pass
 
-    def works_again(self):
+    def accepts_loads(self):
         """A load into each table succeeds."""
         for table in self.run.tables:
             writer = Writer(self.run, 0, "again")
@@ -98,30 +98,30 @@ class Final:
                 try:
                     if writer.load(op, table) == "success":
                         break
-                except wire.Broken:
+                except wire.NoResponse:
                     pass
                 time.sleep(0.5 * self.slow)
             else:
-                self.wrong(f"no load into {table} works any more: {op.words}")
+                self.violation(f"loads into {table} keep failing: {op.messages}")
                 return False
         return True
 
     def repaired(self):
-        """Waits until no replica is behind any more."""
+        """Waits until no replica is lagging."""
         begin = time.monotonic()
-        behind = {"?": "no answer"}
-        while behind and time.monotonic() - begin < REPAIR_S * self.slow:
+        lagging = {"?": "no response"}
+        while lagging and time.monotonic() - begin < REPAIR_S * self.slow:
             try:
                 node = random.choice(self.run.coordinators)
-                data = wire.ask(node, "GET", "/api/nodes").json()["data"]
+                data = wire.request(node, "GET", "/api/nodes").json()["data"]
                 what = ("replicas_behind", "tablets_low", "tablets_moving")
-                behind = {name: data[name] for name in what if data[name]}
-            except (wire.Broken, KeyError, TypeError):
+                lagging = {name: data[name] for name in what if data[name]}
+            except (wire.NoResponse, KeyError, TypeError):
                 pass
-            time.sleep(0.25 if behind else 0)
+            time.sleep(0.25 if lagging else 0)
         took = round(time.monotonic() - begin, 1)
         self.history.counts["repaired after s"] = took
-        self.fact("repaired", s=took, behind=behind)
+        self.fact("repaired", s=took, lagging=lagging)
 
     def finals(self):
         for label in dict.fromkeys(op.label for op in self.history.ops):
@@ -129,7 +129,7 @@ class Final:
             self.fact("final", label=label, val=states)
 
     def last_scans(self):
-        """Every table, whole, from every node: table -> newest version."""
+        """Scans every table on every node and returns the newest version of each table."""
         newest = {}
         for table in self.run.tables:
             for node in self.run.participants:
@@ -140,11 +140,11 @@ class Final:
                         if version is not None:
                             newest[table] = version
                             break
-                    except wire.Broken:
+                    except wire.NoResponse:
                         pass
                     time.sleep(0.3 * self.slow)
                 else:
-                    self.wrong(f"{table} cannot be read from {node}")
+                    self.violation(f"{table} cannot be read from {node}")
         return newest
 
     def old_scans(self, newest):
@@ -157,31 +157,33 @@ class Final:
                         Scanner(self.run, 0, "final").scan(
                             table, "version", f"&version={version}", node
                         )
-                    except wire.Broken as broken:
-                        self.wrong(f"{table} version {version} cannot be read: {broken}")
+                    except wire.NoResponse as error:
+                        self.violation(f"{table} version {version} cannot be read: {error}")
 
     def feeds(self):
-        """Every follower comes to the end, and a fresh one reads all in one."""
+        """Drains each feed consumer, then reads each feed again from the start."""
         for table in self.run.tables:
-            follower = Puller(self.run, 0, table, f"pull {table}")
+            follower = FeedConsumer(self.run, 0, table, f"pull {table}")
             follower.position = self.last_position(follower.name)
-            whole = Puller(self.run, 0, table, f"whole {table}")
-            for puller in (follower, whole):
-                if not self.to_the_end(puller, limited=puller is follower):
+            whole = FeedConsumer(self.run, 0, table, f"whole {table}")
+            for consumer in (follower, whole):
+                if not self.drain(consumer, limited=consumer is follower):
                     return
 
-    def to_the_end(self, puller, limited):
+    def drain(self, consumer, limited):
         empty = 0
         begin = time.monotonic()
         while empty < 3:
-            before = puller.position
-            came = puller.pull(limited)
-            empty = empty + 1 if came is False else 0
-            if came and puller.position == before:
-                self.wrong(f"{puller.name}: {before} gives changes and stays where it is")
+            before = consumer.position
+            received = consumer.pull(limited)
+            empty = empty + 1 if received is False else 0
+            if received and consumer.position == before:
+                self.violation(
+                    f"{consumer.name}: position {before} returns changes but does not advance"
+                )
                 return False
             if time.monotonic() - begin > FEED_S * self.slow:
-                self.wrong(f"{puller.name} does not come to an end")
+                self.violation(f"{consumer.name} never reaches the end of the feed")
                 return False
         return True
 
@@ -204,7 +206,7 @@ class Final:
             for table in self.run.tables:
                 instants = self.timeline(node, table)
                 if instants is None:
-                    self.wrong(f"{node} tells no timeline of {table}")
+                    self.violation(f"{node} returns no timeline for {table}")
                 else:
                     self.fact("timeline", node=node, table=table, val=instants)
 
@@ -213,22 +215,27 @@ class Final:
         for _ in range(30):
             try:
                 path = f"/api/{DB}/{table}/_timeline?limit={TIMELINE_MAX}&state=COMPLETED"
-                answer = parse(wire.ask(node, "GET", path).body)
-                if answer.get("code") == 0:
-                    return told(answer["data"])
-            except wire.Broken:
+                response = parse(wire.request(node, "GET", path).body)
+                if response.get("code") == 0:
+                    return completed_versions(response["data"])
+            except wire.NoResponse:
                 pass
             time.sleep(0.3)
         return None
 
     def states(self):
-        """The replicated state itself, as each coordinator has it."""
+        """Records each coordinator's state hash."""
         for node in self.run.coordinators:
             try:
-                answer = parse(wire.ask(node, "GET", "/api/state").body).get("data", {})
-                self.fact("replicated", node=node, at=answer["applied_index"], hash=answer["state_hash"])
-            except (wire.Broken, KeyError):
-                self.history.count("states not told")
+                response = parse(wire.request(node, "GET", "/api/state").body).get("data", {})
+                self.fact(
+                    "replicated",
+                    node=node,
+                    at=response["applied_index"],
+                    hash=response["state_hash"],
+                )
+            except (wire.NoResponse, KeyError):
+                self.history.count("state hashes unavailable")
 
     def tablets(self):
         for node in self.run.participants:
@@ -244,23 +251,22 @@ class Final:
     def page(self, node, after):
         for _ in range(30):
             try:
-                answer = parse(wire.ask(node, "GET", f"/api/_tablets?after={after}").body)
-                return answer["data"]["tablets"]
-            except (wire.Broken, KeyError, TypeError):
+                response = parse(wire.request(node, "GET", f"/api/_tablets?after={after}").body)
+                return response["data"]["tablets"]
+            except (wire.NoResponse, KeyError, TypeError):
                 time.sleep(0.3)
-        self.wrong(f"{node} does not say what it has bound")
+        self.violation(f"{node} does not list its tablets")
         return []
 
     def stores(self):
-        """What lies on the participants' disks, once nothing is left to collect."""
-        if not leaks.possible():
-            self.history.count("stores not looked at: no mdb_dump")
-            return
+        """Records the contents of each participant's store after garbage collection."""
         begin = time.monotonic()
         while True:
-            facts = [{"node": node.name, "val": leaks.look(node.data)}
-                     for node in self.nodes.participants]
-            if not leaks.nothing_left(facts) or time.monotonic() - begin > COLLECT_S * self.slow:
+            facts = [
+                {"node": node.name, "val": leaks.inspect(node.data)}
+                for node in self.cluster.participants
+            ]
+            if not leaks.check_stores(facts) or time.monotonic() - begin > COLLECT_S * self.slow:
                 break
             time.sleep(1)
         for fact in facts:
@@ -268,6 +274,6 @@ class Final:
         self.history.counts["collected after s"] = round(time.monotonic() - begin, 1)
 
 
-def told(data):
+def completed_versions(data):
     instants = [i for i in data["instants"] if i.get("version")]
     return [[i["version"], i["completed_us"], i["action"], i["label"]] for i in reversed(instants)]

@@ -1,46 +1,45 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What clients asked and were told, as JSON lines on one monotonic clock, and as transactions.
+"""The history of client operations, as JSON lines on one monotonic clock (Jepsen's model).
 
-    {"t": ns, "p": who, "type": "invoke|ok|fail|info", "f": what, "n": call, …}
+    {"t": ns, "p": process, "type": "invoke|ok|fail|info", "f": function, "n": call, ...}
 
-A call is an invoke and, later, an ok (answered), a fail (the answer said no, or there was no
-connection to ask by) or an info (no answer: it may have happened or not) of the same n. Answers are
-kept word by word. A client that got none asks for its label's state afterwards: that is an event of
-its own, "resolved"; the call stays an info."""
+A call is an `invoke` followed by `ok`, `fail` (rejected or never sent) or `info` (no response, so
+the outcome is unknown) with the same n. Responses are stored verbatim. After an `info` the client
+queries the label, which is recorded as a separate "resolved" event."""
 
 import json
 import threading
 import time
 
-from wire import NotAsked
+from wire import NotSent
 
-VISIBLE_WAIT_S = 1.95  # a commit that is answered earlier is visible
+VISIBLE_WAIT_S = 1.95  # a commit acknowledged sooner than this is already visible
 ONCE = ("plain", "double", "twin", "again")  # kinds whose load is tried once
-SHARED = ("double", "twin", "reload")  # kinds whose label is another load's, too
+SHARED = ("double", "twin", "reload")  # kinds that share their label with another load
 NEVER = ("cut", "stall", "bad")  # kinds that can never become visible
 
 
 class Op:
-    """One transaction as its clients know it. Its events make it, while it runs and afterwards."""
+    """One transaction as its clients see it, built from its events."""
 
     def __init__(self, number, kind, label, reload=False):
         self.number = number
         self.kind = kind
         self.label = label
-        self.reload = reload  # its label was that of an aborted one
+        self.reload = reload  # reuses the label of an aborted transaction
         self.txn = None
         self.begun = None
         self.parts = []  # (table, load number)
         self.groups = {}  # load number -> (group, deleted) in a unique table
-        self.commits = {}  # call -> when it asked for the commit
+        self.commits = {}  # call -> time the commit was requested
         self.commit_invoked = None  # the first of them
-        self.acked = None  # time at which the answer said committed and visible
-        self.committed = False  # an answer said committed
+        self.acked = None  # time a response reported it committed and visible
+        self.committed = False  # a response reported the commit
         self.committed_at = None
-        self.refused = kind in NEVER  # an answer said that this will never be visible
-        self.shown = None  # time at which the state of its label was told: VISIBLE
-        self.resolved = False  # what became of it was told by its label's state only
-        self.words = []
+        self.refused = kind in NEVER  # known never to become visible
+        self.shown = None  # time a label query returned VISIBLE
+        self.resolved = False  # the outcome came only from a label query
+        self.messages = []
         self.calls = {}
 
     def take(self, event):
@@ -61,11 +60,11 @@ class Op:
             self._resolved(event)
             return
         invoke = self.calls.get(event["n"])
-        self.words.append(f"{event['f']} {event.get('text', '')}")
+        self.messages.append(f"{event['f']} {event.get('text', '')}")
         if invoke is None or event["type"] == "info":
             return
-        if event.get("asked") is False:
-            self._not_asked(event, invoke)
+        if event.get("sent") is False:
+            self._not_sent(event, invoke)
         elif event["f"] == "load":
             self._loaded(event, invoke)
         else:
@@ -77,15 +76,15 @@ class Op:
         if visible:
             self.acked = self.acked or time_ns
 
-    def _not_asked(self, event, invoke):
-        """A commit that did not leave its client was not asked for."""
+    def _not_sent(self, event, invoke):
+        """A commit that was never sent does not count as requested."""
         if event["f"] == "load" and invoke["own"] and self.kind in ONCE:
             self.refused = True
         if self.commits.pop(event["n"], None) is not None:
             self.commit_invoked = min(self.commits.values(), default=None)
 
     def _resolved(self, event):
-        # One of several requests under one label may still be on its way when another was aborted.
+        # A retry may still be in flight when an earlier attempt is aborted.
         if self.committed or self.refused or (event["val"] == "ABORTED" and self.kind == "retry"):
             return
         self.resolved = True
@@ -95,34 +94,33 @@ class Op:
             self.shown = event["t"] if event["val"] == "VISIBLE" else None
 
     def settled(self):
-        """ok: committed. fail: never visible, since that was said or no commit was ever asked for.
-        info: its clients do not know."""
+        """ok: committed. fail: rejected, or no commit was requested. info: unknown."""
         if self.committed:
             return "ok"
         return "fail" if self.refused or self.commit_invoked is None else "info"
 
     def _loaded(self, event, invoke):
-        answer = parse(event["text"])
-        status = answer.get("Status", answer.get("status"))
-        if answer.get("TxnId", -1) > 0 and status != "Label Already Exists":
-            self.txn = answer["TxnId"]
+        response = parse(event["text"])
+        status = response.get("Status", response.get("status"))
+        if response.get("TxnId", -1) > 0 and status != "Label Already Exists":
+            self.txn = response["TxnId"]
         if not invoke["own"]:
             return
         if status in ("Success", "Publish Timeout"):
             self._commit(event["t"], status == "Success")
         elif status == "Label Already Exists":
-            if self.kind == "retry" and answer.get("ExistingJobStatus") == "FINISHED":
+            if self.kind == "retry" and response.get("ExistingJobStatus") == "FINISHED":
                 self._commit(event["t"], False)
             elif self.kind in ONCE:
-                self.refused = True  # the label is another load's
+                self.refused = True  # another load owns the label
         elif self.kind in ONCE:
             self.refused = True
 
     def _operated(self, event, took):
-        answer = parse(event["text"])
-        what, msg, done = event["f"], answer.get("msg", ""), answer.get("status") == "Success"
+        response = parse(event["text"])
+        what, msg, done = event["f"], response.get("msg", ""), response.get("status") == "Success"
         if done and what == "begin":
-            self.txn = int(answer["txn_id"])
+            self.txn = int(response["txn_id"])
         elif done and what == "commit":
             self._commit(event["t"], took < VISIBLE_WAIT_S)
         elif done and what == "abort":
@@ -137,21 +135,21 @@ class Op:
 
 def parse(text):
     try:
-        answer = json.loads(text)
+        response = json.loads(text)
     except ValueError:
         return {}
-    return answer if isinstance(answer, dict) else {}
+    return response if isinstance(response, dict) else {}
 
 
 class History:
-    """The file, and what of it the running clients need."""
+    """Writes the history file and holds the state that running clients share."""
 
     def __init__(self, path):
         self.path = path
         self.file = open(path, "w", encoding="utf-8")
         self.lock = threading.Lock()
         self.ops = []
-        self.acks = []  # when commits were answered
+        self.acks = []  # times of commit acknowledgements
         self.old = []  # (table, version, as_of) that were read
         self.counts = {}
         self.number = 0
@@ -177,7 +175,7 @@ class History:
 
 
 class Call:
-    """An invoke and what comes of it. Without an outcome it is an info."""
+    """Records an invocation and its outcome, which defaults to `info`."""
 
     def __init__(self, history, who, what, op=None, **more):
         self.history = history
@@ -211,20 +209,21 @@ class Call:
 
     def __exit__(self, _, error, __):
         if not self.done:
-            asked = not isinstance(error, NotAsked)
-            self.end("info" if asked else "fail", text=str(error) if error else "",
-                     **({} if asked else {"asked": False}))
+            if isinstance(error, NotSent):
+                self.end("fail", text=str(error), sent=False)
+            else:
+                self.end("info", text=str(error or ""))
 
 
 class Scan:
-    """A table as it was read."""
+    """The result of one table scan."""
 
     def __init__(self, invoke, event, kind):
         self.table = invoke["table"]
         self.begin = invoke["t"]
         self.end = event["t"]
         self.how = invoke["how"]  # newest, version, as_of
-        self.asked = invoke["asked"]
+        self.query = invoke["query"]
         self.node = invoke["node"]
         self.snapshot = invoke.get("snap")  # reads of one instant share it
         self.version = event["ver"]
@@ -236,12 +235,12 @@ class Scan:
         )
 
     def __str__(self):
-        asked = f" {self.asked}" if self.asked else ""
-        return f"the read of {self.table} version {self.version} ({self.how}{asked}, {self.node})"
+        query = f" {self.query}" if self.query else ""
+        return f"the read of {self.table} version {self.version} ({self.how}{query}, {self.node})"
 
 
-class Past:
-    """A history file, read."""
+class Recording:
+    """A parsed history file."""
 
     def __init__(self, events):
         self.kinds = {}
@@ -297,4 +296,4 @@ class Past:
 
 def read(path):
     with open(path, encoding="utf-8") as file:
-        return Past([json.loads(line) for line in file])
+        return Recording([json.loads(line) for line in file])

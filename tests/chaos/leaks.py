@@ -1,19 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What lies in participants' stores once all is quiet and collected (rule 8), by mdb_dump."""
+"""Finds leaked or missing records in the participants' stores, using mdb_dump."""
 
 import os
-import shutil
 import struct
 import subprocess
 
 FILES = {"lock", "coordinators", "reserve", "blocks-64k", "blocks-256k", "meta", "error_log"}
-VERSION_COUNT = 12  # where a version's value (of format 2) counts its rowsets: docs/formats.md
-VERSION_HEAD = 48  # bytes before them
+VERSION_COUNT = 12  # offset of the rowset count in a version record: docs/formats.md
+VERSION_HEADER = 48  # offset of the first rowset
 ROWSET_ITEM = 24
-
-
-def possible():
-    return shutil.which("mdb_dump") is not None
 
 
 def dump(environment, table):
@@ -32,17 +27,17 @@ def numbers(key):
     return list(struct.unpack(f">{len(key) // 8}Q", key))
 
 
-def look(data):
-    """The facts about one participant: for the history."""
+def inspect(data):
+    """Summarizes one participant's store for the history."""
     meta = os.path.join(data, "meta")
-    # Versions first: what is bound while this looks has its rowset already.
+    # Read versions first: a version published meanwhile already has its rowsets.
     bound = set()
     for key, value in dump(meta, "version"):
         if value[0] != 2:
             raise RuntimeError(f"a version's record has format {value[0]}")
         count = struct.unpack_from("<I", value, VERSION_COUNT)[0]
         for item in range(count):
-            at = VERSION_HEAD + item * ROWSET_ITEM
+            at = VERSION_HEADER + item * ROWSET_ITEM
             bound.add((numbers(key)[0], struct.unpack_from("<Q", value, at)[0]))
     blocks = set()
     for environment in ("blocks-64k", "blocks-256k"):
@@ -57,10 +52,10 @@ def look(data):
     }
 
 
-def nothing_left(facts):
-    """No rowset without a version, no version without its rowsets, no block without a rowset, and the
-    same on all. facts: node, val as look() made it."""
-    faults = []
+def check_stores(facts):
+    """Versions, rowsets and blocks must reference each other, and be the same on every
+    participant."""
+    violations = []
     first = None
     for fact in facts:
         node, val = fact["node"], fact["val"]
@@ -68,18 +63,20 @@ def nothing_left(facts):
             {tuple(pair) for pair in val[what]} for what in ("rowsets", "bound", "blocks")
         )
         if val["staged"]:
-            faults.append(f"{node}: staged and never collected: {val['staged'][:5]}")
+            violations.append(f"{node}: staged and never collected: {val['staged'][:5]}")
         staged = {(tablet, rowset) for _, rowset, tablet in val["staged"]}
         if rowsets - bound - staged:
-            faults.append(f"{node}: rowsets of no version: {sorted(rowsets - bound)[:5]}")
+            violations.append(f"{node}: orphaned rowsets: {sorted(rowsets - bound)[:5]}")
         if bound - rowsets:
-            faults.append(f"{node}: versions without their rowsets: {sorted(bound - rowsets)[:5]}")
+            violations.append(
+                f"{node}: versions without their rowsets: {sorted(bound - rowsets)[:5]}"
+            )
         if blocks - rowsets - staged:
-            faults.append(f"{node}: blocks of no rowset: {sorted(blocks - rowsets)[:5]}")
+            violations.append(f"{node}: orphaned blocks: {sorted(blocks - rowsets)[:5]}")
         if val["strays"]:
-            faults.append(f"{node}: files that nobody knows: {val['strays']}")
+            violations.append(f"{node}: unexpected files: {val['strays']}")
         first = first or (node, bound)
         if bound != first[1]:
             odd = sorted(bound ^ first[1])[:5]
-            faults.append(f"{node} and {first[0]} hold different rowsets: {odd}")
-    return faults
+            violations.append(f"{node} and {first[0]} hold different rowsets: {odd}")
+    return violations

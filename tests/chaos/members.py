@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What operators do while everything else fails: nodes come and go."""
+"""Membership changes, concurrent with the other faults."""
 
 import random
 import time
@@ -9,202 +9,229 @@ from nemesis import Nemesis
 from writers import DB
 
 
-class Changing(Nemesis):
-    """Parent of what an operator changes."""
+class MembershipChange(Nemesis):
+    """Base class for admin operations."""
 
-    PATIENCE_S = 60  # once nothing else goes wrong
+    DEADLINE_S = 60  # counted from when the other faults stop
 
-    def wait(self, what, look, order, done):
-        """Asks for a change until it is made, also while everything else fails. look() gives
-        (members or None, more), order() asks once for the change, done(members) says whether."""
-        deadline = time.monotonic() + self.PATIENCE_S
+    def wait(self, what, fetch, send, done):
+        """Calls send() until done(members) holds. fetch() returns (members or None, all data)."""
+        deadline = time.monotonic() + self.DEADLINE_S
         calm = None
-        answer = ""
+        response = ""
         while calm is None or time.monotonic() < deadline:
             if calm is None and self.stop.is_set():
                 calm = time.monotonic()
-                deadline = calm + self.PATIENCE_S
-            members, data = look()
+                deadline = calm + self.DEADLINE_S
+            members, data = fetch()
             if members is not None and done(members):
                 return members, data
-            if members is not None and order:
-                answer = order()
-                self.history.log(p="nemesis", type="info", f="order", order=what, text=answer[:300])
+            if members is not None and send:
+                response = send()
+                self.history.log(
+                    p="nemesis", type="info", f="admin", command=what, text=response[:300]
+                )
             time.sleep(0.3)
-        self.history.log(p="nemesis", type="info", f="violation",
-                         text=f"{what} did not come about in {self.PATIENCE_S} s: {answer[:300]} "
-                              f"{members} {data}"[:3000])
+        self.history.log(
+            p="nemesis",
+            type="info",
+            f="violation",
+            text=f"{what} did not finish in {self.DEADLINE_S} s: {response[:300]} {members} {data}"[
+                :3000
+            ],
+        )
         return None, None
 
 
-class Members(Changing):
-    """Coordinators are replaced, alive or dead, and hand their leadership over."""
+class Members(MembershipChange):
+    """Replaces live and dead coordinators, and transfers leadership."""
 
-    MENU = {"replace leader": 2, "replace coordinator": 3, "succeed coordinator": 3,
-            "transfer leader": 4}
+    ACTIONS = {
+        "replace leader": 2,
+        "replace coordinator": 3,
+        "replace_dead coordinator": 3,
+        "transfer leader": 4,
+    }
     PAUSE = 1.5
 
     def replace(self, victims):
-        """A new one comes, then the old one goes."""
-        if self.bring():
+        """Adds a coordinator, then drops the victim."""
+        if self.add_node():
             self.drop(victims[0])
 
-    def succeed(self, victims):
-        """The old one dies and is dropped, then a new one comes."""
+    def replace_dead(self, victims):
+        """Kills and drops the victim, then adds a coordinator."""
         victims[0].kill()
         self.history.count("kills")
         self.drop(victims[0])
-        self.bring()
+        self.add_node()
 
     def transfer(self, _):
         self.history.count("transfers")
-        self.nodes.order("transfer")
+        self.cluster.admin("coordinators/transfer")
 
-    def change(self, what, order, done):
-        ask = (lambda: self.nodes.order(order)) if order else None
-        return self.wait(what, self.nodes.members, ask, done)
+    def change(self, what, command, done):
+        send = (lambda: self.cluster.admin(f"coordinators/{command}")) if command else None
+        return self.wait(what, lambda: self.cluster.listing("coordinators"), send, done)
 
-    def bring(self):
-        members, data = self.change("a list of coordinators", None, bool)
+    def add_node(self):
+        members, data = self.change("listing the coordinators", None, bool)
         if members is None:
             return False
-        node = self.nodes.new_coordinator(data["next_id"])
-        where = f"id={node.id}&raft={node.host}:{node.raft_port}"
-        where += f"&rpc={node.host}:{node.rpc_port}&http={node.host}:{node.http_port}"
-        order = f"add?{where}"
+        node = self.cluster.new_coordinator(data["next_id"])
+        command = f"add?id={node.id}&raft={node.raft}&rpc={node.rpc}&http={node.http}"
         members, _ = self.change(
-            f"adding {node.name}", order, lambda m: m.get(node.id, {}).get("standing") == "votes"
+            f"adding {node.name}", command, lambda m: m.get(node.id, {}).get("standing") == "votes"
         )
         self.history.count("coordinators added")
-        self.nodes.enlist(node)
+        self.cluster.add(node)
         return members is not None
 
     def drop(self, node):
-        node.excuse = "it was dropped"
-        members, _ = self.change(f"dropping {node.name}", f"drop?id={node.id}",
-                               lambda members: node.id not in members)
+        node.may_exit = "it was dropped"
+        members, _ = self.change(
+            f"dropping {node.name}", f"drop?id={node.id}", lambda members: node.id not in members
+        )
         if members is None:
             return
         self.history.count("coordinators dropped")
-        self.nodes.dismiss(node)
-        if node.up and node.wait_gone(20) is None:
-            self.history.log(p="nemesis", type="info", f="violation",
-                             text=f"{node.name} was dropped and does not end\n{node.log_tail()}")
+        self.cluster.remove(node)
+        if node.up and not node.exits_within(60):
+            self.history.log(
+                p="nemesis",
+                type="info",
+                f="violation",
+                text=f"{node} was dropped but does not exit\n{node.log_tail()}",
+            )
         elif node.up and node.child.returncode != 0:
-            self.died(node)
+            self.record_exit(node)
         node.kill()
 
 
-def state_of(workers, node):
-    return workers.get(node.id, {}).get("state")
+def state_of(members, node):
+    return members.get(node.id, {}).get("state")
 
 
-class Participants(Changing):
-    """Participants are exchanged for new ones, alive or dead, and lose their directories."""
+class Participants(MembershipChange):
+    """Replaces live and dead participants, and wipes their data directories."""
 
-    MENU = {"exchange participant": 3, "bury participant": 2, "wipe participant": 4}
+    ACTIONS = {"replace participant": 3, "replace_dead participant": 2, "wipe participant": 4}
     PAUSE = 2
-    LEASE_S = 4  # a dead one is known to be dead after this
-    FORGOTTEN_S = 10  # no client that still lives leaves a transaction alone for so long
+    LEASE_S = 4  # longer than participant_lease_ms
+    ABANDONED_S = 10  # no live client leaves a transaction idle this long
 
     def change(self, what, node, verb, done):
-        ask = (lambda: self.nodes.order_node(node.id, verb)) if verb else None
-        return self.wait(f"{what} {node.name}", self.nodes.workers, ask, done)[0] is not None
+        send = (lambda: self.cluster.admin(f"nodes/{node.id}/{verb}")) if verb else None
+        return (
+            self.wait(f"{what} {node}", lambda: self.cluster.listing("nodes"), send, done)[0]
+            is not None
+        )
 
-    def exchange(self, victims):
-        """A new one comes, the old one is emptied and goes; now and then not at the first try."""
+    def replace(self, victims):
+        """Adds a participant and decommissions the victim, sometimes cancelling once first."""
         old = victims[0]
-        if not self.bring():
+        if not self.add_node():
             return
         if self.random.random() < 0.3:
             self.history.count("participants recommissioned")
-            if not self.change("decommissioning", old, "decommission",
-                               lambda w: state_of(w, old) not in (None, "active")):
+            if not self.change(
+                "decommissioning",
+                old,
+                "decommission",
+                lambda w: state_of(w, old) not in (None, "active"),
+            ):
                 return
-            if not self.change("recommissioning", old, "recommission",
-                               lambda w: state_of(w, old) == "active"):
+            if not self.change(
+                "recommissioning", old, "recommission", lambda w: state_of(w, old) == "active"
+            ):
                 return
-        if self.change("decommissioning", old, "decommission", self.emptied(old)):
+        if self.change("decommissioning", old, "decommission", self.drained(old)):
             self.history.count("participants decommissioned")
             old.terminate()
             self.drop(old)
 
-    def emptied(self, old):
-        """Whether it may go. Copies stay for transactions that were begun before they moved: one that
-        its client has forgotten is aborted, as an operator would."""
+    def drained(self, old):
+        """Returns a predicate for "fully decommissioned". Like an operator, it aborts an abandoned
+        transaction that blocks a move."""
         waits = [None, 0]
 
-        def done(workers):
-            txn = workers.get(old.id, {}).get("waits_for_txn")
+        def done(members):
+            txn = members.get(old.id, {}).get("waits_for_txn")
             if txn != waits[0] or not self.stop.is_set():
                 waits[:] = txn, time.monotonic()
-            elif txn and time.monotonic() - waits[1] > self.FORGOTTEN_S:
+            elif txn and time.monotonic() - waits[1] > self.ABANDONED_S:
                 self.abort(txn)
-            return state_of(workers, old) == "decommissioned" and not workers[old.id]["live_loads"]
+            return state_of(members, old) == "decommissioned" and not members[old.id]["live_loads"]
+
         return done
 
     def abort(self, txn):
-        self.history.count("forgotten transactions aborted")
+        self.history.count("abandoned transactions aborted")
         try:
-            wire.ask(random.choice(self.nodes.coordinators).http, "PUT",
-                     f"/api/{DB}/_stream_load_2pc", {"txn_id": str(txn), "txn_operation": "abort"})
-        except wire.Broken:
+            wire.request(
+                random.choice(self.cluster.coordinators).http,
+                "PUT",
+                f"/api/{DB}/_stream_load_2pc",
+                {"txn_id": str(txn), "txn_operation": "abort"},
+            )
+        except wire.NoResponse:
             pass
 
-    def bury(self, victims):
-        """A new one comes, the old one dies and is dropped."""
-        if self.bring():
+    def replace_dead(self, victims):
+        """Adds a participant, then kills and drops the victim."""
+        if self.add_node():
             victims[0].kill()
             self.history.count("kills")
             self.drop(victims[0])
 
     def wipe(self, victims):
-        """One loses its directory, while all copies are good, and takes its place again."""
+        """Wipes a participant while all replicas are healthy, and lets it rejoin."""
         node = victims[0]
-        workers, data = self.nodes.workers()
+        members, data = self.cluster.listing("nodes")
         low = ("replicas_behind", "tablets_low", "tablets_moving")
-        if workers is None or any(data[what] for what in low) or not all(
-            self.nodes.serves(participant) for participant in self.nodes.participants
+        if (
+            members is None
+            or any(data[what] for what in low)
+            or not all(participant.ready() for participant in self.cluster.participants)
         ):
-            self.history.count("wipes left out, copies were not good")
+            self.history.count("wipes skipped: replicas not healthy")
             return
-        node.excuse = "it was wiped"
+        node.may_exit = "it was wiped"
         node.kill()
         self.history.count("kills")
-        node.empty()
+        node.wipe()
         time.sleep(self.LEASE_S)
         joined = []
-        node.configure(self.nodes, [*node.extra, "rejoin = true"])
+        node.options["rejoin"] = "true"
         node.start()
 
-        def back(workers):
+        def rebuilt(members):
             if not node.alive():
                 node.start()
-            # What the cluster says may still be of the one that was wiped, until this one has joined.
-            if not joined and self.nodes.serves(node):
+            # Until the node has rejoined, the listing may describe its previous incarnation.
+            if not joined and node.ready():
                 joined.append(True)
                 return False
             if not joined:
                 return False
-            known = workers.get(node.id, {})
+            known = members.get(node.id, {})
             return known.get("alive") and not known["behind"]
 
-        if self.change("the return of", node, None, back):
-            self.history.count("participants wiped and filled again")
-        node.configure(self.nodes, [line for line in node.extra if not line.startswith("rejoin")])
-        node.excuse = None
+        if self.change("rejoining", node, None, rebuilt):
+            self.history.count("participants wiped and rebuilt")
+        del node.options["rejoin"]
+        node.may_exit = None
 
-    def bring(self):
-        node = self.nodes.new_participant()
-        if not self.change("adding", node, None,
-                           lambda w: node.id in w and w[node.id]["alive"]):
+    def add_node(self):
+        node = self.cluster.new_participant()
+        if not self.change("adding", node, None, lambda w: node.id in w and w[node.id]["alive"]):
             return False
         self.history.count("participants added")
-        self.nodes.enlist_participant(node)
+        self.cluster.add(node)
         return True
 
     def drop(self, node):
-        node.excuse = "it was dropped"
-        if self.change("dropping", node, "drop", lambda workers: node.id not in workers):
+        node.may_exit = "it was dropped"
+        if self.change("dropping", node, "drop", lambda members: node.id not in members):
             self.history.count("participants dropped")
-            self.nodes.dismiss_participant(node)
+            self.cluster.remove(node)

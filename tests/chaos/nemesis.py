@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A seeded schedule of misfortune, each kind a thread of its own: processes, network, clocks."""
+"""Process, network and clock faults. As in Jepsen, a nemesis is a thread that injects faults."""
 
 import random
 import signal
@@ -13,68 +13,79 @@ TIMES = [0.3, 1, 2, 4, 8]
 
 
 class Nemesis(threading.Thread):
-    """One kind of fault, over and over until it is told to stop. What it did wrong it makes good."""
+    """Repeatedly injects and heals one kind of fault until stopped."""
 
-    MENU = {}  # method and victims -> weight
+    ACTIONS = {}  # "method victims" -> weight
     NEEDS_NET = False
-    PAUSE = 1.0  # of the usual pause between two faults
+    PAUSE = 1.0  # scales the pause between faults
 
-    def __init__(self, nodes, history, stop, seed, every):
+    def __init__(self, cluster, history, stop, seed, every):
         super().__init__(daemon=True)
-        self.nodes = nodes
+        self.cluster = cluster
         self.history = history
         self.stop = stop
         self.random = random.Random(seed)
         self.every = every * self.PAUSE
 
     @classmethod
-    def possible(cls, nodes):
-        return bool(nodes.net) or not cls.NEEDS_NET
+    def possible(cls, cluster):
+        return bool(cluster.net) or not cls.NEEDS_NET
 
     def run(self):
-        names, weights = list(self.MENU), list(self.MENU.values())
-        self.begin()
+        names, weights = list(self.ACTIONS), list(self.ACTIONS.values())
         while not self.stop.wait(self.every * (0.3 + self.random.random() * 1.4)):
             name = self.random.choices(names, weights)[0]
             verb, what = name.split(" ", 1)
             victims = [v for v in self.victims(what) if v.claimed.acquire(blocking=False)]
             try:
                 if victims:
-                    leads = self.nodes.leader() if verb in ("kill", "end", "freeze") else None
+                    leads = (
+                        self.cluster.current_leader()
+                        if verb in ("kill", "terminate", "freeze")
+                        else None
+                    )
                     self.history.count("nemesis " + name)
-                    self.tell(name, victims, "begin", leads=leads in victims)
+                    self.record(name, victims, "begin", leads=leads in victims)
                     getattr(self, verb)(victims)
-                    self.tell(name, victims, "end")
+                    self.record(name, victims, "end")
             finally:
                 for node in victims:
                     node.claimed.release()
-        self.end_all()
+        self.heal_all()
 
-    def begin(self):
+    def heal_all(self):
         pass
 
-    def end_all(self):
-        pass
-
-    def tell(self, name, victims, phase, **more):
+    def record(self, name, victims, phase, **more):
         who = [victim.name for victim in victims]
-        self.history.log(p="nemesis", type="info", f="nemesis", kind=name, who=who, phase=phase,
-                         **more)
+        self.history.log(
+            p="nemesis", type="info", f="nemesis", kind=name, who=who, phase=phase, **more
+        )
 
-    def died(self, node):
-        self.history.log(p="nemesis", type="info", f="died", node=node.name,
-                         status=node.child.returncode, tail=node.log_tail(25))
+    def record_exit(self, node):
+        self.history.log(
+            p="nemesis",
+            type="info",
+            f="died",
+            node=node.name,
+            status=node.child.returncode,
+            tail=node.log_tail(25),
+        )
 
     def victims(self, what):
-        usable = [c for c in self.nodes.coordinators if c.up and not c.frozen]
-        workers = [p for p in self.nodes.participants if p.up and not p.frozen]
+        usable = [c for c in self.cluster.coordinators if c.up and not c.frozen]
+        workers = [p for p in self.cluster.participants if p.up and not p.frozen]
         if what == "leader":
-            leader = self.nodes.leader()
+            leader = self.cluster.current_leader()
             return [leader] if leader else []
         if what == "majority":
-            return self.random.sample(usable, min(len(usable), len(self.nodes.coordinators) // 2 + 1))
+            return self.random.sample(
+                usable, min(len(usable), len(self.cluster.coordinators) // 2 + 1)
+            )
         if what == "participants":
-            return self.random.sample(workers, min(len(workers), len(self.nodes.participants) // 2 + 1))
+            return self.random.sample(
+                workers, min(len(workers), len(self.cluster.participants) // 2 + 1)
+            )
         some = {
             "coordinator": [self.random.choice(usable)] if usable else [],
             "participant": [self.random.choice(workers)] if workers else [],
@@ -89,7 +100,7 @@ class Nemesis(threading.Thread):
 
 class Kill(Nemesis):
     PAUSE = 0.5
-    MENU = {
+    ACTIONS = {
         "kill leader": 34,
         "kill coordinator": 12,
         "kill participant": 14,
@@ -97,9 +108,9 @@ class Kill(Nemesis):
         "kill coordinators": 2,
         "kill participants": 2,
         "kill everything": 1,
-        "end leader": 4,
-        "end coordinator": 2,
-        "end participant": 4,
+        "terminate leader": 4,
+        "terminate coordinator": 2,
+        "terminate participant": 4,
     }
 
     def kill(self, victims):
@@ -108,25 +119,31 @@ class Kill(Nemesis):
             node.signal(signal.SIGKILL)
         self.history.count("kills", len(victims))
         for node in victims:
-            node.wait_gone(10)
+            node.wait_exit()
         self.hold([0, 0, 0, 0.1, 0.5, 1, 2, 4])
         for node in self.random.sample(victims, len(victims)):
             node.start()
 
-    def end(self, victims):
+    def terminate(self, victims):
         for node in victims:
             took = node.terminate()
-            self.history.count("orderly stops")
-            self.history.log(p="nemesis", type="info", f="stop", node=node.name, took=took,
-                             tail="" if took is not None and took < 8 else node.log_tail())
-            if took is not None and not node.ended_well():
-                self.died(node)
+            self.history.count("graceful stops")
+            self.history.log(
+                p="nemesis",
+                type="info",
+                f="stop",
+                node=node.name,
+                took=took,
+                tail="" if took is not None and took < 8 else node.log_tail(),
+            )
+            if took is not None and not node.exited_cleanly():
+                self.record_exit(node)
             self.stop.wait(self.random.random())
             node.start()
 
 
 class Pause(Nemesis):
-    MENU = {
+    ACTIONS = {
         "freeze leader": 12,
         "freeze coordinator": 6,
         "freeze participant": 8,
@@ -145,47 +162,47 @@ class Pause(Nemesis):
             node.frozen = False
 
 
-class Cuts(Nemesis):
-    """Parent of all that goes wrong on the way."""
+class NetworkFault(Nemesis):
+    """Base class for network faults."""
 
     NEEDS_NET = True
 
     def run(self):
-        # The network fails whatever else happens to a process: nobody is claimed.
-        names, weights = list(self.MENU), list(self.MENU.values())
+        # Network faults may overlap with any other fault, so nodes are not claimed.
+        names, weights = list(self.ACTIONS), list(self.ACTIONS.values())
         while not self.stop.wait(self.every * (0.3 + self.random.random() * 1.4)):
             name = self.random.choices(names, weights)[0]
             verb, what = name.split(" ", 1)
             victims = self.victims(what)
             if victims:
                 self.history.count("nemesis " + name)
-                self.tell(name, victims, "begin")
+                self.record(name, victims, "begin")
                 getattr(self, verb)([victim.name for victim in victims])
-                self.tell(name, victims, "end")
+                self.record(name, victims, "end")
 
     def names(self):
-        return [node.name for node in self.nodes.all]
+        return [node.name for node in self.cluster.nodes()]
 
     def cut(self, pairs, verdict="drop", times=()):
-        rules = self.nodes.net.cut(pairs, verdict)
+        rules = self.cluster.net.cut(pairs, verdict)
         self.hold(times)
-        self.nodes.net.heal(rules)
+        self.cluster.net.heal(rules)
 
 
-class Partition(Cuts):
-    MENU = {
+class Partition(NetworkFault):
+    ACTIONS = {
         "isolate leader": 14,
         "isolate node": 8,
         "halve all": 6,
         "ring all": 4,
-        "deafen leader": 5,
-        "mute leader": 5,
-        "deafen node": 4,
-        "mute node": 4,
-        "unlink leader": 6,
-        "unlink coordinators": 3,
-        "shut leader": 4,
-        "shut all": 1,
+        "drop_inbound leader": 5,
+        "drop_outbound leader": 5,
+        "drop_inbound node": 4,
+        "drop_outbound node": 4,
+        "cut_participants leader": 6,
+        "cut_participants coordinators": 3,
+        "cut_clients leader": 4,
+        "cut_clients all": 1,
         "bridge leader": 4,
     }
 
@@ -194,7 +211,7 @@ class Partition(Cuts):
         super().cut(pairs, verdict, times)
 
     def isolate(self, victims):
-        """From all other nodes; clients reach it."""
+        """Cuts the victims off from all nodes, but not from clients."""
         self.cut(both_ways(victims, self.names()))
 
     def halve(self, victims):
@@ -202,35 +219,33 @@ class Partition(Cuts):
         self.cut(both_ways(some, [name for name in victims if name not in some]))
 
     def ring(self, _):
-        """Each node sees its two neighbours only: every coordinator a majority, each another one."""
+        """Each node reaches only its two neighbours."""
         order = self.random.sample(self.names(), len(self.names()))
-        near = {(a, b) for i, a in enumerate(order) for b in (order[i - 1], order[i - len(order) + 1])}
+        near = {
+            (a, b) for i, a in enumerate(order) for b in (order[i - 1], order[i - len(order) + 1])
+        }
         self.cut([pair for pair in both_ways(order, order) if pair not in near])
 
-    def deafen(self, victims):
-        """It is heard and hears nothing."""
+    def drop_inbound(self, victims):
         self.cut([(other, victim) for victim in victims for other in self.names()])
 
-    def mute(self, victims):
-        """It hears and is not heard."""
+    def drop_outbound(self, victims):
         self.cut([(victim, other) for victim in victims for other in self.names()])
 
-    def unlink(self, victims):
-        """From all of the other kind."""
-        self.cut(both_ways(victims, [node.name for node in self.nodes.participants]))
+    def cut_participants(self, victims):
+        self.cut(both_ways(victims, [node.name for node in self.cluster.participants]))
 
-    def shut(self, victims):
-        """From the clients only."""
+    def cut_clients(self, victims):
         self.cut(both_ways(victims, [CLIENTS]))
 
     def bridge(self, victims):
-        """It sees both halves of the coordinators, which do not see each other."""
-        rest = [c.name for c in self.nodes.coordinators if c.name not in victims]
+        """The other coordinators reach the victim but not each other."""
+        rest = [c.name for c in self.cluster.coordinators if c.name not in victims]
         self.cut(both_ways(rest, rest))
 
 
-class Flaky(Cuts):
-    MENU = {"lose leader": 4, "lose node": 6, "lose all": 3}
+class Flaky(NetworkFault):
+    ACTIONS = {"lose leader": 4, "lose node": 6, "lose all": 3}
 
     def lose(self, victims):
         self.history.count("flaky links")
@@ -239,41 +254,47 @@ class Flaky(Cuts):
         self.cut(pairs, f"numgen random mod 100 < {share} drop", [1, 2, 4, 8])
 
 
-class Reset(Cuts):
-    MENU = {"reset leader": 4, "reset node": 5, "reset all": 2, "tear node": 5, "tear all": 3}
+class Reset(NetworkFault):
+    ACTIONS = {
+        "reset leader": 4,
+        "reset node": 5,
+        "reset all": 2,
+        "disconnect node": 5,
+        "disconnect all": 3,
+    }
     PAUSE = 0.6
 
     def reset(self, victims):
-        """Connections break at the end that sends; the other end may not hear of it."""
+        """The sender gets a reset; the receiver may not notice."""
         self.history.count("resets")
         pairs = both_ways(victims, self.names() + [CLIENTS])
         self.cut(pairs, "meta l4proto tcp reject with tcp reset", [0.02, 0.1, 1])
 
-    def tear(self, victims):
-        """Both ends of every connection break once."""
+    def disconnect(self, victims):
+        """Closes both ends of every connection."""
         self.history.count("resets")
         for victim in victims:
-            self.nodes.net.kill_connections(victim)
+            self.cluster.net.kill_connections(victim)
 
 
-class Slow(Cuts):
-    MENU = {"throttle leader": 4, "throttle node": 6, "throttle all": 2}
+class Slow(NetworkFault):
+    ACTIONS = {"throttle leader": 4, "throttle node": 6, "throttle all": 2}
 
     def throttle(self, victims):
         self.history.count("slow links")
         rate = self.random.choice(["200kbit", "1mbit", "4mbit"])
         for victim in victims:
-            self.nodes.net.throttle(victim, rate)
+            self.cluster.net.throttle(victim, rate)
         self.hold([1, 2, 4, 8])
         for victim in victims:
-            self.nodes.net.unthrottle(victim)
+            self.cluster.net.unthrottle(victim)
 
 
-class Delay(Cuts):
-    """There is no queue that delays in every kernel: the way is closed and opened again, so that
-    what comes is late by up to so long, and by what TCP then waits."""
+class Delay(NetworkFault):
+    """Delays packets by dropping them briefly, so that TCP retransmits. Not every kernel has
+    netem."""
 
-    MENU = {"stutter leader": 4, "stutter node": 5, "stutter all": 1}
+    ACTIONS = {"stutter leader": 4, "stutter node": 5, "stutter all": 1}
 
     def stutter(self, victims):
         self.history.count("delays")
@@ -285,10 +306,10 @@ class Delay(Cuts):
             self.stop.wait(0.05 + late * self.random.random())
 
 
-class Swizzle(Cuts):
-    """Nodes are cut off one after the other, and come back in another order."""
+class Swizzle(NetworkFault):
+    """Isolates nodes one by one and reconnects them in a different order."""
 
-    MENU = {"swizzle all": 1}
+    ACTIONS = {"swizzle all": 1}
     PAUSE = 2
 
     def swizzle(self, victims):
@@ -296,22 +317,18 @@ class Swizzle(Cuts):
         some = self.random.sample(victims, self.random.randint(2, len(victims)))
         cuts = []
         for name in some:
-            cuts.append(self.nodes.net.cut(both_ways([name], self.names())))
+            cuts.append(self.cluster.net.cut(both_ways([name], self.names())))
             self.stop.wait(self.random.random())
         self.random.shuffle(cuts)
         for rules in cuts:
-            self.nodes.net.heal(rules)
+            self.cluster.net.heal(rules)
             self.stop.wait(self.random.random())
 
 
 class Clock(Nemesis):
     """A node's wall clock jumps."""
 
-    MENU = {"jump leader": 4, "jump node": 5}
-
-    @classmethod
-    def possible(cls, nodes):
-        return nodes.shim is not None
+    ACTIONS = {"jump leader": 4, "jump node": 5}
 
     def jump(self, victims):
         self.history.count("clock jumps")
@@ -320,18 +337,18 @@ class Clock(Nemesis):
         if self.random.random() < 0.7:
             victims[0].faults.set_clock(0)
 
-    def end_all(self):
-        for node in self.nodes.all:
+    def heal_all(self):
+        for node in self.cluster.nodes():
             node.faults.set_clock(0)
 
 
 class Storm(Nemesis):
-    """Snapshots and heartbeats, with which collecting comes, as fast as can be."""
+    """Runs snapshots, heartbeats and garbage collection as often as possible."""
 
     def run(self):
         self.history.count("storms")
-        self.tell("storm", self.nodes.all, "begin")
-        self.nodes.storm(True)
+        self.record("storm", self.cluster.nodes(), "begin")
+        self.cluster.set_storm(True)
         self.stop.wait()
-        self.nodes.storm(False)
-        self.tell("storm", self.nodes.all, "end")
+        self.cluster.set_storm(False)
+        self.record("storm", self.cluster.nodes(), "end")

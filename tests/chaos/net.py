@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A network of its own for a cluster: one namespace a node, one for the clients, a bridge between
-them, and what goes wrong on the way.
+"""A private network with injectable faults: one namespace per node and one for the clients, joined
+by a bridge.
 
-All of it is inside namespaces of network, mounts and processes that enter() makes, so that nothing
-is left of it when this process ends, however that happens."""
+Everything lives inside the network, mount and PID namespaces that enter() creates, so nothing
+outlives this process."""
 
 import os
 import shutil
@@ -11,21 +11,21 @@ import subprocess
 import sys
 import threading
 
-CLIENTS = "clients"  # stands for the namespace of this process
+CLIENTS = "clients"  # the namespace of this process
 CLIENT_ADDRESS = "10.66.0.254"
-ADMIN_ADDRESS = "10.66.0.253"  # no fault ever concerns it: the nemesis asks from here
+ADMIN_ADDRESS = "10.66.0.253"  # exempt from all faults; used by the harness
 TABLE = "inet tidegate_chaos"
 MARK = "TIDEGATE_CHAOS_INSIDE"
 TOOLS = ["unshare", "nsenter", "ip", "nft", "ss", "tc"]
 
 
-def why_not():
-    """What keeps this machine from having such a network; None if nothing does."""
+def unsupported_reason():
+    """Why this machine cannot create such a network, or None."""
     missing = [tool for tool in TOOLS if not shutil.which(tool)]
     if os.geteuid() != 0:
         return "not root"
     if missing:
-        return "there is no " + ", ".join(missing)
+        return "missing " + ", ".join(missing)
     script = (
         "mount -t tmpfs none /run && mkdir /run/netns && ip netns add x1 && ip link add br0 type bridge"
         f" && ip link add v1 type veth peer name w1 netns x1 && nft add table {TABLE}"
@@ -37,7 +37,7 @@ def why_not():
 
 
 def enter():
-    """Runs this program again, inside. Does not return there where it is outside."""
+    """Re-executes this program in new namespaces. Returns only inside them."""
     if os.environ.get(MARK):
         return
     os.environ[MARK] = "1"
@@ -52,9 +52,9 @@ class Net:
         self.lock = threading.Lock()
         self.addresses = {CLIENTS: CLIENT_ADDRESS}
         self.rules = []  # (from, to, verdict)
-        self.slow = {}  # node -> how many times
+        self.slow = {}  # node -> number of active throttles
         self._ip(
-            # A bridge would take another address with a new port, which the others do not know.
+            # Without a fixed MAC address, adding a port can change it and invalidate ARP caches.
             "link add br0 address 02:00:00:00:42:01 type bridge",
             f"addr add {CLIENT_ADDRESS}/24 dev br0",
             f"addr add {ADMIN_ADDRESS}/24 dev br0",
@@ -65,11 +65,11 @@ class Net:
         subprocess.run(["ip", "-batch", "-"], input="\n".join(commands), text=True, check=True)
 
     def inside(self, name):
-        """The words that run a command in a node's namespace."""
+        """The command prefix for running in a node's namespace."""
         return [] if name == CLIENTS else ["nsenter", f"--net=/run/netns/{name}"]
 
     def add(self, name):
-        """A namespace for a node: its address."""
+        """Creates a node's namespace and returns its IP address."""
         number = len(self.addresses)
         address = f"10.66.0.{number}"
         self._ip(
@@ -101,7 +101,7 @@ class Net:
             )
 
     def cut(self, pairs, verdict="drop"):
-        """pairs: (from, to), by name. What becomes of packets from there to there. For heal()."""
+        """Applies an nftables verdict to each (from, to) pair. Returns a handle for heal()."""
         rules = [(source, to, verdict) for source, to in pairs if source != to]
         with self.lock:
             self.rules += rules
@@ -115,7 +115,7 @@ class Net:
             self._apply({to for _, to, _ in rules})
 
     def throttle(self, name, rate):
-        """What the node sends goes at no more than a rate like 2mbit."""
+        """Limits a node's outbound rate, for example to 2mbit."""
         bucket = ["root", "tbf", "rate", rate, "burst", "16kb", "latency", "400ms"]
         with self.lock:
             self.slow[name] = self.slow.get(name, 0) + 1
@@ -132,7 +132,7 @@ class Net:
                 )
 
     def kill_connections(self, name, peer=None):
-        """Both ends of a node's connections, all or those to a peer."""
+        """Closes a node's connections: all of them, or those to `peer`."""
         to = self.addresses[peer] if peer else "10.66.0.0/24"
         subprocess.run(
             self.inside(name) + ["ss", "-K", "-H", "dst", to],

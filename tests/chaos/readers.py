@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Clients that read: whole tables, changes, states of labels."""
+"""Reading clients: table scans, change feeds and label states."""
 
 import json
 import random
@@ -10,17 +10,17 @@ import zlib
 
 import wire
 from history import Call
-from writers import DB, ROWS, check_number, look
+from writers import DB, ROWS, check_number, query_label
 
 
-def refused(history, answer):
-    """A read was answered with a sentence; which, without its numbers."""
-    text = re.sub(r"[a-z]?[0-9]+", "N", answer.body.decode(errors="replace"))
+def count_error(history, response):
+    """Counts a failed read by its error message, with numbers masked."""
+    text = re.sub(r"[a-z]?[0-9]+", "N", response.body.decode(errors="replace"))
     history.count("refused: " + text[:90].strip())
 
 
 def parse_rows(kind, text):
-    """Rows of a scan as CSV: ({key: load number}, complaint). Every load or group must be whole."""
+    """Parses a CSV scan into ({key: load number}, error). Every load or group must be complete."""
     seen = {}
     for line in text.decode().splitlines():
         if kind == "unique":
@@ -29,7 +29,7 @@ def parse_rows(kind, text):
             key, s, c, *more = line.split(",")
             i = key
             if more and zlib.crc32(more[1].strip('"').encode()) != int(more[0]):
-                return {}, f"a wrong long value in {line[:80]!r}"
+                return {}, f"wrong checksum in {line[:80]!r}"
         key, i = int(key), int(i)
         if check_number(i, int(s)) != int(c):
             return {}, f"a wrong value in {line!r}"
@@ -51,20 +51,20 @@ class Scanner(threading.Thread):
 
     def __init__(self, run, seed, name="scanner"):
         super().__init__(daemon=True, name=name)
-        self.run_ = run
+        self.round = run
         self.history = run.history
         self.random = random.Random(seed)
 
     def run(self):
-        while not self.run_.stop.is_set():
+        while not self.round.stop.is_set():
             try:
                 self.once()
-            except wire.Broken as broken:
-                self.history.count(f"scan broken: {broken}"[:50])
+            except wire.NoResponse as error:
+                self.history.count(f"scan error: {error}"[:50])
             time.sleep(0.05 + self.random.random() * 0.3)
 
     def choose(self):
-        table = self.random.choice(self.run_.tables)
+        table = self.random.choice(self.round.tables)
         way = self.random.random()
         with self.history.lock:
             old = [read for read in self.history.old[-400:] if read[0] == table]
@@ -75,115 +75,125 @@ class Scanner(threading.Thread):
             return table, "version", f"&version={version}"
         if way < 0.8:
             return table, "as_of", f"&as_of={as_of + self.random.choice([-1, 0, 1, 1000])}"
-        past = self.random.randrange(2000000)
-        return None, "as_of", f"&as_of={int(time.time() * 1e6) - past}"
+        age_us = self.random.randrange(2000000)
+        return None, "as_of", f"&as_of={int(time.time() * 1e6) - age_us}"
 
     def once(self):
-        nodes = self.run_.participants + self.run_.coordinators
-        table, how, asked = self.choose()
+        nodes = self.round.participants + self.round.coordinators
+        table, how, query = self.choose()
         snapshot = None if table else self.history.next_number()
-        for each in [table] if table else self.run_.tables:
-            self.scan(each, how, asked, self.random.choice(nodes), snapshot)
+        for each in [table] if table else self.round.tables:
+            self.scan(each, how, query, self.random.choice(nodes), snapshot)
 
-    def scan(self, table, how, asked, node, snapshot=None):
-        """The version that was read, None if that was refused."""
-        kind = self.run_.kind[table]
+    def scan(self, table, how, query, node, snapshot=None):
+        """Returns the version that was read, or None if the read failed."""
+        kind = self.round.kind[table]
         shown = columns(kind, self.random.random() < 0.04)
-        path = f"/api/{DB}/{table}/_scan?format=csv&columns={shown}{asked}"
+        path = f"/api/{DB}/{table}/_scan?format=csv&columns={shown}{query}"
         more = {"snap": snapshot} if snapshot else {}
-        with Call(self.history, self.name, "scan", table=table, how=how, asked=asked, node=node,
-                  **more) as call:
-            answer = wire.get_following(node, path)
-            self.history.count(f"scan {answer.status}")
-            if answer.status != 200:
-                refused(self.history, answer)
-                call.end("fail", text=answer.body.decode(errors="replace")[:200])
+        with Call(
+            self.history, self.name, "scan", table=table, how=how, query=query, node=node, **more
+        ) as call:
+            response = wire.get_redirected(node, path)
+            self.history.count(f"scan {response.status}")
+            if response.status != 200:
+                count_error(self.history, response)
+                call.end("fail", text=response.body.decode(errors="replace")[:200])
                 return None
             end = time.monotonic_ns()
-            content, torn = parse_rows(kind, answer.body)
-            version = int(answer.headers["x-tidegate-version"])
-            as_of = int(answer.headers["x-tidegate-as-of"])
+            content, torn = parse_rows(kind, response.body)
+            version = int(response.headers["x-tidegate-version"])
+            as_of = int(response.headers["x-tidegate-as-of"])
             value = content if kind == "unique" else sorted(content)
-            call.end("ok", t=end, ver=version, as_of=as_of, val=value,
-                     **({"torn": torn} if torn else {}))
+            call.end(
+                "ok", t=end, ver=version, as_of=as_of, val=value, **({"torn": torn} if torn else {})
+            )
         with self.history.lock:
             self.history.old.append((table, version, as_of))
         return version
 
 
-class Puller(threading.Thread):
-    """Follows one table's changes by token, from changing nodes. Now and then it dies before it has
-    kept its token, and begins again from the last one that it kept."""
+class FeedConsumer(threading.Thread):
+    """Follows a table's change feed through random nodes. It sometimes simulates a crash and
+    resumes from the last token it saved."""
 
     def __init__(self, run, seed, table, name):
         super().__init__(daemon=True, name=name)
-        self.run_ = run
+        self.round = run
         self.history = run.history
         self.random = random.Random(seed)
         self.table = table
         self.kind = run.kind[table]
-        self.position = self.kept = "after=0"
+        self.position = self.saved = "after=0"
 
     def run(self):
-        while not self.run_.stop.is_set():
+        while not self.round.stop.is_set():
             self.pull()
             chance = self.random.random()
             if chance < 0.6:
-                self.kept = self.position
-            elif chance > 0.97 and self.kept != self.position:
+                self.saved = self.position
+            elif chance > 0.97 and self.saved != self.position:
                 self.history.count("pullers killed")
-                self.history.log(p=self.name, type="info", f="restart", at=self.kept)
-                self.position = self.kept
+                self.history.log(p=self.name, type="info", f="restart", at=self.saved)
+                self.position = self.saved
             time.sleep(self.random.random() * 0.5)
 
     def pull(self, limited=True):
-        """True if something new came, None if no answer came."""
-        node = self.random.choice(self.run_.participants)
+        """Returns whether there were new rows, or None if the request failed."""
+        node = self.random.choice(self.round.participants)
         query = f"{self.position}&columns={columns(self.kind)}"
         if limited and self.random.random() < 0.7:
             query += f"&limit={self.random.choice([1, 5, 7, 100, 1000])}"
         if limited and self.random.random() < 0.3:
             query += "&wait_ms=500"
         try:
-            with Call(self.history, self.name, "incr", table=self.table, node=node,
-                      **{"from": self.position}) as call:
-                answer = wire.ask(node, "GET", f"/api/{DB}/{self.table}/_changes?{query}")
-                self.history.count(f"pull {answer.status}")
-                if answer.status != 200:
-                    refused(self.history, answer)
-                    call.end("fail", text=answer.body.decode(errors="replace")[:200])
+            with Call(
+                self.history,
+                self.name,
+                "incr",
+                table=self.table,
+                node=node,
+                **{"from": self.position},
+            ) as call:
+                response = wire.request(node, "GET", f"/api/{DB}/{self.table}/_changes?{query}")
+                self.history.count(f"pull {response.status}")
+                if response.status != 200:
+                    count_error(self.history, response)
+                    call.end("fail", text=response.body.decode(errors="replace")[:200])
                     return None
                 end = time.monotonic_ns()
-                rows = [json.loads(line) for line in answer.body.splitlines()]
-                position = f"token={answer.headers['x-tidegate-token']}"
+                rows = [json.loads(line) for line in response.body.splitlines()]
+                position = f"token={response.headers['x-tidegate-token']}"
                 call.end("ok", t=end, to=position, rows=[pack(row) for row in rows])
-        except wire.Broken as broken:
-            self.history.count(f"pull broken: {broken}"[:50])
+        except wire.NoResponse as error:
+            self.history.count(f"pull error: {error}"[:50])
             return None
         self.position = position
         return bool(rows)
 
 
 def pack(row):
-    """A row of changes as the history has it."""
+    """The compact form of a change in the history."""
     more = [row["g"]] if "g" in row else []
     return [row["_version"], row["_time_us"], row["_op"], row["i"], row["s"], row["c"], *more]
 
 
 class Watcher(threading.Thread):
-    """Asks coordinators for the states of labels."""
+    """Polls the states of recent labels."""
 
     def __init__(self, run, seed, name):
         super().__init__(daemon=True, name=name)
-        self.run_ = run
+        self.round = run
         self.history = run.history
         self.random = random.Random(seed)
 
     def run(self):
-        while not self.run_.stop.is_set():
+        while not self.round.stop.is_set():
             with self.history.lock:
                 recent = self.history.ops[-40:]
             if recent:
                 label = self.random.choice(recent).label
-                look(self.history, self.name, label, self.random.choice(self.run_.coordinators))
+                query_label(
+                    self.history, self.name, label, self.random.choice(self.round.coordinators)
+                )
             time.sleep(0.02 + self.random.random() * 0.1)

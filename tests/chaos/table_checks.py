@@ -1,19 +1,20 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What must hold of reads, versions and feeds. Each check returns sentences about what does not."""
+"""Checks of reads, versions and feeds. Each returns a list of violation messages."""
 
 import bisect
+from collections import Counter
 
 from writers import ROWS, check_number
 
 
 class Feed:
-    """A table as its whole feed of changes tells it: one transaction a version."""
+    """A table reconstructed from its complete change feed: one transaction per version."""
 
     def __init__(self, kind, rows):
         """rows: [version, time in us, op, load, s, check, group if unique]"""
         self.kind = kind
         self.rows = rows
-        self.faults = []
+        self.violations = []
         self.versions = {}  # version -> (completion us, [load number])
         self.loads = {}  # load number -> version
         self.groups = {}  # version -> [(group, load number, deleted)]
@@ -22,7 +23,7 @@ class Feed:
         for row in rows:
             at = (row[0], row[1])
             if at < last or (at[0] > last[0]) != (at[1] > last[1]):
-                self.faults.append(f"the feed goes from {last} to {at}")
+                self.violations.append(f"the feed goes from {last} to {at}")
             last = at
             by_version.setdefault(at, []).append(row)
         for (version, time_us), members in by_version.items():
@@ -32,22 +33,24 @@ class Feed:
         loads = {}
         for row in members:
             if check_number(row[3], row[4]) != row[5]:
-                self.faults.append(f"a wrong value in {row}")
+                self.violations.append(f"a wrong value in {row}")
             loads.setdefault(row[3], []).append(row)
         self.versions[version] = (time_us, sorted(loads))
         for i, rows in loads.items():
             if i in self.loads:
-                self.faults.append(f"load {i} is in versions {self.loads[i]} and {version}")
+                self.violations.append(f"load {i} is in versions {self.loads[i]} and {version}")
             self.loads[i] = version
             if sorted(row[4] for row in rows) != list(range(ROWS)):
-                self.faults.append(f"load {i} of version {version} has {len(rows)} rows: {rows}")
+                self.violations.append(
+                    f"load {i} of version {version} has {len(rows)} rows: {rows}"
+                )
             if len({row[2] for row in rows}) != 1:
-                self.faults.append(f"load {i} both deletes and writes: {rows}")
+                self.violations.append(f"load {i} both deletes and writes: {rows}")
             if self.kind == "unique":
                 self.groups.setdefault(version, []).append((rows[0][6], i, rows[0][2] == "delete"))
 
     def contents(self):
-        """Yields (version, what a scan of it has to show)."""
+        """Yields (version, expected scan result)."""
         content = {}
         yield 0, dict(content)
         for version in sorted(self.versions):
@@ -63,19 +66,19 @@ class Feed:
 
 
 def versions_contiguous(feed, newest, table):
-    """Version numbers have no holes (rule 5; Feed itself looks at order and times)."""
+    """Version numbers have no gaps. Feed itself checks order and timestamps."""
     missing = sorted(set(range(1, newest + 1)) - set(feed.versions))
     return [f"{table}: versions {missing[:20]} of {newest} are not in the feed"] if missing else []
 
 
-def scans_whole(scans):
-    """Nothing is torn or wrong within one read (rule 1)."""
+def scans_atomic(scans):
+    """No scan returns a partial load or a wrong value."""
     return [f"{scan}: {scan.torn}" for scan in scans if scan.torn]
 
 
 def scans_match(feed, scans, table):
-    """Every scan shows exactly what the feed says of its version (rules 1, 3 and 6)."""
-    faults = []
+    """Every scan matches the feed at its version."""
+    violations = []
     by_version = {}
     for scan in scans:
         by_version.setdefault(scan.version, []).append(scan)
@@ -84,63 +87,65 @@ def scans_match(feed, scans, table):
             if scan.content != content and not scan.torn:
                 more = sorted(set(scan.content.items()) - set(content.items()))[:10]
                 less = sorted(set(content.items()) - set(scan.content.items()))[:10]
-                faults.append(f"{scan} has {more} and lacks {less}")
+                violations.append(f"{scan} has {more} and lacks {less}")
     for version in by_version:
-        faults.append(f"{table}: version {version} was read, but is not in the feed")
-    return faults
+        violations.append(f"{table}: version {version} was read, but is not in the feed")
+    return violations
 
 
-def snapshots_whole(feeds, ops, scans):
-    """Reads of several tables at one instant show a transaction in all its tables or none (rule 1)."""
-    faults = []
+def snapshots_atomic(feeds, ops, scans):
+    """Reads of several tables at one instant see a transaction in all of them or in none."""
+    violations = []
     snapshots = {}
     for scan in scans:
         if scan.snapshot is not None:
             snapshots.setdefault(scan.snapshot, {})[scan.table] = scan
-    tied = []
+    multi_table = []
     for op in ops:
         at = {(table, feeds[table].loads.get(i)) for table, i in op.parts}
         if len({table for table, _ in at}) > 1 and all(version for _, version in at):
-            tied.append((op, at))
+            multi_table.append((op, at))
     for reads in snapshots.values():
         if len(reads) < 2:
             continue
-        for op, at in tied:
-            shown = {reads[t].version >= version for t, version in at if t in reads}
-            if len(shown) > 1:
-                faults.append(f"{op.label} is fractured: {at}, {[str(r) for r in reads.values()]}")
-    return faults
+        for op, at in multi_table:
+            in_feed = {reads[t].version >= version for t, version in at if t in reads}
+            if len(in_feed) > 1:
+                violations.append(
+                    f"{op.label} is fractured: {at}, {[str(r) for r in reads.values()]}"
+                )
+    return violations
 
 
 def reads_repeat(scans):
-    """One version of a table has one content, whoever is asked, whenever, however (rule 6)."""
-    faults = []
+    """A version has the same content on every node, at any time."""
+    violations = []
     first = {}
     for scan in scans:
         other = first.setdefault((scan.table, scan.version), scan)
         if other.content != scan.content and not scan.torn and not other.torn:
-            faults.append(f"{scan} differs from {other}")
-    return faults
+            violations.append(f"{scan} differs from {other}")
+    return violations
 
 
 def instants_match(feed, scans):
-    """A read as of a time is the newest version completed by then (rule 6)."""
-    faults = []
+    """An as-of read returns the newest version completed by that time."""
+    violations = []
     order = sorted((time_us, version) for version, (time_us, _) in feed.versions.items())
     times = [time_us for time_us, _ in order]
     for scan in scans:
         if scan.how != "as_of":
             continue
-        at = bisect.bisect_right(times, int(scan.asked.split("=")[1]))
+        at = bisect.bisect_right(times, int(scan.query.split("=")[1]))
         right = order[at - 1][1] if at else 0
         if scan.version != right:
-            faults.append(f"{scan} should be version {right}")
-    return faults
+            violations.append(f"{scan} should be version {right}")
+    return violations
 
 
 def reads_advance(scans, table):
-    """A read that begins after another ended is not older (rule 5)."""
-    faults = []
+    """Monotonic reads: a read that starts after another has finished is not older."""
+    violations = []
     newest = [scan for scan in scans if scan.how == "newest"]
     events = [(s.begin, 1, n) for n, s in enumerate(newest)]
     events += [(s.end, 0, n) for n, s in enumerate(newest)]
@@ -151,15 +156,14 @@ def reads_advance(scans, table):
             floors[n] = floor
         else:
             if newest[n].version < floors[n]:
-                faults.append(f"{newest[n]} came after version {floors[n]} of {table} was read")
+                violations.append(f"{newest[n]} came after version {floors[n]} of {table} was read")
             floor = max(floor, newest[n].version)
-    return faults
+    return violations
 
 
-def puller_exact(name, events, whole):
-    """A follower gets each change once and in order, however it chops them, and again the same after
-    it lost its place (rule 7)."""
-    faults = []
+def consumer_exact(name, events, whole):
+    """A consumer gets each change once and in order, regardless of page sizes and restarts."""
+    violations = []
     rows = []
     at = {"after=0": 0}  # token -> rows before it
     position = "after=0"
@@ -168,31 +172,29 @@ def puller_exact(name, events, whole):
             position = event["at"]
             continue
         if event["from"] != position:
-            faults.append(f"{name} went on from {event['from']}, was at {position}")
+            violations.append(f"{name} resumed from {event['from']} instead of {position}")
             break
         begin = at[position]
         known = rows[begin : begin + len(event["rows"])]
-        # Rows of one version come in no order that is promised.
+        # The order of rows within a version is unspecified.
         if versions_of(known) != versions_of(event["rows"])[: len(known)]:
-            faults.append(f"{name} got other rows after {position} than before: {event['rows'][:3]}")
+            violations.append(
+                f"{name} got different rows on rereading {position}: {event['rows'][:3]}"
+            )
         if begin + len(event["rows"]) > len(rows):
             rows = rows[:begin] + event["rows"]
         position = event["to"]
         at.setdefault(position, begin + len(event["rows"]))
         if at[position] != begin + len(event["rows"]):
-            faults.append(f"{name}: {position} is in two places of the feed")
+            violations.append(f"{name}: {position} is in two places of the feed")
     if versions_of(rows) != sorted(versions_of(rows)):
-        faults.append(f"{name}: its feed is not in the order of versions")
-    mine, right = sorted(rows), sorted(whole)
-    if mine != right:
-        more = [row for row in mine if mine.count(row) > right.count(row)][:3] if len(
-            mine
-        ) < 5000 else "?"
-        faults.append(
-            f"{name}: {len(mine)} changes in pieces, {len(right)} in one; too many {more}, "
-            f"missing {[row for row in right if row not in mine][:3] if len(mine) < 5000 else '?'}"
+        violations.append(f"{name}: its feed is not in the order of versions")
+    paged, expected = Counter(map(tuple, rows)), Counter(map(tuple, whole))
+    if paged != expected:
+        violations.append(
+            f"{name}: extra {list(paged - expected)[:3]}, missing {list(expected - paged)[:3]}"
         )
-    return faults
+    return violations
 
 
 def versions_of(rows):
@@ -200,48 +202,51 @@ def versions_of(rows):
 
 
 def timelines_agree(facts):
-    """All coordinators tell the same history of a table (rule 5). facts: node, table, val."""
-    faults = []
+    """All coordinators return the same timeline for a table."""
+    violations = []
     first = {}
     for fact in facts:
         other = first.setdefault(fact["table"], fact)
         if other["val"] != fact["val"]:
-            odd = [pair for pair in zip(other["val"], fact["val"]) if pair[0] != pair[1]][:2]
-            faults.append(
+            differences = [pair for pair in zip(other["val"], fact["val"]) if pair[0] != pair[1]][
+                :2
+            ]
+            violations.append(
                 f"{fact['table']}: the timelines of {other['node']} ({len(other['val'])}) and "
-                f"{fact['node']} ({len(fact['val'])}) differ: {odd}"
+                f"{fact['node']} ({len(fact['val'])}) differ: {differences}"
             )
         versions = [entry for entry in fact["val"] if entry[0]]
         if any(b[0] != a[0] + 1 or b[1] <= a[1] for a, b in zip(versions, versions[1:])):
-            faults.append(f"{fact['table']}: the timeline of {fact['node']} has a step that is none")
-    return faults
+            violations.append(
+                f"{fact['table']}: gap or reordering in the timeline of {fact['node']}"
+            )
+    return violations
 
 
 def timeline_is_feed(feed, fact):
-    """The timeline's versions are the feed's, with its times (rule 5)."""
-    told = {version: time_us for version, time_us, *_ in fact["val"] if version}
-    shown = {version: time_us for version, (time_us, _) in feed.versions.items()}
-    odd = sorted(set(told.items()) ^ set(shown.items()))[:4]
-    return [f"{fact['table']}: timeline and feed differ in {odd}"] if odd else []
+    """The timeline and the feed agree on versions and timestamps."""
+    in_timeline = {version: time_us for version, time_us, *_ in fact["val"] if version}
+    in_feed = {version: time_us for version, (time_us, _) in feed.versions.items()}
+    differences = sorted(set(in_timeline.items()) ^ set(in_feed.items()))[:4]
+    return [f"{fact['table']}: timeline and feed differ in {differences}"] if differences else []
 
 
 def replicas_agree(facts):
-    """Replicas with the same version hold the same (rule 5). facts: node, val {tablet: [version,
-    digest]}."""
-    faults = []
+    """Replicas at the same version have the same digest."""
+    violations = []
     first = {}
     for fact in facts:
         for tablet, (version, digest) in fact["val"].items():
             node, other = first.setdefault((tablet, version), (fact["node"], digest))
             if other != digest:
-                faults.append(
+                violations.append(
                     f"tablet {tablet} version {version} differs between {node} and {fact['node']}"
                 )
-    return faults
+    return violations
 
 
 def states_equal(facts):
-    """Coordinators that have applied as much have the same state (rule 5). facts: node, at, hash."""
+    """Coordinators at the same applied index have the same state hash."""
     first = {}
     return [
         f"the states of {first[fact['at']][0]} and {fact['node']} at {fact['at']} differ"

@@ -1,7 +1,5 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""The checks find what they are there for, and only that: for each rule a good history and a bad
-one."""
+"""Tests of the checkers: each accepts a valid history and rejects an invalid one."""
 
 import json
 import os
@@ -12,7 +10,7 @@ import checks
 import cycles
 import history
 import leaks
-import misfortunes
+import schedule
 import table_checks as tables
 import throughput
 import txn_checks as txns
@@ -22,7 +20,7 @@ S = 1_000_000_000
 
 
 def rows(version, i, time_us=None, op="upsert", group=None, count=ROWS):
-    """A load as the feed tells it."""
+    """A load as it appears in the feed."""
     more = [] if group is None else [group]
     time_us = time_us or version * 10
     return [[version, time_us, op, i, s, check_number(i, s), *more] for s in range(count)]
@@ -32,8 +30,8 @@ def feed(*loads, kind="dup"):
     return tables.Feed(kind, [row for load in loads for row in load])
 
 
-def scan(version, content, begin=10, end=11, how="newest", asked="", table="t", **more):
-    invoke = {"table": table, "t": begin * S, "how": how, "asked": asked, "node": "n", **more}
+def scan(version, content, begin=10, end=11, how="newest", query="", table="t", **more):
+    invoke = {"table": table, "t": begin * S, "how": how, "query": query, "node": "n", **more}
     unique = isinstance(content, dict)
     value = {str(g): i for g, i in content.items()} if unique else content
     event = {"t": end * S, "ver": version, "as_of": version * 10, "val": value, **more}
@@ -50,92 +48,100 @@ def op(*parts, **known):
 
 
 class Case(unittest.TestCase):
-    def good(self, faults):
-        self.assertEqual(faults, [])
+    def assert_valid(self, violations):
+        self.assertEqual(violations, [])
 
-    def bad(self, faults):
-        self.assertTrue(faults)
+    def assert_violation(self, violations):
+        self.assertTrue(violations)
 
 
 class Feeds(Case):
-    def test_whole_loads_in_order_are_good(self):
-        self.good(feed(rows(1, 5), rows(2, 4)).faults)
+    def test_valid_feed(self):
+        self.assert_valid(feed(rows(1, 5), rows(2, 4)).violations)
 
-    def test_a_torn_load_is_found(self):
-        self.bad(feed(rows(1, 5, count=ROWS - 1)).faults)
+    def test_torn_load(self):
+        self.assert_violation(feed(rows(1, 5, count=ROWS - 1)).violations)
 
-    def test_a_doubled_load_is_found(self):
-        self.bad(feed(rows(1, 5), rows(2, 5)).faults)
-        self.bad(feed(rows(1, 5) + rows(1, 5)).faults)
+    def test_duplicate_load(self):
+        self.assert_violation(feed(rows(1, 5), rows(2, 5)).violations)
+        self.assert_violation(feed(rows(1, 5) + rows(1, 5)).violations)
 
-    def test_versions_and_times_that_go_back_are_found(self):
-        self.bad(feed(rows(2, 5), rows(1, 4)).faults)
-        self.bad(feed(rows(1, 5, time_us=20), rows(2, 4, time_us=20)).faults)
+    def test_reordered_versions(self):
+        self.assert_violation(feed(rows(2, 5), rows(1, 4)).violations)
+        self.assert_violation(feed(rows(1, 5, time_us=20), rows(2, 4, time_us=20)).violations)
 
-    def test_a_changed_value_is_found(self):
+    def test_changed_value(self):
         wrong = rows(1, 5)
         wrong[2][5] += 1
-        self.bad(feed(wrong).faults)
+        self.assert_violation(feed(wrong).violations)
 
-    def test_a_missing_version_is_found(self):
-        self.good(tables.versions_contiguous(feed(rows(1, 5), rows(2, 4)), 2, "t"))
-        self.bad(tables.versions_contiguous(feed(rows(1, 5), rows(3, 4)), 3, "t"))
+    def test_missing_version(self):
+        self.assert_valid(tables.versions_contiguous(feed(rows(1, 5), rows(2, 4)), 2, "t"))
+        self.assert_violation(tables.versions_contiguous(feed(rows(1, 5), rows(3, 4)), 3, "t"))
 
 
 class Scans(Case):
-    def test_a_torn_read_is_found(self):
-        self.good(tables.scans_whole([scan(1, [5])]))
-        self.bad(tables.scans_whole([scan(1, [], torn="torn: 5 has 3 rows")]))
+    def test_torn_read(self):
+        self.assert_valid(tables.scans_atomic([scan(1, [5])]))
+        self.assert_violation(tables.scans_atomic([scan(1, [], torn="torn: 5 has 3 rows")]))
 
-    def test_a_scan_shows_what_its_version_holds(self):
-        good = feed(rows(1, 5), rows(2, 6))
-        self.good(tables.scans_match(good, [scan(1, [5]), scan(2, [5, 6])], "t"))
-        self.bad(tables.scans_match(good, [scan(1, [5, 6])], "t"))
-        self.bad(tables.scans_match(good, [scan(2, [6])], "t"))
-        self.bad(tables.scans_match(good, [scan(3, [5, 6])], "t"))
+    def test_scan_matches_version(self):
+        valid = feed(rows(1, 5), rows(2, 6))
+        self.assert_valid(tables.scans_match(valid, [scan(1, [5]), scan(2, [5, 6])], "t"))
+        self.assert_violation(tables.scans_match(valid, [scan(1, [5, 6])], "t"))
+        self.assert_violation(tables.scans_match(valid, [scan(2, [6])], "t"))
+        self.assert_violation(tables.scans_match(valid, [scan(3, [5, 6])], "t"))
 
     def test_keys_are_replaced_and_deleted(self):
-        good = feed(rows(1, 5, group=1), rows(2, 6, group=1), rows(3, 7, op="delete", group=1),
-                    kind="unique")
-        self.good(tables.scans_match(good, [scan(1, {1: 5}), scan(2, {1: 6}), scan(3, {})], "t"))
-        self.bad(tables.scans_match(good, [scan(2, {1: 5})], "t"))
-        self.bad(tables.scans_match(good, [scan(3, {1: 6})], "t"))
+        valid = feed(
+            rows(1, 5, group=1),
+            rows(2, 6, group=1),
+            rows(3, 7, op="delete", group=1),
+            kind="unique",
+        )
+        self.assert_valid(
+            tables.scans_match(valid, [scan(1, {1: 5}), scan(2, {1: 6}), scan(3, {})], "t")
+        )
+        self.assert_violation(tables.scans_match(valid, [scan(2, {1: 5})], "t"))
+        self.assert_violation(tables.scans_match(valid, [scan(3, {1: 6})], "t"))
 
-    def test_versions_that_change_are_found(self):
-        self.good(tables.reads_repeat([scan(1, [5]), scan(1, [5], how="as_of"), scan(2, [5, 6])]))
-        self.bad(tables.reads_repeat([scan(1, [5]), scan(1, [5, 6], how="version")]))
+    def test_unrepeatable_read(self):
+        self.assert_valid(
+            tables.reads_repeat([scan(1, [5]), scan(1, [5], how="as_of"), scan(2, [5, 6])])
+        )
+        self.assert_violation(tables.reads_repeat([scan(1, [5]), scan(1, [5, 6], how="version")]))
 
-    def test_an_instant_names_the_newest_version_completed_by_then(self):
-        good = feed(rows(1, 5), rows(2, 6))
+    def test_as_of_version(self):
+        valid = feed(rows(1, 5), rows(2, 6))
 
         def at(version, time_us):
-            asked = scan(version, [], how="as_of", asked=f"&as_of={time_us}")
-            return tables.instants_match(good, [asked])
+            query = scan(version, [], how="as_of", query=f"&as_of={time_us}")
+            return tables.instants_match(valid, [query])
 
         for version, time_us in ((0, 9), (1, 10), (1, 19), (2, 20), (2, 99)):
-            self.good(at(version, time_us))
-        self.bad(at(1, 20))
-        self.bad(at(1, 9))
+            self.assert_valid(at(version, time_us))
+        self.assert_violation(at(1, 20))
+        self.assert_violation(at(1, 9))
 
-    def test_reads_do_not_go_back(self):
+    def test_monotonic_reads(self):
         early, late = scan(2, [], 1, 2), scan(1, [], 3, 4)
-        self.bad(tables.reads_advance([early, late], "t"))
-        self.good(tables.reads_advance([early, scan(1, [], 1.5, 4)], "t"))
+        self.assert_violation(tables.reads_advance([early, late], "t"))
+        self.assert_valid(tables.reads_advance([early, scan(1, [], 1.5, 4)], "t"))
 
-    def test_a_fractured_read_is_found(self):
+    def test_fractured_read(self):
         feeds = {"t": feed(rows(1, 5)), "u": feed(rows(1, 6))}
         both = [op(("t", 5), ("u", 6))]
 
         def two(t, u):
             reads = [scan(t, [], snap=1), scan(u, [], table="u", snap=1)]
-            return tables.snapshots_whole(feeds, both, reads)
+            return tables.snapshots_atomic(feeds, both, reads)
 
-        self.good(two(1, 1))
-        self.good(two(0, 0))
-        self.bad(two(1, 0))
+        self.assert_valid(two(1, 1))
+        self.assert_valid(two(0, 0))
+        self.assert_violation(two(1, 0))
 
 
-class Followers(Case):
+class FeedConsumers(Case):
     whole = rows(1, 5) + rows(2, 6)
 
     @staticmethod
@@ -143,73 +149,85 @@ class Followers(Case):
         return {"f": "incr", "from": position, "to": to, "rows": some}
 
     def found(self, *events):
-        return tables.puller_exact("pull t", list(events), self.whole)
+        return tables.consumer_exact("pull t", list(events), self.whole)
 
-    def test_pieces_make_the_whole(self):
+    def test_valid_paging(self):
         one, two = self.pull("after=0", "a", self.whole[:4]), self.pull("a", "b", self.whole[4:])
-        self.good(self.found(one, two))
-        self.good(self.found(one, {"f": "restart", "at": "after=0"}, one, two))
+        self.assert_valid(self.found(one, two))
+        self.assert_valid(self.found(one, {"f": "restart", "at": "after=0"}, one, two))
         again = self.pull("after=0", "b", self.whole)
-        self.good(self.found(one, two, {"f": "restart", "at": "after=0"}, again))
+        self.assert_valid(self.found(one, two, {"f": "restart", "at": "after=0"}, again))
 
-    def test_what_is_missing_doubled_or_foreign_is_found(self):
-        self.bad(self.found(self.pull("after=0", "a", self.whole[:9])))
-        self.bad(self.found(self.pull("after=0", "a", self.whole + rows(2, 6))))
-        self.bad(self.found(self.pull("after=0", "a", self.whole + rows(3, 9))))
-        self.bad(self.found(self.pull("after=0", "a", rows(2, 6) + rows(1, 5))))
+    def test_missing_duplicate_or_extra_rows(self):
+        self.assert_violation(self.found(self.pull("after=0", "a", self.whole[:9])))
+        self.assert_violation(self.found(self.pull("after=0", "a", self.whole + rows(2, 6))))
+        self.assert_violation(self.found(self.pull("after=0", "a", self.whole + rows(3, 9))))
+        self.assert_violation(self.found(self.pull("after=0", "a", rows(2, 6) + rows(1, 5))))
 
-    def test_another_answer_to_the_same_question_is_found(self):
+    def test_unrepeatable_page(self):
         one = self.pull("after=0", "a", self.whole)
         other = self.pull("after=0", "a", rows(2, 6) + rows(1, 5))
-        self.bad(self.found(one, {"f": "restart", "at": "after=0"}, other))
+        self.assert_violation(self.found(one, {"f": "restart", "at": "after=0"}, other))
 
 
-class Copies(Case):
+class Replicas(Case):
     def test_timelines_are_the_same_everywhere(self):
         def two(*entries, other=None):
-            facts = [{"node": "a", "table": "t", "val": list(entries)},
-                     {"node": "b", "table": "t", "val": other or list(entries)}]
+            facts = [
+                {"node": "a", "table": "t", "val": list(entries)},
+                {"node": "b", "table": "t", "val": other or list(entries)},
+            ]
             return tables.timelines_agree(facts)
 
-        self.good(two([1, 10, "deltacommit", "x"], [2, 20, "deltacommit", "y"]))
-        self.bad(two([1, 10, "", "x"], [2, 20, "", "y"], other=[[1, 10, "", "x"]]))
-        self.bad(two([1, 10, "", "x"], [3, 20, "", "y"]))
-        self.bad(two([1, 10, "", "x"], [2, 10, "", "y"]))
+        self.assert_valid(two([1, 10, "deltacommit", "x"], [2, 20, "deltacommit", "y"]))
+        self.assert_violation(two([1, 10, "", "x"], [2, 20, "", "y"], other=[[1, 10, "", "x"]]))
+        self.assert_violation(two([1, 10, "", "x"], [3, 20, "", "y"]))
+        self.assert_violation(two([1, 10, "", "x"], [2, 10, "", "y"]))
 
-    def test_a_timeline_is_that_of_the_feed(self):
-        good = {"table": "t", "node": "a", "val": [[1, 10, "", "x"]]}
-        self.good(tables.timeline_is_feed(feed(rows(1, 5)), good))
-        self.bad(tables.timeline_is_feed(feed(rows(1, 5, time_us=11)), good))
-        self.bad(tables.timeline_is_feed(feed(rows(1, 5), rows(2, 6)), good))
+    def test_timeline_matches_feed(self):
+        valid = {"table": "t", "node": "a", "val": [[1, 10, "", "x"]]}
+        self.assert_valid(tables.timeline_is_feed(feed(rows(1, 5)), valid))
+        self.assert_violation(tables.timeline_is_feed(feed(rows(1, 5, time_us=11)), valid))
+        self.assert_violation(tables.timeline_is_feed(feed(rows(1, 5), rows(2, 6)), valid))
 
-    def test_replicas_that_differ_are_found(self):
+    def test_replicas_that_differ(self):
         def two(version, digest):
-            return tables.replicas_agree([{"node": "a", "val": {"1": [4, "x"]}},
-                                          {"node": "b", "val": {"1": [version, digest]}}])
+            return tables.replicas_agree(
+                [
+                    {"node": "a", "val": {"1": [4, "x"]}},
+                    {"node": "b", "val": {"1": [version, digest]}},
+                ]
+            )
 
-        self.good(two(4, "x"))
-        self.good(two(3, "y"))
-        self.bad(two(4, "y"))
+        self.assert_valid(two(4, "x"))
+        self.assert_valid(two(3, "y"))
+        self.assert_violation(two(4, "y"))
 
-    def test_states_that_differ_are_found(self):
+    def test_states_that_differ(self):
         one = {"node": "a", "at": 7, "hash": "x"}
-        self.good(tables.states_equal([one, one, {"node": "b", "at": 8, "hash": "y"}]))
-        self.bad(tables.states_equal([one, {"node": "b", "at": 7, "hash": "y"}]))
+        self.assert_valid(tables.states_equal([one, one, {"node": "b", "at": 8, "hash": "y"}]))
+        self.assert_violation(tables.states_equal([one, {"node": "b", "at": 7, "hash": "y"}]))
 
-    def test_what_is_left_in_a_store_is_found(self):
+    def test_store_leaks(self):
         def store(**changed):
-            val = {"staged": [], "rowsets": [[1, 7]], "bound": [[1, 7]], "blocks": [[1, 7]],
-                   "strays": [], **changed}
+            val = {
+                "staged": [],
+                "rowsets": [[1, 7]],
+                "bound": [[1, 7]],
+                "blocks": [[1, 7]],
+                "strays": [],
+                **changed,
+            }
             return {"node": "a", "val": val}
 
-        self.good(leaks.nothing_left([store(), store()]))
-        self.good(leaks.nothing_left([store(blocks=[])]))
-        self.bad(leaks.nothing_left([store(staged=[[3, 8, 1]])]))
-        self.bad(leaks.nothing_left([store(rowsets=[[1, 7], [1, 8]])]))
-        self.bad(leaks.nothing_left([store(rowsets=[], blocks=[])]))
-        self.bad(leaks.nothing_left([store(blocks=[[1, 9]])]))
-        self.bad(leaks.nothing_left([store(strays=["core"])]))
-        self.bad(leaks.nothing_left([store(), store(bound=[], rowsets=[], blocks=[])]))
+        self.assert_valid(leaks.check_stores([store(), store()]))
+        self.assert_valid(leaks.check_stores([store(blocks=[])]))
+        self.assert_violation(leaks.check_stores([store(staged=[[3, 8, 1]])]))
+        self.assert_violation(leaks.check_stores([store(rowsets=[[1, 7], [1, 8]])]))
+        self.assert_violation(leaks.check_stores([store(rowsets=[], blocks=[])]))
+        self.assert_violation(leaks.check_stores([store(blocks=[[1, 9]])]))
+        self.assert_violation(leaks.check_stores([store(strays=["core"])]))
+        self.assert_violation(leaks.check_stores([store(), store(bound=[], rowsets=[], blocks=[])]))
 
 
 class Commits(Case):
@@ -217,169 +235,190 @@ class Commits(Case):
         self.feeds = {"t": feed(rows(1, 5)), "u": feed(rows(1, 6))}
 
     def found(self, *ops, scans=()):
-        return txns.commits_kept(self.feeds, list(ops), list(scans))
+        return txns.commits_durable(self.feeds, list(ops), list(scans))
 
     def test_good_outcomes(self):
-        self.good(self.found(op(("t", 5), committed=True, acked=2 * S)))
-        self.good(self.found(op(("t", 5), ("u", 6), committed=True)))
-        self.good(self.found(op(("t", 9), refused=True), op(("t", 8))))
+        self.assert_valid(self.found(op(("t", 5), committed=True, acked=2 * S)))
+        self.assert_valid(self.found(op(("t", 5), ("u", 6), committed=True)))
+        self.assert_valid(self.found(op(("t", 9), refused=True), op(("t", 8))))
 
-    def test_a_lost_commit_is_found(self):
-        self.bad(self.found(op(("t", 9), committed=True)))
+    def test_lost_commit(self):
+        self.assert_violation(self.found(op(("t", 9), committed=True)))
 
-    def test_two_answers_are_found(self):
-        self.bad(self.found(op(("t", 5), committed=True, refused=True)))
+    def test_conflicting_responses(self):
+        self.assert_violation(self.found(op(("t", 5), committed=True, refused=True)))
 
-    def test_a_commit_that_nobody_asked_for_is_found(self):
-        self.bad(self.found(op(("t", 5), commit_invoked=None)))
+    def test_unrequested_commit(self):
+        self.assert_violation(self.found(op(("t", 5), commit_invoked=None)))
 
-    def test_a_transaction_in_pieces_is_found(self):
-        self.bad(self.found(op(("t", 5), ("u", 7))))
+    def test_partial_transaction(self):
+        self.assert_violation(self.found(op(("t", 5), ("u", 7))))
         self.feeds["u"] = feed(rows(1, 6, time_us=11))
-        self.bad(self.found(op(("t", 5), ("u", 6))))
+        self.assert_violation(self.found(op(("t", 5), ("u", 6))))
 
-    def test_a_read_that_lacks_an_acknowledged_commit_is_found(self):
+    def test_stale_read(self):
         acked = op(("t", 5), committed=True, acked=5 * S)
-        self.bad(self.found(acked, scans=[scan(0, [], 6, 7)]))
-        self.bad(self.found(acked, scans=[scan(1, [5], 5.1, 5.2), scan(0, [], 6, 7)]))
-        self.good(self.found(acked, scans=[scan(0, [], 4, 7), scan(1, [5], 8, 9)]))
+        self.assert_violation(self.found(acked, scans=[scan(0, [], 6, 7)]))
+        self.assert_violation(self.found(acked, scans=[scan(1, [5], 5.1, 5.2), scan(0, [], 6, 7)]))
+        self.assert_valid(self.found(acked, scans=[scan(0, [], 4, 7), scan(1, [5], 8, 9)]))
 
-    def test_a_read_before_the_commit_is_found(self):
+    def test_read_before_the_commit(self):
         late = op(("t", 5), commit_invoked=9 * S)
-        self.bad(self.found(late, scans=[scan(1, [5], 6, 7), scan(1, [5], 8, 12)]))
-        self.good(self.found(late, scans=[scan(1, [5], 6, 9.5)]))
+        self.assert_violation(self.found(late, scans=[scan(1, [5], 6, 7), scan(1, [5], 8, 12)]))
+        self.assert_valid(self.found(late, scans=[scan(1, [5], 6, 9.5)]))
 
-    def test_an_aborted_load_that_shows_is_found(self):
-        self.bad(txns.refusals_hidden(self.feeds, [op(("t", 5), refused=True)], []))
+    def test_visible_aborted_load(self):
+        self.assert_violation(txns.aborts_invisible(self.feeds, [op(("t", 5), refused=True)], []))
         aborted = op(("t", 9), refused=True)
-        self.bad(txns.refusals_hidden(self.feeds, [aborted], [scan(1, [5, 9])]))
-        self.good(txns.refusals_hidden(self.feeds, [aborted, op(("t", 5))], [scan(1, [5])]))
+        self.assert_violation(txns.aborts_invisible(self.feeds, [aborted], [scan(1, [5, 9])]))
+        self.assert_valid(
+            txns.aborts_invisible(self.feeds, [aborted, op(("t", 5))], [scan(1, [5])])
+        )
 
-    def test_two_loads_of_one_label_are_found(self):
+    def test_two_loads_of_one_label(self):
         one, two = op(("t", 5)), op(("u", 6))
-        self.bad(txns.labels_once(self.feeds, [one, two]))
+        self.assert_violation(txns.labels_once(self.feeds, [one, two]))
         two.parts = [("u", 7)]
-        self.good(txns.labels_once(self.feeds, [one, two]))
+        self.assert_valid(txns.labels_once(self.feeds, [one, two]))
         one.committed = two.committed = True
-        self.bad(txns.labels_once(self.feeds, [one, two]))
+        self.assert_violation(txns.labels_once(self.feeds, [one, two]))
 
 
 class States(Case):
     def test_states_go_forward(self):
         def two(first, second, begin=3, ops=()):
-            answers = [("l", 1 * S, 2 * S, first, "a"), ("l", int(begin * S), 4 * S, second, "b")]
-            return txns.states_advance(answers, ops)
+            responses = [("l", 1 * S, 2 * S, first, "a"), ("l", int(begin * S), 4 * S, second, "b")]
+            return txns.states_advance(responses, ops)
 
-        self.good(two("PREPARE", "VISIBLE"))
-        self.good(two("PREPARE", "ABORTED"))
-        self.good(two("VISIBLE", "PREPARE", begin=1.5))
-        self.bad(two("VISIBLE", "COMMITTED"))
-        self.bad(two("ABORTED", "VISIBLE"))
-        self.bad(two("COMMITTED", "ABORTED"))
-        self.bad(two("PREPARE", "UNKNOWN"))
+        self.assert_valid(two("PREPARE", "VISIBLE"))
+        self.assert_valid(two("PREPARE", "ABORTED"))
+        self.assert_valid(two("VISIBLE", "PREPARE", begin=1.5))
+        self.assert_violation(two("VISIBLE", "COMMITTED"))
+        self.assert_violation(two("ABORTED", "VISIBLE"))
+        self.assert_violation(two("COMMITTED", "ABORTED"))
+        self.assert_violation(two("PREPARE", "UNKNOWN"))
         reload = [op(reload=True, begun=int(2.5 * S))]
-        self.good(two("ABORTED", "VISIBLE", ops=reload))
-        self.bad(two("VISIBLE", "ABORTED", ops=reload))
-        self.good(two("ABORTED", "PREPARE", ops=[op(kind="retry")]))
-        self.bad(two("VISIBLE", "ABORTED", ops=[op(kind="retry")]))
-        self.bad(two("ABORTED", "PREPARE", ops=[op(reload=True, begun=9 * S)]))
+        self.assert_valid(two("ABORTED", "VISIBLE", ops=reload))
+        self.assert_violation(two("VISIBLE", "ABORTED", ops=reload))
+        self.assert_valid(two("ABORTED", "PREPARE", ops=[op(kind="retry")]))
+        self.assert_violation(two("VISIBLE", "ABORTED", ops=[op(kind="retry")]))
+        self.assert_violation(two("ABORTED", "PREPARE", ops=[op(reload=True, begun=9 * S)]))
 
-    def test_in_the_end_all_agree(self):
+    def test_final_states(self):
         feeds = {"t": feed(rows(1, 5))}
         seen, unseen = op(("t", 5)), op(("t", 9))
 
-        def end(which, *answers):
-            return txns.states_final([which], {"l": list(answers)}, feeds)
+        def end(which, *responses):
+            return txns.states_final([which], {"l": list(responses)}, feeds)
 
-        self.good(end(seen, "VISIBLE", "VISIBLE"))
-        self.good(end(unseen, "ABORTED", "ABORTED"))
-        self.bad(end(seen, "VISIBLE", "COMMITTED"))
-        self.bad(end(seen, "ABORTED", "ABORTED"))
-        self.bad(end(unseen, "VISIBLE", "VISIBLE"))
-        self.bad(end(unseen, "PREPARE", "PREPARE"))
+        self.assert_valid(end(seen, "VISIBLE", "VISIBLE"))
+        self.assert_valid(end(unseen, "ABORTED", "ABORTED"))
+        self.assert_violation(end(seen, "VISIBLE", "COMMITTED"))
+        self.assert_violation(end(seen, "ABORTED", "ABORTED"))
+        self.assert_violation(end(unseen, "VISIBLE", "VISIBLE"))
+        self.assert_violation(end(unseen, "PREPARE", "PREPARE"))
 
 
-class Circles(Case):
+class Cycles(Case):
     def setUp(self):
         self.feeds = {"t": feed(rows(1, 5), rows(2, 6)), "u": feed(rows(1, 7), rows(2, 8))}
 
     def found(self, ops, scans=()):
-        return cycles.circles(self.feeds, ops, list(scans))
+        return cycles.cycles(self.feeds, ops, list(scans))
 
-    def test_one_after_the_other_is_good(self):
-        ops = [op(("t", 5), ("u", 7), label="a", acked=2 * S),
-               op(("t", 6), ("u", 8), label="b", commit_invoked=3 * S, acked=4 * S)]
+    def test_serial_history(self):
+        ops = [
+            op(("t", 5), ("u", 7), label="a", acked=2 * S),
+            op(("t", 6), ("u", 8), label="b", commit_invoked=3 * S, acked=4 * S),
+        ]
         reads = [scan(1, [5], 2.1, 2.9), scan(2, [5, 6], 5, 6)]
-        self.good(self.found(ops, reads))
+        self.assert_valid(self.found(ops, reads))
 
-    def test_two_orders_of_writes_are_found(self):
-        self.bad(self.found([op(("t", 5), ("u", 8), label="a"), op(("t", 6), ("u", 7), label="b")]))
+    def test_write_cycle(self):
+        self.assert_violation(
+            self.found([op(("t", 5), ("u", 8), label="a"), op(("t", 6), ("u", 7), label="b")])
+        )
 
-    def test_a_read_that_splits_transactions_is_found(self):
+    def test_read_that_splits_transactions(self):
         ops = [op(("t", 5), ("u", 7), label="a"), op(("t", 6), ("u", 8), label="b")]
         split = [scan(2, [5, 6], snap=3, how="as_of"), scan(1, [7], table="u", snap=3, how="as_of")]
-        self.bad(self.found(ops, split))
+        self.assert_violation(self.found(ops, split))
 
-    def test_an_order_against_the_clock_is_found(self):
-        ops = [op(("t", 6), label="a", acked=2 * S),
-               op(("t", 5), label="b", commit_invoked=3 * S, acked=4 * S)]
-        self.bad(self.found(ops))
+    def test_real_time_cycle(self):
+        ops = [
+            op(("t", 6), label="a", acked=2 * S),
+            op(("t", 5), label="b", commit_invoked=3 * S, acked=4 * S),
+        ]
+        self.assert_violation(self.found(ops))
 
-    def test_a_read_from_the_future_is_found(self):
-        self.bad(self.found([op(("t", 5), label="a", commit_invoked=9 * S)], [scan(1, [5], 6, 7)]))
+    def test_read_from_the_future(self):
+        self.assert_violation(
+            self.found([op(("t", 5), label="a", commit_invoked=9 * S)], [scan(1, [5], 6, 7)])
+        )
 
 
 class Events(Case):
-    """Whole files: what is written is read, and complaints of the run itself count."""
+    """End to end, through a history file."""
 
     def run_check(self, *events):
         with tempfile.NamedTemporaryFile("w", suffix=".jsonl", delete=False) as file:
             for t, event in enumerate(events):
                 print(json.dumps({"t": (t + 1) * S, "p": "x", "type": "info", **event}), file=file)
         try:
-            past = history.read(file.name)
+            recording = history.read(file.name)
         finally:
             os.remove(file.name)
-        faults, feeds = checks.check(past)
-        return faults, checks.figures(past, feeds)
+        violations, feeds = checks.check(recording)
+        return violations, checks.statistics(recording, feeds)
 
     def load(self, n, status, own=True, kind="plain"):
         at = {"p": "w", "op": 1, "kind": kind, "label": "l", "n": n, "f": "load"}
-        answer = json.dumps({"Status": status, "TxnId": 4})
-        return [{**at, "type": "invoke", "own": own, "table": "t", "i": 5},
-                {**at, "type": "ok" if status == "Success" else "fail", "text": answer}]
+        response = json.dumps({"Status": status, "TxnId": 4})
+        return [
+            {**at, "type": "invoke", "own": own, "table": "t", "i": 5},
+            {**at, "type": "ok" if status == "Success" else "fail", "text": response},
+        ]
 
     def whole(self, *some):
         at = {"p": "whole t", "f": "incr", "n": 99}
-        return [{**at, "type": "invoke", "table": "t", "from": "after=0"},
-                {**at, "type": "ok", "to": "a", "rows": [row for load in some for row in load]}]
+        return [
+            {**at, "type": "invoke", "table": "t", "from": "after=0"},
+            {**at, "type": "ok", "to": "a", "rows": [row for load in some for row in load]},
+        ]
 
     tables = {"f": "tables", "val": {"t": "dup"}}
 
-    def test_a_good_run(self):
-        faults, figures = self.run_check(self.tables, *self.load(1, "Success"),
-                                         *self.whole(rows(1, 5)),
-                                         {"f": "final", "label": "l", "val": ["VISIBLE"] * 3})
-        self.good(faults)
-        self.assertEqual((figures["acknowledged"], figures["versions"]), (1, 1))
+    def test_good_run(self):
+        violations, statistics = self.run_check(
+            self.tables,
+            *self.load(1, "Success"),
+            *self.whole(rows(1, 5)),
+            {"f": "final", "label": "l", "val": ["VISIBLE"] * 3},
+        )
+        self.assert_valid(violations)
+        self.assertEqual((statistics["acknowledged"], statistics["versions"]), (1, 1))
 
-    def test_a_lost_load(self):
-        self.bad(self.run_check(self.tables, *self.load(1, "Success"), *self.whole())[0])
+    def test_lost_load(self):
+        self.assert_violation(
+            self.run_check(self.tables, *self.load(1, "Success"), *self.whole())[0]
+        )
 
-    def test_a_failed_load_that_shows(self):
-        self.bad(self.run_check(self.tables, *self.load(1, "Fail"), *self.whole(rows(1, 5)))[0])
+    def test_visible_failed_load(self):
+        self.assert_violation(
+            self.run_check(self.tables, *self.load(1, "Fail"), *self.whole(rows(1, 5)))[0]
+        )
 
-    def test_a_cut_load_that_shows(self):
+    def test_visible_truncated_load(self):
         invoke = self.load(1, "Success", kind="cut")[:1]
-        self.bad(self.run_check(self.tables, *invoke, *self.whole(rows(1, 5)))[0])
+        self.assert_violation(self.run_check(self.tables, *invoke, *self.whole(rows(1, 5)))[0])
 
-    def test_an_unknown_outcome_may_be_either(self):
+    def test_unknown_outcome_may_be_either(self):
         invoke, _ = self.load(1, "Success")
         unknown = {**invoke, "type": "info", "text": "closed"}
         for shown in ([rows(1, 5)], []):
-            self.good(self.run_check(self.tables, invoke, unknown, *self.whole(*shown))[0])
+            self.assert_valid(self.run_check(self.tables, invoke, unknown, *self.whole(*shown))[0])
 
-    def test_complaints_of_the_run(self):
+    def test_recorded_violations(self):
         for event in (
             {"f": "violation", "text": "a client hangs"},
             {"f": "died", "node": "c1", "status": -11, "tail": ""},
@@ -387,78 +426,96 @@ class Events(Case):
             {"f": "stop", "node": "p1", "took": None, "tail": ""},
             {"f": "stop", "node": "p1", "took": 9.0, "tail": ""},
             {"f": "settled", "s": 30, "open": ["l"]},
-            {"f": "repaired", "s": 60, "behind": {"t": 1}},
+            {"f": "repaired", "s": 60, "lagging": {"t": 1}},
         ):
-            self.bad(self.run_check(event)[0])
-        self.good(self.run_check({"f": "stop", "node": "p1", "took": 1.0, "tail": ""},
-                                 {"f": "settled", "s": 1, "open": []},
-                                 {"f": "repaired", "s": 1, "behind": {}})[0])
+            self.assert_violation(self.run_check(event)[0])
+        self.assert_valid(
+            self.run_check(
+                {"f": "stop", "node": "p1", "took": 1.0, "tail": ""},
+                {"f": "settled", "s": 1, "open": []},
+                {"f": "repaired", "s": 1, "lagging": {}},
+            )[0]
+        )
 
-    def test_the_wait_after_a_leader_kill(self):
+    def test_wait_after_a_leader_kill(self):
         acks = [(5 * S, 1 * S), (6 * S, 4 * S)]
         self.assertEqual(checks.next_commit(acks, 3 * S), 3.0)
         self.assertIsNone(checks.next_commit(acks, 5 * S))
 
 
 class Percentiles(Case):
-    def test_the_nearest_rank(self):
+    def test_nearest_rank(self):
         self.assertEqual(checks.percentile([5], 0.99), 5)
         self.assertEqual(checks.percentile(range(1, 201), 0.99), 198)
         self.assertEqual(checks.percentile([3, 1, 2], 0.5), 2)
 
 
-class Hands(Case):
-    def test_every_kind_has_its_turn_and_three_at_most(self):
-        hands = misfortunes.deal(8, 1, list(misfortunes.KINDS), ["kill"])
-        self.assertEqual({kind for hand in hands for kind in hand}, set(misfortunes.KINDS))
-        self.assertEqual({len(set(hand)) for hand in hands}, {3})
-        self.assertTrue(all("kill" in hand for hand in hands))
+class Schedule(Case):
+    def test_plan_covers_all_kinds(self):
+        plan = schedule.plan_rounds(8, 1, list(schedule.KINDS), ["kill"])
+        self.assertEqual({kind for chosen in plan for kind in chosen}, set(schedule.KINDS))
+        self.assertEqual({len(set(chosen)) for chosen in plan}, {3})
+        self.assertTrue(all("kill" in chosen for chosen in plan))
 
 
 class Throughput(Case):
     @staticmethod
-    def moments(*rates):
-        """So many in each second."""
+    def timestamps(*rates):
+        """Timestamps with the given count in each second."""
         return [n * S + k for n, rate in enumerate(rates) for k in range(rate)]
 
-    def test_what_comes_back_is_seen_when_it_does(self):
-        moments = self.moments(*[50] * 8, *[0] * 5, *[20] * 4, *[50] * 6)
-        self.assertEqual(throughput.usual(moments, 0, 8 * S), 50)
-        took, best = throughput.back(moments, 50, 8 * S, 23 * S)
+    def test_recovery_time(self):
+        timestamps = self.timestamps(*[50] * 8, *[0] * 5, *[20] * 4, *[50] * 6)
+        self.assertEqual(throughput.baseline(timestamps, 0, 8 * S), 50)
+        took, best = throughput.recovery(timestamps, 50, 8 * S, 23 * S)
         self.assertEqual((took, best), (12, 50))
-        self.assertIsNone(throughput.back(moments, 50, 8 * S, 16 * S)[0])
+        self.assertIsNone(throughput.recovery(timestamps, 50, 8 * S, 16 * S)[0])
 
-    def test_one_slow_second_is_no_loss(self):
-        moments = self.moments(*[50] * 3, 2, *[50] * 4, *[50] * 2, 0, *[50] * 2)
-        self.assertEqual(throughput.usual(moments, 0, 8 * S), 50)
-        self.assertEqual(throughput.back(moments, 50, 8 * S, 13 * S)[0], 5)
+    def test_outlier_is_ignored(self):
+        timestamps = self.timestamps(*[50] * 3, 2, *[50] * 4, *[50] * 2, 0, *[50] * 2)
+        self.assertEqual(throughput.baseline(timestamps, 0, 8 * S), 50)
+        self.assertEqual(throughput.recovery(timestamps, 50, 8 * S, 13 * S)[0], 5)
 
-    def test_too_short_a_time_says_nothing(self):
-        self.assertIsNone(throughput.usual(self.moments(50, 50), 0, 2 * S))
+    def test_short_baseline(self):
+        self.assertIsNone(throughput.baseline(self.timestamps(50, 50), 0, 2 * S))
 
-    def test_a_lasting_loss_is_found_unless_the_machine_is_to_blame(self):
-        def past(**fact):
-            return history.Past([{"t": 1, "p": "main", "type": "info", "f": "throughput", "s": 30,
-                                  "rate": 50, "best": 20, "back": None, "machine": False, **fact}])
+    def test_sustained_drop(self):
+        def recording(**fact):
+            return history.Recording(
+                [
+                    {
+                        "t": 1,
+                        "p": "main",
+                        "type": "info",
+                        "f": "throughput",
+                        "s": 30,
+                        "rate": 50,
+                        "best": 20,
+                        "back": None,
+                        "machine": False,
+                        **fact,
+                    }
+                ]
+            )
 
-        self.bad(throughput.holds(past()))
-        self.good(throughput.holds(past(back=12)))
-        self.good(throughput.holds(past(machine=True)))
-        self.good(throughput.holds(past(rate=None)))
+        self.assert_violation(throughput.check(recording()))
+        self.assert_valid(throughput.check(recording(back=12)))
+        self.assert_valid(throughput.check(recording(machine=True)))
+        self.assert_valid(throughput.check(recording(rate=None)))
 
-    def test_the_machine_is_to_blame_only_if_it_is_busy_and_work_is_as_dear_as_before(self):
+    def test_busy_machine(self):
         def stretch(commits, ours, idle):
-            return throughput.Mark(0, 0, 0, 0), throughput.Mark(10 * S, commits, ours, idle)
+            return throughput.Sample(0, 0, 0, 0), throughput.Sample(10 * S, commits, ours, idle)
 
         before = stretch(500, 10, 4)
-        less = throughput.machine_gives_less
+        less = throughput.machine_is_busy
         self.assertTrue(less(before, stretch(250, 5, 1), 2))
-        self.assertFalse(less(before, stretch(250, 5, 8), 2))  # there was time for more
+        self.assertFalse(less(before, stretch(250, 5, 8), 2))  # spare capacity
         self.assertFalse(less(before, stretch(250, 10, 1), 2))  # each commit costs more
 
 
 class Outcomes(Case):
-    """What a client knows of its load."""
+    """How responses determine the known outcome of a load."""
 
     @staticmethod
     def load(op, kind, n=1, t=2 * S, **more):
@@ -471,36 +528,32 @@ class Outcomes(Case):
     def new(kind="plain"):
         return history.Op(1, kind, "l")
 
-    def test_no_answer_is_unknown_until_the_label_tells(self):
+    def test_resolve_by_label(self):
         lost = self.load(self.new(), "info")
         self.assertEqual(lost.settled(), "info")
         lost.take({"f": "resolved", "t": 3 * S, "type": "info", "val": "VISIBLE"})
         self.assertEqual((lost.settled(), lost.acked, lost.shown), ("ok", None, 3 * S))
         self.assertTrue(lost.resolved)
 
-    def test_what_the_label_told_is_held_to(self):
+    def test_resolved_outcome_is_checked(self):
         lost = self.load(self.new(), "info")
         lost.take({"f": "resolved", "t": 3 * S, "type": "info", "val": "VISIBLE"})
-        self.bad(txns.commits_kept({"t": feed(rows(1, 4))}, [lost], []))
+        self.assert_violation(txns.commits_durable({"t": feed(rows(1, 4))}, [lost], []))
         kept = {"t": feed(rows(1, 5))}
-        self.good(txns.commits_kept(kept, [lost], [scan(1, [5], 4, 5)]))
-        self.bad(txns.commits_kept(kept, [lost], [scan(0, [], 4, 5)]))
+        self.assert_valid(txns.commits_durable(kept, [lost], [scan(1, [5], 4, 5)]))
+        self.assert_violation(txns.commits_durable(kept, [lost], [scan(0, [], 4, 5)]))
         gone = self.load(self.new(), "info")
         gone.take({"f": "resolved", "t": 3 * S, "type": "info", "val": "ABORTED"})
-        self.bad(txns.refusals_hidden(kept, [gone], []))
+        self.assert_violation(txns.aborts_invisible(kept, [gone], []))
 
-    def test_a_refused_connection_asks_for_nothing(self):
-        refused = self.load(self.new(), "fail", asked=False)
+    def test_unsent_request(self):
+        refused = self.load(self.new(), "fail", sent=False)
         self.assertEqual((refused.settled(), refused.commit_invoked), ("fail", None))
-        self.bad(txns.refusals_hidden({"t": feed(rows(1, 5))}, [refused], []))
-        twice = self.load(self.load(self.new("retry"), "info"), "fail", n=2, asked=False)
+        self.assert_violation(txns.aborts_invisible({"t": feed(rows(1, 5))}, [refused], []))
+        twice = self.load(self.load(self.new("retry"), "info"), "fail", n=2, sent=False)
         self.assertEqual((twice.settled(), twice.commit_invoked), ("info", S))
 
-    def test_an_aborted_label_does_not_settle_what_was_tried_again(self):
+    def test_abort_does_not_resolve_retry(self):
         again = self.load(self.new("retry"), "info")
         again.take({"f": "resolved", "t": 3 * S, "type": "info", "val": "ABORTED"})
         self.assertEqual(again.settled(), "info")
-
-
-if __name__ == "__main__":
-    unittest.main()

@@ -1,23 +1,21 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Rule 10's second half: once all is healed, commits come as fast as before.
+"""Checks that throughput returns to its baseline once all faults are healed.
 
-Measured in windows of a second, of which medians are compared: one slow second of a machine that
-others use is no loss of throughput, and a lasting one is. Where no processor is idle, and each second
-of processor time that the cluster and its clients got gave as many commits as before, it is the
-machine that gives less, not the cluster."""
+Medians of one-second windows are compared, so a single slow second does not count. A drop is blamed
+on the machine if no CPU is idle and commits per CPU second are unchanged."""
 
 import os
 import statistics
 
 SHARE = 0.9
-SPAN = 5  # windows of which one median is made
+SPAN = 5  # windows per median
 SECOND = 10**9
-IDLE = 0.15  # share of the processors' time; above it there was time for more commits
+IDLE = 0.15  # above this idle share, the machine had spare capacity
 TICKS = os.sysconf("SC_CLK_TCK")
 
 
-class Mark:
-    """A moment: commits, processor seconds of ours and idle ones of the machine until then."""
+class Sample:
+    """A sample of cumulative commits, our CPU seconds and the machine's idle seconds."""
 
     def __init__(self, at, commits, ours, idle):
         self.at = at
@@ -26,48 +24,47 @@ class Mark:
         self.idle = idle
 
     @classmethod
-    def now(cls, at, commits, nodes):
+    def now(cls, at, commits, cluster):
         with open("/proc/stat", encoding="ascii") as stat:
             idle = int(stat.readline().split()[4])
         mine = os.times()
-        ours = mine.user + mine.system + sum(node.figures()[3] for node in nodes) / TICKS
+        ours = mine.user + mine.system + sum(node.cpu_seconds() for node in cluster)
         return cls(at, commits, ours, idle / TICKS)
 
 
-def machine_gives_less(before, after, processors):
-    """before, after: (Mark, Mark), the ends of two stretches of time."""
+def machine_is_busy(before, after, processors):
+    """`before` and `after` are pairs of samples that delimit two intervals."""
 
-    def each(first, last):
+    def per_cpu_second(first, last):
         return (last.commits - first.commits) / max(last.ours - first.ours, 1e-9)
 
     first, last = after
     idle = (last.idle - first.idle) / max((last.at - first.at) / SECOND * processors, 1e-9)
-    return idle < IDLE and each(*after) >= SHARE * each(*before)
+    return idle < IDLE and per_cpu_second(*after) >= SHARE * per_cpu_second(*before)
 
 
-def windows(moments, begin, end):
-    """How many of the moments (ns) lie in each whole second from begin on."""
+def windows(timestamps, begin, end):
+    """Counts the timestamps (ns) in each full second from `begin`."""
     counts = [0] * max(0, (end - begin) // SECOND)
-    for at in moments:
+    for at in timestamps:
         place = (at - begin) // SECOND
         if at >= begin and place < len(counts):
             counts[place] += 1
     return counts
 
 
-def usual(moments, begin, end):
-    """Commits a second before anything went wrong; None if that was too short to say."""
-    counts = windows(moments, begin, end)
+def baseline(timestamps, begin, end):
+    """Median commits per second, or None if the interval is too short."""
+    counts = windows(timestamps, begin, end)
     return statistics.median(counts) if len(counts) >= SPAN else None
 
 
-def back(moments, rate, healed, now):
-    """Seconds from the heal until commits came as fast as `rate` again, None if they do not yet. Also
-    (as a second value) the best rate since."""
+def recovery(timestamps, rate, healed, now):
+    """Returns (seconds from `healed` until `rate` was reached or None, best rate seen)."""
     best = 0
-    # Windows begin at every half second, so that no luck of their place decides.
+    # Try two alignments, so that the result does not depend on window boundaries.
     for shift in (0, SECOND // 2):
-        counts = windows(moments, healed + shift, now)
+        counts = windows(timestamps, healed + shift, now)
         for at in range(len(counts) - SPAN + 1):
             best = max(best, statistics.median(counts[at : at + SPAN]))
             if best >= SHARE * rate:
@@ -75,11 +72,10 @@ def back(moments, rate, healed, now):
     return None, best
 
 
-def holds(past):
-    """Sentences about a round whose throughput did not come back."""
+def check(recording):
     return [
-        f"throughput is not back {fact['s']} s after the heal: {fact['best']} commits a second of "
+        f"throughput has not recovered after {fact['s']} s: {fact['best']} commits/s, "
         f"{fact['rate']} before"
-        for fact in past.of("throughput")
+        for fact in recording.of("throughput")
         if fact["back"] is None and fact["rate"] is not None and not fact["machine"]
     ]

@@ -1,28 +1,28 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What must hold of transactions and labels. Each check returns sentences about what does not."""
+"""Checks of transactions and labels. Each returns a list of violation messages."""
 
 import bisect
 import itertools
 
 RANK = {"UNKNOWN": 0, "PREPARE": 1, "PRECOMMITTED": 2, "COMMITTED": 3, "VISIBLE": 4}
 REPEATED = ("retry", "double", "twin")  # kinds whose label is tried again
-END = ("VISIBLE", "ABORTED", "UNKNOWN")
+FINAL_STATES = ("VISIBLE", "ABORTED", "UNKNOWN")
 
 
-def named(op):
+def describe(op):
     return f"{op.kind} {op.label} txn {op.txn}"
 
 
-def said(op):
-    return f"{op.words[:3]} … {op.words[-4:]}" if len(op.words) > 7 else op.words
+def transcript(op):
+    return f"{op.messages[:3]} … {op.messages[-4:]}" if len(op.messages) > 7 else op.messages
 
 
-def found(feeds, op):
+def locate(feeds, op):
     return [(table, i, feeds[table].loads.get(i)) for table, i in op.parts]
 
 
 class Reads:
-    """Of one table: which versions reads of the newest one saw, by time."""
+    """The latest-version reads of one table, indexed by time."""
 
     def __init__(self, scans):
         self.by_begin = sorted((s for s in scans if s.how == "newest"), key=lambda s: s.begin)
@@ -38,47 +38,50 @@ class Reads:
         )
 
     def lowest(self, time):
-        """Of the reads that begin after that time."""
+        """The read with the lowest version among those that begin after `time`."""
         at = bisect.bisect_right(self.begins, time)
         return self.lowest_after[at] if at < len(self.begins) else None
 
     def highest(self, time):
-        """Of the reads that end before that time."""
+        """The read with the highest version among those that end before `time`."""
         at = bisect.bisect_left(self.ends, time)
         return self.highest_before[at - 1] if at else None
 
 
-def commits_kept(feeds, ops, scans):
-    """What was acknowledged is there, whole, at one instant, from then on; and not before its commit
-    was asked for (rules 1, 2 and 3)."""
-    faults = []
+def commits_durable(feeds, ops, scans):
+    """An acknowledged commit is durable and atomic, and is not visible before it was requested."""
+    violations = []
     reads = {table: Reads([s for s in scans if s.table == table]) for table in feeds}
     for op in ops:
-        parts = found(feeds, op)
+        parts = locate(feeds, op)
         seen = [part for part in parts if part[2] is not None]
         if op.committed and op.refused:
-            faults.append(f"{named(op)} was called committed and aborted: {said(op)}")
+            violations.append(
+                f"{describe(op)} was reported both committed and aborted: {transcript(op)}"
+            )
         if seen and len(seen) != len(parts):
-            faults.append(f"{named(op)} is visible in part: {parts} {said(op)}")
+            violations.append(f"{describe(op)} is partly visible: {parts} {transcript(op)}")
         if op.committed and len(seen) != len(parts):
-            faults.append(f"{named(op)} was committed and is lost: {parts} {said(op)}")
+            violations.append(f"{describe(op)} was committed and is lost: {parts} {transcript(op)}")
         if seen and op.commit_invoked is None:
-            faults.append(f"{named(op)} is visible without a commit: {said(op)}")
+            violations.append(f"{describe(op)} is visible without a commit: {transcript(op)}")
         if len({feeds[table].versions[version][0] for table, _, version in seen}) > 1:
-            faults.append(f"{named(op)} has several instants: {seen}")
+            violations.append(f"{describe(op)} has several instants: {seen}")
         for table, _, version in seen:
             known = op.acked or op.shown
             late = reads[table].lowest(known) if known else None
             early = reads[table].highest(op.commit_invoked) if op.commit_invoked else None
             if late and late.version < version:
-                faults.append(f"{named(op)} was acknowledged before {late}: {version} {said(op)}")
+                violations.append(
+                    f"{describe(op)} was acknowledged before {late}: {version} {transcript(op)}"
+                )
             if early and early.version >= version:
-                faults.append(f"{named(op)} was read before its commit: {early} {version}")
-    return faults
+                violations.append(f"{describe(op)} was read before its commit: {early} {version}")
+    return violations
 
 
-def refusals_hidden(feeds, ops, scans):
-    """What was refused or aborted is never seen by anybody (rule 3)."""
+def aborts_invisible(feeds, ops, scans):
+    """A rejected or aborted load is never visible."""
     shown = {}
     for table, feed in feeds.items():
         shown.update({i: f"the feed of {table}" for i in feed.loads})
@@ -86,7 +89,7 @@ def refusals_hidden(feeds, ops, scans):
         for i in scan.content.values():
             shown.setdefault(i, scan)
     return [
-        f"{named(op)} was refused and is visible in {shown[i]}: {said(op)}"
+        f"{describe(op)} was refused and is visible in {shown[i]}: {transcript(op)}"
         for op in ops
         if op.refused
         for _, i in op.parts
@@ -95,92 +98,101 @@ def refusals_hidden(feeds, ops, scans):
 
 
 def labels_once(feeds, ops):
-    """One transaction of a label is visible at most, and one client is told Success (rule 4)."""
-    faults = []
+    """Per label, at most one transaction is visible and at most one client gets Success."""
+    violations = []
     labels = {}
     for op in ops:
         labels.setdefault(op.label, []).append(op)
     for label, group in labels.items():
-        visible = [op for op in group if any(version for _, _, version in found(feeds, op))]
+        visible = [op for op in group if any(version for _, _, version in locate(feeds, op))]
         if len(visible) > 1:
-            faults.append(f"{label}: {len(visible)} loads of one label are visible")
+            violations.append(f"{label}: {len(visible)} loads of one label are visible")
         if sum(op.committed for op in group) > 1:
-            faults.append(f"{label}: several clients were told Success: {[said(o) for o in group]}")
-    return faults
+            violations.append(
+                f"{label}: several clients were told Success: {[transcript(o) for o in group]}"
+            )
+    return violations
 
 
 def states_advance(states, ops=()):
-    """No answer about a label is older than one that was given before it was asked (rule 4)."""
-    faults = []
-    # From when on a label may have a further transaction, after one that was aborted.
+    """The state of a label never moves backwards."""
+    violations = []
+    # The time from which an aborted label may have a new transaction.
     reloaded = {op.label: 0 for op in ops if op.kind in REPEATED}
     reloaded.update((op.label, op.begun) for op in ops if op.reload)
     labels = {}
     for state in states:
         labels.setdefault(state[0], []).append(state)
-    for label, answers in labels.items():
-        events = [(a[1], 1, n) for n, a in enumerate(answers)]
-        events += [(a[2], 0, n) for n, a in enumerate(answers)]
-        known = {}  # state -> an answer that ended with it
+    for label, responses in labels.items():
+        events = [(a[1], 1, n) for n, a in enumerate(responses)]
+        events += [(a[2], 0, n) for n, a in enumerate(responses)]
+        known = {}  # state -> a completed query that returned it
         before = {}
         for _, is_begin, n in sorted(events):
             if is_begin:
                 before[n] = dict(known)
                 continue
             for earlier in before[n].values():
-                if goes_back(earlier[3], answers[n], reloaded.get(label)):
-                    faults.append(f"{label}: {answers[n]} after {earlier}")
-            known.setdefault(answers[n][3], answers[n])
-    return faults
+                if regresses(earlier[3], responses[n], reloaded.get(label)):
+                    violations.append(f"{label}: {responses[n]} after {earlier}")
+            known.setdefault(responses[n][3], responses[n])
+    return violations
 
 
-def goes_back(first, answer, reloaded):
-    second = answer[3]
+def regresses(first, response, reloaded):
+    second = response[3]
     if first == "ABORTED":
-        return second != "ABORTED" and (reloaded is None or answer[2] < reloaded)
+        return second != "ABORTED" and (reloaded is None or response[2] < reloaded)
     if second == "ABORTED":
         return first in ("COMMITTED", "VISIBLE")
     if reloaded is not None and first in ("PREPARE", "PRECOMMITTED"):
-        return second == "UNKNOWN"  # what is before may be of the first transaction
+        return second == "UNKNOWN"  # the earlier state may belong to the first transaction
     return RANK[second] < RANK[first]
 
 
 def states_final(ops, finals, feeds):
-    """Once all is quiet: every coordinator says the same, it is final, and the rows agree (rules 2,
-    4 and 10)."""
-    faults = []
+    """In the end all coordinators report the same final state, and it matches the rows."""
+    violations = []
     labels = {}
     for op in ops:
         labels.setdefault(op.label, []).append(op)
     for label, group in labels.items():
-        answers = finals.get(label)
-        if not answers:
+        responses = finals.get(label)
+        if not responses:
             continue
-        if len(set(answers)) != 1:
-            faults.append(f"{label}: the coordinators differ: {answers}")
-        state = answers[0]
-        parts = [part for op in group for part in found(feeds, op)]
+        if len(set(responses)) != 1:
+            violations.append(f"{label}: the coordinators differ: {responses}")
+        state = responses[0]
+        parts = [part for op in group for part in locate(feeds, op)]
         visible = any(version is not None for _, _, version in parts)
-        if state not in END:
-            faults.append(f"{label} is stuck in {state}: {said(group[-1])}")
+        if state not in FINAL_STATES:
+            violations.append(f"{label} is stuck in {state}: {transcript(group[-1])}")
         if visible != (state == "VISIBLE") and parts:
-            faults.append(f"{label} is {state}, its rows are visible: {visible}; {said(group[-1])}")
-    return faults
+            violations.append(
+                f"{label} is {state}, its rows are visible: {visible}; {transcript(group[-1])}"
+            )
+    return violations
 
 
 def stale_ms(feeds, ops, scans):
-    """How late commits showed that were acknowledged without being visible yet, the worst: ms."""
+    """The longest delay, in ms, before an acknowledged but unpublished commit became visible."""
     worst = 0
     for table, feed in feeds.items():
-        mine = sorted((s for s in scans if s.table == table and s.how == "newest"),
-                      key=lambda s: s.begin)
+        mine = sorted(
+            (s for s in scans if s.table == table and s.how == "newest"), key=lambda s: s.begin
+        )
         for op in ops:
             if not op.committed_at or op.acked:
                 continue
             versions = [feed.loads.get(i) for t, i in op.parts if t == table]
-            late = [s.end for s in mine
-                    if versions and versions[0] and s.begin > op.committed_at
-                    and s.version < versions[0]]
+            late = [
+                s.end
+                for s in mine
+                if versions
+                and versions[0]
+                and s.begin > op.committed_at
+                and s.version < versions[0]
+            ]
             if late:
                 worst = max(worst, (max(late) - op.committed_at) / 1e6)
     return round(worst)

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Clients that load.
+"""Writing clients.
 
-Every load writes the same number of rows into each table of its group, spread over all buckets, all
-marked with the load's own number: what is torn, lost, doubled or early shows by counting."""
+Every load writes ROWS rows, spread over all buckets and tagged with the load's number, so counting
+reveals partial, lost and duplicated loads."""
 
 import json
 import random
@@ -11,18 +11,18 @@ import time
 import zlib
 
 import wire
-from history import SHARED, Call, Op, parse
+from history import SHARED, Call, Op
 
 ROWS = 6
 GROUPS = 16
-LOAD_S = 24  # a client waits so long for a load: the load itself is given up after 20
+LOAD_S = 24  # client timeout; the server aborts a load after 20 s
 RESOLVE_TRIES = 20
 DB = "chaos"
 DDL = {
-    "dup": "CREATE TABLE {name} (i BIGINT NOT NULL, s INT NOT NULL, c INT, h BIGINT, "
-    "pad VARCHAR(65000)) "
+    "dup": "CREATE TABLE IF NOT EXISTS {name} (i BIGINT NOT NULL, s INT NOT NULL, c INT, "
+    "h BIGINT, pad VARCHAR(65000)) "
     "DUPLICATE KEY(i, s) DISTRIBUTED BY HASH(s) BUCKETS 4",
-    "unique": "CREATE TABLE {name} (g INT NOT NULL, s INT NOT NULL, i BIGINT, c INT) "
+    "unique": "CREATE TABLE IF NOT EXISTS {name} (g INT NOT NULL, s INT NOT NULL, i BIGINT, c INT) "
     "UNIQUE KEY(g, s) DISTRIBUTED BY HASH(g, s) BUCKETS 4",
 }
 
@@ -32,7 +32,7 @@ def check_number(i, s):
 
 
 class Writer(threading.Thread):
-    """Starts one transaction after the other."""
+    """Runs random transactions, one at a time."""
 
     KINDS = {
         "plain": 30,
@@ -51,28 +51,28 @@ class Writer(threading.Thread):
 
     def __init__(self, run, seed, name="w"):
         super().__init__(daemon=True, name=name)
-        self.run_ = run
+        self.round = run
         self.history = run.history
         self.random = random.Random(seed)
 
     def run(self):
         kinds, weights = list(self.KINDS), list(self.KINDS.values())
-        while not self.run_.stop.is_set():
+        while not self.round.stop.is_set():
             kind = self.random.choices(kinds, weights)[0]
             op = self.make(kind)
             try:
                 getattr(self, "do_" + kind)(op)
-            except wire.Broken as broken:
-                self.history.count(f"broken: {broken}"[:50])
+            except wire.NoResponse as error:
+                self.history.count(f"error: {error}"[:50])
             if op.settled() == "info" and op.kind not in SHARED:
                 self.resolve(op)
-            time.sleep(self.random.random() * self.run_.pause)
+            time.sleep(self.random.random() * self.round.pause)
 
-    # ---- pieces ----
+    # ---- requests ----
 
     def make(self, kind, label=None, reload=False):
         number = self.history.next_number()
-        op = Op(number, kind, label or f"{self.run_.prefix}-{number}", reload)
+        op = Op(number, kind, label or f"{self.round.prefix}-{number}", reload)
         with self.history.lock:
             self.history.ops.append(op)
         self.history.count("op " + kind)
@@ -82,18 +82,18 @@ class Writer(threading.Thread):
         return Call(self.history, threading.current_thread().name, what, op, **more)
 
     def any_node(self):
-        return self.random.choice(self.run_.coordinators + self.run_.participants)
+        return self.random.choice(self.round.coordinators + self.round.participants)
 
     def table(self):
-        return self.random.choice(self.run_.tables)
+        return self.random.choice(self.round.tables)
 
     def body(self, table):
-        """A load's rows, the headers that describe them, and what the history says of them."""
+        """Returns a random load as (body, headers, fields for the history)."""
         i = self.history.next_number()
         known = {"table": table, "i": i}
         as_json = self.random.random() < 0.4
         rows = []
-        if self.run_.kind[table] == "unique":
+        if self.round.kind[table] == "unique":
             group, deleted = self.random.randrange(GROUPS), self.random.random() < 0.15
             known.update(g=group, **{"del": deleted})
             for s in range(ROWS):
@@ -118,7 +118,7 @@ class Writer(threading.Thread):
         return text.encode(), headers, known
 
     def upload(self, call, path, body, headers, cut=False, stall=False):
-        """One PUT of a body. The answer's JSON, or None where none can come."""
+        """Sends a body and returns the JSON response, or None after a deliberate disconnect."""
         headers = {"timeout": 20, **headers}
         chunked = self.random.random() < 0.3
         if chunked:
@@ -126,17 +126,17 @@ class Writer(threading.Thread):
         else:
             headers["Content-Length"] = len(body)
         expect = self.random.random() < 0.4
-        node = self.random.choice(self.run_.participants)
+        node = self.random.choice(self.round.participants)
         if expect:
             headers["Expect"] = "100-continue"
             if self.random.random() < 0.7:
                 node = self.redirect(path, headers)
         with wire.Connection(node, LOAD_S) as connection:
-            connection.send(wire.head("PUT", path, headers))
+            connection.send(wire.request_header("PUT", path, headers))
             if expect:
-                answer = connection.answer()
-                if answer.status != 100:
-                    return self.answered(call, answer)
+                response = connection.response()
+                if response.status != 100:
+                    return self.record_response(call, response)
             at = self.random.randrange(len(body)) if cut or stall else len(body)
             if chunked:
                 if body[:at]:
@@ -148,46 +148,46 @@ class Writer(threading.Thread):
             if cut:
                 time.sleep(self.random.choice([0, 0, 0.05]))
                 return None
-            return self.answered(call, connection.answer())
+            return self.record_response(call, connection.response())
 
     @staticmethod
-    def answered(call, answer):
-        result = answer.json()
+    def record_response(call, response):
+        result = response.json()
         status = result.get("Status", result.get("status"))
         good = status in ("Success", "Publish Timeout")
-        call.end("ok" if good else "fail", text=answer.body.decode(errors="replace"))
+        call.end("ok" if good else "fail", text=response.body.decode(errors="replace"))
         return result
 
     def redirect(self, path, headers):
-        node = self.random.choice(self.run_.coordinators)
+        node = self.random.choice(self.round.coordinators)
         with wire.Connection(node, 15) as connection:
-            connection.send(wire.head("PUT", path, headers))
-            answer = connection.answer()
-        if answer.status != 307:
-            raise wire.NotAsked(f"no redirect: {answer.status} {answer.body[:200]!r}")
-        return answer.headers["location"].split("@", 1)[1].split("/", 1)[0]
+            connection.send(wire.request_header("PUT", path, headers))
+            response = connection.response()
+        if response.status != 307:
+            raise wire.NotSent(f"no redirect: {response.status} {response.body[:200]!r}")
+        return response.headers["location"].split("@", 1)[1].split("/", 1)[0]
 
-    def load(self, op, table, two_phase=False, more=None, whole=None, **how):
-        """A whole load. What became of it: success, exists …, fail, none."""
-        body, headers, known = whole or self.body(table)
+    def load(self, op, table, two_phase=False, more=None, prepared=None, **how):
+        """Runs a load and returns "success", "exists STATUS", "fail" or "none"."""
+        body, headers, known = prepared or self.body(table)
         headers = dict(headers)
         if two_phase:
             headers["two_phase_commit"] = "true"
         headers.update(more if more is not None else {"label": op.label})
         with self.call("load", op, own=not two_phase, **known) as call:
-            answer = self.upload(call, f"/api/{DB}/{table}/_stream_load", body, headers, **how)
-        if answer is None:
+            response = self.upload(call, f"/api/{DB}/{table}/_stream_load", body, headers, **how)
+        if response is None:
             return "none"
-        status = answer.get("Status", answer.get("status"))
+        status = response.get("Status", response.get("status"))
         self.history.count("load " + str(status))
         if status in ("Success", "Publish Timeout"):
             return "success"
         if status == "Label Already Exists":
-            return "exists " + str(answer.get("ExistingJobStatus"))
+            return "exists " + str(response.get("ExistingJobStatus"))
         return "fail"
 
     def operate(self, op, operation, by_label=False, more=None):
-        """A call of _stream_load_2pc: the answer's JSON."""
+        """Calls _stream_load_2pc and returns the JSON response."""
         headers = {"txn_operation": operation}
         if by_label or op.txn is None:
             headers["label"] = op.label
@@ -196,36 +196,44 @@ class Writer(threading.Thread):
         headers.update(more or {})
         node = self.any_node()
         with self.call(operation, op, node=node) as call:
-            answer = wire.ask(node, "PUT", f"/api/{DB}/_stream_load_2pc", headers)
-            return self.answered(call, answer)
+            response = wire.request(node, "PUT", f"/api/{DB}/_stream_load_2pc", headers)
+            return self.record_response(call, response)
 
     def settle(self, op, operation, by_label=False):
-        """Again and again until an answer decides."""
+        """Retries a commit or abort until the outcome is known."""
         for attempt in range(40):
             try:
-                answer = self.operate(op, operation, by_label)
-                if op.committed or op.refused or "not found" in answer.get("msg", ""):
+                response = self.operate(op, operation, by_label)
+                if op.committed or op.refused or "not found" in response.get("msg", ""):
                     return
-            except wire.Broken:
+            except wire.NoResponse:
                 pass
             time.sleep(min(0.05 * 2**attempt, 1.0))
 
     def resolve(self, op):
-        """What a client does that does not know: asks any coordinator for its label's state. That it
-        is not known there may change yet, as long as the load is under way."""
+        """Resolves an unknown outcome by label. UNKNOWN is not final: the load may be in flight."""
         for attempt in range(RESOLVE_TRIES):
-            state = look(self.history, self.name, op.label, self.random.choice(self.run_.coordinators))
+            state = query_label(
+                self.history, self.name, op.label, self.random.choice(self.round.coordinators)
+            )
             if state in ("COMMITTED", "VISIBLE", "ABORTED"):
-                event = self.history.log(p=self.name, type="info", f="resolved", val=state,
-                                         op=op.number, kind=op.kind, label=op.label)
+                event = self.history.log(
+                    p=self.name,
+                    type="info",
+                    f="resolved",
+                    val=state,
+                    op=op.number,
+                    kind=op.kind,
+                    label=op.label,
+                )
                 with self.history.lock:
                     op.take(event)
                 return
-            if self.run_.stop.is_set():
+            if self.round.stop.is_set():
                 return
             time.sleep(min(0.1 * 2**attempt, 1.0))
 
-    # ---- kinds ----
+    # ---- transaction kinds ----
 
     def do_plain(self, op):
         self.load(op, self.table())
@@ -235,12 +243,12 @@ class Writer(threading.Thread):
     def do_retry(self, op):
         """Repeats the very same load until its outcome is known."""
         table = self.table()
-        whole = self.body(table)
+        prepared = self.body(table)
         for attempt in range(30):
             try:
-                if self.load(op, table, whole=whole) in ("success", "exists FINISHED"):
+                if self.load(op, table, prepared=prepared) in ("success", "exists FINISHED"):
                     return
-            except wire.Broken:
+            except wire.NoResponse:
                 pass
             time.sleep(min(0.05 * 2**attempt, 1.0))
 
@@ -255,7 +263,7 @@ class Writer(threading.Thread):
             self.settle(op, "abort", self.random.random() < 0.3)
 
     def do_reload(self, op):
-        """Loads again under the label of what was aborted."""
+        """Reuses the label of an aborted load."""
         self.do_abort(op)
         if op.refused:
             second = self.make("reload", op.label, reload=True)
@@ -271,13 +279,15 @@ class Writer(threading.Thread):
         rival.join()
 
     def begin(self, op, timeout):
-        answer = self.operate(op, "begin", by_label=True, more={"timeout": timeout})
-        return answer.get("status") == "Success"
+        response = self.operate(op, "begin", by_label=True, more={"timeout": timeout})
+        return response.get("status") == "Success"
 
     def do_multi(self, op):
         if not self.begin(op, 30):
             return
-        tables = self.random.sample(self.run_.tables, self.random.randint(2, len(self.run_.tables)))
+        tables = self.random.sample(
+            self.round.tables, self.random.randint(2, len(self.round.tables))
+        )
         if self.random.random() < 0.3:
             tables.append(tables[0])
         results = []
@@ -285,8 +295,8 @@ class Writer(threading.Thread):
         def one(table):
             try:
                 results.append(self.load(op, table, two_phase=True, more={"txn_id": op.txn}))
-            except wire.Broken:
-                results.append("broken")
+            except wire.NoResponse:
+                results.append("error")
 
         at_once = self.random.random() < 0.5
         threads = [threading.Thread(target=one, args=(table,), daemon=True) for table in tables]
@@ -311,7 +321,7 @@ class Writer(threading.Thread):
         def other():
             try:
                 self.load(twin, table)
-            except wire.Broken:
+            except wire.NoResponse:
                 pass
 
         thread = threading.Thread(target=other, daemon=True)
@@ -332,53 +342,36 @@ class Writer(threading.Thread):
 
     def do_stall(self, op):
         """A body that never ends."""
-        self.accepted(op, self.load(op, self.table(), stall=True,
-                                    more={"label": op.label, "timeout": 3}))
+        self.expect_failure(
+            op, self.load(op, self.table(), stall=True, more={"label": op.label, "timeout": 3})
+        )
 
     def do_bad(self, op):
         """A row that cannot be loaded."""
         table = self.table()
         body, headers, known = self.body(table)
         body += b"\n{}" if headers.get("format") == "json" else b"\nnonsense"
-        self.accepted(op, self.load(op, table, whole=(body, headers, known)))
+        self.expect_failure(op, self.load(op, table, prepared=(body, headers, known)))
 
-    def accepted(self, op, result):
+    def expect_failure(self, op, result):
         if result == "success":
-            self.history.log(p=self.name, type="info", f="violation",
-                             text=f"{op.kind} {op.label} was accepted")
+            self.history.log(
+                p=self.name, type="info", f="violation", text=f"{op.kind} {op.label} was accepted"
+            )
 
 
-def look(history, who, label, node):
-    """A label's state as a coordinator tells it, None if it does not."""
+def query_label(history, who, label, node):
+    """Returns a label's state, or None if the request fails."""
     try:
         with Call(history, who, "state", label=label, node=node) as call:
             path = f"/api/{DB}/get_load_state?label={label}"
-            answer = wire.ask(node, "GET", path).json()
-            if answer["code"] != 0:
+            response = wire.request(node, "GET", path).json()
+            if response["code"] != 0:
                 history.count("state refused")
-                call.end("fail", text=str(answer)[:200])
+                call.end("fail", text=str(response)[:200])
                 return None
-            call.end("ok", val=answer["data"])
-            return answer["data"]
-    except wire.Broken as broken:
-        history.count(f"state broken: {broken}"[:50])
+            call.end("ok", val=response["data"])
+            return response["data"]
+    except wire.NoResponse as error:
+        history.count(f"state error: {error}"[:50])
         return None
-
-
-def statement(nodes, text, db=DB, tries=60):
-    """A statement, repeated until it was done."""
-    body = json.dumps({"stmt": text}).encode()
-    error = None
-    for _ in range(tries):
-        try:
-            path = ("/api/query/default_cluster/" + db).rstrip("/")
-            answer = parse(wire.ask(random.choice(nodes), "POST", path, body=body).body)
-            if answer.get("code") == 0:
-                return answer["data"]
-            error = answer
-            if "exists" in str(answer.get("data")):
-                return None
-        except wire.Broken as broken:
-            error = broken
-        time.sleep(0.2)
-    raise RuntimeError(f"{text}: {error}")

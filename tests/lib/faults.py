@@ -11,7 +11,7 @@ import subprocess
 
 import tide
 
-EXT4_IOC_SHUTDOWN = 0x8004587D
+EXT4_IOC_SHUTDOWN = 0x8004587D  # XFS uses the same number
 EXT4_GOING_FLAGS_NOLOGFLUSH = 2
 
 
@@ -53,16 +53,17 @@ class FaultPage:
 
 
 class LoopDisk:
-    """Moves a stopped node's data directory to its own ext4 file system. Needs root."""
+    """Moves a stopped node's data directory to its own file system. Needs root."""
 
-    def __init__(self, node, size):
+    def __init__(self, node, size, fs="ext4"):
         self.node = node
         self.image = os.path.join(node.cluster.top, node.name + ".img")
         self.path = os.path.join(node.cluster.top, "mounts", node.name)
         self.filler = os.path.join(self.path, "filler")
         with open(self.image, "wb") as file:
             file.truncate(size)
-        subprocess.run(["mkfs.ext4", "-q", "-m", "0", self.image], check=True)
+        no_reserve = ["-m", "0"] if fs == "ext4" else []
+        subprocess.run([f"mkfs.{fs}", "-q", *no_reserve, self.image], check=True)
         os.makedirs(self.path)
         try:
             self.mount()

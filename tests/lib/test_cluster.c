@@ -52,7 +52,8 @@ static const char *bin_folder(void)
 
 /* ---- the tool ---- */
 
-/* Runs `tidegate cluster VERB --dir DIR REST` with its output in DIR.tool; its exit status. */
+/* Runs `tidegate cluster VERB --dir DIR/c REST`, with output in DIR/tool. Returns the exit
+ * status. */
 static int run_tool(const struct test_cluster *cluster, const char *verb, const char *rest)
 {
     char command[COMMAND_BYTES];
@@ -65,7 +66,7 @@ static int run_tool(const struct test_cluster *cluster, const char *verb, const 
     return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
 }
 
-static void order(const struct test_cluster *cluster, const char *verb, const char *rest)
+static void must_run_tool(const struct test_cluster *cluster, const char *verb, const char *rest)
 {
     size_t len;
 
@@ -77,9 +78,9 @@ static void order(const struct test_cluster *cluster, const char *verb, const ch
     fail_msg("tidegate cluster %s %s failed", verb, rest);
 }
 
-/* ---- who guards it ---- */
+/* ---- cleanup ---- */
 
-/* Stops the cluster once the test program is gone, unless it said that all is well. */
+/* Forks a process that removes the cluster if the test program dies. */
 static void start_guard(struct test_cluster *cluster)
 {
     int ends[2];
@@ -141,7 +142,7 @@ static uint16_t take_port(const struct json_value *value, const char *key)
     return colon != NULL ? (uint16_t)strtoul(colon + 1, NULL, 10) : 0;
 }
 
-/* A node keeps its ports when it starts again, and threads of a test read them meanwhile. */
+/* Test threads read the ports during a restart, so avoid a racing write of the same value. */
 static void set_port(uint16_t *port, uint16_t value)
 {
     if (*port != value)
@@ -197,12 +198,12 @@ void test_cluster_start(struct test_cluster *cluster, unsigned coordinators, uns
              "--coordinator-option disk_reserve_bytes=1m "
              "--participant-option disk_reserve_bytes=1m %s",
              coordinators, participants, options != NULL ? options : "");
-    order(cluster, "start", rest);
+    must_run_tool(cluster, "start", rest);
     read_nodes(cluster);
 }
 
-/* What the tool could not stop, as when the directory was removed under a running test. Only a
- * process whose command line names this cluster's own directory is ended. */
+/* Kills nodes that the tool could not stop. The command line is checked in case a pid was
+ * reused. */
 static void kill_left_over(const struct test_cluster *cluster, const struct test_node *nodes,
                            unsigned count)
 {
@@ -222,7 +223,7 @@ static void kill_left_over(const struct test_cluster *cluster, const struct test
     }
 }
 
-/* Words that no node may ever log: a sanitizer's finding, a broken invariant. */
+/* Looks for a sanitizer report or a failed assertion in a node's log. */
 static const char *find_alarm(const struct test_cluster *cluster, const char *node)
 {
     static const char *const alarms[] = {"Sanitizer", "runtime error:", "check failed:"};
@@ -282,36 +283,36 @@ void test_cluster_end(struct test_cluster *cluster)
         test_dir_remove(&cluster->dir);
     memset(cluster, 0, sizeof *cluster);
     if (alarm)
-        fail_msg("a node broke an invariant, or a sanitizer found something");
+        fail_msg("a node logged a failed assertion or a sanitizer report");
 }
 
 void test_cluster_kill(struct test_cluster *cluster, const char *node)
 {
-    order(cluster, "kill", node);
+    must_run_tool(cluster, "kill", node);
     read_nodes(cluster);
 }
 
 void test_cluster_stop(struct test_cluster *cluster, const char *node)
 {
-    order(cluster, "stop", node);
+    must_run_tool(cluster, "stop", node);
     read_nodes(cluster);
 }
 
 void test_cluster_restart(struct test_cluster *cluster, const char *node)
 {
-    order(cluster, "restart", node);
+    must_run_tool(cluster, "restart", node);
     read_nodes(cluster);
 }
 
 void test_cluster_restart_all(struct test_cluster *cluster)
 {
-    order(cluster, "restart", "");
+    must_run_tool(cluster, "restart", "");
     read_nodes(cluster);
 }
 
 void test_cluster_start_again(struct test_cluster *cluster)
 {
-    order(cluster, "start", "");
+    must_run_tool(cluster, "start", "");
     read_nodes(cluster);
 }
 
@@ -334,9 +335,9 @@ void test_cluster_resume(const struct test_cluster *cluster, const char *node)
     assert_int_equal(kill((pid_t)find(cluster, node)->pid, SIGCONT), 0);
 }
 
-/* ---- looking ---- */
+/* ---- inspection ---- */
 
-static long ask_leader(uint16_t port)
+static long query_leader(uint16_t port)
 {
     struct test_call call = {.port = port, .target = "/api/cluster", .timeout_ms = 3000};
     struct test_answer answer;
@@ -361,14 +362,14 @@ unsigned test_cluster_leader(const struct test_cluster *cluster)
     while (test_now_ms() < until) {
         for (unsigned i = 0; i < cluster->coordinator_count; i++) {
             long leader =
-                cluster->coordinators[i].pid > 0 ? ask_leader(cluster->coordinators[i].http) : 0;
+                cluster->coordinators[i].pid > 0 ? query_leader(cluster->coordinators[i].http) : 0;
 
             if (leader > 0)
                 return (unsigned)leader - 1;
         }
         test_sleep_ms(LEADER_STEP_MS);
     }
-    fail_msg("no coordinator leads within %d ms", LEADER_WAIT_MS);
+    fail_msg("no leader after %d ms", LEADER_WAIT_MS);
     return 0;
 }
 
@@ -377,7 +378,7 @@ static uint16_t first_running(const struct test_node *nodes, unsigned count)
     for (unsigned i = 0; i < count; i++)
         if (nodes[i].pid > 0)
             return nodes[i].http;
-    fail_msg("no such node runs");
+    fail_msg("no such node is running");
     return 0;
 }
 
@@ -421,9 +422,9 @@ bool test_cluster_logged(const struct test_cluster *cluster, const char *node, c
     return found;
 }
 
-int test_count(int short_of_time, int usual, int full)
+int test_count(int short_run, int usual, int full)
 {
     if (getenv("TIDEGATE_TEST_FULL") != NULL)
         return full;
-    return test_is_short() ? short_of_time : usual;
+    return test_is_short() ? short_run : usual;
 }

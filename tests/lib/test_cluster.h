@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A real cluster of processes in a directory of its own, on free ports, through `tidegate cluster`.
- * A guard process stops it and removes the directory if the test program dies. */
+/* A cluster of real processes on reserved ports, managed through `tidegate cluster`. A guard
+ * process removes it if the test program dies. */
 #ifndef TG_TESTS_LIB_TEST_CLUSTER_H
 #define TG_TESTS_LIB_TEST_CLUSTER_H
 
@@ -29,42 +29,41 @@ struct test_cluster {
     int guard_pipe;
 };
 
-/* Starts and waits until it serves. options: further flags of `tidegate cluster start`, or NULL
- * ("--coordinator-option precommit_timeout_s=2 …", split at blanks). Ends the test if it fails. */
+/* Starts a cluster and waits until it is ready, or fails the test. options: extra flags for
+ * `tidegate cluster start`, or NULL. */
 void test_cluster_start(struct test_cluster *cluster, unsigned coordinators, unsigned participants,
                         const char *options);
-/* Stops everything and removes the directory (not with TIDEGATE_KEEP=1 in the environment). Also
- * for a cluster that did not start. Fails the test if a node's log tells of a broken invariant or a
- * sanitizer's finding. */
+/* Stops the cluster, even a partly started one, and removes its directory unless TIDEGATE_KEEP is
+ * set. Fails the test if a node logged a failed assertion or a sanitizer report. */
 void test_cluster_end(struct test_cluster *cluster);
 
-/* Orders of the tool; node is "coordinator-2", "participant-1" or "leader". End the test if they
- * fail, and know the new process ids afterwards. */
+/* Run the tool's command and reload the pids, or fail the test. node is a name such as
+ * "coordinator-2", or "leader". */
 void test_cluster_kill(struct test_cluster *cluster, const char *node);
 void test_cluster_stop(struct test_cluster *cluster, const char *node);
 void test_cluster_restart(struct test_cluster *cluster, const char *node);
 void test_cluster_restart_all(struct test_cluster *cluster);
-/* Starts what does not run, with its data. */
+/* Starts every stopped node. */
 void test_cluster_start_again(struct test_cluster *cluster);
-/* Lets a node's process stand still (SIGSTOP), and go on. */
+/* SIGSTOP and SIGCONT. */
 void test_cluster_pause(const struct test_cluster *cluster, const char *node);
 void test_cluster_resume(const struct test_cluster *cluster, const char *node);
 
-/* The place of the leader among the coordinators; waits up to 10 s for one. */
+/* Waits for a leader and returns its index in coordinators[]. */
 unsigned test_cluster_leader(const struct test_cluster *cluster);
-/* HTTP port of a coordinator that runs (any), of a participant that runs. */
+/* The HTTP port of a running coordinator or participant. */
 uint16_t test_cluster_coordinator(const struct test_cluster *cluster);
 uint16_t test_cluster_participant(const struct test_cluster *cluster);
-/* A value out of /proc/PID/status in KiB, e.g. "RssAnon"; 0 if the process is gone. */
+/* A field of /proc/PID/status in KiB, such as "RssAnon"; 0 if the process has exited. */
 uint64_t test_process_kib(long pid, const char *field);
-/* Whether the node's log holds a text. */
+/* Whether the node's log contains `text` right now. */
 bool test_cluster_logged(const struct test_cluster *cluster, const char *node, const char *text);
 
 uint64_t test_now_ms(void);
 void test_sleep_ms(unsigned ms);
-/* TIDEGATE_TEST_SHORT is set: under sanitizers and where time is short. */
+/* Whether TIDEGATE_TEST_SHORT is set, as it is for sanitizer builds. */
 bool test_is_short(void);
-/* How often: where time is short, usually, and for the whole promise (TIDEGATE_TEST_FULL is set). */
-int test_count(int short_of_time, int usual, int full);
+/* Picks a test size according to TIDEGATE_TEST_SHORT and TIDEGATE_TEST_FULL. */
+int test_count(int short_run, int usual, int full);
 
 #endif

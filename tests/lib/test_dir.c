@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A temporary directory of a test's own. */
+/* Temporary directories for tests. */
 #include "tests/lib/test_dir.h"
 
 #include <ftw.h>
@@ -8,7 +8,7 @@
 
 #include "common/base/check.h"
 
-enum { OPEN_DIRECTORIES_MAX = 16 }; /* that nftw keeps open at once */
+enum { OPEN_DIRECTORIES_MAX = 16 }; /* descriptors that nftw may keep open */
 
 void test_dir_make(struct test_dir *dir)
 {

@@ -1,25 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A temporary directory of a test's own. */
+/* Temporary directories for tests. */
 #ifndef TG_TESTS_LIB_TEST_DIR_H
 #define TG_TESTS_LIB_TEST_DIR_H
 
 #include <stddef.h>
 
-enum { TEST_PATH_SIZE = 512 }; /* bytes of a path, with its zero */
+enum { TEST_PATH_SIZE = 512 }; /* including the terminating NUL */
 
 struct test_dir {
     char path[TEST_PATH_SIZE];
 };
 
-/* Makes an empty directory below $TMPDIR (or /tmp); ends the test program if it cannot. */
+/* Creates an empty directory in $TMPDIR (or /tmp). Aborts on failure. */
 void test_dir_make(struct test_dir *dir);
-/* Removes it with all it holds. */
+/* Removes the directory recursively. */
 void test_dir_remove(struct test_dir *dir);
-/* The path of a name inside, into out of TEST_PATH_SIZE bytes; returns out. */
+/* Writes the path of `name` to out (TEST_PATH_SIZE bytes) and returns out. */
 const char *test_dir_path(const struct test_dir *dir, const char *name, char out[TEST_PATH_SIZE]);
-/* Writes a file inside (made or replaced). */
+/* Creates or replaces a file. */
 void test_dir_write(const struct test_dir *dir, const char *name, const void *bytes, size_t len);
-/* Reads a file inside: bytes of malloc (with a zero behind), and their number in *len. */
+/* Returns a file's contents, NUL-terminated, and its size in *len. The caller frees them. */
 char *test_dir_read(const struct test_dir *dir, const char *name, size_t *len);
 
 #endif

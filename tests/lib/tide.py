@@ -400,7 +400,8 @@ class Cluster:
         )
         self.flags = ["--coordinators", coordinators, "--participants", participants]
         for role, options in (("coordinator", coordinator), ("participant", participant)):
-            self.flags += [f"--{role}-option={o}" for o in ("disk_reserve_bytes=1m", *options)]
+            merged = dict(option.split("=", 1) for option in ("disk_reserve_bytes=1m", *options))
+            self.flags += [f"--{role}-option={name}={value}" for name, value in merged.items()]
         self.coordinators = []
         self.participants = []
         self.by_name = {}  # includes nodes that have left the cluster
@@ -533,13 +534,21 @@ class Cluster:
 
         wait_until(f"{node} is the leader", transferred, every=0.2)
 
-    def wait_ready(self):
+    def wait_ready(self, seconds=DEADLINE_S):
         for node in self.nodes():
-            node.wait_ready()
+            node.wait_ready(seconds)
         self.leader()
 
-    def wait_repaired(self):
-        wait_until("no replica lags", lambda: self.leader().metric("tidegate_replicas_behind") == 0)
+    def wait_healthy(self, seconds=DEADLINE_S):
+        self.wait_ready(seconds)
+        self.wait_repaired(seconds)
+
+    def wait_repaired(self, seconds=DEADLINE_S):
+        wait_until(
+            "no replica lags",
+            lambda: self.leader().metric("tidegate_replicas_behind") == 0,
+            seconds,
+        )
 
     def wait_equal_tablets(self):
         """Only for clusters in which every participant has a replica of every tablet."""
@@ -549,7 +558,7 @@ class Cluster:
             raise Timeout(f"{error}: {[p.tablets() for p in self.participants]}") from None
 
     def wait_equal_states(self):
-        """Waits until the running coordinators reach one log index, then compares their states."""
+        """Checks that the running coordinators converge, and returns (log index, state hash)."""
 
         def at_same_index():
             states = [n.get("/api/state").json()["data"] for n in self.coordinators if n.alive()]
@@ -557,6 +566,7 @@ class Cluster:
 
         states = wait_until("the coordinators reach the same index", at_same_index, every=0.01)
         assert len({state["state_hash"] for state in states}) == 1, states
+        return states[0]["applied_index"], states[0]["state_hash"]
 
     # ---- client requests; `node` is an HTTP address and defaults to address() ----
 

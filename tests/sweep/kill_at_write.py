@@ -1,91 +1,60 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Kills a coordinator or a participant at its n-th write to a file (before it, or half-way), for
-many n, and compares it with its undisturbed peers: what is stored and the index that it is valid
-for go together.
+"""Kills a node before or halfway through its n-th file write, for many n.
 
-  tests/sweep/kill_at_write.py --bin build/bin --points 16 --seed 1     (or --points all: n to 200)
+  tests/sweep/kill_at_write.py --points 16 --seed 1     (--points all: every n up to 200)
 
-After each restart all coordinators have the same hash of their state at the same applied index, and
-so has a fresh state to which the killed one's log is applied from its first entry; all participants
-hold the same versions, and all that was acknowledged."""
+After each restart the coordinators must have equal state hashes, and replaying the victim's log
+must give that hash too. The participants must have equal versions and every acknowledged load."""
 
 import os
 import random
 import shutil
 import subprocess
 import sys
-import tempfile
 import time
 
-from clients import Book, Crowd, check_all, check_scan, make_table, statement
-from cluster import Cluster, Hang, wait_for, wire
-from control import KILL, TORN, Control, options_of
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
+import tide
+from ledger import FAILURES, ClientPool, Ledger, check_all, check_scan, make_table, statement
+from shim import KILL, TORN, Shim, parse_options
 
 N_MAX = 200
 LOG_IS_SHORT = 3  # log_replay's exit status
 TABLE_POINTS = 8
 
 
-def state_of(node):
-    try:
-        answer = wire.ask(node.http, "GET", "/api/state", timeout=5).json()
-    except wire.Broken:
-        return None
-    return answer["data"]["applied_index"], answer["data"]["state_hash"]
-
-
-class Game:
-    def __init__(self, options, directory):
+class Sweep:
+    def __init__(self, options, cluster):
         self.options = options
-        self.directory = directory
-        self.cluster = Cluster(
-            options.bin,
-            os.path.join(directory, "cluster"),
-            3,
-            3,
-            ["coordinator:disk_reserve_bytes=1m", "participant:disk_reserve_bytes=1m"],
-        )
-        self.control = Control(os.path.join(directory, "shim"), os.path.abspath(options.shim))
-        self.book = None
-        self.played = 0
+        self.cluster = cluster
+        self.shim = Shim(cluster.top)
+        self.ledger = None
+        self.points_run = 0
         self.killed = 0
-        self.bad = 0
+        self.failed = 0
         self.replayed = 0
 
-    def same_state(self):
-        """(index, hash) once all coordinators have applied the same; Hang if they never do."""
-
-        def equal():
-            found = [state_of(node) for node in self.cluster.coordinators]
-            if None in found or len({index for index, _ in found}) != 1:
-                return None
-            return found
-
-        found = wait_for("equal applied indexes", 30, equal)
-        if len({digest for _, digest in found}) != 1:
-            raise Hang(f"the states differ at one index: {found}")
-        return found[0]
-
     def apply_log(self, node, index):
-        """What log_replay says of a copy of the node's log; None while the log is shorter: a
-        coordinator applies what a majority has, and its own disk may follow a moment later."""
-        copy = os.path.join(self.directory, "copy")
-        program = os.path.join(self.options.bin, "tests", "log_replay")
+        """Runs log_replay on a copy of the node's log. Returns None if the log is still too short:
+        a node may apply a committed entry before writing it to its own disk."""
+        copy = os.path.join(self.cluster.top, "copy")
+        program = os.path.join(tide.BIN, "tests", "log_replay")
         try:
             shutil.copytree(os.path.join(node.data, "raft"), copy)
             done = subprocess.run(
                 [program, copy, str(index)], capture_output=True, text=True, check=False
             )
         except shutil.Error:
-            return None  # a file got its final name while it was copied
+            return None  # a segment was renamed during the copy
         finally:
             shutil.rmtree(copy, ignore_errors=True)
         return None if done.returncode == LOG_IS_SHORT else done
 
     def replay(self, node, index, digest):
         what = f"{node.name}'s log on disk reaches entry {index}"
-        done = wait_for(what, 30, lambda: self.apply_log(node, index))
+        done = tide.wait_until(what, lambda: self.apply_log(node, index))
         self.replayed += 1
         if done.returncode != 0 or done.stdout.strip() != digest:
             return [
@@ -94,87 +63,79 @@ class Game:
             ]
         return []
 
-    def life(self, node, action, n, seed):
-        """Under load until the n-th write; without end for the others."""
-        node.terminate()
-        self.control.order(action, ["write"], n=n)
-        node.start(self.control.env())
-        crowd = Crowd(self.cluster, self.book, 4, seed)
+    def run_until_killed(self, node, action, n, seed):
+        """Runs the node under load until its n-th write."""
+        node.stop()
+        self.shim.arm(action, ["write"], n=n)
+        node.start(self.shim.env, wait=False)
+        clients = ClientPool(self.cluster, self.ledger, 4, seed)
         try:
-            wait_for("the n-th write", 20, lambda: not node.runs())
+            node.wait_exit(20)
             self.killed += 1
-        except Hang:
+        except tide.Timeout:
             pass
         finally:
-            crowd.end()
-        self.control.order()
+            clients.end()
+        self.shim.arm()
         node.kill()
 
-    def one(self, node, action, n, seed):
-        if self.played % TABLE_POINTS == 0:
-            if self.book is not None:
-                statement(self.cluster.coordinators, f"DROP TABLE {self.book.table}")
-            self.book = Book(f"t{self.played}")
-            make_table(self.cluster, self.book.table)
-        self.played += 1
-        self.life(node, action, n, seed)
-        node.start()
-        self.cluster.wait_serves()
-        must = [self.book.told(what) for what in ("visible", "committed", "aborted")]
-        faults = []
+    def run_point(self, node, action, n, seed):
+        if self.points_run % TABLE_POINTS == 0:
+            if self.ledger is not None:
+                statement(self.cluster.coordinators, f"DROP TABLE {self.ledger.table}")
+            self.ledger = Ledger(f"t{self.points_run}")
+            make_table(self.cluster, self.ledger.table)
+        self.points_run += 1
+        self.run_until_killed(node, action, n, seed)
+        node.start(wait=False)
+        self.cluster.wait_healthy()
+        expected = [self.ledger.reported(what) for what in ("visible", "committed", "aborted")]
+        violations = []
         for peer in self.cluster.participants:
-            faults += check_scan(peer, self.book, *must)
-        index, digest = self.same_state()
-        if node.role == "coordinator" or self.played % TABLE_POINTS == 0:
-            look = node if node.role == "coordinator" else self.cluster.coordinators[0]
-            faults += self.replay(look, index, digest)
-        if self.played % TABLE_POINTS == 0:
-            faults += check_all(self.cluster, self.book, seed)
-        return faults + self.cluster.compare()
+            violations += check_scan(peer, self.ledger, *expected)
+        index, digest = self.cluster.wait_equal_states()
+        if node.role == "coordinator" or self.points_run % TABLE_POINTS == 0:
+            replayed_node = node if node.role == "coordinator" else self.cluster.coordinators[0]
+            violations += self.replay(replayed_node, index, digest)
+        if self.points_run % TABLE_POINTS == 0:
+            violations += check_all(self.cluster, self.ledger, seed)
+        self.cluster.wait_equal_tablets()
+        return violations
 
     def run(self):
-        chosen = random.Random(self.options.seed)
-        self.cluster.start()
-        self.cluster.wait_serves()
+        rng = random.Random(self.options.seed)
         numbers = list(range(1, N_MAX + 1))
         points = [(role, action, n) for n in numbers for role in (0, 1) for action in (KILL, TORN)]
         if self.options.points != "all":
-            points = chosen.sample(points, int(self.options.points))
+            points = rng.sample(points, int(self.options.points))
         begin = time.monotonic()
         for role, action, n in points:
             nodes = (self.cluster.coordinators, self.cluster.participants)[role]
-            node = chosen.choice(nodes)
+            node = rng.choice(nodes)
             try:
-                faults = self.one(node, action, n, chosen.randrange(1 << 30))
-            except (Hang, RuntimeError, AssertionError, wire.Broken) as error:
-                faults = [str(error)]
-            if faults:
-                self.bad += 1
+                violations = self.run_point(node, action, n, rng.randrange(1 << 30))
+            except FAILURES as error:
+                violations = [str(error)]
+            if violations:
+                self.failed += 1
                 how = "half-way through" if action == TORN else "before"
-                print(f"BAD {node.name} killed {how} write {n}:")
-                print("\n".join(f"    {fault}" for fault in faults), flush=True)
+                print(f"FAILED {node.name} killed {how} write {n}:")
+                print("\n".join(f"    {violation}" for violation in violations), flush=True)
                 break
         print(
-            f"seed {self.options.seed}: {self.played} points in {time.monotonic() - begin:.0f} s, "
-            f"{self.killed} killed, {self.replayed} logs applied anew, {self.bad} bad"
+            f"seed {self.options.seed}: {self.points_run} points in {time.monotonic() - begin:.0f} s, "
+            f"{self.killed} killed, {self.replayed} logs replayed, {self.failed} failed"
         )
 
 
 def main():
-    options = options_of(__doc__, "16")
-    directory = tempfile.mkdtemp(prefix="tidegate-kill-")
-    game = None
-    try:
-        game = Game(options, directory)
-        game.run()
-    finally:
-        if game is not None:
-            game.cluster.close()
-        if game is not None and game.bad:
-            print(f"what is left: {directory}")
-        else:
-            shutil.rmtree(directory, ignore_errors=True)
-    return 1 if game.bad else 0
+    options = parse_options(__doc__, "16")
+    with tide.Cluster(3, 3) as cluster:
+        sweep = Sweep(options, cluster)
+        sweep.run()
+        if sweep.failed:
+            cluster.keep()
+    return 1 if sweep.failed or not sweep.killed else 0
 
 
 if __name__ == "__main__":

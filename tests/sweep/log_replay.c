@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* log_replay DIR UNTIL: applies a coordinator's log from its first entry to entry UNTIL in a fresh
- * state and prints the state's hash. DIR is a copy of a raft directory without snapshots, since
- * reading it changes it. */
+/* log_replay DIR UNTIL: applies log entries 1 to UNTIL to an empty state and prints its hash. DIR
+ * is a raft directory without snapshots. Pass a copy, because loading modifies it. */
 #include <inttypes.h>
 #include <raft.h>
 #include <raft/uv.h>
@@ -13,7 +12,7 @@
 #include "coordinator/snapshot/snapshot.h"
 #include "coordinator/state/state.h"
 
-/* A coordinator applies what a majority has; its own disk may follow a moment later. */
+/* A node may apply a committed entry before writing it to its own disk. */
 enum { LOG_IS_SHORT = 3 };
 
 static int no_init(struct raft_uv_transport *transport, raft_id id, const char *address)
@@ -66,7 +65,7 @@ int main(int argc, char **argv)
     if (uv_loop_init(&loop) != 0 || state_init(&state) != 0 ||
         raft_uv_init(&io, &loop, argv[1], &transport) != 0 || io.init(&io, 1, "127.0.0.1:1") != 0 ||
         io.load(&io, &term, &voted_for, &snapshot, &first, &entries, &count) != 0) {
-        fprintf(stderr, "%s cannot be read: %s\n", argv[1], io.errmsg);
+        fprintf(stderr, "could not read %s: %s\n", argv[1], io.errmsg);
         return 1;
     }
     if (snapshot != NULL || first != 1) {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The n-th allocation fails: for every n, in a process of its own. */
+/* Fails the n-th allocation, for every n, each in a child process. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -18,14 +18,14 @@
 #include "common/base/err.h"
 #include "tests/sweep/memory_sweep.h"
 
-/* ---- memory that fails ---- */
+/* ---- failing allocator ---- */
 
 extern void *__libc_malloc(size_t size);
 extern void *__libc_calloc(size_t count, size_t size);
 extern void *__libc_realloc(void *old, size_t size);
 
 static _Atomic long fail_at; /* 0: never */
-static atomic_bool fail_on;  /* all later ones, too */
+static atomic_bool fail_on;  /* also fail all later allocations */
 static _Atomic long calls;
 
 static bool fails(void)
@@ -65,7 +65,7 @@ static int one_run(const struct memory_sweep *sweep, const char *what, long n, b
     pid_t child = fork();
     assert_true(child >= 0);
     if (child == 0) {
-        /* cmocka would go on with the next test in this process. */
+        /* Otherwise cmocka would run the next test in this child. */
         static const int signals[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGABRT};
         for (size_t i = 0; i < sizeof signals / sizeof signals[0]; i++)
             signal(signals[i], SIG_DFL);
@@ -77,7 +77,7 @@ static int one_run(const struct memory_sweep *sweep, const char *what, long n, b
         int err = sweep->run(sweep->data);
         atomic_store(&fail_at, 0);
         if (err != 0 && err != TG_NOMEM) {
-            fprintf(stderr, "ended with %s\n", tg_err_name(err));
+            fprintf(stderr, "failed with %s\n", tg_err_name(err));
             _exit(EXIT_WRONG);
         }
         if (atomic_load(&calls) < n)
@@ -95,7 +95,7 @@ static int one_run(const struct memory_sweep *sweep, const char *what, long n, b
 void memory_sweep(const struct memory_sweep *sweep, const char *what)
 {
     long n[2] = {1, 1};
-    int count[2][2] = {{0}}; /* once or for ever; handled, or ended */
+    int count[2][2] = {{0}}; /* [persistent][exited] */
     for (int on = 0; on < 2; on++) {
         for (;; n[on]++) {
             if (sweep->before != NULL)
@@ -111,9 +111,9 @@ void memory_sweep(const struct memory_sweep *sweep, const char *what)
             count[on][status == TG_EXIT_NO_MEMORY]++;
             assert_true(n[on] < RUNS_MAX);
         }
-        assert_true(n[on] > 1); /* something was swept */
+        assert_true(n[on] > 1); /* at least one allocation failed */
     }
-    print_message("%s: once %d handled, %d ended; for ever %d handled, %d ended\n", what,
+    print_message("%s: single failure: %d handled, %d exited; persistent: %d handled, %d exited\n", what,
                   count[0][0], count[0][1], count[1][0], count[1][1]);
 }
 

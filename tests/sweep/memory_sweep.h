@@ -1,23 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lets the n-th allocation fail, once and from then on, for every n until a run is untouched. Each
- * run is a process of its own, which may say TG_NOMEM or end with TG_EXIT_NO_MEMORY, and nothing
- * else. Whoever links this has its malloc, calloc and realloc. */
+/* Fails the n-th allocation, once and persistently, for every n that a run reaches. Each run is a
+ * child process that must succeed, return TG_NOMEM or exit with TG_EXIT_NO_MEMORY. Linking this
+ * file replaces malloc, calloc and realloc. */
 #ifndef TG_TESTS_SWEEP_MEMORY_SWEEP_H
 #define TG_TESTS_SWEEP_MEMORY_SWEEP_H
 
 #include <stdbool.h>
 
 struct memory_sweep {
-    int (*run)(void *data);     /* 0 or TG_NOMEM, and what it made is freed again */
+    int (*run)(void *data);     /* returns 0 or TG_NOMEM; frees what it allocated */
     void (*before)(void *data); /* in the parent; may be NULL */
-    void (*after)(void *data);  /* in the parent: looks whether nothing is broken; may be NULL */
+    void (*after)(void *data);  /* in the parent: checks for corruption; may be NULL */
     void *data;
 };
 
-/* Ends the test where a run ends otherwise. */
+/* Fails the test on any other outcome. */
 void memory_sweep(const struct memory_sweep *sweep, const char *what);
 
-/* Between these two of a run nothing fails: for what the test itself allocates. */
+/* Suspend and resume failures, around the test's own allocations. */
 long memory_sweep_pause(void);
 void memory_sweep_go_on(long paused);
 

@@ -1,11 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Preloaded into a program: counts its allocations and what it asks of files, and lets the n-th of
- * them fail, or end the process there.
- *
- * What to do is in a page that TIDEGATE_SHIM names and that the test writes and reads (control.py
- * has the same layout), also while the program runs. Only regular files count; standard error is
- * left alone. A call's site is a hash over its return addresses: with addresses fixed, the same in
- * every run. */
+/* Preloaded into a program to count its allocations and file operations, and to fail the n-th one
+ * or kill the process there.
+ * | The test controls it through the shared file named by TIDEGATE_SHIM; tests/lib/shim.py has the
+ * same layout. Only regular files other than standard error are affected. A call site is a hash of
+ * the return addresses, which is stable when address randomization is off. */
 #include <dirent.h>
 #include <dlfcn.h>
 #include <errno.h>
@@ -30,8 +28,8 @@
 #define NOINLINE __attribute__((noinline))
 
 enum kind { KIND_ALLOC, KIND_WRITE, KIND_SYNC, KIND_TRUNCATE, KIND_NAME, KIND_READ, KINDS };
-/* What happens to the chosen call. TORN: half of a write is done, then as KILL. NOSYNC: nothing is
- * ever made durable. CUT: the file system is shut down without a flush, then as KILL. */
+/* TORN: write half, then KILL. NOSYNC: skip all syncs. CUT: shut the file system down without a
+ * flush, then KILL. */
 enum action { ACTION_COUNT, ACTION_FAIL, ACTION_KILL, ACTION_TORN, ACTION_NOSYNC, ACTION_CUT };
 enum { FRAMES_MAX = 14, FRAMES_OWN = 3, SITES_MAX = 8192, FOREVER_ALL = 2, SHUTDOWN_NO_FLUSH = 2 };
 #define EXT4_SHUTDOWN _IOR('X', 125, uint32_t)
@@ -45,14 +43,14 @@ struct site {
 
 struct control {
     uint32_t action;
-    uint32_t kinds;          /* bits: which kinds are looked at */
-    uint32_t forever;        /* 1: fail from the n-th at this site on; 2: and everywhere else */
-    uint32_t error;          /* errno of a file's failure */
+    uint32_t kinds;          /* bit mask of the kinds to match */
+    uint32_t forever;        /* 1: keep failing at this site; 2: at all sites */
+    uint32_t error;          /* errno for file operations */
     uint64_t n;              /* the n-th call of these kinds at this site, from 1 */
     uint64_t site;           /* 0: everywhere */
     uint64_t caller;         /* the site's innermost return address; 0: unknown. Saves backtraces */
-    _Atomic uint32_t record; /* keep sites */
-    _Atomic uint32_t hits;   /* how often it happened */
+    _Atomic uint32_t record; /* record call sites */
+    _Atomic uint32_t hits;   /* faults injected so far */
     _Atomic uint64_t seen;   /* calls of these kinds at this site */
     _Atomic uint64_t counts[KINDS];
     struct site sites[SITES_MAX];
@@ -64,10 +62,10 @@ extern void *__libc_realloc(void *old, size_t size);
 extern void *__libc_memalign(size_t alignment, size_t size);
 
 static struct control *control;
-static pid_t owner; /* only the program itself, not what it forks */
+static pid_t owner; /* forked children are not affected */
 static __thread bool inside __attribute__((tls_model("initial-exec")));
 
-/* This function, strikes and malloc, or what stands in its place, are FRAMES_OWN frames. */
+/* Skips FRAMES_OWN frames: this function, inject() and the interposed function. */
 static NOINLINE uint64_t site_of_caller(uint64_t *caller)
 {
     void *frames[FRAMES_MAX];
@@ -98,7 +96,7 @@ static void record_site(uint64_t hash, enum kind kind, uint64_t caller)
     }
 }
 
-static NOINLINE void tell(enum kind kind, uint64_t at)
+static NOINLINE void log_backtrace(enum kind kind, uint64_t at)
 {
     void *frames[FRAMES_MAX];
     char line[512];
@@ -123,15 +121,15 @@ static void cut(int fd)
     ioctl(fd, EXT4_SHUTDOWN, &flags);
 }
 
-/* Whether this may be the site that is looked for. from: where the call returns to, NULL: unknown. */
-static bool may_be_it(const void *from)
+/* A cheap filter that avoids most backtraces. `from` is the return address, or NULL. */
+static bool may_match_site(const void *from)
 {
     return control->site != 0 &&
            (control->caller == 0 || from == NULL || control->caller == (uint64_t)(uintptr_t)from);
 }
 
-/* True if the call has to fail. fd: its file, or -1. */
-static NOINLINE bool strikes(enum kind kind, int fd, const void *from)
+/* Returns whether the call must fail. fd is its file, or -1. */
+static NOINLINE bool inject(enum kind kind, int fd, const void *from)
 {
     if (control == NULL || inside || getpid() != owner)
         return false;
@@ -139,20 +137,20 @@ static NOINLINE bool strikes(enum kind kind, int fd, const void *from)
     inside = true;
     int saved = errno;
     atomic_fetch_add_explicit(&control->counts[kind], 1, memory_order_relaxed);
-    bool looked_at = (control->kinds & 1U << kind) != 0;
-    bool record = looked_at && atomic_load_explicit(&control->record, memory_order_relaxed) != 0;
+    bool selected = (control->kinds & 1U << kind) != 0;
+    bool record = selected && atomic_load_explicit(&control->record, memory_order_relaxed) != 0;
     uint64_t caller;
-    uint64_t site = record || (looked_at && may_be_it(from)) ? site_of_caller(&caller) : 0;
+    uint64_t site = record || (selected && may_match_site(from)) ? site_of_caller(&caller) : 0;
     if (record)
         record_site(site, kind, caller);
-    if (looked_at && control->forever == FOREVER_ALL && atomic_load(&control->hits) != 0) {
+    if (selected && control->forever == FOREVER_ALL && atomic_load(&control->hits) != 0) {
         atomic_fetch_add(&control->hits, 1);
         hit = true;
-    } else if (looked_at && (control->site == 0 || control->site == site)) {
+    } else if (selected && (control->site == 0 || control->site == site)) {
         uint64_t at = atomic_fetch_add(&control->seen, 1) + 1;
         hit = control->n != 0 && (at == control->n || (control->forever != 0 && at > control->n));
         if (hit && atomic_fetch_add(&control->hits, 1) == 0)
-            tell(kind, at);
+            log_backtrace(kind, at);
     }
     if (hit && control->action == ACTION_CUT && fd >= 0) {
         cut(fd);
@@ -169,7 +167,7 @@ __attribute__((constructor)) static void shim_start(void)
 {
     const char *path = getenv("TIDEGATE_SHIM");
     void *frame = NULL;
-    backtrace(&frame, 1); /* loads what it needs */
+    backtrace(&frame, 1); /* the first call loads libgcc, which allocates */
     if (path == NULL)
         return;
     int fd = open(path, O_RDWR | O_CLOEXEC);
@@ -187,7 +185,7 @@ __attribute__((constructor)) static void shim_start(void)
 
 EXPORT void *malloc(size_t size)
 {
-    if (strikes(KIND_ALLOC, -1, __builtin_return_address(0))) {
+    if (inject(KIND_ALLOC, -1, __builtin_return_address(0))) {
         errno = ENOMEM;
         return NULL;
     }
@@ -196,7 +194,7 @@ EXPORT void *malloc(size_t size)
 
 EXPORT void *calloc(size_t count, size_t size)
 {
-    if (strikes(KIND_ALLOC, -1, __builtin_return_address(0))) {
+    if (inject(KIND_ALLOC, -1, __builtin_return_address(0))) {
         errno = ENOMEM;
         return NULL;
     }
@@ -205,7 +203,7 @@ EXPORT void *calloc(size_t count, size_t size)
 
 EXPORT void *realloc(void *old, size_t size)
 {
-    if (strikes(KIND_ALLOC, -1, __builtin_return_address(0))) {
+    if (inject(KIND_ALLOC, -1, __builtin_return_address(0))) {
         errno = ENOMEM;
         return NULL;
     }
@@ -214,7 +212,7 @@ EXPORT void *realloc(void *old, size_t size)
 
 EXPORT void *aligned_alloc(size_t alignment, size_t size)
 {
-    if (strikes(KIND_ALLOC, -1, __builtin_return_address(0))) {
+    if (inject(KIND_ALLOC, -1, __builtin_return_address(0))) {
         errno = ENOMEM;
         return NULL;
     }
@@ -223,7 +221,7 @@ EXPORT void *aligned_alloc(size_t alignment, size_t size)
 
 EXPORT int posix_memalign(void **memory, size_t alignment, size_t size)
 {
-    if (strikes(KIND_ALLOC, -1, __builtin_return_address(0)))
+    if (inject(KIND_ALLOC, -1, __builtin_return_address(0)))
         return ENOMEM;
     *memory = __libc_memalign(alignment, size);
     return *memory == NULL ? ENOMEM : 0;
@@ -238,16 +236,16 @@ static bool is_file(int fd)
            S_ISREG(status.st_mode);
 }
 
-static bool file_strikes(enum kind kind, int fd)
+static bool inject_file(enum kind kind, int fd)
 {
-    if (!is_file(fd) || !strikes(kind, fd, NULL))
+    if (!is_file(fd) || !inject(kind, fd, NULL))
         return false;
     errno = (int)control->error;
     return true;
 }
 
-/* After half of it was written. */
-static void write_strikes(int fd, const void *bytes, size_t len, off_t offset)
+/* For ACTION_TORN: writes half of the data and kills the process. */
+static void tear_write(int fd, const void *bytes, size_t len, off_t offset)
 {
     if (control->action != ACTION_TORN)
         return;
@@ -260,8 +258,8 @@ static void write_strikes(int fd, const void *bytes, size_t len, off_t offset)
 
 EXPORT ssize_t write(int fd, const void *bytes, size_t len)
 {
-    if (file_strikes(KIND_WRITE, fd)) {
-        write_strikes(fd, bytes, len, -1);
+    if (inject_file(KIND_WRITE, fd)) {
+        tear_write(fd, bytes, len, -1);
         return -1;
     }
     return syscall(SYS_write, fd, bytes, len);
@@ -269,8 +267,8 @@ EXPORT ssize_t write(int fd, const void *bytes, size_t len)
 
 EXPORT ssize_t pwrite(int fd, const void *bytes, size_t len, off_t offset)
 {
-    if (file_strikes(KIND_WRITE, fd)) {
-        write_strikes(fd, bytes, len, offset);
+    if (inject_file(KIND_WRITE, fd)) {
+        tear_write(fd, bytes, len, offset);
         return -1;
     }
     return syscall(SYS_pwrite64, fd, bytes, len, offset);
@@ -283,8 +281,8 @@ EXPORT ssize_t pwrite64(int fd, const void *bytes, size_t len, off_t offset)
 
 EXPORT ssize_t writev(int fd, const struct iovec *parts, int count)
 {
-    if (file_strikes(KIND_WRITE, fd)) {
-        write_strikes(fd, parts[0].iov_base, parts[0].iov_len, -1);
+    if (inject_file(KIND_WRITE, fd)) {
+        tear_write(fd, parts[0].iov_base, parts[0].iov_len, -1);
         return -1;
     }
     return syscall(SYS_writev, fd, parts, count);
@@ -292,8 +290,8 @@ EXPORT ssize_t writev(int fd, const struct iovec *parts, int count)
 
 EXPORT ssize_t pwritev(int fd, const struct iovec *parts, int count, off_t offset)
 {
-    if (file_strikes(KIND_WRITE, fd)) {
-        write_strikes(fd, parts[0].iov_base, parts[0].iov_len, offset);
+    if (inject_file(KIND_WRITE, fd)) {
+        tear_write(fd, parts[0].iov_base, parts[0].iov_len, offset);
         return -1;
     }
     return syscall(SYS_pwritev, fd, parts, count, offset, 0);
@@ -304,8 +302,8 @@ EXPORT ssize_t pwritev64(int fd, const struct iovec *parts, int count, off_t off
     return pwritev(fd, parts, count, offset);
 }
 
-/* raft's writes: one block of kernel AIO each. */
-static bool submit_strikes(void **blocks)
+/* libraft writes through kernel AIO, one control block per call. */
+static bool inject_submit(void **blocks)
 {
     struct {
         uint64_t data;
@@ -317,13 +315,13 @@ static bool submit_strikes(void **blocks)
         int64_t offset;
     } head;
     memcpy(&head, blocks[0], sizeof head);
-    if (!file_strikes(KIND_WRITE, (int)head.fd))
+    if (!inject_file(KIND_WRITE, (int)head.fd))
         return false;
     if (head.opcode == 7 || head.opcode == 8) { /* preadv, pwritev */
         const struct iovec *part = (const struct iovec *)(uintptr_t)head.buffer;
-        write_strikes((int)head.fd, part->iov_base, part->iov_len, head.offset);
+        tear_write((int)head.fd, part->iov_base, part->iov_len, head.offset);
     }
-    write_strikes((int)head.fd, (const void *)(uintptr_t)head.buffer, head.bytes, head.offset);
+    tear_write((int)head.fd, (const void *)(uintptr_t)head.buffer, head.bytes, head.offset);
     return true;
 }
 
@@ -339,14 +337,14 @@ EXPORT long syscall(long number, ...)
     if (next == NULL)
         next = (long (*)(long, ...))(uintptr_t)dlsym(RTLD_NEXT, "syscall");
     if (number == SYS_io_submit && control != NULL && args[1] > 0 &&
-        submit_strikes((void **)args[2])) {
+        inject_submit((void **)args[2])) {
         errno = (int)control->error;
         return -1;
     }
     return next(number, args[0], args[1], args[2], args[3], args[4], args[5]);
 }
 
-static bool syncs_nothing(void)
+static bool skips_syncs(void)
 {
     return control != NULL && control->action == ACTION_NOSYNC;
 }
@@ -354,34 +352,34 @@ static bool syncs_nothing(void)
 EXPORT int fsync(int fd)
 {
     struct stat status;
-    /* A directory's counts too. */
+    /* Directories count too. */
     bool counts = control != NULL && fstat(fd, &status) == 0;
-    if (counts && strikes(KIND_SYNC, fd, NULL)) {
+    if (counts && inject(KIND_SYNC, fd, NULL)) {
         errno = (int)control->error;
         return -1;
     }
-    return syncs_nothing() ? 0 : (int)syscall(SYS_fsync, fd);
+    return skips_syncs() ? 0 : (int)syscall(SYS_fsync, fd);
 }
 
 EXPORT int fdatasync(int fd)
 {
-    if (file_strikes(KIND_SYNC, fd))
+    if (inject_file(KIND_SYNC, fd))
         return -1;
-    return syncs_nothing() ? 0 : (int)syscall(SYS_fdatasync, fd);
+    return skips_syncs() ? 0 : (int)syscall(SYS_fdatasync, fd);
 }
 
 EXPORT int msync(void *memory, size_t len, int flags)
 {
-    if (strikes(KIND_SYNC, -1, NULL)) {
+    if (inject(KIND_SYNC, -1, NULL)) {
         errno = (int)control->error;
         return -1;
     }
-    return syncs_nothing() ? 0 : (int)syscall(SYS_msync, memory, len, flags);
+    return skips_syncs() ? 0 : (int)syscall(SYS_msync, memory, len, flags);
 }
 
 EXPORT int ftruncate(int fd, off_t len)
 {
-    return file_strikes(KIND_TRUNCATE, fd) ? -1 : (int)syscall(SYS_ftruncate, fd, len);
+    return inject_file(KIND_TRUNCATE, fd) ? -1 : (int)syscall(SYS_ftruncate, fd, len);
 }
 
 EXPORT int ftruncate64(int fd, off_t len)
@@ -391,7 +389,7 @@ EXPORT int ftruncate64(int fd, off_t len)
 
 EXPORT int posix_fallocate(int fd, off_t offset, off_t len)
 {
-    if (file_strikes(KIND_TRUNCATE, fd))
+    if (inject_file(KIND_TRUNCATE, fd))
         return (int)control->error;
     return syscall(SYS_fallocate, fd, 0, offset, len) == 0 ? 0 : errno;
 }
@@ -403,9 +401,9 @@ EXPORT int posix_fallocate64(int fd, off_t offset, off_t len)
 
 /* ---- reads ---- */
 
-static bool read_strikes(void)
+static bool inject_read(void)
 {
-    if (!strikes(KIND_READ, -1, NULL))
+    if (!inject(KIND_READ, -1, NULL))
         return false;
     errno = (int)control->error;
     return true;
@@ -413,12 +411,12 @@ static bool read_strikes(void)
 
 EXPORT ssize_t read(int fd, void *bytes, size_t len)
 {
-    return file_strikes(KIND_READ, fd) ? -1 : syscall(SYS_read, fd, bytes, len);
+    return inject_file(KIND_READ, fd) ? -1 : syscall(SYS_read, fd, bytes, len);
 }
 
 EXPORT ssize_t pread(int fd, void *bytes, size_t len, off_t offset)
 {
-    return file_strikes(KIND_READ, fd) ? -1 : syscall(SYS_pread64, fd, bytes, len, offset);
+    return inject_file(KIND_READ, fd) ? -1 : syscall(SYS_pread64, fd, bytes, len, offset);
 }
 
 EXPORT ssize_t pread64(int fd, void *bytes, size_t len, off_t offset)
@@ -428,10 +426,10 @@ EXPORT ssize_t pread64(int fd, void *bytes, size_t len, off_t offset)
 
 EXPORT ssize_t readv(int fd, const struct iovec *parts, int count)
 {
-    return file_strikes(KIND_READ, fd) ? -1 : syscall(SYS_readv, fd, parts, count);
+    return inject_file(KIND_READ, fd) ? -1 : syscall(SYS_readv, fd, parts, count);
 }
 
-/* A whole directory, as libuv reads it. */
+/* libuv lists directories with scandir. */
 EXPORT int scandir64(const char *path, struct dirent64 ***names,
                      int (*filter)(const struct dirent64 *),
                      int (*compare)(const struct dirent64 **, const struct dirent64 **))
@@ -440,7 +438,7 @@ EXPORT int scandir64(const char *path, struct dirent64 ***names,
                        int (*)(const struct dirent64 **, const struct dirent64 **));
     if (next == NULL)
         next = (__typeof__(next))(uintptr_t)dlsym(RTLD_NEXT, "scandir64");
-    return read_strikes() ? -1 : next(path, names, filter, compare);
+    return inject_read() ? -1 : next(path, names, filter, compare);
 }
 
 EXPORT struct dirent *readdir(DIR *dir)
@@ -448,20 +446,19 @@ EXPORT struct dirent *readdir(DIR *dir)
     static struct dirent *(*next)(DIR *);
     if (next == NULL)
         next = (__typeof__(next))(uintptr_t)dlsym(RTLD_NEXT, "readdir");
-    return read_strikes() ? NULL : next(dir);
+    return inject_read() ? NULL : next(dir);
 }
 
-/* ---- names ---- */
+/* ---- directory operations ---- */
 
-static bool name_strikes(void)
+static bool inject_name(void)
 {
-    if (!strikes(KIND_NAME, -1, NULL))
+    if (!inject(KIND_NAME, -1, NULL))
         return false;
     errno = (int)control->error;
     return true;
 }
 
-/* No file of ours. */
 static bool is_system(const char *path)
 {
     static const char *const OTHERS[] = {"/dev/", "/proc/", "/sys/", "/etc/", "/usr/", "/lib"};
@@ -474,9 +471,9 @@ static bool is_system(const char *path)
 static int open_at(int dir, const char *path, int flags, mode_t mode)
 {
     bool writes = (flags & O_ACCMODE) != O_RDONLY || (flags & O_CREAT) != 0;
-    if (!is_system(path) && (writes ? name_strikes() : read_strikes()))
+    if (!is_system(path) && (writes ? inject_name() : inject_read()))
         return -1;
-    if (syncs_nothing())
+    if (skips_syncs())
         flags &= ~(O_SYNC | O_DSYNC);
     return (int)syscall(SYS_openat, dir, path, flags, mode);
 }
@@ -515,15 +512,15 @@ EXPORT int openat(int dir, const char *path, int flags, ...)
 
 EXPORT int rename(const char *from, const char *to)
 {
-    return name_strikes() ? -1 : (int)syscall(SYS_rename, from, to);
+    return inject_name() ? -1 : (int)syscall(SYS_rename, from, to);
 }
 
 EXPORT int unlink(const char *path)
 {
-    return name_strikes() ? -1 : (int)syscall(SYS_unlink, path);
+    return inject_name() ? -1 : (int)syscall(SYS_unlink, path);
 }
 
 EXPORT int mkdir(const char *path, mode_t mode)
 {
-    return name_strikes() ? -1 : (int)syscall(SYS_mkdir, path, mode);
+    return inject_name() ? -1 : (int)syscall(SYS_mkdir, path, mode);
 }

@@ -1,26 +1,24 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Lets a program's n-th allocation, read, write, sync, truncation or opening of a file fail, or kills
-it there, for many n, and looks whether it ends cleanly or goes on, and whether all that was
-acknowledged is there after a restart. Most of the time goes into syncs: a TMPDIR in memory saves it.
+"""Fails a node's n-th allocation or file operation, or kills it there, for many n.
 
-  tests/sweep/sweep.py --bin build/bin --target participant --points 30 --seed 1
+The node must continue or exit cleanly, and have all acknowledged data after a restart. Syncs
+dominate the run time, so a TMPDIR on tmpfs helps.
+
+  tests/sweep/sweep.py --target participant --points 30 --seed 1
   tests/sweep/sweep.py --target coordinator --kinds alloc --points sites --jobs 4
 
-A first, undisturbed life of the program tells its call sites: a site is a stack of return addresses.
-A point is a call at a site and a way to fail: once, from then on at this site, from then on
-everywhere; with ENOMEM, or with EIO or ENOSPC; or SIGKILL before the n-th call of a kind or in the
-middle of a write.
+A first run without faults records the call sites (stacks of return addresses). A point is one call
+at one site plus a failure mode: ENOMEM, EIO or ENOSPC, either once, from then on at that site, or
+from then on everywhere; or SIGKILL before the call or halfway through a write.
 
-  --points N      so many, evenly over kinds and ways
-  --points sites  of each site the first, a middle and the last call; all kills
-  --points all    every call of each site, all kills (hours)
+  --points N      N points, spread evenly over kinds and modes
+  --points sites  the first, a middle and the last call of each site, and all kills
+  --points all    every call of each site, and all kills (hours)
 
-The first calls of all sites come first, so that a run that is cut short (--minutes) has seen most.
-With `sites`, a site whose first failed allocation ends the process on the spot, for want of memory, is
-done with that: its other calls do the same, which is no more than a kill, and kills are points of
-their own. So are the other sites of what allocates there, once ENOUGH of them have ended so and none
-has not: that is tg_must_malloc, under a hundred callers."""
+First calls run first, so that a run limited by --minutes covers most sites. `sites` prunes
+allocations that are known to exit at once, since those are equivalent to kills: further calls of
+such a site, and further sites of an allocator (tg_must_malloc) that exited PRUNE_AFTER times."""
 
 import ast
 import collections
@@ -29,122 +27,121 @@ import errno
 import math
 import os
 import random
-import shutil
 import sys
-import tempfile
 import threading
 import time
 
-from clients import DB, DDL, Book, Client, Load, check_all, check_scan, make_table, patient_scan
-from clients import statement
-from cluster import SIGNALS, Cluster, Hang, wait_for, wire
-from control import ALL, COUNT, FAIL, HERE, KILL, KINDS, ONCE, TORN, Control
-from control import fixed_addresses, options_of, own_network
+sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
+
+import tide
+import wire
+from ledger import (
+    DB,
+    DDL,
+    FAILURES,
+    Client,
+    Ledger,
+    Load,
+    check_all,
+    check_scan,
+    corruption_reports,
+    make_table,
+    scan_eventually,
+    statement,
+)
+from shim import ALL, COUNT, FAIL, HERE, KILL, KINDS, ONCE, TORN, Shim, disable_aslr, parse_options
 
 START_S = 30
 HEAL_S = 60
-ANSWER_S = 20  # no request may take longer
-LAST_WORDS_S = 0.1  # who asked a program that has ended has heard of it by then, or waits for the next
-HOPELESS_S = 2  # who has no memory at all is asked so long
+RESPONSE_S = 20  # a request that takes longer counts as hung
+EXIT_GRACE_S = 0.1  # time for a client to notice that the target has exited
+DEGRADED_S = 2  # request timeout while every call in the target fails
 TABLE_POINTS = 12
-ENOUGH = 10
-TRAILING = 64  # entries that raft keeps behind a snapshot
-WHOLE = ("sites", "all")
+PRUNE_AFTER = 10
+TRAILING = 64  # log entries that Raft retains before a snapshot
+EXHAUSTIVE = ("sites", "all")
 NO_MEMORY = 71
-CLEAN = {0, 1, 70, NO_MEMORY}  # stopped; could not start; the disk failed; no memory
+CLEAN = {0, 1, 70, NO_MEMORY}  # stopped, failed to start, disk error, out of memory
 
 
-WAYS = {ONCE: "once", HERE: "ever", ALL: "all"}
+MODES = {ONCE: "once", HERE: "site", ALL: "all"}
 
 
 FIELDS = "action kind site n forever error caller"
 
 
 class Point(collections.namedtuple("Point", FIELDS, defaults=[0])):
-    def words(self):
+    def describe(self):
         what = {FAIL: "fails", KILL: "killed", TORN: "killed half-way"}[self.action]
         if self.action == FAIL and self.kind != "alloc":
             what += " " + errno.errorcode[self.error]
         where = f"site {self.site:016x}" if self.site else "any site"
-        how = ["", " for ever", " for ever, as all others"][self.forever]
+        how = ["", " from then on", " from then on, at every site"][self.forever]
         return f"{self.kind} {self.n} at {where} {what}{how}"
 
     def group(self):
-        what = {FAIL: WAYS[self.forever], KILL: "kill", TORN: "torn"}[self.action]
+        what = {FAIL: MODES[self.forever], KILL: "kill", TORN: "torn"}[self.action]
         return self.kind, what
 
     def stage(self):
-        """What is played earlier: each site's first call, how it fails for ever, the rest."""
+        """Sort key: first calls, then persistent failures, then the rest."""
         return self.forever if self.forever != ONCE or self.n == 1 or not self.site else 3
 
 
 class Sweep:
-    def __init__(self, options, directory):
+    def __init__(self, options, cluster):
         self.options = options
         self.random = random.Random(options.seed)
-        self.cluster = Cluster(
-            options.bin,
-            directory,
-            options.coordinators,
-            3,
-            [
-                "coordinator:participant_lease_ms=1000",
-                "coordinator:snapshot_bytes=64k",
-                "coordinator:disk_reserve_bytes=1m",
-                "participant:disk_reserve_bytes=1m",
-                "participant:heartbeat_ms=200",
-                "participant:scrub_interval_s=1",
-            ],
-        )
+        self.cluster = cluster
         self.target = {
             "coordinator": self.cluster.coordinators,
             "participant": self.cluster.participants,
         }[options.target][0]
-        self.others = [node for node in self.cluster.nodes if node is not self.target]
-        self.control = Control(os.path.join(directory, "shim"), os.path.abspath(options.shim))
-        self.book = None
+        self.others = [node for node in self.cluster.nodes() if node is not self.target]
+        self.shim = Shim(cluster.top)
+        self.ledger = None
         self.client = None
-        self.lives = 0
+        self.run_count = 0
         self.table = collections.Counter()
-        self.bad = 0
-        self.final = set()  # sites whose failure ends the process on the spot
-        self.ended = collections.Counter()  # by the innermost return address, how many did so
-        self.went_on = set()  # addresses with a site that did not
-        self.unanswered = []  # threads of clients whose question the target took with it
+        self.failed = 0
+        self.fatal = set()  # sites whose failure makes the process exit at once
+        self.ended = collections.Counter()  # number of such sites per innermost return address
+        self.survived = set()  # return addresses with a site that survived
+        self.waiting = []  # client threads still waiting after the target exited
 
-    # ---- one life ----
+    # ---- one run of the target, from start to exit ----
 
     def fresh_table(self):
-        if self.book is not None:
+        if self.ledger is not None:
             for rest in ("", "one", "gone", "wide"):
-                drop = f"DROP TABLE IF EXISTS {self.book.table}{rest}"
+                drop = f"DROP TABLE IF EXISTS {self.ledger.table}{rest}"
                 statement(self.cluster.coordinators, drop)
-        self.book = Book(f"t{self.lives}")
-        self.client = Client(self.cluster, self.book, self.lives)
-        make_table(self.cluster, self.book.table, 3)
-        make_table(self.cluster, self.book.table + "one", 2, 1)
+        self.ledger = Ledger(f"t{self.run_count}")
+        self.client = Client(self.cluster, self.ledger, self.run_count)
+        make_table(self.cluster, self.ledger.table, 3)
+        make_table(self.cluster, self.ledger.table + "one", 2, 1)
 
-    def step(self, faults, name, do):
-        """One thing a client does. It may fail, but is answered, or the connection ends. Once the
-        target has ended, the client goes on waiting beside its restart."""
+    def step(self, violations, name, do):
+        """Runs one client action, which may fail but must not hang. If the target exits, the client
+        keeps waiting during the restart."""
 
-        def ask():
+        def attempt():
             try:
                 do()
-            except (wire.Broken, Hang, RuntimeError, KeyError, TypeError, ValueError):
+            except (*FAILURES, KeyError, TypeError, ValueError):
                 pass
 
         begin = time.monotonic()
-        client = threading.Thread(target=ask, daemon=True)
+        client = threading.Thread(target=attempt, daemon=True)
         client.start()
-        while client.is_alive() and self.target.runs():
+        while client.is_alive() and self.target.alive():
             client.join(0.05)
-        client.join(LAST_WORDS_S)
+        client.join(EXIT_GRACE_S)
         if client.is_alive():
-            self.unanswered.append(client)
+            self.waiting.append(client)
         took = time.monotonic() - begin
-        if took > ANSWER_S and self.target.runs() and self.client.patience > 0:
-            faults.append(f"{name} took {took:.0f} s")
+        if took > RESPONSE_S and self.target.alive() and self.client.grace_s > 0:
+            violations.append(f"{name} took {took:.0f} s")
         return took
 
     def operate(self, load, operation, node):
@@ -152,283 +149,305 @@ class Sweep:
             try:
                 if self.client.operate(load, operation, node):
                     return
-            except wire.Broken:
+            except wire.NoResponse:
                 time.sleep(0.05)
 
     def two_phase(self, operation, node):
-        load = self.book.new()
-        if self.client.upload(load, True, node, timeout=self.client.patience // 2 + 1)[0] == "Success":
+        load = self.ledger.new()
+        if (
+            self.client.upload(load, True, node, timeout=self.client.grace_s // 2 + 1)[0]
+            == "Success"
+        ):
             self.operate(load, operation, node)
 
-    def live(self, forever):
-        """What its clients do with a program; sentences about what should not be. Of one that has no
-        memory or no disk any more they expect no answers, only that it ends when it is told to."""
-        cluster, client, book = self.cluster, self.client, self.book
-        home = self.target if self.target.role == "participant" else cluster.participants[0]
-        away = cluster.participants[1]
-        faults = []
-        answer_s = HOPELESS_S if forever == ALL else ANSWER_S
-        client.patience = 0 if forever == ALL else 15
+    def workload(self, forever):
+        """Runs the workload and returns the violations. A target in which every call fails need not
+        respond; it only has to stop on SIGTERM."""
+        cluster, client, ledger = self.cluster, self.client, self.ledger
+        local = self.target if self.target.role == "participant" else cluster.participants[0]
+        remote = cluster.participants[1]
+        violations = []
+        timeout_s = DEGRADED_S if forever == ALL else RESPONSE_S
+        client.grace_s = 0 if forever == ALL else 15
 
         def load(node, **how):
-            client.upload(book.new(), node=node, timeout=min(answer_s, 8), **how)
+            client.upload(ledger.new(), node=node, timeout=min(timeout_s, 8), **how)
 
         def ddl():
-            name = f"x{self.lives}"
-            where, seconds = cluster.coordinators[:1], min(answer_s, 5)
+            name = f"x{self.run_count}"
+            where, seconds = cluster.coordinators[:1], min(timeout_s, 5)
             statement(where, f"CREATE DATABASE IF NOT EXISTS d{name}", "", seconds)
             statement(where, "SHOW TABLES", seconds=seconds)
             statement(where, f"DROP DATABASE IF EXISTS d{name}", "", seconds)
 
         def other_table(node, name="one"):
-            one = Client(cluster, Book(book.table + name), 1)
-            one.patience = client.patience
-            only = Load(1, f"{book.table}-{name}-{random.random()}")
-            one.upload(only, node=node, timeout=min(answer_s, 8))
+            one = Client(cluster, Ledger(ledger.table + name), 1)
+            one.grace_s = client.grace_s
+            only = Load(1, f"{ledger.table}-{name}-{random.random()}")
+            one.upload(only, node=node, timeout=min(timeout_s, 8))
 
         def drop():
-            where, seconds = cluster.coordinators[:1], min(answer_s, 5)
-            statement(where, DDL.format(f"IF NOT EXISTS {book.table}gone", 1, 3), seconds=seconds)
-            other_table(home, "gone")
-            statement(where, f"DROP TABLE {book.table}gone", seconds=seconds)
+            where, seconds = cluster.coordinators[:1], min(timeout_s, 5)
+            statement(where, DDL.format(f"IF NOT EXISTS {ledger.table}gone", 1, 3), seconds=seconds)
+            other_table(local, "gone")
+            statement(where, f"DROP TABLE {ledger.table}gone", seconds=seconds)
 
         def get(node, path):
-            wire.get_following(node.http, path, answer_s)
+            wire.get_redirected(node.http, path, timeout_s)
 
-        table = f"/api/{DB}/{book.table}"
+        table = f"/api/{DB}/{ledger.table}"
         steps = [
             ("ddl", ddl),
-            ("snapshot", lambda: self.snapshot(cluster.coordinators[:1], min(answer_s, 5))),
+            ("snapshot", lambda: self.snapshot(cluster.coordinators[:1], min(timeout_s, 5))),
             ("drop", drop),
-            ("load", lambda: load(home)),
-            ("json", lambda: load(home, as_json=True)),
-            ("load elsewhere", lambda: load(away)),
-            ("commit", lambda: self.two_phase("commit", home)),
-            ("abort", lambda: self.two_phase("abort", home)),
-            ("commit elsewhere", lambda: self.two_phase("commit", away)),
-            ("one copy", lambda: other_table(home)),
-            ("scan", lambda: get(home, f"{table}/_scan?format=csv")),
-            ("scan elsewhere", lambda: get(away, f"{table}one/_scan?format=json")),
-            ("scan of others", lambda: get(home, f"{table}one/_scan?format=json&order=key")),
-            ("version", lambda: get(home, f"{table}/_scan?format=csv&version=1")),
-            ("changes", lambda: get(home, f"{table}/_changes?after=0&limit=5")),
+            ("load", lambda: load(local)),
+            ("json", lambda: load(local, as_json=True)),
+            ("load elsewhere", lambda: load(remote)),
+            ("commit", lambda: self.two_phase("commit", local)),
+            ("abort", lambda: self.two_phase("abort", local)),
+            ("commit elsewhere", lambda: self.two_phase("commit", remote)),
+            ("single replica", lambda: other_table(local)),
+            ("scan", lambda: get(local, f"{table}/_scan?format=csv")),
+            ("scan elsewhere", lambda: get(remote, f"{table}one/_scan?format=json")),
+            ("remote scan", lambda: get(local, f"{table}one/_scan?format=json&order=key")),
+            ("version", lambda: get(local, f"{table}/_scan?format=csv&version=1")),
+            ("changes", lambda: get(local, f"{table}/_changes?after=0&limit=5")),
             ("timeline", lambda: get(self.target, f"/api/{DB}/_timeline?limit=5")),
             ("cluster", lambda: get(self.target, "/api/cluster")),
             ("metrics", lambda: get(self.target, "/metrics")),
             ("tablets", lambda: get(self.target, "/api/_tablets")),
         ]
         for name, do in steps:
-            if not self.target.runs() or (forever != ONCE and self.control.hits > 200):
+            if not self.target.alive() or (forever != ONCE and self.shim.hits > 200):
                 break
-            if self.step(faults, name, do) > HOPELESS_S / 2 and forever == ALL:
+            if self.step(violations, name, do) > DEGRADED_S / 2 and forever == ALL:
                 break
-        if forever == ONCE and self.target.runs():
+        if forever == ONCE and self.target.alive():
+            self.step(violations, "repair", lambda: self.wait_repaired(RESPONSE_S + 1))
+        return violations
 
-            def whole():
-                return not self.target.runs() or cluster.behind() == 0
+    def wait_repaired(self, seconds):
+        def done():
+            leader = self.cluster.find_leader()
+            return (
+                not self.target.alive()
+                or leader
+                and leader.metrics(2).get("tidegate_replicas_behind") == 0
+            )
 
-            self.step(faults, "repair", lambda: wait_for("repair", ANSWER_S + 1, whole))
-        return faults
+        tide.wait_until("no replica lags", done, seconds)
 
     def snapshot(self, where, seconds):
-        """One entry of the log that is longer than what is written between two snapshots."""
-        name = f"{self.book.table}wide"
+        """Forces a snapshot with one log entry larger than snapshot_bytes."""
+        name = f"{self.ledger.table}wide"
         columns = ", ".join(f'{"c" * 50}{i} VARCHAR(99) DEFAULT "{"d" * 90}"' for i in range(500))
-        make = f"CREATE TABLE IF NOT EXISTS {name} (k INT, {columns}) DUPLICATE KEY(k) DISTRIBUTED BY HASH(k) "
+        make = f"CREATE TABLE IF NOT EXISTS {name} (k INT, {columns}) "
+        make += "DUPLICATE KEY(k) DISTRIBUTED BY HASH(k) "
         copies = 'BUCKETS 1 PROPERTIES ("replication_num" = "1")'
         statement(where, make + copies, seconds=seconds)
         statement(where, f"DROP TABLE IF EXISTS {name}", seconds=seconds)
 
-    def leave_behind(self):
-        """What the target misses, so that it has to be repaired, or sent a snapshot."""
+    def make_target_lag(self):
+        """Writes while the target is down, so that it needs a repair or a snapshot."""
         if self.target.role == "participant":
             for _ in range(2):
-                self.client.upload(self.book.new(), node=self.cluster.participants[1], timeout=20)
-        elif len(self.cluster.coordinators) > 1 and not self.options.give:
+                self.client.upload(self.ledger.new(), node=self.cluster.participants[1], timeout=20)
+        elif len(self.cluster.coordinators) > 1 and not self.options.as_source:
             self.write_log(self.cluster.coordinators[1:], START_S)
 
     def write_log(self, where, seconds):
-        """So much that whoever is not there needs a snapshot."""
+        """Writes enough that an absent coordinator needs a snapshot."""
         for _ in range(TRAILING // 2 + 1):
             statement(where, "CREATE DATABASE IF NOT EXISTS behind", "", seconds)
             statement(where, "DROP DATABASE IF EXISTS behind", "", seconds)
         self.snapshot(where, seconds)
 
-    def give(self):
-        """Others get from the target what they miss."""
+    def as_source(self):
+        """Makes the target the source of a repair or a snapshot."""
         try:
             if self.target.role == "participant":
                 self.repair_others()
             else:
                 self.lead()
-        except (wire.Broken, Hang, RuntimeError):
+        except FAILURES:
             pass
         for node in self.others:
-            if not node.runs():
-                node.start()
+            if not node.alive():
+                node.start(wait=False)
 
     def repair_others(self):
-        """One misses loads; when it is back, only the target has them."""
+        """One participant misses loads and returns when only the target has them."""
         _, second, third = self.cluster.participants
-        third.terminate()
+        third.stop()
         for _ in range(2):
-            self.client.upload(self.book.new(), node=self.target, timeout=5)
-        second.terminate()
-        third.start()
-        wait_for("repair", START_S / 3, lambda: not self.target.runs() or self.cluster.behind() == 0)
+            self.client.upload(self.ledger.new(), node=self.target, timeout=5)
+        second.stop()
+        third.start(wait=False)
+        self.wait_repaired(START_S / 3)
 
     def lead(self):
         """The target becomes the leader, and has to send a snapshot to another one."""
+
         def leads():
-            if self.target.metric("tidegate_raft_is_leader") != 1 and self.target.runs():
+            if self.target.alive() and not self.cluster.find_leader([self.target]):
                 path = f"/api/coordinators/transfer?id={self.target.id}"
-                wire.ask(self.cluster.coordinators[1].http, "POST", path)
+                wire.request(self.cluster.coordinators[1].http, "POST", path)
                 time.sleep(0.1)
                 return False
             return True
 
-        self.cluster.coordinators[-1].terminate()
-        wait_for("the target leads", START_S / 3, leads)
+        self.cluster.coordinators[-1].stop()
+        tide.wait_until("the target leads", leads, START_S / 3)
         self.write_log([self.target], 1)
 
-    def life(self, order):
-        """From start to stop under the shim: (exit status, its log, faults)."""
-        self.lives += 1
-        faults = []
-        forever = order.get("forever", ONCE)
-        self.target.terminate()
-        if self.lives % TABLE_POINTS == 1 or self.book is None:
-            self.target.start()
-            self.cluster.wait_serves()
+    def run_target(self, injection):
+        """Runs the target under the shim and returns (exit status, log, violations)."""
+        self.run_count += 1
+        violations = []
+        forever = injection.get("forever", ONCE)
+        self.target.stop()
+        if self.run_count % TABLE_POINTS == 1 or self.ledger is None:
+            self.target.start(wait=False)
+            self.cluster.wait_healthy()
             self.fresh_table()
-            self.target.terminate()
-        self.leave_behind()
+            self.target.stop()
+        self.make_target_lag()
         size = self.target.log_size()
-        self.control.order(**order)
-        self.target.start(self.control.env(), fixed_addresses)
+        self.shim.arm(**injection)
+        self.target.start(self.shim.env, wait=False)
         try:
-            wait_for("start", START_S, lambda: not self.target.runs() or self.target.healthy())
-        except Hang:
+            tide.wait_until(
+                "it starts", lambda: not self.target.alive() or self.target.ready(), START_S, 0.02
+            )
+        except tide.Timeout:
             if forever == ONCE:
-                faults.append(f"neither serves nor ends within {START_S} s")
-        if self.options.give and self.target.runs():
-            self.give()
-        faults += self.live(forever)
+                violations.append(f"neither ready nor exited after {START_S} s")
+        if self.options.as_source and self.target.alive():
+            self.as_source()
+        violations += self.workload(forever)
         try:
-            status = self.target.terminate()
-        except Hang as hang:
-            faults.append(str(hang))
+            status = self.target.stop(START_S)
+        except tide.Timeout as error:
+            violations.append(str(error))
+            self.target.kill()
             status = None
-        return status, self.target.log_since(size), faults
+        return status, self.target.log(size), violations
 
     def verify(self):
-        """After a restart without the shim: what was acknowledged is there, on every node."""
-        faults = []
-        self.target.start()
+        """Restarts the target without the shim and checks the acknowledged loads on every node."""
+        violations = []
+        self.target.start(wait=False)
         try:
-            self.cluster.wait_serves(HEAL_S)
-        except Hang as hang:
-            return [f"after the restart: {hang}"]
-        while self.unanswered:
-            self.unanswered.pop().join(HEAL_S)
-        must = [self.book.told(what) for what in ("visible", "committed", "aborted")]
+            self.cluster.wait_healthy(HEAL_S)
+        except AssertionError as error:
+            return [f"after the restart: {error}"]
+        while self.waiting:
+            self.waiting.pop().join(HEAL_S)
+        expected = [self.ledger.reported(what) for what in ("visible", "committed", "aborted")]
         for node in self.cluster.participants:
-            faults += check_scan(node, self.book, *must)
-        return faults
+            violations += check_scan(node, self.ledger, *expected)
+        return violations
 
     def verify_all(self):
-        faults = check_all(self.cluster, self.book, self.lives)
-        patient_scan(self.cluster.participants[2], self.book.table)
-        return faults + self.cluster.compare()
+        violations = check_all(self.cluster, self.ledger, self.run_count)
+        scan_eventually(self.cluster.participants[2], self.ledger.table)
+        self.cluster.wait_equal_tablets()
+        return violations
 
     # ---- points ----
 
-    def judge(self, point, status, log, faults):
-        faults = list(faults)
+    def judge(self, point, status, log, violations):
+        violations = list(violations)
         killed = point.action != FAIL
         if status is not None and status < 0 and not (killed and status == -9):
-            faults.append(f"ended by {SIGNALS.get(-status, -status)}")
+            violations.append(f"killed by signal {-status}")
         elif status is not None and status > 0 and status not in CLEAN:
             if not (status == 2 and "memory" in log):
-                faults.append(f"ended with {status}")
+                violations.append(f"exited with status {status}")
         for line in log.splitlines():
             if "check failed" in line or "Assertion" in line or "corrupted" in line:
-                faults.append(line)
-            if "store corrupt" in line or "store hole" in line or "chain_dropped" in line:
-                faults.append(line)
-        # A disk that fails a write or a sync is not believed any more. (At its start raft only tries
-        # what the disk can; later its syncs are of what it makes ready, whose failure shows later.)
-        final = ["write", "sync"]
+                violations.append(line)
+        violations += corruption_reports(log)
+        # EIO from a write or sync must be fatal. The exceptions are libraft's probing at startup and
+        # its syncs of preallocated segments, whose failure surfaces later.
+        fatal = ["write", "sync"]
         if self.target.role == "coordinator":
-            final = ["write"] if 0 <= log.find("started id=") < log.find("shim:") else []
-        anew = "a snapshot cannot be written, it is tried again" in log  # from its first byte
-        if point.action == FAIL and point.error == errno.EIO and point.kind in final:
-            if self.control.hits > 0 and status == 0 and not anew:
-                faults.append("went on after EIO")
+            fatal = ["write"] if 0 <= log.find("started id=") < log.find("shim:") else []
+        retried = "a snapshot cannot be written, it is tried again" in log
+        if point.action == FAIL and point.error == errno.EIO and point.kind in fatal:
+            if self.shim.hits > 0 and status == 0 and not retried:
+                violations.append("kept running after EIO")
         if status in (1, 70, 71, 2) and "ERROR" not in log and "memory" not in log:
-            faults.append(f"ended with {status} without a word")
-        return faults
+            violations.append(f"exited with status {status} without an error message")
+        return violations
 
     def learn(self, point, ended):
         if not ended:
-            self.went_on.add(point.caller)
-        elif point.site not in self.final:
-            self.final.add(point.site)
+            self.survived.add(point.caller)
+        elif point.site not in self.fatal:
+            self.fatal.add(point.site)
             self.ended[point.caller] += 1
 
     def is_known(self, point):
-        """Whether its end is known from others."""
-        alike = self.ended[point.caller] >= ENOUGH and point.caller not in self.went_on
-        return self.options.points == "sites" and point.kind == "alloc" and (
-            alike or point.site in self.final
+        """Whether earlier points already determine the outcome."""
+        alike = self.ended[point.caller] >= PRUNE_AFTER and point.caller not in self.survived
+        return (
+            self.options.points == "sites"
+            and point.kind == "alloc"
+            and (alike or point.site in self.fatal)
         )
 
-    def play(self, point):
-        order = point._asdict()
-        order["kinds"] = [order.pop("kind")]
+    def run_point(self, point):
+        injection = point._asdict()
+        injection["kinds"] = [injection.pop("kind")]
         begin = time.monotonic()
-        status, log, faults = self.life(order)
-        hits = self.control.hits
-        faults = self.judge(point, status, log, faults)
+        status, log, violations = self.run_target(injection)
+        hits = self.shim.hits
+        violations = self.judge(point, status, log, violations)
         if point.kind == "alloc" and point.forever == ONCE and hits > 0:
             self.learn(point, status == NO_MEMORY)
         try:
-            faults += self.verify()
-            if self.lives % TABLE_POINTS == 0 and not faults:
-                faults += self.verify_all()
-        except (wire.Broken, RuntimeError, AssertionError) as error:
-            faults.append(f"after the restart: {error}")
+            violations += self.verify()
+            if self.run_count % TABLE_POINTS == 0 and not violations:
+                violations += self.verify_all()
+        except FAILURES as error:
+            violations.append(f"after the restart: {error}")
         if hits == 0:
-            outcome = "untouched"
+            outcome = "not reached"
         elif status is None:
             outcome = "hang"
         else:
-            outcome = {0: "went on", 1: "no start", 2: "no start"}.get(status, f"status {status}")
+            outcome = {0: "survived", 1: "no start", 2: "no start"}.get(status, f"status {status}")
         self.table[point.group() + (outcome,)] += 1
-        if faults or self.options.verbose:
+        if violations or self.options.verbose:
             took = time.monotonic() - begin
-            print(f"{'BAD' if faults else 'ok '} {point.words()}: {outcome}, {took:.1f} s", flush=True)
-            for line in faults:
+            print(
+                f"{'FAILED' if violations else 'ok '} {point.describe()}: {outcome}, {took:.1f} s",
+                flush=True,
+            )
+            for line in violations:
                 print(f"    {line}")
             for line in log.splitlines():
                 if line.startswith("shim:") or "ERROR" in line or "out of memory" in line:
                     print(f"    | {line[:400]}")
-        if faults:
-            self.bad += 1
-            with open(self.options.bad_points, "a", encoding="utf-8") as file:
+        if violations:
+            self.failed += 1
+            with open(self.options.failed_points, "a", encoding="utf-8") as file:
                 print(repr(tuple(point)), file=file)
             sys.stdout.flush()
-        return not faults
+        return not violations
 
     def sites(self):
-        """The call sites of an undisturbed life: {site: (kind, how often)}."""
-        status, log, faults = self.life({"kinds": KINDS, "record": True, "action": COUNT})
-        if status != 0 or faults:
-            raise RuntimeError(f"an undisturbed life ends with {status}: {faults} {log[-600:]}")
-        faults = self.verify()
-        if faults:
-            raise RuntimeError(f"after an undisturbed life: {faults}")
-        return self.control.sites(), self.control.counts
+        """Runs without faults and returns the call sites and the call counts per kind."""
+        status, log, violations = self.run_target({"kinds": KINDS, "record": True, "action": COUNT})
+        if status != 0 or violations:
+            raise RuntimeError(
+                f"the fault-free run exited with {status}: {violations} {log[-600:]}"
+            )
+        violations = self.verify()
+        if violations:
+            raise RuntimeError(f"after the fault-free run: {violations}")
+        return self.shim.sites(), self.shim.counts
 
     def calls(self, count):
         """Which of a site's calls fail."""
@@ -437,7 +456,7 @@ class Sweep:
         return sorted({1, self.random.randint(1, count), count})
 
     def points(self, sites, counts):
-        """All points, or as many as asked for, evenly over kinds and ways."""
+        """Selects the points, spread evenly over kinds and modes."""
         found = []
         for site, (kind, count, caller) in sorted(sites.items()):
             if kind not in self.options.kinds:
@@ -454,13 +473,13 @@ class Sweep:
                 if kind == "write":
                     found.append(Point(TORN, kind, 0, n, ONCE, 0))
         groups = {}
-        found = [point for point in found if point.group()[1] in self.options.ways]
+        found = [point for point in found if point.group()[1] in self.options.modes]
         for point in found:
             groups.setdefault(point.group(), []).append(point)
         for group in groups.values():
             self.random.shuffle(group)
         chosen = []
-        wanted = len(found) if self.options.points in WHOLE else int(self.options.points)
+        wanted = len(found) if self.options.points in EXHAUSTIVE else int(self.options.points)
         while len(chosen) < wanted and any(groups.values()):
             for group in groups.values():
                 if group and len(chosen) < wanted:
@@ -468,12 +487,11 @@ class Sweep:
         return sorted(chosen, key=Point.stage)
 
     def survey(self):
-        """The points, after a life without faults."""
         sites, counts = self.sites()
         points = self.points(sites, counts)
         kinds = collections.Counter(kind for kind, *_ in sites.values())
         print(
-            f"{self.options.target}: a life has "
+            f"{self.options.target}: one run makes "
             + ", ".join(f"{counts[k]} {k} at {kinds[k]} sites" for k in KINDS)
             + f"; {len(points)} points",
             flush=True,
@@ -484,86 +502,74 @@ class Sweep:
         deadline = time.monotonic() + 60 * self.options.minutes
         for point in points:
             if time.monotonic() > deadline:
-                self.table[point.group() + ("not played",)] += 1
+                self.table[point.group() + ("not run",)] += 1
             elif self.is_known(point):
-                self.table[point.group() + ("as others",)] += 1
-            elif not self.play(point) and not self.target.runs():
-                self.target.start()
-        if self.bad == 0:
-            faults = self.verify_all()
-            self.bad += bool(faults)
-            print("\n".join(faults), end="\n" if faults else "", flush=True)
+                self.table[point.group() + ("pruned",)] += 1
+            elif not self.run_point(point) and not self.target.alive():
+                self.target.start(wait=False)
+        if self.failed == 0:
+            violations = self.verify_all()
+            self.failed += bool(violations)
+            print("\n".join(violations), end="\n" if violations else "", flush=True)
 
 
-def work(options, number, points):
-    """Plays points with a cluster of its own; without points: returns them. (points, bad, table)"""
-    if options.jobs > 1:
-        own_network()
-    directory = tempfile.mkdtemp(prefix=f"tidegate-sweep-{number}-")
-    sweep = None
-    done = False
-    try:
-        sweep = Sweep(options, os.path.join(directory, "cluster"))
-        sweep.cluster.start()
-        sweep.cluster.wait_serves()
+def work(options, points):
+    """Runs `points` on a new cluster, or surveys if None. Returns (points, failures, outcomes)."""
+    disable_aslr()
+    coordinator = ["participant_lease_ms=1000", "snapshot_bytes=64k"]
+    participant = ["heartbeat_ms=200", "scrub_interval_s=1"]
+    with tide.Cluster(options.coordinators, 3, coordinator, participant) as cluster:
+        sweep = Sweep(options, cluster)
         if points is None:
             points = sweep.survey()
         else:
             sweep.run(points)
-        done = sweep.bad == 0
-        return points, sweep.bad, sweep.table
-    finally:
-        if sweep is not None:
-            sweep.cluster.close()
-        if done:
-            shutil.rmtree(directory, ignore_errors=True)
-        else:
-            print(f"what is left: {directory}", flush=True)
+        if sweep.failed:
+            cluster.keep()
+    return points, sweep.failed, sweep.table
 
 
-def play(options):
-    """How many were bad."""
-    # A process of its own for each: a network is a process's, and one that breaks costs only itself.
+def run_sweep(options):
+    """Returns the number of failed points."""
     with concurrent.futures.ProcessPoolExecutor(options.jobs, max_tasks_per_child=1) as pool:
-        if options.again:
-            with open(options.again, encoding="utf-8") as file:
+        if options.replay:
+            with open(options.replay, encoding="utf-8") as file:
                 points = [Point(*ast.literal_eval(line)) for line in file]
         else:
-            points = pool.submit(work, options, 0, None).result()[0]
+            points = pool.submit(work, options, None).result()[0]
         begin = time.monotonic()
         parts = [[] for _ in range(options.jobs)]
-        for i, point in enumerate(points):  # a site's all in one
+        for i, point in enumerate(points):  # keep each site in one job, for pruning
             parts[(point.site or i) % options.jobs].append(point)
-        running = [pool.submit(work, options, i, part) for i, part in enumerate(parts) if part]
+        running = [pool.submit(work, options, part) for part in parts if part]
         ended = [each.result() for each in running]
-    bad = sum(each[1] for each in ended)
+    failed = sum(each[1] for each in ended)
     table = sum((each[2] for each in ended), collections.Counter())
     print(
-        f"seed {options.seed}: {len(points)} points in {time.monotonic() - begin:.0f} s, {bad} bad"
+        f"seed {options.seed}: {len(points)} points in {time.monotonic() - begin:.0f} s, {failed} failed"
     )
     for key, count in sorted(table.items()):
         print(f"  {key[0]:9} {key[1]:5} {key[2]:12} {count}")
-    return bad
+    return failed
 
 
 def add_options(parser):
     parser.add_argument("--target", default="participant", choices=["participant", "coordinator"])
     parser.add_argument("--coordinators", type=int, default=1)
-    give = "others get from it what they miss: of several coordinators it leads"
-    parser.add_argument("--give", action="store_true", help=give)
+    parser.add_argument("--as-source", action="store_true", help="the target repairs its peers")
     parser.add_argument("--kinds", type=lambda text: text.split(","), default=KINDS)
-    ways = list(WAYS.values()) + ["kill", "torn"]
-    parser.add_argument("--ways", type=lambda text: text.split(","), default=ways)
-    parser.add_argument("--jobs", type=int, default=1, help="clusters side by side (root)")
-    parser.add_argument("--minutes", type=float, default=math.inf, help="after these, no more points")
-    parser.add_argument("--again", help="a file of points, as --bad-points writes it")
-    parser.add_argument("--bad-points", default=os.devnull)
+    modes = list(MODES.values()) + ["kill", "torn"]
+    parser.add_argument("--modes", type=lambda text: text.split(","), default=modes)
+    parser.add_argument("--jobs", type=int, default=1, help="clusters to run in parallel")
+    parser.add_argument("--minutes", type=float, default=math.inf, help="time limit")
+    parser.add_argument("--replay", help="run the points in a file written by --failed-points")
+    parser.add_argument("--failed-points", default=os.devnull)
     parser.add_argument("--verbose", action="store_true")
 
 
 def main():
-    options = options_of(__doc__, "30", add_options)
-    return 1 if play(options) else 0
+    options = parse_options(__doc__, "30", add_options)
+    return 1 if run_sweep(options) else 0
 
 
 if __name__ == "__main__":

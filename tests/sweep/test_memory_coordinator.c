@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* No memory, at every allocation: the state's commands and snapshots, statements. */
+/* Allocation failures in state commands, snapshots and the SQL parser. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -74,7 +74,7 @@ static int run_state(void *data)
     return err;
 }
 
-static void test_the_state_applies_whole_or_ends(void **unused)
+static void test_apply_is_atomic(void **unused)
 {
     (void)unused;
     struct state_builder b;
@@ -109,7 +109,7 @@ static void test_statements(void **unused)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_the_state_applies_whole_or_ends),
+        cmocka_unit_test(test_apply_is_atomic),
         cmocka_unit_test(test_statements),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* No memory, at every allocation: parsers of loads, and the store, which keeps what it said. */
+/* Allocation failures in the load parsers and the store. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -114,7 +114,7 @@ static int parse_json(const struct row_mapping *mapping, const struct load_optio
         do {
             err = json_parser_split(parser, final, &rows);
             if (err == 0 && rows.bad_count > 0)
-                err = TG_DATA_QUALITY; /* no row of these is bad */
+                err = TG_DATA_QUALITY; /* all rows are valid */
         } while (err == 0 && !rows.done);
     }
     json_parser_close(parser);
@@ -154,7 +154,7 @@ static void test_json_loads(void **unused)
 
 /* ---- the store ---- */
 
-/* What a run shares with the parent that looks at it afterwards. */
+/* Shared between a run and the parent that verifies it. */
 struct shared {
     bool sealed[4];
     uint32_t bound;
@@ -174,8 +174,8 @@ static void before_store(void *data)
     memset(s->shared, 0, sizeof *s->shared);
 }
 
-/* As a clone does with what is left of a broken try; now nothing fails. */
-static int mend(struct store_sweep *s, rowset_id rowset, struct slice content,
+/* Cleans up after a failed attempt, as a clone does, with failures suspended. */
+static int clean_up(struct store_sweep *s, rowset_id rowset, struct slice content,
                 struct rowset_meta *meta)
 {
     struct store *store = s->fixture.store;
@@ -196,19 +196,19 @@ static int mend(struct store_sweep *s, rowset_id rowset, struct slice content,
     return err;
 }
 
-/* Puts a rowset as fixture_put does, but says what went wrong. */
+/* Like fixture_put, but returns the error. */
 static int put(struct store_sweep *s, rowset_id rowset)
 {
     struct buf content = BUF_INIT;
     struct rowset_meta meta;
-    long at = memory_sweep_pause(); /* the making of content is not the store's */
+    long at = memory_sweep_pause(); /* generating the content is not under test */
     fixture_content(rowset, STORE_BYTES, &content);
     fixture_meta(&meta, rowset, rowset, STORE_TABLET, slice_of(content.data, content.len));
     memory_sweep_go_on(at);
     int err = fixture_send(&s->fixture, rowset, rowset, STORE_TABLET, 0,
                            slice_of(content.data, content.len), &meta);
     at = memory_sweep_pause();
-    int mended = err == 0 ? 0 : mend(s, rowset, slice_of(content.data, content.len), &meta);
+    int mended = err == 0 ? 0 : clean_up(s, rowset, slice_of(content.data, content.len), &meta);
     if (mended == 0)
         s->shared->sealed[rowset] = true;
     rowset_meta_close(&meta);
@@ -292,7 +292,7 @@ static int run_store(void *data)
     return err;
 }
 
-/* What was sealed and bound is there, whatever failed. */
+/* Whatever failed, sealed and published rowsets must be intact. */
 static void after_store(void *data)
 {
     struct store_sweep *s = data;
@@ -311,7 +311,7 @@ static void after_store(void *data)
     test_dir_remove(&s->fixture.dir);
 }
 
-static void test_the_store_keeps_what_it_acknowledged(void **unused)
+static void test_store_keeps_acknowledged_data(void **unused)
 {
     (void)unused;
     struct store_sweep s = {0};
@@ -332,7 +332,7 @@ int main(void)
         cmocka_unit_test(test_documents),
         cmocka_unit_test(test_csv),
         cmocka_unit_test(test_json_loads),
-        cmocka_unit_test(test_the_store_keeps_what_it_acknowledged),
+        cmocka_unit_test(test_store_keeps_acknowledged_data),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

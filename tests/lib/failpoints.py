@@ -1,0 +1,26 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The failpoints in the programs (common/base/failpoint.h) and how the tests trigger them."""
+
+# name -> (node to kill, largest hit count to try, action)
+POINTS = {
+    "recv.mid_body": ("participant", 3, "kill"),
+    "part.rowset_written_before_fsync": ("participant", 9, "kill"),
+    "part.prepared_before_reply": ("participant", 5, "kill"),
+    "part.bind_before_commit": ("participant", 5, "kill"),
+    "part.bind_after_commit_before_reply": ("participant", 5, "kill"),
+    "gc.after_scan": ("participant", 2, "kill"),
+    "gc.mid_delete": ("participant", 2, "kill"),
+    "feed.cursor_saved": ("participant", 3, "kill"),
+    "coord.precommit_applied": ("leader", 4, "kill"),
+    "coord.commit_proposed": ("leader", 9, "kill"),
+    "coord.commit_applied_before_reply": ("leader", 4, "kill"),
+    "coord.visible_proposed": ("leader", 4, "kill"),
+    "snapshot.mid_write": ("coordinator", 1, "later"),
+    "snapshot.installed_before_segment_delete": ("installed", 1, "kill"),
+}
+# Actions that may only delay or fail a request: (name, action, node).
+NONFATAL = [
+    ("part.rowset_written_before_fsync", "error", "participant"),
+    ("part.bind_before_commit", "hold:1500", "participant"),
+    ("coord.commit_proposed", "hold:1500", "leader"),  # longer than an election takes
+]
