@@ -1,116 +1,128 @@
 # SPDX-License-Identifier: Apache-2.0
-# Thin front of scripts/setup, CMake, Ninja and scripts/test-all.
+# A front end for scripts/setup, CMake and tests/run.py. Every target installs what it needs.
 #
-#   make            install what is missing, build the programs into build/bin
-#   make demo       a cluster on this machine, shown at work
-#   make test       everything that continuous integration runs
-#   make check      build and run the unit and simulation tests of the Release build only
-#   make bench      the measurements
-#   make test-all   test, and what takes longer: tsan, mutants, powercut, sweep, chaos
-#   make tsan       the tests under the thread sanitizer
-#   make simulate   whole clusters on fake time, one a seed (SEEDS=1000, or SEEDS=7-7 for one of them)
-#   make chaos      a cluster under loads and misfortune, MINUTES=10 (SEED=1, CHAOS="--help")
-#   make failover   how long commits wait when the leader is killed, KILLS=200 times
-#   make powercut   power cuts on loop file systems under load (CUTS=20, root)
-#   make failpoints a kill at each named point, under load (FAILPOINT_KILLS=200 for more)
-#   make fuzz       every parser and decoder (10^8 executions each: EXECS=100000000, ONLY=csv)
-#   make mutants    planted faults, each of which its test must find (MUTANTS="--only 3,12")
-#   make sweep      the n-th allocation, write or sync fails (POINTS=30; sites, SWEEP="--jobs 4": an
-#                   hour; all: a night)
-#   make test-bare  the set-up and the demo in a fresh Debian 12 (root, a few minutes)
-#   make format     clang-format over the tree
-#   make clean      remove the builds (not build/deps);  make distclean: that, too
+#   make               build the programs into build/bin
+#   make demo          start a local cluster and run a guided tour
+#   make check         C unit tests only
+#   make test          one build and the fast tests; needs no privileges
+#   make ci            the rest of CI (root); STAGES="lint asan" selects stages
+#   make test-engines  a real Flink job
+#   make format        format the C and Python sources
+#   make bench         benchmarks
+#   make clean         remove the builds, keeping dependencies; distclean removes those too
+#
+# Longer runs (ARGS=--help lists the options of chaos, failover, powercut and mutants):
+#
+#   make tsan          tests under ThreadSanitizer
+#   make simulate      deterministic cluster simulation: SEEDS=1000, or SEEDS=7-7 for one seed
+#   make chaos         random faults under load (root): MINUTES=10 SEED=1
+#   make failover      commit latency after a leader crash: KILLS=200
+#   make powercut      power cuts on loop devices (root): CUTS=20
+#   make failpoints    a kill at each failpoint: FAILPOINT_KILLS=200
+#   make sweep         fail the n-th allocation, write or sync: POINTS=30, sites or all
+#   make fuzz          all parsers and decoders: EXECS=1000000 ONLY=csv
+#   make mutants       check that the tests catch deliberately injected bugs
+#   make test-bare     setup and demo in a minimal Debian chroot (root)
 
-JOBS ?= 2
-CUTS ?= 20
-POINTS ?= 30
-CMAKE_FLAGS ?=
+JOBS ?= $(shell nproc)
+STAGES ?= lint clang slow privileged chaos failpoints fuzz asan
 MINUTES ?= 2
 KILLS ?= 200
+CUTS ?= 20
+POINTS ?= 30
+EXECS ?= 100000000
+export JOBS
+
 CONFIGURE = cmake -S . -B build -G Ninja $(CMAKE_FLAGS)
 NINJA = ninja -C build -j $(JOBS)
+VENV = build/venv/bin
+PYTHON = $(VENV)/python
 
-.PHONY: all setup configure demo test check bench test-all tsan simulate chaos failover powercut sweep test-bare format clean distclean
+.PHONY: all setup setup-test setup-ci rigs demo check test ci test-engines format bench clean \
+	distclean tsan simulate chaos failover powercut failpoints sweep fuzz mutants test-bare
+.NOTPARALLEL:
+.SILENT:
 
-all: configure
-	@$(NINJA) programs
+all: setup
+	$(CONFIGURE)
+	$(NINJA) programs
 
 setup:
-	@scripts/setup build
+	scripts/setup build
 
-configure: setup
-	@$(CONFIGURE)
+setup-test:
+	scripts/setup build demo test
 
-demo:
-	@scripts/setup build demo
-	@$(CONFIGURE)
-	@$(NINJA) programs
-	@scripts/demo
+setup-ci:
+	scripts/setup build demo test ci
 
-test:
-	@JOBS=$(JOBS) scripts/test-all
+rigs: setup-ci all
+	$(NINJA) python_test_deps
 
-check:
-	@JOBS=$(JOBS) scripts/test-all quick
+demo: all
+	scripts/setup demo
+	scripts/demo
 
-test-all: test tsan mutants powercut sweep chaos
+check: setup-test
+	$(PYTHON) tests/run.py unit
 
-tsan:
-	@JOBS=$(JOBS) scripts/test-all tsan
+test: setup-test
+	$(PYTHON) tests/run.py test
 
-SEEDS ?= 60
-simulate: all
-	@$(NINJA) test_sim_seeds
-	@SEEDS=$(SEEDS) build/bin/tests/test_sim_seeds
+ci: setup-ci
+	$(PYTHON) tests/run.py --strict $(STAGES)
 
-chaos: all
-	@$(NINJA) chaos_faults
-	@tests/chaos/chaos.py --bin build/bin --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) $(CHAOS)
+test-engines: setup-test all
+	scripts/setup engines
+	$(PYTHON) -m pytest tests/engines
 
-failover: all
-	@tests/chaos/failover.py --bin build/bin --kills $(KILLS)
-
-powercut: all
-	@$(NINJA) tidegate_shim
-	@tests/powercut/powercut.py --bin build/bin --cuts $(CUTS) --disk-mb 16384 $(POWERCUT)
-
-EXECS ?= 100000000
-.PHONY: failpoints mutants fuzz
-failpoints:
-	@scripts/setup build test
-	@JOBS=$(JOBS) scripts/test-all failpoints
-
-fuzz:
-	@scripts/setup build test
-	@JOBS=$(JOBS) FUZZ_EXECS=$(EXECS) FUZZ_ONLY=$(ONLY) scripts/test-all fuzz
-
-mutants:
-	@scripts/setup build test
-	@JOBS=$(JOBS) tests/mutants/mutants.py --build build-faults -DTIDEGATE_DEPS=$(CURDIR)/build/deps $(MUTANTS)
-
-sweep: all
-	@$(NINJA) tidegate_shim log_replay
-	@tests/sweep/sweep.py --bin build/bin --target participant --points $(POINTS) $(SWEEP)
-	@tests/sweep/sweep.py --bin build/bin --target coordinator --points $(POINTS) $(SWEEP)
-	@tests/sweep/tool_sweep.py --bin build/bin
-	@tests/sweep/kill_at_write.py --bin build/bin --points $(patsubst sites,all,$(POINTS))
+format: setup-test
+	find common coordinator participant client tests bench cmake -name '*.[ch]' \
+	    -exec $(VENV)/clang-format -i {} +
+	$(VENV)/ruff check --quiet --select I --fix
+	$(VENV)/ruff format --quiet
 
 bench:
-	@scripts/setup build demo
-	@$(CONFIGURE) -DBENCH=ON
-	@$(NINJA) programs bench
-	@scripts/test-bench
+	scripts/setup build demo
+	$(CONFIGURE) -DBENCH=ON
+	$(NINJA) programs bench
+	TIDEGATE_BIN=$${TIDEGATE_BIN:-$(CURDIR)/build/bin} bench/run
+
+tsan failpoints: setup-ci
+	$(PYTHON) tests/run.py $@
+
+simulate: setup-test all
+	$(NINJA) test_sim_seeds
+	build/bin/tests/test_sim_seeds
+
+chaos: rigs
+	$(PYTHON) tests/chaos/chaos.py --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) $(ARGS)
+
+failover: setup-test all
+	$(PYTHON) tests/chaos/failover.py --kills $(KILLS) $(ARGS)
+
+powercut: rigs
+	$(PYTHON) tests/powercut/powercut.py --cuts $(CUTS) --disk-mb 16384 $(ARGS)
+
+sweep: rigs
+	$(PYTHON) tests/sweep/sweep.py --target participant --points $(POINTS) $(ARGS)
+	$(PYTHON) tests/sweep/sweep.py --target coordinator --points $(POINTS) $(ARGS)
+	$(PYTHON) tests/sweep/tool_sweep.py
+	$(PYTHON) tests/sweep/kill_at_write.py --points $(patsubst sites,all,$(POINTS))
+
+fuzz: setup-ci
+	FUZZ_EXECS=$(EXECS) FUZZ_ONLY=$(ONLY) $(PYTHON) tests/run.py fuzz
+
+mutants: setup-test
+	$(PYTHON) tests/mutants/mutants.py $(ARGS)
 
 test-bare:
-	@scripts/setup bare
-	@scripts/test-bare
-
-format:
-	@scripts/test-format --fix
+	scripts/setup bare
+	scripts/test-bare
 
 clean:
-	@rm -rf build-* && if [ -d build ]; then \
-	    find build -mindepth 1 -maxdepth 1 ! -name deps -exec rm -rf {} +; fi
+	rm -rf build-*
+	[ ! -d build ] || find build -mindepth 1 -maxdepth 1 ! -name deps ! -name venv -exec rm -rf {} +
 
 distclean:
-	@rm -rf build build-*
+	rm -rf build build-*

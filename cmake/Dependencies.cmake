@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
-# Foreign libraries as dep_* targets: from the system by pkg-config, or from TIDEGATE_DEPS where
+# Third-party libraries as dep_* targets: from the system by pkg-config, or from TIDEGATE_DEPS where
 # scripts/setup built them from a newer source package.
 find_package(PkgConfig REQUIRED)
-set(ASK_SETUP "run scripts/setup (it installs what is missing)")
+set(SETUP_HINT "run scripts/setup (it installs what is missing)")
 
 # dep_<name> from the first of the pkg-config modules given that exists.
 function(tidegate_pkg name)
@@ -14,7 +14,7 @@ function(tidegate_pkg name)
       return()
     endif()
   endforeach()
-  message(FATAL_ERROR "library not found (pkg-config: ${ARGN}); ${ASK_SETUP}")
+  message(FATAL_ERROR "library not found (pkg-config: ${ARGN}); ${SETUP_HINT}")
 endfunction()
 
 # dep_<name> from a static library and headers below TIDEGATE_DEPS.
@@ -29,7 +29,7 @@ function(tidegate_found name header)
   find_path(FOUND_${name}_INCLUDE ${header})
   find_library(FOUND_${name}_LIBRARY NAMES ${ARGN})
   if(NOT FOUND_${name}_INCLUDE OR NOT FOUND_${name}_LIBRARY)
-    message(FATAL_ERROR "library not found: ${name} (${header}); ${ASK_SETUP}")
+    message(FATAL_ERROR "library not found: ${name} (${header}); ${SETUP_HINT}")
   endif()
   add_library(dep_${name} INTERFACE)
   target_include_directories(dep_${name} SYSTEM INTERFACE "${FOUND_${name}_INCLUDE}")
@@ -49,9 +49,9 @@ tidegate_pkg(sodium libsodium)
 tidegate_pkg(archive libarchive)
 tidegate_pkg(curl libcurl)
 
-# raft: 0.15 can acknowledge a write that one node of three holds, and lose it. Nothing older than
-# 0.22 is accepted, wherever it comes from.
-set(RAFT_MINIMUM 0.22)
+# coordinator/consensus works around defects of this exact raft release, relying on its private
+# structures and trace messages. Review those workarounds before changing the version.
+set(RAFT_REQUIRED 0.22.1)
 if(EXISTS "${TIDEGATE_DEPS}/lib/libraft.a")
   file(STRINGS "${TIDEGATE_DEPS}/lib/pkgconfig/raft.pc" raft_version REGEX "^Version:")
   string(REGEX REPLACE "^Version:[ \t]*" "" raft_version "${raft_version}")
@@ -60,19 +60,18 @@ if(EXISTS "${TIDEGATE_DEPS}/lib/libraft.a")
 else()
   pkg_check_modules(pc_raft QUIET IMPORTED_TARGET GLOBAL raft)
   if(NOT pc_raft_FOUND)
-    message(FATAL_ERROR "raft ${RAFT_MINIMUM} or newer not found in ${TIDEGATE_DEPS} or the "
-                        "system; ${ASK_SETUP}")
+    message(FATAL_ERROR "raft ${RAFT_REQUIRED} not found in ${TIDEGATE_DEPS} or the "
+                        "system; ${SETUP_HINT}")
   endif()
   set(raft_version "${pc_raft_VERSION}")
   set(raft_from "the system")
-  # The static library where there is one: the shared one hides raft_version_number().
+  # Prefer the static library: the shared one hides raft_version_number().
   tidegate_found(raft raft.h libraft.a raft)
   target_link_libraries(dep_raft INTERFACE dep_uv dep_lz4)
 endif()
-if(raft_version VERSION_LESS RAFT_MINIMUM)
-  message(FATAL_ERROR
-    "raft ${raft_version} (from ${raft_from}) is too old: versions before ${RAFT_MINIMUM} can "
-    "acknowledge a write held by a single node of three and lose it; ${ASK_SETUP}")
+if(NOT raft_version VERSION_EQUAL RAFT_REQUIRED)
+  message(FATAL_ERROR "found raft ${raft_version} in ${raft_from}, but exactly ${RAFT_REQUIRED} is "
+                      "required; ${SETUP_HINT}")
 endif()
 message(STATUS "raft ${raft_version} from ${raft_from}")
 
@@ -82,8 +81,7 @@ else()
   tidegate_found(yyjson yyjson.h yyjson)
 endif()
 
-# llhttp: a library where the distribution has one; elsewhere the generated C files that node-llhttp
-# installs, compiled here without our warnings.
+# Debian 12 has no llhttp library, so compile the C files that node-llhttp installs.
 find_library(LLHTTP_LIBRARY llhttp)
 find_path(LLHTTP_INCLUDE llhttp.h PATHS /usr/share/include/llhttp)
 find_path(LLHTTP_SOURCES llhttp.c PATHS /usr/share/llhttp NO_DEFAULT_PATH)
@@ -98,5 +96,5 @@ elseif(LLHTTP_SOURCES AND LLHTTP_INCLUDE)
   target_compile_options(llhttp_from_source PRIVATE -w)
   target_link_libraries(dep_llhttp INTERFACE llhttp_from_source)
 else()
-  message(FATAL_ERROR "llhttp not found (libllhttp-dev or node-llhttp); ${ASK_SETUP}")
+  message(FATAL_ERROR "llhttp not found (libllhttp-dev or node-llhttp); ${SETUP_HINT}")
 endif()

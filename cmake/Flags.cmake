@@ -1,13 +1,32 @@
 # SPDX-License-Identifier: Apache-2.0
-# Language level, warnings and sanitizers, for every target of this tree.
+# Language level, warnings, hardening and sanitizers, for every target of this tree.
 set(CMAKE_C_STANDARD 17)
 set(CMAKE_C_STANDARD_REQUIRED ON)
 set(CMAKE_C_EXTENSIONS OFF)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)
-# Checks stay on in a release: a database that goes on after a broken invariant loses data quietly.
-set(CMAKE_C_FLAGS_RELEASE "-O2 -g")
-set(CMAKE_C_FLAGS_DEBUG "-Og -g")
+
+# Debian's hardening flags (dpkg-buildflags with hardening=+all).
+set(hardening "-fstack-protector-strong -fstack-clash-protection -Wformat -Werror=format-security")
+if(CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
+  string(APPEND hardening " -fcf-protection")
+elseif(CMAKE_SYSTEM_PROCESSOR STREQUAL "aarch64")
+  string(APPEND hardening " -mbranch-protection=standard")
+endif()
+include(CheckPIESupported)
+check_pie_supported()
+add_link_options(-Wl,-z,relro -Wl,-z,now -Wl,-z,noexecstack)
+
+# No NDEBUG: continuing after a broken invariant could lose data silently.
+if(SANITIZE OR FUZZ)
+  # Fortified calls would bypass the sanitizers' interceptors.
+  set(CMAKE_C_FLAGS_RELEASE "-O1 -g1 -U_FORTIFY_SOURCE")
+  set(CMAKE_C_FLAGS_DEBUG "-Og -g -U_FORTIFY_SOURCE")
+else()
+  string(APPEND hardening " -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2")
+  set(CMAKE_C_FLAGS_RELEASE "-O2 -g ${hardening}")
+  set(CMAKE_C_FLAGS_DEBUG "-Og -g ${hardening}")
+endif()
 
 add_library(tidegate_flags INTERFACE)
 target_include_directories(tidegate_flags INTERFACE "${CMAKE_SOURCE_DIR}")
@@ -17,21 +36,21 @@ target_compile_options(tidegate_flags INTERFACE -Wall -Wextra -Wshadow -Wconvers
 if(TIDEGATE_WERROR)
   target_compile_options(tidegate_flags INTERFACE -Werror)
 endif()
-# For tests, linked after tidegate_flags: cmocka's macros convert signs; the modules stay strict.
+# Test code only: cmocka's macros convert signs, and the simulator and shims redefine libc functions
+# that _FORTIFY_SOURCE would replace.
 add_library(tidegate_test_flags INTERFACE)
-target_compile_options(tidegate_test_flags INTERFACE -Wno-sign-conversion)
+target_compile_options(tidegate_test_flags INTERFACE -Wno-sign-conversion
+                       $<$<CONFIG:Release,Debug>:-U_FORTIFY_SOURCE>)
 find_package(Threads REQUIRED)
 target_link_libraries(tidegate_flags INTERFACE Threads::Threads m)
 
-# Unused libraries must not end up in a program's list of needed ones.
 add_link_options(-Wl,--as-needed)
 
 if(FUZZ)
   if(NOT CMAKE_C_COMPILER_ID MATCHES "Clang")
     message(FATAL_ERROR "FUZZ=ON needs clang: configure with -DCMAKE_C_COMPILER=clang")
   endif()
-  # Without `address` a long run looks at several times as many inputs; what it finds new is then
-  # run with it.
+  # Omitting `address` makes long runs several times faster; replay their corpus with it afterwards.
   set(FUZZ_SANITIZE "address,undefined" CACHE STRING "sanitizers of the fuzz targets")
   add_compile_options(-fsanitize=fuzzer-no-link,${FUZZ_SANITIZE} -fno-sanitize-recover=all
                       -fno-omit-frame-pointer)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# A module is a folder and the static library made of its C files; a program is a module with a main.c.
+# A module is a static library built from one folder. A program is a module plus its main.c.
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY "${CMAKE_BINARY_DIR}/bin")
 add_custom_target(programs COMMENT "the three programs")
 set_property(GLOBAL PROPERTY TIDEGATE_MODULES "")
@@ -11,44 +11,33 @@ function(tidegate_module_target module out)
 endfunction()
 
 # tidegate_module(FOLDER [USES module...] [FOREIGN dep_x...])
-# A folder without C files yet becomes an interface library, so that the tree always configures.
 function(tidegate_module module)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "USES;FOREIGN")
   tidegate_module_target("${module}" target)
   file(GLOB sources CONFIGURE_DEPENDS "${CMAKE_SOURCE_DIR}/${module}/*.c")
   list(FILTER sources EXCLUDE REGEX "/main\\.c$")
-  if(sources)
-    add_library(${target} STATIC ${sources})
-    set(scope PUBLIC)
-  else()
-    add_library(${target} INTERFACE)
-    set(scope INTERFACE)
-  endif()
-  target_link_libraries(${target} ${scope} tidegate_flags)
+  add_library(${target} STATIC ${sources})
+  target_link_libraries(${target} PUBLIC tidegate_flags)
   foreach(used IN LISTS arg_USES)
     tidegate_module_target("${used}" used_target)
-    target_link_libraries(${target} ${scope} ${used_target})
+    target_link_libraries(${target} PUBLIC ${used_target})
   endforeach()
-  target_link_libraries(${target} ${scope} ${arg_FOREIGN})
+  target_link_libraries(${target} PUBLIC ${arg_FOREIGN})
   set_property(GLOBAL APPEND PROPERTY TIDEGATE_MODULES "${module}")
   set_property(GLOBAL PROPERTY "TIDEGATE_FOREIGN_${target}" ${arg_FOREIGN})
 endfunction()
 
-# tidegate_program(NAME MODULE): build/bin/NAME from MODULE/main.c, once there is one.
+# tidegate_program(NAME MODULE): build/bin/NAME from MODULE/main.c.
 function(tidegate_program name module)
-  file(GLOB main CONFIGURE_DEPENDS "${CMAKE_SOURCE_DIR}/${module}/main.c")
-  if(NOT main)
-    return()
-  endif()
   tidegate_module_target("${module}" target)
-  add_executable(${name} "${main}")
+  add_executable(${name} "${module}/main.c")
   target_link_libraries(${name} PRIVATE ${target})
   add_dependencies(programs ${name})
   install(TARGETS ${name} RUNTIME)
 endfunction()
 
-# Links TARGET with the modules whose headers FILES include, and with no others: a test of one module
-# can then be built while another module is being changed. The modules bring what they need themselves.
+# Links TARGET with only the modules and test helpers whose headers FILES include, so that building
+# one test does not build the whole tree.
 function(tidegate_link_included target scope)
   get_property(modules GLOBAL PROPERTY TIDEGATE_MODULES)
   foreach(file IN LISTS ARGN)

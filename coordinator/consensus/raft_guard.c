@@ -10,6 +10,10 @@
 #include "coordinator/consensus/raft_changes.h"
 #include "coordinator/consensus/raft_err.h"
 
+#if RAFT_VERSION_NUMBER != 2201
+#error "the libraft workarounds require exactly raft 0.22.1"
+#endif
+
 static void guard_drop(struct raft_message *message)
 {
     raft_configuration_close(&message->install_snapshot.conf);

@@ -8,6 +8,7 @@
 #include "common/base/check.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_status.h"
+#include "tests/lib/test_ports.h"
 
 static void answer_status(struct fake_coordinator *c, struct rpc_request *request)
 {
@@ -49,8 +50,9 @@ static void on_request(void *ctx, struct rpc_request *request)
 static void listen_on_loop(void *data)
 {
     struct fake_coordinator *c = data;
-    struct rpc_server_options options = {
-        .host = "127.0.0.1", .port = c->port, .secret = FAKE_COORDINATOR_SECRET};
+    struct rpc_server_options options = {.host = "127.0.0.1",
+                                         .port = c->port != 0 ? c->port : test_ports_next(),
+                                         .secret = FAKE_COORDINATOR_SECRET};
 
     TG_CHECK(rpc_server_open(c->thread->loop, &options, on_request, c, &c->server, NULL) == 0);
     c->port = rpc_server_port(c->server);

@@ -9,26 +9,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
 #include <cmocka.h>
-#include <netinet/in.h>
 #include <uv.h>
 
-enum { WAIT_MS_MAX = 20 * 1000 };
+#include "tests/lib/test_ports.h"
 
-uint16_t raft_cluster_free_port(void)
-{
-    struct sockaddr_in address = {.sin_family = AF_INET};
-    socklen_t len = sizeof address;
-    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-    assert_int_equal(bind(fd, (struct sockaddr *)&address, sizeof address), 0);
-    assert_int_equal(getsockname(fd, (struct sockaddr *)&address, &len), 0);
-    close(fd);
-    return ntohs(address.sin_port);
-}
+enum { WAIT_MS_MAX = 20 * 1000 };
 
 static void on_leadership(void *data, bool leads)
 {
@@ -104,8 +92,7 @@ void raft_cluster_open(struct raft_cluster *cluster, uint64_t snapshot_bytes)
     options->disk_reserve_bytes = 1024;
     for (unsigned i = 0; i < RAFT_CLUSTER_NODES; i++) {
         options->servers[i].id = i + 1;
-        snprintf(options->servers[i].address, ADDRESS_BYTES, "127.0.0.1:%u",
-                 raft_cluster_free_port());
+        snprintf(options->servers[i].address, ADDRESS_BYTES, "127.0.0.1:%u", test_ports_next());
         char name[8];
         snprintf(name, sizeof name, "%u", i + 1);
         test_dir_path(&cluster->root, name, cluster->nodes[i].dir);

@@ -34,7 +34,6 @@ struct raft_cluster {
         fatal; /* those, once a node wanted to end the process; it may be in a pool */
 };
 
-uint16_t raft_cluster_free_port(void);
 /* All are started. snapshot_bytes: of log between snapshots. */
 void raft_cluster_open(struct raft_cluster *cluster, uint64_t snapshot_bytes);
 void raft_cluster_close(struct raft_cluster *cluster);

@@ -10,6 +10,7 @@
 #include "common/base/check.h"
 #include "common/model/row_key.h"
 #include "participant/tablet/publish.h"
+#include "tests/lib/test_ports.h"
 
 #define SECRET "the nodes' secret"
 
@@ -20,7 +21,9 @@ enum { TABLET_FIRST = 11 };
 static void listen_on_loop(void *data)
 {
     struct read_node *node = data;
-    struct rpc_server_options options = {.host = "127.0.0.1", .port = node->port, .secret = SECRET};
+    struct rpc_server_options options = {.host = "127.0.0.1",
+                                         .port = node->port != 0 ? node->port : test_ports_next(),
+                                         .secret = SECRET};
 
     TG_CHECK(rpc_server_open(node->thread->loop, &options, rpc_handlers_dispatch, &node->handlers,
                              &node->server, NULL) == 0);

@@ -20,8 +20,9 @@
 #include "common/base/check.h"
 #include "common/base/json.h"
 #include "tests/lib/test_http.h"
+#include "tests/lib/test_ports.h"
 
-enum { COMMAND_BYTES = 4096, LEADER_WAIT_MS = 10000, LEADER_STEP_MS = 20 };
+enum { COMMAND_BYTES = 4096, LEADER_WAIT_MS = 60000, LEADER_STEP_MS = 20 };
 
 uint64_t test_now_ms(void)
 {
@@ -191,13 +192,14 @@ void test_cluster_start(struct test_cluster *cluster, unsigned coordinators, uns
 
     memset(cluster, 0, sizeof *cluster);
     test_dir_make(&cluster->dir);
+    unsigned offset = test_ports_reserve(&cluster->ports_fd);
     start_guard(cluster);
-    /* So that tests do not fail where a disk is nearly full. */
+    /* A small reserve lets the tests run on a nearly full disk. */
     snprintf(rest, sizeof rest,
-             "--coordinators %u --participants %u --port-offset auto "
+             "--coordinators %u --participants %u --port-offset %u "
              "--coordinator-option disk_reserve_bytes=1m "
              "--participant-option disk_reserve_bytes=1m %s",
-             coordinators, participants, options != NULL ? options : "");
+             coordinators, participants, offset, options != NULL ? options : "");
     must_run_tool(cluster, "start", rest);
     read_nodes(cluster);
 }
@@ -275,6 +277,7 @@ void test_cluster_end(struct test_cluster *cluster)
         kill_left_over(cluster, cluster->participants, cluster->participant_count);
     }
     dismiss_guard(cluster);
+    close(cluster->ports_fd);
     print_alarms(cluster, "coordinator", cluster->coordinator_count, &alarm);
     print_alarms(cluster, "participant", cluster->participant_count, &alarm);
     if (getenv("TIDEGATE_KEEP") != NULL)

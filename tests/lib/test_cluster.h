@@ -27,6 +27,7 @@ struct test_cluster {
     struct test_node participants[TEST_NODES_MAX];
     pid_t guard;
     int guard_pipe;
+    int ports_fd; /* holds the port reservation */
 };
 
 /* Starts a cluster and waits until it is ready, or fails the test. options: extra flags for

@@ -138,8 +138,6 @@ static bool is_well_unguarded(uint64_t seed)
 static void test_the_simulation_sees_what_the_guard_is_for(void **state)
 {
     (void)state;
-    if (raft_version_number() != 2201)
-        skip();
     unsigned failed = 0;
     for (uint64_t seed = 1; seed <= 150 && failed == 0; seed++)
         failed += !is_well_unguarded(seed);

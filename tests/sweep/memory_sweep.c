@@ -113,8 +113,8 @@ void memory_sweep(const struct memory_sweep *sweep, const char *what)
         }
         assert_true(n[on] > 1); /* at least one allocation failed */
     }
-    print_message("%s: single failure: %d handled, %d exited; persistent: %d handled, %d exited\n", what,
-                  count[0][0], count[0][1], count[1][0], count[1][1]);
+    print_message("%s: single failure: %d handled, %d exited; persistent: %d handled, %d exited\n",
+                  what, count[0][0], count[0][1], count[1][0], count[1][1]);
 }
 
 long memory_sweep_pause(void)

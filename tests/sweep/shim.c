@@ -424,6 +424,21 @@ EXPORT ssize_t pread64(int fd, void *bytes, size_t len, off_t offset)
     return pread(fd, bytes, len, offset);
 }
 
+/* What read and pread become under _FORTIFY_SOURCE. */
+EXPORT ssize_t __read_chk(int fd, void *bytes, size_t len, size_t capacity)
+{
+    if (len > capacity)
+        abort();
+    return read(fd, bytes, len);
+}
+
+EXPORT ssize_t __pread_chk(int fd, void *bytes, size_t len, off_t offset, size_t capacity)
+{
+    if (len > capacity)
+        abort();
+    return pread(fd, bytes, len, offset);
+}
+
 EXPORT ssize_t readv(int fd, const struct iovec *parts, int count)
 {
     return inject_file(KIND_READ, fd) ? -1 : syscall(SYS_readv, fd, parts, count);

@@ -176,7 +176,7 @@ static void before_store(void *data)
 
 /* Cleans up after a failed attempt, as a clone does, with failures suspended. */
 static int clean_up(struct store_sweep *s, rowset_id rowset, struct slice content,
-                struct rowset_meta *meta)
+                    struct rowset_meta *meta)
 {
     struct store *store = s->fixture.store;
     uint64_t offset = 0;

@@ -23,6 +23,7 @@
 #include "common/rpc/rpc_frame.h"
 #include "common/rpc/rpc_hello.h"
 #include "common/rpc/rpc_wait.h"
+#include "tests/lib/test_ports.h"
 
 enum { ECHO = 1, HOLD = 2, FAIL = 3, BIG_ANSWER = 4, HELD_MAX = 64, CALL_MS = 5000 };
 
@@ -103,8 +104,11 @@ static void *fixture_run(void *data)
 
 static void fixture_serve(struct fixture *fixture, void *data)
 {
-    struct rpc_server_options options = {
-        .host = "127.0.0.1", .port = fixture->port, .secret = data, .connections_max = 8};
+    struct rpc_server_options options = {.host = "127.0.0.1",
+                                         .port =
+                                             fixture->port != 0 ? fixture->port : test_ports_next(),
+                                         .secret = data,
+                                         .connections_max = 8};
     assert_int_equal(
         rpc_server_open(fixture->loop, &options, fixture_handle, fixture, &fixture->server, NULL),
         0);

@@ -1,0 +1,347 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Runs named stages of builds and tests, and prints one summary. The Makefile is the front end.
+
+    build/venv/bin/python tests/run.py [--strict] STAGE...
+
+A failed step does not stop later ones, but nothing is tested if its build failed. Each step logs
+to build/log. With --strict, or if CI is set in the environment, an unexpected skip is a failure.
+"""
+
+import argparse
+import os
+import re
+import subprocess
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from xml.etree import ElementTree
+
+SOURCE = Path(__file__).resolve().parents[1]
+VENV_BIN = Path(sys.executable).parent
+PRODUCT = ["common", "coordinator", "participant", "client"]
+JOBS = int(os.environ.get("JOBS") or len(os.sched_getaffinity(0)))
+TEST_JOBS = int(os.environ.get("TEST_JOBS") or min(2 * JOBS, 16))  # most tests mainly wait
+ENVIRONMENT = {
+    "CCACHE_NOHASHDIR": "1",  # lets build directories share objects
+    "ASAN_OPTIONS": "detect_leaks=1:abort_on_error=1",
+    "UBSAN_OPTIONS": "print_stacktrace=1:halt_on_error=1",
+    "TSAN_OPTIONS": f"halt_on_error=1:second_deadlock_stack=1:suppressions={SOURCE}/cmake/tsan.supp",
+}
+# One of its cases needs failpoints. It may skip everywhere except in the failpoints stage.
+FAILPOINT_TEST = "test_participant_store_rowset_drop"
+# Longer inputs only slow these fuzz targets down. The default is 4096 bytes.
+FUZZ_MAX_LEN = dict(
+    addresses=256,
+    block=2048,
+    command=1024,
+    config=512,
+    csv=512,
+    decompress=1024,
+    json=512,
+    read_request=256,
+    snapshot=2048,
+)
+
+
+def tail(text, lines=60):
+    return "\n".join(line[:400] for line in text.splitlines()[-lines:])
+
+
+class Report:
+    def __init__(self, logs, strict):
+        self.logs = logs
+        self.strict = strict
+        self.passed = []
+        self.skipped = []
+        self.failed = []  # (name, output)
+
+    def execute(self, name, command, env=None):
+        """Runs a command and returns None, or the end of its output if it failed."""
+        log = self.logs / f"{name}.log"
+        start = time.monotonic()
+        with log.open("w") as file:
+            # env(1) turns a missing program into an ordinary failure.
+            status = subprocess.call(
+                ["env", *map(str, command)],
+                stdin=subprocess.DEVNULL,
+                stdout=file,
+                stderr=file,
+                env={**os.environ, **(env or {})},
+            )
+        print(
+            f"  {name:28}{'FAILED' if status else 'ok':7}{time.monotonic() - start:5.0f} s",
+            flush=True,
+        )
+        if status == 0:
+            return None
+        output = f"{tail(log.read_text(errors='replace'))}\nfull log: {log}"
+        print(output, flush=True)
+        return output
+
+    def step(self, name, command, env=None):
+        """A prerequisite, counted only if it fails."""
+        if error := self.execute(name, command, env):
+            self.failed.append((name, error))
+        return not error
+
+    def check(self, name, command, env=None):
+        """A command that counts as one test."""
+        if self.step(name, command, env):
+            self.passed.append(name)
+
+    def suite(self, name, command, env=None, may_skip=()):
+        """Runs ctest or pytest. `command` ends with the option that names the JUnit file."""
+        junit = self.logs / f"{name}.xml"
+        junit.unlink(missing_ok=True)
+        error = self.execute(name, [*command, junit], env)
+        failures = len(self.failed)
+        if junit.exists():
+            for case in ElementTree.parse(junit).iter("testcase"):
+                self.add_case(name, case, may_skip)
+        if error and len(self.failed) == failures:
+            self.failed.append((name, error))
+
+    def add_case(self, suite, case, may_skip):
+        """Counts a pytest test, or each cmocka case in the output of a ctest test."""
+        name = f"{suite}: " + ".".join(dict.fromkeys([case.get("classname"), case.get("name")]))
+        output = case.findtext("system-out", "") + case.findtext("system-err", "")
+        passes = re.findall(r"\[ +OK \] (\w+)$", output, re.M)
+        skips = sorted(set(re.findall(r"\[ +SKIPPED \] (\w+)$", output, re.M)))
+        skips += [skip.get("message") for skip in case.findall("skipped")]
+        errors = [error.text or "" for error in case if error.tag in ("failure", "error")]
+        self.passed += passes
+        for skip in skips:
+            if self.strict and case.get("name") not in may_skip:
+                self.failed.append((name, f"unexpected skip: {skip}"))
+            else:
+                self.skipped.append(f"{name}: {skip}")
+        if errors:
+            output = re.sub(r"\[ RUN +\] \w+\n\[ +OK \] \w+\n", "", output)
+            self.failed.append((name, "\n".join(map(tail, [output, *errors]))))
+        elif not passes and not skips:
+            self.passed.append(name)
+
+    def finish(self):
+        """Repeats the failures, since CI may keep only the end. Returns the exit status."""
+        for name in self.skipped:
+            print(f"SKIPPED {name}")
+        for name, output in self.failed[:10]:
+            print(f"\n---- {name}\n{output}")
+        for name, _ in self.failed:
+            print(f"FAILED {name}")
+        print(f"{len(self.passed)} passed, {len(self.failed)} failed, {len(self.skipped)} skipped")
+        return 1 if self.failed else 0
+
+
+def build(report, directory, *options, targets=()):
+    configure = ["cmake", "-S", ".", "-B", directory, "-G", "Ninja", *options]
+    return report.step(f"{directory}-configure", configure) and report.step(
+        directory, ["ninja", "-C", directory, "-j", JOBS, *targets]
+    )
+
+
+def without_aslr():
+    """Older sanitizer runtimes crash under the address randomization of newer kernels."""
+    prefix = ["setarch", "-R"]
+    return prefix if subprocess.run([*prefix, "true"], capture_output=True).returncode == 0 else []
+
+
+def ctest(report, name, directory, *args, env=None, may_skip=(FAILPOINT_TEST,)):
+    command = ["ctest", "--test-dir", directory, "-j", TEST_JOBS, "--no-tests=error", *args]
+    command += ["--test-output-size-passed", 1 << 24, "--test-output-size-failed", 1 << 24]
+    command += ["--output-on-failure", "--output-junit"]
+    report.suite(name, without_aslr() + command, env, may_skip)
+
+
+def pytest(report, name, directory, *args, env=None, jobs=TEST_JOBS):
+    command = [sys.executable, "-m", "pytest", "-n", jobs, "--dist=worksteal", "--durations=20"]
+    command += [*args, "-o", "junit_logging=out-err", "--junit-xml"]
+    env = {"TIDEGATE_BIN": str(SOURCE / directory / "bin"), **(env or {})}
+    report.suite(name, without_aslr() + command, env)
+
+
+def files(directories, pattern):
+    return sorted(path for directory in directories for path in Path(directory).rglob(pattern))
+
+
+# ---- stages ----
+
+BASIC = "not (slow or privileged or failpoints or chaos)"
+
+
+def test(report):
+    """the Release build and the fast, unprivileged tests"""
+    if build(report, "build"):
+        ctest(report, "c-tests", "build", "-LE", "slow")
+        pytest(report, "python-tests", "build", "-m", BASIC)
+
+
+def unit(report):
+    """only the C unit tests"""
+    if build(report, "build", targets=["check_unit"]):
+        ctest(report, "unit-tests", "build", "-L", "unit")
+
+
+def lint(report):
+    """formatting, self-contained headers, ruff and cppcheck"""
+    sources = files([*PRODUCT, "tests", "bench", "cmake"], "*.[ch]")
+    report.check("clang-format", [VENV_BIN / "clang-format", "--dry-run", "--Werror", *sources])
+    report.check("ruff-format", [VENV_BIN / "ruff", "format", "--diff"])
+    report.check("ruff", [VENV_BIN / "ruff", "check"])
+    compiler = """cc -std=c17 -D_GNU_SOURCE -Wall -Wextra -Wshadow -Wconversion -Werror -I.
+        -isystem build/deps/include -isystem /usr/share/include/llhttp -fsyntax-only"""
+    report.check("headers", compiler.split() + files(PRODUCT, "*.h"))
+    # Suppressed: behaviour that gcc and clang define on Linux, and casts that UBSan checks.
+    cppcheck = f"""cppcheck --quiet -j {JOBS} --std=c11 --language=c -I . -D_GNU_SOURCE
+        --library=posix --library=cmake/cppcheck.cfg --cppcheck-build-dir=build/cppcheck
+        --enable=warning,performance,portability --inline-suppr --error-exitcode=1
+        --suppress=missingInclude --suppress=unmatchedSuppression --suppress=readdirCalled
+        --suppress=shiftTooManyBitsSigned --suppress=invalidPointerCast"""
+    os.makedirs("build/cppcheck", exist_ok=True)
+    report.check("cppcheck", cppcheck.split() + PRODUCT)
+
+
+def clang(report):
+    """everything compiles without warnings under clang"""
+    build(
+        report, "build-clang", "-DCMAKE_C_COMPILER=clang", "-DCMAKE_BUILD_TYPE=None", "-DBENCH=ON"
+    )
+
+
+def slow(report):
+    """long unprivileged tests, simulations and fault sweeps"""
+    if build(report, "build"):
+        # The simulation computes on one core while the process tests mostly wait.
+        with ThreadPoolExecutor() as pool:
+            simulation = pool.submit(ctest, report, "slow-c-tests", "build", "-L", "slow")
+            pytest(report, "slow-python-tests", "build", "-m", "slow and not privileged")
+            simulation.result()
+
+
+def privileged(report):
+    """disk faults, packet loss and power cuts (root)"""
+    if build(report, "build", targets=["python_test_deps"]):
+        pytest(report, "privileged-tests", "build", "-m", "privileged and not chaos")
+
+
+def chaos(report):
+    """a short chaos run (root)"""
+    if build(report, "build", targets=["python_test_deps"]):
+        pytest(report, "chaos", "build", "-m", "chaos", jobs=0)
+
+
+def failpoints(report):
+    """a kill at each failpoint"""
+    directory = "build-failpoints"
+    if build(report, directory, "-DFAILPOINTS=ON", targets=["programs", FAILPOINT_TEST]):
+        ctest(report, "failpoints-c", directory, "-R", FAILPOINT_TEST, may_skip=())
+        pytest(report, "failpoints-python", directory, "-m", "failpoints", jobs=0)
+
+
+def fuzz(report):
+    """each fuzz target for FUZZ_SECONDS (default 5) or FUZZ_EXECS; FUZZ_ONLY selects targets"""
+    if not build(
+        report, "build-fuzz", "-DCMAKE_C_COMPILER=clang", "-DFUZZ=ON", targets=["check_fuzz"]
+    ):
+        return
+    limit = f"-max_total_time={os.environ.get('FUZZ_SECONDS', 5)}"
+    if executions := os.environ.get("FUZZ_EXECS"):
+        limit = f"-runs={executions}"
+    # The default quarantine and allocation stacks would take most of the time.
+    asan = ":quarantine_size_mb=8:malloc_context_size=4:max_malloc_fill_size=64"
+
+    def run_target(source):
+        name = source.stem.removeprefix("fuzz_")
+        found = f"build-fuzz/found/{name}"  # new inputs go here, not into the committed corpus
+        os.makedirs(found, exist_ok=True)
+        corpus = [d for d in Path("tests/fuzz/corpus").iterdir() if d.name in (name, source.stem)]
+        command = [f"build-fuzz/bin/fuzz/{source.stem}", limit, "-timeout=30", "-rss_limit_mb=2048"]
+        command += [f"-max_len={FUZZ_MAX_LEN.get(name, 4096)}", f"-artifact_prefix={found}-"]
+        env = {"ASAN_OPTIONS": os.environ["ASAN_OPTIONS"] + asan}
+        report.check(source.stem, [*without_aslr(), *command, found, *corpus], env)
+
+    sources = [
+        s for s in files(["tests/fuzz"], "fuzz_*.c") if os.environ.get("FUZZ_ONLY", "") in s.stem
+    ]
+    if not sources:
+        report.failed.append(("fuzz", "FUZZ_ONLY matches no target"))
+    with ThreadPoolExecutor(JOBS) as pool:
+        list(pool.map(run_target, sources))
+
+
+def sanitize(report, name, sanitizers, selection):
+    directory = f"build-{name}"
+    env = {"TIDEGATE_TEST_SHORT": "1"}
+    if build(report, directory, f"-DSANITIZE={sanitizers}"):
+        ctest(report, f"{name}-c-tests", directory, "-LE", "slow", env=env)
+        pytest(
+            report,
+            f"{name}-python-tests",
+            directory,
+            "-m",
+            f"{selection} and not unsanitized",
+            env=env,
+        )
+        pytest(report, f"{name}-chaos", directory, "-m", "chaos", env=env, jobs=0)
+
+
+def asan(report):
+    """the tests of `test` and a chaos round under ASan and UBSan"""
+    sanitize(report, "asan", "address,undefined", BASIC)
+
+
+def asan_full(report):
+    """the slow and privileged process tests too (not part of `make ci`)"""
+    sanitize(report, "asan", "address,undefined", "not (failpoints or chaos)")
+
+
+def tsan(report):
+    """the same under TSan (not part of `make ci`)"""
+    sanitize(report, "tsan", "thread", "not (failpoints or chaos)")
+
+
+STAGES = {
+    stage.__name__: stage
+    for stage in (
+        test,
+        unit,
+        lint,
+        clang,
+        slow,
+        privileged,
+        chaos,
+        failpoints,
+        fuzz,
+        asan,
+        asan_full,
+        tsan,
+    )
+}
+
+
+def main():
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawTextHelpFormatter
+    )
+    stages = "\n".join(f"{name}: {stage.__doc__}" for name, stage in STAGES.items())
+    parser.add_argument("stages", nargs="+", choices=STAGES, metavar="STAGE", help=stages)
+    parser.add_argument("--strict", action="store_true", default=bool(os.environ.get("CI")))
+    options = parser.parse_args()
+    os.chdir(SOURCE)
+    os.environ.update({**ENVIRONMENT, **os.environ})
+    report = Report(SOURCE / "build/log", options.strict)
+    report.logs.mkdir(parents=True, exist_ok=True)
+    seconds = {}
+    for name in options.stages:
+        print(f"==== {name}: {STAGES[name].__doc__}", flush=True)
+        start = time.monotonic()
+        STAGES[name](report)
+        seconds[name] = time.monotonic() - start
+    seconds["total"] = sum(seconds.values())
+    print("\ntime: " + ", ".join(f"{name} {value:.0f} s" for name, value in seconds.items()))
+    return report.finish()
+
+
+if __name__ == "__main__":
+    sys.exit(main())

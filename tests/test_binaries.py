@@ -1,0 +1,56 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Properties of the built programs: hardening, and no test hooks in a release."""
+
+import re
+import subprocess
+from pathlib import Path
+
+import pytest
+
+import tide
+from failpoints import POINTS
+
+PROGRAMS = ["tidegate", "tidegate-coordinator", "tidegate-participant"]
+
+
+def inspect(program, *command):
+    return subprocess.check_output([*command, Path(tide.BIN, program)], text=True)
+
+
+def symbols(program, which):
+    return set(re.findall(r" [A-Za-z] (\w+)", inspect(program, "nm", "-D", which)))
+
+
+def compiled_failpoints():
+    content = b"".join(Path(tide.BIN, program).read_bytes() for program in PROGRAMS)
+    return {name for name in [*POINTS, "TIDEGATE_FAILPOINTS"] if name.encode() in content}
+
+
+@pytest.mark.unsanitized
+@pytest.mark.parametrize("program", PROGRAMS)
+def test_hardening(program):
+    elf = inspect(program, "readelf", "--wide", "--dynamic", "--program-headers")
+    assert re.search(r"FLAGS_1.* NOW .*PIE", elf)
+    assert "GNU_RELRO" in elf
+    assert re.search(r"GNU_STACK.* RW ", elf)
+    assert {"__stack_chk_fail", "__snprintf_chk"} <= symbols(program, "--undefined-only")
+
+
+@pytest.mark.unsanitized
+@pytest.mark.parametrize("shim", ["libtidegate_shim.so", "libchaos_faults.so"])
+def test_fortified_calls_do_not_bypass_shim(shim):
+    """_FORTIFY_SOURCE turns read into __read_chk, open into __open_2, and so on."""
+    interposed = symbols(f"tests/{shim}", "--defined-only")
+    assert "fsync" in interposed
+    variants = {f"__{name}_{suffix}" for name in interposed for suffix in ("chk", "2")}
+    for program in PROGRAMS:
+        assert symbols(program, "--undefined-only") & variants <= interposed
+
+
+def test_release_has_no_failpoints():
+    assert not compiled_failpoints()
+
+
+@pytest.mark.failpoints
+def test_failpoint_build_has_all_failpoints():
+    assert compiled_failpoints() >= set(POINTS)

@@ -1,0 +1,49 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Short runs of the rigs behind `make sweep`, `make powercut` and `make chaos`."""
+
+import subprocess
+import sys
+
+import pytest
+
+import tide
+
+SWEEPS = {
+    "participant": "sweep.py --target participant --points 24",
+    "coordinator": "sweep.py --target coordinator --points 24",
+    "leader": "sweep.py --target coordinator --coordinators 3 --as-source --points 16",
+    "dead_disk": "sweep.py --target coordinator --kinds write --modes all --points sites",
+    "tool": "tool_sweep.py --points 60",
+    "kill_at_write": "kill_at_write.py --points 16",
+}
+
+
+def run_rig(command):
+    script, *args = command.split()
+    assert subprocess.call([sys.executable, tide.SOURCE / "tests" / script, "--seed=1", *args]) == 0
+
+
+@pytest.mark.slow
+@pytest.mark.unsanitized
+@pytest.mark.parametrize("name", SWEEPS)
+def test_sweep(name):
+    run_rig(f"sweep/{SWEEPS[name]}")
+
+
+@pytest.mark.privileged
+@pytest.mark.unsanitized
+@pytest.mark.parametrize("args", ["--cuts 15", "--cuts 10 --nosync"], ids=["durable", "control"])
+def test_power_cuts(args):
+    run_rig(f"powercut/powercut.py {args}")
+
+
+@pytest.mark.privileged
+@pytest.mark.chaos
+def test_chaos():
+    """Replacing participants and the timing checks are left to `make chaos`."""
+    if tide.SHORT:
+        args = "--rounds 1 --seconds 15 --writers 6 --kinds swizzle,storm,kill"
+    else:
+        args = "--rounds 5 --seconds 9 --kinds members,kill,pause,partition,flaky,reset,slow,delay,"
+        args += "swizzle,disk,slowdisk,sync,clock,storm"
+    run_rig(f"chaos/chaos.py --before 0 --slow 3 {args}")

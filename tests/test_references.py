@@ -1,0 +1,48 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Names that the documentation and the fault rigs refer to must exist."""
+
+import re
+
+import ledger
+import tide
+from failpoints import POINTS
+
+
+def product_source():
+    modules = ("common", "coordinator", "participant", "client")
+    return "".join(path.read_text() for m in modules for path in (tide.SOURCE / m).rglob("*.c"))
+
+
+def test_every_failpoint_is_tested():
+    calls = "".join(re.findall(r"FAILPOINT(?:_ERROR)?\(([^;]*);", product_source()))
+    assert set(re.findall(r'"([a-z]+\.[a-z_]+)"', calls)) == set(POINTS)
+
+
+def test_corruption_events_are_logged():
+    """The rigs check that these are absent from logs, which would pass forever after a rename."""
+    calls = re.findall(r'log_\w+\(\s*"(\w+)",\s*"([^"]*)', product_source())
+    messages = "\n".join(map(" ".join, calls))
+    assert [event for event in ledger.CORRUPTION_EVENTS if event not in messages] == []
+
+
+def test_reliability_document():
+    """In a table row, `path/file` is below tests/, and a `some_name` after it is in that file."""
+    text = (tide.SOURCE / "docs/reliability.md").read_text().split("## Figures")[0]
+    missing = []
+    for row in re.findall(r"^\|.*", text, re.M):
+        source = None
+        for span in re.findall(r"`([^`]+)`", row):
+            if re.fullmatch(r"\w+/[\w/]+\.(c|py)", span):
+                path = tide.SOURCE / "tests" / span
+                source = path.read_text() if path.exists() else None
+                found = path.exists()
+            elif re.fullmatch(r"[a-z]+\.[a-z_]+", span):
+                found = span in POINTS
+            elif source and re.fullmatch(r"[a-z]\w+_\w+", span):
+                found = re.search(rf"\b{span}\b", source)
+            else:
+                continue
+            if not found:
+                missing.append(span)
+    assert not missing, " ".join(missing)
+    assert [name for name in POINTS if f"`{name}`" not in text] == []

@@ -1,0 +1,44 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The test runner never reports a skip or a failure as a pass."""
+
+import pytest
+import run
+
+PYTHON_TESTS = """
+import pytest
+def test_fails(): assert 1 == 2
+def test_skips(): pytest.skip("no widget")
+def test_passes(): pass
+"""
+CMOCKA_OUTPUT = """
+[       OK ] test_passes
+[  SKIPPED ] test_skips
+[  SKIPPED ] 1 test(s), listed below:
+[  SKIPPED ] test_skips
+"""
+
+
+@pytest.mark.parametrize(
+    ("strict", "summary"),
+    [(False, "2 passed, 2 failed, 2 skipped"), (True, "2 passed, 4 failed, 0 skipped")],
+)
+def test_summary(tmp_path, capsys, strict, summary):
+    (tmp_path / "test_sample.py").write_text(PYTHON_TESTS)
+    (tmp_path / "output").write_text(CMOCKA_OUTPUT)
+    (tmp_path / "CTestTestfile.cmake").write_text("add_test(a cat output)\nadd_test(b false)\n")
+    report = run.Report(tmp_path, strict)
+    run.pytest(report, "python", tmp_path, tmp_path, jobs=0)
+    run.ctest(report, "c", tmp_path)
+    capsys.readouterr()
+    assert report.finish() == 1
+    output = capsys.readouterr().out
+    assert output.splitlines()[-1] == summary
+    assert all(text in output for text in ("assert 1 == 2", "no widget", "test_skips"))
+
+
+def test_empty_suite_and_missing_tool_fail(tmp_path):
+    report = run.Report(tmp_path, strict=False)
+    run.pytest(report, "python", tmp_path, tmp_path, jobs=0)
+    run.ctest(report, "c", tmp_path)
+    report.check("linter", ["no-such-program"])
+    assert [name for name, _ in report.failed] == ["python", "c", "linter"]
