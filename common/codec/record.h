@@ -25,6 +25,7 @@
  *     BYTES(count, max)        uint8_t *, owned; count      bin
  *     RECORD(tag)              struct tag                   nested array
  *     INLINE(tag)              struct tag                   its fields, spliced into the parent
+ *     INLINE_AS(tag, function) struct tag                   the same, see RECORD_DEFINE_AS
  *     LIST(type, count, max)   pointer, owned; count        array; a flat one if type is INLINE
  *     ARRAY(type, count, max)  [max]; count                 the same
  *     CUSTOM(T, hooks)         T                            one element; hooks get the member
@@ -144,6 +145,7 @@ struct record_field {
 #define RECORD_F_BUF(n)              RECORD_VALUE(struct buf, , RECORD_BUF), .max = (n)
 #define RECORD_F_RECORD(tag)         RECORD_VALUE(struct tag, , RECORD_NESTED), .nested = tag##_record
 #define RECORD_F_INLINE(tag)         RECORD_VALUE(struct tag, , RECORD_INLINE), .nested = tag##_record
+#define RECORD_F_INLINE_AS(tag, f)   RECORD_VALUE(struct tag, , RECORD_INLINE), .nested = f
 #define RECORD_F_CUSTOM(T, h)        RECORD_VALUE(T, , RECORD_CUSTOM), .hooks = &(h)
 #define RECORD_F_COMPUTED(T, h)      RECORD_VALUE(T, , RECORD_COMPUTED), .hooks = &(h)
 #define RECORD_F_BYTES(c, n)         RECORD_MANY(RECORD_BIN, *, , c, n, RECORD_F_UINT(uint8_t))

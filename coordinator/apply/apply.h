@@ -22,6 +22,13 @@ struct apply_result {
     uint64_t time_us;
 };
 
+/* The only source of time for the commands of a batch. */
+struct batch_header {
+    uint64_t stamp_us;         /* the i-th timestamp that the batch needs is stamp_us + i */
+    uint64_t elapsed_delta_ms; /* the leader's monotonic time since its previous batch (rule 9) */
+    uint32_t count;            /* of commands */
+};
+
 /* Advances the timestamp and elapsed time for a new batch. Returns TG_INVALID unless the timestamp
  * increases (rule 14); every coordinator then skips the whole batch. */
 int state_begin_batch(struct state *state, const struct batch_header *header);

@@ -1,19 +1,65 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One batch of the log, command after command. */
+/* Encodes, decodes and applies batches. */
 #include "coordinator/apply/batch.h"
 
 #include <string.h>
 
 #include "common/base/log.h"
 
-static void batch_void(struct apply_result *results, uint32_t results_max, uint32_t count,
+void batch_begin(const struct batch_header *header, struct buf *out)
+{
+    buf_append_u8(out, COMMAND_FORMAT);
+    buf_append(out, "\0\0\0", 3);
+    buf_append_u32le(out, header->count);
+    buf_append_u64le(out, header->stamp_us);
+    buf_append_u64le(out, header->elapsed_delta_ms);
+}
+
+void batch_end(struct buf *out)
+{
+    while (out->err == 0 && out->len % BATCH_ALIGN != 0)
+        buf_append_u8(out, 0);
+}
+
+int batch_decode_header(struct cursor *cursor, struct batch_header *header)
+{
+    uint8_t format = cursor_u8(cursor);
+    if (cursor->err == 0 && format != COMMAND_FORMAT) {
+        cursor_fail(cursor, TG_UNSUPPORTED);
+        return TG_UNSUPPORTED;
+    }
+    for (int i = 0; i < 3; i++) {
+        if (cursor_u8(cursor) != 0)
+            cursor_fail(cursor, TG_CORRUPT);
+    }
+    *header = (struct batch_header){.count = cursor_u32le(cursor)};
+    header->stamp_us = cursor_u64le(cursor);
+    header->elapsed_delta_ms = cursor_u64le(cursor);
+    if (header->count > BATCH_COMMANDS_MAX)
+        cursor_fail(cursor, TG_CORRUPT);
+    return cursor->err;
+}
+
+int batch_decode_end(struct cursor *cursor)
+{
+    if (cursor_left(cursor) >= BATCH_ALIGN)
+        cursor_fail(cursor, TG_CORRUPT);
+    while (cursor_left(cursor) > 0) {
+        if (cursor_u8(cursor) != 0)
+            cursor_fail(cursor, TG_CORRUPT);
+    }
+    return cursor->err;
+}
+
+static void skip_batch(struct apply_result *results, uint32_t results_max, uint32_t count,
                        uint64_t stamp_us)
 {
-    log_error("consensus", "void batch stamp=%lu commands=%u", (unsigned long)stamp_us, count);
+    log_error("consensus", "skipped out-of-order batch timestamp=%lu commands=%u",
+              (unsigned long)stamp_us, count);
     for (uint32_t i = 0; i < count && i < results_max; i++) {
         memset(&results[i], 0, sizeof results[i]);
         results[i].err = TG_STALE;
-        tg_fail(&results[i].msg, TG_STALE, "the batch's time does not follow the log's");
+        tg_fail(&results[i].msg, TG_STALE, "the batch's timestamp is out of order");
     }
 }
 
@@ -30,18 +76,17 @@ int batch_apply(struct state *state, struct slice bytes, struct apply_result *re
                        tg_err_sentence(err));
     *count = header.count;
     if (state_begin_batch(state, &header) != 0) {
-        batch_void(results, results_max, header.count, header.stamp_us);
+        skip_batch(results, results_max, header.count, header.stamp_us);
         return 0;
     }
-    struct apply_result nobodys = {0};
+    struct apply_result discarded = {0};
     for (uint32_t i = 0; i < header.count; i++) {
-        struct apply_result *result = i < results_max ? &results[i] : &nobodys;
+        struct apply_result *result = i < results_max ? &results[i] : &discarded;
         struct command command;
         err = command_decode(&cursor, &command);
         if (err != 0)
             return tg_fail(msg, err, "command %u of %u in a batch of the log cannot be read: %s",
                            i + 1, header.count, tg_err_sentence(err));
-        memset(result, 0, sizeof *result);
         state_apply(state, &command, result);
         command_close(&command);
     }

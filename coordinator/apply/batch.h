@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Applies one batch of the log to the state: the same bytes do the same on every coordinator. */
+/* A batch is one Raft entry: a header, its commands, and zero padding to the multiple of 8 bytes
+ * that libraft requires. See "Commands" in docs/formats.md. */
 #ifndef TG_COORDINATOR_APPLY_BATCH_H
 #define TG_COORDINATOR_APPLY_BATCH_H
 
@@ -9,11 +10,19 @@
 #include "common/base/err.h"
 #include "coordinator/apply/apply.h"
 
-/* Fills results[0..results_max) with what the first commands did (results may be NULL with
- * results_max 0). *count is the number of commands in the batch. A batch whose stamp does not grow
- * is void: every result has TG_STALE and nothing changed. TG_CORRUPT or TG_UNSUPPORTED (a format or
- * command this program does not know): the process must stop, since skipping would make it differ
- * from others. */
+enum { COMMAND_FORMAT = 1, BATCH_HEADER_BYTES = 24, BATCH_ALIGN = 8 };
+
+/* To encode a batch into an empty buffer: batch_begin, command_encode for each command, batch_end. */
+void batch_begin(const struct batch_header *header, struct buf *out);
+void batch_end(struct buf *out);
+/* Returns 0, TG_CORRUPT, or TG_UNSUPPORTED for an unknown format version. */
+int batch_decode_header(struct cursor *cursor, struct batch_header *header);
+/* Checks that only padding follows the last command. Returns 0 or TG_CORRUPT. */
+int batch_decode_end(struct cursor *cursor);
+
+/* Applies a batch. Sets *count to its number of commands and stores the first results_max results.
+ * A batch whose timestamp does not increase is skipped, with TG_STALE in every result. After an error
+ * (TG_CORRUPT, TG_UNSUPPORTED, TG_NOMEM) the process must exit, or its state would diverge. */
 int batch_apply(struct state *state, struct slice bytes, struct apply_result *results,
                 uint32_t results_max, uint32_t *count, struct tg_errmsg *msg);
 

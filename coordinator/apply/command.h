@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Every possible change of the replicated state, as data, and how it is written into the raft log.
+/* Commands: every possible change of the replicated state, and its encoding in the Raft log.
  *
- * One raft entry carries one batch: {format version, stamp, elapsed delta, commands…}. The leader
- * stamps a batch above everything it has proposed (rule 14); the i-th thing in a
- * batch that needs a time of its own gets stamp + i microseconds. Ages come from the deltas (rule
- * 9). Apply never reads a clock. */
+ * To add a command, give it a row in COMMANDS below (and a field list, unless it can share one),
+ * write its apply function, and propose it. The enum, the union, the codec, the apply function's
+ * prototype and the dispatch all come from that row. */
 #ifndef TG_COORDINATOR_APPLY_COMMAND_H
 #define TG_COORDINATOR_APPLY_COMMAND_H
 
@@ -13,239 +12,251 @@
 
 #include "common/base/buf.h"
 #include "common/base/err.h"
-#include "common/model/ids.h"
-#include "common/model/schema.h"
+#include "common/codec/record.h"
 #include "common/model/txn.h"
 #include "common/proto/msg_member.h"
 #include "common/proto/msg_txn.h"
+#include "coordinator/state/catalog.h"
 #include "coordinator/state/request_key.h"
 
-enum { COMMAND_FORMAT = 1, BATCH_COMMANDS_MAX = 4096, BATCH_BYTES_MAX = 256 * 1024 };
-
-/* Limits of which clusters may want others: the leader's options, made equal on all by the log. */
-struct limits {
-    uint32_t running_txns_per_db_max;   /* PREPARE + PRECOMMITTED + COMMITTED: 10 000 */
-    uint32_t unpublished_per_table_max; /* 1 000: rule 16 */
-    uint64_t label_memory_max;          /* bytes of finished transactions' records: 256 MiB */
+enum {
+    BATCH_COMMANDS_MAX = 4096,
+    BATCH_BYTES_MAX = 256 * 1024,
+    COMMAND_REASON_BYTES = 256,
+    COMMAND_DISTRIBUTION_MAX = 64
 };
 
-enum command_type {
-    /* The first leader's first command: the cluster's uuid; later ones change nothing. */
-    COMMAND_CLUSTER_INIT = 1,
-    COMMAND_MEMBER_REGISTER = 2,
-    COMMAND_CREATE_DB = 10,
-    COMMAND_DROP_DB = 11,
-    COMMAND_CREATE_TABLE = 12,
-    COMMAND_DROP_TABLE = 13,
-    COMMAND_TRUNCATE_TABLE = 14,
-    COMMAND_TXN_BEGIN = 20,  /* with its first load, if a table is named */
-    COMMAND_LOAD_START = 21, /* a further load in an explicitly begun transaction */
-    COMMAND_LOAD_DONE = 22,  /* with the finish: nothing, precommit or commit */
-    COMMAND_LOAD_FAILED = 23,
-    COMMAND_TXN_PRECOMMIT = 24,
-    COMMAND_TXN_COMMIT = 25,
-    COMMAND_TXN_ABORT = 26,
-    COMMAND_TXN_VISIBLE = 27,
-    COMMAND_TXN_CONFIRM = 28,    /* stragglers that bound after VISIBLE */
-    COMMAND_REPLICA_BEHIND = 29, /* a replica said that it lacks what it should have */
-    COMMAND_SET_LIMITS = 70,     /* struct limits */
-    COMMAND_FORGET = 30,         /* finished transactions past their keep time go */
-    COMMAND_REPLICA_LACKS = 31,  /* the same as BEHIND, by the version: data that was bound is
-                                    damaged or gone */
-    COMMAND_REPLICA_CATCH = 32,  /* a replica that is behind is written to again */
-    /* The coordinators themselves (coordinators.h). */
-    COMMAND_COORDINATOR_FOUND = 40, /* one that raft's configuration has is written into the list */
-    COMMAND_COORDINATOR_ADD = 41,
-    COMMAND_COORDINATOR_PROMOTE = 42, /* it has caught up: it shall vote */
-    COMMAND_COORDINATOR_DROP = 43,
-    COMMAND_COORDINATOR_GONE = 44, /* raft's configuration has it no longer */
-    COMMAND_NODE_DRAIN = 50,       /* a participant is on its way out, or no longer */
-    COMMAND_NODE_DROP = 51,        /* a participant is gone for good, and with it its replicas */
-    COMMAND_REPLICA_ADD = 52,      /* a tablet gets one more replica, which is behind from zero */
-    COMMAND_REPLICA_REMOVE = 53,   /* a replica leaves its tablet, which has enough without it */
-    COMMAND_REPLICA_PROVEN = 60,   /* the same, with the digest over what it has bound */
-    COMMAND_MEMBER_REJOIN = 61,    /* a participant's directory was lost, or is an old one: all its
-                                      replicas are behind until they have proven to be good */
-    COMMAND_DECLARE_LOST = 62      /* an operator's word: no copy is left of the last versions of a
-                                      tablet */
-};
+/* ---- Cluster and membership ---- */
 
-struct command_register { /* MEMBER_REGISTER, MEMBER_REJOIN */
-    struct msg_register message;
-};
-struct command_create_table {
-    struct request_key key; /* of the client's statement: a repetition gets the same answer; zero:
-                               none */
-    char db[NAME_BYTES];
-    char table[NAME_BYTES];
-    bool if_not_exists;
-    struct schema schema; /* owned */
-    uint32_t distribution_count;
-    uint32_t distribution[COLUMNS_MAX > 64 ? 64 : COLUMNS_MAX];
-    uint32_t bucket_count;
-    uint8_t replication;
-    bool write_all;           /* write_quorum = all */
-    bool occ;                 /* concurrency = occ */
-    char *comment;            /* owned, NULL if none */
-    uint32_t candidate_count; /* participants that were alive, in the leader's order of preference;
-                                 apply picks from them */
-    node_id candidates[NODES_MAX];
-};
-struct command_name {       /* CREATE_DB, DROP_DB, DROP_TABLE, TRUNCATE_TABLE */
-    struct request_key key; /* as in command_create_table */
-    char db[NAME_BYTES];
-    char table[NAME_BYTES];
-    bool if_exists; /* IF EXISTS, or IF NOT EXISTS for CREATE */
-    bool force;
-};
-struct command_begin {
-    struct request_key key;
-    char db[NAME_BYTES];
-    char table[NAME_BYTES]; /* "" = an explicit begin without a load */
-    char label[LABEL_BYTES];
-    char user[NAME_BYTES];
-    bool two_phase;
-    uint64_t timeout_ms; /* resolved: never 0 */
-};
-struct command_load_start {
-    struct request_key key;
-    txn_id txn;
-    char db[NAME_BYTES];
-    char table[NAME_BYTES];
-};
-struct command_load_done {
-    struct msg_load_done message; /* owned */
-};
-struct command_load_failed {
-    struct request_key key; /* txn 0: abort or fence off what this request made */
-    txn_id txn;
-    rowset_id rowset;
-    char reason[256];
-};
-struct command_finish { /* TXN_PRECOMMIT, TXN_COMMIT, TXN_ABORT */
-    txn_id txn;
-    db_id db;               /* 0 = any; else the transaction must be of this database */
-    struct request_key key; /* of the client's request: a repetition gets the same answer; zero for
-                               internal ones */
-    /* Compare-and-set for automatic aborts (rule 8): apply only if the transaction is in this
-     * state, made by this seq. 0 = unconditional. */
-    enum txn_state expect_state;
-    uint64_t expect_seq;
-    char reason[256]; /* TXN_ABORT */
-};
-struct visible_txn {
-    txn_id txn;
-    uint32_t tablet_count; /* = the transaction's publish tablets, in their order */
-    uint8_t *confirmed; /* per tablet: bit i = replica slot i has bound it (durable): owned by the
-                           command */
-    bool one_is_enough; /* TXN_VISIBLE: published for longer than publish_wait, so one good replica
-                           a tablet suffices */
-};
-struct command_visible { /* TXN_VISIBLE and TXN_CONFIRM */
-    /* Versions in order: of two transactions of one table the older version first. */
-    uint32_t count;
-    struct visible_txn *txns; /* owned */
-};
-struct command_behind {
-    tablet_id tablet;
-    node_id node;
-    txn_id txn; /* what it lacks */
-};
-struct command_replica { /* REPLICA_LACKS, REPLICA_CATCH, REPLICA_PROVEN */
-    tablet_id tablet;
-    node_id node;
-    version_t version; /* LACKS: that it lacks; PROVEN: its last bound one; CATCH: 0 */
-};
-struct command_proven { /* REPLICA_PROVEN */
-    tablet_id tablet;
-    node_id node;
-    version_t bound;     /* its last bound version */
-    version_t version;   /* the one up to which this is … */
-    struct digest chain; /* … the digest over all that it has bound */
-};
-struct command_lost { /* DECLARE_LOST */
-    tablet_id tablet;
-    version_t kept; /* the last version that a replica still holds, 0 if none */
-};
-struct command_node { /* NODE_DRAIN, NODE_DROP */
-    node_id node;
-    uint64_t epoch; /* NODE_DROP: applies only to this registration: who came back is not dropped */
-    bool drain;     /* NODE_DRAIN: false takes it back */
-};
-struct command_move { /* REPLICA_ADD, REPLICA_REMOVE */
-    tablet_id tablet;
-    node_id node;
-    uint64_t placement_epoch; /* of the table as it was seen: applies only if it is unchanged */
-};
-struct command_forget {
-    uint32_t count;
-    txn_id *txns; /* owned */
-};
-struct command_coordinator { /* COORDINATOR_*: PROMOTE, DROP and GONE name the id alone */
-    uint64_t id;
-    uint64_t nonce; /* ADD: of the directory that joins */
-    char raft[ADDRESS_BYTES];
-    char rpc[ADDRESS_BYTES];
-    char http[ADDRESS_BYTES];
-};
-struct command_cluster_init {
-    char uuid[UUID_BYTES];
-};
+/* CLUSTER_INIT sets the cluster's UUID. Only the first one has an effect. */
+#define COMMAND_CLUSTER_INIT_FIELDS(F) F(CHARS(UUID_BYTES), uuid)
 
-struct command_limits {
-    struct limits limits;
-};
+/* SET_LIMITS replicates the leader's options, so that all coordinators enforce the same limits. */
+#define LIMITS_FIELDS(F)                                                                  \
+    F(UINT(uint32_t), running_txns_per_db_max)   /* PREPARE + PRECOMMITTED + COMMITTED */ \
+    F(UINT(uint32_t), unpublished_per_table_max) /* rule 16 */                            \
+    F(UINT(uint64_t), label_memory_max)          /* bytes of finished transactions */
+RECORD_DECLARE(limits, LIMITS_FIELDS);
+#define COMMAND_LIMITS_FIELDS(F) F(INLINE(limits), limits)
+
+/* MEMBER_REGISTER starts a new epoch of a participant. MEMBER_REJOIN does so for one whose data
+ * directory is lost or outdated; its replicas lag until they are verified. */
+#define COMMAND_MEMBER_FIELDS(F) F(INLINE_AS(msg_register, logged_register), message)
+
+/* NODE_DRAIN starts or cancels decommissioning. NODE_DROP removes a participant and its replicas. */
+#define COMMAND_NODE_FIELDS(F)                                                         \
+    F(UINT(node_id), node)                                                             \
+    F(UINT(uint64_t), epoch) /* NODE_DROP: refused if the node has registered again */ \
+    F(BOOL, drain)           /* NODE_DRAIN: false cancels */
+
+/* COORDINATOR_FOUND lists a founding member from the Raft configuration. For the others see
+ * coordinator/state/coordinators.h; PROMOTE, DROP and GONE use only the id. */
+#define COMMAND_COORDINATOR_FIELDS(F)                                         \
+    F(RANGE(uint64_t, 0, UINT32_MAX), id)                                     \
+    F(UINT(uint64_t), nonce) /* ADD: identifies the joining data directory */ \
+    F(CHARS(ADDRESS_BYTES), raft)                                             \
+    F(CHARS(ADDRESS_BYTES), rpc)                                              \
+    F(CHARS(ADDRESS_BYTES), http)
+
+/* ---- DDL ---- */
+
+#define COMMAND_NAME_FIELDS(F)                            \
+    F(CHARS(NAME_BYTES), db)                              \
+    F(CHARS(NAME_BYTES), table)                           \
+    F(BOOL, if_exists) /* for CREATE_DB: IF NOT EXISTS */ \
+    F(BOOL, force)                                        \
+    F(INLINE(request_key), key)
+
+/* The candidates are the live participants, in the leader's order of preference. */
+#define COMMAND_CREATE_TABLE_FIELDS(F)                                                   \
+    F(CHARS(NAME_BYTES), db)                                                             \
+    F(CHARS(NAME_BYTES), table)                                                          \
+    F(BOOL, if_not_exists)                                                               \
+    F(RECORD(schema), schema)                                                            \
+    F(ARRAY(UINT(uint32_t), distribution_count, COMMAND_DISTRIBUTION_MAX), distribution) \
+    F(UINT(uint32_t), bucket_count)                                                      \
+    F(UINT(uint8_t), replication)                                                        \
+    F(BOOL, write_all) /* write_quorum = all */                                          \
+    F(BOOL, occ)       /* concurrency = occ */                                           \
+    F(TEXT(TABLE_COMMENT_MAX), comment)                                                  \
+    F(ARRAY(UINT(node_id), candidate_count, NODES_MAX), candidates)                      \
+    F(INLINE(request_key), key)
+
+/* ---- Transactions ---- */
+
+/* TXN_BEGIN also starts the first load, unless table is "" (an explicit transaction). */
+#define COMMAND_BEGIN_FIELDS(F)  \
+    F(INLINE(request_key), key)  \
+    F(CHARS(NAME_BYTES), db)     \
+    F(CHARS(NAME_BYTES), table)  \
+    F(CHARS(LABEL_BYTES), label) \
+    F(CHARS(NAME_BYTES), user)   \
+    F(BOOL, two_phase)           \
+    F(UINT(uint64_t), timeout_ms)
+
+/* LOAD_START adds a load to an explicit transaction. */
+#define COMMAND_LOAD_START_FIELDS(F) \
+    F(INLINE(request_key), key)      \
+    F(UINT(txn_id), txn)             \
+    F(CHARS(NAME_BYTES), db)         \
+    F(CHARS(NAME_BYTES), table)
+
+/* LOAD_DONE records a load's seals, and precommits or commits a single-load transaction. */
+#define COMMAND_LOAD_DONE_FIELDS(F) F(INLINE_AS(msg_load_done, logged_load_done), message)
+
+#define COMMAND_LOAD_FAILED_FIELDS(F)                                                 \
+    F(INLINE(request_key), key)                                                       \
+    F(UINT(txn_id), txn) /* 0: abort whatever the key began, or else fence the key */ \
+    F(UINT(rowset_id), rowset)                                                        \
+    F(CHARS(COMMAND_REASON_BYTES), reason)
+
+/* With a nonzero expect_state the command is a compare-and-set (rule 8): it applies only if the
+ * transaction is still in that state, as set by command number expect_seq. */
+#define COMMAND_FINISH_FIELDS(F)                                                    \
+    F(UINT(txn_id), txn)                                                            \
+    F(UINT(db_id), db)          /* if nonzero, the transaction must belong to it */ \
+    F(INLINE(request_key), key) /* zero unless a client asked */                    \
+    F(RANGE(enum txn_state, TXN_UNKNOWN, TXN_PRECOMMITTED), expect_state)           \
+    F(UINT(uint64_t), expect_seq)                                                   \
+    F(CHARS(COMMAND_REASON_BYTES), reason) /* TXN_ABORT */
+
+/* TXN_VISIBLE makes transactions visible, in version order. TXN_CONFIRM records replicas that bound
+ * them later. `confirmed` has a slot mask for each of the transaction's publish tablets. */
+#define VISIBLE_TXN_FIELDS(F)                                                          \
+    F(UINT(txn_id), txn)                                                               \
+    F(BOOL, one_is_enough) /* publish_wait has passed: one healthy replica suffices */ \
+    F(BYTES(tablet_count, BATCH_BYTES_MAX), confirmed)
+RECORD_DECLARE(visible_txn, VISIBLE_TXN_FIELDS);
+#define COMMAND_VISIBLE_FIELDS(F) F(LIST(INLINE(visible_txn), count, BATCH_BYTES_MAX), txns)
+
+/* Evicts finished transactions whose labels have expired. */
+#define COMMAND_FORGET_FIELDS(F) F(LIST(UINT(txn_id), count, BATCH_BYTES_MAX), txns)
+
+/* ---- Replicas (see coordinator/state/replica.h) ---- */
+
+/* A replica could not bind a transaction. */
+#define COMMAND_BEHIND_FIELDS(F) \
+    F(UINT(tablet_id), tablet)   \
+    F(UINT(node_id), node)       \
+    F(UINT(txn_id), txn)
+
+/* REPLICA_LACKS: a bound version is corrupt or missing. REPLICA_CATCH resumes writes. */
+#define COMMAND_REPLICA_FIELDS(F) \
+    F(UINT(tablet_id), tablet)    \
+    F(UINT(node_id), node)        \
+    F(UINT(version_t), version) /* REPLICA_LACKS only */
+
+/* A repaired replica presents its version chain, and is healthy if that matches. */
+#define COMMAND_PROVEN_FIELDS(F)                                               \
+    F(UINT(tablet_id), tablet)                                                 \
+    F(UINT(node_id), node)                                                     \
+    F(UINT(version_t), bound)   /* its last bound version */                   \
+    F(UINT(version_t), version) /* the chain covers versions up to this one */ \
+    F(RAW(struct digest), chain)
+
+/* An operator declares that no copy of a tablet's latest versions is left. */
+#define COMMAND_LOST_FIELDS(F) \
+    F(UINT(tablet_id), tablet) \
+    F(UINT(version_t), kept) /* the last version that some replica holds, or 0 */
+
+#define COMMAND_MOVE_FIELDS(F) \
+    F(UINT(tablet_id), tablet) \
+    F(UINT(node_id), node)     \
+    F(UINT(uint64_t), placement_epoch) /* refused if the table's has changed */
+
+/* ---- The command table ----
+ *
+ * BODY(name, fields, record options) declares struct command_<name> and its member of the union.
+ * X(NAME, id, body, apply function, feature level, attributes...) declares COMMAND_<NAME>.
+ *
+ *     STATEMENT(body)  a retry with the same body.key gets the original result
+ *     NEW_WORK         not proposed while a coordinator is low on disk space (rule 19)
+ *
+ * Ids are stored in the log and must never be reused. */
+/* clang-format off */
+#define COMMANDS(BODY, X)                                                                          \
+    BODY(cluster_init, COMMAND_CLUSTER_INIT_FIELDS, )                                              \
+        X(CLUSTER_INIT, 1, cluster_init, apply_cluster_init, 1)                                    \
+    BODY(limits, COMMAND_LIMITS_FIELDS, )                                                          \
+        X(SET_LIMITS, 70, limits, apply_set_limits, 1)                                             \
+    BODY(member, COMMAND_MEMBER_FIELDS, )                                                          \
+        X(MEMBER_REGISTER, 2, member, apply_member_register, 1)                                    \
+        X(MEMBER_REJOIN, 61, member, apply_member_rejoin, 1)                                       \
+    BODY(node, COMMAND_NODE_FIELDS, )                                                              \
+        X(NODE_DRAIN, 50, node, apply_node_drain, 1)                                               \
+        X(NODE_DROP, 51, node, apply_node_drop, 1)                                                 \
+    BODY(coordinator, COMMAND_COORDINATOR_FIELDS, )                                                \
+        X(COORDINATOR_FOUND, 40, coordinator, apply_coordinator_found, 1)                          \
+        X(COORDINATOR_ADD, 41, coordinator, apply_coordinator_add, 1)                              \
+        X(COORDINATOR_PROMOTE, 42, coordinator, apply_coordinator_promote, 1)                      \
+        X(COORDINATOR_DROP, 43, coordinator, apply_coordinator_drop, 1)                            \
+        X(COORDINATOR_GONE, 44, coordinator, apply_coordinator_gone, 1)                            \
+    BODY(name, COMMAND_NAME_FIELDS, )                                                              \
+        X(CREATE_DB, 10, name, apply_create_db, 1, STATEMENT(name), NEW_WORK)                      \
+        X(DROP_DB, 11, name, apply_drop_db, 1, STATEMENT(name))                                    \
+        X(DROP_TABLE, 13, name, apply_drop_table, 1, STATEMENT(name))                              \
+        X(TRUNCATE_TABLE, 14, name, apply_truncate_table, 1, STATEMENT(name))                      \
+    BODY(create_table, COMMAND_CREATE_TABLE_FIELDS, )                                              \
+        X(CREATE_TABLE, 12, create_table, apply_create_table, 1, STATEMENT(create_table), NEW_WORK)\
+    BODY(begin, COMMAND_BEGIN_FIELDS, )                                                            \
+        X(TXN_BEGIN, 20, begin, apply_txn_begin, 1, NEW_WORK)                                      \
+    BODY(load_start, COMMAND_LOAD_START_FIELDS, )                                                  \
+        X(LOAD_START, 21, load_start, apply_load_start, 1, NEW_WORK)                               \
+    BODY(load_done, COMMAND_LOAD_DONE_FIELDS, )                                                    \
+        X(LOAD_DONE, 22, load_done, apply_load_done, 1)                                            \
+    BODY(load_failed, COMMAND_LOAD_FAILED_FIELDS, )                                                \
+        X(LOAD_FAILED, 23, load_failed, apply_load_failed, 1)                                      \
+    BODY(finish, COMMAND_FINISH_FIELDS, )                                                          \
+        X(TXN_PRECOMMIT, 24, finish, apply_txn_precommit, 1)                                       \
+        X(TXN_COMMIT, 25, finish, apply_txn_commit, 1)                                             \
+        X(TXN_ABORT, 26, finish, apply_txn_abort, 1)                                               \
+    BODY(visible, COMMAND_VISIBLE_FIELDS, .bare = true)                                            \
+        X(TXN_VISIBLE, 27, visible, apply_txn_visible, 1)                                          \
+        X(TXN_CONFIRM, 28, visible, apply_txn_confirm, 1)                                          \
+    BODY(forget, COMMAND_FORGET_FIELDS, .bare = true)                                              \
+        X(FORGET, 30, forget, apply_forget, 1)                                                     \
+    BODY(behind, COMMAND_BEHIND_FIELDS, )                                                          \
+        X(REPLICA_BEHIND, 29, behind, apply_replica_behind, 1)                                     \
+    BODY(replica, COMMAND_REPLICA_FIELDS, )                                                        \
+        X(REPLICA_LACKS, 31, replica, apply_replica_lacks, 1)                                      \
+        X(REPLICA_CATCH, 32, replica, apply_replica_catch, 1)                                      \
+    BODY(proven, COMMAND_PROVEN_FIELDS, )                                                          \
+        X(REPLICA_PROVEN, 60, proven, apply_replica_proven, 1)                                     \
+    BODY(lost, COMMAND_LOST_FIELDS, )                                                              \
+        X(DECLARE_LOST, 62, lost, apply_declare_lost, 1)                                           \
+    BODY(move, COMMAND_MOVE_FIELDS, )                                                              \
+        X(REPLICA_ADD, 52, move, apply_replica_add, 1)                                             \
+        X(REPLICA_REMOVE, 53, move, apply_replica_remove, 1)
+/* clang-format on */
+
+#define COMMAND_IGNORE(...)
+#define COMMAND_ENUMERATOR(NAME, id, ...) COMMAND_##NAME = id,
+#define COMMAND_STRUCT(body, FIELDS, ...) RECORD_DECLARE(command_##body, FIELDS);
+#define COMMAND_UNION_MEMBER(body, ...)   struct command_##body body;
+
+enum command_type { COMMANDS(COMMAND_IGNORE, COMMAND_ENUMERATOR) };
+
+COMMANDS(COMMAND_STRUCT, COMMAND_IGNORE)
 
 struct command {
     enum command_type type;
     union {
-        struct command_cluster_init cluster_init;
-        struct command_register member;
-        struct command_create_table create_table;
-        struct command_name name;
-        struct command_begin begin;
-        struct command_load_start load_start;
-        struct command_load_done load_done;
-        struct command_load_failed load_failed;
-        struct command_finish finish;
-        struct command_visible visible;
-        struct command_limits limits;
-        struct command_behind behind;
-        struct command_replica replica;
-        struct command_proven proven;
-        struct command_lost lost;
-        struct command_forget forget;
-        struct command_coordinator coordinator;
-        struct command_node node;
-        struct command_move move;
+        COMMANDS(COMMAND_UNION_MEMBER, COMMAND_IGNORE)
     };
 };
 
-/* Fields of each element in the flat arrays of LOAD_DONE and of VISIBLE and CONFIRM. */
-enum { COMMAND_REPORT_FIELDS = 5, COMMAND_VISIBLE_FIELDS = 3 };
-
-void command_close(struct command *command); /* frees what it owns */
-/* Appends one command: below 200 bytes unless it is CREATE_TABLE or names many tablets or
- * transactions. */
+/* Appends the command to out. Errors are sticky in out->err. */
 void command_encode(const struct command *command, struct buf *out);
-/* One command; on error nothing is owned. TG_CORRUPT, TG_UNSUPPORTED (unknown type or version: the
- * node must stop), TG_NOMEM. */
+/* Decodes the next command. Returns 0, TG_CORRUPT, TG_NOMEM or TG_UNSUPPORTED (unknown type or
+ * field). After an error the command owns nothing; its type is kept for the error message. */
 int command_decode(struct cursor *cursor, struct command *command);
+/* Frees what the command owns. Accepts a zeroed command. */
+void command_close(struct command *command);
 
-struct batch_header {
-    uint64_t stamp_us; /* above every time used before it */
-    uint64_t elapsed_delta_ms;
-    uint32_t count;
-};
-/* A batch is its header, then `count` encoded commands, then zero bytes up to a multiple of 8
- * (raft's rule), which the header accounts for. */
-enum { BATCH_HEADER_BYTES = 24, BATCH_ALIGN = 8 };
-
-void batch_begin(const struct batch_header *header, struct buf *out);
-void batch_end(struct buf *out); /* pads: the batch must have begun at the start of out */
-/* TG_CORRUPT, or TG_UNSUPPORTED for a format version that this program does not know. */
-int batch_decode_header(struct cursor *cursor, struct batch_header *header);
-/* After the last command: only the padding may be left. 0 or TG_CORRUPT. */
-int batch_decode_end(struct cursor *cursor);
+/* "TXN_BEGIN" and so on, or "unknown". */
+const char *command_type_name(enum command_type type);
+bool command_is_new_work(const struct command *command);
+/* The request key of a STATEMENT, or NULL if it has none. */
+const struct request_key *command_statement_key(const struct command *command);
 
 #endif

@@ -178,7 +178,7 @@ static void invalidate_replicas(struct state *state, node_id node)
     txn_finish_all_complete(state);
 }
 
-static int register_member(struct state *state, const struct command_register *command, bool rejoin,
+static int register_member(struct state *state, const struct command_member *command, bool rejoin,
                            struct apply_result *result)
 {
     const struct msg_register *message = &command->message;
@@ -227,13 +227,13 @@ static int register_member(struct state *state, const struct command_register *c
     return 0;
 }
 
-int apply_member_register(struct state *state, const struct command_register *command,
+int apply_member_register(struct state *state, const struct command_member *command,
                           struct apply_result *result)
 {
     return register_member(state, command, false, result);
 }
 
-int apply_member_rejoin(struct state *state, const struct command_register *command,
+int apply_member_rejoin(struct state *state, const struct command_member *command,
                         struct apply_result *result)
 {
     return register_member(state, command, true, result);

@@ -230,7 +230,7 @@ static void fail_explicit(struct txn *txn, struct txn_load *load, const char *re
     if (txn->failed)
         return;
     txn->failed = true;
-    char text[sizeof((struct command_load_failed *)0)->reason + 32];
+    char text[COMMAND_REASON_BYTES + 32];
     snprintf(text, sizeof text, "load %u failed: %s", load->load_no, reason);
     txn->reason = state_strdup(text);
 }

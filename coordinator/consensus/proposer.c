@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/base/mutant.h"
+#include "coordinator/apply/batch.h"
 
 enum {
     /* Header and padding of a batch, generously. */
@@ -89,26 +90,12 @@ void proposer_set_room(struct proposer *proposer, enum proposer_room room)
     proposer->room = room;
 }
 
-/* What only adds work; everything else ends or repairs what is there, and may use the reserve. */
-static bool proposer_command_begins_work(const struct command *command)
-{
-    switch (command->type) {
-    case COMMAND_TXN_BEGIN:
-    case COMMAND_LOAD_START:
-    case COMMAND_CREATE_DB:
-    case COMMAND_CREATE_TABLE:
-        return true;
-    default:
-        return false;
-    }
-}
-
 static int proposer_admit(const struct proposer *proposer, const struct command *command)
 {
     if (!proposer->leading)
         return TG_NOT_LEADER;
     if (proposer->room == PROPOSER_ROOM_NONE ||
-        (proposer->room == PROPOSER_ROOM_RESERVE && proposer_command_begins_work(command)))
+        (proposer->room == PROPOSER_ROOM_RESERVE && command_is_new_work(command)))
         return TG_NOSPACE;
     if (proposer->waiting.count >= PROPOSER_WAITING_MAX ||
         proposer->waiting_bytes.len >= PROPOSER_WAITING_BYTES_MAX)

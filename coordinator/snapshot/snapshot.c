@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The whole state to bytes and back: its numbers and members here, catalog and transactions in
- * files of their own. What can be derived (indexes, counts, references) is not written but built
- * again. docs/formats.md has the table. */
+/* The sections of a snapshot. Derived data, such as indexes and counts, is rebuilt on decode. */
 #include "coordinator/snapshot/snapshot.h"
+
+#include <inttypes.h>
 
 #include "common/base/check.h"
 #include "common/base/log.h"
@@ -10,220 +10,152 @@
 #include "coordinator/snapshot/snapshot_catalog.h"
 #include "coordinator/snapshot/snapshot_txn.h"
 
-enum {
-    SNAPSHOT_PARTS = 7,
-    HEAD_FIELDS = 14,
-    LIMIT_FIELDS = 6,
-    MEMBER_FIELDS = 10,
-    COORDINATOR_FIELDS = 6
-};
+enum { SNAPSHOT_PARTS = 7 };
 
-static void encode_head(const struct state *state, struct buf *out)
+static bool validate_header(void *record)
 {
-    mp_array(out, HEAD_FIELDS + LIMIT_FIELDS);
-    mp_str(out, state->cluster_uuid);
-    mp_uint(out, state->feature_level);
-    mp_uint(out, state->seq);
-    mp_uint(out, state->stamp_us);
-    mp_uint(out, state->batch_next_us);
-    mp_uint(out, state->elapsed_ms);
-    mp_uint(out, state->txn_low_water);
-    mp_uint(out, state->next_db);
-    mp_uint(out, state->next_table);
-    mp_uint(out, state->next_partition);
-    mp_uint(out, state->next_tablet);
-    mp_uint(out, state->next_txn);
-    mp_uint(out, state->next_rowset);
-    mp_uint(out, state->members.next_epoch);
-    mp_uint(out, state->limits.running_txns_per_db_max);
-    mp_uint(out, state->limits.unpublished_per_table_max);
-    mp_uint(out, state->limits.label_memory_max);
-    mp_uint(out, state->limits.label_keep_ms);
-    mp_uint(out, state->limits.precommit_timeout_ms);
-    mp_uint(out, state->limits.prepare_timeout_ms);
+    const struct state *state = record;
+    return state->txn_low_water <= state->next_txn;
 }
 
-static void decode_head(struct cursor *cursor, struct state *state)
+#define HEADER_FIELDS(F)                                \
+    F(CHARS(UUID_BYTES), cluster_uuid)                  \
+    F(UINT(uint32_t), feature_level)                    \
+    F(UINT(uint64_t), seq)                              \
+    F(UINT(uint64_t), stamp_us)                         \
+    F(UINT(uint64_t), batch_next_us)                    \
+    F(UINT(uint64_t), elapsed_ms)                       \
+    F(UINT(txn_id), txn_low_water)                      \
+    F(UINT(uint64_t), next_db)                          \
+    F(UINT(uint64_t), next_table)                       \
+    F(UINT(uint64_t), next_partition)                   \
+    F(UINT(uint64_t), next_tablet)                      \
+    F(UINT(uint64_t), next_txn)                         \
+    F(UINT(uint64_t), next_rowset)                      \
+    F(UINT(uint64_t), members.next_epoch)               \
+    F(UINT(uint32_t), limits.running_txns_per_db_max)   \
+    F(UINT(uint32_t), limits.unpublished_per_table_max) \
+    F(UINT(uint64_t), limits.label_memory_max)          \
+    F(UINT(uint64_t), limits.label_keep_ms)             \
+    F(UINT(uint64_t), limits.precommit_timeout_ms)      \
+    F(UINT(uint64_t), limits.prepare_timeout_ms)
+static RECORD_DEFINE_AS(header_record, struct state, HEADER_FIELDS, .validate = validate_header);
+
+/* ---- Participants and coordinators: an array of a few fields, then one record per node ---- */
+
+#define MEMBERS_FIELDS(F)                              \
+    F(UINT(uint64_t), placement_turn)                  \
+    F(RANGE(node_id, 0, UINT32_MAX - 1), dropped_high) \
+    F(ARRAY(CHARS(UUID_BYTES), gone_count, MEMBERS_GONE_KEPT), gone)
+static RECORD_DEFINE(members, MEMBERS_FIELDS, .bare = true);
+
+#define MEMBER_FIELDS(F)             \
+    F(UINT(node_id), node)           \
+    F(UINT(uint64_t), epoch)         \
+    F(UINT(uint64_t), nonce)         \
+    F(CHARS(UUID_BYTES), uuid)       \
+    F(CHARS(ADDRESS_BYTES), http)    \
+    F(CHARS(ADDRESS_BYTES), rpc)     \
+    F(UINT(uint64_t), registered_us) \
+    F(UINT(rowset_id), lost_below)   \
+    F(BOOL, draining)                \
+    F(ARRAY(UINT(uint64_t), past_count, MEMBER_STARTS_KEPT), past)
+static RECORD_DEFINE(member, MEMBER_FIELDS, );
+
+#define COORDINATORS_FIELDS(F)                 \
+    F(RANGE(uint64_t, 0, UINT32_MAX), next_id) \
+    F(UINT(uint64_t), changes)
+static RECORD_DEFINE(coordinators, COORDINATORS_FIELDS, .bare = true);
+
+#define COORDINATOR_FIELDS(F)                                                            \
+    F(UINT(uint64_t), id)                                                                \
+    F(RANGE(enum coordinator_standing, COORDINATOR_JOINS, COORDINATOR_LEAVES), standing) \
+    F(UINT(uint64_t), nonce)                                                             \
+    F(CHARS(ADDRESS_BYTES), raft)                                                        \
+    F(CHARS(ADDRESS_BYTES), rpc)                                                         \
+    F(CHARS(ADDRESS_BYTES), http)
+static RECORD_DEFINE_AS(coordinator_record, struct coordinator_record, COORDINATOR_FIELDS, );
+
+static void write_prefix(record_type *type, const void *prefix, uint32_t nodes, struct buf *out)
 {
-    mp_expect_array(cursor, HEAD_FIELDS + LIMIT_FIELDS);
-    mp_read_cstr(cursor, state->cluster_uuid, sizeof state->cluster_uuid);
-    state->feature_level = (uint32_t)mp_read_uint_max(cursor, UINT32_MAX);
-    state->seq = mp_read_uint(cursor);
-    state->stamp_us = mp_read_uint(cursor);
-    state->batch_next_us = mp_read_uint(cursor);
-    state->elapsed_ms = mp_read_uint(cursor);
-    state->txn_low_water = mp_read_uint(cursor);
-    state->next_db = mp_read_uint(cursor);
-    state->next_table = mp_read_uint(cursor);
-    state->next_partition = mp_read_uint(cursor);
-    state->next_tablet = mp_read_uint(cursor);
-    state->next_txn = mp_read_uint(cursor);
-    state->next_rowset = mp_read_uint(cursor);
-    state->members.next_epoch = mp_read_uint(cursor);
-    state->limits.running_txns_per_db_max = (uint32_t)mp_read_uint_max(cursor, UINT32_MAX);
-    state->limits.unpublished_per_table_max = (uint32_t)mp_read_uint_max(cursor, UINT32_MAX);
-    state->limits.label_memory_max = mp_read_uint(cursor);
-    state->limits.label_keep_ms = mp_read_uint(cursor);
-    state->limits.precommit_timeout_ms = mp_read_uint(cursor);
-    state->limits.prepare_timeout_ms = mp_read_uint(cursor);
-    if (state->txn_low_water > state->next_txn)
+    mp_array(out, type()->field_count + nodes);
+    record_encode(type, prefix, out);
+}
+
+/* Returns the number of node records that follow. */
+static uint32_t read_prefix(record_type *type, struct cursor *cursor, void *prefix, uint32_t max)
+{
+    uint32_t fields = type()->field_count;
+    uint32_t items = mp_read_array(cursor, fields + max);
+    if (items < fields)
         cursor_fail(cursor, TG_CORRUPT);
+    record_read(type, cursor, prefix);
+    return cursor->err == 0 ? items - fields : 0;
 }
 
 static void encode_members(const struct members *members, struct buf *out)
 {
-    mp_array(out, members->count + 3);
-    mp_uint(out, members->placement_turn);
-    mp_uint(out, members->dropped_high);
-    mp_array(out, members->gone_count);
-    for (uint32_t i = 0; i < members->gone_count; i++)
-        mp_str(out, members->gone[i]);
-    for (uint32_t i = 0; i < members->count; i++) {
-        const struct member *member = &members->list[i];
-        mp_array(out, MEMBER_FIELDS);
-        mp_uint(out, member->node);
-        mp_uint(out, member->epoch);
-        mp_uint(out, member->nonce);
-        mp_str(out, member->uuid);
-        mp_str(out, member->http);
-        mp_str(out, member->rpc);
-        mp_uint(out, member->registered_us);
-        mp_uint(out, member->lost_below);
-        mp_bool(out, member->draining);
-        mp_array(out, member->past_count);
-        for (uint32_t k = 0; k < member->past_count; k++)
-            mp_uint(out, member->past[k]);
-    }
-}
-
-static void decode_past(struct cursor *cursor, struct member *member)
-{
-    uint32_t count = mp_read_array(cursor, MEMBER_STARTS_KEPT);
-    for (uint32_t k = 0; k < count && cursor->err == 0; k++)
-        member->past[k] = mp_read_uint(cursor);
-    member->past_count = count;
-}
-
-static void decode_gone(struct cursor *cursor, struct members *members)
-{
-    uint32_t count = mp_read_array(cursor, MEMBERS_GONE_KEPT);
-    for (uint32_t i = 0; i < count && cursor->err == 0; i++)
-        mp_read_cstr(cursor, members->gone[i], sizeof members->gone[i]);
-    members->gone_count = count;
+    write_prefix(members_record, members, members->count, out);
+    for (uint32_t i = 0; i < members->count; i++)
+        record_encode(member_record, &members->list[i], out);
 }
 
 static void decode_members(struct cursor *cursor, struct members *members)
 {
-    uint32_t head = 3;
-    uint32_t items = mp_read_array(cursor, NODES_MAX + head);
-    if (items < head)
-        cursor_fail(cursor, TG_CORRUPT);
-    members->placement_turn = mp_read_uint(cursor);
-    members->dropped_high = (node_id)mp_read_uint_max(cursor, UINT32_MAX - 1);
-    decode_gone(cursor, members);
-    for (uint32_t i = head; cursor->err == 0 && i < items; i++) {
-        struct member *member = &members->list[members->count];
-        mp_expect_array(cursor, MEMBER_FIELDS);
-        member->node = (node_id)mp_read_uint_max(cursor, UINT32_MAX);
-        member->epoch = mp_read_uint(cursor);
-        member->nonce = mp_read_uint(cursor);
-        mp_read_cstr(cursor, member->uuid, sizeof member->uuid);
-        mp_read_cstr(cursor, member->http, sizeof member->http);
-        mp_read_cstr(cursor, member->rpc, sizeof member->rpc);
-        member->registered_us = mp_read_uint(cursor);
-        member->lost_below = mp_read_uint(cursor);
-        member->draining = mp_read_bool(cursor);
-        decode_past(cursor, member);
-        if (members->count > 0 && member[-1].node >= member->node)
+    members->count = read_prefix(members_record, cursor, members, NODES_MAX);
+    for (uint32_t i = 0; i < members->count; i++) {
+        record_read(member_record, cursor, &members->list[i]);
+        if (i > 0 && members->list[i - 1].node >= members->list[i].node)
             cursor_fail(cursor, TG_CORRUPT);
-        members->count++;
     }
 }
 
 static void encode_coordinators(const struct coordinators *coordinators, struct buf *out)
 {
-    mp_array(out, coordinators->count + 2);
-    mp_uint(out, coordinators->next_id);
-    mp_uint(out, coordinators->changes);
-    for (uint32_t i = 0; i < coordinators->count; i++) {
-        const struct coordinator_record *record = &coordinators->list[i];
-        mp_array(out, COORDINATOR_FIELDS);
-        mp_uint(out, record->id);
-        mp_uint(out, (uint64_t)record->standing);
-        mp_uint(out, record->nonce);
-        mp_str(out, record->raft);
-        mp_str(out, record->rpc);
-        mp_str(out, record->http);
-    }
+    write_prefix(coordinators_record, coordinators, coordinators->count, out);
+    for (uint32_t i = 0; i < coordinators->count; i++)
+        record_encode(coordinator_record, &coordinators->list[i], out);
 }
 
 static void decode_coordinators(struct cursor *cursor, struct coordinators *coordinators)
 {
-    uint32_t items = mp_read_array(cursor, COORDINATORS_MAX + 2);
-    if (items < 2)
-        cursor_fail(cursor, TG_CORRUPT);
-    coordinators->next_id = mp_read_uint_max(cursor, UINT32_MAX);
-    coordinators->changes = mp_read_uint(cursor);
-    for (uint32_t i = 2; cursor->err == 0 && i < items; i++) {
-        struct coordinator_record *record = &coordinators->list[coordinators->count];
-        mp_expect_array(cursor, COORDINATOR_FIELDS);
-        record->id = mp_read_uint_max(cursor, UINT32_MAX);
-        record->standing = (enum coordinator_standing)mp_read_uint_max(cursor, COORDINATOR_LEAVES);
-        record->nonce = mp_read_uint(cursor);
-        mp_read_cstr(cursor, record->raft, sizeof record->raft);
-        mp_read_cstr(cursor, record->rpc, sizeof record->rpc);
-        mp_read_cstr(cursor, record->http, sizeof record->http);
-        if (record->standing == 0 || record->id >= coordinators->next_id ||
-            (coordinators->count > 0 && record[-1].id >= record->id))
-            cursor_fail(cursor, TG_CORRUPT);
-        coordinators->count++;
-    }
-}
-
-enum { STATEMENT_FIELDS = 6 };
-
-static void statements_encode(const struct statements *statements, struct buf *out)
-{
-    mp_array(out, statements->count * STATEMENT_FIELDS);
-    for (uint32_t i = 0; i < statements->count; i++) {
-        const struct done_statement *done = statements_at(statements, i);
-        mp_uint(out, done->key.node);
-        mp_uint(out, done->key.epoch);
-        mp_uint(out, done->key.request);
-        mp_uint(out, done->table);
-        mp_uint(out, done->txn);
-        mp_uint(out, done->time_us);
-    }
-}
-
-static void statements_decode(struct cursor *cursor, struct statements *statements)
-{
-    uint32_t items = mp_read_array(cursor, STATEMENTS_KEPT * STATEMENT_FIELDS);
-
-    if (items % STATEMENT_FIELDS != 0)
-        cursor_fail(cursor, TG_CORRUPT);
-    for (uint32_t i = 0; cursor->err == 0 && i < items / STATEMENT_FIELDS; i++) {
-        struct done_statement *done = statements_add(statements);
-        done->key.node = (node_id)mp_read_uint_max(cursor, UINT32_MAX);
-        done->key.epoch = mp_read_uint(cursor);
-        done->key.request = mp_read_uint(cursor);
-        done->table = mp_read_uint(cursor);
-        done->txn = mp_read_uint(cursor);
-        done->time_us = mp_read_uint(cursor);
-        if (request_key_is_zero(&done->key))
+    struct coordinator_record *list = coordinators->list;
+    coordinators->count = read_prefix(coordinators_record, cursor, coordinators, COORDINATORS_MAX);
+    for (uint32_t i = 0; i < coordinators->count; i++) {
+        record_read(coordinator_record, cursor, &list[i]);
+        if (list[i].id >= coordinators->next_id || (i > 0 && list[i - 1].id >= list[i].id))
             cursor_fail(cursor, TG_CORRUPT);
     }
 }
+
+/* ---- Recent statements ---- */
+
+static bool validate_statement(void *record)
+{
+    return !request_key_is_zero(&((struct done_statement *)record)->key);
+}
+
+#define STATEMENT_FIELDS(F)     \
+    F(INLINE(request_key), key) \
+    F(UINT(table_id), table)    \
+    F(UINT(txn_id), txn)        \
+    F(UINT(uint64_t), time_us)
+static RECORD_DEFINE(done_statement, STATEMENT_FIELDS, .validate = validate_statement);
+
+#define STATEMENTS_FIELDS(F) F(ARRAY(INLINE(done_statement), count, STATEMENTS_KEPT), list)
+static RECORD_DEFINE(statements, STATEMENTS_FIELDS, .bare = true);
+
+/* ---- The snapshot ---- */
 
 void state_encode(const struct state *state, struct buf *out)
 {
     mp_array(out, SNAPSHOT_PARTS);
     mp_uint(out, SNAPSHOT_FORMAT);
-    encode_head(state, out);
+    record_encode(header_record, state, out);
     encode_members(&state->members, out);
     catalog_encode(&state->catalog, out);
     txn_table_encode(&state->txns, out);
-    statements_encode(&state->statements, out);
+    record_encode(statements_record, &state->statements, out);
     encode_coordinators(&state->coordinators, out);
 }
 
@@ -233,23 +165,24 @@ int state_decode(struct state *state, struct slice bytes, struct tg_errmsg *msg)
     cursor_init(&cursor, bytes.data, bytes.len);
     uint32_t parts = mp_read_array(&cursor, UINT16_MAX);
     uint64_t format = mp_read_uint(&cursor);
-    if (cursor.err == 0 && (format != SNAPSHOT_FORMAT || parts != SNAPSHOT_PARTS))
-        return tg_fail(msg, TG_UNSUPPORTED, "unsupported snapshot format %llu (expected %d)",
-                       (unsigned long long)format, SNAPSHOT_FORMAT);
-    decode_head(&cursor, state);
-    if (cursor.err == 0)
-        decode_members(&cursor, &state->members);
-    if (cursor.err == 0)
-        cursor_fail(&cursor, catalog_decode(&cursor, &state->catalog));
-    if (cursor.err == 0)
-        cursor_fail(&cursor, txn_table_decode(&cursor, state));
-    if (cursor.err == 0)
-        statements_decode(&cursor, &state->statements);
-    if (cursor.err == 0)
-        decode_coordinators(&cursor, &state->coordinators);
+    if (cursor.err == 0 && format != SNAPSHOT_FORMAT)
+        return tg_fail(
+            msg, TG_UNSUPPORTED, "snapshot format %" PRIu64 " is not supported (expected %d); %s",
+            format, SNAPSHOT_FORMAT,
+            format > SNAPSHOT_FORMAT ? "upgrade this coordinator"
+                                     : "it was written by a pre-release build: export the tables "
+                                       "with that build and load them into a new cluster");
+    record_read(header_record, &cursor, state);
+    if (parts != SNAPSHOT_PARTS)
+        cursor_fail(&cursor, TG_UNSUPPORTED);
+    decode_members(&cursor, &state->members);
+    catalog_decode(&cursor, &state->catalog);
+    txn_table_decode(&cursor, state);
+    record_read(statements_record, &cursor, &state->statements);
+    decode_coordinators(&cursor, &state->coordinators);
     int err = cursor_finish(&cursor);
     if (err != 0)
-        return tg_fail(msg, err, "the snapshot cannot be read at byte %zu: %s", cursor.at,
+        return tg_fail(msg, err, "could not decode the snapshot at byte %zu: %s", cursor.at,
                        tg_err_sentence(err));
     return 0;
 }

@@ -6,6 +6,7 @@
 #include "coordinator/state/catalog.h"
 
 void catalog_encode(const struct catalog *catalog, struct buf *out);
-int catalog_decode(struct cursor *cursor, struct catalog *catalog);
+/* Errors are sticky in the cursor. */
+void catalog_decode(struct cursor *cursor, struct catalog *catalog);
 
 #endif

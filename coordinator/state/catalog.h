@@ -12,7 +12,12 @@
 #include "common/model/schema.h"
 #include "common/proto/msg_read.h"
 
-enum { DATABASES_MAX = 4096, TABLES_MAX = 65536, TABLETS_MAX = 1 << 20 };
+enum {
+    DATABASES_MAX = 4096,
+    TABLES_MAX = 65536,
+    TABLETS_MAX = 1 << 20,
+    TABLE_COMMENT_MAX = 256 * 1024
+};
 
 /* A replica is healthy, or lagging because it missed a write or a publish or its data is corrupt. A
  * lagging replica counts for no quorum (rule 3) and cannot serve the versions it lacks. Near the

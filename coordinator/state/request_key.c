@@ -2,6 +2,8 @@
 /* Request keys. */
 #include "coordinator/state/request_key.h"
 
+RECORD_DEFINE(request_key, REQUEST_KEY_FIELDS, .bare = true);
+
 bool request_key_equal(const struct request_key *a, const struct request_key *b)
 {
     return a->node == b->node && a->epoch == b->epoch && a->request == b->request;

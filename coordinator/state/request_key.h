@@ -5,18 +5,17 @@
 
 #include <stdbool.h>
 
+#include "common/codec/record.h"
 #include "common/model/ids.h"
 
 /* A participant uses its id, its registration epoch and a request number. For a client, node is 0
  * and the other fields are 128 random bits. The all-zero key means "no key". */
-struct request_key {
-    node_id node;
-    uint64_t epoch;
-    uint64_t request;
-};
+#define REQUEST_KEY_FIELDS(F) \
+    F(UINT(node_id), node)    \
+    F(UINT(uint64_t), epoch)  \
+    F(UINT(uint64_t), request)
+RECORD_DECLARE(request_key, REQUEST_KEY_FIELDS);
 
 bool request_key_equal(const struct request_key *a, const struct request_key *b);
 bool request_key_is_zero(const struct request_key *key);
-enum { REQUEST_KEY_FIELDS = 3 }; /* encoded */
-
 #endif

@@ -1,16 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Ring buffer of recently applied statements. */
+/* Recently applied statements. */
 #include "coordinator/state/statements.h"
 
-static uint32_t position(const struct statements *statements, uint32_t i)
-{
-    return (statements->oldest + i) % STATEMENTS_KEPT;
-}
-
-const struct done_statement *statements_at(const struct statements *statements, uint32_t i)
-{
-    return &statements->list[position(statements, i)];
-}
+#include <string.h>
 
 const struct done_statement *statements_find(const struct statements *statements,
                                              const struct request_key *key)
@@ -19,7 +11,7 @@ const struct done_statement *statements_find(const struct statements *statements
         return NULL;
     /* Newest first, because retries come soon. */
     for (uint32_t i = statements->count; i > 0; i--) {
-        const struct done_statement *done = statements_at(statements, i - 1);
+        const struct done_statement *done = &statements->list[i - 1];
         if (request_key_equal(&done->key, key))
             return done;
     }
@@ -28,9 +20,10 @@ const struct done_statement *statements_find(const struct statements *statements
 
 struct done_statement *statements_add(struct statements *statements)
 {
-    if (statements->count == STATEMENTS_KEPT)
-        statements->oldest = position(statements, 1);
-    else
-        statements->count++;
-    return &statements->list[position(statements, statements->count - 1)];
+    if (statements->count == STATEMENTS_KEPT) { /* DDL is rare enough to shift the array */
+        statements->count--;
+        memmove(statements->list, statements->list + 1,
+                statements->count * sizeof statements->list[0]);
+    }
+    return &statements->list[statements->count++];
 }

@@ -23,17 +23,14 @@ struct done_statement {
 
 struct statements {
     uint32_t count;
-    uint32_t oldest; /* index of the oldest entry in the ring */
-    struct done_statement list[STATEMENTS_KEPT];
+    struct done_statement list[STATEMENTS_KEPT]; /* oldest first */
 };
 
 /* Returns NULL if the key is unknown, evicted or zero. */
 const struct done_statement *statements_find(const struct statements *statements,
                                              const struct request_key *key);
 
-/* The i-th oldest statement. */
-const struct done_statement *statements_at(const struct statements *statements, uint32_t i);
-/* Appends an entry for the caller to fill, evicting the oldest if the ring is full. */
+/* Appends an entry for the caller to fill, evicting the oldest if the list is full. */
 struct done_statement *statements_add(struct statements *statements);
 
 #endif

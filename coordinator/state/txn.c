@@ -8,13 +8,7 @@
 
 void txn_free(struct txn *txn)
 {
-    for (uint32_t i = 0; i < txn->load_count; i++)
-        free(txn->loads[i].tablets);
-    free(txn->loads);
-    free(txn->tables);
-    free(txn->publish);
-    free(txn->label);
-    free(txn->reason);
+    record_close(txn_record, txn);
     free(txn);
 }
 
@@ -62,78 +56,99 @@ version_t txn_table_version(const struct txn *txn, table_id table)
     return 0;
 }
 
-static void encode_key(const struct request_key *key, struct buf *out)
-{
-    mp_uint(out, key->node);
-    mp_uint(out, key->epoch);
-    mp_uint(out, key->request);
-}
+/* ---- Encoding: here rather than in coordinator/snapshot, because txn_chunk.c caches it ---- */
 
-static void encode_load(const struct txn_load *load, struct buf *out)
+enum { REASON_MAX = 512, PUBLISH_TABLETS_MAX = TABLES_PER_TXN_MAX * BUCKETS_MAX };
+
+#define LOAD_TABLET_FIELDS(F)     \
+    F(UINT(tablet_id), tablet)    \
+    F(UINT(uint64_t), rows)       \
+    F(UINT(uint64_t), bytes)      \
+    F(RAW(struct digest), digest) \
+    F(UINT(uint8_t), sealed)
+static RECORD_DEFINE(txn_load_tablet, LOAD_TABLET_FIELDS, );
+
+static bool validate_load(void *record)
 {
-    mp_array(out, LOAD_FIELDS);
-    mp_uint(out, load->rowset);
-    mp_uint(out, load->state);
-    mp_uint(out, load->table);
-    encode_key(&load->key, out);
-    mp_uint(out, load->seen_version);
-    mp_uint(out, load->placement_epoch);
-    mp_uint(out, load->rows);
-    mp_uint(out, load->bytes);
-    mp_array(out, load->tablet_count * LOAD_TABLET_FIELDS);
-    for (uint32_t i = 0; i < load->tablet_count; i++) {
-        const struct txn_load_tablet *tablet = &load->tablets[i];
-        mp_uint(out, tablet->tablet);
-        mp_uint(out, tablet->rows);
-        mp_uint(out, tablet->bytes);
-        mp_bin(out, tablet->digest.bytes, sizeof tablet->digest.bytes);
-        mp_uint(out, tablet->sealed);
+    const struct txn_load *load = record;
+    for (uint32_t i = 1; i < load->tablet_count; i++) {
+        if (load->tablets[i - 1].tablet >= load->tablets[i].tablet)
+            return false;
     }
+    return true;
 }
 
-void txn_encode(const struct txn *txn, struct buf *out)
+#define LOAD_FIELDS(F)                                  \
+    F(UINT(rowset_id), rowset)                          \
+    F(RANGE(uint8_t, LOAD_RUNNING, LOAD_FAILED), state) \
+    F(UINT(table_id), table)                            \
+    F(INLINE(request_key), key)                         \
+    F(UINT(version_t), seen_version)                    \
+    F(UINT(uint64_t), placement_epoch)                  \
+    F(UINT(uint64_t), rows)                             \
+    F(UINT(uint64_t), bytes)                            \
+    F(LIST(INLINE(txn_load_tablet), tablet_count, BUCKETS_MAX), tablets)
+static RECORD_DEFINE(txn_load, LOAD_FIELDS, .validate = validate_load);
+
+#define TABLE_REF_FIELDS(F)     \
+    F(UINT(table_id), table)    \
+    F(UINT(version_t), version) \
+    F(BOOL, gone)               \
+    F(BOOL, truncate)
+static RECORD_DEFINE(txn_table_ref, TABLE_REF_FIELDS, );
+
+#define PUBLISH_TABLET_FIELDS(F)   \
+    F(UINT(tablet_id), tablet)     \
+    F(UINT(uint32_t), table_index) \
+    F(UINT(version_t), prev)       \
+    F(UINT(uint8_t), confirmed)    \
+    F(BOOL, lost)
+static RECORD_DEFINE(txn_publish_tablet, PUBLISH_TABLET_FIELDS, );
+
+static void encode_user(const void *user, struct buf *out)
 {
-    mp_array(out, TXN_FIELDS);
-    mp_uint(out, txn->id);
-    mp_uint(out, txn->db);
-    mp_str(out, txn->label);
-    mp_str(out, txn->user);
-    mp_uint(out, txn->state);
-    mp_bool(out, txn->two_phase);
-    mp_bool(out, txn->explicit_begin);
-    mp_bool(out, txn->failed);
-    encode_key(&txn->begin_key, out);
-    encode_key(&txn->finish_key, out);
-    mp_uint(out, txn->state_seq);
-    mp_uint(out, txn->timeout_ms);
-    mp_uint(out, txn->begin_elapsed_ms);
-    mp_uint(out, txn->precommit_elapsed_ms);
-    mp_uint(out, txn->commit_elapsed_ms);
-    mp_uint(out, txn->final_elapsed_ms);
-    mp_uint(out, txn->begin_us);
-    mp_uint(out, txn->precommit_us);
-    mp_uint(out, txn->commit_us);
-    mp_uint(out, txn->visible_us);
-    if (txn->reason != NULL)
-        mp_str(out, txn->reason);
-    else
-        mp_nil(out);
-    mp_array(out, txn->load_count);
+    mp_str(out, *(const char *const *)user);
+}
+
+static void decode_user(struct cursor *cursor, void *user)
+{
+    *(const char **)user = mp_read_text(cursor, NAME_BYTES - 1);
+}
+
+static const struct record_hooks user_hooks = {.encode = encode_user, .decode = decode_user};
+
+static bool validate_txn(void *record)
+{
+    struct txn *txn = record;
     for (uint32_t i = 0; i < txn->load_count; i++)
-        encode_load(&txn->loads[i], out);
-    mp_array(out, txn->table_count * REF_FIELDS);
-    for (uint32_t i = 0; i < txn->table_count; i++) {
-        mp_uint(out, txn->tables[i].table);
-        mp_uint(out, txn->tables[i].version);
-        mp_bool(out, txn->tables[i].gone);
-        mp_bool(out, txn->tables[i].truncate);
-    }
-    mp_array(out, txn->publish_count * PUBLISH_FIELDS);
-    for (uint32_t i = 0; i < txn->publish_count; i++) {
-        mp_uint(out, txn->publish[i].tablet);
-        mp_uint(out, txn->publish[i].table_index);
-        mp_uint(out, txn->publish[i].prev);
-        mp_uint(out, txn->publish[i].confirmed);
-        mp_bool(out, txn->publish[i].lost);
-    }
+        txn->loads[i].load_no = i + 1;
+    return txn->id != 0 && txn->label != NULL && txn->label[0] != '\0' && txn->user != NULL &&
+           (!txn->failed || txn->reason != NULL);
 }
+
+#define TXN_FIELDS(F)                                                       \
+    F(UINT(txn_id), id)                                                     \
+    F(UINT(db_id), db)                                                      \
+    F(TEXT(LABEL_BYTES - 1), label)                                         \
+    F(CUSTOM(const char *, user_hooks), user)                               \
+    F(RANGE(uint8_t, TXN_PREPARE, TXN_PRECOMMITTED), state)                 \
+    F(BOOL, two_phase)                                                      \
+    F(BOOL, explicit_begin)                                                 \
+    F(BOOL, failed)                                                         \
+    F(INLINE(request_key), begin_key)                                       \
+    F(INLINE(request_key), finish_key)                                      \
+    F(UINT(uint64_t), state_seq)                                            \
+    F(UINT(uint64_t), timeout_ms)                                           \
+    F(UINT(uint64_t), begin_elapsed_ms)                                     \
+    F(UINT(uint64_t), precommit_elapsed_ms)                                 \
+    F(UINT(uint64_t), commit_elapsed_ms)                                    \
+    F(UINT(uint64_t), final_elapsed_ms)                                     \
+    F(UINT(uint64_t), begin_us)                                             \
+    F(UINT(uint64_t), precommit_us)                                         \
+    F(UINT(uint64_t), commit_us)                                            \
+    F(UINT(uint64_t), visible_us)                                           \
+    F(TEXT(REASON_MAX), reason)                                             \
+    F(LIST(RECORD(txn_load), load_count, LOADS_PER_TXN_MAX), loads)         \
+    F(LIST(INLINE(txn_table_ref), table_count, TABLES_PER_TXN_MAX), tables) \
+    F(LIST(INLINE(txn_publish_tablet), publish_count, PUBLISH_TABLETS_MAX), publish)
+RECORD_DEFINE(txn, TXN_FIELDS, .validate = validate_txn);

@@ -3,7 +3,6 @@
 #ifndef TG_COORDINATOR_STATE_TXN_H
 #define TG_COORDINATOR_STATE_TXN_H
 
-#include "common/base/buf.h"
 #include "common/base/checksum.h"
 #include "common/model/txn.h"
 #include "coordinator/state/request_key.h"
@@ -83,7 +82,9 @@ struct txn {
 };
 
 void txn_free(struct txn *txn);
-void txn_encode(const struct txn *txn, struct buf *out);
+/* The encoding in snapshots. Decoding allocates `user`; the caller interns and frees it. */
+const struct record_layout *txn_record(void);
+
 struct txn_load *txn_find_load(const struct txn *txn, rowset_id rowset);
 /* The load's rows in the tablet, or NULL if it wrote none. */
 const struct txn_load_tablet *txn_load_part(const struct txn_load *load, tablet_id tablet);
@@ -91,16 +92,5 @@ const struct txn_load_tablet *txn_load_part(const struct txn_load *load, tablet_
 bool txn_can_be_bound(const struct txn *txn, tablet_id tablet);
 /* The table version that the transaction created; 0 before COMMITTED or for another table. */
 version_t txn_table_version(const struct txn *txn, table_id table);
-
-enum {
-    TXN_FIELDS = 28,
-    LOAD_FIELDS = 11,
-    LOAD_TABLET_FIELDS = 5,
-    REF_FIELDS = 4,
-    PUBLISH_FIELDS = 5,
-    FENCE_FIELDS = 3,
-    TABLE_PARTS = 4,
-    REASON_MAX = 512
-};
 
 #endif

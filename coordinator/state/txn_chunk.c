@@ -21,7 +21,7 @@ static void encode(const struct txn_chunk *chunk, struct buf *out)
 {
     const struct txn *txn = chunk->first;
     for (uint32_t i = 0; i < chunk->count; i++, txn = txn->next)
-        txn_encode(txn, out);
+        record_encode(txn_record, txn, out);
 }
 
 void txn_chunks_add(struct txn_chunks *chunks, struct txn *txn)

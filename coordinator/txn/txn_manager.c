@@ -440,7 +440,6 @@ void txn_manager_2pc(struct txn_manager *m, const struct msg_txn_2pc *message,
         propose_2pc(call);
         return;
     }
-    call->command.type = COMMAND_FORGET; /* nothing to close */
     call->request.done = resolve_again;
     consensus_barrier(m->consensus, 0, &call->request);
 }

@@ -5,6 +5,7 @@
 #include <stdint.h>
 
 #include "common/base/check.h"
+#include "coordinator/apply/batch.h"
 #include "coordinator/apply/command.h"
 #include "coordinator/state/state.h"
 #include "tests/lib/state_builder.h"

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "coordinator/apply/batch.h"
 
 #define BUILDER_START_US UINT64_C(1700000000000000)
 

@@ -53,18 +53,6 @@ static void test_timestamps_in_batch_are_unique(void **unused)
     state_builder_close(&b);
 }
 
-static void test_unknown_commands_are_refused(void **unused)
-{
-    (void)unused;
-    struct state_builder b;
-    state_builder_init(&b);
-    struct command command = {.type = (enum command_type)250};
-    struct apply_result result;
-    state_apply(&b.state, &command, &result);
-    assert_int_equal(result.err, TG_UNSUPPORTED);
-    state_builder_close(&b);
-}
-
 /* A commits, B aborts, and a new leader commits C. A replay has A and C once each, in order, and
  * B's label is free. */
 static void test_replay_with_abort(void **unused)
@@ -384,7 +372,6 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_timestamp_must_increase),
         cmocka_unit_test(test_timestamps_in_batch_are_unique),
-        cmocka_unit_test(test_unknown_commands_are_refused),
         cmocka_unit_test(test_replay_with_abort),
         cmocka_unit_test(test_random_histories_with_snapshots),
     };

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "common/codec/msgpack.h"
+#include "coordinator/apply/batch.h"
 #include "coordinator/apply/command.h"
 
 static void encode_again(const struct command *command, struct buf *first, struct buf *second)

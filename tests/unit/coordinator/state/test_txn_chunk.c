@@ -43,7 +43,7 @@ static void check_bytes(const struct state *state)
 
     txn_chunks_encode(&state->txns.chunks, &kept);
     for (const struct txn *txn = state->txns.finished.first; txn != NULL; txn = txn->next)
-        txn_encode(txn, &fresh);
+        record_encode(txn_record, txn, &fresh);
     assert_int_equal(kept.len, fresh.len);
     if (fresh.len > 0)
         assert_memory_equal(kept.data, fresh.data, fresh.len);
