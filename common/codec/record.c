@@ -190,6 +190,24 @@ void record_encode(record_type *type, const void *record, struct buf *out)
     write_record(type(), false, record, out);
 }
 
+uint32_t record_level(record_type *type, const void *record)
+{
+    const struct record_layout *layout = type();
+    uint32_t level = 0;
+    for (uint32_t i = 0; i < layout->field_count; i++) {
+        const struct record_field *field = &layout->fields[i];
+        if (field->level > level && !is_zero(field, record))
+            level = field->level;
+        for (uint32_t k = 0; field->nested != NULL && k < value_count(field, record); k++) {
+            uint32_t inner =
+                record_level(field->nested, values_of(field, record) + k * field->size);
+            if (inner > level)
+                level = inner;
+        }
+    }
+    return level;
+}
+
 /* ---- Decoding ---- */
 
 /* Fails the cursor unless the condition holds. Returns whether decoding may continue. */

@@ -31,6 +31,7 @@
  *     CUSTOM(T, hooks)         T                            one element; hooks get the member
  *     COMPUTED(T, hooks)       T                            the same; hooks get the whole record
  *     ADDED(type)              as type                      see below
+ *     SINCE(level, type)       as type                      ADDED, for a replicated record
  *
  * Compatibility: a released record changes only by appending ADDED fields whose zero value means
  * the old behaviour. Trailing ADDED fields are omitted while zero and decode as zero when absent.
@@ -63,6 +64,9 @@ int record_decode(record_type *type, struct slice bytes, void *record);
 /* Decodes the next record of a stream. Listed members must be zero beforehand; others are left
  * alone. Errors are sticky in the cursor, and the caller frees the record even after one. */
 void record_read(record_type *type, struct cursor *cursor, void *record);
+
+/* The feature level that a reader needs: the highest of any nonzero SINCE field, or 0. */
+uint32_t record_level(record_type *type, const void *record);
 
 /* Frees what the listed members own and zeroes the whole struct. */
 void record_close(record_type *type, void *record);
@@ -121,6 +125,7 @@ enum record_shape { RECORD_SINGLE, RECORD_LIST, RECORD_ARRAY, RECORD_BIN };
 struct record_field {
     size_t offset;
     bool added;
+    uint32_t level;
     /* One value. */
     enum record_kind kind;
     size_t size;
@@ -155,6 +160,7 @@ struct record_field {
 
 #define RECORD_ADDED(...) RECORD_ADDED_(__VA_ARGS__)
 #define RECORD_ADDED_(extra, T, dims, ...) extra, T, dims, __VA_ARGS__, .added = true
+#define RECORD_F_SINCE(n, type)      RECORD_F_##type, .added = true, .level = (n)
 #define RECORD_MANY(...) RECORD_MANY_(__VA_ARGS__)
 #define RECORD_MANY_(s, pointer, bound, count, n, extra, T, dims, ...)                 \
     uint32_t count;, T pointer, bound dims, __VA_ARGS__, .shape = s, .count_max = (n), \

@@ -63,6 +63,13 @@ static void skip_batch(struct apply_result *results, uint32_t results_max, uint3
     }
 }
 
+static const char *decode_error(int err)
+{
+    return err == TG_UNSUPPORTED ? "it was written by an incompatible version; run the same "
+                                   "version as the other coordinators"
+                                 : tg_err_sentence(err);
+}
+
 int batch_apply(struct state *state, struct slice bytes, struct apply_result *results,
                 uint32_t results_max, uint32_t *count, struct tg_errmsg *msg)
 {
@@ -72,8 +79,8 @@ int batch_apply(struct state *state, struct slice bytes, struct apply_result *re
     *count = 0;
     int err = batch_decode_header(&cursor, &header);
     if (err != 0)
-        return tg_fail(msg, err, "a batch of %zu bytes in the log cannot be read: %s", bytes.len,
-                       tg_err_sentence(err));
+        return tg_fail(msg, err, "could not decode a batch of %zu bytes: %s", bytes.len,
+                       decode_error(err));
     *count = header.count;
     if (state_begin_batch(state, &header) != 0) {
         skip_batch(results, results_max, header.count, header.stamp_us);
@@ -85,10 +92,13 @@ int batch_apply(struct state *state, struct slice bytes, struct apply_result *re
         struct command command;
         err = command_decode(&cursor, &command);
         if (err != 0)
-            return tg_fail(msg, err, "command %u of %u in a batch of the log cannot be read: %s",
-                           i + 1, header.count, tg_err_sentence(err));
+            return tg_fail(msg, err, "could not decode command %u of %u (type %u, %s): %s", i + 1,
+                           header.count, command.type, command_type_name(command.type),
+                           decode_error(err));
         state_apply(state, &command, result);
         command_close(&command);
     }
+    if (batch_decode_end(&cursor) != 0)
+        return tg_fail(msg, TG_CORRUPT, "unexpected data after the last command of a batch");
     return 0;
 }

@@ -105,6 +105,13 @@ const char *command_type_name(enum command_type type)
     return is_known(type) ? infos[type].name : "unknown";
 }
 
+uint32_t command_level(const struct command *command)
+{
+    const struct command_info *info = info_of(command);
+    uint32_t level = record_level(info->record, (const char *)command + BODY_OFFSET);
+    return level > info->level ? level : info->level;
+}
+
 bool command_is_new_work(const struct command *command)
 {
     return info_of(command)->new_work;

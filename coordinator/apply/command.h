@@ -255,6 +255,8 @@ void command_close(struct command *command);
 
 /* "TXN_BEGIN" and so on, or "unknown". */
 const char *command_type_name(enum command_type type);
+/* The feature level needed to decode the command: that of its row, or of a SINCE field it uses. */
+uint32_t command_level(const struct command *command);
 bool command_is_new_work(const struct command *command);
 /* The request key of a STATEMENT, or NULL if it has none. */
 const struct request_key *command_statement_key(const struct command *command);

@@ -50,6 +50,7 @@ void proposer_init(struct proposer *proposer, uint32_t window)
     memset(proposer, 0, sizeof *proposer);
     TG_CHECK(window >= 1 && window <= PROPOSER_WINDOW_MAX);
     proposer->window = window;
+    proposer->feature_level = 1;
     proposer->batch_commands_max = BATCH_COMMANDS_MAX;
     proposer->batch_bytes_max = BATCH_BYTES_MAX;
     buf_init(&proposer->waiting_bytes);
@@ -94,6 +95,9 @@ static int proposer_admit(const struct proposer *proposer, const struct command 
 {
     if (!proposer->leading)
         return TG_NOT_LEADER;
+    if (proposer->feature_level < FEATURE_LEVEL_MAX &&
+        command_level(command) > proposer->feature_level)
+        return TG_UNSUPPORTED;
     if (proposer->room == PROPOSER_ROOM_NONE ||
         (proposer->room == PROPOSER_ROOM_RESERVE && command_is_new_work(command)))
         return TG_NOSPACE;

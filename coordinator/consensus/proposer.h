@@ -64,6 +64,7 @@ struct proposer {
     uint32_t batch_commands_max;
     size_t batch_bytes_max;
     enum proposer_room room;
+    uint32_t feature_level; /* the cluster's; commands above it fail with TG_UNSUPPORTED */
     bool leading;
     uint64_t last_us; /* the largest time that any batch proposed or applied here may have used */
     uint64_t elapsed_from_us; /* monotonic: up to here batches account for the time that passed */

@@ -173,6 +173,11 @@ int state_decode(struct state *state, struct slice bytes, struct tg_errmsg *msg)
                                      : "it was written by a pre-release build: export the tables "
                                        "with that build and load them into a new cluster");
     record_read(header_record, &cursor, state);
+    if (state->feature_level > FEATURE_LEVEL_MAX)
+        return tg_fail(msg, TG_UNSUPPORTED,
+                       "the cluster is at feature level %u, but this version supports at most %d; "
+                       "upgrade this coordinator",
+                       state->feature_level, FEATURE_LEVEL_MAX);
     if (parts != SNAPSHOT_PARTS)
         cursor_fail(&cursor, TG_UNSUPPORTED);
     decode_members(&cursor, &state->members);

@@ -18,6 +18,9 @@
 #include "coordinator/state/statements.h"
 #include "coordinator/state/txn_table.h"
 
+/* The highest feature level that this build understands. See "Records" in docs/formats.md. */
+enum { FEATURE_LEVEL_MAX = 1 };
+
 /* Limits that apply enforces; replicated, so that all coordinators decide alike. COMMAND_SET_LIMITS
  * changes the first three. */
 struct state_limits {
@@ -31,7 +34,7 @@ struct state_limits {
 
 struct state {
     char cluster_uuid[UUID_BYTES];
-    uint32_t feature_level;
+    uint32_t feature_level; /* no command or field above it may be proposed */
     uint64_t seq;           /* commands applied so far; the command being applied has this number */
     uint64_t stamp_us;      /* last timestamp used; also the closed timestamp */
     uint64_t batch_next_us; /* next timestamp to assign in the current batch */

@@ -251,6 +251,55 @@ static void test_batch_padding(void **state)
     buf_close(&bytes);
 }
 
+#define INNER_FIELDS(F) F(UINT(uint64_t), id) F(SINCE(3, BOOL), flag)
+RECORD_DECLARE(inner, INNER_FIELDS);
+RECORD_DEFINE(inner, INNER_FIELDS, );
+#define OUTER_FIELDS(F) F(ARRAY(RECORD(inner), count, 2), items) F(SINCE(2, CHARS(8)), name)
+RECORD_DECLARE(outer, OUTER_FIELDS);
+RECORD_DEFINE(outer, OUTER_FIELDS, );
+
+static void test_level_follows_fields_in_use(void **unused)
+{
+    (void)unused;
+    struct outer outer = {.count = 2, .items = {{.id = 1}, {.id = 2}}};
+    assert_int_equal(record_level(outer_record, &outer), 0);
+    strcpy(outer.name, "x");
+    assert_int_equal(record_level(outer_record, &outer), 2);
+    outer.items[1].flag = true;
+    assert_int_equal(record_level(outer_record, &outer), 3);
+}
+
+static void test_undecodable_entry_stops_apply(void **unused)
+{
+    (void)unused;
+    static const struct {
+        const char *bytes;
+        int err;
+        const char *message;
+    } cases[] = {
+        {"\x63\x90", TG_UNSUPPORTED, "(type 99, unknown): it was written by an incompatible"},
+        {"\x3e\x93\x01\x02\x03", TG_UNSUPPORTED, "DECLARE_LOST): it was written"}, /* extra field */
+        {"\x3e\x91\x01", TG_CORRUPT, "DECLARE_LOST"}, /* missing field */
+        {"\x3e\x92\x01\x02\x03", TG_CORRUPT, "after the last command"},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct buf bytes = BUF_INIT;
+        batch_begin(&(struct batch_header){.stamp_us = 1, .count = 1}, &bytes);
+        buf_append(&bytes, cases[i].bytes, strlen(cases[i].bytes));
+        batch_end(&bytes);
+        struct state state;
+        struct tg_errmsg msg;
+        uint32_t count;
+        assert_int_equal(state_init(&state), 0);
+        assert_int_equal(
+            batch_apply(&state, slice_of(bytes.data, bytes.len), NULL, 0, &count, &msg),
+            cases[i].err);
+        assert_non_null(strstr(msg.text, cases[i].message));
+        state_close(&state);
+        buf_close(&bytes);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -260,6 +309,8 @@ int main(void)
         cmocka_unit_test(test_create_table_round_trip),
         cmocka_unit_test(test_unknown_type_or_format_is_unsupported),
         cmocka_unit_test(test_batch_padding),
+        cmocka_unit_test(test_level_follows_fields_in_use),
+        cmocka_unit_test(test_undecodable_entry_stops_apply),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -454,6 +454,20 @@ static void test_damaged_or_unknown_batches_are_errors(void **state)
     fixture_close(f);
 }
 
+static void test_command_above_feature_level_is_not_proposed(void **state)
+{
+    (void)state;
+    struct fixture *f = fixture_open(1);
+    struct outcome outcome;
+    lead(f);
+    f->proposer.feature_level = 0;
+    create_db(f, "d", &outcome);
+    assert_null(next(f));
+    assert_true(proposer_deliver(&f->proposer));
+    assert_int_equal(outcome.err, TG_UNSUPPORTED);
+    fixture_close(f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -470,6 +484,7 @@ int main(void)
         cmocka_unit_test(test_a_full_disk_refuses_new_work_first),
         cmocka_unit_test(test_a_batch_out_of_time_order_is_void),
         cmocka_unit_test(test_damaged_or_unknown_batches_are_errors),
+        cmocka_unit_test(test_command_above_feature_level_is_not_proposed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

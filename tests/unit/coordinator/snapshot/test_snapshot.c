@@ -177,6 +177,36 @@ static void test_labels_survive_snapshot(void **unused)
     state_builder_close(&b);
 }
 
+static void test_incompatible_snapshot_is_refused(void **unused)
+{
+    (void)unused;
+    static const struct {
+        uint8_t format;
+        uint32_t level;
+        const char *message;
+    } cases[] = {
+        {SNAPSHOT_FORMAT - 1, 1, "pre-release build"},
+        {SNAPSHOT_FORMAT + 1, 1, "upgrade this coordinator"},
+        {SNAPSHOT_FORMAT, FEATURE_LEVEL_MAX + 1, "the cluster is at feature level"},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct state state;
+        struct tg_errmsg msg;
+        struct buf bytes = BUF_INIT;
+        assert_int_equal(state_init(&state), 0);
+        state.feature_level = cases[i].level;
+        state_encode(&state, &bytes);
+        bytes.data[1] = cases[i].format;
+        state_close(&state);
+        assert_int_equal(state_init(&state), 0);
+        assert_int_equal(state_decode(&state, slice_of(bytes.data, bytes.len), &msg),
+                         TG_UNSUPPORTED);
+        assert_non_null(strstr(msg.text, cases[i].message));
+        state_close(&state);
+        buf_close(&bytes);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -185,6 +215,7 @@ int main(void)
         cmocka_unit_test(test_truncated_snapshot_fails),
         cmocka_unit_test(test_corrupt_bytes_do_not_crash),
         cmocka_unit_test(test_finished_transaction_memory),
+        cmocka_unit_test(test_incompatible_snapshot_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
