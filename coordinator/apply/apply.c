@@ -53,7 +53,12 @@ void state_apply(struct state *state, const struct command *command, struct appl
     const struct request_key *key = command_statement_key(command);
     if (key != NULL && replay_statement(state, key, result))
         return;
+    uint64_t next_us = state->batch_next_us;
+    rowset_id next_rowset = state->next_rowset;
     result->err = dispatch(state, command, result);
+    /* A refused command has no effect. Most effects consume a timestamp or a rowset id. */
+    TG_CHECK(result->err == 0 ||
+             (state->batch_next_us == next_us && state->next_rowset == next_rowset));
     if (key != NULL && result->err == 0)
         *statements_add(&state->statements) = (struct done_statement){
             .key = *key, .table = result->table, .txn = result->txn, .time_us = result->time_us};

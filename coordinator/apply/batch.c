@@ -4,10 +4,12 @@
 
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 
 void batch_begin(const struct batch_header *header, struct buf *out)
 {
+    TG_CHECK(out->len == 0);
     buf_append_u8(out, COMMAND_FORMAT);
     buf_append(out, "\0\0\0", 3);
     buf_append_u32le(out, header->count);

@@ -2,6 +2,7 @@
 /* Commands that change the list of coordinators. */
 #include <string.h>
 
+#include "common/base/check.h"
 #include "coordinator/apply/handlers.h"
 
 static uint32_t voters(const struct coordinators *coordinators)
@@ -15,6 +16,8 @@ static uint32_t voters(const struct coordinators *coordinators)
 static void insert(struct coordinators *coordinators, const struct command_coordinator *command,
                    enum coordinator_standing standing)
 {
+    TG_CHECK(coordinators->count < COORDINATORS_MAX);
+    TG_CHECK(coordinators_find(coordinators, command->id) == NULL);
     uint32_t at = coordinators->count;
     while (at > 0 && coordinators->list[at - 1].id > command->id)
         at--;

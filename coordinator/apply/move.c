@@ -12,6 +12,7 @@
  * replica may arrive after the slot was reused; tablet_planned filters it out. */
 #include <inttypes.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/txn_transition.h"
@@ -48,6 +49,7 @@ static void bump_placement_epoch(struct state *state, struct tablet *tablet)
 
 static void remove_replica(struct state *state, struct tablet *tablet, unsigned slot)
 {
+    TG_CHECK(slot < tablet->replica_count && tablet->replicas[slot].node != 0);
     state->catalog.behind_count -= tablet->replicas[slot].behind;
     tablet->replicas[slot] = (struct replica){0};
     catalog_update_lagging(&state->catalog, tablet);

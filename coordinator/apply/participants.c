@@ -3,6 +3,7 @@
  * the nonce of its previous start (rule 13). */
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/txn_transition.h"
@@ -28,6 +29,7 @@ static node_id next_free_id(const struct members *members)
 
 static struct member *insert(struct members *members, node_id node)
 {
+    TG_CHECK(members->count < NODES_MAX && members_find(members, node) == NULL);
     uint32_t at = members->count;
     while (at > 0 && members->list[at - 1].node > node)
         at--;

@@ -2,6 +2,7 @@
 /* Commands that begin transactions and loads, and evict expired transactions. */
 #include <inttypes.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/mutant.h"
 #include "coordinator/apply/handlers.h"
@@ -80,6 +81,7 @@ static struct txn_table_ref *add_table(struct txn *txn, struct table *table)
 static struct txn_load *add_load(struct state *state, struct txn *txn, struct table *table,
                                  const struct request_key *key)
 {
+    TG_CHECK(txn->state == TXN_PREPARE && txn->load_count < LOADS_PER_TXN_MAX);
     add_table(txn, table);
     txn->loads = state_realloc(txn->loads, txn->load_count + 1u, sizeof *txn->loads);
     struct txn_load *load = &txn->loads[txn->load_count++];

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 
 void txn_report(const struct txn *txn, struct apply_result *result)
@@ -134,9 +135,11 @@ uint32_t txn_summarize_writes(const struct state *state, const struct txn *txn,
         const struct txn_load *load = &txn->loads[i];
         if (load->table != table->id)
             continue;
+        TG_CHECK(load->state == LOAD_DONE);
         *rows += load->rows;
         for (uint32_t j = 0; j < load->tablet_count; j++) {
             const struct tablet *tablet = catalog_tablet(&state->catalog, load->tablets[j].tablet);
+            TG_CHECK(tablet != NULL && tablet->table == table);
             struct bucket_writes *w = &written[tablet->bucket];
             uint8_t sealed = load->tablets[j].sealed;
             count += !w->any;

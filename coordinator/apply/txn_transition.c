@@ -94,6 +94,7 @@ static bool commit_table(struct state *state, struct txn *txn, uint32_t table_in
 
 void txn_set_committed(struct state *state, struct txn *txn, const struct request_key *key)
 {
+    TG_CHECK(!txn->failed && txn->publish_count == 0);
     TG_CHECK(txn_state_may_move(txn->state, TXN_COMMITTED));
     txn->state = TXN_COMMITTED;
     txn->state_seq = state->seq;
@@ -112,6 +113,7 @@ void txn_set_committed(struct state *state, struct txn *txn, const struct reques
 
 void txn_commit_truncate(struct state *state, struct txn *txn, struct table *table)
 {
+    TG_CHECK(txn->state == TXN_PREPARE && txn->table_count == 0);
     txn->state = TXN_COMMITTED;
     txn->commit_us = txn->begin_us;
     txn->commit_elapsed_ms = state->elapsed_ms;
@@ -133,6 +135,7 @@ void txn_commit_truncate(struct state *state, struct txn *txn, struct table *tab
 
 void txn_set_visible(struct state *state, struct txn *txn)
 {
+    TG_CHECK(txn->state == TXN_COMMITTED);
     txn->state = TXN_VISIBLE;
     txn->state_seq = state->seq;
     txn->visible_us = state_take_time(state);
@@ -142,12 +145,15 @@ void txn_set_visible(struct state *state, struct txn *txn)
         if (ref->gone)
             continue;
         struct table *table = catalog_table_by_id(&state->catalog, ref->table);
+        TG_CHECK(ref->version == table->visible + 1 && ref->version <= table->committed);
         struct version_record *record = &table->versions[ref->version - 1];
+        TG_CHECK(record->txn == txn->id && record->time_us == 0);
         record->time_us = txn->visible_us;
         table->visible = ref->version;
         table->row_estimate = ref->truncate ? 0 : table->row_estimate + record->rows;
     }
     struct database *database = catalog_database_by_id(&state->catalog, txn->db);
+    TG_CHECK(database == NULL || database->running_txns > 0);
     if (database != NULL)
         database->running_txns--;
 }
@@ -158,6 +164,7 @@ static void set_finished(struct state *state, struct txn *txn)
     struct database *database = catalog_database_by_id(&state->catalog, txn->db);
     if (txn->state == TXN_ABORTED) {
         txn->final_elapsed_ms = state->elapsed_ms;
+        TG_CHECK(database == NULL || database->running_txns > 0);
         if (database != NULL)
             database->running_txns--;
     }
@@ -228,6 +235,7 @@ void txn_finish_all_complete(struct state *state)
 
 void txn_skip_dropped_table(struct state *state, struct table *table)
 {
+    TG_CHECK(table->dropped);
     for (struct txn *txn = state->txns.publishing.first; txn != NULL; txn = txn->next) {
         for (uint32_t i = 0; i < txn->table_count; i++) {
             if (txn->tables[i].table == table->id)

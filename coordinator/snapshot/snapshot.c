@@ -161,6 +161,7 @@ void state_encode(const struct state *state, struct buf *out)
 
 int state_decode(struct state *state, struct slice bytes, struct tg_errmsg *msg)
 {
+    TG_CHECK(state->seq == 0);
     struct cursor cursor;
     cursor_init(&cursor, bytes.data, bytes.len);
     uint32_t parts = mp_read_array(&cursor, UINT16_MAX);

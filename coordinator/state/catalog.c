@@ -66,6 +66,7 @@ int catalog_find_table(const struct database *database, const char *name, struct
 
 void catalog_add_database(struct catalog *catalog, struct database *database)
 {
+    TG_CHECK(catalog_database(catalog, database->name) == NULL);
     HASH_ADD_KEYPTR(hh, catalog->databases, database->name, strlen(database->name), database);
     HASH_ADD(hh_id, catalog->databases_by_id, id, sizeof database->id, database);
 }
@@ -75,12 +76,14 @@ void catalog_add_table(struct catalog *catalog, struct table *table)
 {
     HASH_ADD(hh, catalog->tables, id, sizeof table->id, table);
     struct database *database = catalog_database_by_id(catalog, table->db);
+    TG_CHECK(table->dropped || (database != NULL && catalog_table(database, table->name) == NULL));
     if (!table->dropped)
         HASH_ADD_KEYPTR(hh_name, database->tables, table->name, strlen(table->name), table);
 }
 
 void catalog_add_tablet(struct catalog *catalog, struct tablet *tablet)
 {
+    TG_CHECK(catalog_tablet(catalog, tablet->id) == NULL);
     HASH_ADD(hh, catalog->tablets, id, sizeof tablet->id, tablet);
     catalog->behind_count += (uint32_t)__builtin_popcount(tablet_behind(tablet));
     catalog_update_lagging(catalog, tablet);
@@ -116,6 +119,7 @@ void table_free(struct table *table)
 
 static void remove_table(struct catalog *catalog, struct table *table)
 {
+    TG_CHECK(table->dropped && table->txn_refs == 0);
     for (uint32_t i = 0; i < table->bucket_count; i++) {
         catalog->behind_count -= (uint32_t)__builtin_popcount(tablet_behind(table->tablets[i]));
         if (table->tablets[i]->behind_prev != NULL)
@@ -177,6 +181,7 @@ bool catalog_has_behind(const struct catalog *catalog, node_id node)
 
 version_t table_add_version(struct table *table, const struct version_record *record)
 {
+    TG_CHECK(!table->dropped && table->visible <= table->committed);
     if (table->committed == table->version_capacity) {
         uint64_t capacity = table->version_capacity > 0 ? table->version_capacity * 2 : 8;
         table->versions = state_realloc(table->versions, capacity, sizeof *table->versions);
@@ -188,6 +193,7 @@ version_t table_add_version(struct table *table, const struct version_record *re
 
 void tablet_touch(struct tablet *tablet, version_t version)
 {
+    TG_CHECK(version <= tablet->table->committed);
     if (tablet->touched_count == tablet->touched_capacity) {
         uint32_t capacity = tablet->touched_capacity > 0 ? tablet->touched_capacity * 2 : 4;
         tablet->touched = state_realloc(tablet->touched, capacity, sizeof *tablet->touched);

@@ -2,11 +2,13 @@
 /* Replica status transitions. */
 #include "coordinator/state/replica.h"
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 
 void replica_mark_lagging(struct catalog *catalog, struct tablet *tablet, struct replica *replica,
                           version_t version)
 {
+    TG_CHECK(replica->node != 0 && version > 0);
     catalog->behind_count += !replica->behind;
     if (!replica->behind || version < replica->behind_version)
         replica->behind_version = version;
@@ -21,6 +23,7 @@ void replica_mark_lagging(struct catalog *catalog, struct tablet *tablet, struct
 
 void replica_start_catch_up(const struct tablet *tablet, struct replica *replica)
 {
+    TG_CHECK(replica->behind && !replica->catching);
     replica->catching = true;
     replica->missed_version = tablet_last_touched(tablet);
     replica->missed_known = tablet->chain_known;
@@ -29,6 +32,8 @@ void replica_start_catch_up(const struct tablet *tablet, struct replica *replica
 
 void replica_mark_healthy(struct catalog *catalog, struct tablet *tablet, struct replica *replica)
 {
+    TG_CHECK(replica->behind && replica->catching);
+    TG_CHECK(catalog->behind_count > 0);
     catalog->behind_count--;
     replica->behind = false;
     replica->catching = false;
@@ -53,6 +58,8 @@ static uint32_t versions_above(const struct tablet *tablet, version_t version)
 bool replica_missed(struct catalog *catalog, struct tablet *tablet, uint8_t sealed, uint8_t planned,
                     version_t version)
 {
+    TG_CHECK(version == tablet_last_touched(tablet));
+    TG_CHECK((sealed & planned) == 0);
     bool changed = false;
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         struct replica *replica = &tablet->replicas[i];

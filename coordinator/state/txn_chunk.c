@@ -26,6 +26,7 @@ static void encode(const struct txn_chunk *chunk, struct buf *out)
 
 void txn_chunks_add(struct txn_chunks *chunks, struct txn *txn)
 {
+    TG_CHECK(txn->chunk == NULL && txn->next == NULL);
     struct txn_chunk *chunk = chunks->last;
     if (chunk == NULL || chunk->added == CHUNK_TXNS) {
         chunk = state_alloc(1, sizeof *chunk);
@@ -42,7 +43,7 @@ void txn_chunks_add(struct txn_chunks *chunks, struct txn *txn)
     struct buf bytes = BUF_INIT;
     encode(chunk, &bytes);
     buf_append(&chunk->bytes, bytes.data, bytes.len); /* copy to drop the spare capacity */
-    TG_CHECK(bytes.err == 0 && chunk->bytes.err == 0);
+    TG_CHECK_MEMORY(bytes.err == 0 && chunk->bytes.err == 0);
     buf_close(&bytes);
 }
 

@@ -149,6 +149,7 @@ struct index_link *txn_index_first(const struct txn_index *index, uint64_t hash)
 
 struct index_link *txn_index_chain(const struct txn_index *index, uint64_t chain)
 {
+    TG_CHECK(chain < index->chains);
     return *chain_at(index, chain);
 }
 

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "coordinator/state/alloc.h"
 
 /* A request that began a transaction or started a load in one. */
@@ -46,6 +47,7 @@ static struct txn *txn_of_label_link(struct index_link *link)
 
 void txn_list_append(struct txn_list *list, struct txn *txn)
 {
+    TG_CHECK(txn->prev == NULL && txn->next == NULL && list->last != txn);
     txn->prev = list->last;
     txn->next = NULL;
     if (list->last != NULL)
@@ -111,6 +113,7 @@ struct txn_load *txn_table_find_request_load(const struct txn_table *txns,
 void txn_table_add_request(struct txn_table *txns, const struct request_key *key, struct txn *txn,
                            uint32_t load_index)
 {
+    TG_CHECK(load_index == TXN_NO_LOAD || load_index < txn->load_count);
     if (request_key_is_zero(key))
         return;
     struct txn_request *request = state_alloc(1, sizeof *request);
@@ -150,6 +153,7 @@ bool txn_table_is_fenced(const struct txn_table *txns, const struct request_key 
 
 void txn_table_add_fence(struct txn_table *txns, const struct request_key *key)
 {
+    TG_CHECK(txns->fence_count < TXN_FENCES_MAX && !txn_table_is_fenced(txns, key));
     struct txn_fence *fence = state_alloc(1, sizeof *fence);
     fence->key = *key;
     fence->prev = txns->last_fence;
@@ -243,6 +247,8 @@ static uint64_t charged_bytes(const struct txn *txn)
 
 void txn_table_add_finished(struct txn_table *txns, struct txn *txn)
 {
+    TG_CHECK(txn->state == TXN_ABORTED || (txn->state == TXN_VISIBLE && txn->confirmed));
+    TG_CHECK(txn->publish_count == 0);
     txn_list_append(&txns->finished, txn);
     txn_chunks_add(&txns->chunks, txn);
     txns->finished_bytes += charged_bytes(txn);
@@ -250,6 +256,7 @@ void txn_table_add_finished(struct txn_table *txns, struct txn *txn)
 
 void txn_table_evict(struct txn_table *txns, struct txn *txn)
 {
+    TG_CHECK(txn->chunk != NULL && txns->finished_bytes >= charged_bytes(txn));
     txn_chunks_remove(&txns->chunks, txn);
     txn_list_remove(&txns->finished, txn);
     txns->finished_bytes -= charged_bytes(txn);

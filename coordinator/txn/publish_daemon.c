@@ -264,6 +264,7 @@ static void on_response(void *data, int err, const struct msg_publish_reply *rep
         uint64_t now = clock_monotonic_ms(d->clock);
         bool ok = err == 0 && reply->count == call->message.bind_count;
 
+        TG_CHECK(peer->call == call);
         peer->call = NULL;
         if (ok) {
             if (peer->epoch != call->message.epoch)
@@ -366,6 +367,7 @@ static bool fits(const struct proposal *q, const struct progress *p)
 static void add_txn(struct proposal **q, enum command_type type, struct progress *p,
                     bool one_is_enough)
 {
+    TG_CHECK(!p->proposed && fits(*q, p));
     if (*q == NULL) {
         *q = new_proposal(type);
         (*q)->command.visible.txns = calloc(PUBLISH_VISIBLE_MAX, sizeof(struct visible_txn));

@@ -60,6 +60,7 @@ static void complete(struct txn_call *call, int err, const char *error_message, 
         m->calls = call->next;
     if (call->next != NULL)
         call->next->prev = call->prev;
+    TG_CHECK(m->call_count > 0);
     m->call_count--;
     call->done(call->data, err, error_message, header);
     command_close(&call->command);
