@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Statements as text to plain values. */
+/* Recursive-descent parser for statements. */
 #include "coordinator/sql/ddl.h"
 
 #include <stdio.h>
@@ -80,9 +80,9 @@ static int parse_pattern(struct ddl_lexer *lexer, struct ddl *ddl)
 {
     char *text = NULL;
 
-    if (ddl_lexer_string(lexer, "a text in quotes", &text) == 0) {
+    if (ddl_lexer_string(lexer, "a string literal", &text) == 0) {
         if (strlen(text) >= sizeof ddl->pattern)
-            ddl_lexer_fail_at(lexer, TG_INVALID, "the text is longer than %zu bytes",
+            ddl_lexer_fail_at(lexer, TG_INVALID, "the string is longer than %zu bytes",
                               sizeof ddl->pattern - 1);
         else
             snprintf(ddl->pattern, sizeof ddl->pattern, "%s", text);
@@ -99,8 +99,8 @@ static int parse_like(struct ddl_lexer *lexer, struct ddl *ddl)
     return parse_pattern(lexer, ddl);
 }
 
-/* A misspelt state must not look like "none of them". */
-static int check_status(struct ddl_lexer *lexer, const struct ddl *ddl, struct ddl_token place)
+/* Rejects a misspelled status, which would otherwise match no transaction. */
+static int check_status(struct ddl_lexer *lexer, const struct ddl *ddl, struct ddl_token start)
 {
     static const char *const states[] = {"prepare", "precommitted", "committed", "visible",
                                          "aborted"};
@@ -108,7 +108,7 @@ static int check_status(struct ddl_lexer *lexer, const struct ddl *ddl, struct d
     for (size_t i = 0; i < sizeof states / sizeof states[0]; i++)
         if (strcasecmp(ddl->pattern, states[i]) == 0)
             return lexer->err;
-    lexer->token = place;
+    lexer->token = start;
     return ddl_lexer_fail_at(lexer, TG_INVALID,
                              "status must be prepare, precommitted, committed, visible or aborted");
 }
@@ -133,9 +133,9 @@ static int parse_transaction_filter(struct ddl_lexer *lexer, struct ddl *ddl)
         return lexer->err != 0 ? lexer->err : ddl_lexer_fail(lexer, "id, label or status");
     }
     ddl_lexer_expect(lexer, "=");
-    struct ddl_token place = lexer->token;
+    struct ddl_token start = lexer->token;
     if (parse_pattern(lexer, ddl) == 0 && ddl->filter == DDL_FILTER_STATUS)
-        return check_status(lexer, ddl, place);
+        return check_status(lexer, ddl, start);
     return lexer->err;
 }
 
@@ -194,7 +194,7 @@ int ddl_parse(const char *text, size_t len, struct ddl *ddl, struct tg_errmsg *m
 
     memset(ddl, 0, sizeof *ddl);
     schema_init(&ddl->schema);
-    ddl->schema.key_model = 0; /* until a key clause or the default says */
+    ddl->schema.key_model = 0; /* not specified yet */
     err = ddl_lexer_open(&lexer, text, len, msg);
     if (err == 0)
         parse_statement(&lexer, ddl);

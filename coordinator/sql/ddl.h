@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Statements as text, in Doris's syntax, to plain values: CREATE, DROP, TRUNCATE, SHOW, DESCRIBE.
- * Pure. A mistake is reported with line, column and the text found there. */
+/* Parser for CREATE, DROP, TRUNCATE, SHOW and DESCRIBE in Doris's syntax. It does not consult the
+ * catalog and may be called from any thread. */
 #ifndef TG_COORDINATOR_SQL_DDL_H
 #define TG_COORDINATOR_SQL_DDL_H
 
@@ -55,13 +55,13 @@ struct ddl {
     char pattern[DDL_PATTERN_BYTES]; /* LIKE pattern, label or status */
 };
 
-/* Parses one statement (a trailing ';' is fine). TG_SYNTAX with "line 2, column 7: expected …,
- * found …", TG_UNSUPPORTED for what Doris knows and we do not, TG_INVALID for what cannot be (a key
- * column of type STRING). On error nothing is owned. */
+/* Parses one statement, with an optional trailing ';'. Errors carry a line and column: TG_SYNTAX,
+ * TG_UNSUPPORTED (valid in Doris only), TG_INVALID (such as a STRING key). Call ddl_close only
+ * after success. */
 int ddl_parse(const char *text, size_t len, struct ddl *ddl, struct tg_errmsg *msg);
 void ddl_close(struct ddl *ddl);
 
-/* SQL LIKE: '%' any run, '_' one byte, '\' escapes. */
+/* SQL LIKE: '%' matches any sequence, '_' matches one byte, and '\' escapes. */
 bool ddl_like(const char *pattern, const char *text);
 
 #endif

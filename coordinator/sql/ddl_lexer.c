@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Words, numbers, strings and signs of a statement. */
+/* The SQL tokenizer. */
 #include "coordinator/sql/ddl_lexer.h"
 
 #include <ctype.h>
@@ -16,7 +16,7 @@ static bool is_word_byte(char c)
 
 int ddl_lexer_fail_at(struct ddl_lexer *lexer, int err, const char *format, ...)
 {
-    char sentence[TG_ERRMSG_MAX];
+    char detail[TG_ERRMSG_MAX];
     size_t line = 1;
     size_t column = 1;
     va_list args;
@@ -24,7 +24,7 @@ int ddl_lexer_fail_at(struct ddl_lexer *lexer, int err, const char *format, ...)
     if (lexer->err != 0)
         return lexer->err;
     va_start(args, format);
-    vsnprintf(sentence, sizeof sentence, format, args);
+    vsnprintf(detail, sizeof detail, format, args);
     va_end(args);
     for (const char *p = lexer->text; p < lexer->token.at; p++) {
         column++;
@@ -33,7 +33,7 @@ int ddl_lexer_fail_at(struct ddl_lexer *lexer, int err, const char *format, ...)
             column = 1;
         }
     }
-    lexer->err = tg_fail(lexer->msg, err, "line %zu, column %zu: %s", line, column, sentence);
+    lexer->err = tg_fail(lexer->msg, err, "line %zu, column %zu: %s", line, column, detail);
     lexer->token.kind = DDL_END;
     return err;
 }
@@ -49,8 +49,8 @@ int ddl_lexer_fail(struct ddl_lexer *lexer, const char *what)
     return ddl_lexer_fail_at(lexer, TG_SYNTAX, "expected %s, found '%.*s'", what, shown, token->at);
 }
 
-/* Blanks and comments: "-- …", "# …" to the end of the line, and slash-star ones. */
-static void skip_blanks(struct ddl_lexer *lexer)
+/* Skips whitespace, line comments (-- and #) and block comments. */
+static void skip_whitespace(struct ddl_lexer *lexer)
 {
     const char *t = lexer->text;
     size_t i = lexer->next;
@@ -90,8 +90,8 @@ static char unescaped(char c)
     }
 }
 
-/* From the opening quote on. A doubled quote is one; a backslash escapes inside strings, not inside
- * back-quoted names. */
+/* Reads a quoted token. A doubled quote stands for itself; backslash escapes apply to strings but
+ * not to identifiers. */
 static void read_quoted(struct ddl_lexer *lexer, char quote)
 {
     struct ddl_token *token = &lexer->token;
@@ -120,9 +120,9 @@ static void read_quoted(struct ddl_lexer *lexer, char quote)
     token->len = n;
     lexer->next = i;
     if (!closed)
-        ddl_lexer_fail_at(lexer, TG_SYNTAX, "a quote is opened here and never closed");
+        ddl_lexer_fail_at(lexer, TG_SYNTAX, "unterminated quoted text");
     else if (memchr(lexer->scratch, 0, n) != NULL)
-        ddl_lexer_fail_at(lexer, TG_SYNTAX, "a zero byte inside quotes");
+        ddl_lexer_fail_at(lexer, TG_SYNTAX, "NUL byte in quoted text");
 }
 
 void ddl_lexer_step(struct ddl_lexer *lexer)
@@ -131,7 +131,7 @@ void ddl_lexer_step(struct ddl_lexer *lexer)
 
     if (lexer->err != 0)
         return;
-    skip_blanks(lexer);
+    skip_whitespace(lexer);
     const char *start = lexer->text + lexer->next;
     size_t left = lexer->len - lexer->next;
     token->at = start;
@@ -150,7 +150,7 @@ void ddl_lexer_step(struct ddl_lexer *lexer)
         while (n < left && (is_word_byte(start[n]) || (number && start[n] == '.')))
             n++;
         if (n > DDL_TOKEN_BYTES) {
-            ddl_lexer_fail_at(lexer, TG_SYNTAX, "a word of more than %d bytes", DDL_TOKEN_BYTES);
+            ddl_lexer_fail_at(lexer, TG_SYNTAX, "token is longer than %d bytes", DDL_TOKEN_BYTES);
             return;
         }
         memcpy(lexer->scratch, start, n);
@@ -159,7 +159,7 @@ void ddl_lexer_step(struct ddl_lexer *lexer)
         lexer->next += n;
     } else {
         lexer->scratch[0] = *start;
-        token->kind = DDL_SIGN;
+        token->kind = DDL_SYMBOL;
         token->raw_len = token->len = 1;
         lexer->next++;
     }
@@ -172,7 +172,7 @@ int ddl_lexer_open(struct ddl_lexer *lexer, const char *text, size_t len, struct
     lexer->token.at = text;
     lexer->scratch = malloc(DDL_TOKEN_BYTES + 1);
     if (lexer->scratch == NULL)
-        return tg_fail(msg, TG_NOMEM, "no memory to read the statement");
+        return tg_fail(msg, TG_NOMEM, "out of memory");
     lexer->scratch[0] = 0;
     ddl_lexer_step(lexer);
     return lexer->err;
@@ -188,7 +188,7 @@ bool ddl_lexer_is(const struct ddl_lexer *lexer, const char *what)
 {
     const struct ddl_token *token = &lexer->token;
 
-    if (token->kind != DDL_WORD && token->kind != DDL_SIGN)
+    if (token->kind != DDL_WORD && token->kind != DDL_SYMBOL)
         return false;
     return strcasecmp(token->text, what) == 0;
 }
@@ -220,7 +220,7 @@ int ddl_lexer_name(struct ddl_lexer *lexer, const char *what, char *out, size_t 
     if (token->kind != DDL_WORD && token->kind != DDL_QUOTED_NAME)
         return ddl_lexer_fail(lexer, what);
     if (token->len == 0)
-        return ddl_lexer_fail_at(lexer, TG_SYNTAX, "an empty name");
+        return ddl_lexer_fail_at(lexer, TG_SYNTAX, "empty identifier");
     if (token->len >= cap)
         return ddl_lexer_fail_at(lexer, TG_INVALID, "the name '%.40s…' is longer than %zu bytes",
                                  token->text, cap - 1);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* CREATE TABLE, from behind the table's name on. */
+/* Parses the part of CREATE TABLE that follows the table name. */
 #include "coordinator/sql/ddl_table.h"
 
 #include <stdio.h>
@@ -47,8 +47,8 @@ static int parse_default(struct ddl_lexer *lexer, struct schema_column *column)
 static int parse_column(struct ddl_lexer *lexer, struct schema *schema)
 {
     struct schema_column column = {.nullable = true};
-    struct tg_errmsg why = {{0}};
-    struct ddl_token place = lexer->token;
+    struct tg_errmsg reason = {{0}};
+    struct ddl_token start = lexer->token;
 
     ddl_lexer_name(lexer, "a column name", column.name, sizeof column.name);
     if (lexer->err == 0)
@@ -74,11 +74,11 @@ static int parse_column(struct ddl_lexer *lexer, struct schema *schema)
             ddl_lexer_fail(lexer, "',' or ')' behind the column");
     }
     if (lexer->err == 0) {
-        int err = schema_add_column(schema, &column, &why);
+        int err = schema_add_column(schema, &column, &reason);
 
         if (err != 0) {
-            lexer->token = place;
-            ddl_lexer_fail_at(lexer, err, "%s", why.text);
+            lexer->token = start;
+            ddl_lexer_fail_at(lexer, err, "%s", reason.text);
         }
     }
     free(column.default_text);
@@ -86,7 +86,7 @@ static int parse_column(struct ddl_lexer *lexer, struct schema *schema)
     return lexer->err;
 }
 
-/* (a, b, …): indexes of columns. */
+/* Parses (a, b, …) into column indexes. Returns their number, or 0 on error. */
 static uint32_t parse_column_list(struct ddl_lexer *lexer, const struct schema *schema,
                                   uint32_t *indexes, uint32_t max)
 {
@@ -95,23 +95,23 @@ static uint32_t parse_column_list(struct ddl_lexer *lexer, const struct schema *
     ddl_lexer_expect(lexer, "(");
     do {
         char name[NAME_BYTES];
-        struct ddl_token place = lexer->token;
+        struct ddl_token start = lexer->token;
 
         if (ddl_lexer_name(lexer, "a column name", name, sizeof name) != 0)
             return 0;
         int index = schema_find(schema, name, strlen(name));
         if (index < 0 || count == max) {
-            lexer->token = place;
+            lexer->token = start;
             if (index < 0)
-                ddl_lexer_fail_at(lexer, TG_INVALID, "there is no column '%s'", name);
+                ddl_lexer_fail_at(lexer, TG_INVALID, "unknown column '%s'", name);
             else
                 ddl_lexer_fail_at(lexer, TG_LIMIT, "more than %u columns", max);
             return 0;
         }
         for (uint32_t i = 0; i < count; i++)
             if (indexes[i] == (uint32_t)index) {
-                lexer->token = place;
-                ddl_lexer_fail_at(lexer, TG_INVALID, "the column '%s' is named twice", name);
+                lexer->token = start;
+                ddl_lexer_fail_at(lexer, TG_INVALID, "duplicate column '%s'", name);
                 return 0;
             }
         indexes[count++] = (uint32_t)index;
@@ -123,16 +123,17 @@ static uint32_t parse_column_list(struct ddl_lexer *lexer, const struct schema *
 static int parse_key_clause(struct ddl_lexer *lexer, struct schema *schema)
 {
     uint32_t keys[COLUMNS_MAX];
-    struct ddl_token place;
+    struct ddl_token start;
 
     ddl_lexer_expect(lexer, "KEY");
-    place = lexer->token;
+    start = lexer->token;
     uint32_t count = parse_column_list(lexer, schema, keys, COLUMNS_MAX);
     for (uint32_t i = 0; i < count; i++) {
         if (keys[i] != i) {
-            lexer->token = place;
-            return ddl_lexer_fail_at(lexer, TG_INVALID,
-                                     "key columns must be the first columns, in their order");
+            lexer->token = start;
+            return ddl_lexer_fail_at(
+                lexer, TG_INVALID,
+                "key columns must be the first columns of the table, in the same order");
         }
         schema->columns[i].is_key = true;
     }
@@ -140,8 +141,7 @@ static int parse_key_clause(struct ddl_lexer *lexer, struct schema *schema)
     return lexer->err;
 }
 
-/* Without a key clause Doris takes leading columns as the duplicate key: up to three, that can be
- * keys. */
+/* Without a key clause, Doris uses up to three leading columns as the DUPLICATE key. */
 static void default_keys(struct schema *schema)
 {
     schema->key_model = KEY_DUPLICATE;
@@ -162,8 +162,7 @@ static bool value_is_true(const char *value)
     return strcasecmp(value, "true") == 0;
 }
 
-/* Properties of Doris that steer its storage or its jobs, not what a table means: statements that
- * have them are taken as they are, and they have no effect. */
+/* Properties that only tune Doris's storage or background jobs. They are accepted and ignored. */
 static bool has_no_effect(const char *name)
 {
     static const char *const names[] = {"binlog.enable",
@@ -205,8 +204,8 @@ static bool has_no_effect(const char *name)
     return strncasecmp(name, compaction, sizeof compaction - 1) == 0;
 }
 
-static int take_property(struct ddl_lexer *lexer, struct ddl *ddl, const char *name,
-                         const char *value)
+static int apply_property(struct ddl_lexer *lexer, struct ddl *ddl, const char *name,
+                          const char *value)
 {
     if (strcasecmp(name, "replication_num") == 0) {
         if (strlen(value) != 1 || value[0] < '1' || value[0] > '0' + REPLICATION_MAX)
@@ -254,14 +253,14 @@ static int parse_properties(struct ddl_lexer *lexer, struct ddl *ddl)
 
     ddl_lexer_expect(lexer, "(");
     while (lexer->err == 0 && !ddl_lexer_is(lexer, ")")) {
-        struct ddl_token place = lexer->token;
+        struct ddl_token start = lexer->token;
         ddl_lexer_string(lexer, "a property name in quotes", &name);
         ddl_lexer_expect(lexer, "=");
         if (lexer->err == 0 && ddl_lexer_string(lexer, "a property value in quotes", &value) == 0) {
             struct ddl_token next = lexer->token;
 
-            lexer->token = place; /* where a complaint points */
-            if (take_property(lexer, ddl, name, value) == 0)
+            lexer->token = start; /* errors point at the name */
+            if (apply_property(lexer, ddl, name, value) == 0)
                 lexer->token = next;
         }
         if (!ddl_lexer_take(lexer, ","))
@@ -326,7 +325,7 @@ static int parse_clause(struct ddl_lexer *lexer, struct ddl *ddl)
 int ddl_table_parse(struct ddl_lexer *lexer, struct ddl *ddl)
 {
     struct schema *schema = &ddl->schema;
-    struct tg_errmsg why = {{0}};
+    struct tg_errmsg reason = {{0}};
 
     ddl_lexer_expect(lexer, "(");
     do {
@@ -342,8 +341,8 @@ int ddl_table_parse(struct ddl_lexer *lexer, struct ddl *ddl)
         return lexer->err;
     if (schema->key_model == 0)
         default_keys(schema);
-    if (schema_validate(schema, &why) != 0)
-        return ddl_lexer_fail_at(lexer, TG_INVALID, "%s", why.text);
+    if (schema_validate(schema, &reason) != 0)
+        return ddl_lexer_fail_at(lexer, TG_INVALID, "%s", reason.text);
     if (ddl->distribution_count == 0)
         return ddl_lexer_fail(lexer, "DISTRIBUTED BY HASH (columns) BUCKETS number");
     for (uint32_t i = 0; i < ddl->distribution_count; i++)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* CREATE TABLE, from behind the table's name on. */
+/* Parses the part of CREATE TABLE that follows the table name. */
 #ifndef TG_COORDINATOR_SQL_DDL_TABLE_H
 #define TG_COORDINATOR_SQL_DDL_TABLE_H
 

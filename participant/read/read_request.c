@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a read asks for, from the query string. */
+/* Parses the query parameters of a read. */
 #include "participant/read/read_request.h"
 
 #include <inttypes.h>
@@ -9,11 +9,10 @@
 
 #include "common/base/time_text.h"
 
-/* A plain number below this is a version, from here on microseconds since the epoch (the year
- * 1973). */
+/* Smaller numbers are versions; larger ones are microseconds since the epoch (1973 or later). */
 #define FIRST_TIME_US 100000000000000ull
 
-struct parsing {
+struct parser {
     read_request_lookup *lookup;
     void *ctx;
     struct tg_errmsg *msg;
@@ -21,8 +20,8 @@ struct parsing {
     char other[READ_TEXT_BYTES];
 };
 
-/* The parameter's text is in p->text. 0, TG_NOT_FOUND (absent), or an error with its sentence. */
-static int get_nth(struct parsing *p, const char *name, unsigned nth)
+/* Fetches a value into p->text. Returns 0, TG_NOT_FOUND if it is absent, or TG_INVALID. */
+static int get_nth(struct parser *p, const char *name, unsigned nth)
 {
     int err = p->lookup(p->ctx, name, nth, p->text, sizeof p->text);
 
@@ -34,8 +33,8 @@ static int get_nth(struct parsing *p, const char *name, unsigned nth)
     return err;
 }
 
-/* The same for a parameter that can have one value only. Of two, nobody can say which was meant. */
-static int get(struct parsing *p, const char *name)
+/* Fetches a single-valued parameter, rejecting conflicting repetitions. */
+static int get(struct parser *p, const char *name)
 {
     int err = get_nth(p, name, 0);
     int again = err;
@@ -43,7 +42,7 @@ static int get(struct parsing *p, const char *name)
     for (unsigned nth = 1; again == 0; nth++) {
         again = p->lookup(p->ctx, name, nth, p->other, sizeof p->other);
         if (again != TG_NOT_FOUND && (again != 0 || strcmp(p->other, p->text) != 0))
-            return tg_fail(p->msg, TG_INVALID, "parameter %s stands twice, with different values",
+            return tg_fail(p->msg, TG_INVALID, "parameter %s is given twice with different values",
                            name);
     }
     return err;
@@ -64,7 +63,7 @@ static bool parse_number(const char *text, uint64_t *value)
     return true;
 }
 
-static int get_number(struct parsing *p, const char *name, uint64_t max, uint64_t *value)
+static int get_number(struct parser *p, const char *name, uint64_t max, uint64_t *value)
 {
     int err = get(p, name);
 
@@ -78,7 +77,7 @@ static int get_number(struct parsing *p, const char *name, uint64_t max, uint64_
     return 0;
 }
 
-static int get_bool(struct parsing *p, const char *name, bool *value)
+static int get_bool(struct parser *p, const char *name, bool *value)
 {
     int err = get(p, name);
 
@@ -90,8 +89,8 @@ static int get_bool(struct parsing *p, const char *name, bool *value)
     return 0;
 }
 
-/* One of two words; the second sets the flag. */
-static int get_choice(struct parsing *p, const char *name, const char *no, const char *yes,
+/* Parses a parameter with two allowed values. */
+static int get_choice(struct parser *p, const char *name, const char *no, const char *yes,
                       bool *value)
 {
     int err = get(p, name);
@@ -104,28 +103,28 @@ static int get_choice(struct parsing *p, const char *name, const char *no, const
     return 0;
 }
 
-static int parse_time(struct parsing *p, const char *name, struct read_bound *bound)
+static int parse_time(struct parser *p, const char *name, struct read_bound *bound)
 {
-    struct tg_errmsg why = {{0}};
+    struct tg_errmsg reason = {{0}};
 
     bound->at = READ_TIME;
-    if (time_text_parse(p->text, &bound->value, &why) != 0)
-        return tg_fail(p->msg, TG_INVALID, "parameter %s: %s", name, why.text);
+    if (time_text_parse(p->text, &bound->value, &reason) != 0)
+        return tg_fail(p->msg, TG_INVALID, "parameter %s: %s", name, reason.text);
     return 0;
 }
 
-static int get_time(struct parsing *p, const char *name, struct read_bound *bound)
+static int get_time(struct parser *p, const char *name, struct read_bound *bound)
 {
     int err = get(p, name);
 
     if (err != 0)
         return err == TG_NOT_FOUND ? 0 : err;
     if (bound->at != READ_LATEST)
-        return tg_fail(p->msg, TG_INVALID, "version and as_of exclude each other");
+        return tg_fail(p->msg, TG_INVALID, "version and as_of are mutually exclusive");
     return parse_time(p, name, bound);
 }
 
-static int get_version(struct parsing *p, const char *name, struct read_bound *bound)
+static int get_version(struct parser *p, const char *name, struct read_bound *bound)
 {
     int err = get(p, name);
 
@@ -138,7 +137,7 @@ static int get_version(struct parsing *p, const char *name, struct read_bound *b
 }
 
 /* after= and until=: a version or a time. */
-static int get_bound(struct parsing *p, const char *name, struct read_bound *bound, bool *given)
+static int get_bound(struct parser *p, const char *name, struct read_bound *bound, bool *given)
 {
     int err = get(p, name);
 
@@ -146,7 +145,7 @@ static int get_bound(struct parsing *p, const char *name, struct read_bound *bou
     if (err != 0)
         return err == TG_NOT_FOUND ? 0 : err;
     if (bound->at != READ_LATEST)
-        return tg_fail(p->msg, TG_INVALID, "%s excludes version and as_of", name);
+        return tg_fail(p->msg, TG_INVALID, "%s cannot be combined with version or as_of", name);
     if (parse_number(p->text, &bound->value)) {
         bound->at = bound->value < FIRST_TIME_US ? READ_VERSION : READ_TIME;
         return 0;
@@ -160,7 +159,7 @@ void read_token_print(table_id table, version_t version, uint64_t skip, char out
              skip);
 }
 
-/* The number up to the next dot or the end; the rest, NULL if this was the last one. */
+/* Consumes one dot-separated number. *rest becomes NULL after the last one. */
 static bool take_number(char **rest, uint64_t *value)
 {
     char *text = *rest;
@@ -172,7 +171,7 @@ static bool take_number(char **rest, uint64_t *value)
     return text != NULL && parse_number(text, value);
 }
 
-static int get_token(struct parsing *p, struct read_request *request, bool *given)
+static int get_token(struct parser *p, struct read_request *request, bool *given)
 {
     char *rest = p->text;
     uint64_t format = 0;
@@ -186,12 +185,14 @@ static int get_token(struct parsing *p, struct read_request *request, bool *give
     if (!take_number(&rest, &format) || format != 1 || !take_number(&rest, &table) || table == 0 ||
         !take_number(&rest, &request->after.value) || !take_number(&rest, &request->skip) ||
         rest != NULL)
-        return tg_fail(p->msg, TG_INVALID, "parameter token is not one that _changes gave");
+        return tg_fail(
+            p->msg, TG_INVALID,
+            "parameter token is malformed; pass the X-Tidegate-Token of a _changes response");
     request->token_table = (table_id)table;
     return 0;
 }
 
-static int get_changes(struct parsing *p, struct read_request *request)
+static int get_changes(struct parser *p, struct read_request *request)
 {
     bool has_token = false;
     bool has_after;
@@ -208,14 +209,14 @@ static int get_changes(struct parsing *p, struct read_request *request)
         return tg_fail(p->msg, TG_INVALID,
                        "_changes needs after= (a version, 0 for all, or a time) or token=");
     if (err == 0 && has_token && has_after)
-        return tg_fail(p->msg, TG_INVALID, "after and token exclude each other");
+        return tg_fail(p->msg, TG_INVALID, "after and token are mutually exclusive");
     if (err == 0 && request->limit > READ_CHANGES_LIMIT_MAX)
         return tg_fail(p->msg, TG_INVALID, "limit of _changes is at most %d",
                        READ_CHANGES_LIMIT_MAX);
     return err;
 }
 
-static int get_texts(struct parsing *p, const char *name, struct buf *texts, uint32_t *count)
+static int get_texts(struct parser *p, const char *name, struct buf *texts, uint32_t *count)
 {
     int err;
 
@@ -229,7 +230,7 @@ static int get_texts(struct parsing *p, const char *name, struct buf *texts, uin
     return err == TG_NOT_FOUND ? 0 : err;
 }
 
-static int get_limit(struct parsing *p, struct read_request *request)
+static int get_limit(struct parser *p, struct read_request *request)
 {
     int err = get(p, "limit");
 
@@ -241,7 +242,7 @@ static int get_limit(struct parsing *p, struct read_request *request)
     return err;
 }
 
-static int get_all(struct parsing *p, struct read_request *request)
+static int get_all(struct parser *p, struct read_request *request)
 {
     bool csv = false;
     int err = get_version(p, "version", &request->bound);
@@ -280,15 +281,15 @@ static int get_all(struct parsing *p, struct read_request *request)
     return err;
 }
 
-#define PARAMETERS_OF_ALL \
+#define COMMON_PARAMETERS \
     "version", "as_of", "columns", "limit", "format", "consistency", "include_deleted"
 
 const char *const *read_request_parameters(enum read_kind kind, size_t *count)
 {
-    static const char *const scan[] = {PARAMETERS_OF_ALL, "order", "where"};
-    static const char *const get[] = {PARAMETERS_OF_ALL, "order", "where", "key"};
-    static const char *const range[] = {PARAMETERS_OF_ALL, "order", "where", "from", "to"};
-    static const char *const changes[] = {PARAMETERS_OF_ALL, "after", "until", "token", "wait_ms"};
+    static const char *const scan[] = {COMMON_PARAMETERS, "order", "where"};
+    static const char *const get[] = {COMMON_PARAMETERS, "order", "where", "key"};
+    static const char *const range[] = {COMMON_PARAMETERS, "order", "where", "from", "to"};
+    static const char *const changes[] = {COMMON_PARAMETERS, "after", "until", "token", "wait_ms"};
 
     switch (kind) {
     case READ_GET:
@@ -310,12 +311,12 @@ int read_request_parse(enum read_kind kind, const char *db, const char *table,
                        read_request_lookup *lookup, void *ctx, struct read_request *request,
                        struct tg_errmsg *msg)
 {
-    struct parsing p = {.lookup = lookup, .ctx = ctx, .msg = msg};
+    struct parser p = {.lookup = lookup, .ctx = ctx, .msg = msg};
 
     memset(request, 0, sizeof *request);
     request->kind = kind;
     if (strlen(db) >= sizeof request->db || strlen(table) >= sizeof request->table)
-        return tg_fail(msg, TG_NOT_FOUND, "the name is longer than %zu bytes",
+        return tg_fail(msg, TG_NOT_FOUND, "database or table name is longer than %zu bytes",
                        sizeof request->db - 1);
     snprintf(request->db, sizeof request->db, "%s", db);
     snprintf(request->table, sizeof request->table, "%s", table);

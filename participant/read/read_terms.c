@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A read in terms of the table's schema: columns to ids, key texts to encoded keys, a whole
- * distribution key to its bucket. */
+/* Resolves a read against the schema: column ids, encoded key bounds and the bucket of a key. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/model/row_key.h"
 #include "participant/read/read_request.h"
 
-static int show(const struct schema *schema, const char *name, size_t len, struct read_terms *terms,
-                struct tg_errmsg *msg)
+static int select_column(const struct schema *schema, const char *name, size_t len,
+                         struct read_terms *terms, struct tg_errmsg *msg)
 {
     int at = schema_find(schema, name, len);
     struct result_column *shown = &terms->shown[terms->shown_count];
@@ -22,23 +21,23 @@ static int show(const struct schema *schema, const char *name, size_t len, struc
         terms->ids[terms->shown_count++] = schema->columns[at].id;
         return 0;
     }
-    return tg_fail(msg, TG_INVALID, "there is no column '%.*s'", (int)len, name);
+    return tg_fail(msg, TG_INVALID, "the table has no column '%.*s'", (int)len, name);
 }
 
-static int show_columns(const struct read_request *request, const struct schema *schema,
-                        struct read_terms *terms, struct tg_errmsg *msg)
+static int select_columns(const struct read_request *request, const struct schema *schema,
+                          struct read_terms *terms, struct tg_errmsg *msg)
 {
     const char *at = request->columns;
-    size_t room = schema->column_count;
+    size_t capacity = schema->column_count;
 
     for (const char *p = at; *p != 0; p++)
-        room += *p == ',';
-    terms->ids = calloc(room + 2, sizeof *terms->ids);
-    terms->shown = calloc(room + 2, sizeof *terms->shown);
+        capacity += *p == ',';
+    terms->ids = calloc(capacity + 2, sizeof *terms->ids);
+    terms->shown = calloc(capacity + 2, sizeof *terms->shown);
     if (terms->ids == NULL || terms->shown == NULL)
         return TG_NOMEM;
     for (uint32_t i = 0; *at == 0 && i < schema->column_count; i++)
-        show(schema, schema->columns[i].name, strlen(schema->columns[i].name), terms, msg);
+        select_column(schema, schema->columns[i].name, strlen(schema->columns[i].name), terms, msg);
     while (*at != 0) {
         const char *end = strchrnul(at, ',');
         const char *begin = at;
@@ -48,7 +47,7 @@ static int show_columns(const struct read_request *request, const struct schema 
             begin++;
         while (stop > begin && (stop[-1] == ' ' || stop[-1] == '`'))
             stop--;
-        int err = show(schema, begin, (size_t)(stop - begin), terms, msg);
+        int err = select_column(schema, begin, (size_t)(stop - begin), terms, msg);
         if (err != 0)
             return err;
         if (terms->shown_count > COLUMNS_MAX)
@@ -69,7 +68,7 @@ static int append_value(const struct schema_column *column, const struct buf *te
     if (type_is_bytes(column->type))
         return vector_append_bytes(vector, bytes, text->len);
     if (type_parse(column->type, bytes, text->len, 0, &value) != TYPE_PARSED)
-        return tg_fail(msg, TG_INVALID, "'%.*s' is not a value of key column %s",
+        return tg_fail(msg, TG_INVALID, "'%.*s' is not a valid value for key column %s",
                        (int)(text->len < 64 ? text->len : 64), bytes, column->name);
     return vector_append_fixed(vector, &value);
 }
@@ -105,7 +104,7 @@ static int key_open(const struct schema *schema, const struct buf *texts, uint32
 
     memset(key, 0, sizeof *key);
     if (count > schema->key_count)
-        return tg_fail(msg, TG_INVALID, "%u key values are given, the table has %u key columns",
+        return tg_fail(msg, TG_INVALID, "got %u key values, but the table has %u key columns",
                        count, schema->key_count);
     key->vectors = calloc(count + 1, sizeof *key->vectors);
     key->columns = calloc(count + 1, sizeof *key->columns);
@@ -134,8 +133,8 @@ static int encode_key(const struct schema *schema, const struct buf *texts, uint
     return err;
 }
 
-/* The key of a get: rows from it on, up to the first key that does not begin with it. Column
- * encodings never begin with 0xFF. */
+/* A get is the range [key, key + 0xFF), which also covers a key prefix: no column encoding
+ * starts with 0xFF. */
 static int make_get(const struct read_request *request, const struct msg_read_point_reply *point,
                     struct read_terms *terms, struct tg_errmsg *msg)
 {
@@ -151,14 +150,14 @@ static int make_get(const struct read_request *request, const struct msg_read_po
         buf_append_u8(&terms->to, 0xFF);
         err = check_key(&terms->to, msg);
     }
-    bool whole = err == 0 && point->distribution_count > 0 &&
-                 point->distribution_count <= READ_KEYS_MAX && point->tablet_count > 0;
-    for (uint32_t i = 0; whole && i < point->distribution_count; i++) {
-        whole = point->distribution[i] < key.count;
-        if (whole)
+    bool routable = err == 0 && point->distribution_count > 0 &&
+                    point->distribution_count <= READ_KEYS_MAX && point->tablet_count > 0;
+    for (uint32_t i = 0; routable && i < point->distribution_count; i++) {
+        routable = point->distribution[i] < key.count;
+        if (routable)
             distribution[i] = key.columns[point->distribution[i]];
     }
-    if (whole) {
+    if (routable) {
         row_key_hash(distribution, point->distribution_count, 0, 1, &hash);
         terms->bucket = row_key_bucket(hash, point->tablet_count);
     }
@@ -175,7 +174,7 @@ int read_terms_make(const struct read_request *request, const struct msg_read_po
     memset(terms, 0, sizeof *terms);
     terms->bucket = -1;
     terms->delete_sign = -1;
-    err = show_columns(request, schema, terms, msg);
+    err = select_columns(request, schema, terms, msg);
     if (err != 0)
         return err;
     terms->column_count = terms->shown_count;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Any bytes as a statement: a sentence with its place, or a statement whose names are names and
- * whose schema is one that can be stored. Its own text is matched against its pattern, too. */
+/* Fuzzes the SQL parser and LIKE. The result must be a positioned error, or a statement with valid
+ * names and a schema that can be stored. */
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>

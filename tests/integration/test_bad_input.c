@@ -138,7 +138,7 @@ static void reads_that_make_no_sense_are_refused(void **state)
         {"_scan?version=1&as_of=1600000000000000", 400, "version"},
         {"_scan?as_of=yesterday", 400, "as_of"},
         {"_scan?as_of=1600000000", 404, "1970-01-01T00:26:40.000000Z"}, /* seconds */
-        {"_scan?version=1&version=2", 400, "version stands twice"},
+        {"_scan?version=1&version=2", 400, "version is given twice"},
         {"_scan?limit=-1", 400, "limit"},
         {"_scan?format=xml", 400, "format"},
         {"_scan?columns=%zz", 400, "columns"},

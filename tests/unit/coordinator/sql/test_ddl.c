@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Statements: what is understood, and how mistakes are pointed at. */
+/* Tests statement parsing and error positions. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,7 +16,7 @@ static int parse(const char *text, struct ddl *ddl, struct tg_errmsg *msg)
     return ddl_parse(text, strlen(text), ddl, msg);
 }
 
-static void test_create_table_is_understood_in_doris_syntax(void **state)
+static void test_create_table(void **state)
 {
     struct ddl ddl;
     struct tg_errmsg msg;
@@ -63,7 +63,7 @@ static void test_create_table_is_understood_in_doris_syntax(void **state)
     ddl_close(&ddl);
 }
 
-static void test_keys_by_default_are_the_leading_columns(void **state)
+static void test_default_key(void **state)
 {
     struct ddl ddl;
     struct tg_errmsg msg;
@@ -78,7 +78,7 @@ static void test_keys_by_default_are_the_leading_columns(void **state)
     ddl_close(&ddl);
 }
 
-static void test_other_statements_are_understood(void **state)
+static void test_other_statements(void **state)
 {
     struct ddl ddl;
     struct tg_errmsg msg;
@@ -108,7 +108,7 @@ static void test_other_statements_are_understood(void **state)
     assert_int_equal(ddl.kind, DDL_DESCRIBE);
 }
 
-static void test_a_mistake_is_pointed_at(void **state)
+static void test_error_positions(void **state)
 {
     static const struct {
         const char *text;
@@ -125,7 +125,7 @@ static void test_a_mistake_is_pointed_at(void **state)
         {"CREATE TABLE t (a INT,\n b ARRAY<INT>) DISTRIBUTED BY HASH(a)", TG_UNSUPPORTED,
          "line 2, column 4: the type ARRAY is not supported"},
         {"CREATE TABLE t (a INT) DISTRIBUTED BY HASH(b)", TG_INVALID,
-         "line 1, column 44: there is no column 'b'"},
+         "line 1, column 44: unknown column 'b'"},
         {"CREATE TABLE t (a INT)", TG_SYNTAX,
          "line 1, column 23: expected DISTRIBUTED BY HASH (columns) BUCKETS number, found the end "
          "of the statement"},
@@ -144,7 +144,7 @@ static void test_a_mistake_is_pointed_at(void **state)
         {"SHOW TRANSACTION WHERE status = 'visble'", TG_INVALID,
          "line 1, column 33: status must be prepare, precommitted, committed, visible or aborted"},
         {"DROP TABLE 'x'", TG_SYNTAX, "line 1, column 12: expected a table name, found ''x''"},
-        {"DROP TABLE `x", TG_SYNTAX, "line 1, column 12: a quote is opened here and never closed"},
+        {"DROP TABLE `x", TG_SYNTAX, "line 1, column 12: unterminated quoted text"},
         {"DROP TABLE a b", TG_SYNTAX,
          "line 1, column 14: expected the end of the statement, found 'b'"},
         {"CREATE DATABASE aaaaaaaaaabbbbbbbbbbccccccccccddddddddddeeeeeeeeeeffffffffffggggg",
@@ -164,7 +164,7 @@ static void test_a_mistake_is_pointed_at(void **state)
     }
 }
 
-static void test_every_cut_statement_fails_cleanly(void **state)
+static void test_truncated_statements(void **state)
 {
     static const char text[] =
         "CREATE TABLE IF NOT EXISTS `d`.t (a INT NOT NULL DEFAULT '7' COMMENT 'x', b "
@@ -176,11 +176,11 @@ static void test_every_cut_statement_fails_cleanly(void **state)
         struct tg_errmsg msg;
 
         if (ddl_parse(text, len, &ddl, &msg) == 0)
-            ddl_close(&ddl); /* "… HASH(a)" is whole without BUCKETS */
+            ddl_close(&ddl); /* valid without BUCKETS */
     }
 }
 
-static void test_like_matches_as_sql_does(void **state)
+static void test_like(void **state)
 {
     (void)state;
     assert_true(ddl_like("%", ""));
@@ -198,12 +198,9 @@ static void test_like_matches_as_sql_does(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_create_table_is_understood_in_doris_syntax),
-        cmocka_unit_test(test_keys_by_default_are_the_leading_columns),
-        cmocka_unit_test(test_other_statements_are_understood),
-        cmocka_unit_test(test_a_mistake_is_pointed_at),
-        cmocka_unit_test(test_every_cut_statement_fails_cleanly),
-        cmocka_unit_test(test_like_matches_as_sql_does),
+        cmocka_unit_test(test_create_table),         cmocka_unit_test(test_default_key),
+        cmocka_unit_test(test_other_statements),     cmocka_unit_test(test_error_positions),
+        cmocka_unit_test(test_truncated_statements), cmocka_unit_test(test_like),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -120,11 +120,11 @@ static void test_versions_and_times(void **state)
     }
     refused(READ_SCAN, "version=x", TG_INVALID, "version number");
     refused(READ_SCAN, "version=18446744073709551616", TG_INVALID, "version number");
-    refused(READ_SCAN, "version=1&as_of=2", TG_INVALID, "exclude each other");
+    refused(READ_SCAN, "version=1&as_of=2", TG_INVALID, "mutually exclusive");
     refused(READ_SCAN, "as_of=2026-01-31T12:00:00", TG_INVALID, "as_of");
     refused(READ_SCAN, "as_of=2026-01-31 10:00", TG_INVALID, "as_of");
-    refused(READ_SCAN, "version=1&version=2", TG_INVALID, "version stands twice");
-    refused(READ_SCAN, "as_of=5&as_of=5&as_of=6", TG_INVALID, "as_of stands twice");
+    refused(READ_SCAN, "version=1&version=2", TG_INVALID, "version is given twice");
+    refused(READ_SCAN, "as_of=5&as_of=5&as_of=6", TG_INVALID, "as_of is given twice");
     refused(READ_SCAN, "as_of=yesterday", TG_INVALID, "as_of");
 }
 

@@ -220,13 +220,13 @@ static void test_keys_that_are_no_keys_are_refused(void **state)
 
     add_text(request.from, &request.from_count, "tomorrow");
     assert_int_equal(make(point, &request, &terms, &msg), TG_INVALID);
-    assert_non_null(strstr(msg.text, "'tomorrow' is not a value of key column day"));
+    assert_non_null(strstr(msg.text, "'tomorrow' is not a valid value for key column day"));
     read_terms_close(&terms);
     request.from_count = 0;
     for (unsigned i = 0; i < 4; i++)
         add_text(request.from, &request.from_count, "1");
     assert_int_equal(make(point, &request, &terms, &msg), TG_INVALID);
-    assert_non_null(strstr(msg.text, "4 key values are given, the table has 3"));
+    assert_non_null(strstr(msg.text, "4 key values, but the table has 3"));
     read_terms_close(&terms);
 }
 
