@@ -94,7 +94,7 @@ int query_print_describe(const struct query_call *call, struct json_writer *out,
         if (column->default_kind == DEFAULT_TEXT)
             json_writer_str(out, column->default_text);
         else if (column->default_kind == DEFAULT_NOW)
-            json_writer_str(out, "CURRENT_TIMESTAMP");
+            json_writer_str(out, ddl_now_default_text(column));
         else
             json_writer_null(out);
         json_writer_str(out, column->is_key                          ? ""

@@ -2,6 +2,8 @@
 /* A table as the CREATE TABLE statement that makes one like it. */
 #include "coordinator/query/table_text.h"
 
+#include "coordinator/sql/ddl.h"
+
 static void print_name(struct buf *out, const char *name)
 {
     buf_append_u8(out, '`');
@@ -46,7 +48,7 @@ static void print_column(const struct schema_column *column, struct buf *out)
         buf_append_str(out, " DEFAULT NULL");
         break;
     case DEFAULT_NOW:
-        buf_append_str(out, " DEFAULT CURRENT_TIMESTAMP");
+        buf_printf(out, " DEFAULT %s", ddl_now_default_text(column));
         break;
     }
     if (column->comment != NULL) {

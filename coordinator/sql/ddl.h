@@ -61,6 +61,9 @@ struct ddl {
 int ddl_parse(const char *text, size_t len, struct ddl *ddl, struct tg_errmsg *msg);
 void ddl_close(struct ddl *ddl);
 
+/* Returns the SQL for a DEFAULT_NOW default, as a static string. */
+const char *ddl_now_default_text(const struct schema_column *column);
+
 /* SQL LIKE: '%' matches any sequence, '_' matches one byte, and '\' escapes. */
 bool ddl_like(const char *pattern, const char *text);
 

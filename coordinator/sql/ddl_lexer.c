@@ -66,7 +66,11 @@ static void skip_whitespace(struct ddl_lexer *lexer)
 
             while (end + 1 < lexer->len && !(t[end] == '*' && t[end + 1] == '/'))
                 end++;
-            i = end + 2 <= lexer->len ? end + 2 : lexer->len;
+            if (end + 2 > lexer->len) {
+                lexer->token.at = t + i;
+                ddl_lexer_fail_at(lexer, TG_SYNTAX, "unterminated comment");
+            }
+            i = lexer->err == 0 ? end + 2 : lexer->len;
         } else {
             break;
         }
@@ -83,6 +87,10 @@ static char unescaped(char c)
         return '\t';
     case 'r':
         return '\r';
+    case 'b':
+        return '\b';
+    case 'Z':
+        return '\x1a';
     case '0':
         return '\0';
     default:
@@ -110,7 +118,9 @@ static void read_quoted(struct ddl_lexer *lexer, char quote)
             }
             i++;
         } else if (c == '\\' && quote != '`' && i + 1 < lexer->len) {
-            c = unescaped(lexer->text[++i]);
+            /* As in MySQL, \% and \_ keep their backslash for LIKE. */
+            if (lexer->text[i + 1] != '%' && lexer->text[i + 1] != '_')
+                c = unescaped(lexer->text[++i]);
         }
         lexer->scratch[n++] = c;
         i++;
@@ -123,6 +133,32 @@ static void read_quoted(struct ddl_lexer *lexer, char quote)
         ddl_lexer_fail_at(lexer, TG_SYNTAX, "unterminated quoted text");
     else if (memchr(lexer->scratch, 0, n) != NULL)
         ddl_lexer_fail_at(lexer, TG_SYNTAX, "NUL byte in quoted text");
+}
+
+static size_t skip_digits(const char *text, size_t at, size_t len)
+{
+    while (at < len && isdigit((unsigned char)text[at]))
+        at++;
+    return at;
+}
+
+/* Returns the length of the number at the start of text, or 0. Identifiers may also start with a
+ * digit, as in 7d_total. */
+static size_t number_length(const char *text, size_t len)
+{
+    size_t n = skip_digits(text, 0, len);
+
+    if (n < len && text[n] == '.')
+        n = skip_digits(text, n + 1, len);
+    if (n == 0 || (n == 1 && text[0] == '.'))
+        return 0;
+    if (n + 1 < len && (text[n] == 'e' || text[n] == 'E')) {
+        size_t digits = n + 1 + (text[n + 1] == '+' || text[n + 1] == '-');
+        size_t end = skip_digits(text, digits, len);
+
+        n = end > digits ? end : n;
+    }
+    return n < len && is_word_byte(text[n]) ? 0 : n;
 }
 
 void ddl_lexer_step(struct ddl_lexer *lexer)
@@ -142,12 +178,11 @@ void ddl_lexer_step(struct ddl_lexer *lexer)
         token->kind = DDL_END;
     } else if (*start == '\'' || *start == '"' || *start == '`') {
         read_quoted(lexer, *start);
-    } else if (is_word_byte(*start) ||
-               (*start == '.' && left > 1 && isdigit((unsigned char)start[1]))) {
-        bool number = isdigit((unsigned char)*start) || *start == '.';
-        size_t n = 1;
+    } else if (is_word_byte(*start) || number_length(start, left) > 0) {
+        size_t n = number_length(start, left);
+        bool number = n > 0;
 
-        while (n < left && (is_word_byte(start[n]) || (number && start[n] == '.')))
+        while (n < left && is_word_byte(start[n]))
             n++;
         if (n > DDL_TOKEN_BYTES) {
             ddl_lexer_fail_at(lexer, TG_SYNTAX, "token is longer than %d bytes", DDL_TOKEN_BYTES);
@@ -211,6 +246,15 @@ int ddl_lexer_expect(struct ddl_lexer *lexer, const char *what)
     return ddl_lexer_fail(lexer, quoted);
 }
 
+void ddl_lexer_reject(struct ddl_lexer *lexer, const char *what, const char *const *features)
+{
+    const struct ddl_token *token = &lexer->token;
+
+    for (; token->kind == DDL_WORD && *features != NULL; features++)
+        if (strcspn(*features, " ") == token->len && strncasecmp(*features, token->text, token->len) == 0)
+            ddl_lexer_fail_at(lexer, TG_UNSUPPORTED, "%s %s is not supported", what, *features);
+}
+
 int ddl_lexer_name(struct ddl_lexer *lexer, const char *what, char *out, size_t cap)
 {
     const struct ddl_token *token = &lexer->token;
@@ -243,9 +287,10 @@ int ddl_lexer_uint(struct ddl_lexer *lexer, const char *what, uint64_t max, uint
     for (size_t i = 0; i < token->len; i++) {
         if (!isdigit((unsigned char)token->text[i]))
             return ddl_lexer_fail(lexer, what);
-        if (v > (max - (uint64_t)(token->text[i] - '0')) / 10)
+        uint64_t digit = (uint64_t)(token->text[i] - '0');
+        if (digit > max || v > (max - digit) / 10)
             return ddl_lexer_fail_at(lexer, TG_INVALID, "%s is larger than %lu", what, max);
-        v = v * 10 + (uint64_t)(token->text[i] - '0');
+        v = v * 10 + digit;
     }
     *value = v;
     ddl_lexer_step(lexer);

@@ -44,6 +44,9 @@ bool ddl_lexer_is(const struct ddl_lexer *lexer, const char *what);
 bool ddl_lexer_take(struct ddl_lexer *lexer, const char *what);
 /* Consumes the token, or fails with "expected …". */
 int ddl_lexer_expect(struct ddl_lexer *lexer, const char *what);
+/* Fails with TG_UNSUPPORTED ("WHAT FEATURE is not supported") if the token is the first word of
+ * one of the features. The list ends with NULL. */
+void ddl_lexer_reject(struct ddl_lexer *lexer, const char *what, const char *const *features);
 /* Consumes an identifier, quoted or not. `what` describes it in error messages. */
 int ddl_lexer_name(struct ddl_lexer *lexer, const char *what, char *out, size_t cap);
 /* Consumes an unsigned integer of at most max. */

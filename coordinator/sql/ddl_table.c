@@ -2,89 +2,11 @@
 /* Parses the part of CREATE TABLE that follows the table name. */
 #include "coordinator/sql/ddl_table.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
-#include "coordinator/sql/ddl_type.h"
-
-static const char *const aggregations[] = {
-    "SUM", "MIN", "MAX", "REPLACE", "REPLACE_IF_NOT_NULL", "GENERIC", "HLL_UNION", "BITMAP_UNION"};
-
-static int parse_default(struct ddl_lexer *lexer, struct schema_column *column)
-{
-    if (ddl_lexer_take(lexer, "NULL")) {
-        column->default_kind = DEFAULT_NULL;
-        return lexer->err;
-    }
-    if (ddl_lexer_take(lexer, "CURRENT_TIMESTAMP")) {
-        uint64_t digits;
-
-        column->default_kind = DEFAULT_NOW;
-        if (!ddl_lexer_take(lexer, "("))
-            return lexer->err;
-        if (!ddl_lexer_is(lexer, ")"))
-            ddl_lexer_uint(lexer, "the digits of the fraction", DATETIME_SCALE_MAX, &digits);
-        return ddl_lexer_expect(lexer, ")");
-    }
-    bool minus = ddl_lexer_take(lexer, "-");
-    const struct ddl_token *token = &lexer->token;
-    if (token->kind != DDL_STRING && token->kind != DDL_NUMBER &&
-        !(token->kind == DDL_WORD && (ddl_lexer_is(lexer, "TRUE") || ddl_lexer_is(lexer, "FALSE"))))
-        return ddl_lexer_fail(lexer, "a default value");
-    char *text = malloc(token->len + 2);
-    if (text == NULL)
-        return ddl_lexer_fail_at(lexer, TG_NOMEM, "out of memory");
-    snprintf(text, token->len + 2, "%s%s", minus ? "-" : "", token->text);
-    free(column->default_text);
-    column->default_text = text;
-    column->default_kind = DEFAULT_TEXT;
-    ddl_lexer_step(lexer);
-    return lexer->err;
-}
-
-static int parse_column(struct ddl_lexer *lexer, struct schema *schema)
-{
-    struct schema_column column = {.nullable = true};
-    struct tg_errmsg reason = {{0}};
-    struct ddl_token start = lexer->token;
-
-    ddl_lexer_name(lexer, "a column name", column.name, sizeof column.name);
-    if (lexer->err == 0)
-        ddl_type_parse(lexer, &column.type);
-    while (lexer->err == 0 && !ddl_lexer_is(lexer, ",") && !ddl_lexer_is(lexer, ")")) {
-        for (size_t i = 0; i < sizeof aggregations / sizeof aggregations[0]; i++)
-            if (ddl_lexer_is(lexer, aggregations[i]))
-                ddl_lexer_fail_at(lexer, TG_UNSUPPORTED, "aggregated columns are not supported");
-        if (ddl_lexer_take(lexer, "KEY"))
-            column.is_key = true;
-        else if (ddl_lexer_take(lexer, "NULL"))
-            column.nullable = true;
-        else if (ddl_lexer_take(lexer, "NOT")) {
-            ddl_lexer_expect(lexer, "NULL");
-            column.nullable = false;
-        } else if (ddl_lexer_take(lexer, "DEFAULT"))
-            parse_default(lexer, &column);
-        else if (ddl_lexer_take(lexer, "COMMENT"))
-            ddl_lexer_string(lexer, "a comment in quotes", &column.comment);
-        else if (ddl_lexer_is(lexer, "AUTO_INCREMENT"))
-            ddl_lexer_fail_at(lexer, TG_UNSUPPORTED, "AUTO_INCREMENT is not supported");
-        else
-            ddl_lexer_fail(lexer, "',' or ')' behind the column");
-    }
-    if (lexer->err == 0) {
-        int err = schema_add_column(schema, &column, &reason);
-
-        if (err != 0) {
-            lexer->token = start;
-            ddl_lexer_fail_at(lexer, err, "%s", reason.text);
-        }
-    }
-    free(column.default_text);
-    free(column.comment);
-    return lexer->err;
-}
+#include "coordinator/sql/ddl_column.h"
 
 /* Parses (a, b, …) into column indexes. Returns their number, or 0 on error. */
 static uint32_t parse_column_list(struct ddl_lexer *lexer, const struct schema *schema,
@@ -137,6 +59,9 @@ static int parse_key_clause(struct ddl_lexer *lexer, struct schema *schema)
         }
         schema->columns[i].is_key = true;
     }
+    for (uint32_t i = count; i < schema->column_count; i++)
+        if (schema->columns[i].is_key)
+            return ddl_lexer_fail_at(lexer, TG_INVALID, "column '%s' is marked KEY but is not in the key clause", schema->columns[i].name);
     schema->key_count = count;
     return lexer->err;
 }
@@ -145,6 +70,8 @@ static int parse_key_clause(struct ddl_lexer *lexer, struct schema *schema)
 static void default_keys(struct schema *schema)
 {
     schema->key_model = KEY_DUPLICATE;
+    if (schema->key_count > 0) /* columns marked KEY */
+        return;
     for (uint32_t i = 0; i < schema->column_count && i < 3; i++) {
         uint8_t kind = schema->columns[i].type.kind;
 
@@ -213,7 +140,7 @@ static int apply_property(struct ddl_lexer *lexer, struct ddl *ddl, const char *
                                      REPLICATION_MAX);
         ddl->replication = (uint8_t)(value[0] - '0');
     } else if (strcasecmp(name, "replication_allocation") == 0) {
-        const char *colon = strrchr(value, ':');
+        const char *colon = strchr(value, ':');
         const char *number = colon != NULL ? colon + 1 + strspn(colon + 1, " ") : "";
 
         if (strlen(number) != 1 || number[0] < '1' || number[0] > '0' + REPLICATION_MAX)
@@ -293,20 +220,25 @@ static int parse_distribution(struct ddl_lexer *lexer, struct ddl *ddl)
 
 static int parse_clause(struct ddl_lexer *lexer, struct ddl *ddl)
 {
+    static const char *const unsupported[] = {"CLUSTER BY", "ORDER BY", "ROLLUP", "PRIMARY KEY", "AS SELECT", NULL};
     struct schema *schema = &ddl->schema;
+    bool is_key_clause = ddl_lexer_is(lexer, "DUPLICATE") || ddl_lexer_is(lexer, "UNIQUE");
 
+    ddl_lexer_reject(lexer, "the clause", unsupported);
+    if ((is_key_clause && schema->key_model != 0) ||
+        (ddl_lexer_is(lexer, "DISTRIBUTED") && ddl->distribution_count > 0))
+        return ddl_lexer_fail_at(lexer, TG_SYNTAX, "%s conflicts with an earlier clause", lexer->token.text);
     if (ddl_lexer_take(lexer, "ENGINE")) {
         char engine[NAME_BYTES];
 
         ddl_lexer_take(lexer, "=");
-        return ddl_lexer_name(lexer, "an engine name", engine, sizeof engine);
+        if (ddl_lexer_name(lexer, "an engine name", engine, sizeof engine) == 0 && strcasecmp(engine, "OLAP") != 0)
+            ddl_lexer_fail_at(lexer, TG_UNSUPPORTED, "ENGINE=%s is not supported; use OLAP", engine);
+        return lexer->err;
     }
-    if (ddl_lexer_take(lexer, "DUPLICATE")) {
-        schema->key_model = KEY_DUPLICATE;
-        return parse_key_clause(lexer, schema);
-    }
-    if (ddl_lexer_take(lexer, "UNIQUE")) {
-        schema->key_model = KEY_UNIQUE;
+    if (is_key_clause) {
+        schema->key_model = ddl_lexer_is(lexer, "UNIQUE") ? KEY_UNIQUE : KEY_DUPLICATE;
+        ddl_lexer_step(lexer);
         return parse_key_clause(lexer, schema);
     }
     if (ddl_lexer_is(lexer, "AGGREGATE"))
@@ -327,13 +259,14 @@ int ddl_table_parse(struct ddl_lexer *lexer, struct ddl *ddl)
     struct schema *schema = &ddl->schema;
     struct tg_errmsg reason = {{0}};
 
+    ddl_lexer_reject(lexer, "CREATE TABLE", (const char *const[]){"LIKE", "AS SELECT", NULL});
     ddl_lexer_expect(lexer, "(");
     do {
         if (ddl_lexer_is(lexer, "INDEX"))
             ddl_lexer_fail_at(lexer, TG_UNSUPPORTED, "INDEX is not supported");
         else
-            parse_column(lexer, schema);
-    } while (lexer->err == 0 && ddl_lexer_take(lexer, ","));
+            ddl_column_parse(lexer, schema);
+    } while (ddl_lexer_take(lexer, ",") && !ddl_lexer_is(lexer, ")"));
     ddl_lexer_expect(lexer, ")");
     while (lexer->err == 0 && lexer->token.kind != DDL_END && !ddl_lexer_is(lexer, ";"))
         parse_clause(lexer, ddl);

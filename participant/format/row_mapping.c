@@ -23,12 +23,13 @@ static const char *default_text(const struct schema_column *column, bool is_uniq
                                 uint64_t now_us, const struct time_zone *zone,
                                 char buffer[TYPE_TEXT_MAX])
 {
+    struct column_type now_type = {.kind = column->type.kind, .scale = column->default_scale};
     union type_value now;
 
     if (column->default_kind == DEFAULT_TEXT)
         return column->default_text;
     if (column->default_kind == DEFAULT_NOW &&
-        type_from_instant(column->type, (int64_t)now_us, zone, &now)) {
+        type_from_instant(now_type, (int64_t)now_us, zone, &now)) {
         type_print(column->type, &now, buffer);
         return buffer;
     }

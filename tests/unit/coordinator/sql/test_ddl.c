@@ -4,6 +4,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <string.h>
 
 #include <cmocka.h>
@@ -195,12 +196,63 @@ static void test_like(void **state)
     assert_false(ddl_like("", "a"));
 }
 
+static void test_key_attribute(void **state)
+{
+    struct ddl ddl;
+    struct tg_errmsg msg;
+
+    (void)state;
+    assert_int_equal(parse("CREATE TABLE d.1t (a INT KEY, 7d INT,) DISTRIBUTED BY HASH(a)", &ddl, &msg), 0);
+    assert_int_equal(ddl.schema.key_count, 1);
+    assert_string_equal(ddl.schema.columns[1].name, "7d");
+    ddl_close(&ddl);
+}
+
+static void test_rejected_definitions(void **state)
+{
+    static const char *const cases[][2] = {
+        {"v INT SUM)", "SUM is not supported"},
+        {"v BIGINT NOT NULL AUTO_INCREMENT(5))", "AUTO_INCREMENT is not supported"},
+        {"v DATETIME ON UPDATE CURRENT_TIMESTAMP)", "ON UPDATE is not supported"},
+        {"v INT GENERATED ALWAYS AS (k))", "GENERATED ALWAYS AS is not supported"},
+        {"v INT AS (k))", "generated column"},
+        {"v INT UNSIGNED)", "UNSIGNED is not supported"},
+        {"v AGG_STATE<sum(int)>)", "AGG_STATE is not supported"},
+        {"v INT) ENGINE=mysql", "ENGINE=mysql is not supported"},
+        {"v INT) UNIQUE KEY(k) CLUSTER BY (v)", "CLUSTER BY is not supported"},
+        {"v INT) UNIQUE KEY(k) DUPLICATE KEY(k)", "conflicts"},
+        {"v INT KEY) UNIQUE KEY(k)", "'v' is marked KEY"},
+        {"v INT) /* UNIQUE KEY(k)", "unterminated comment"},
+        {"v INT NOT NULL NULL)", "found 'NULL'"},
+        {"v INT DEFAULT 1 DEFAULT 2)", "found 'DEFAULT'"},
+        {"v INT DEFAULT 1.5)", "more precise"},
+        {"v INT DEFAULT PI)", "found 'PI'"},
+        {"v STRING DEFAULT -'a')", "expected a number"},
+        {"v STRING DEFAULT '\\\\N')", "NULL marker"},
+        {"v DATETIME DEFAULT CURRENT_DATE)", "requires the type DATE"},
+        {"v DATETIME(3) DEFAULT CURRENT_TIMESTAMP(4))", "larger than 3"},
+        {"v DECIMAL(99, 60) DEFAULT 1)", "precision"},
+        {"__doris_sequence_col__ INT)", "reserved"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        char text[256];
+        struct ddl ddl;
+        struct tg_errmsg msg;
+
+        snprintf(text, sizeof text, "CREATE TABLE t (k INT, %s DISTRIBUTED BY HASH(k)", cases[i][0]);
+        if (parse(text, &ddl, &msg) == 0 || strstr(msg.text, cases[i][1]) == NULL)
+            fail_msg("%s: %s", text, msg.text);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_create_table),         cmocka_unit_test(test_default_key),
         cmocka_unit_test(test_other_statements),     cmocka_unit_test(test_error_positions),
-        cmocka_unit_test(test_truncated_statements), cmocka_unit_test(test_like),
+        cmocka_unit_test(test_truncated_statements), cmocka_unit_test(test_like), cmocka_unit_test(test_key_attribute), cmocka_unit_test(test_rejected_definitions),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
