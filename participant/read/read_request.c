@@ -146,8 +146,8 @@ static int get_bound(struct parser *p, const char *name, struct read_bound *boun
         return err == TG_NOT_FOUND ? 0 : err;
     if (bound->at != READ_LATEST)
         return tg_fail(p->msg, TG_INVALID, "%s cannot be combined with version or as_of", name);
-    if (parse_number(p->text, &bound->value)) {
-        bound->at = bound->value < FIRST_TIME_US ? READ_VERSION : READ_TIME;
+    if (parse_number(p->text, &bound->value) && bound->value < FIRST_TIME_US) {
+        bound->at = READ_VERSION;
         return 0;
     }
     return parse_time(p, name, bound);

@@ -2,6 +2,7 @@
 /* Resolves a read against the schema: column ids, encoded key bounds and the bucket of a key. */
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "common/model/row_key.h"
 #include "participant/read/read_request.h"
@@ -39,7 +40,9 @@ static int select_columns(const struct read_request *request, const struct schem
     for (uint32_t i = 0; *at == 0 && i < schema->column_count; i++)
         select_column(schema, schema->columns[i].name, strlen(schema->columns[i].name), terms, msg);
     while (*at != 0) {
-        const char *end = strchrnul(at, ',');
+        at += strspn(at, " ");
+        /* A quoted name may contain commas. */
+        const char *end = strchrnul(*at == '`' ? strchrnul(at + 1, '`') : at, ',');
         const char *begin = at;
         const char *stop = end;
 
@@ -57,9 +60,11 @@ static int select_columns(const struct read_request *request, const struct schem
     return 0;
 }
 
+/* Unlike in a load, a value is never rounded or truncated: that would select different rows. */
 static int append_value(const struct schema_column *column, const struct buf *text,
                         struct vector *vector, struct tg_errmsg *msg)
 {
+    static const struct type_rules rules = {.strict = true, .exact = true};
     const char *bytes = text->len > 0 ? (const char *)text->data : "";
     union type_value value;
 
@@ -67,9 +72,11 @@ static int append_value(const struct schema_column *column, const struct buf *te
         return vector_append_null(vector);
     if (type_is_bytes(column->type))
         return vector_append_bytes(vector, bytes, text->len);
-    if (type_parse(column->type, bytes, text->len, 0, &value) != TYPE_PARSED)
-        return tg_fail(msg, TG_INVALID, "'%.*s' is not a valid value for key column %s",
-                       (int)(text->len < 64 ? text->len : 64), bytes, column->name);
+    enum type_parse_result result = type_parse(column->type, bytes, text->len, &rules, &value);
+    if (result != TYPE_PARSED)
+        return tg_fail(msg, TG_INVALID, "'%.*s' is not a valid value for key column %s%s",
+                       (int)(text->len < 64 ? text->len : 64), bytes, column->name,
+                       result == TYPE_INEXACT ? ": it is more precise than the column's type" : "");
     return vector_append_fixed(vector, &value);
 }
 
@@ -165,6 +172,17 @@ static int make_get(const struct read_request *request, const struct msg_read_po
     return err;
 }
 
+/* Whether the response adds a field of this name to each row. Case is ignored, as it is by many
+ * JSON decoders and by loads. */
+static bool is_metadata_field(const struct read_request *request, const struct read_terms *terms,
+                              const char *name)
+{
+    if (request->kind == READ_CHANGES)
+        return strcasecmp(name, "_version") == 0 || strcasecmp(name, "_time_us") == 0 ||
+               strcasecmp(name, "_op") == 0;
+    return terms->delete_sign >= 0 && strcasecmp(name, "_deleted") == 0;
+}
+
 int read_terms_make(const struct read_request *request, const struct msg_read_point_reply *point,
                     struct read_terms *terms, struct tg_errmsg *msg)
 {
@@ -183,6 +201,11 @@ int read_terms_make(const struct read_request *request, const struct msg_read_po
         terms->delete_sign = (int)terms->column_count;
         terms->ids[terms->column_count++] = COLUMN_ID_DELETE_SIGN;
     }
+    for (uint32_t i = 0; request->format == RESULT_JSON && i < terms->shown_count; i++)
+        if (is_metadata_field(request, terms, terms->shown[i].name))
+            return tg_fail(msg, TG_INVALID,
+                           "column '%s' conflicts with a metadata field of this response; "
+                           "use format=csv, or omit the column with columns=", terms->shown[i].name);
     if (request->kind == READ_GET)
         return make_get(request, point, terms, msg);
     if (request->from_count > 0)

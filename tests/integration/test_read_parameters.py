@@ -1,0 +1,110 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Reads never round their parameters, and never emit a JSON field twice."""
+
+import datetime
+import itertools
+
+import pytest
+import tide
+
+table_numbers = itertools.count()
+
+
+@pytest.fixture(scope="module")
+def table():
+    """Returns a function that creates a one-row table and returns a function to read it."""
+    with tide.Cluster(1, 1) as c:
+        c.sql("CREATE DATABASE d")
+
+        def create(columns, row):
+            name = f"t{next(table_numbers)}"
+            c.create_table(name, columns, key="UNIQUE", buckets=2)
+            c.load_ok(name, row.encode())
+            return lambda route: c.participants[0].get(f"/api/d/{name}/{route}")
+
+        yield create
+
+
+def rows(response):
+    assert response.status == 200, response.text()
+    return response.text().splitlines()
+
+
+@pytest.mark.parametrize(
+    ("kind", "stored", "equal", "invalid"),
+    [
+        ("BOOLEAN", "1", "true", ["2", "1.5", ""]),
+        ("TINYINT", "1", "1.0", ["1.5", "257", "-0.5", "1x"]),
+        ("SMALLINT", "1", "01", ["1.5", "65537"]),
+        ("INT", "1", "1.000", ["1.0001", 2**32 + 1]),
+        ("BIGINT", "1", "%2B1", ["1.9", 2**64 + 1]),
+        ("LARGEINT", "1", "1.", ["1.9", 2**128 + 1]),
+        ("DECIMAL(4,2)", "1.25", "125e-2", ["1.251", "1.245", "100", "1e-9"]),
+        ("DECIMAL(38,2)", "1.25", "1.2500", ["1.25" + "0" * 50 + "1"]),
+        ("DATE", "2024-01-02", "2024-01-02T00:00:00", ["2024-01-02T12:00:00", "2024-01-02T00:00:00.0000001", "2024-01-02T00:00:00-01:00", "24:01:02"]),
+        ("DATETIME", "2024-01-02 01:00:00", "2024-01-02T00:00:00-01:00", ["2024-01-02T01:00:00.4"]),
+        ("DATETIME(6)", "2024-01-02 00:00:00", "2024-01-02", ["2024-01-02T00:00:00.0000001"]),
+    ],
+)
+def test_keys_are_not_rounded(table, kind, stored, equal, invalid):
+    read = table(f"k {kind}", stored)
+    for route, count in (("_get?key", 1), ("_range?from", 1), ("_range?to", 0)):
+        assert len(rows(read(f"{route}={equal}"))) == count
+        for value in invalid:
+            response = read(f"{route}={value}")
+            assert response.status == 400 and "key column k" in response.text(), value
+
+
+@pytest.mark.parametrize("kind", ["CHAR(3)", "VARCHAR(3)"])
+def test_strings_are_not_truncated(table, kind):
+    read = table(f"k {kind}", "abc")
+    for route in ("_get?key=abcd", "_get?key=ab", "_range?from=abcd", "_range?from=b&to=a"):
+        assert rows(read(route)) == []
+    assert len(rows(read("_range?to=abcd"))) == 1
+    assert read("_get?key=abc%00d").status == 400
+
+
+def test_sub_microsecond_times(table):
+    read = table("k INT", "1")
+    commit_us = read("_changes?after=0").json()["_time_us"]
+    for us, nanos, visible in ((commit_us - 1, "999", 0), (commit_us, "001", 1)):
+        time = datetime.datetime(1970, 1, 1) + datetime.timedelta(microseconds=us)
+        text = f"{time:%Y-%m-%dT%H:%M:%S.%f}{nanos}Z"
+        assert len(rows(read(f"_scan?as_of={text}"))) == visible
+        assert len(rows(read(f"_changes?after=0&until={text}"))) == visible
+        assert len(rows(read(f"_changes?after={text}"))) == 1 - visible
+
+
+def test_invalid_parameters(table):
+    read = table("k INT", "1")
+    routes = """_scan?version=1.5 _scan?limit=1.5 _scan?limit=4294967297 _scan?as_of=1.5 _scan?from=1
+        _scan?version=18446744073709551617 _scan?Version=1 _scan?version=0&version=1 _range?key=1
+        _get?key=1&key=2 _range?to=1&to=2 _changes?after=0.5 _changes?after=0&after=1
+        _changes?after=18446744073709551615 _changes?after=0&key=1 _changes?after=0&wait_ms=-1"""
+    for route in routes.split():
+        assert read(route).status == 400, route
+
+
+@pytest.mark.parametrize(
+    ("name", "route"),
+    [
+        ("_version", "_changes?after=0"),
+        ("_Time_us", "_changes?after=0"),
+        ("_OP", "_changes?after=0&limit=5"),
+        ("_deleted", "_scan?include_deleted=true"),
+        ("_DELETED", "_get?key=1&include_deleted=true"),
+        ("_deleted", "_range?include_deleted=true"),
+    ],
+)
+def test_column_named_like_metadata(table, name, route):
+    read = table(f"k INT, {name} INT", "1\t77")
+    response = read(route)
+    assert response.status == 400 and name in response.text()
+    assert rows(read(f"{route}&format=csv"))[0].endswith(",1,77")
+    assert read(f"{route}&columns=k").json()["k"] == 1
+    assert read("_scan").json() == {"k": 1, name: 77}
+
+
+def test_quoted_column_with_comma(table):
+    read = table("a INT, b INT, `a,b` INT", "1\t2\t3")
+    assert read("_scan?columns=%60a,b%60,a").json() == {"a,b": 3, "a": 1}
