@@ -37,7 +37,11 @@ static int read_statement(struct buf *out)
 
     while ((n = fread(chunk, 1, sizeof chunk, stdin)) > 0 && out->len <= STATEMENT_BYTES_MAX)
         buf_append(out, chunk, n);
-    if (out->err != 0 || out->len > STATEMENT_BYTES_MAX) {
+    if (ferror(stdin) || buf_cstr(out) == NULL) {
+        tg_fail(&msg, TG_IO, "cannot read the statement from standard input");
+        return cli_failed(&msg);
+    }
+    if (out->len > STATEMENT_BYTES_MAX) {
         tg_fail(&msg, TG_TOO_LARGE, "the statement is larger than %d bytes", STATEMENT_BYTES_MAX);
         return cli_failed(&msg);
     }
@@ -74,7 +78,7 @@ int cli_sql(int argc, char **argv)
             rc = read_statement(&input);
             statement = buf_cstr(&input);
         }
-        if (rc == CLI_OK && statement != NULL)
+        if (rc == CLI_OK)
             rc = run_statement(client, connect.db, statement, as_json);
     }
     buf_close(&input);

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Entry point of the tidegate command-line tool. */
 #include <errno.h>
+#include <fcntl.h>
+#include <unistd.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -58,8 +60,22 @@ static int run(int argc, char **argv)
     return CLI_USAGE;
 }
 
+/* If a standard descriptor is closed, a socket would take its number and receive our output.
+ * Occupy it with a descriptor on which reads and writes fail. */
+static void reserve_standard_fds(void)
+{
+    int fd;
+
+    do
+        fd = open("/dev/null", O_PATH);
+    while (fd >= 0 && fd <= STDERR_FILENO);
+    if (fd >= 0)
+        close(fd);
+}
+
 int main(int argc, char **argv)
 {
+    reserve_standard_fds();
     signal(SIGPIPE, SIG_IGN);
     int rc = run(argc, argv);
 

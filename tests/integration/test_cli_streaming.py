@@ -1,0 +1,101 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The command-line tool streams in constant memory and reports incomplete transfers."""
+
+import http.server
+import socket
+import subprocess
+import threading
+
+import pytest
+import tide
+
+TABLE = ["--db", "d", "--table", "t"]
+MIB = 1 << 20
+
+
+def shell(script, *args):
+    """Runs a pipeline in which "$@" is the tool, limited to 64 MiB of data."""
+    limit = "" if tide.is_sanitized() else "ulimit -d 65536; "
+    command = ["bash", "-o", "pipefail", "-c", limit + script, "bash", f"{tide.BIN}/tidegate", *args]
+    return subprocess.run(command, capture_output=True, text=True, timeout=tide.DEADLINE_S)
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+
+    def respond(self, length):
+        self.send_response(200)
+        self.send_header("Content-Length", length)
+        self.send_header("Connection", "close")
+        self.end_headers()
+
+    def do_GET(self):
+        """Sends 1100 MiB for a scan, and a truncated response otherwise."""
+        self.respond(1100 * MIB)
+        for _ in range(1100 if "_scan" in self.path else 1):
+            self.wfile.write(bytes(MIB))
+
+    def do_PUT(self):
+        total = 0
+        while size := int(self.rfile.readline(), 16):
+            total += len(self.rfile.read(size + 2)) - 2
+        self.rfile.readline()
+        body = b'{"Status":"Success","LoadBytes":%d}' % total
+        self.respond(len(body))
+        self.wfile.write(body)
+
+
+@pytest.fixture
+def url():
+    """A fake node, on IPv6 where that is available."""
+
+    class Server6(http.server.HTTPServer):
+        address_family = socket.AF_INET6
+
+    try:
+        server, host = Server6(("::1", 0), Handler), "[::1]"
+    except OSError:
+        server, host = http.server.HTTPServer(("127.0.0.1", 0), Handler), "127.0.0.1"
+    with server:
+        threading.Thread(target=server.serve_forever, args=(0.05,)).start()
+        yield f"--url=http://{host}:{server.server_port}"
+        server.shutdown()
+
+
+def test_large_scan(url):
+    result = shell('"$@" | wc -c', "scan", url, *TABLE)
+    assert (result.returncode, int(result.stdout)) == (0, 1100 * MIB), result.stderr
+
+
+def test_large_load(url):
+    result = shell('head -c 200M /dev/zero | "$@"', "load", url, *TABLE, "-")
+    assert result.returncode == 0 and str(200 * MIB) in result.stdout, result
+
+
+@pytest.mark.parametrize(
+    ("command", "output", "message"),
+    [("range", ">/dev/null", "incomplete response"), ("scan", ">/dev/full", "No space left"), ("scan", ">&-", "standard output"), ("scan", "| true", "")],
+)
+def test_incomplete_output_fails(url, command, output, message):
+    result = shell(f'"$@" {output}', command, url, *TABLE)
+    assert result.returncode == 1 and message in result.stderr, result
+
+
+def test_stdin_load_through_redirect_ignores_proxy(cluster, monkeypatch):
+    for name in ("http_proxy", "all_proxy"):
+        monkeypatch.setenv(name, "http://127.0.0.1:1")
+    for name in ("no_proxy", "NO_PROXY"):
+        monkeypatch.delenv(name, raising=False)
+    c = cluster(1, 1)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    flags = ["--url", c.address(), *TABLE]
+    result = shell('seq 100000 | "$@"', "load", *flags, "-")
+    assert result.returncode == 0, result
+    assert shell('"$@" | cmp - <(seq 100000)', "scan", *flags, "-o", "-fcsv").returncode == 0
+
+    # The server fails this load while input is still arriving.
+    result = shell('yes | "$@"', "load", *flags, "-H", "compress_type:gz", "-")
+    assert '"Fail"' in result.stdout, result
+    assert "cannot read the input" in shell('"$@"', "load", *flags, "/").stderr
+    assert "cannot read the input" in shell('"$@" <&-', "load", *flags, "-").stderr
