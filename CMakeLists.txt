@@ -71,7 +71,7 @@ tidegate_module(participant          USES participant/api FOREIGN dep_uv)
 tidegate_program(tidegate-participant participant)
 
 # ---- client ------------------------------------------------------------------------------------
-tidegate_module(client               USES common/base FOREIGN dep_curl)
+tidegate_module(client               USES common/base FOREIGN dep_curl dep_crypto)
 tidegate_module(client/local_cluster USES client)
 tidegate_module(client/cli           USES client/local_cluster)
 tidegate_program(tidegate client/cli)

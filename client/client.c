@@ -6,12 +6,14 @@
 #include <ctype.h>
 #include <curl/curl.h>
 #include <inttypes.h>
+#include <openssl/crypto.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
 #include "common/base/address.h"
+#include "common/base/check.h"
 #include "common/base/clock.h"
 
 enum { DOWNLOAD_BUFFER_BYTES = 64 * 1024, UPLOAD_BUFFER_BYTES = 256 * 1024 };
@@ -47,6 +49,35 @@ struct client {
 static int out_of_memory(struct tg_errmsg *msg)
 {
     return tg_fail(msg, TG_NOMEM, "out of memory");
+}
+
+/* ---- library allocators ---- */
+
+static void *crypto_realloc(void *old, size_t size, const char *file, int line)
+{
+    (void)file;
+    (void)line;
+    return tg_must_realloc(old, size);
+}
+
+static void *crypto_malloc(size_t size, const char *file, int line)
+{
+    return crypto_realloc(NULL, size, file, line);
+}
+
+static char *must_strdup(const char *text)
+{
+    size_t size = strlen(text) + 1;
+
+    return memcpy(tg_must_malloc(size), text, size);
+}
+
+void client_set_allocators(void)
+{
+    CRYPTO_set_mem_functions(crypto_malloc, crypto_realloc, NULL);
+    /* If this fails, client_open tries again and reports the error. */
+    curl_global_init_mem(CURL_GLOBAL_DEFAULT, tg_must_malloc, free, tg_must_realloc, must_strdup,
+                         tg_must_calloc);
 }
 
 /* ---- responses ---- */

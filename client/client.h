@@ -39,6 +39,10 @@ typedef long client_source(void *data, void *bytes, size_t cap);
 /* Consumes part of a response body. Returns false to cancel. */
 typedef bool client_sink(void *data, const void *bytes, size_t len);
 
+/* Makes the process exit cleanly if libcurl or OpenSSL runs out of memory; OpenSSL 3.0 can
+ * otherwise crash during initialization. Optional; call it first, before starting threads. */
+void client_set_allocators(void);
+
 /* Copies the options; the first request connects. Errors: TG_INVALID (url), TG_NOMEM. */
 int client_open(const struct client_options *options, struct client **client,
                 struct tg_errmsg *msg);

@@ -2,10 +2,10 @@
 /* Entry point of the tidegate command-line tool. */
 #include <errno.h>
 #include <fcntl.h>
-#include <unistd.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
@@ -76,6 +76,7 @@ static void reserve_standard_fds(void)
 int main(int argc, char **argv)
 {
     reserve_standard_fds();
+    client_set_allocators();
     signal(SIGPIPE, SIG_IGN);
     int rc = run(argc, argv);
 

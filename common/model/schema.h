@@ -29,10 +29,10 @@ struct schema_column {
     struct column_type type;
     bool nullable;
     bool is_key;
-    uint8_t default_kind; /* enum schema_default */
+    uint8_t default_kind;  /* enum schema_default */
     uint8_t default_scale; /* DEFAULT_NOW: fractional digits, at most type.scale */
-    char *default_text;   /* for DEFAULT_TEXT, owned */
-    char *comment;        /* owned, NULL if none */
+    char *default_text;    /* for DEFAULT_TEXT, owned */
+    char *comment;         /* owned, NULL if none */
 };
 
 struct schema {

@@ -23,7 +23,7 @@ static bool validate_column(void *record)
     F(BOOL, is_key)                                            \
     F(RANGE(uint8_t, DEFAULT_NONE, DEFAULT_NOW), default_kind) \
     F(TEXT(STRING_BYTES_MAX), default_text)                    \
-    F(TEXT(STRING_BYTES_MAX), comment) \
+    F(TEXT(STRING_BYTES_MAX), comment)                         \
     F(ADDED(RANGE(uint8_t, 0, DATETIME_SCALE_MAX)), default_scale)
 static RECORD_DEFINE(schema_column, COLUMN_FIELDS, .validate = validate_column);
 

@@ -18,7 +18,10 @@ void ddl_close(struct ddl *ddl)
 
 const char *ddl_now_default_text(const struct schema_column *column)
 {
-    static const char *const by_scale[DATETIME_SCALE_MAX + 1] = {"CURRENT_TIMESTAMP", "CURRENT_TIMESTAMP(1)", "CURRENT_TIMESTAMP(2)", "CURRENT_TIMESTAMP(3)", "CURRENT_TIMESTAMP(4)", "CURRENT_TIMESTAMP(5)", "CURRENT_TIMESTAMP(6)"};
+    static const char *const by_scale[DATETIME_SCALE_MAX + 1] = {
+        "CURRENT_TIMESTAMP",    "CURRENT_TIMESTAMP(1)", "CURRENT_TIMESTAMP(2)",
+        "CURRENT_TIMESTAMP(3)", "CURRENT_TIMESTAMP(4)", "CURRENT_TIMESTAMP(5)",
+        "CURRENT_TIMESTAMP(6)"};
 
     return column->type.kind == TYPE_DATE ? "CURRENT_DATE" : by_scale[column->default_scale];
 }

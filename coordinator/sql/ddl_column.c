@@ -48,8 +48,9 @@ static const struct {
 };
 
 static const char *const unsupported_types[] = {
-    "AGG_STATE", "ARRAY", "BITMAP", "HLL", "IPV4", "IPV6", "MAP", "QUANTILE_STATE", "STRUCT",
-    "TIME", "TIMESTAMP", "TIMESTAMPTZ", "VARBINARY", "VARIANT", NULL};
+    "AGG_STATE", "ARRAY",       "BITMAP",         "HLL",     "IPV4",
+    "IPV6",      "MAP",         "QUANTILE_STATE", "STRUCT",  "TIME",
+    "TIMESTAMP", "TIMESTAMPTZ", "VARBINARY",      "VARIANT", NULL};
 
 static uint32_t parse_uint(struct ddl_lexer *lexer, const char *what, uint32_t max)
 {
@@ -146,7 +147,9 @@ static int parse_default(struct ddl_lexer *lexer, struct schema_column *column)
         return 0;
     }
     if (ddl_lexer_is(lexer, "CURRENT_DATE") && column->type.kind != TYPE_DATE)
-        return ddl_lexer_fail_at(lexer, TG_INVALID, "column '%s': DEFAULT CURRENT_DATE requires the type DATE", column->name);
+        return ddl_lexer_fail_at(lexer, TG_INVALID,
+                                 "column '%s': DEFAULT CURRENT_DATE requires the type DATE",
+                                 column->name);
     if (!ddl_lexer_take(lexer, "CURRENT_DATE") && !ddl_lexer_take(lexer, "CURRENT_TIMESTAMP") &&
         !ddl_lexer_take(lexer, "NOW"))
         return parse_constant(lexer, column);
@@ -154,7 +157,8 @@ static int parse_default(struct ddl_lexer *lexer, struct schema_column *column)
     if (!ddl_lexer_take(lexer, "("))
         return lexer->err;
     if (!ddl_lexer_is(lexer, ")"))
-        column->default_scale = (uint8_t)parse_uint(lexer, "the precision of the default", column->type.scale);
+        column->default_scale =
+            (uint8_t)parse_uint(lexer, "the precision of the default", column->type.scale);
     return ddl_lexer_expect(lexer, ")");
 }
 
@@ -162,10 +166,12 @@ static int parse_default(struct ddl_lexer *lexer, struct schema_column *column)
 
 static void reject_unsupported_attribute(struct ddl_lexer *lexer)
 {
-    static const char *const aggregations[] = {"SUM", "MIN", "MAX", "REPLACE", "REPLACE_IF_NOT_NULL",
+    static const char *const aggregations[] = {
+        "SUM",     "MIN",       "MAX",          "REPLACE",        "REPLACE_IF_NOT_NULL",
         "GENERIC", "HLL_UNION", "BITMAP_UNION", "QUANTILE_UNION", NULL};
-    static const char *const attributes[] = {"AUTO_INCREMENT", "ON UPDATE", "GENERATED ALWAYS AS",
-        "AS (generated column)", "UNSIGNED", "PRIMARY KEY", NULL};
+    static const char *const attributes[] = {
+        "AUTO_INCREMENT", "ON UPDATE", "GENERATED ALWAYS AS", "AS (generated column)", "UNSIGNED",
+        "PRIMARY KEY",    NULL};
 
     ddl_lexer_reject(lexer, "the aggregation type", aggregations);
     ddl_lexer_reject(lexer, "the column attribute", attributes);
@@ -180,7 +186,8 @@ static void parse_attributes(struct ddl_lexer *lexer, struct schema_column *colu
         reject_unsupported_attribute(lexer);
         if (!column->is_key && ddl_lexer_take(lexer, "KEY")) {
             column->is_key = true;
-        } else if (!has_nullability && (ddl_lexer_is(lexer, "NOT") || ddl_lexer_is(lexer, "NULL"))) {
+        } else if (!has_nullability &&
+                   (ddl_lexer_is(lexer, "NOT") || ddl_lexer_is(lexer, "NULL"))) {
             has_nullability = true;
             column->nullable = !ddl_lexer_take(lexer, "NOT");
             ddl_lexer_expect(lexer, "NULL");
@@ -194,18 +201,22 @@ static void parse_attributes(struct ddl_lexer *lexer, struct schema_column *colu
     }
 }
 
-static int add_column(struct schema *schema, const struct schema_column *column, struct tg_errmsg *msg)
+static int add_column(struct schema *schema, const struct schema_column *column,
+                      struct tg_errmsg *msg)
 {
     static const struct type_rules exact = {.exact = true};
     const char *text = column->default_text;
     union type_value value;
 
     if (strncasecmp(column->name, HIDDEN_PREFIX, strlen(HIDDEN_PREFIX)) == 0)
-        return tg_fail(msg, TG_INVALID, "column name '%s' is reserved for hidden columns", column->name);
+        return tg_fail(msg, TG_INVALID, "column name '%s' is reserved for hidden columns",
+                       column->name);
     int err = schema_add_column(schema, column, msg);
     if (err == 0 && text != NULL && !type_is_bytes(column->type) &&
         type_parse(column->type, text, strlen(text), &exact, &value) == TYPE_INEXACT)
-        return tg_fail(msg, TG_INVALID, "column '%s': default '%.64s' is more precise than its type", column->name, text);
+        return tg_fail(msg, TG_INVALID,
+                       "column '%s': default '%.64s' is more precise than its type", column->name,
+                       text);
     return err;
 }
 

@@ -251,7 +251,8 @@ void ddl_lexer_reject(struct ddl_lexer *lexer, const char *what, const char *con
     const struct ddl_token *token = &lexer->token;
 
     for (; token->kind == DDL_WORD && *features != NULL; features++)
-        if (strcspn(*features, " ") == token->len && strncasecmp(*features, token->text, token->len) == 0)
+        if (strcspn(*features, " ") == token->len &&
+            strncasecmp(*features, token->text, token->len) == 0)
             ddl_lexer_fail_at(lexer, TG_UNSUPPORTED, "%s %s is not supported", what, *features);
 }
 

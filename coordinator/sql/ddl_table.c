@@ -61,7 +61,9 @@ static int parse_key_clause(struct ddl_lexer *lexer, struct schema *schema)
     }
     for (uint32_t i = count; i < schema->column_count; i++)
         if (schema->columns[i].is_key)
-            return ddl_lexer_fail_at(lexer, TG_INVALID, "column '%s' is marked KEY but is not in the key clause", schema->columns[i].name);
+            return ddl_lexer_fail_at(lexer, TG_INVALID,
+                                     "column '%s' is marked KEY but is not in the key clause",
+                                     schema->columns[i].name);
     schema->key_count = count;
     return lexer->err;
 }
@@ -220,20 +222,24 @@ static int parse_distribution(struct ddl_lexer *lexer, struct ddl *ddl)
 
 static int parse_clause(struct ddl_lexer *lexer, struct ddl *ddl)
 {
-    static const char *const unsupported[] = {"CLUSTER BY", "ORDER BY", "ROLLUP", "PRIMARY KEY", "AS SELECT", NULL};
+    static const char *const unsupported[] = {"CLUSTER BY",  "ORDER BY",  "ROLLUP",
+                                              "PRIMARY KEY", "AS SELECT", NULL};
     struct schema *schema = &ddl->schema;
     bool is_key_clause = ddl_lexer_is(lexer, "DUPLICATE") || ddl_lexer_is(lexer, "UNIQUE");
 
     ddl_lexer_reject(lexer, "the clause", unsupported);
     if ((is_key_clause && schema->key_model != 0) ||
         (ddl_lexer_is(lexer, "DISTRIBUTED") && ddl->distribution_count > 0))
-        return ddl_lexer_fail_at(lexer, TG_SYNTAX, "%s conflicts with an earlier clause", lexer->token.text);
+        return ddl_lexer_fail_at(lexer, TG_SYNTAX, "%s conflicts with an earlier clause",
+                                 lexer->token.text);
     if (ddl_lexer_take(lexer, "ENGINE")) {
         char engine[NAME_BYTES];
 
         ddl_lexer_take(lexer, "=");
-        if (ddl_lexer_name(lexer, "an engine name", engine, sizeof engine) == 0 && strcasecmp(engine, "OLAP") != 0)
-            ddl_lexer_fail_at(lexer, TG_UNSUPPORTED, "ENGINE=%s is not supported; use OLAP", engine);
+        if (ddl_lexer_name(lexer, "an engine name", engine, sizeof engine) == 0 &&
+            strcasecmp(engine, "OLAP") != 0)
+            ddl_lexer_fail_at(lexer, TG_UNSUPPORTED, "ENGINE=%s is not supported; use OLAP",
+                              engine);
         return lexer->err;
     }
     if (is_key_clause) {

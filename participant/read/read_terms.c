@@ -205,7 +205,8 @@ int read_terms_make(const struct read_request *request, const struct msg_read_po
         if (is_metadata_field(request, terms, terms->shown[i].name))
             return tg_fail(msg, TG_INVALID,
                            "column '%s' conflicts with a metadata field of this response; "
-                           "use format=csv, or omit the column with columns=", terms->shown[i].name);
+                           "use format=csv, or omit the column with columns=",
+                           terms->shown[i].name);
     if (request->kind == READ_GET)
         return make_get(request, point, terms, msg);
     if (request->from_count > 0)

@@ -16,7 +16,16 @@ MIB = 1 << 20
 def shell(script, *args):
     """Runs a pipeline in which "$@" is the tool, limited to 64 MiB of data."""
     limit = "" if tide.is_sanitized() else "ulimit -d 65536; "
-    command = ["bash", "-o", "pipefail", "-c", limit + script, "bash", f"{tide.BIN}/tidegate", *args]
+    command = [
+        "bash",
+        "-o",
+        "pipefail",
+        "-c",
+        limit + script,
+        "bash",
+        f"{tide.BIN}/tidegate",
+        *args,
+    ]
     return subprocess.run(command, capture_output=True, text=True, timeout=tide.DEADLINE_S)
 
 
@@ -74,7 +83,12 @@ def test_large_load(url):
 
 @pytest.mark.parametrize(
     ("command", "output", "message"),
-    [("range", ">/dev/null", "incomplete response"), ("scan", ">/dev/full", "No space left"), ("scan", ">&-", "standard output"), ("scan", "| true", "")],
+    [
+        ("range", ">/dev/null", "incomplete response"),
+        ("scan", ">/dev/full", "No space left"),
+        ("scan", ">&-", "standard output"),
+        ("scan", "| true", ""),
+    ],
 )
 def test_incomplete_output_fails(url, command, output, message):
     result = shell(f'"$@" {output}', command, url, *TABLE)

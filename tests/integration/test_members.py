@@ -109,7 +109,7 @@ def test_participant_persists_new_coordinators(cluster):
 def test_cli_rejects_participant_url(cluster):
     url = cluster(1, 1).participants[0].http
     for args in (["coordinator", "list"], ["node", "list"], ["sql", "SHOW DATABASES"]):
-        assert "wants a coordinator's HTTP address" in tide.run(
+        assert "needs a coordinator's HTTP address" in tide.run(
             "tidegate", *args, "--url", url, status=1
         )
 
@@ -295,7 +295,7 @@ def test_leadership_transfer(cluster):
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
         )
-        assert (done.returncode == 0) == (done.stdout == "another coordinator leads\n"), done
+        assert (done.returncode == 0) == (done.stdout == "leadership transferred\n"), done
         return done.returncode == 0
 
     wait_until("the tool has transferred leadership", transferred)

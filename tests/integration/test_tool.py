@@ -6,8 +6,10 @@ the next `tidegate cluster start`."""
 import json
 import os
 import shutil
+import signal
 import subprocess
 
+import pytest
 import tide
 from tide import wait_until
 
@@ -105,5 +107,17 @@ def test_start_skips_removed_directory(cluster):
     shutil.rmtree(os.path.join(c.folder, "participant-2"))
     c.participants.pop()
     output = c.tool("start")
-    assert "participant-2 is left out" in output, output
+    assert "Skipping participant-2" in output, output
     assert listed(c) == [1]
+
+
+@pytest.mark.parametrize("role", ["coordinator", "participant"])
+def test_start_immediately_after_kill(cluster, role):
+    """A killed process holds its lock and ports until the kernel has torn it down."""
+    c = cluster(1, 1)
+    node = c.by_name[f"{role}-1"]
+    for command in [["start"], ["restart", node.name], ["restart"]] * 2:
+        killed = node.pid
+        node.signal(signal.SIGKILL)
+        c.tool(*command)
+        assert node.pid != killed and node.ready()

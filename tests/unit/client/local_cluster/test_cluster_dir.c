@@ -161,7 +161,7 @@ static void test_port_in_use(void **state)
     assert_int_equal(cluster_dir_check_ports(&node, &msg), TG_EXISTS);
     snprintf(port, sizeof port, "port %u ", node.http_port);
     assert_non_null(strstr(msg.text, port));
-    assert_non_null(strstr(msg.text, "HTTP of participant-1"));
+    assert_non_null(strstr(msg.text, "HTTP port of participant-1"));
     close(fd);
     assert_int_equal(cluster_dir_check_ports(&node, &msg), 0);
 }

@@ -202,7 +202,8 @@ static void test_key_attribute(void **state)
     struct tg_errmsg msg;
 
     (void)state;
-    assert_int_equal(parse("CREATE TABLE d.1t (a INT KEY, 7d INT,) DISTRIBUTED BY HASH(a)", &ddl, &msg), 0);
+    assert_int_equal(
+        parse("CREATE TABLE d.1t (a INT KEY, 7d INT,) DISTRIBUTED BY HASH(a)", &ddl, &msg), 0);
     assert_int_equal(ddl.schema.key_count, 1);
     assert_string_equal(ddl.schema.columns[1].name, "7d");
     ddl_close(&ddl);
@@ -241,7 +242,8 @@ static void test_rejected_definitions(void **state)
         struct ddl ddl;
         struct tg_errmsg msg;
 
-        snprintf(text, sizeof text, "CREATE TABLE t (k INT, %s DISTRIBUTED BY HASH(k)", cases[i][0]);
+        snprintf(text, sizeof text, "CREATE TABLE t (k INT, %s DISTRIBUTED BY HASH(k)",
+                 cases[i][0]);
         if (parse(text, &ddl, &msg) == 0 || strstr(msg.text, cases[i][1]) == NULL)
             fail_msg("%s: %s", text, msg.text);
     }
@@ -252,7 +254,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_create_table),         cmocka_unit_test(test_default_key),
         cmocka_unit_test(test_other_statements),     cmocka_unit_test(test_error_positions),
-        cmocka_unit_test(test_truncated_statements), cmocka_unit_test(test_like), cmocka_unit_test(test_key_attribute), cmocka_unit_test(test_rejected_definitions),
+        cmocka_unit_test(test_truncated_statements), cmocka_unit_test(test_like),
+        cmocka_unit_test(test_key_attribute),        cmocka_unit_test(test_rejected_definitions),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -127,8 +127,9 @@ static void test_errors_before_the_first_row_are_answers(void **state)
     expect(f, "/api/db/t/_scan?limit=x", 400,
            "{\"msg\":\"Error\",\"code\":400,\"data\":\"parameter limit must be a number up to "
            "4294967295\",\"count\":0}\n");
-    expect(f, "/api/db/t/_scan?columns=zz", 400,
-           "{\"msg\":\"Error\",\"code\":400,\"data\":\"the table has no column 'zz'\",\"count\":0}\n");
+    expect(
+        f, "/api/db/t/_scan?columns=zz", 400,
+        "{\"msg\":\"Error\",\"code\":400,\"data\":\"the table has no column 'zz'\",\"count\":0}\n");
     expect(
         f, "/api/db/other/_scan", 404,
         "{\"msg\":\"Not Found\",\"code\":404,\"data\":\"so says the coordinator\",\"count\":0}\n");
