@@ -7,6 +7,7 @@ import subprocess
 import threading
 
 import pytest
+
 import tide
 
 TABLE = ["--db", "d", "--table", "t"]

@@ -5,6 +5,7 @@ import datetime
 import itertools
 
 import pytest
+
 import tide
 
 table_numbers = itertools.count()

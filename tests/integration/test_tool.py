@@ -10,6 +10,7 @@ import signal
 import subprocess
 
 import pytest
+
 import tide
 from tide import wait_until
 
