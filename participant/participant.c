@@ -244,8 +244,8 @@ static int open_workers(struct participant *p, struct tg_errmsg *msg)
     if (err == 0)
         err = tablet_reader_pool_open(p->store, p->tablets, &p->readers);
     if (err == 0)
-        err = api_read_open(p->loop, p->coordinators, &context, (unsigned)p->options->scans_max,
-                            &p->api.read);
+        err = read_service_open(p->loop, p->coordinators, &context, (unsigned)p->options->scans_max,
+                                &p->api.read);
     if (err != 0)
         tg_fail(msg, err, "could not start worker threads: %s", tg_err_sentence(err));
     return err;
@@ -420,7 +420,7 @@ static void close_workers(struct loop_work *work)
     struct participant *p = work->data;
 
     api_load_close(p->api.load);
-    api_read_close(p->api.read);
+    read_service_close(p->api.read);
     api_rowsets_close(p->api.rowsets);
     scrubber_close(p->scrubber);
     cloner_close(p->cloner);
@@ -499,6 +499,7 @@ int participant_run(const struct participant_options *options)
     if (err == 0)
         err = open_load(&p, &msg);
     p.api.coordinators = p.coordinators;
+    p.api.loop = p.loop;
     p.api.tablets = p.tablets;
     p.api.scrubber = p.scrubber;
     if (err == 0)

@@ -12,7 +12,6 @@
 #include "common/proto/message.h"
 #include "common/proto/msg_query.h"
 #include "participant/api/api_tablets.h"
-#include "participant/api/read_response.h"
 
 #define JSON_TYPE "application/json;charset=utf-8"
 
@@ -22,14 +21,6 @@ static void respond_buf(struct http_exchange *exchange, int status, struct buf *
 {
     http_exchange_respond(exchange, status, JSON_TYPE, NULL, body->data, body->len);
     buf_close(body);
-}
-
-static void respond_error(struct http_exchange *exchange, int err, const char *sentence)
-{
-    struct buf body = BUF_INIT;
-
-    read_answer_error(err, sentence, &body);
-    respond_buf(exchange, tg_err_http_status(err), &body);
 }
 
 /* Joined and with good credentials; else the exchange was answered. Loads answer in their own words
@@ -42,13 +33,13 @@ static bool may_read(struct api *api, struct http_exchange *exchange)
         http_request_header(http_exchange_request(exchange), "authorization"), &basic, &msg);
 
     if (!api->joined)
-        respond_error(exchange, TG_BUSY, "this node has not joined its cluster yet");
+        api_respond_error(exchange, TG_BUSY, "this node has not joined its cluster yet");
     else if (err != 0)
-        respond_error(exchange, TG_DENIED, msg.text);
+        api_respond_error(exchange, TG_DENIED, msg.text);
     else if (strcmp(basic.user, "root") != 0 ||
              !auth_equal(basic.password, strlen(basic.password), api->root_password,
                          strlen(api->root_password)))
-        respond_error(exchange, TG_DENIED, "Access denied");
+        api_respond_error(exchange, TG_DENIED, "Access denied");
     else
         return true;
     return false;
@@ -59,7 +50,7 @@ static void get_scan(void *ctx, struct http_exchange *exchange, const struct htt
     struct api *api = ctx;
 
     if (may_read(api, exchange))
-        api_read_scan(api->read, exchange, params);
+        api_read(api->loop, api->read, READ_SCAN, exchange, params);
 }
 
 static void get_get(void *ctx, struct http_exchange *exchange, const struct http_params *params)
@@ -67,7 +58,7 @@ static void get_get(void *ctx, struct http_exchange *exchange, const struct http
     struct api *api = ctx;
 
     if (may_read(api, exchange))
-        api_read_get(api->read, exchange, params);
+        api_read(api->loop, api->read, READ_GET, exchange, params);
 }
 
 static void get_range(void *ctx, struct http_exchange *exchange, const struct http_params *params)
@@ -75,7 +66,7 @@ static void get_range(void *ctx, struct http_exchange *exchange, const struct ht
     struct api *api = ctx;
 
     if (may_read(api, exchange))
-        api_read_range(api->read, exchange, params);
+        api_read(api->loop, api->read, READ_RANGE, exchange, params);
 }
 
 static void get_changes(void *ctx, struct http_exchange *exchange, const struct http_params *params)
@@ -83,7 +74,7 @@ static void get_changes(void *ctx, struct http_exchange *exchange, const struct 
     struct api *api = ctx;
 
     if (may_read(api, exchange))
-        api_read_changes(api->read, exchange, params);
+        api_read(api->loop, api->read, READ_CHANGES, exchange, params);
 }
 
 /* ---- _timeline: the leader's answer, passed on ---- */
@@ -108,8 +99,8 @@ static void on_timeline(void *data, const struct rpc_reply *reply)
     if (call->exchange != NULL) {
         http_exchange_on_close(call->exchange, NULL, NULL);
         if (err != 0) {
-            respond_error(call->exchange, err,
-                          reply->message[0] != 0 ? reply->message : tg_err_sentence(err));
+            api_respond_error(call->exchange, err,
+                              reply->message[0] != 0 ? reply->message : tg_err_sentence(err));
         } else {
             struct buf body = BUF_INIT;
 
@@ -136,7 +127,7 @@ static void get_timeline(void *ctx, struct http_exchange *exchange,
         return;
     if (strlen(params->value[0]) >= sizeof message.db ||
         (params->count > 1 && strlen(params->value[1]) >= sizeof message.table)) {
-        respond_error(exchange, TG_NOT_FOUND, "no name is that long");
+        api_respond_error(exchange, TG_NOT_FOUND, "no name is that long");
         return;
     }
     strcpy(message.db, params->value[0]);
@@ -204,7 +195,7 @@ static void get_tablets(void *ctx, struct http_exchange *exchange, const struct 
         return;
     }
     buf_close(&body);
-    respond_error(exchange, err, tg_err_sentence(err));
+    api_respond_error(exchange, err, tg_err_sentence(err));
 }
 
 static void get_scrub(void *ctx, struct http_exchange *exchange, const struct http_params *params)

@@ -13,9 +13,10 @@
 #include "participant/tablet/tablet_set.h"
 
 struct api {
+    struct loop *loop;
     struct leader_client *coordinators;
     struct api_load *load;
-    struct api_read *read;
+    struct read_service *read;
     struct tablet_set *tablets;
     struct api_rowsets *rowsets;
     struct scrubber *scrubber;

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "common/base/json.h"
-#include "participant/api/read_response.h"
+#include "participant/api/api_read.h"
 #include "participant/store/rowset_list.h"
 
 #define JSON_TYPE "application/json;charset=utf-8"
@@ -145,15 +145,12 @@ static void make(struct loop_work *work)
 
 static void respond(struct listing *listing)
 {
-    int err = listing->err;
-
-    if (err != 0) {
-        buf_close(&listing->body);
-        read_answer_error(err, tg_err_sentence(err), &listing->body);
-    }
     http_exchange_on_close(listing->exchange, NULL, NULL);
-    http_exchange_respond(listing->exchange, err == 0 ? 200 : tg_err_http_status(err), JSON_TYPE,
-                          NULL, listing->body.data, listing->body.len);
+    if (listing->err != 0)
+        api_respond_error(listing->exchange, listing->err, tg_err_sentence(listing->err));
+    else
+        http_exchange_respond(listing->exchange, 200, JSON_TYPE, NULL, listing->body.data,
+                              listing->body.len);
 }
 
 static void made(struct loop_work *work)
@@ -179,7 +176,7 @@ void api_rowsets_answer(struct api_rowsets *rowsets, struct http_exchange *excha
     char all[8] = "";
 
     if (listing == NULL) {
-        http_exchange_respond(exchange, 503, JSON_TYPE, NULL, "{}", 2);
+        api_respond_error(exchange, TG_NOMEM, tg_err_sentence(TG_NOMEM));
         return;
     }
     http_request_query(http_exchange_request(exchange), "all", 0, all, sizeof all);

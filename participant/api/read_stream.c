@@ -28,14 +28,12 @@ struct piece {
 
 struct read_stream {
     struct loop *loop;
-    struct http_exchange *exchange; /* the loop's; NULL once closed */
-    bool begun;                     /* the loop's */
-    struct buf held;                /* the loop's: text that waits for the socket */
-    bool ended;                     /* the loop's: nothing comes behind held */
-    void (*gone)(void *data);       /* the loop's */
-    void *gone_data;
-    bool (*parks)(void *data, bool parked); /* the reader's */
-    void *park_data;
+    struct http_exchange *exchange;               /* the loop's; NULL once closed */
+    bool begun;                                   /* the loop's */
+    struct buf held;                              /* the loop's: text that waits for the socket */
+    bool ended;                                   /* the loop's: nothing comes behind held */
+    bool (*on_blocked)(void *data, bool blocked); /* the reader's */
+    void *blocked_data;
     char headers[HEADERS_BYTES];
     char content_type[CONTENT_TYPE_BYTES];
     atomic_bool stop;
@@ -58,12 +56,13 @@ static void release(struct read_stream *s)
 static void moved(struct read_stream *s, size_t bytes)
 {
     pthread_mutex_lock(&s->lock);
+    TG_CHECK(bytes <= s->ahead);
     s->ahead -= bytes;
     pthread_cond_signal(&s->moved);
     pthread_mutex_unlock(&s->lock);
 }
 
-void read_stream_stop_now(struct read_stream *stream)
+static void stop_reader(struct read_stream *stream)
 {
     pthread_mutex_lock(&stream->lock);
     atomic_store(&stream->stop, true);
@@ -76,9 +75,7 @@ static void on_close(void *data)
     struct read_stream *s = data;
 
     s->exchange = NULL;
-    read_stream_stop_now(s);
-    if (s->gone != NULL)
-        s->gone(s->gone_data);
+    stop_reader(s);
     release(s);
 }
 
@@ -101,12 +98,6 @@ struct read_stream *read_stream_open(struct loop *loop, struct http_exchange *ex
 const atomic_bool *read_stream_stop(const struct read_stream *stream)
 {
     return &stream->stop;
-}
-
-void read_stream_on_gone(struct read_stream *stream, void (*gone)(void *data), void *data)
-{
-    stream->gone = gone;
-    stream->gone_data = data;
 }
 
 void read_stream_headers(struct read_stream *stream, const char *content_type, const char *headers)
@@ -217,24 +208,25 @@ static void post_piece(struct read_stream *s, enum piece_kind kind, int status, 
     loop_post(s->loop, &piece->post);
 }
 
-void read_stream_on_park(struct read_stream *stream, bool (*parks)(void *data, bool parked),
-                         void *data)
+void read_stream_on_blocked(struct read_stream *stream,
+                            bool (*on_blocked)(void *data, bool blocked), void *data)
 {
-    stream->parks = parks;
-    stream->park_data = data;
+    stream->on_blocked = on_blocked;
+    stream->blocked_data = data;
 }
 
-/* With the lock held, but not while parks is called. False: the client stalls. */
+/* With the lock held, but not while on_blocked is called. False: the client stalls. */
 static bool wait_for_client(struct read_stream *s, size_t ahead_max, uint64_t stall_ms)
 {
     uint64_t waited_ms = 0;
-    bool parked = false;
-    bool crowded = false;
+    bool blocked = false;
+    bool contended = false;
 
     while (s->ahead > ahead_max && !atomic_load(&s->stop) &&
-           waited_ms < (crowded && stall_ms > READ_CROWDED_MS ? READ_CROWDED_MS : stall_ms)) {
+           waited_ms < (contended && stall_ms > READ_STALL_CONTENDED_MS ? READ_STALL_CONTENDED_MS
+                                                                        : stall_ms)) {
         uint64_t left = stall_ms - waited_ms;
-        uint64_t slice = left < READ_PARK_MS ? left : READ_PARK_MS;
+        uint64_t slice = left < READ_BLOCKED_MS ? left : READ_BLOCKED_MS;
         size_t before = s->ahead;
         struct timespec until = cond_deadline(slice);
         int waited = pthread_cond_timedwait(&s->moved, &s->lock, &until);
@@ -242,17 +234,17 @@ static bool wait_for_client(struct read_stream *s, size_t ahead_max, uint64_t st
             waited_ms = 0;
         else if (waited == ETIMEDOUT)
             waited_ms += slice;
-        if (s->parks != NULL && waited == ETIMEDOUT && s->ahead > ahead_max) {
+        if (s->on_blocked != NULL && waited == ETIMEDOUT && s->ahead > ahead_max) {
             pthread_mutex_unlock(&s->lock);
-            crowded = s->parks(s->park_data, true);
+            contended = s->on_blocked(s->blocked_data, true);
             pthread_mutex_lock(&s->lock);
-            parked = true;
+            blocked = true;
         }
     }
     bool moved_on = s->ahead <= ahead_max;
-    if (parked) {
+    if (blocked) {
         pthread_mutex_unlock(&s->lock);
-        (void)s->parks(s->park_data, false);
+        (void)s->on_blocked(s->blocked_data, false);
         pthread_mutex_lock(&s->lock);
     }
     return moved_on;

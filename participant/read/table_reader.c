@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/model/row_key.h"
 #include "common/model/rowset_block.h"
 #include "participant/read/tablet_source.h"
@@ -117,6 +118,7 @@ static int give(struct reading *r, const struct vector *vectors, uint32_t rows)
 
     if (must_stop(r))
         return TG_CANCELED;
+    TG_CHECK(rows > 0 && rows <= r->left);
     r->left -= rows;
     return r->rows(r->data, vectors, changes ? &vectors[r->columns.count] : NULL, rows);
 }
@@ -194,6 +196,7 @@ static int merge_feeds(struct reading *r, struct vector *out, uint32_t batch, st
 
         if (feed == NULL)
             break;
+        TG_CHECK(feed->row < feed->rows);
         for (uint32_t c = 0; c <= r->columns.count && err == 0; c++)
             if (feed->vectors[c].rows > 0)
                 err = vector_append_row(&out[c], &feed->vectors[c], feed->row);

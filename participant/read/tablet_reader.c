@@ -7,10 +7,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/checksum.h"
 #include "common/base/clock.h"
 #include "common/base/log.h"
-#include "common/base/work_queue.h"
+#include "common/base/thread_pool.h"
 #include "common/model/rowset_block.h"
 #include "participant/rowset/merge_cursor.h"
 #include "participant/tablet/version_map.h"
@@ -70,6 +71,8 @@ struct kept {
 };
 
 struct job {
+    struct thread_pool_job work;
+    struct tablet_reader_pool *pool;
     struct msg_read_tablet message;
     tablet_reader_done *done;
     void *data;
@@ -78,11 +81,11 @@ struct job {
 struct tablet_reader_pool {
     struct store *store;
     struct tablet_set *tablets;
-    struct work_queue queue;
+    struct thread_pool *threads;
     atomic_bool closing;
-    unsigned thread_count;
-    pthread_t threads[TABLET_READER_THREADS];
-    pthread_mutex_t lock; /* kept, oldest first */
+    pthread_mutex_t lock;   /* protects the fields below */
+    unsigned encoder_count; /* encoders not in use; there is one per thread */
+    struct block_encoder *encoders[TABLET_READER_THREADS];
     unsigned kept_count;
     struct kept kept[TABLET_READER_IDLE_MAX];
 };
@@ -112,6 +115,7 @@ static void kept_close(struct kept *kept)
 /* With the lock held. */
 static struct kept take_out(struct tablet_reader_pool *pool, unsigned at)
 {
+    TG_CHECK(at < pool->kept_count);
     struct kept kept = pool->kept[at];
 
     pool->kept_count--;
@@ -148,13 +152,14 @@ static void keep(struct tablet_reader_pool *pool, struct kept *kept)
 }
 
 /* Lets go of those whose reader seems to be gone. Returns how long to wait until the next look. */
-static uint64_t drop_old(struct tablet_reader_pool *pool)
+static uint64_t drop_old(void *data)
 {
+    struct tablet_reader_pool *pool = data;
     uint64_t now = clock_monotonic_ms(clock_system());
 
     for (;;) {
         struct kept old = {0};
-        uint64_t wait = WORK_QUEUE_FOREVER;
+        uint64_t wait = THREAD_POOL_IDLE_MS;
 
         pthread_mutex_lock(&pool->lock);
         if (pool->kept_count > 0) {
@@ -261,13 +266,23 @@ static int read_job(struct tablet_reader_pool *pool, struct job *job, struct blo
 
 /* ---- threads for peers ---- */
 
-static void run_job(struct tablet_reader_pool *pool, struct job *job, struct block_encoder *encoder)
+static void run_job(void *data)
 {
+    struct job *job = data;
+    struct tablet_reader_pool *pool = job->pool;
     struct msg_read_tablet_reply reply = {0};
     struct buf payload = BUF_INIT;
     struct tg_errmsg msg = {{0}};
     tablet_id tablet = job->message.tablet;
+
+    pthread_mutex_lock(&pool->lock);
+    TG_CHECK(pool->encoder_count > 0);
+    struct block_encoder *encoder = pool->encoders[--pool->encoder_count];
+    pthread_mutex_unlock(&pool->lock);
     int err = read_job(pool, job, encoder, &reply, &payload, &msg);
+    pthread_mutex_lock(&pool->lock);
+    pool->encoders[pool->encoder_count++] = encoder;
+    pthread_mutex_unlock(&pool->lock);
 
     if (err == TG_CORRUPT || err == TG_NOT_FOUND)
         tablet_set_suspect(pool->tablets, tablet);
@@ -285,22 +300,6 @@ static void run_job(struct tablet_reader_pool *pool, struct job *job, struct blo
     free(job);
 }
 
-static void *run(void *data)
-{
-    struct tablet_reader_pool *pool = data;
-    struct block_encoder *encoder = block_encoder_open();
-    void *job;
-    int err;
-
-    /* Without an encoder this thread cannot work; it is as if it had not been started. */
-    while (encoder != NULL &&
-           (err = work_queue_pop(&pool->queue, drop_old(pool), &job)) != TG_CLOSED)
-        if (err == 0)
-            run_job(pool, job, encoder);
-    block_encoder_close(encoder);
-    return NULL;
-}
-
 int tablet_reader_pool_open(struct store *store, struct tablet_set *tablets,
                             struct tablet_reader_pool **pool)
 {
@@ -310,15 +309,16 @@ int tablet_reader_pool_open(struct store *store, struct tablet_set *tablets,
         return TG_NOMEM;
     p->store = store;
     p->tablets = tablets;
-    if (work_queue_init(&p->queue, TABLET_READER_QUEUE_MAX) != 0) {
-        free(p);
-        return TG_NOMEM;
-    }
     pthread_mutex_init(&p->lock, NULL);
-    while (p->thread_count < TABLET_READER_THREADS &&
-           pthread_create(&p->threads[p->thread_count], NULL, run, p) == 0)
-        p->thread_count++;
-    if (p->thread_count == 0) {
+    while (p->encoder_count < TABLET_READER_THREADS &&
+           (p->encoders[p->encoder_count] = block_encoder_open()) != NULL)
+        p->encoder_count++;
+    struct thread_pool_options options = {.threads_min = TABLET_READER_THREADS,
+                                          .threads_max = TABLET_READER_THREADS,
+                                          .queue_max = TABLET_READER_QUEUE_MAX,
+                                          .on_idle = drop_old,
+                                          .data = p};
+    if (p->encoder_count < TABLET_READER_THREADS || thread_pool_open(&options, &p->threads) != 0) {
         tablet_reader_pool_close(p);
         return TG_NOMEM;
     }
@@ -331,12 +331,11 @@ void tablet_reader_pool_close(struct tablet_reader_pool *pool)
     if (pool == NULL)
         return;
     atomic_store(&pool->closing, true);
-    work_queue_close(&pool->queue);
-    for (unsigned i = 0; i < pool->thread_count; i++)
-        pthread_join(pool->threads[i], NULL);
+    thread_pool_close(pool->threads);
+    for (unsigned i = 0; i < pool->encoder_count; i++)
+        block_encoder_close(pool->encoders[i]);
     for (unsigned i = 0; i < pool->kept_count; i++)
         kept_close(&pool->kept[i]);
-    work_queue_free(&pool->queue);
     pthread_mutex_destroy(&pool->lock);
     free(pool);
 }
@@ -347,9 +346,13 @@ void tablet_reader_serve(struct tablet_reader_pool *pool, struct msg_read_tablet
     struct job *job = calloc(1, sizeof *job);
 
     if (job != NULL) {
-        *job = (struct job){.message = *message, .done = done, .data = data};
+        *job = (struct job){.work = {.run = run_job, .data = job},
+                            .pool = pool,
+                            .message = *message,
+                            .done = done,
+                            .data = data};
         memset(message, 0, sizeof *message);
-        if (work_queue_try_push(&pool->queue, job) == 0)
+        if (thread_pool_submit(pool->threads, &job->work) == 0)
             return;
         *message = job->message;
         free(job);

@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/model/rowset_block.h"
 #include "common/proto/message.h"
@@ -202,6 +203,7 @@ int tablet_source_next(struct tablet_source *source, uint32_t max, struct vector
     struct tg_errmsg why = {{0}};
     int err = TG_UNREACHABLE;
 
+    TG_CHECK(max > 0); /* zero rows would be taken for the end of the tablet */
     *rows = 0;
     clear(source, out, versions);
     if (source->done)
@@ -228,8 +230,8 @@ int tablet_source_next(struct tablet_source *source, uint32_t max, struct vector
                  source->tablet->tablet, node, tg_err_name(err), log_quote(why.text));
         if (is_final(err))
             break;
-        if (err == TG_TIMEOUT || err == TG_UNREACHABLE || err == TG_CLOSED)
-            note_silent(source->silent, node);
+        if (err == TG_UNREACHABLE || tg_err_may_have_applied(err))
+            note_silent(source->silent, node); /* no response arrived */
         source->replica = (uint8_t)((source->replica + 1) % source->tablet->ready);
     }
     if (err != TG_CORRUPT && err != TG_CANCELED && !is_final(err))

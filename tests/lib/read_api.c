@@ -76,22 +76,30 @@ static void on_call(void *data, struct rpc_request *request)
 
 static void scan(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
-    api_read_scan(((struct read_api *)ctx)->api, exchange, params);
+    struct read_api *api = ctx;
+
+    api_read(api->thread.loop, api->api, READ_SCAN, exchange, params);
 }
 
 static void get(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
-    api_read_get(((struct read_api *)ctx)->api, exchange, params);
+    struct read_api *api = ctx;
+
+    api_read(api->thread.loop, api->api, READ_GET, exchange, params);
 }
 
 static void range(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
-    api_read_range(((struct read_api *)ctx)->api, exchange, params);
+    struct read_api *api = ctx;
+
+    api_read(api->thread.loop, api->api, READ_RANGE, exchange, params);
 }
 
 static void changes(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
-    api_read_changes(((struct read_api *)ctx)->api, exchange, params);
+    struct read_api *api = ctx;
+
+    api_read(api->thread.loop, api->api, READ_CHANGES, exchange, params);
 }
 
 static void on_request(void *ctx, struct http_exchange *exchange)
@@ -132,8 +140,8 @@ void read_api_open(struct read_api *api, bool unique, uint32_t tablets, unsigned
     fake_coordinator_handle(&api->coordinator, on_call, api);
     fake_coordinator_follow(&api->coordinator, &api->coordinator);
     loop_thread_do(&api->thread, open_on_loop, api);
-    TG_CHECK(api_read_open(api->thread.loop, api->client, &api->nodes[0].context, threads,
-                           &api->api) == 0);
+    TG_CHECK(read_service_open(api->thread.loop, api->client, &api->nodes[0].context, threads,
+                               &api->api) == 0);
 }
 
 struct closing {
@@ -169,7 +177,7 @@ void read_api_close_http(struct read_api *api, uint64_t grace_ms)
 
 void read_api_close_api(struct read_api *api)
 {
-    api_read_close(api->api);
+    read_service_close(api->api);
     api->api = NULL;
 }
 

@@ -15,7 +15,7 @@ struct read_api {
     struct fake_coordinator coordinator;
     struct leader_client *client;
     struct read_node nodes[2];
-    struct api_read *api;
+    struct read_service *api;
     struct http_server *server;
     uint16_t port;
     atomic_bool server_closed;

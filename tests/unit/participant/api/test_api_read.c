@@ -376,7 +376,7 @@ static void test_a_misspelt_parameter_is_refused(void **state)
         ask(f, targets[i], &answer);
         assert_int_equal(answer.status, 400);
         assert_non_null(strstr(answer.body, "unknown parameter '"));
-        assert_non_null(strstr(answer.body, "known are version, as_of"));
+        assert_non_null(strstr(answer.body, "expected one of: version, as_of"));
         test_answer_close(&answer);
     }
 }

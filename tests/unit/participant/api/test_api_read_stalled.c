@@ -29,7 +29,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* Without threads that never wait for clients this took READ_CROWDED_MS for every four of them. */
+/* Without threads that never wait for clients this took READ_STALL_CONTENDED_MS for every four of them. */
 static void test_small_reads_do_not_wait_for_clients_that_stand_still(void **state)
 {
     enum { STILL = 48, MS_MAX = 10000 };

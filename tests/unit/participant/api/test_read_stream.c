@@ -32,7 +32,7 @@ struct fixture {
     unsigned pieces; /* to write */
     uint64_t stall_ms;
     enum ending ending;
-    atomic_uint written, gone;
+    atomic_uint written;
     atomic_int err;
     atomic_bool over;
 };
@@ -62,18 +62,12 @@ static void *write_pieces(void *data)
     return NULL;
 }
 
-static void on_gone(void *data)
-{
-    atomic_fetch_add(&((struct fixture *)data)->gone, 1);
-}
-
 static void on_request(void *ctx, struct http_exchange *exchange)
 {
     struct fixture *f = ctx;
 
     f->stream = read_stream_open(f->thread.loop, exchange);
     assert_non_null(f->stream);
-    read_stream_on_gone(f->stream, on_gone, f);
     assert_int_equal(pthread_create(&f->writer, NULL, write_pieces, f), 0);
     f->has_writer = true;
 }
@@ -239,7 +233,6 @@ static void test_a_client_that_leaves_stops_the_writer_at_once(void **state)
     test_socket_close(fd);
     wait_until_over(f);
     assert_int_equal(f->err, TG_CANCELED);
-    assert_int_equal(f->gone, 1);
     assert_true(f->written < PIECES);
 }
 

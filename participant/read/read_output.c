@@ -1,0 +1,229 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Runs a read whose version is known and writes its text into a stream. */
+#include "participant/read/read_output.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/check.h"
+#include "common/base/failpoint.h"
+
+struct output {
+    const struct read_request *request;
+    const struct msg_read_point_reply *point;
+    const struct read_terms *terms;
+    struct result_writer writer;
+    const struct read_sink *sink;
+    struct buf text;
+    /* _changes */
+    uint32_t next_version; /* index in point->versions: the first not yet reached */
+    version_t row_version; /* of the last row rows_written, … */
+    uint64_t row_skip;     /* … and how many rows of that version were rows_written */
+    uint64_t to_skip;      /* rows of the first version that an earlier answer gave */
+    uint64_t rows_written;
+    bool limited; /* the limit was reached */
+    bool flushed;
+    bool *overflow;
+};
+
+static int flush(struct output *out)
+{
+    if (out->text.err != 0)
+        return out->text.err;
+    /* An answer with a limit is kept whole: its token, in the head, is known only at the end. */
+    if (out->text.len < READ_CHUNK_BYTES ||
+        (out->request->kind == READ_CHANGES && out->request->limit > 0))
+        return 0;
+    if (out->overflow != NULL) {
+        *out->overflow = true;
+        return TG_LIMIT;
+    }
+    out->flushed = true;
+    return out->sink->write(out->sink->data, &out->text);
+}
+
+static int write_rows(void *data, const struct vector *columns, const struct vector *versions,
+                      uint32_t rows)
+{
+    struct output *out = data;
+    int sign = out->terms->delete_sign;
+
+    (void)versions;
+    for (uint32_t row = 0; row < rows; row++) {
+        struct result_prefix prefix = {"", ""};
+
+        if (sign >= 0 && out->request->include_deleted) {
+            bool deleted = *(const int8_t *)vector_fixed(&columns[sign], row) != 0;
+
+            prefix.json = deleted ? "\"_deleted\":true," : "\"_deleted\":false,";
+            prefix.csv = deleted ? "1," : "0,";
+        }
+        result_writer_row(&out->writer, columns, row, &prefix, &out->text);
+        int err = flush(out);
+        if (err != 0)
+            return err;
+    }
+    return 0;
+}
+
+/* ---- _changes ---- */
+
+static void write_truncate(struct output *out, const struct read_point_version *v)
+{
+    if (out->request->format == RESULT_JSON)
+        buf_printf(&out->text,
+                   "{\"_version\":%" PRIu64 ",\"_time_us\":%" PRIu64 ",\"_op\":\"truncate\"}\n",
+                   v->version, v->time_us);
+    else
+        buf_printf(&out->text, "%" PRIu64 ",%" PRIu64 ",truncate\n", v->version, v->time_us);
+}
+
+/* Moves on to `version`, saying on the way which versions emptied the table. Returns its entry,
+ * NULL if it is not listed. */
+static const struct read_point_version *advance_to(struct output *out, version_t version)
+{
+    const struct msg_read_point_reply *point = out->point;
+
+    while (out->next_version < point->version_count &&
+           point->versions[out->next_version].version <= version) {
+        const struct read_point_version *v = &point->versions[out->next_version++];
+
+        if (v->replace && out->request->skip == 0)
+            write_truncate(out, v);
+        else if (v->replace && v->version > out->request->after.value + 1)
+            write_truncate(out, v);
+    }
+    if (out->next_version == 0 || point->versions[out->next_version - 1].version != version)
+        return NULL;
+    return &point->versions[out->next_version - 1];
+}
+
+static int write_change(struct output *out, const struct vector *columns, uint32_t row,
+                        version_t version)
+{
+    char json[128];
+    char csv[96];
+    struct result_prefix prefix = {json, csv};
+    const struct read_point_version *v = advance_to(out, version);
+    const char *op = "insert";
+
+    if (v == NULL)
+        return TG_CORRUPT;
+    if (version != out->row_version) {
+        out->row_version = version;
+        out->row_skip = 0;
+    }
+    out->row_skip++;
+    if (version == out->point->after + 1 && out->row_skip <= out->to_skip)
+        return 0;
+    if (out->terms->delete_sign >= 0)
+        op = *(const int8_t *)vector_fixed(&columns[out->terms->delete_sign], row) != 0 ? "delete"
+                                                                                        : "upsert";
+    snprintf(json, sizeof json, "\"_version\":%" PRIu64 ",\"_time_us\":%" PRIu64 ",\"_op\":\"%s\",",
+             version, v->time_us, op);
+    snprintf(csv, sizeof csv, "%" PRIu64 ",%" PRIu64 ",%s,", version, v->time_us, op);
+    result_writer_row(&out->writer, columns, row, &prefix, &out->text);
+    out->rows_written++;
+    out->limited = out->request->limit > 0 && (out->rows_written == out->request->limit ||
+                                               out->text.len >= READ_CHANGES_BYTES_MAX);
+    return flush(out);
+}
+
+static int write_changes(void *data, const struct vector *columns, const struct vector *versions,
+                         uint32_t rows)
+{
+    struct output *out = data;
+    int err = 0;
+
+    for (uint32_t row = 0; row < rows && err == 0 && !out->limited; row++) {
+        int64_t version;
+
+        memcpy(&version, vector_fixed(versions, row), sizeof version);
+        err = write_change(out, columns, row, (version_t)version);
+    }
+    return err == 0 && out->limited ? TG_LIMIT : err;
+}
+
+/* ---- the head ---- */
+
+static void describe(struct output *out)
+{
+    const struct msg_read_point_reply *point = out->point;
+    char token[READ_TOKEN_BYTES];
+
+    TG_CHECK(!out->flushed);
+    if (out->request->kind != READ_CHANGES) {
+        out->sink->describe(out->sink->data, point, NULL);
+        return;
+    }
+    if (out->limited)
+        read_token_print(point->table, out->row_version - 1, out->row_skip, token);
+    else if (point->version > point->after)
+        read_token_print(point->table, point->version, 0, token);
+    else /* no new versions: the position is unchanged */
+        read_token_print(point->table, point->after, out->to_skip, token);
+    out->sink->describe(out->sink->data, point, token);
+    FAILPOINT("feed.cursor_saved");
+}
+
+static int run_rows(struct output *out, const struct table_reader_context *context,
+                    struct tg_errmsg *msg)
+{
+    const struct read_request *request = out->request;
+    bool changes = request->kind == READ_CHANGES;
+    struct table_read read = {
+        .point = out->point,
+        .mode = changes ? READ_TABLET_CHANGES : READ_TABLET_ROWS,
+        .column_count = out->terms->column_count,
+        .columns = out->terms->ids,
+        .include_deleted = request->include_deleted,
+        .in_key_order = request->in_key_order,
+        .bucket = out->terms->bucket,
+        .from = slice_of(out->terms->from.data, out->terms->from.len),
+        .to = slice_of(out->terms->to.data, out->terms->to.len),
+        .limit = changes ? 0 : request->limit,
+        .stop = out->sink->stop,
+    };
+
+    if (changes && out->point->version <= out->point->after)
+        return 0;
+    int err = table_reader_run(context, &read, changes ? write_changes : write_rows, out, msg);
+    if (err == TG_LIMIT && out->limited)
+        return 0;
+    if (err == 0 && changes)
+        advance_to(out, out->point->version);
+    return err;
+}
+
+int read_output_run(const struct table_reader_context *context, const struct read_request *request,
+                    const struct msg_read_point_reply *point, const struct read_sink *sink,
+                    struct buf *rest, bool *overflow, struct tg_errmsg *msg)
+{
+    struct read_terms terms;
+    struct output *out = &(struct output){.request = request,
+                                          .point = point,
+                                          .terms = &terms,
+                                          .sink = sink,
+                                          .to_skip = request->skip,
+                                          .overflow = overflow};
+
+    int err = read_terms_make(request, point, &terms, msg);
+    if (err == 0)
+        err = result_writer_open(&out->writer, request->format, terms.shown, terms.shown_count);
+    if (err == 0) {
+        describe(out);
+        err = run_rows(out, context, msg);
+        if (err == 0 && out->limited)
+            describe(out); /* the token of where it ended; nothing has been written yet */
+    }
+    result_writer_close(&out->writer);
+    read_terms_close(&terms);
+    if (err == 0)
+        err = out->text.err;
+    if (err == 0)
+        *rest = out->text;
+    else
+        buf_close(&out->text);
+    return err;
+}

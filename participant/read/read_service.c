@@ -1,0 +1,202 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Read resolution and scheduling.
+ *
+ * Slow clients can occupy every thread of the main pool. So that small reads still complete, a read
+ * that cannot start at once goes to the express pool, whose threads never wait for a client. If its
+ * output exceeds one chunk, it is discarded and the read queues for the main pool. */
+#include "participant/read/read_service.h"
+
+#include "common/base/check.h"
+#include "common/base/thread_pool.h"
+#include "common/proto/message.h"
+
+enum { RESOLVE_TIMEOUT_MS = 10000, POLL_MS = 100, EXPRESS_THREADS = 2, STACK_BYTES = 1024 * 1024 };
+
+struct read_service {
+    struct loop *loop;
+    struct leader_client *leader;
+    struct table_reader_context context;
+    struct thread_pool *main;
+    struct thread_pool *express;
+};
+
+/* Owned by the loop until it is submitted to a pool. */
+struct read_job {
+    struct read_service *service;
+    const struct read_request *request;
+    struct read_sink sink;
+    read_done *done;
+    struct msg_read_point_reply point;
+    struct loop_timer *poll_timer; /* exists only between polls */
+    uint64_t poll_deadline_ms;
+    struct thread_pool_job work;
+    bool express;
+    bool blocked;
+    struct buf rest;
+};
+
+static void finish(struct read_job *job, int err, const char *message)
+{
+    TG_CHECK(job->poll_timer == NULL && !job->blocked);
+    job->done(job->sink.data, err, message[0] != 0 ? message : tg_err_sentence(err), &job->rest);
+    buf_close(&job->rest);
+    msg_read_point_reply_close(&job->point);
+    free(job);
+}
+
+/* ---- Scheduling ---- */
+
+static void enqueue(struct read_job *job, bool express)
+{
+    job->express = express;
+    int err = thread_pool_submit(express ? job->service->express : job->service->main, &job->work);
+    if (err != 0)
+        finish(job, err, err == TG_BUSY ? "too many reads are waiting; retry later" : "");
+}
+
+static void execute(void *data)
+{
+    struct read_job *job = data;
+    struct tg_errmsg msg = {{0}};
+    bool overflow = false;
+    int err = read_output_run(&job->service->context, job->request, &job->point, &job->sink,
+                              &job->rest, job->express ? &overflow : NULL, &msg);
+
+    if (overflow)
+        enqueue(job, false);
+    else
+        finish(job, err, msg.text);
+}
+
+bool read_job_set_blocked(struct read_job *job, bool blocked)
+{
+    TG_CHECK(!job->express && !loop_is_here(job->service->loop));
+    if (blocked != job->blocked)
+        thread_pool_set_blocked(job->service->main, blocked);
+    job->blocked = blocked;
+    return thread_pool_is_exhausted(job->service->main);
+}
+
+/* ---- Resolution ---- */
+
+static void resolve(struct read_job *job);
+
+static void on_poll_timer(void *data)
+{
+    struct read_job *job = data;
+
+    loop_timer_close(job->poll_timer);
+    job->poll_timer = NULL;
+    if (atomic_load(job->sink.stop))
+        finish(job, TG_CANCELED, "");
+    else
+        resolve(job);
+}
+
+static bool should_poll(const struct read_job *job)
+{
+    return job->request->kind == READ_CHANGES && job->request->bound.at == READ_LATEST &&
+           job->point.version <= job->point.after &&
+           loop_now_ms(job->service->loop) < job->poll_deadline_ms;
+}
+
+static void poll_later(struct read_job *job)
+{
+    msg_read_point_reply_close(&job->point);
+    msg_read_point_reply_init(&job->point);
+    job->poll_timer = loop_timer_open(job->service->loop, on_poll_timer, job);
+    if (job->poll_timer == NULL)
+        finish(job, TG_NOMEM, "");
+    else
+        loop_timer_start(job->poll_timer, POLL_MS, 0);
+}
+
+static void on_resolved(void *data, const struct rpc_reply *reply)
+{
+    struct read_job *job = data;
+    /* A token from a dropped table would skip the first versions of one recreated under its name. */
+    table_id token_table = job->request->token_table;
+    int err = reply->err != 0 ? reply->err : msg_read_point_reply_decode(reply->head, &job->point);
+
+    if (atomic_load(job->sink.stop))
+        finish(job, TG_CANCELED, "");
+    else if (err == TG_NOT_YET && token_table != 0)
+        finish(job, err,
+               "the token is ahead of the table; it may belong to another table or a dropped one");
+    else if (err != 0)
+        finish(job, err, reply->message);
+    else if (token_table != 0 && token_table != job->point.table)
+        finish(job, TG_INVALID,
+               "the token belongs to another table or a dropped one; restart with after=0");
+    else if (should_poll(job))
+        poll_later(job);
+    else if (thread_pool_try_run(job->service->main, &job->work) != 0)
+        enqueue(job, true);
+}
+
+static void resolve(struct read_job *job)
+{
+    struct leader_client *leader = job->service->leader;
+    struct msg_read_point message;
+    struct buf head = BUF_INIT;
+
+    TG_CHECK(loop_is_here(job->service->loop));
+    read_request_point(job->request, &message);
+    msg_read_point_encode(&message, &head);
+    /* Followers can resolve historical and local reads, which therefore survive an election. */
+    if (message.local || message.bound.at != READ_LATEST)
+        leader_client_call_any(leader, MSG_READ_POINT, &head, RESOLVE_TIMEOUT_MS, on_resolved, job);
+    else
+        leader_client_call(leader, MSG_READ_POINT, &head, RESOLVE_TIMEOUT_MS, 0, on_resolved, job);
+}
+
+struct read_job *read_start(struct read_service *service, const struct read_request *request,
+                            const struct read_sink *sink, read_done *done)
+{
+    struct read_job *job = tg_must_malloc(sizeof *job);
+
+    *job = (struct read_job){.service = service,
+                             .request = request,
+                             .sink = *sink,
+                             .done = done,
+                             .poll_deadline_ms = loop_now_ms(service->loop) + request->wait_ms,
+                             .work = {.run = execute, .data = job}};
+    msg_read_point_reply_init(&job->point);
+    resolve(job);
+    return job;
+}
+
+/* ---- Lifecycle ---- */
+
+int read_service_open(struct loop *loop, struct leader_client *leader,
+                      const struct table_reader_context *context, unsigned threads,
+                      struct read_service **service)
+{
+    struct thread_pool_options options = {.threads_min = 1,
+                                          .threads_max = EXPRESS_THREADS,
+                                          .queue_max = READ_QUEUE_MAX,
+                                          .stack_bytes = STACK_BYTES};
+    struct read_service *s = malloc(sizeof *s);
+
+    if (s == NULL)
+        return TG_NOMEM;
+    *s = (struct read_service){.loop = loop, .leader = leader, .context = *context};
+    int err = thread_pool_open(&options, &s->express);
+    options.threads_max = options.spares_max = threads;
+    if (err == 0)
+        err = thread_pool_open(&options, &s->main);
+    if (err == 0)
+        *service = s;
+    else
+        read_service_close(s);
+    return err;
+}
+
+void read_service_close(struct read_service *service)
+{
+    if (service == NULL)
+        return;
+    thread_pool_close(service->express); /* first, because it submits to the main pool */
+    thread_pool_close(service->main);
+    free(service);
+}

@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Resolves and schedules reads, independently of the protocol that carries them.
+ *
+ * On the event loop, a read first asks a coordinator for its read point: the version, schema and
+ * tablet placement. A long poll repeats this until there is a new version. The read then runs on a
+ * worker thread. */
+#ifndef TG_PARTICIPANT_READ_READ_SERVICE_H
+#define TG_PARTICIPANT_READ_READ_SERVICE_H
+
+#include "common/leader/leader_client.h"
+#include "participant/read/read_output.h"
+
+enum { READ_QUEUE_MAX = 4096 /* reads waiting in each pool; more fail with TG_BUSY */ };
+
+struct read_service;
+struct read_job;
+
+/* Called once with the sink's data, on the loop or a worker, never from within read_start(). On
+ * success, rest is the end of the output; the callee may take its memory. */
+typedef void read_done(void *data, int err, const char *message, struct buf *rest);
+
+/* threads limits the reads running at once; as many again may be blocked on their sinks. Copies
+ * context. Returns 0 or TG_NOMEM. */
+int read_service_open(struct loop *loop, struct leader_client *leader,
+                      const struct table_reader_context *context, unsigned threads,
+                      struct read_service **service);
+/* Waits for running reads and frees the service. Every read's stop flag must be set first. Reads
+ * still on the loop complete later without using the service. Any thread; accepts NULL. */
+void read_service_close(struct read_service *service);
+
+/* Copies sink and borrows request. The job is valid until done is called. Loop only. */
+struct read_job *read_start(struct read_service *service, const struct read_request *request,
+                            const struct read_sink *sink, read_done *done);
+
+/* A sink's write calls this periodically with true while it waits for a slow consumer, then once
+ * with false. Returns true if other reads are waiting for the thread. */
+bool read_job_set_blocked(struct read_job *job, bool blocked);
+
+#endif
