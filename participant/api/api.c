@@ -23,8 +23,8 @@ static void respond_buf(struct http_exchange *exchange, int status, struct buf *
     buf_close(body);
 }
 
-/* Joined and with good credentials; else the exchange was answered. Loads answer in their own words
- * (api_load.h). */
+/* Returns true if the node has joined and the credentials are valid; otherwise responds with an
+ * error. Loads have their own checks, with Doris's messages. */
 static bool may_read(struct api *api, struct http_exchange *exchange)
 {
     struct auth_basic basic;
@@ -33,7 +33,7 @@ static bool may_read(struct api *api, struct http_exchange *exchange)
         http_request_header(http_exchange_request(exchange), "authorization"), &basic, &msg);
 
     if (!api->joined)
-        api_respond_error(exchange, TG_BUSY, "this node has not joined its cluster yet");
+        api_respond_error(exchange, TG_BUSY, "node has not joined the cluster yet");
     else if (err != 0)
         api_respond_error(exchange, TG_DENIED, msg.text);
     else if (strcmp(basic.user, "root") != 0 ||
@@ -77,7 +77,7 @@ static void get_changes(void *ctx, struct http_exchange *exchange, const struct 
         api_read(api->loop, api->read, READ_CHANGES, exchange, params);
 }
 
-/* ---- _timeline: the leader's answer, passed on ---- */
+/* ---- _timeline: forwarded to the leader ---- */
 
 struct timeline_call {
     struct http_exchange *exchange; /* NULL once closed */
@@ -93,8 +93,8 @@ static void timeline_closed(void *data)
 static void on_timeline(void *data, const struct rpc_reply *reply)
 {
     struct timeline_call *call = data;
-    struct msg_query_reply answer = {0};
-    int err = reply->err != 0 ? reply->err : msg_query_reply_decode(reply->head, &answer);
+    struct msg_query_reply response = {0};
+    int err = reply->err != 0 ? reply->err : msg_query_reply_decode(reply->head, &response);
 
     if (call->exchange != NULL) {
         http_exchange_on_close(call->exchange, NULL, NULL);
@@ -105,13 +105,13 @@ static void on_timeline(void *data, const struct rpc_reply *reply)
             struct buf body = BUF_INIT;
 
             buf_append_str(&body, "{\"msg\":\"success\",\"code\":0,\"data\":");
-            buf_append(&body, answer.data.data, answer.data.len);
+            buf_append(&body, response.data.data, response.data.len);
             buf_append_str(&body, ",\"count\":0}\n");
             respond_buf(call->exchange, 200, &body);
         }
     }
     if (err == 0)
-        msg_query_reply_close(&answer);
+        msg_query_reply_close(&response);
     free(call);
 }
 
@@ -127,7 +127,7 @@ static void get_timeline(void *ctx, struct http_exchange *exchange,
         return;
     if (strlen(params->value[0]) >= sizeof message.db ||
         (params->count > 1 && strlen(params->value[1]) >= sizeof message.table)) {
-        api_respond_error(exchange, TG_NOT_FOUND, "no name is that long");
+        api_respond_error(exchange, TG_NOT_FOUND, "database or table name is too long");
         return;
     }
     strcpy(message.db, params->value[0]);
@@ -145,7 +145,7 @@ static void get_timeline(void *ctx, struct http_exchange *exchange,
                        call);
 }
 
-/* ---- the rest ---- */
+/* ---- Other routes ---- */
 
 static void put_stream_load(void *ctx, struct http_exchange *exchange,
                             const struct http_params *params)
@@ -216,7 +216,7 @@ static void get_rowsets(void *ctx, struct http_exchange *exchange, const struct 
 
     (void)params;
     if (may_read(api, exchange))
-        api_rowsets_answer(api->rowsets, exchange);
+        api_rowsets_respond(api->rowsets, exchange);
 }
 
 static void get_root(void *ctx, struct http_exchange *exchange, const struct http_params *params)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The participant's HTTP routes, behind one gate: joined to the cluster, and credentials. */
+/* The participant's HTTP routes and their access checks. */
 #ifndef TG_PARTICIPANT_API_API_H
 #define TG_PARTICIPANT_API_API_H
 
@@ -21,8 +21,8 @@ struct api {
     struct api_rowsets *rowsets;
     struct scrubber *scrubber;
     const char *root_password;
-    bool joined; /* before: everything but GET / and health is answered 503 */
-    void (*refresh_metrics)(void *data); /* sets gauges before they are printed; NULL: nothing */
+    bool joined;                         /* until set, reads and the health check return 503 */
+    void (*refresh_metrics)(void *data); /* optional; updates gauges before /metrics is printed */
     void *refresh_data;
 };
 

@@ -28,7 +28,7 @@ enum {
 
 struct api_load {
     struct api_load_options options;
-    struct load_world world;
+    struct load_services services;
     struct load_calls calls;
     struct load_context context;
     char address[ADDRESS_BYTES];
@@ -443,9 +443,9 @@ int api_load_open(const struct api_load_options *options, struct api_load **api,
     if (a == NULL)
         return tg_fail(msg, TG_NOMEM, "could not create the load API: out of memory");
     a->options = *options;
-    a->world = (struct load_world){
+    a->services = (struct load_services){
         .coordinators = options->coordinators, .peers = options->peers, .store = options->store};
-    load_calls_init(&a->calls, &a->world);
+    load_calls_init(&a->calls, &a->services);
     a->context = (struct load_context){.calls = &a->calls,
                                        .clock = options->clock,
                                        .live = options->requests,

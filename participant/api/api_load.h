@@ -1,12 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* PUT _stream_load and _stream_load_2pc on a participant, and GET _load_error_log: from an HTTP
- * exchange to a load on a thread of its own and back.
+/* PUT _stream_load, PUT _stream_load_2pc and GET _load_error_log.
  *
- *   head ─▶ credentials, framing, headers are checked on the loop ─▶ refused: answered at once
- *        └▶ a thread begins the transaction ─▶ then the body is read (100 Continue) ─▶ answer
- *
- * Answers are always HTTP 200 with the load's own words, except where an outcome cannot be known:
- * then the connection closes without one. */
+ * As in Doris, a load's status is in the JSON body of an HTTP 200 response. If the outcome is
+ * unknown, the connection is closed without a response. */
 #ifndef TG_PARTICIPANT_API_API_LOAD_H
 #define TG_PARTICIPANT_API_API_LOAD_H
 
@@ -34,37 +30,35 @@ struct api_load_options {
     struct live_requests *requests;
     const struct node_identity *identity;
     const char *root_password;
-    const char *error_log_dir;   /* made if it is not there: DATA/error_log */
-    uint64_t loads_max;          /* at once; further ones are refused */
-    uint64_t load_memory_bytes;  /* of one load, for rows */
-    uint64_t loads_memory_bytes; /* of all loads, for everything */
+    const char *error_log_dir;   /* created if missing */
+    uint64_t loads_max;          /* concurrent loads */
+    uint64_t load_memory_bytes;  /* memtable limit of one load */
+    uint64_t loads_memory_bytes; /* limit on all memory of all loads */
     uint64_t body_bytes_max;
-    uint64_t json_body_bytes_max;    /* where the body is one document */
-    uint64_t publish_timeout_ms;     /* a load waits so long to become visible */
-    uint64_t commit_visible_wait_ms; /* a 2PC commit likewise, before it says Success anyway */
+    uint64_t json_body_bytes_max;    /* for JSON bodies that must be parsed whole */
+    uint64_t publish_timeout_ms;     /* how long a load waits to become visible */
+    uint64_t commit_visible_wait_ms; /* the same for a 2PC commit, which then succeeds regardless */
 };
 
-/* TG_NOMEM, TG_IO with a message. */
+/* Returns TG_NOMEM or TG_IO on failure. */
 int api_load_open(const struct api_load_options *options, struct api_load **api,
                   struct tg_errmsg *msg);
-/* Stops all loads, waits for their threads. Not on the loop, which must still run: loads tell the
- * coordinators that they failed. NULL is allowed. */
+/* Stops all loads and waits for them; see load_context_close(). Accepts NULL. */
 void api_load_close(struct api_load *api);
-/* "host:port" of this node's HTTP server as clients reach it, for ErrorURL; before it is set the
- * request's Host header serves. On the loop. */
+/* Sets the "host:port" used in ErrorURL, which defaults to the request's Host header. Loop only. */
 void api_load_set_address(struct api_load *api, const char *address);
 
-/* What the loads hold, for metrics. */
+/* For metrics. */
 struct load_memory *api_load_memory(struct api_load *api);
 
-/* Route handlers; they check credentials themselves and answer in their own words. */
+/* Route handlers. They do their own authentication. */
 /* params: database, table. */
 void api_load_stream_load(struct api_load *api, struct http_exchange *exchange,
                           const struct http_params *params);
 /* params: database. */
 void api_load_2pc(struct api_load *api, struct http_exchange *exchange,
                   const struct http_params *params);
-/* No credentials, as with Doris. */
+/* Unauthenticated, as in Doris. */
 void api_load_error_log(struct api_load *api, struct http_exchange *exchange,
                         const struct http_params *params);
 

@@ -17,22 +17,22 @@ struct api_rowsets {
     struct store *store;
     pthread_mutex_t lock;
     pthread_cond_t ended;
-    uint32_t running; /* lists that are being made */
+    uint32_t running; /* listings in progress */
     bool closing;
 };
 
 struct listing {
     struct loop_work work;
     struct api_rowsets *rowsets;
-    struct http_exchange *exchange; /* NULL once the client is gone */
+    struct http_exchange *exchange; /* NULL once closed */
     bool all;
     int err;
     struct buf body;
 };
 
-static const char *const standings[] = {"",         "bound",   "sealed", "open",
-                                        "dropping", "missing", "leaked"};
-enum { STANDINGS = sizeof standings / sizeof standings[0] };
+static const char *const status_names[] = {"",         "bound",   "sealed", "open",
+                                           "dropping", "missing", "leaked"};
+enum { STATUS_COUNT = sizeof status_names / sizeof status_names[0] };
 
 struct api_rowsets *api_rowsets_open(struct loop *loop, struct store *store)
 {
@@ -83,8 +83,8 @@ static void member(struct json_writer *json, const char *name, uint64_t value)
 
 static void print(const struct rowset_listed *list, uint32_t count, bool all, struct buf *out)
 {
-    uint64_t counts[STANDINGS] = {0};
-    uint32_t named = 0;
+    uint64_t counts[STATUS_COUNT] = {0};
+    uint32_t listed = 0;
     bool more = false;
     struct json_writer json;
 
@@ -97,14 +97,14 @@ static void print(const struct rowset_listed *list, uint32_t count, bool all, st
     member(&json, "code", 0);
     json_writer_key(&json, "data");
     json_writer_object(&json);
-    for (unsigned i = 1; i < STANDINGS; i++)
-        member(&json, standings[i], counts[i]);
+    for (unsigned i = 1; i < STATUS_COUNT; i++)
+        member(&json, status_names[i], counts[i]);
     json_writer_key(&json, "rowsets");
     json_writer_array(&json);
     for (uint32_t i = 0; i < count; i++) {
         if (!all && list[i].standing == ROWSET_STANDING_BOUND)
             continue;
-        if (named++ == API_ROWSETS_MAX) {
+        if (listed++ == API_ROWSETS_MAX) {
             more = true;
             break;
         }
@@ -113,7 +113,7 @@ static void print(const struct rowset_listed *list, uint32_t count, bool all, st
         member(&json, "rowset", list[i].rowset);
         member(&json, "txn", list[i].txn);
         json_writer_key(&json, "standing");
-        json_writer_str(&json, standings[list[i].standing]);
+        json_writer_str(&json, status_names[list[i].standing]);
         json_writer_object_end(&json);
     }
     json_writer_array_end(&json);
@@ -125,7 +125,7 @@ static void print(const struct rowset_listed *list, uint32_t count, bool all, st
     buf_append_str(out, "\n");
 }
 
-static void make(struct loop_work *work)
+static void build_listing(struct loop_work *work)
 {
     struct listing *listing = work->data;
     struct rowset_listed *list = NULL;
@@ -153,7 +153,7 @@ static void respond(struct listing *listing)
                               listing->body.len);
 }
 
-static void made(struct loop_work *work)
+static void on_listing_built(struct loop_work *work)
 {
     struct listing *listing = work->data;
 
@@ -163,14 +163,14 @@ static void made(struct loop_work *work)
     free(listing);
 }
 
-static void client_gone(void *data)
+static void on_close(void *data)
 {
     struct listing *listing = data;
 
     listing->exchange = NULL;
 }
 
-void api_rowsets_answer(struct api_rowsets *rowsets, struct http_exchange *exchange)
+void api_rowsets_respond(struct api_rowsets *rowsets, struct http_exchange *exchange)
 {
     struct listing *listing = calloc(1, sizeof *listing);
     char all[8] = "";
@@ -183,8 +183,9 @@ void api_rowsets_answer(struct api_rowsets *rowsets, struct http_exchange *excha
     listing->rowsets = rowsets;
     listing->exchange = exchange;
     listing->all = strcmp(all, "true") == 0;
-    listing->work = (struct loop_work){.work = make, .done = made, .data = listing};
-    http_exchange_on_close(exchange, client_gone, listing);
+    listing->work =
+        (struct loop_work){.work = build_listing, .done = on_listing_built, .data = listing};
+    http_exchange_on_close(exchange, on_close, listing);
     loop_work_start(rowsets->loop, &listing->work);
 }
 

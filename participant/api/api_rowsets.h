@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* GET /api/_rowsets: what of rowsets lies in the store, and whether each belongs to something; and
- * GET /api/_scrub: how far the reading of all data is. */
+/* Diagnostics: GET /api/_rowsets (the status of stored rowsets) and GET /api/_scrub (progress). */
 #ifndef TG_PARTICIPANT_API_API_ROWSETS_H
 #define TG_PARTICIPANT_API_API_ROWSETS_H
 
@@ -9,17 +8,17 @@
 #include "participant/maintain/scrubber.h"
 #include "participant/store/store.h"
 
-enum { API_ROWSETS_MAX = 10000 /* rowsets named in one answer; all are counted */ };
+enum { API_ROWSETS_MAX = 10000 /* rowsets listed per response; the counts cover all */ };
 
 struct api_rowsets;
 
-/* NULL on TG_NOMEM. */
+/* Returns NULL if out of memory. */
 struct api_rowsets *api_rowsets_open(struct loop *loop, struct store *store);
-/* Off the loop: waits until no list is being made; later ones are refused. */
+/* Waits for running listings and rejects later ones. Must not be called on the loop. */
 void api_rowsets_close(struct api_rowsets *rowsets);
-/* On the loop: answers, made in the pool, with counts by standing and those rowsets that are not
- * simply bound (with "all=true": all). */
-void api_rowsets_answer(struct api_rowsets *rowsets, struct http_exchange *exchange);
+/* Responds with counts by status and a list of the rowsets that are not bound (with all=true, of
+ * all rowsets). Call on the loop; the store is read on a worker thread. */
+void api_rowsets_respond(struct api_rowsets *rowsets, struct http_exchange *exchange);
 
 void api_scrub_print(struct scrubber *scrubber, struct buf *out);
 

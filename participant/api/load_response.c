@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Printing the answer of a load. */
+/* Formats the Stream Load response. */
 #include "participant/api/load_response.h"
 
 #include <stdio.h>
@@ -66,7 +66,7 @@ void load_response_print(const struct load_options *options, const struct load_r
     number(&json, "LoadBytes", result->bytes);
     milliseconds(&json, "LoadTimeMs", result->load_ms);
     milliseconds(&json, "BeginTxnTimeMs", result->begin_ms);
-    milliseconds(&json, "StreamLoadPutTimeMs", 0); /* the plan comes with begin */
+    milliseconds(&json, "StreamLoadPutTimeMs", 0); /* planning is part of begin */
     milliseconds(&json, "ReadDataTimeMs", result->read_ms);
     milliseconds(&json, "WriteDataTimeMs", result->write_ms);
     milliseconds(&json, "ReceiveDataTimeMs", result->read_ms);

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The way of an answer's text from the thread that reads to the loop that writes.
- *
- * Pieces are posted to the loop one by one. `ahead` counts the bytes that the loop has not yet been
- * able to give to the socket: while the exchange's own buffer is full they wait in `held`, and the
- * reader waits on `moved`. */
+/* The worker posts chunks to the loop. `unsent` counts the bytes not yet handed to the exchange;
+ * while the exchange's buffer is full they accumulate in `pending`, and the worker waits for
+ * `progress`. */
 #include "participant/api/read_stream.h"
 
 #include <errno.h>
@@ -16,49 +14,49 @@
 
 enum { HEADERS_BYTES = 512, CONTENT_TYPE_BYTES = 64 };
 
-enum piece_kind { PIECE_TEXT, PIECE_END, PIECE_FAIL };
+enum chunk_kind { CHUNK_TEXT, CHUNK_END, CHUNK_FAIL };
 
-struct piece {
+struct chunk {
     struct loop_call post;
     struct read_stream *stream;
-    enum piece_kind kind;
+    enum chunk_kind kind;
     int status;
     struct buf text;
 };
 
 struct read_stream {
     struct loop *loop;
-    struct http_exchange *exchange;               /* the loop's; NULL once closed */
-    bool begun;                                   /* the loop's */
-    struct buf held;                              /* the loop's: text that waits for the socket */
-    bool ended;                                   /* the loop's: nothing comes behind held */
-    bool (*on_blocked)(void *data, bool blocked); /* the reader's */
+    struct http_exchange *exchange; /* loop only; NULL once closed */
+    bool begun;                     /* loop only */
+    struct buf pending;             /* loop only */
+    bool ended;                     /* loop only; pending holds the end of the response */
+    bool (*on_blocked)(void *data, bool blocked); /* worker only */
     void *blocked_data;
     char headers[HEADERS_BYTES];
     char content_type[CONTENT_TYPE_BYTES];
     atomic_bool stop;
-    atomic_int references;
+    atomic_int refcount;
     pthread_mutex_t lock;
-    pthread_cond_t moved;
-    size_t ahead;
+    pthread_cond_t progress;
+    size_t unsent;
 };
 
 static void release(struct read_stream *s)
 {
-    if (atomic_fetch_sub(&s->references, 1) != 1)
+    if (atomic_fetch_sub(&s->refcount, 1) != 1)
         return;
-    pthread_cond_destroy(&s->moved);
+    pthread_cond_destroy(&s->progress);
     pthread_mutex_destroy(&s->lock);
-    buf_close(&s->held);
+    buf_close(&s->pending);
     free(s);
 }
 
-static void moved(struct read_stream *s, size_t bytes)
+static void mark_sent(struct read_stream *s, size_t bytes)
 {
     pthread_mutex_lock(&s->lock);
-    TG_CHECK(bytes <= s->ahead);
-    s->ahead -= bytes;
-    pthread_cond_signal(&s->moved);
+    TG_CHECK(bytes <= s->unsent);
+    s->unsent -= bytes;
+    pthread_cond_signal(&s->progress);
     pthread_mutex_unlock(&s->lock);
 }
 
@@ -66,7 +64,7 @@ static void stop_reader(struct read_stream *stream)
 {
     pthread_mutex_lock(&stream->lock);
     atomic_store(&stream->stop, true);
-    pthread_cond_signal(&stream->moved);
+    pthread_cond_signal(&stream->progress);
     pthread_mutex_unlock(&stream->lock);
 }
 
@@ -88,9 +86,9 @@ struct read_stream *read_stream_open(struct loop *loop, struct http_exchange *ex
     s->loop = loop;
     s->exchange = exchange;
     atomic_init(&s->stop, false);
-    atomic_init(&s->references, 2);
+    atomic_init(&s->refcount, 2);
     pthread_mutex_init(&s->lock, NULL);
-    cond_init(&s->moved);
+    cond_init(&s->progress);
     http_exchange_on_close(exchange, on_close, s);
     return s;
 }
@@ -108,20 +106,19 @@ void read_stream_headers(struct read_stream *stream, const char *content_type, c
     strcpy(stream->content_type, content_type);
 }
 
-/* ---- on the loop ---- */
+/* ---- Event loop side ---- */
 
-/* Gives held text to the socket as long as it takes some; then, if all is given and nothing more
- * comes, ends. */
+/* Writes pending output if the exchange has space, and ends the response after the last of it. */
 static void pump(struct read_stream *s)
 {
-    size_t bytes = s->held.len;
+    size_t bytes = s->pending.len;
 
     if (s->exchange == NULL || http_exchange_stream_full(s->exchange))
         return;
     if (bytes > 0) {
-        http_exchange_stream_write(s->exchange, s->held.data, bytes);
-        buf_clear(&s->held);
-        moved(s, bytes);
+        http_exchange_stream_write(s->exchange, s->pending.data, bytes);
+        buf_clear(&s->pending);
+        mark_sent(s, bytes);
     }
     if (s->ended)
         http_exchange_stream_end(s->exchange);
@@ -139,13 +136,13 @@ static void write_text(struct read_stream *s, struct buf *text)
     if (!s->begun)
         http_exchange_stream_begin(s->exchange, 200, s->content_type, s->headers, on_drain, s);
     s->begun = true;
-    if (s->held.len == 0 && !s->ended && !http_exchange_stream_full(s->exchange)) {
+    if (s->pending.len == 0 && !s->ended && !http_exchange_stream_full(s->exchange)) {
         http_exchange_stream_write(s->exchange, text->data, bytes);
-        moved(s, bytes);
+        mark_sent(s, bytes);
         return;
     }
-    buf_append(&s->held, text->data, bytes);
-    if (s->held.err != 0) /* what is lost may not look whole */
+    buf_append(&s->pending, text->data, bytes);
+    if (s->pending.err != 0) /* a response with a gap must not look complete */
         http_exchange_stream_abort(s->exchange);
     else
         pump(s);
@@ -161,51 +158,51 @@ static void end(struct read_stream *s, struct buf *text)
     write_text(s, text);
 }
 
-static void fail(struct read_stream *s, const struct piece *piece)
+static void fail(struct read_stream *s, const struct chunk *chunk)
 {
     if (s->begun)
         http_exchange_stream_abort(s->exchange);
     else
-        http_exchange_respond(s->exchange, piece->status, "application/json;charset=utf-8", NULL,
-                              piece->text.data, piece->text.len);
+        http_exchange_respond(s->exchange, chunk->status, "application/json;charset=utf-8", NULL,
+                              chunk->text.data, chunk->text.len);
 }
 
-static void run_piece(struct loop_call *post)
+static void on_chunk(struct loop_call *post)
 {
-    struct piece *piece = post->data;
-    struct read_stream *s = piece->stream;
+    struct chunk *chunk = post->data;
+    struct read_stream *s = chunk->stream;
 
     if (s->exchange == NULL)
-        moved(s, piece->text.len);
-    else if (piece->kind == PIECE_TEXT)
-        write_text(s, &piece->text);
-    else if (piece->kind == PIECE_END)
-        end(s, &piece->text);
+        mark_sent(s, chunk->text.len);
+    else if (chunk->kind == CHUNK_TEXT)
+        write_text(s, &chunk->text);
+    else if (chunk->kind == CHUNK_END)
+        end(s, &chunk->text);
     else
-        fail(s, piece);
-    if (piece->kind != PIECE_TEXT)
+        fail(s, chunk);
+    if (chunk->kind != CHUNK_TEXT)
         release(s);
-    buf_close(&piece->text);
-    free(piece);
+    buf_close(&chunk->text);
+    free(chunk);
 }
 
-/* ---- on the reader's thread ---- */
+/* ---- Worker side ---- */
 
-static void post_piece(struct read_stream *s, enum piece_kind kind, int status, struct buf *text)
+static void post_chunk(struct read_stream *s, enum chunk_kind kind, int status, struct buf *text)
 {
-    struct piece *piece = calloc(1, sizeof *piece);
+    struct chunk *chunk = calloc(1, sizeof *chunk);
 
-    TG_CHECK_MEMORY(piece != NULL);
-    piece->stream = s;
-    piece->kind = kind;
-    piece->status = status;
-    piece->text = *text;
+    TG_CHECK_MEMORY(chunk != NULL);
+    chunk->stream = s;
+    chunk->kind = kind;
+    chunk->status = status;
+    chunk->text = *text;
     buf_init(text);
     pthread_mutex_lock(&s->lock);
-    s->ahead += piece->text.len;
+    s->unsent += chunk->text.len;
     pthread_mutex_unlock(&s->lock);
-    piece->post = (struct loop_call){.run = run_piece, .data = piece};
-    loop_post(s->loop, &piece->post);
+    chunk->post = (struct loop_call){.run = on_chunk, .data = chunk};
+    loop_post(s->loop, &chunk->post);
 }
 
 void read_stream_on_blocked(struct read_stream *stream,
@@ -215,39 +212,39 @@ void read_stream_on_blocked(struct read_stream *stream,
     stream->blocked_data = data;
 }
 
-/* With the lock held, but not while on_blocked is called. False: the client stalls. */
+/* Returns false if the backlog did not drain. Requires the lock, but releases it for on_blocked. */
 static bool wait_for_client(struct read_stream *s, size_t ahead_max, uint64_t stall_ms)
 {
     uint64_t waited_ms = 0;
     bool blocked = false;
     bool contended = false;
 
-    while (s->ahead > ahead_max && !atomic_load(&s->stop) &&
+    while (s->unsent > ahead_max && !atomic_load(&s->stop) &&
            waited_ms < (contended && stall_ms > READ_STALL_CONTENDED_MS ? READ_STALL_CONTENDED_MS
                                                                         : stall_ms)) {
         uint64_t left = stall_ms - waited_ms;
         uint64_t slice = left < READ_BLOCKED_MS ? left : READ_BLOCKED_MS;
-        size_t before = s->ahead;
+        size_t before = s->unsent;
         struct timespec until = cond_deadline(slice);
-        int waited = pthread_cond_timedwait(&s->moved, &s->lock, &until);
-        if (s->ahead < before)
+        int waited = pthread_cond_timedwait(&s->progress, &s->lock, &until);
+        if (s->unsent < before)
             waited_ms = 0;
         else if (waited == ETIMEDOUT)
             waited_ms += slice;
-        if (s->on_blocked != NULL && waited == ETIMEDOUT && s->ahead > ahead_max) {
+        if (s->on_blocked != NULL && waited == ETIMEDOUT && s->unsent > ahead_max) {
             pthread_mutex_unlock(&s->lock);
             contended = s->on_blocked(s->blocked_data, true);
             pthread_mutex_lock(&s->lock);
             blocked = true;
         }
     }
-    bool moved_on = s->ahead <= ahead_max;
+    bool drained = s->unsent <= ahead_max;
     if (blocked) {
         pthread_mutex_unlock(&s->lock);
         (void)s->on_blocked(s->blocked_data, false);
         pthread_mutex_lock(&s->lock);
     }
-    return moved_on;
+    return drained;
 }
 
 int read_stream_write(struct read_stream *s, struct buf *text, size_t ahead_max, uint64_t stall_ms)
@@ -259,16 +256,16 @@ int read_stream_write(struct read_stream *s, struct buf *text, size_t ahead_max,
         return TG_CANCELED;
     if (stalls)
         return TG_TIMEOUT;
-    post_piece(s, PIECE_TEXT, 0, text);
+    post_chunk(s, CHUNK_TEXT, 0, text);
     return 0;
 }
 
 void read_stream_end(struct read_stream *stream, struct buf *text)
 {
-    post_piece(stream, PIECE_END, 200, text);
+    post_chunk(stream, CHUNK_END, 200, text);
 }
 
 void read_stream_fail(struct read_stream *stream, int status, struct buf *body)
 {
-    post_piece(stream, PIECE_FAIL, status, body);
+    post_chunk(stream, CHUNK_FAIL, status, body);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Calls from other nodes. The store answers on its writer threads; a struct answer carries the
- * outcome back to the loop, which alone may touch the request. */
+/* Requests complete on other threads, so a struct response carries each result back to the loop,
+ * which owns the request. */
 #include "participant/api/rpc_handlers.h"
 
 #include <stdio.h>
@@ -14,51 +14,52 @@
 #include "participant/store/rowset_store.h"
 #include "participant/tablet/publish.h"
 
-struct answer {
+struct response {
     struct loop_call post;
     struct rpc_handlers *handlers;
     struct rpc_request *request;
     int err;
-    char sentence[TG_ERRMSG_MAX]; /* "": the error's own */
+    char message[TG_ERRMSG_MAX]; /* "" for the error's default message */
     struct buf head;
     struct buf payload;
 };
 
-static struct answer *new_answer(struct rpc_handlers *handlers, struct rpc_request *request)
+static struct response *new_response(struct rpc_handlers *handlers, struct rpc_request *request)
 {
-    struct answer *answer = calloc(1, sizeof *answer);
+    struct response *response = calloc(1, sizeof *response);
 
-    TG_CHECK_MEMORY(answer != NULL);
-    answer->handlers = handlers;
-    answer->request = request;
-    return answer;
+    TG_CHECK_MEMORY(response != NULL);
+    response->handlers = handlers;
+    response->request = request;
+    return response;
 }
 
 static void send_on_loop(struct loop_call *post)
 {
-    struct answer *answer = post->data;
+    struct response *response = post->data;
 
-    if (answer->err == 0 && (answer->head.err != 0 || answer->payload.err != 0))
-        answer->err = TG_NOMEM;
-    if (answer->err != 0)
-        rpc_request_fail(answer->request, answer->err,
-                         answer->sentence[0] != 0 ? answer->sentence
-                                                  : tg_err_sentence(answer->err));
+    if (response->err == 0 && (response->head.err != 0 || response->payload.err != 0))
+        response->err = TG_NOMEM;
+    if (response->err != 0)
+        rpc_request_fail(response->request, response->err,
+                         response->message[0] != 0 ? response->message
+                                                   : tg_err_sentence(response->err));
     else
-        rpc_request_reply_take(answer->request, answer->err, &answer->head, &answer->payload);
-    buf_close(&answer->head);
-    buf_close(&answer->payload);
-    free(answer);
+        rpc_request_reply_take(response->request, response->err, &response->head,
+                               &response->payload);
+    buf_close(&response->head);
+    buf_close(&response->payload);
+    free(response);
 }
 
 /* Any thread. */
-static void post_answer(struct answer *answer)
+static void post_response(struct response *response)
 {
-    answer->post = (struct loop_call){.run = send_on_loop, .data = answer};
-    loop_post(answer->handlers->loop, &answer->post);
+    response->post = (struct loop_call){.run = send_on_loop, .data = response};
+    loop_post(response->handlers->loop, &response->post);
 }
 
-static bool is_me(const struct rpc_handlers *handlers, node_id node, uint64_t epoch)
+static bool is_current_identity(const struct rpc_handlers *handlers, node_id node, uint64_t epoch)
 {
     return node == atomic_load(&handlers->identity->node) &&
            epoch == atomic_load(&handlers->identity->epoch);
@@ -66,13 +67,13 @@ static bool is_me(const struct rpc_handlers *handlers, node_id node, uint64_t ep
 
 static void published(void *data, int err, struct msg_publish_reply *reply)
 {
-    struct answer *answer = data;
+    struct response *response = data;
 
-    answer->err = err;
+    response->err = err;
     if (err == 0)
-        msg_publish_reply_encode(reply, &answer->head);
+        msg_publish_reply_encode(reply, &response->head);
     msg_publish_reply_close(reply);
-    post_answer(answer);
+    post_response(response);
 }
 
 static void handle_publish(struct rpc_handlers *handlers, struct rpc_request *request)
@@ -81,12 +82,12 @@ static void handle_publish(struct rpc_handlers *handlers, struct rpc_request *re
     int err = msg_publish_decode(rpc_request_head(request), &message);
 
     if (err != 0) {
-        rpc_request_fail(request, err, "the publish message is malformed");
+        rpc_request_fail(request, err, "malformed publish request");
         return;
     }
-    if (!is_me(handlers, message.node, message.epoch)) {
+    if (!is_current_identity(handlers, message.node, message.epoch)) {
         msg_publish_close(&message);
-        rpc_request_fail(request, TG_FENCED, "this participant has registered anew");
+        rpc_request_fail(request, TG_FENCED, "request is for another participant or epoch");
         return;
     }
     if (message.bind_count == 0) { /* the leader's probe, which must not wait for the disk */
@@ -97,15 +98,15 @@ static void handle_publish(struct rpc_handlers *handlers, struct rpc_request *re
         return;
     }
     publish_apply(handlers->store, handlers->tablets, handlers->clock, &message, published,
-                  new_answer(handlers, request));
+                  new_response(handlers, request));
 }
 
 static void replicated(void *data, int err)
 {
-    struct answer *answer = data;
+    struct response *response = data;
 
-    answer->err = err;
-    post_answer(answer);
+    response->err = err;
+    post_response(response);
 }
 
 static void handle_replicate(struct rpc_handlers *handlers, struct rpc_request *request)
@@ -114,30 +115,30 @@ static void handle_replicate(struct rpc_handlers *handlers, struct rpc_request *
     int err = msg_replicate_decode(rpc_request_head(request), &message);
 
     if (err != 0) {
-        rpc_request_fail(request, err, "the replicate message is malformed");
+        rpc_request_fail(request, err, "malformed replicate request");
         return;
     }
     if (message.receiver != atomic_load(&handlers->identity->node))
-        rpc_request_fail(request, TG_FENCED, "this participant has another id");
+        rpc_request_fail(request, TG_FENCED, "request is for another participant");
     else
         rowset_store_replicate(handlers->store, &message, rpc_request_payload(request), replicated,
-                               new_answer(handlers, request));
+                               new_response(handlers, request));
     msg_replicate_close(&message);
 }
 
-static void tablet_read(void *data, int err, const char *sentence,
+static void tablet_read(void *data, int err, const char *message,
                         struct msg_read_tablet_reply *reply, struct buf *payload)
 {
-    struct answer *answer = data;
+    struct response *response = data;
 
-    answer->err = err;
-    snprintf(answer->sentence, sizeof answer->sentence, "%s", sentence);
+    response->err = err;
+    snprintf(response->message, sizeof response->message, "%s", message);
     if (err == 0) {
-        msg_read_tablet_reply_encode(reply, &answer->head);
-        answer->payload = *payload;
+        msg_read_tablet_reply_encode(reply, &response->head);
+        response->payload = *payload;
         buf_init(payload);
     }
-    post_answer(answer);
+    post_response(response);
 }
 
 static void handle_read_tablet(struct rpc_handlers *handlers, struct rpc_request *request)
@@ -146,15 +147,15 @@ static void handle_read_tablet(struct rpc_handlers *handlers, struct rpc_request
     int err = msg_read_tablet_decode(rpc_request_head(request), &message);
 
     if (err != 0) {
-        rpc_request_fail(request, err, "the read message is malformed");
+        rpc_request_fail(request, err, "malformed read request");
         return;
     }
     if (handlers->readers == NULL) {
         msg_read_tablet_close(&message);
-        rpc_request_fail(request, TG_CLOSED, "the node shuts down");
+        rpc_request_fail(request, TG_CLOSED, "node is shutting down");
         return;
     }
-    tablet_reader_serve(handlers->readers, &message, tablet_read, new_answer(handlers, request));
+    tablet_reader_serve(handlers->readers, &message, tablet_read, new_response(handlers, request));
 }
 
 static void handle_clone(struct rpc_handlers *handlers, struct rpc_request *request)
@@ -165,9 +166,9 @@ static void handle_clone(struct rpc_handlers *handlers, struct rpc_request *requ
     struct buf payload = BUF_INIT;
     int err = msg_clone_decode(rpc_request_head(request), &message);
 
-    if (err == 0 && !is_me(handlers, message.node, message.epoch))
+    if (err == 0 && !is_current_identity(handlers, message.node, message.epoch))
         err = TG_FENCED;
-    /* It is to come back to a tablet that moved away a moment ago: not before that is gone. */
+    /* A tablet that moves back here must wait until its old copy is deleted. */
     if (err == 0 && handlers->gc != NULL && gc_drops_tablet(handlers->gc, message.tablet))
         err = TG_BUSY;
     if (err == 0)
@@ -181,27 +182,27 @@ static void handle_clone(struct rpc_handlers *handlers, struct rpc_request *requ
     rpc_request_reply_take(request, 0, &head, &payload);
 }
 
-static void clone_answered(void *data, int err, struct buf *head, struct buf *payload)
+static void on_clone_data(void *data, int err, struct buf *head, struct buf *payload)
 {
-    struct answer *answer = data;
+    struct response *response = data;
 
-    answer->err = err;
-    answer->head = *head;
-    answer->payload = *payload;
+    response->err = err;
+    response->head = *head;
+    response->payload = *payload;
     buf_init(head);
     buf_init(payload);
-    post_answer(answer);
+    post_response(response);
 }
 
-static void handle_clone_question(struct rpc_handlers *handlers, struct rpc_request *request)
+static void handle_clone_fetch(struct rpc_handlers *handlers, struct rpc_request *request)
 {
     if (handlers->source == NULL) {
-        rpc_request_fail(request, TG_CLOSED, "the node shuts down");
+        rpc_request_fail(request, TG_CLOSED, "node is shutting down");
         return;
     }
     clone_source_serve(handlers->source, atomic_load(&handlers->identity->node),
-                       rpc_request_type(request), rpc_request_head(request), clone_answered,
-                       new_answer(handlers, request));
+                       rpc_request_type(request), rpc_request_head(request), on_clone_data,
+                       new_response(handlers, request));
 }
 
 void rpc_handlers_dispatch(void *ctx, struct rpc_request *request)
@@ -223,10 +224,10 @@ void rpc_handlers_dispatch(void *ctx, struct rpc_request *request)
         break;
     case MSG_CLONE_LIST:
     case MSG_CLONE_READ:
-        handle_clone_question(handlers, request);
+        handle_clone_fetch(handlers, request);
         break;
     default:
-        rpc_request_fail(request, TG_UNSUPPORTED, "this node does not know that message");
+        rpc_request_fail(request, TG_UNSUPPORTED, "unknown request type");
         break;
     }
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Calls from other nodes: publish and clone (from the leading coordinator), replicate, read and the
- * questions of clones (from other participants). */
+/* The participant's RPC handlers: publish and clone from the leader; replication, reads and clone
+ * data requests from other participants. */
 #ifndef TG_PARTICIPANT_API_RPC_HANDLERS_H
 #define TG_PARTICIPANT_API_RPC_HANDLERS_H
 
@@ -20,9 +20,9 @@ struct rpc_handlers {
     struct clock *clock;
     struct store *store;
     struct tablet_set *tablets;
-    struct tablet_reader_pool *readers; /* NULL: reads are refused with TG_CLOSED, at shutdown */
-    struct cloner *cloner;              /* the same */
-    struct clone_source *source;        /* the same */
+    struct tablet_reader_pool *readers; /* NULL during shutdown; requests get TG_CLOSED */
+    struct cloner *cloner;              /* likewise */
+    struct clone_source *source;        /* likewise */
     struct gc *gc;
     const struct node_identity *identity;
 };

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A ring of chunks. Chunks are kept until the body's end: freed megabytes would have to be faulted
- * in again. */
+/* A ring of chunks. Chunks are reused instead of freed, to avoid faulting their pages in again. */
 #include "participant/ingest/body_queue.h"
 
 #include <stdio.h>
@@ -9,12 +8,12 @@
 
 #include "common/base/cond.h"
 
-enum { WAIT_MS_MAX = 1000 /* longer waits are made of several */ };
+enum { WAIT_MS_MAX = 1000 /* the injected clock is checked at least this often */ };
 
 void body_queue_init(struct body_queue *queue, struct clock *clock, uint64_t size_hint,
-                     void (*on_room)(void *ctx), void *ctx)
+                     void (*on_resume)(void *ctx), void *ctx)
 {
-    *queue = (struct body_queue){.clock = clock, .on_room = on_room, .ctx = ctx};
+    *queue = (struct body_queue){.clock = clock, .on_resume = on_resume, .ctx = ctx};
     queue->chunk_bytes = BODY_CHUNK_BYTES;
     if (size_hint > 0 && size_hint < BODY_CHUNK_BYTES)
         queue->chunk_bytes = size_hint < BODY_CHUNK_BYTES_MIN ? BODY_CHUNK_BYTES_MIN : size_hint;
@@ -30,12 +29,12 @@ void body_queue_free(struct body_queue *queue)
     pthread_mutex_destroy(&queue->lock);
 }
 
-static void broken(struct body_queue *q, int err, const char *why)
+static void set_error(struct body_queue *q, int err, const char *reason)
 {
     if (q->err != 0 || q->ended)
         return;
     q->err = err;
-    snprintf(q->why, sizeof q->why, "%s", why);
+    snprintf(q->reason, sizeof q->reason, "%s", reason);
 }
 
 bool body_queue_push(struct body_queue *queue, const uint8_t *bytes, size_t len)
@@ -47,7 +46,7 @@ bool body_queue_push(struct body_queue *queue, const uint8_t *bytes, size_t len)
         uint32_t last = (q->first + q->count + BODY_CHUNKS_MAX - 1) % BODY_CHUNKS_MAX;
         if (q->count == 0 || q->lens[last] == q->chunk_bytes) {
             if (q->count == BODY_CHUNKS_MAX) {
-                broken(q, TG_LIMIT, "the body came faster than it was read");
+                set_error(q, TG_LIMIT, "request body buffer overflowed");
                 break;
             }
             last = (q->first + q->count++) % BODY_CHUNKS_MAX;
@@ -56,12 +55,12 @@ bool body_queue_push(struct body_queue *queue, const uint8_t *bytes, size_t len)
                 q->chunks[last] = malloc(q->chunk_bytes);
             if (q->chunks[last] == NULL) {
                 q->count--;
-                broken(q, TG_NOMEM, "out of memory");
+                set_error(q, TG_NOMEM, "out of memory");
                 break;
             }
         }
-        size_t room = q->chunk_bytes - q->lens[last];
-        size_t take = len < room ? len : room;
+        size_t space = q->chunk_bytes - q->lens[last];
+        size_t take = len < space ? len : space;
         memcpy(q->chunks[last] + q->lens[last], bytes, take);
         q->lens[last] += take;
         bytes += take;
@@ -82,10 +81,10 @@ void body_queue_end(struct body_queue *queue)
     pthread_mutex_unlock(&queue->lock);
 }
 
-void body_queue_break(struct body_queue *queue, int err, const char *why)
+void body_queue_break(struct body_queue *queue, int err, const char *reason)
 {
     pthread_mutex_lock(&queue->lock);
-    broken(queue, err, why);
+    set_error(queue, err, reason);
     pthread_cond_signal(&queue->changed);
     pthread_mutex_unlock(&queue->lock);
 }
@@ -98,7 +97,7 @@ void body_queue_stop(struct body_queue *queue)
     pthread_mutex_unlock(&queue->lock);
 }
 
-/* Copies what is there; returns how much. With the lock held. */
+/* Copies out up to cap queued bytes and returns the count. Requires the lock. */
 static size_t take(struct body_queue *q, uint8_t *out, size_t cap)
 {
     size_t done = 0;
@@ -112,14 +111,14 @@ static size_t take(struct body_queue *q, uint8_t *out, size_t cap)
         if (q->at == q->lens[q->first]) {
             q->at = 0;
             q->count--;
-            if (q->count > 0) /* else the same chunk, still warm, takes what comes next */
+            if (q->count > 0) /* otherwise reuse this chunk while it is in cache */
                 q->first = (q->first + 1) % BODY_CHUNKS_MAX;
         }
     }
     return done;
 }
 
-/* Waits for a change, at most until the deadline. False when it has passed. With the lock held. */
+/* Returns false if the deadline has passed. Requires the lock. */
 static bool wait_for_change(struct body_queue *q, uint64_t deadline_ms)
 {
     uint64_t now = clock_monotonic_ms(q->clock);
@@ -137,32 +136,32 @@ int body_queue_read(struct body_queue *queue, uint8_t *out, size_t cap, uint64_t
 {
     struct body_queue *q = queue;
     int err = 0;
-    bool room = false;
+    bool space = false;
 
     *n = 0;
     pthread_mutex_lock(&q->lock);
     while (err == 0) {
         if (q->stopped) {
             err = tg_fail(msg, TG_CANCELED,
-                          "[CANCELLED]the load was stopped: its transaction was aborted meanwhile, "
-                          "or this participant shuts down");
+                          "[CANCELLED]the load was stopped: its transaction was aborted or the "
+                          "participant is shutting down");
         } else if (q->count > 0) {
             *n = take(q, out, cap);
             break;
         } else if (q->err != 0) {
-            err = tg_fail(msg, q->err, "[CANCELLED]%s", q->why);
+            err = tg_fail(msg, q->err, "[CANCELLED]%s", q->reason);
         } else if (q->ended) {
             break;
         } else if (!wait_for_change(q, deadline_ms)) {
-            err = tg_fail(msg, TG_TIMEOUT, "[TIMEOUT]the body did not come in time");
+            err = tg_fail(msg, TG_TIMEOUT, "[TIMEOUT]timed out waiting for the request body");
         }
     }
     if (q->paused && q->count <= BODY_CHUNKS_FULL / 2) {
         q->paused = false;
-        room = true;
+        space = true;
     }
     pthread_mutex_unlock(&q->lock);
-    if (room)
-        q->on_room(q->ctx);
+    if (space)
+        q->on_resume(q->ctx);
     return err;
 }

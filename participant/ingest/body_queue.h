@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The body of a request between the loop that receives it and the thread that reads it: bounded.
- * The loop is told to stop reading the socket when it is full, and to go on when there is room. */
+/* A bounded byte queue with backpressure, from the event loop (producer) to a load's worker
+ * (consumer). */
 #ifndef TG_PARTICIPANT_INGEST_BODY_QUEUE_H
 #define TG_PARTICIPANT_INGEST_BODY_QUEUE_H
 
@@ -15,43 +15,43 @@
 enum {
     BODY_CHUNK_BYTES = 256 * 1024,
     BODY_CHUNK_BYTES_MIN = 4096,
-    BODY_CHUNKS_FULL = 8, /* from so many chunks on the socket is not read */
-    BODY_CHUNKS_MAX = 12  /* what was read already still finds room */
+    BODY_CHUNKS_FULL = 8, /* the producer must pause at this many chunks */
+    BODY_CHUNKS_MAX = 12  /* headroom for bytes already read from the socket */
 };
 
 struct body_queue {
     pthread_mutex_t lock;
     pthread_cond_t changed;
     struct clock *clock;
-    void (*on_room)(void *ctx); /* reader's thread: the writer may go on */
+    void (*on_resume)(void *ctx); /* called on the consumer's thread to unpause the producer */
     void *ctx;
     size_t chunk_bytes;
-    uint8_t *chunks[BODY_CHUNKS_MAX]; /* a ring; NULL until used */
+    uint8_t *chunks[BODY_CHUNKS_MAX]; /* ring; allocated on first use */
     size_t lens[BODY_CHUNKS_MAX];
     uint32_t first;
-    uint32_t count; /* chunks with bytes */
-    size_t at;      /* bytes of the first chunk that were read */
+    uint32_t count; /* chunks in use */
+    size_t at;      /* read offset in the first chunk */
     bool ended;
     bool stopped;
     bool paused;
-    int err; /* the body broke off */
-    char why[128];
+    int err; /* set if the input ended prematurely */
+    char reason[128];
 };
 
-/* size_hint: the body's length if known, 0 otherwise: small bodies take little memory. */
+/* size_hint is the input length, or 0 if unknown. It keeps the chunks of a small body small. */
 void body_queue_init(struct body_queue *queue, struct clock *clock, uint64_t size_hint,
-                     void (*on_room)(void *ctx), void *ctx);
+                     void (*on_resume)(void *ctx), void *ctx);
 void body_queue_free(struct body_queue *queue);
 
-/* The writer's side. push: true if the writer should pause. More than fits (a writer that does not
- * pause), or no memory: the body is broken off. */
+/* Producer side. push returns true if the producer must pause. After an overflow, a failed
+ * allocation or body_queue_break(), the consumer gets the queued bytes and then the error. */
 bool body_queue_push(struct body_queue *queue, const uint8_t *bytes, size_t len);
 void body_queue_end(struct body_queue *queue);
-void body_queue_break(struct body_queue *queue, int err, const char *why);
-/* Any thread: the reader gets TG_CANCELED. */
+void body_queue_break(struct body_queue *queue, int err, const char *reason);
+/* Makes current and future reads fail with TG_CANCELED. Any thread. */
 void body_queue_stop(struct body_queue *queue);
 
-/* The reader's: see load_source. */
+/* Consumer side; same contract as load_source.read. */
 int body_queue_read(struct body_queue *queue, uint8_t *out, size_t cap, uint64_t deadline_ms,
                     size_t *n, struct tg_errmsg *msg);
 

@@ -469,7 +469,7 @@ static int admit(struct load *load)
     struct load_run *run = &load->run;
     struct load_context *context = run->context;
     const struct load_request *request = &load->request;
-    bool may_be_large = request->size_hint == 0 || request->size_hint > LOAD_MEMORY_ALWAYS / 8;
+    bool may_be_large = request->size_hint == 0 || request->size_hint > LOAD_MEMORY_GUARANTEED / 8;
 
     if (run->node == 0)
         return tg_fail(&run->msg, TG_BUSY, "[INTERNAL_ERROR]node has not joined the cluster yet");
@@ -482,8 +482,8 @@ static int admit(struct load *load)
         return tg_fail(&run->msg, err,
                        "[INTERNAL_ERROR]too many loads are running on this node; retry later or "
                        "raise loads_max");
-    if (may_be_large && !load_memory_has_room(&context->memory))
-        return load_run_no_memory(run, LOAD_MEMORY_ALWAYS);
+    if (may_be_large && !load_memory_available(&context->memory))
+        return load_run_no_memory(run, LOAD_MEMORY_GUARANTEED);
     if (strlen(request->db) >= NAME_BYTES || strlen(request->table) >= NAME_BYTES) {
         tg_fail(&run->msg, TG_NOT_FOUND, "table not found, tableName=%.100s", request->table);
         return set_leader_error(load, TG_NOT_FOUND, run->msg.text);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* From the body's bytes to sealed rowsets. */
+/* The worker side of a load: parses, converts, routes, replicates and seals the input. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,9 +13,9 @@
 #include "participant/ingest/load_run.h"
 
 enum { LOAD_SHARE_MIN = 4 * 1024 * 1024 /* memtable bytes, however many loads are active */ };
-enum { CHUNK_SLACK = 64 /* a small body fits its first chunk, and its end is seen */ };
+enum { CHUNK_SLACK = 64 /* lets a small body reach end of input within its first chunk */ };
 
-/* Either of the two readers. */
+/* Exactly one of the parsers is set. */
 struct reader {
     struct csv_splitter *csv;
     struct json_parser *json;
@@ -44,7 +44,7 @@ static void reader_close(struct reader *reader)
     json_parser_close(reader->json);
 }
 
-static int reader_room(struct reader *reader, uint8_t **at, size_t *len)
+static int reader_buffer(struct reader *reader, uint8_t **at, size_t *len)
 {
     return reader->csv != NULL ? csv_splitter_buffer(reader->csv, at, len)
                                : json_parser_buffer(reader->json, at, len);
@@ -103,21 +103,22 @@ int load_run_no_memory(struct load_run *run, size_t want)
 
 static int internal_error(struct load_run *run, int err)
 {
-    return tg_fail(&run->msg, err, "[INTERNAL_ERROR]%s",
-                   err == TG_TOO_LARGE ? "the load has more rows for one tablet than a rowset can "
-                                         "describe: split it, or give the table more buckets"
-                                       : tg_err_sentence(err));
+    return tg_fail(
+        &run->msg, err, "[INTERNAL_ERROR]%s",
+        err == TG_TOO_LARGE
+            ? "too many rows for one tablet; split the load or use a table with more buckets"
+            : tg_err_sentence(err));
 }
 
-/* Of the queue in front of the reader: it keeps what it ever needed. */
+/* Upper bound on the source's buffers, which do not shrink. */
 static size_t queue_memory(const struct load_run *run)
 {
     const uint64_t max = (uint64_t)BODY_CHUNKS_MAX * BODY_CHUNK_BYTES;
     return (size_t)(run->source->received < max ? run->source->received : max);
 }
 
-/* Counts what the load holds now. Where that is too much, its rows become segments. */
-static int count_memory(struct load_run *run, const struct reader *reader)
+/* Updates the load's memory charge, flushing its memtables if the node is over the limit. */
+static int charge_memory(struct load_run *run, const struct reader *reader)
 {
     struct load_memory *memory = &run->context->memory;
     size_t other = reader_memory(reader) + queue_memory(run);
@@ -133,30 +134,30 @@ static int count_memory(struct load_run *run, const struct reader *reader)
     return load_run_no_memory(run, other + run->router.memory);
 }
 
-/* Fills the reader's chunk. *final: the body has ended. */
+/* Fills the parser's buffer. Sets *final at end of input. */
 static int fill(struct load_run *run, struct load_source *source, struct reader *reader,
                 bool *final)
 {
     uint8_t *at;
-    size_t room;
+    size_t space;
     uint64_t began = clock_monotonic_ms(run->context->clock);
-    int err = reader_room(reader, &at, &room);
+    int err = reader_buffer(reader, &at, &space);
 
     if (err != 0)
         return internal_error(run, err);
-    err = count_memory(run, reader);
+    err = charge_memory(run, reader);
     if (err != 0)
         return err;
-    while (room > 0 && !*final) {
+    while (space > 0 && !*final) {
         size_t n;
-        err = source->read(source, at, room, run->deadline_ms, &n, &run->msg);
+        err = source->read(source, at, space, run->deadline_ms, &n, &run->msg);
         if (err != 0)
             break;
         *final = n == 0;
         reader_filled(reader, n);
         FAILPOINT("recv.mid_body");
         at += n;
-        room -= n;
+        space -= n;
     }
     run->result->read_ms += clock_monotonic_ms(run->context->clock) - began;
     if (err == 0 && source->received > run->context->body_bytes_max)
@@ -165,7 +166,7 @@ static int fill(struct load_run *run, struct load_source *source, struct reader 
     return err;
 }
 
-/* Rows that were refused so far: too many to go on? */
+/* Enforces max_filter_ratio. Before the end of input, only a ratio of 0 can be decided. */
 static int check_quality(struct load_run *run, bool at_end)
 {
     uint64_t total = run->converter.total;
@@ -185,7 +186,7 @@ static int check_quality(struct load_run *run, bool at_end)
     return 0;
 }
 
-/* What this load may hold in memtables: less when many run. */
+/* Returns this load's share of the memtable budget, in bytes. */
 static size_t memory_share(struct load_run *run)
 {
     unsigned active = atomic_load(&run->context->active);
@@ -196,15 +197,15 @@ static size_t memory_share(struct load_run *run)
     return share < LOAD_SHARE_MIN ? LOAD_SHARE_MIN : (size_t)share;
 }
 
-/* Takes all whole rows that the reader has. */
-static int take_rows(struct load_run *run, struct reader *reader, bool final)
+/* Converts and routes all complete rows in the parser's buffer. */
+static int process_rows(struct load_run *run, struct reader *reader, bool final)
 {
     struct field_rows rows;
     struct row_batch batch;
     int err;
 
     do {
-        run->msg.text[0] = 0; /* the router's callees say what they know */
+        run->msg.text[0] = 0; /* to detect whether a callee set a message */
         err = reader_split(reader, final, &rows);
         if (err == 0)
             err = row_converter_run(&run->converter, &rows, &batch);
@@ -215,7 +216,7 @@ static int take_rows(struct load_run *run, struct reader *reader, bool final)
         if (rows.broken)
             return tg_fail(&run->msg, TG_DATA_QUALITY, "[DATA_QUALITY_ERROR]%.400s",
                            rows.bad_count > 0 ? rows.bad[rows.bad_count - 1].reason : "");
-        err = count_memory(run, reader);
+        err = charge_memory(run, reader);
         if (err == 0)
             err = check_quality(run, false);
         if (err == 0)
@@ -235,7 +236,7 @@ static int read_all(struct load_run *run, struct load_source *source)
     while (err == 0 && !final) {
         err = fill(run, source, &reader, &final);
         if (err == 0)
-            err = take_rows(run, &reader, final);
+            err = process_rows(run, &reader, final);
     }
     reader_close(&reader);
     return err;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* All that a load asks of the world outside it, so that a test can be that world. */
+/* A load's external dependencies, as an interface that tests can replace. */
 #ifndef TG_PARTICIPANT_INGEST_LOAD_CALLS_H
 #define TG_PARTICIPANT_INGEST_LOAD_CALLS_H
 
@@ -15,23 +15,23 @@ struct load_calls {
     /* See leader_client_call(). Called on the loop; must not call done before returning. */
     void (*leader)(void *ctx, uint16_t type, struct buf *head, uint64_t timeout_ms, rpc_done *done,
                    void *data);
-    /* As rowset_store_replicate: the own replica. */
+    /* Writes to the local replica; see rowset_store_replicate(). Called on the worker. */
     void (*store)(void *ctx, const struct msg_replicate *message, struct slice payload,
                   void (*done)(void *data, int err), void *data);
-    /* As peer_call_start. */
+    /* Writes to a remote replica; see peer_call_start(). Called on the worker. */
     void (*peer)(void *ctx, struct peer_call *call);
 };
 
 struct leader_client;
 struct store;
 
-/* What the calls of a real participant go to. */
-struct load_world {
+/* The components behind the production implementation. */
+struct load_services {
     struct leader_client *coordinators;
     struct peer_clients *peers;
     struct store *store;
 };
-/* world must outlive the calls. */
-void load_calls_init(struct load_calls *calls, struct load_world *world);
+/* services must outlive calls. */
+void load_calls_init(struct load_calls *calls, struct load_services *services);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The memory that all loads of a node may hold together. */
+/* Lock-free accounting of load memory. */
 #include "participant/ingest/load_memory.h"
 
 bool load_memory_change(struct load_memory *memory, size_t *held, size_t want)
@@ -11,7 +11,7 @@ bool load_memory_change(struct load_memory *memory, size_t *held, size_t want)
     }
     size_t more = want - *held;
     unsigned long long before = atomic_fetch_add(&memory->used, more);
-    if (before + more > memory->limit && want > LOAD_MEMORY_ALWAYS) {
+    if (before + more > memory->limit && want > LOAD_MEMORY_GUARANTEED) {
         atomic_fetch_sub(&memory->used, more);
         return false;
     }
@@ -19,7 +19,7 @@ bool load_memory_change(struct load_memory *memory, size_t *held, size_t want)
     return true;
 }
 
-bool load_memory_has_room(const struct load_memory *memory)
+bool load_memory_available(const struct load_memory *memory)
 {
-    return atomic_load(&memory->used) + LOAD_MEMORY_ALWAYS < memory->limit;
+    return atomic_load(&memory->used) + LOAD_MEMORY_GUARANTEED < memory->limit;
 }

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The memory that all loads of a node may hold together: what a load holds of rows, of a body that
- * it has not taken apart yet and of documents is counted here, and who would exceed it is refused
- * before the kernel ends everybody. Any thread. */
+/* A node-wide limit on the memory that loads use for memtables and input buffers. A load that would
+ * exceed it fails, instead of the kernel killing the process. Thread-safe. */
 #ifndef TG_PARTICIPANT_INGEST_LOAD_MEMORY_H
 #define TG_PARTICIPANT_INGEST_LOAD_MEMORY_H
 
@@ -11,19 +10,19 @@
 #include <stdint.h>
 
 enum {
-    LOAD_MEMORY_ALWAYS = 512 * 1024 /* bytes that every load may have, so that small ones go on */
+    LOAD_MEMORY_GUARANTEED = 512 * 1024 /* bytes always granted, so that small loads never starve */
 };
 
 struct load_memory {
     uint64_t limit;
     atomic_ullong used;
-    atomic_ullong refused; /* loads, since the start */
+    atomic_ullong refused; /* loads rejected since startup */
 };
 
-/* *held, what the load is counted for, becomes `want`. False: that would be too much, and *held is
- * as before. Less, or at most LOAD_MEMORY_ALWAYS, is never refused. */
+/* Changes a load's charge from *held to want bytes. Returns false, changing nothing, if that would
+ * exceed the limit. Always succeeds when shrinking or for up to LOAD_MEMORY_GUARANTEED bytes. */
 bool load_memory_change(struct load_memory *memory, size_t *held, size_t want);
-/* Whether a load that may become large has a chance at all. */
-bool load_memory_has_room(const struct load_memory *memory);
+/* Returns true if enough memory is free to admit a potentially large load. */
+bool load_memory_available(const struct load_memory *memory);
 
 #endif

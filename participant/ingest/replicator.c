@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Replication of one load. For each node that holds replicas there is a link: a message being
- * filled, and how much is on its way. Links and results are shared with the threads that bring the
- * answers, so they live in a core with a count of its users. */
+/* Replication of one load. Each node that holds replicas has a link, with a message being assembled
+ * and a count of what is in flight. Responses arrive on other threads, possibly after the
+ * replicator is closed, so the state they touch is reference counted. */
 #include "participant/ingest/replicator.h"
 
 #include <pthread.h>
@@ -15,35 +15,35 @@
 #include "common/proto/message.h"
 
 enum {
-    PIECES_FIRST = 16,                 /* of a message, before its list grows */
-    POLL_MS = 100,                     /* how often a waiting load looks whether it must stop */
-    SEAL_HEAD_BYTES = 2 * 1024 * 1024, /* descriptions in one message, about */
-    BLOCK_REF_BYTES = 160,             /* of a block in an encoded description, at most about */
-    NO_LINK = UINT8_MAX                /* of a place in the plan that no node holds */
+    PIECES_FIRST = 16,                 /* initial capacity of a message's piece list */
+    POLL_MS = 100,                     /* default for replicator_options.poll_ms */
+    SEAL_HEAD_BYTES = 2 * 1024 * 1024, /* approximate limit on rowset metadata per message */
+    BLOCK_REF_BYTES = 160,             /* estimated encoded metadata per block */
+    NO_LINK = UINT8_MAX                /* marks a vacant replica slot */
 };
 
 struct link {
     node_id node;
     char address[ADDRESS_BYTES];
-    bool own;
-    /* Of the load's thread: the message being filled. */
+    bool local;
+    /* The message being assembled. Worker only. */
     struct replicate_piece *pieces;
     uint32_t piece_count;
     uint32_t piece_capacity;
     struct buf payload;
-    /* Shared. */
-    uint64_t backlog;    /* bytes sent and not answered */
-    uint32_t unanswered; /* messages */
-    int err;             /* 0: good so far */
-    bool told;           /* the failure was logged */
+    /* Protected by the lock. */
+    uint64_t backlog;   /* bytes in flight */
+    uint32_t in_flight; /* messages */
+    int err;            /* first error; nonzero drops the node from the load */
+    bool error_logged;
 };
 
-struct core {
+struct shared {
     pthread_mutex_t lock;
     pthread_cond_t changed;
-    uint32_t users;
-    uint32_t unanswered; /* messages of all links */
-    bool sealing;        /* the load waits for its last answers, not for room */
+    uint32_t refcount;
+    uint32_t in_flight; /* messages, over all links */
+    bool sealing;       /* the worker is waiting in replicator_seal() */
     uint32_t link_count;
     struct link *links;
     uint8_t *sealed; /* per bucket: bit per replica */
@@ -51,59 +51,59 @@ struct core {
 
 struct replicator {
     struct replicator_options options;
-    struct core *core;
+    struct shared *shared;
     /* link of replica i of bucket b: link_of[b * REPLICAS_MAX + i] */
     uint8_t *link_of;
     bool *touched;
 };
 
-/* A message on its way. */
-struct sent {
-    struct core *core;
+/* A message in flight. */
+struct request {
+    struct shared *shared;
     uint32_t link;
     uint64_t bytes;
-    uint32_t seal_count; /* the buckets that it seals … */
+    uint32_t seal_count; /* length of buckets and bits */
     uint32_t *buckets;
-    uint8_t *bits; /* … and which replica of each this is */
+    uint8_t *bits; /* the receiver's replica bit for each sealed bucket */
     struct peer_call call;
 };
 
-/* ---- the core ---- */
+/* ---- Shared state ---- */
 
-static void core_release(struct core *core)
+static void shared_release(struct shared *shared)
 {
-    pthread_mutex_lock(&core->lock);
-    bool last = --core->users == 0;
-    pthread_mutex_unlock(&core->lock);
+    pthread_mutex_lock(&shared->lock);
+    bool last = --shared->refcount == 0;
+    pthread_mutex_unlock(&shared->lock);
     if (!last)
         return;
-    for (uint32_t i = 0; i < core->link_count; i++) {
-        free(core->links[i].pieces);
-        buf_close(&core->links[i].payload);
+    for (uint32_t i = 0; i < shared->link_count; i++) {
+        free(shared->links[i].pieces);
+        buf_close(&shared->links[i].payload);
     }
-    free(core->links);
-    free(core->sealed);
-    pthread_cond_destroy(&core->changed);
-    pthread_mutex_destroy(&core->lock);
-    free(core);
+    free(shared->links);
+    free(shared->sealed);
+    pthread_cond_destroy(&shared->changed);
+    pthread_mutex_destroy(&shared->lock);
+    free(shared);
 }
 
-static struct core *core_open(const struct msg_txn_begin_reply *plan)
+static struct shared *shared_open(const struct msg_txn_begin_reply *plan)
 {
-    struct core *core = calloc(1, sizeof *core);
+    struct shared *shared = calloc(1, sizeof *shared);
 
-    if (core == NULL)
+    if (shared == NULL)
         return NULL;
-    pthread_mutex_init(&core->lock, NULL);
-    cond_init(&core->changed);
-    core->users = 1;
-    core->links = calloc((size_t)plan->node_count + 1, sizeof *core->links);
-    core->sealed = calloc(plan->bucket_count, 1);
-    if (core->links == NULL || core->sealed == NULL) {
-        core_release(core);
+    pthread_mutex_init(&shared->lock, NULL);
+    cond_init(&shared->changed);
+    shared->refcount = 1;
+    shared->links = calloc((size_t)plan->node_count + 1, sizeof *shared->links);
+    shared->sealed = calloc(plan->bucket_count, 1);
+    if (shared->links == NULL || shared->sealed == NULL) {
+        shared_release(shared);
         return NULL;
     }
-    return core;
+    return shared;
 }
 
 /* Requires the lock. */
@@ -111,51 +111,50 @@ static void wait_for_change(struct replicator *r)
 {
     struct timespec until = cond_deadline(r->options.poll_ms != 0 ? r->options.poll_ms : POLL_MS);
 
-    pthread_cond_timedwait(&r->core->changed, &r->core->lock, &until);
+    pthread_cond_timedwait(&r->shared->changed, &r->shared->lock, &until);
 }
 
-static void answered(struct sent *sent, int err)
+static void complete_request(struct request *request, int err)
 {
-    struct core *core = sent->core;
-    struct link *link = &core->links[sent->link];
+    struct shared *shared = request->shared;
+    struct link *link = &shared->links[request->link];
 
-    pthread_mutex_lock(&core->lock);
-    link->backlog -= sent->bytes;
-    link->unanswered--;
-    core->unanswered--;
+    pthread_mutex_lock(&shared->lock);
+    link->backlog -= request->bytes;
+    link->in_flight--;
+    shared->in_flight--;
     if (err != 0 && link->err == 0)
         link->err = err;
-    for (uint32_t i = 0; err == 0 && i < sent->seal_count; i++)
-        core->sealed[sent->buckets[i]] |= sent->bits[i];
-    /* To wake the load for each of its last answers would cost more than they do; how many make a
-     * quorum it looks at every POLL_MS. */
-    bool wake = !core->sealing || core->unanswered == 0 || err != 0;
-    pthread_mutex_unlock(&core->lock);
-    /* Without the lock, which the woken thread takes first. The core is still ours. */
+    for (uint32_t i = 0; err == 0 && i < request->seal_count; i++)
+        shared->sealed[request->buckets[i]] |= request->bits[i];
+    /* While sealing, a wakeup per response is too costly. The worker polls for a quorum. */
+    bool wake = !shared->sealing || shared->in_flight == 0 || err != 0;
+    pthread_mutex_unlock(&shared->lock);
+    /* Signal after unlocking so that the worker does not block again. We still hold a reference. */
     if (wake)
-        pthread_cond_signal(&core->changed);
-    core_release(core);
-    free(sent->buckets);
-    free(sent->bits);
-    free(sent);
+        pthread_cond_signal(&shared->changed);
+    shared_release(shared);
+    free(request->buckets);
+    free(request->bits);
+    free(request);
 }
 
 static void on_store_done(void *data, int err)
 {
-    answered(data, err);
+    complete_request(data, err);
 }
 
 static void on_peer_done(void *data, const struct rpc_reply *reply)
 {
-    answered(data, reply->err);
+    complete_request(data, reply->err);
 }
 
-/* ---- opening ---- */
+/* ---- Lifecycle ---- */
 
-static uint32_t find_link(const struct core *core, node_id node)
+static uint32_t find_link(const struct shared *shared, node_id node)
 {
-    for (uint32_t i = 0; i < core->link_count; i++)
-        if (core->links[i].node == node)
+    for (uint32_t i = 0; i < shared->link_count; i++)
+        if (shared->links[i].node == node)
             return i;
     return UINT32_MAX;
 }
@@ -170,29 +169,29 @@ int replicator_open(const struct replicator_options *options, struct replicator 
     r->options = *options;
     if (r->options.backlog_bytes == 0)
         r->options.backlog_bytes = REPLICATOR_BACKLOG_BYTES;
-    r->core = core_open(plan);
+    r->shared = shared_open(plan);
     r->link_of = calloc((size_t)plan->bucket_count, REPLICAS_MAX);
     r->touched = calloc(plan->bucket_count, sizeof *r->touched);
-    if (r->core == NULL || r->link_of == NULL || r->touched == NULL) {
+    if (r->shared == NULL || r->link_of == NULL || r->touched == NULL) {
         replicator_close(r);
         return TG_NOMEM;
     }
     for (uint32_t i = 0; i < plan->node_count; i++) {
-        struct link *link = &r->core->links[r->core->link_count++];
+        struct link *link = &r->shared->links[r->shared->link_count++];
         link->node = plan->nodes[i].node;
-        link->own = link->node == options->node;
+        link->local = link->node == options->node;
         memcpy(link->address, plan->nodes[i].rpc, sizeof link->address);
     }
     for (uint32_t b = 0; b < plan->bucket_count; b++) {
         for (uint32_t i = 0; i < plan->tablets[b].replica_count; i++) {
-            uint32_t link = find_link(r->core, plan->tablets[b].replicas[i]);
+            uint32_t link = find_link(r->shared, plan->tablets[b].replicas[i]);
             if (plan->tablets[b].replicas[i] == 0 && (plan->tablets[b].behind >> i & 1) != 0) {
                 r->link_of[(size_t)b * REPLICAS_MAX + i] = NO_LINK;
                 continue;
             }
             if (link == UINT32_MAX || plan->node_count > NODES_MAX) {
                 replicator_close(r);
-                return TG_CORRUPT; /* a plan that does not name its nodes */
+                return TG_CORRUPT; /* the plan has a replica on an unlisted node */
             }
             r->link_of[(size_t)b * REPLICAS_MAX + i] = (uint8_t)link;
         }
@@ -205,24 +204,23 @@ void replicator_close(struct replicator *replicator)
 {
     if (replicator == NULL)
         return;
-    if (replicator->core != NULL)
-        core_release(replicator->core);
+    if (replicator->shared != NULL)
+        shared_release(replicator->shared);
     free(replicator->link_of);
     free(replicator->touched);
     free(replicator);
 }
 
-/* ---- judging replicas ---- */
+/* ---- Quorum ---- */
 
-/* A replica that is behind lacks an earlier version, so it could not bind this load's rowset: it is
- * neither sent to nor waited for. One that is catching up is, as others are once there is a quorum:
- * but it is not part of one. */
+/* A lagging replica lacks an earlier version and could not bind this rowset, so it is skipped. One
+ * that is catching up receives the rowset but does not count toward the quorum. */
 static bool is_target(const struct load_plan_tablet *tablet, uint32_t replica)
 {
     return ((tablet->behind & ~tablet->catching) >> replica & 1) == 0;
 }
 
-static bool counts(const struct load_plan_tablet *tablet, uint32_t replica)
+static bool counts_for_quorum(const struct load_plan_tablet *tablet, uint32_t replica)
 {
     return (tablet->behind >> replica & 1) == 0;
 }
@@ -232,83 +230,83 @@ static uint32_t quorum_of(const struct replicator *r, uint32_t bucket)
     return r->options.plan->tablets[bucket].quorum;
 }
 
-/* Replicas of a bucket that may still end well, or with sealed_only did. With the lock held. */
-static uint32_t count_good(const struct replicator *r, uint32_t bucket, bool sealed_only)
+/* Counts the replicas that have sealed or, unless sealed_only, still can. Requires the lock. */
+static uint32_t count_healthy(const struct replicator *r, uint32_t bucket, bool sealed_only)
 {
     const struct load_plan_tablet *tablet = &r->options.plan->tablets[bucket];
-    uint32_t good = 0;
+    uint32_t healthy = 0;
 
     for (uint32_t i = 0; i < tablet->replica_count; i++) {
-        if (!counts(tablet, i))
+        if (!counts_for_quorum(tablet, i))
             continue;
-        const struct link *link = &r->core->links[r->link_of[(size_t)bucket * REPLICAS_MAX + i]];
-        bool sealed = (r->core->sealed[bucket] >> i & 1) != 0;
+        const struct link *link = &r->shared->links[r->link_of[(size_t)bucket * REPLICAS_MAX + i]];
+        bool sealed = (r->shared->sealed[bucket] >> i & 1) != 0;
         if (sealed_only ? sealed : sealed || link->err == 0)
-            good++;
+            healthy++;
     }
-    return good;
+    return healthy;
 }
 
-/* Doris's sentence for a tablet without its quorum. With the lock held. */
+/* Fails with Doris's message for a lost quorum. Requires the lock. */
 static int no_quorum(const struct replicator *r, uint32_t bucket, bool sealed_only,
                      struct tg_errmsg *msg)
 {
-    char why[128];
+    char reason[128];
     const struct link *first = NULL;
 
-    /* Of several reasons a full disk is the one that somebody can do something about. */
-    for (uint32_t i = 0; i < r->core->link_count; i++) {
-        const struct link *link = &r->core->links[i];
+    /* Prefer reporting a full disk, which the operator can act on. */
+    for (uint32_t i = 0; i < r->shared->link_count; i++) {
+        const struct link *link = &r->shared->links[i];
         if (link->err != 0 &&
             (first == NULL || (link->err == TG_NOSPACE && first->err != link->err)))
             first = link;
     }
     int err = first != NULL ? first->err : 0;
     if (err == TG_NOSPACE)
-        snprintf(why, sizeof why, "disk full: %s on participant %u", tg_err_sentence(err),
+        snprintf(reason, sizeof reason, "disk full: %s on participant %u", tg_err_sentence(err),
                  first->node);
     else
-        snprintf(why, sizeof why, "%s",
-                 err != 0 ? tg_err_sentence(err) : "its other replicas are behind");
+        snprintf(reason, sizeof reason, "%s",
+                 err != 0 ? tg_err_sentence(err) : "its other replicas are lagging");
     return tg_fail(msg, TG_QUORUM,
                    "[INTERNAL_ERROR]Failed to commit txn %llu, cause tablet %llu succ replica num "
                    "%u < load required replica num %u. table %llu (%s)",
                    (unsigned long long)r->options.plan->txn,
                    (unsigned long long)r->options.plan->tablets[bucket].tablet,
-                   count_good(r, bucket, sealed_only), quorum_of(r, bucket),
-                   (unsigned long long)r->options.plan->table, why);
+                   count_healthy(r, bucket, sealed_only), quorum_of(r, bucket),
+                   (unsigned long long)r->options.plan->table, reason);
 }
 
-/* Whether every touched tablet can still get its quorum. With the lock held. */
+/* Fails if a written tablet can no longer reach its quorum. Requires the lock. */
 static int check_quorums(struct replicator *r, struct tg_errmsg *msg)
 {
-    struct core *core = r->core;
+    struct shared *shared = r->shared;
     bool failed = false;
 
-    for (uint32_t i = 0; i < core->link_count; i++) {
-        struct link *link = &core->links[i];
-        if (link->err != 0 && !link->told) {
-            link->told = true;
-            log_warn("replicator", "replica dropped txn=%llu node=%u err=%s",
+    for (uint32_t i = 0; i < shared->link_count; i++) {
+        struct link *link = &shared->links[i];
+        if (link->err != 0 && !link->error_logged) {
+            link->error_logged = true;
+            log_warn("replicator", "replica dropped txn=%llu node=%u error=%s",
                      (unsigned long long)r->options.plan->txn, link->node, tg_err_name(link->err));
         }
         failed |= link->err != 0;
     }
     for (uint32_t b = 0; failed && b < r->options.plan->bucket_count; b++)
-        if (r->touched[b] && count_good(r, b, false) < quorum_of(r, b))
+        if (r->touched[b] && count_healthy(r, b, false) < quorum_of(r, b))
             return no_quorum(r, b, false, msg);
     return 0;
 }
 
-/* Waits until the link has room for more. A link that stays full is dropped if it can be spared. */
-static int wait_for_room(struct replicator *r, struct link *link, struct tg_errmsg *msg)
+/* Waits until the link's backlog is below the limit. Drops a link that makes no progress. */
+static int wait_for_backlog(struct replicator *r, struct link *link, struct tg_errmsg *msg)
 {
-    struct core *core = r->core;
+    struct shared *shared = r->shared;
     uint64_t began = clock_monotonic_ms(r->options.clock);
     uint64_t before = UINT64_MAX;
     int err = 0;
 
-    pthread_mutex_lock(&core->lock);
+    pthread_mutex_lock(&shared->lock);
     while (err == 0 && link->err == 0 && link->backlog >= r->options.backlog_bytes) {
         if (link->backlog < before) {
             before = link->backlog;
@@ -324,52 +322,51 @@ static int wait_for_room(struct replicator *r, struct link *link, struct tg_errm
     }
     if (err == 0)
         err = check_quorums(r, msg);
-    pthread_mutex_unlock(&core->lock);
+    pthread_mutex_unlock(&shared->lock);
     return err;
 }
 
-/* ---- sending ---- */
+/* ---- Sending ---- */
 
-/* Makes the record of a message; with seals: whose they are. */
-static struct sent *make_sent(struct replicator *r, uint32_t link_index, const uint32_t *buckets,
-                              uint32_t seal_count)
+static struct request *new_request(struct replicator *r, uint32_t link_index,
+                                   const uint32_t *buckets, uint32_t seal_count)
 {
-    struct sent *sent = calloc(1, sizeof *sent);
+    struct request *request = calloc(1, sizeof *request);
 
-    if (sent == NULL)
+    if (request == NULL)
         return NULL;
-    sent->core = r->core;
-    sent->link = link_index;
-    sent->bytes = r->core->links[link_index].payload.len;
-    sent->seal_count = seal_count;
-    sent->buckets = calloc((size_t)seal_count + 1, sizeof *sent->buckets);
-    sent->bits = calloc((size_t)seal_count + 1, 1);
-    if (sent->buckets == NULL || sent->bits == NULL) {
-        free(sent->buckets);
-        free(sent->bits);
-        free(sent);
+    request->shared = r->shared;
+    request->link = link_index;
+    request->bytes = r->shared->links[link_index].payload.len;
+    request->seal_count = seal_count;
+    request->buckets = calloc((size_t)seal_count + 1, sizeof *request->buckets);
+    request->bits = calloc((size_t)seal_count + 1, 1);
+    if (request->buckets == NULL || request->bits == NULL) {
+        free(request->buckets);
+        free(request->bits);
+        free(request);
         return NULL;
     }
     for (uint32_t s = 0; s < seal_count; s++) {
         uint32_t bucket = buckets[s];
-        sent->buckets[s] = bucket;
+        request->buckets[s] = bucket;
         for (uint32_t i = 0; i < r->options.plan->tablets[bucket].replica_count; i++)
             if (r->link_of[(size_t)bucket * REPLICAS_MAX + i] == link_index)
-                sent->bits[s] = (uint8_t)(1u << i);
+                request->bits[s] = (uint8_t)(1u << i);
     }
-    return sent;
+    return request;
 }
 
-/* Sends what the link has gathered, with seals of these buckets. */
+/* Sends the link's buffered pieces together with the given seals. */
 static int send_message(struct replicator *r, uint32_t link_index, const uint32_t *buckets,
                         struct rowset_meta *seals, uint32_t seal_count)
 {
-    struct core *core = r->core;
-    struct link *link = &core->links[link_index];
+    struct shared *shared = r->shared;
+    struct link *link = &shared->links[link_index];
     const struct msg_txn_begin_reply *plan = r->options.plan;
-    struct sent *sent = make_sent(r, link_index, buckets, seal_count);
+    struct request *request = new_request(r, link_index, buckets, seal_count);
 
-    if (sent == NULL)
+    if (request == NULL)
         return TG_NOMEM;
     struct msg_replicate message = {.sender = r->options.node,
                                     .sender_epoch = r->options.epoch,
@@ -381,47 +378,47 @@ static int send_message(struct replicator *r, uint32_t link_index, const uint32_
                                     .pieces = link->pieces,
                                     .seal_count = seal_count,
                                     .seals = seals};
-    pthread_mutex_lock(&core->lock);
-    core->users++;
-    core->unanswered++;
-    link->backlog += sent->bytes;
-    link->unanswered++;
-    pthread_mutex_unlock(&core->lock);
+    pthread_mutex_lock(&shared->lock);
+    shared->refcount++;
+    shared->in_flight++;
+    link->backlog += request->bytes;
+    link->in_flight++;
+    pthread_mutex_unlock(&shared->lock);
     link->piece_count = 0;
-    if (link->own) {
+    if (link->local) {
         struct buf payload = link->payload;
         buf_init(&link->payload);
         r->options.calls->store(r->options.calls->ctx, &message,
-                                slice_of(payload.data, payload.len), on_store_done, sent);
+                                slice_of(payload.data, payload.len), on_store_done, request);
         buf_clear(&payload);
-        link->payload = payload; /* its memory serves the next message */
+        link->payload = payload; /* reuse the allocation */
         return 0;
     }
-    sent->call = (struct peer_call){.node = link->node,
-                                    .type = MSG_REPLICATE,
-                                    .payload = link->payload,
-                                    .timeout_ms = REPLICATOR_CALL_MS,
-                                    .done = on_peer_done,
-                                    .data = sent};
-    memcpy(sent->call.address, link->address, sizeof sent->call.address);
-    msg_replicate_encode(&message, &sent->call.head);
+    request->call = (struct peer_call){.node = link->node,
+                                       .type = MSG_REPLICATE,
+                                       .payload = link->payload,
+                                       .timeout_ms = REPLICATOR_CALL_MS,
+                                       .done = on_peer_done,
+                                       .data = request};
+    memcpy(request->call.address, link->address, sizeof request->call.address);
+    msg_replicate_encode(&message, &request->call.head);
     buf_init(&link->payload);
-    if (sent->call.head.err != 0) {
-        buf_close(&sent->call.head);
-        buf_close(&sent->call.payload);
-        answered(sent, TG_NOMEM);
+    if (request->call.head.err != 0) {
+        buf_close(&request->call.head);
+        buf_close(&request->call.payload);
+        complete_request(request, TG_NOMEM);
         return 0;
     }
-    r->options.calls->peer(r->options.calls->ctx, &sent->call);
+    r->options.calls->peer(r->options.calls->ctx, &request->call);
     return 0;
 }
 
-static bool link_is_good(struct replicator *r, uint32_t link)
+static bool link_is_healthy(struct replicator *r, uint32_t link)
 {
-    pthread_mutex_lock(&r->core->lock);
-    bool good = r->core->links[link].err == 0;
-    pthread_mutex_unlock(&r->core->lock);
-    return good;
+    pthread_mutex_lock(&r->shared->lock);
+    bool healthy = r->shared->links[link].err == 0;
+    pthread_mutex_unlock(&r->shared->lock);
+    return healthy;
 }
 
 static int grow_pieces(struct link *link)
@@ -442,10 +439,10 @@ static int grow_pieces(struct link *link)
 static int add_piece(struct replicator *r, uint32_t link_index, uint32_t bucket, uint64_t offset,
                      struct slice content, struct tg_errmsg *msg)
 {
-    struct link *link = &r->core->links[link_index];
-    int err = wait_for_room(r, link, msg);
+    struct link *link = &r->shared->links[link_index];
+    int err = wait_for_backlog(r, link, msg);
 
-    if (err != 0 || !link_is_good(r, link_index))
+    if (err != 0 || !link_is_healthy(r, link_index))
         return err;
     if (link->piece_count == link->piece_capacity && grow_pieces(link) != 0)
         return tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
@@ -484,89 +481,90 @@ int replicator_piece(struct replicator *replicator, uint32_t bucket, uint64_t of
     return err;
 }
 
-/* ---- sealing ---- */
+/* ---- Sealing ---- */
 
-/* All seals that one node gets, in as few messages as their size allows: the first takes along what
- * is left of the pieces. */
+/* Sends a node its seals in as few messages as possible. The first carries the remaining pieces. */
 static int send_seals(struct replicator *r, uint32_t link_index, const uint32_t *buckets,
                       const struct rowset_meta *const *metas, uint32_t count)
 {
-    uint32_t *mine = calloc((size_t)count + 1, sizeof *mine);
+    uint32_t *seal_buckets = calloc((size_t)count + 1, sizeof *seal_buckets);
     struct rowset_meta *seals = calloc((size_t)count + 1, sizeof *seals);
     uint32_t n = 0;
     size_t bytes = 0;
-    int err = mine == NULL || seals == NULL ? TG_NOMEM : 0;
+    int err = seal_buckets == NULL || seals == NULL ? TG_NOMEM : 0;
 
     for (uint32_t b = 0; b < count && err == 0; b++) {
         const struct load_plan_tablet *tablet = &r->options.plan->tablets[buckets[b]];
-        bool here = false;
+        bool on_node = false;
         for (uint32_t i = 0; i < tablet->replica_count; i++)
-            here |= is_target(tablet, i) &&
-                    r->link_of[(size_t)buckets[b] * REPLICAS_MAX + i] == link_index;
-        if (!here)
+            on_node |= is_target(tablet, i) &&
+                       r->link_of[(size_t)buckets[b] * REPLICAS_MAX + i] == link_index;
+        if (!on_node)
             continue;
         size_t size = (size_t)metas[b]->block_count * BLOCK_REF_BYTES;
         if (n > 0 && (bytes + size > SEAL_HEAD_BYTES || n == REPLICATE_SEALS_MAX)) {
-            err = send_message(r, link_index, mine, seals, n);
+            err = send_message(r, link_index, seal_buckets, seals, n);
             n = 0;
             bytes = 0;
         }
-        mine[n] = buckets[b];
+        seal_buckets[n] = buckets[b];
         seals[n++] = *metas[b]; /* borrowed, not closed */
         bytes += size;
     }
     if (err == 0 && n > 0)
-        err = send_message(r, link_index, mine, seals, n);
-    free(mine);
+        err = send_message(r, link_index, seal_buckets, seals, n);
+    free(seal_buckets);
     free(seals);
     return err;
 }
 
-/* 1: every bucket has its quorum; 2: and nothing more is to come; 0: neither. With the lock held.
- */
-static int seal_progress(const struct replicator *r, const uint32_t *buckets, uint32_t count)
+enum seal_progress { SEAL_PENDING, SEAL_QUORUM /* stragglers remain */, SEAL_COMPLETE };
+
+/* Requires the lock. */
+static enum seal_progress seal_progress(const struct replicator *r, const uint32_t *buckets,
+                                        uint32_t count)
 {
     bool waiting = false;
 
     for (uint32_t i = 0; i < count; i++)
-        if (count_good(r, buckets[i], true) < quorum_of(r, buckets[i]))
-            return 0;
-    for (uint32_t i = 0; i < r->core->link_count; i++)
-        waiting |= r->core->links[i].unanswered > 0 && r->core->links[i].err == 0;
-    return waiting ? 1 : 2;
+        if (count_healthy(r, buckets[i], true) < quorum_of(r, buckets[i]))
+            return SEAL_PENDING;
+    for (uint32_t i = 0; i < r->shared->link_count; i++)
+        waiting |= r->shared->links[i].in_flight > 0 && r->shared->links[i].err == 0;
+    return waiting ? SEAL_QUORUM : SEAL_COMPLETE;
 }
 
 int replicator_seal(struct replicator *replicator, const uint32_t *buckets,
                     const struct rowset_meta *const *metas, uint32_t count, struct tg_errmsg *msg)
 {
     struct replicator *r = replicator;
-    struct core *core = r->core;
+    struct shared *shared = r->shared;
     int err = 0;
 
-    for (uint32_t i = 0; i < core->link_count && err == 0; i++)
-        if (link_is_good(r, i))
+    for (uint32_t i = 0; i < shared->link_count && err == 0; i++)
+        if (link_is_healthy(r, i))
             err = send_seals(r, i, buckets, metas, count);
     if (err != 0)
         return tg_fail(msg, err, "[INTERNAL_ERROR]out of memory");
     uint64_t began = clock_monotonic_ms(r->options.clock);
     uint64_t deadline = began + REPLICATOR_SEAL_MS;
     bool quorum = false;
-    pthread_mutex_lock(&core->lock);
-    core->sealing = true;
-    /* Where too many are behind, there is nothing to wait for. */
+    pthread_mutex_lock(&shared->lock);
+    shared->sealing = true;
+    /* Fail at once if too many replicas are lagging. */
     for (uint32_t i = 0; i < count && err == 0; i++)
-        if (count_good(r, buckets[i], false) < quorum_of(r, buckets[i]))
+        if (count_healthy(r, buckets[i], false) < quorum_of(r, buckets[i]))
             err = no_quorum(r, buckets[i], false, msg);
     while (err == 0) {
-        int progress = seal_progress(r, buckets, count);
+        enum seal_progress progress = seal_progress(r, buckets, count);
         uint64_t now = clock_monotonic_ms(r->options.clock);
-        if (progress == 1 && !quorum) {
+        if (progress == SEAL_QUORUM && !quorum) {
             quorum = true;
             if (now + REPLICATOR_GRACE_MS < deadline)
                 deadline = now + REPLICATOR_GRACE_MS;
         }
         err = check_quorums(r, msg);
-        if (progress == 2 || err != 0 || now >= deadline)
+        if (progress == SEAL_COMPLETE || err != 0 || now >= deadline)
             break;
         wait_for_change(r);
         if (r->options.stopped(r->options.ctx, msg)) {
@@ -575,18 +573,18 @@ int replicator_seal(struct replicator *replicator, const uint32_t *buckets,
         }
     }
     for (uint32_t i = 0; i < count && err == 0; i++)
-        if (count_good(r, buckets[i], true) < quorum_of(r, buckets[i]))
+        if (count_healthy(r, buckets[i], true) < quorum_of(r, buckets[i]))
             err = no_quorum(r, buckets[i], true, msg);
-    pthread_mutex_unlock(&core->lock);
+    pthread_mutex_unlock(&shared->lock);
     return err;
 }
 
 uint8_t replicator_sealed(const struct replicator *replicator, uint32_t bucket)
 {
-    struct core *core = replicator->core;
+    struct shared *shared = replicator->shared;
 
-    pthread_mutex_lock(&core->lock);
-    uint8_t sealed = core->sealed[bucket];
-    pthread_mutex_unlock(&core->lock);
+    pthread_mutex_lock(&shared->lock);
+    uint8_t sealed = shared->sealed[bucket];
+    pthread_mutex_unlock(&shared->lock);
     return sealed;
 }

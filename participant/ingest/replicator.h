@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Encoded blocks to all replicas of their tablets as they are made, then the seals; and which
- * replica has what, for the report.
+/* Streams a load's encoded blocks to the replicas of their tablets, then seals the rowsets.
  *
- * A replica that fails, or is too slow for a bounded backlog and wait, is dropped from the load as
- * long as every tablet keeps a quorum (rule 20): it is behind then. One thread calls these
- * functions; answers come on others. */
+ * A replica that fails or stalls is dropped from the load and lags once the load commits. The
+ * load continues as long as every tablet has a quorum (rule 20 in docs/transactions.md). A
+ * replicator is used by one thread. */
 #ifndef TG_PARTICIPANT_INGEST_REPLICATOR_H
 #define TG_PARTICIPANT_INGEST_REPLICATOR_H
 
@@ -17,42 +16,41 @@
 #include "participant/ingest/load_calls.h"
 
 enum {
-    REPLICATOR_MESSAGE_BYTES = 1024 * 1024,      /* a message is sent when it has so much */
-    REPLICATOR_BACKLOG_BYTES = 16 * 1024 * 1024, /* unanswered bytes of a replica */
-    REPLICATOR_SLOW_MS = 10000, /* a full backlog that does not shrink: the replica is dropped */
-    REPLICATOR_CALL_MS = 60000, /* the longest that a peer's answer is awaited */
-    REPLICATOR_SEAL_MS = 30000, /* the longest that seals are awaited */
-    REPLICATOR_GRACE_MS = 3000  /* … and the stragglers, once every tablet has its quorum */
+    REPLICATOR_MESSAGE_BYTES = 1024 * 1024,      /* payload size that triggers a send */
+    REPLICATOR_BACKLOG_BYTES = 16 * 1024 * 1024, /* bytes in flight per node */
+    REPLICATOR_SLOW_MS = 10000, /* a node whose full backlog stalls this long is dropped */
+    REPLICATOR_CALL_MS = 60000, /* timeout of one request to a peer */
+    REPLICATOR_SEAL_MS = 30000, /* total wait for seal acknowledgments */
+    REPLICATOR_GRACE_MS = 3000  /* wait for stragglers once every tablet has a quorum */
 };
 
 struct replicator_options {
     const struct load_calls *calls;
     struct clock *clock;
-    const struct msg_txn_begin_reply *plan; /* needed until replicator_close */
-    node_id node;                           /* this one */
+    const struct msg_txn_begin_reply *plan;
+    node_id node; /* the local node */
     uint64_t epoch;
     uint64_t backlog_bytes; /* 0: REPLICATOR_BACKLOG_BYTES */
     uint64_t poll_ms;       /* how often a wait checks the clock and stopped; 0: default */
-    bool (*stopped)(void *ctx, struct tg_errmsg *msg); /* the load must end: why in msg */
+    bool (*stopped)(void *ctx, struct tg_errmsg *msg); /* true cancels a wait; sets msg */
     void *ctx;
 };
 
 struct replicator;
 
-/* options are copied, what they point to must outlive the replicator. TG_NOMEM; TG_CORRUPT: a plan
- * that does not name its nodes. */
+/* Copies options; what they point to must outlive the replicator. Returns TG_NOMEM, or TG_CORRUPT
+ * if the plan has a replica on an unlisted node. */
 int replicator_open(const struct replicator_options *options, struct replicator **replicator);
-/* Answers that are still to come are waited for by nobody: what they need lives until they came. */
+/* Does not wait for requests in flight. Accepts NULL. */
 void replicator_close(struct replicator *replicator);
 
-/* Bytes of a tablet's rowset, in order of offset. Waits while a replica's backlog is full.
- * TG_QUORUM: too few good replicas are left; TG_CANCELED: stopped said so; TG_NOMEM. msg says
- * which. */
+/* Appends content to a bucket's rowset; offsets must be contiguous. Blocks while a replica's
+ * backlog is full. Returns TG_QUORUM, TG_CANCELED or TG_NOMEM on failure. */
 int replicator_piece(struct replicator *replicator, uint32_t bucket, uint64_t offset,
                      struct slice content, struct tg_errmsg *msg);
 
-/* Seals the rowsets of these buckets (metas[i] of buckets[i], all content was given) and waits for
- * the replicas. 0: every one of the tablets has its quorum. */
+/* Seals the complete rowset of each buckets[i] with metas[i] and waits for the replicas. Returns 0
+ * if every rowset is durable on a quorum; otherwise as replicator_piece(). */
 int replicator_seal(struct replicator *replicator, const uint32_t *buckets,
                     const struct rowset_meta *const *metas, uint32_t count, struct tg_errmsg *msg);
 

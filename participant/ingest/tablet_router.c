@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Routing: hash, counting sort of row numbers, then for each tablet and column one gather. */
+/* Hashes a batch, counting-sorts its row numbers by bucket, then gathers each tablet's columns. */
 #include "participant/ingest/tablet_router.h"
 
 #include <stdlib.h>
@@ -77,7 +77,7 @@ static int open_writer(struct tablet_router *r, uint32_t bucket)
     return 0;
 }
 
-/* The memtable of a bucket becomes a segment. */
+/* Sorts a bucket's memtable and emits it as one segment. */
 static int flush(struct tablet_router *r, uint32_t bucket)
 {
     struct memtable *memtable = &r->memtables[bucket];
@@ -101,16 +101,16 @@ static int flush(struct tablet_router *r, uint32_t bucket)
     return r->emit(r->ctx, bucket, offset, slice_of(r->content.data, r->content.len));
 }
 
-/* Appends rows to a bucket, in pieces where a segment fills up. */
+/* Appends rows to a bucket's memtable, flushing whenever it fills up. */
 static int append(struct tablet_router *r, uint32_t bucket, const struct vector *columns,
                   const uint32_t *order, uint32_t count)
 {
     struct memtable *memtable = &r->memtables[bucket];
 
     while (count > 0) {
-        uint32_t room = MEMTABLE_ROWS_MAX - memtable->rows;
-        uint32_t take = count < room ? count : room;
-        /* Without an order rows are taken from the front; a second piece needs one. */
+        uint32_t space = MEMTABLE_ROWS_MAX - memtable->rows;
+        uint32_t take = count < space ? count : space;
+        /* A NULL order always starts at row 0, so a split batch needs an explicit one. */
         if (order == NULL && take < count) {
             for (uint32_t i = 0; i < count; i++)
                 r->order[i] = i;
@@ -130,7 +130,7 @@ static int append(struct tablet_router *r, uint32_t bucket, const struct vector 
     return 0;
 }
 
-static int make_room(struct tablet_router *r, uint32_t rows)
+static int reserve(struct tablet_router *r, uint32_t rows)
 {
     if (rows <= r->capacity)
         return 0;
@@ -163,7 +163,7 @@ static void sort_by_bucket(struct tablet_router *r, const struct row_batch *batc
     }
     for (uint32_t b = 0; b < buckets; b++)
         r->starts[b + 1] += r->starts[b];
-    /* Each bucket's start moves to its end while rows are placed: shifted by one it is right. */
+    /* Placing the rows advances each start to the next bucket's; shift them back afterwards. */
     for (uint32_t i = 0; i < batch->count; i++) {
         uint32_t row = batch->selected != NULL ? batch->selected[i] : i;
         r->order[r->starts[r->buckets[i]]++] = row;
@@ -194,7 +194,7 @@ int tablet_router_add(struct tablet_router *router, const struct row_batch *batc
                       size_t memory_limit)
 {
     struct tablet_router *r = router;
-    int err = make_room(r, batch->rows);
+    int err = reserve(r, batch->rows);
 
     if (err != 0 || batch->count == 0)
         return err;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rows to one memtable per tablet, full memtables to segments, segments to blocks. Memory is
- * bounded: when the budget is used up, the largest memtable becomes a segment early. */
+/* Routes a load's rows to one memtable per tablet and encodes full memtables as rowset segments.
+ * When over its memory limit, it flushes the largest memtable early. Not thread-safe. */
 #ifndef TG_PARTICIPANT_INGEST_TABLET_ROUTER_H
 #define TG_PARTICIPANT_INGEST_TABLET_ROUTER_H
 
@@ -12,24 +12,24 @@
 #include "participant/rowset/memtable.h"
 #include "participant/rowset/rowset_writer.h"
 
-/* Takes new content of a tablet's rowset. 0, or an error that ends the load. */
+/* Receives the next bytes of a tablet's rowset, valid during the call. An error ends the load. */
 typedef int tablet_router_emit(void *ctx, uint32_t bucket, uint64_t offset, struct slice content);
 
 struct tablet_router {
-    const struct msg_txn_begin_reply *plan; /* must outlive it */
+    const struct msg_txn_begin_reply *plan; /* borrowed */
     tablet_router_emit *emit;
     void *ctx;
-    size_t memory;                 /* of all memtables */
-    uint64_t rows;                 /* taken */
-    struct memtable *memtables;    /* one a bucket */
-    struct rowset_writer *writers; /* one a bucket, opened by its first segment */
+    size_t memory;                 /* bytes in all memtables */
+    uint64_t rows;                 /* added so far */
+    struct memtable *memtables;    /* per bucket */
+    struct rowset_writer *writers; /* per bucket; opened at the first flush */
     bool *opened;
     uint32_t *touched; /* buckets with an open writer, in order of their first segment */
     uint32_t touched_count;
     struct memtable_scratch *scratch;
     struct block_encoder *encoder;
     struct buf content;
-    uint32_t capacity; /* rows that the arrays below have room for */
+    uint32_t capacity; /* of hashes, order and buckets, in rows */
     uint64_t *hashes;
     uint32_t *order;
     uint16_t *buckets;
@@ -37,23 +37,23 @@ struct tablet_router {
     const struct vector **distribution;
 };
 
-/* TG_NOMEM. Close it either way. */
+/* Returns 0 or TG_NOMEM. The router must be closed in either case. */
 int tablet_router_init(struct tablet_router *router, const struct msg_txn_begin_reply *plan,
                        tablet_router_emit *emit, void *ctx);
 void tablet_router_close(struct tablet_router *router);
 
-/* Takes the batch's selected rows. memory_limit: bytes that memtables may hold afterwards.
- * TG_NOMEM, TG_TOO_LARGE (for one tablet), TG_LIMIT, or emit's error. */
+/* Adds the batch's selected rows, then shrinks to memory_limit bytes. Returns TG_NOMEM,
+ * TG_TOO_LARGE (a rowset is full), TG_LIMIT or emit's error on failure. */
 int tablet_router_add(struct tablet_router *router, const struct row_batch *batch,
                       size_t memory_limit);
 
-/* Segments are made of the largest memtables, and their memory is given back, until what is left has
- * at most memory_limit bytes. TG_NOMEM, TG_LIMIT, or emit's error. */
+/* Flushes and frees memtables, largest first, until at most memory_limit bytes remain. Errors as
+ * above. */
 int tablet_router_shrink(struct tablet_router *router, size_t memory_limit);
-/* Makes segments of what is left and completes the descriptions. */
+/* Flushes all memtables and finalizes the rowset metadata. */
 int tablet_router_finish(struct tablet_router *router);
 
-/* The description of a touched bucket's rowset; complete after finish. */
+/* Returns a touched bucket's rowset metadata, complete after tablet_router_finish(). */
 static inline struct rowset_meta *tablet_router_meta(struct tablet_router *router, uint32_t bucket)
 {
     return &router->writers[bucket].meta;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The loads that run here, by request id. */
+/* Registry of running loads. */
 #include "participant/link/live_requests.h"
 
 #include <pthread.h>
@@ -11,7 +11,7 @@ struct live_requests {
     pthread_mutex_t lock;
     uint64_t last_id;
     uint32_t count;
-    bool closing; /* no new ones */
+    bool closing; /* reject new requests */
     struct live_request *first;
 };
 

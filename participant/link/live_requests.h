@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The loads that run here, by request id: what a heartbeat lists as live (rule 7),
- * and where an abort from elsewhere stops them. Callable from any thread. */
+/* Registry of the loads running on this node, by request id. Heartbeats report them to the leader
+ * (rule 7 in docs/transactions.md), whose response names those to stop. Thread-safe. */
 #ifndef TG_PARTICIPANT_LINK_LIVE_REQUESTS_H
 #define TG_PARTICIPANT_LINK_LIVE_REQUESTS_H
 
@@ -12,30 +12,28 @@
 
 struct live_requests;
 
-/* One load's entry, owned by the load from begin to end. */
+/* Owned by the load; must stay valid until live_requests_end(). */
 struct live_request {
     uint64_t id;
-    atomic_bool stopped; /* the load must stop: its transaction is over, or the node shuts down */
-    /* Called once when stopped is set, from any thread, under the registry's lock: wakes up, does
-     * not block. May be NULL. */
+    atomic_bool stopped; /* the transaction has ended or the node is shutting down */
+    /* Optional. Called once when stopped is set, on any thread, with the registry locked. Must not
+     * block. */
     void (*on_stop)(struct live_request *request);
     void *data;
-    struct live_request *next, *prev; /* the registry's */
+    struct live_request *next, *prev; /* private */
 };
 
-struct live_requests *live_requests_open(void); /* NULL on TG_NOMEM */
+struct live_requests *live_requests_open(void); /* NULL if out of memory */
 void live_requests_close(struct live_requests *requests);
-/* Gives the next id (they grow inside an epoch) and lists it as live before anything is sent.
- * TG_LIMIT beyond HEARTBEAT_LIVE_MAX, TG_CLOSED after live_requests_stop_all: then it is not
- * listed.
- */
+/* Assigns the next id and registers the request. Call before sending anything under that id. Fails
+ * with TG_LIMIT above HEARTBEAT_LIVE_MAX and TG_CLOSED after live_requests_stop_all(). */
 int live_requests_begin(struct live_requests *requests, struct live_request *request);
 void live_requests_end(struct live_requests *requests, struct live_request *request);
 void live_requests_stop(struct live_requests *requests, uint64_t id);
-/* Stops all, and refuses new ones from now on. */
+/* Stops all requests and rejects new ones. */
 void live_requests_stop_all(struct live_requests *requests);
-/* The largest id given out so far and a copy of the live ones, taken at one moment. 0 or TG_NOMEM.
- */
+/* Atomically snapshots the highest id assigned and the live ids. The caller frees *ids. Returns 0
+ * or TG_NOMEM. */
 int live_requests_list(struct live_requests *requests, uint64_t *high, uint64_t **ids,
                        uint32_t *count);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* This node's place in the cluster. One thing at a time is under way: a save in the pool, a
- * registration, a heartbeat's filling, a heartbeat. `busy` says so; closing waits for it. */
+/* Registration and heartbeats. At most one asynchronous step is in flight: saving the identity,
+ * registering, or preparing or sending a heartbeat. Closing waits for it. */
 #include "participant/link/membership.h"
 
 #include <stdlib.h>
@@ -11,7 +11,7 @@
 #include "common/proto/message.h"
 
 enum {
-    REGISTER_TIMEOUT_MS = 3000, /* then the log says that nobody answers; the next try follows */
+    REGISTER_TIMEOUT_MS = 3000, /* each timeout logs a warning and is retried */
     REGISTER_RETRY_MS = 500,
     NOT_FORMED_RETRY_MS = 200,
     HEARTBEAT_TIMEOUT_MS = 10000,
@@ -32,11 +32,11 @@ struct membership {
     int work_err;
     bool busy;
     bool joined;
-    bool over;     /* fenced */
-    bool hurry;    /* the next heartbeat goes out at once */
-    bool clearing; /* the registration under way is an earlier start's */
-    /* What could not be written down and is tried again; NULL: nothing. */
-    void (*unsaved)(struct loop_work *work);
+    bool fenced;
+    bool hurry;      /* send the next heartbeat without delay */
+    bool recovering; /* repeating a previous run's registration */
+    /* Continuation of a failed save that will be retried, or NULL. */
+    void (*after_retry)(struct loop_work *work);
     void (*closed)(void *data); /* closing if not NULL */
     void *closed_data;
 };
@@ -79,8 +79,8 @@ int membership_open(struct loop *loop, struct leader_client *coordinators,
     return 0;
 }
 
-/* What was under way has ended. True if the node closes, which then is over. */
-static bool ended(struct membership *m)
+/* Ends the current step. If a close was pending, frees m and returns true. */
+static bool end_step(struct membership *m)
 {
     m->busy = false;
     if (m->closed == NULL)
@@ -97,19 +97,19 @@ void membership_close(struct membership *m, void (*closed)(void *data), void *da
     m->closed_data = data;
     loop_timer_stop(m->timer);
     if (!m->busy)
-        ended(m);
+        end_step(m);
 }
 
-static void fence(struct membership *m, int err, const char *sentence)
+static void fence(struct membership *m, int err, const char *message)
 {
-    if (m->over)
+    if (m->fenced)
         return;
-    m->over = true;
+    m->fenced = true;
     loop_timer_stop(m->timer);
-    m->hooks.fenced(m->hooks.data, err, sentence);
+    m->hooks.fenced(m->hooks.data, err, message);
 }
 
-/* ---- registration ---- */
+/* ---- Registration ---- */
 
 static void run_save(struct loop_work *work)
 {
@@ -125,15 +125,15 @@ static void save_then(struct membership *m, void (*then)(struct loop_work *work)
     loop_work_start(m->loop, &m->work);
 }
 
-/* The disk is full, say: until the identity is written down, nothing is built on it. True if it is
- * to be tried again. */
-static bool save_again(struct membership *m, void (*then)(struct loop_work *work))
+/* If the save failed, schedules a retry and returns true. Nothing may use an identity that is not
+ * durable. */
+static bool retry_failed_save(struct membership *m, void (*then)(struct loop_work *work))
 {
     if (m->work_err == 0)
         return false;
-    log_warn("membership", "register_retry err=%s reason=\"the node's identity cannot be written\"",
+    log_warn("membership", "register_retry error=%s reason=\"could not save the node identity\"",
              tg_err_name(m->work_err));
-    m->unsaved = then;
+    m->after_retry = then;
     loop_timer_start(m->timer, REGISTER_RETRY_MS, 0);
     return true;
 }
@@ -142,7 +142,7 @@ static void pending_saved(struct loop_work *work)
 {
     struct membership *m = work->data;
 
-    if (!ended(m) && !save_again(m, pending_saved))
+    if (!end_step(m) && !retry_failed_save(m, pending_saved))
         send_registration(m);
 }
 
@@ -158,52 +158,52 @@ static void accepted_saved(struct loop_work *work)
 {
     struct membership *m = work->data;
 
-    if (ended(m) || save_again(m, accepted_saved))
+    if (end_step(m) || retry_failed_save(m, accepted_saved))
         return;
     atomic_store(&m->identity->epoch, m->record.epoch);
     atomic_store(&m->identity->node, m->record.node);
     m->joined = true;
     log_info("membership", "joined node=%u epoch=%lu cluster=%s", m->record.node, m->record.epoch,
              m->record.cluster_uuid);
-    m->busy = true; /* the hook may close: then this is over below */
+    m->busy = true; /* defers a close from within the hook */
     m->hooks.joined(m->hooks.data);
-    if (!ended(m))
+    if (!end_step(m))
         loop_timer_start(m->timer, 0, 0);
 }
 
-/* The pending nonce of an earlier start turned out to be known: now one of this start's own. */
+/* The previous run's registration is settled; now register this run. */
 static void old_pending_saved(struct loop_work *work)
 {
     struct membership *m = work->data;
 
-    if (!ended(m) && !save_again(m, old_pending_saved))
+    if (!end_step(m) && !retry_failed_save(m, old_pending_saved))
         make_nonce(m);
 }
 
-/* Verdicts on who this node is; all others are about the moment. */
+/* True if the leader rejects this node permanently. */
 static bool is_final(int err)
 {
     return err == TG_FENCED || err == TG_REFUSED || err == TG_DENIED || err == TG_INVALID ||
            err == TG_UNSUPPORTED;
 }
 
-/* An empty directory may come before its cluster; one that belongs to a cluster must not join
- * another. */
-static bool is_too_early(const struct membership *m, int err, const char *sentence)
+/* A new node may start before its cluster has formed. A node that already belongs to a cluster must
+ * not wait for another one. */
+static bool is_too_early(const struct membership *m, int err, const char *message)
 {
     return err == TG_REFUSED && m->record.cluster_uuid[0] == 0 &&
-           strstr(sentence, REGISTER_NOT_FORMED) != NULL;
+           strstr(message, REGISTER_NOT_FORMED) != NULL;
 }
 
 static void on_registered(void *data, const struct rpc_reply *reply)
 {
     struct membership *m = data;
-    struct msg_register_reply answer = {0};
+    struct msg_register_reply response = {0};
     int err = reply->err;
 
     if (err == 0)
-        err = msg_register_reply_decode(reply->head, &answer);
-    if (ended(m))
+        err = msg_register_reply_decode(reply->head, &response);
+    if (end_step(m))
         return;
     if (err == TG_CANCELED)
         return;
@@ -211,9 +211,9 @@ static void on_registered(void *data, const struct rpc_reply *reply)
         loop_timer_start(m->timer, NOT_FORMED_RETRY_MS, 0);
         return;
     }
-    if (err == TG_FENCED && m->clearing && m->options.rejoin) {
-        /* What an earlier start left undone is past; this start is to take the place anew. */
-        m->clearing = false;
+    if (err == TG_FENCED && m->recovering && m->options.rejoin) {
+        /* The previous registration is obsolete, which does not matter when rejoining. */
+        m->recovering = false;
         make_nonce(m);
         return;
     }
@@ -222,20 +222,20 @@ static void on_registered(void *data, const struct rpc_reply *reply)
         return;
     }
     if (err != 0) {
-        log_warn("membership", "register_retry err=%s reason=%s", tg_err_name(err),
+        log_warn("membership", "register_retry error=%s reason=%s", tg_err_name(err),
                  log_quote(reply->message));
         loop_timer_start(m->timer, REGISTER_RETRY_MS, 0);
         return;
     }
-    bool earlier = m->clearing;
-    m->clearing = false;
-    m->options.rejoin = false; /* once is enough: it would undo what was proven since */
+    bool recovered = m->recovering;
+    m->recovering = false;
+    m->options.rejoin = false; /* repeating it would discard replica verification done since */
     m->record.nonce = m->record.pending_nonce;
     m->record.pending_nonce = 0;
-    m->record.node = answer.node;
-    m->record.epoch = answer.epoch;
-    memcpy(m->record.cluster_uuid, answer.cluster_uuid, sizeof m->record.cluster_uuid);
-    save_then(m, earlier ? old_pending_saved : accepted_saved);
+    m->record.node = response.node;
+    m->record.epoch = response.epoch;
+    memcpy(m->record.cluster_uuid, response.cluster_uuid, sizeof m->record.cluster_uuid);
+    save_then(m, recovered ? old_pending_saved : accepted_saved);
 }
 
 static void send_registration(struct membership *m)
@@ -258,35 +258,35 @@ static void send_registration(struct membership *m)
 
 void membership_start(struct membership *m)
 {
-    m->clearing = m->record.pending_nonce != 0;
-    if (m->clearing)
+    m->recovering = m->record.pending_nonce != 0;
+    if (m->recovering)
         send_registration(m);
     else
         make_nonce(m);
 }
 
-/* ---- heartbeats ---- */
+/* ---- Heartbeats ---- */
 
 static void next_heartbeat(struct membership *m)
 {
-    if (m->over)
+    if (m->fenced)
         return;
     loop_timer_start(m->timer, m->hurry ? 0 : m->options.heartbeat_ms, 0);
     m->hurry = false;
 }
 
-static void on_heartbeat_answer(void *data, const struct rpc_reply *reply)
+static void on_heartbeat_reply(void *data, const struct rpc_reply *reply)
 {
     struct membership *m = data;
-    struct msg_heartbeat_reply answer;
+    struct msg_heartbeat_reply response;
     int err = reply->err;
 
     if (err == 0)
-        err = msg_heartbeat_reply_decode(reply->head, &answer);
+        err = msg_heartbeat_reply_decode(reply->head, &response);
     if (m->closed != NULL) {
         if (err == 0)
-            msg_heartbeat_reply_close(&answer);
-        ended(m);
+            msg_heartbeat_reply_close(&response);
+        end_step(m);
         return;
     }
     if (err == TG_FENCED) {
@@ -295,13 +295,13 @@ static void on_heartbeat_answer(void *data, const struct rpc_reply *reply)
         return;
     }
     if (err == 0) {
-        if (answer.coordinator_count > 0)
-            leader_client_learn(m->coordinators, answer.coordinators, answer.coordinator_count);
-        m->hooks.answered(m->hooks.data, &answer); /* may close */
+        if (response.coordinator_count > 0)
+            leader_client_learn(m->coordinators, response.coordinators, response.coordinator_count);
+        m->hooks.answered(m->hooks.data, &response); /* may close */
     } else
-        log_warn("membership", "no_heartbeat_answer err=%s reason=%s", tg_err_name(err),
+        log_warn("membership", "heartbeat_failed error=%s reason=%s", tg_err_name(err),
                  log_quote(reply->message));
-    if (!ended(m))
+    if (!end_step(m))
         next_heartbeat(m);
 }
 
@@ -321,30 +321,30 @@ static void heartbeat_filled(struct loop_work *work)
     if (err == 0)
         msg_heartbeat_encode(&m->heartbeat, &head);
     msg_heartbeat_close(&m->heartbeat);
-    if (ended(m)) {
+    if (end_step(m)) {
         buf_close(&head);
         return;
     }
     if (err != 0) {
-        log_warn("membership", "heartbeat_not_filled err=%s", tg_err_name(err));
+        log_warn("membership", "could not prepare heartbeat error=%s", tg_err_name(err));
         next_heartbeat(m);
         return;
     }
     m->busy = true;
     leader_client_call(m->coordinators, MSG_HEARTBEAT, &head, HEARTBEAT_TIMEOUT_MS,
-                       HEARTBEAT_ATTEMPT_MS, on_heartbeat_answer, m);
+                       HEARTBEAT_ATTEMPT_MS, on_heartbeat_reply, m);
 }
 
 static void on_timer(void *data)
 {
     struct membership *m = data;
 
-    if (m->busy || m->over)
+    if (m->busy || m->fenced)
         return;
-    if (m->unsaved != NULL) {
-        void (*then)(struct loop_work *) = m->unsaved;
+    if (m->after_retry != NULL) {
+        void (*then)(struct loop_work *) = m->after_retry;
 
-        m->unsaved = NULL;
+        m->after_retry = NULL;
         save_then(m, then);
         return;
     }
@@ -364,6 +364,6 @@ void membership_hurry(struct membership *m)
 {
     if (m->busy)
         m->hurry = true;
-    else if (m->joined && !m->over)
+    else if (m->joined && !m->fenced)
         loop_timer_start(m->timer, 0, 0);
 }

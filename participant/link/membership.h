@@ -1,17 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* This node's place in the cluster: registers at start (rule 13), then sends
- * heartbeats. What they carry, what is done with their answers, and what is kept on disk are the
- * caller's, through hooks.
+/* Registers this participant with the cluster, then sends heartbeats.
  *
- *   START ─ a nonce is pending, from a start whose answer was lost ─▶ register (accepted, pending)
- *     │ none                                                                 │ saved as accepted
- *     ▼                                                                      │
- *   new nonce made, saved as pending ◀───────────────────────────────────────┘
- *     │
- *     ▼
- *   register (accepted, new) ──▶ saved as accepted ──▶ heartbeats, every heartbeat_ms
+ * Each registration presents the last accepted nonce and a new one, which lets the leader fence a
+ * stale copy of the data directory (rule 13 in docs/transactions.md):
  *
- * Wherever the answer is that this node is fenced or refused, it must end. */
+ * 1. If a previous run left a pending nonce, repeat that registration first.
+ * 2. Generate a nonce and save it as pending.
+ * 3. Register, then save the nonce as accepted. */
 #ifndef TG_PARTICIPANT_LINK_MEMBERSHIP_H
 #define TG_PARTICIPANT_LINK_MEMBERSHIP_H
 
@@ -21,29 +16,27 @@
 #include "common/proto/msg_member.h"
 #include "participant/link/node_identity.h"
 
-/* As it is kept on disk. */
+/* The node's persistent identity. */
 struct membership_record {
     char node_uuid[UUID_BYTES];
     char cluster_uuid[UUID_BYTES];
     node_id node;
     uint64_t epoch;
     uint64_t nonce;         /* accepted */
-    uint64_t pending_nonce; /* sent, answer unknown */
+    uint64_t pending_nonce; /* possibly sent, not acknowledged */
 };
 
 struct membership_hooks {
-    /* Makes the record durable. In a thread of the loop's pool: may block. 0 or an error, which
-     * ends the node. */
+    /* Makes the record durable. Runs on a worker thread. Retried if it returns an error. */
     int (*save)(void *data, const struct membership_record *record);
-    /* The first registration of this start was accepted: the node may serve. On the loop. */
+    /* The node is registered and may serve requests. Runs on the loop. */
     void (*joined)(void *data);
-    /* Fills live, staged, tablets and disk of a heartbeat (node and epoch are set). In the pool:
-     * may read the disk. */
+    /* Fills in a heartbeat, except for node and epoch. Runs on a worker thread. */
     int (*fill)(void *data, struct msg_heartbeat *message);
-    /* Acts on an answer; takes it over. On the loop. */
+    /* Handles a heartbeat response and takes ownership of it. Runs on the loop. */
     void (*answered)(void *data, struct msg_heartbeat_reply *reply);
-    /* This node is fenced or refused: it must stop serving and end. On the loop, once. */
-    void (*fenced)(void *data, int err, const char *sentence);
+    /* The leader has fenced or rejected this node, which must exit. Runs once, on the loop. */
+    void (*fenced)(void *data, int err, const char *message);
     void *data;
 };
 
@@ -52,22 +45,23 @@ struct membership_options {
     char http[ADDRESS_BYTES];
     char rpc[ADDRESS_BYTES];
     uint64_t heartbeat_ms;
-    bool rejoin; /* take the old place with whatever is in the directory; it has to be proven */
+    bool rejoin; /* reclaim the node id with an empty or stale directory; replicas are reverified */
 };
 
 struct membership;
 
-/* record: from disk; an empty node_uuid is made up from random. identity is set on acceptance. */
+/* record is the saved identity; a node_uuid is generated if it has none. *identity is set once the
+ * node is registered. Returns 0 or TG_NOMEM. */
 int membership_open(struct loop *loop, struct leader_client *coordinators,
                     const struct membership_options *options,
                     const struct membership_record *record, const struct membership_hooks *hooks,
                     struct random_source *random, struct node_identity *identity,
                     struct membership **membership);
-/* On the loop: begins. */
+/* Starts registering. Loop only. */
 void membership_start(struct membership *membership);
-/* On the loop: no hook runs any more once closed was called. */
+/* Waits for the step in flight, then calls closed; no hook runs after that. Loop only. */
 void membership_close(struct membership *membership, void (*closed)(void *data), void *data);
-/* Heartbeat now rather than at the next turn: after something worth telling. */
+/* Sends the next heartbeat without waiting for the interval. Loop only. */
 void membership_hurry(struct membership *membership);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Who this participant is in the cluster right now: set by registration, read by everybody who
- * sends or checks a call. */
+/* This participant's current id and registration epoch. Written by membership, read by any
+ * thread. */
 #ifndef TG_PARTICIPANT_LINK_NODE_IDENTITY_H
 #define TG_PARTICIPANT_LINK_NODE_IDENTITY_H
 

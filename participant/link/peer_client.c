@@ -13,7 +13,7 @@ struct peer_clients {
     struct loop *loop;
     struct rpc_pool pool;
     bool closed;
-    atomic_uint references; /* the owner, each posted call */
+    atomic_uint refcount; /* one for the owner and one per posted call */
 };
 
 int peer_clients_open(struct loop *loop, const char *secret, struct peer_clients **peers,
@@ -23,9 +23,9 @@ int peer_clients_open(struct loop *loop, const char *secret, struct peer_clients
     int err;
 
     if (p == NULL)
-        return tg_fail(msg, TG_NOMEM, "no memory for the peers' connections");
+        return tg_fail(msg, TG_NOMEM, "could not create peer connections: out of memory");
     p->loop = loop;
-    atomic_init(&p->references, 1);
+    atomic_init(&p->refcount, 1);
     err = rpc_pool_init(&p->pool, loop, secret, msg);
     if (err != 0) {
         free(p);
@@ -38,7 +38,7 @@ int peer_clients_open(struct loop *loop, const char *secret, struct peer_clients
 
 static void release_peers(struct peer_clients *peers)
 {
-    if (atomic_fetch_sub(&peers->references, 1) == 1)
+    if (atomic_fetch_sub(&peers->refcount, 1) == 1)
         free(peers);
 }
 
@@ -51,7 +51,7 @@ void peer_clients_close(struct peer_clients *peers)
     release_peers(peers);
 }
 
-static void refuse(struct peer_call *call, int err, const char *message)
+static void fail_call(struct peer_call *call, int err, const char *message)
 {
     struct rpc_reply reply = {.err = err, .message = message};
 
@@ -68,9 +68,9 @@ static void send_on_loop(struct loop_call *post)
     struct rpc_client *client;
 
     if (peers->closed) {
-        refuse(call, TG_CANCELED, "the node shuts down");
+        fail_call(call, TG_CANCELED, "node is shutting down");
     } else if ((client = rpc_pool_client(&peers->pool, call->node, call->address, &msg)) == NULL) {
-        refuse(call, TG_UNREACHABLE, msg.text);
+        fail_call(call, TG_UNREACHABLE, msg.text);
     } else {
         rpc_client_call_take(client, call->type, &call->head, &call->payload, call->timeout_ms,
                              call->done, call->data);
@@ -80,30 +80,30 @@ static void send_on_loop(struct loop_call *post)
 
 void peer_call_start(struct peer_clients *peers, struct peer_call *call)
 {
-    atomic_fetch_add(&peers->references, 1);
+    atomic_fetch_add(&peers->refcount, 1);
     call->peers = peers;
     call->post.run = send_on_loop;
     call->post.data = call;
     loop_post(peers->loop, &call->post);
 }
 
-/* ---- threads that wait ---- */
+/* ---- Blocking calls ---- */
 
-struct waiting {
-    struct rpc_wait wait; /* first */
+struct blocking_call {
+    struct rpc_wait wait; /* must be first */
     struct peer_call call;
 };
 
-static void on_gone(struct rpc_wait *wait)
+static void free_blocking_call(struct rpc_wait *wait)
 {
-    struct waiting *w = (struct waiting *)wait;
+    struct blocking_call *w = (struct blocking_call *)wait;
 
     buf_close(&w->call.head);
     buf_close(&w->call.payload);
     free(w);
 }
 
-static void take_over(struct buf *from, struct buf *to)
+static void move_buf(struct buf *from, struct buf *to)
 {
     if (from == NULL)
         return;
@@ -116,7 +116,7 @@ int peer_call_wait(struct peer_clients *peers, node_id node, const char *address
                    const atomic_bool *stop, struct buf *reply_head, struct buf *reply_payload,
                    struct tg_errmsg *msg)
 {
-    struct waiting *w = calloc(1, sizeof *w);
+    struct blocking_call *w = calloc(1, sizeof *w);
 
     TG_CHECK_MEMORY(w != NULL);
     w->call.node = node;
@@ -125,9 +125,9 @@ int peer_call_wait(struct peer_clients *peers, node_id node, const char *address
     w->call.timeout_ms = timeout_ms;
     w->call.done = rpc_wait_reply;
     w->call.data = &w->wait;
-    take_over(head, &w->call.head);
-    take_over(payload, &w->call.payload);
-    int err = rpc_wait_begin(&w->wait, peers->loop, on_gone, msg);
+    move_buf(head, &w->call.head);
+    move_buf(payload, &w->call.payload);
+    int err = rpc_wait_begin(&w->wait, peers->loop, free_blocking_call, msg);
     if (err != 0)
         return err;
     peer_call_start(peers, &w->call);

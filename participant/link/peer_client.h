@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One RPC connection to each other participant, made when first needed. */
+/* RPC to other participants, over one lazily opened connection each. */
 #ifndef TG_PARTICIPANT_LINK_PEER_CLIENT_H
 #define TG_PARTICIPANT_LINK_PEER_CLIENT_H
 
@@ -15,36 +15,37 @@
 
 struct peer_clients;
 
-/* The loop must outlive the peers; secret is copied. TG_TOO_LARGE (the secret), TG_NOMEM. */
+/* The loop must outlive peers. Copies secret. Returns TG_TOO_LARGE (secret) or TG_NOMEM on
+ * failure. */
 int peer_clients_open(struct loop *loop, const char *secret, struct peer_clients **peers,
                       struct tg_errmsg *msg);
 void peer_clients_close(struct peer_clients *peers); /* on the loop; calls end with TG_CANCELED */
 
-/* A call in the air, owned by the caller until done ran. */
+/* Owned by the caller; must stay valid until done is called. */
 struct peer_call {
-    struct loop_call post; /* the peers' */
+    struct loop_call post; /* private */
     struct peer_clients *peers;
     node_id node;
     char address[ADDRESS_BYTES];
     uint16_t type;
-    struct buf head; /* taken over */
+    struct buf head; /* consumed by the call, as is payload */
     struct buf payload;
     uint64_t timeout_ms;
     rpc_done *done; /* on the loop */
     void *data;
 };
-/* Any thread. Sends once, in order of calls to the same node. */
+/* Sends without retrying. Calls to the same node are sent in order. Any thread. */
 void peer_call_start(struct peer_clients *peers, struct peer_call *call);
 
 enum {
-    /* A node out of reach for longer is not waited for: others have a copy. */
+    /* Calls fail fast once a node has been unreachable this long; other replicas can serve them. */
     PEER_PATIENCE_MS = 500
 };
 
-/* Any thread but the loop's: sends and waits. Takes over head and payload (may be NULL); replies
- * (may be NULL) get the answer in place of what they held, which the caller closes. Returns the
- * reply's err; TG_CANCELED when *stop is set meanwhile (stop may be NULL: the answer, if it comes,
- * is dropped), when the peers close or the loop ends. */
+/* Sends a request and blocks for the response; must not be called on the loop. Consumes head and
+ * payload, and replaces the contents of reply_head and reply_payload. The buffers and stop may be
+ * NULL. Returns the response's error, or TG_CANCELED if *stop is set, peers is closed or the loop
+ * ends. */
 int peer_call_wait(struct peer_clients *peers, node_id node, const char *address, uint16_t type,
                    struct buf *head, struct buf *payload, uint64_t timeout_ms,
                    const atomic_bool *stop, struct buf *reply_head, struct buf *reply_payload,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Runs a read whose version is known and writes its text into a stream. */
+/* Formats the result of a scan, get, range read or change feed. */
 #include "participant/read/read_output.h"
 
 #include <inttypes.h>
@@ -16,13 +16,13 @@ struct output {
     struct result_writer writer;
     const struct read_sink *sink;
     struct buf text;
-    /* _changes */
-    uint32_t next_version; /* index in point->versions: the first not yet reached */
-    version_t row_version; /* of the last row rows_written, … */
-    uint64_t row_skip;     /* … and how many rows of that version were rows_written */
-    uint64_t to_skip;      /* rows of the first version that an earlier answer gave */
+    /* Change feed only. */
+    uint32_t next_version; /* next unvisited index in point->versions */
+    version_t row_version; /* version of the last row */
+    uint64_t row_skip;     /* rows of that version seen so far */
+    uint64_t to_skip;      /* rows of the first version returned by earlier pages */
     uint64_t rows_written;
-    bool limited; /* the limit was reached */
+    bool limited; /* the page is full */
     bool flushed;
     bool *overflow;
 };
@@ -31,7 +31,7 @@ static int flush(struct output *out)
 {
     if (out->text.err != 0)
         return out->text.err;
-    /* An answer with a limit is kept whole: its token, in the head, is known only at the end. */
+    /* A page of changes is buffered whole: its token precedes it but is known only at the end. */
     if (out->text.len < READ_CHUNK_BYTES ||
         (out->request->kind == READ_CHANGES && out->request->limit > 0))
         return 0;
@@ -67,7 +67,7 @@ static int write_rows(void *data, const struct vector *columns, const struct vec
     return 0;
 }
 
-/* ---- _changes ---- */
+/* ---- Change feed ---- */
 
 static void write_truncate(struct output *out, const struct read_point_version *v)
 {
@@ -79,8 +79,8 @@ static void write_truncate(struct output *out, const struct read_point_version *
         buf_printf(&out->text, "%" PRIu64 ",%" PRIu64 ",truncate\n", v->version, v->time_us);
 }
 
-/* Moves on to `version`, saying on the way which versions emptied the table. Returns its entry,
- * NULL if it is not listed. */
+/* Advances to version, writing a record for each truncation passed. Returns the version's entry, or
+ * NULL if the read point does not list it. */
 static const struct read_point_version *advance_to(struct output *out, version_t version)
 {
     const struct msg_read_point_reply *point = out->point;
@@ -145,7 +145,7 @@ static int write_changes(void *data, const struct vector *columns, const struct 
     return err == 0 && out->limited ? TG_LIMIT : err;
 }
 
-/* ---- the head ---- */
+/* ---- Execution ---- */
 
 static void describe(struct output *out)
 {
@@ -215,7 +215,7 @@ int read_output_run(const struct table_reader_context *context, const struct rea
         describe(out);
         err = run_rows(out, context, msg);
         if (err == 0 && out->limited)
-            describe(out); /* the token of where it ended; nothing has been written yet */
+            describe(out); /* again, with the token for the end of the page */
     }
     result_writer_close(&out->writer);
     read_terms_close(&terms);

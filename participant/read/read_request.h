@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a read asks for, from the query string and, once the schema is known, in its terms. Pure. */
+/* Parses the parameters of a read and resolves them against the table's schema. No I/O. */
 #ifndef TG_PARTICIPANT_READ_READ_REQUEST_H
 #define TG_PARTICIPANT_READ_READ_REQUEST_H
 
@@ -16,9 +16,9 @@ enum read_kind { READ_SCAN, READ_GET, READ_RANGE, READ_CHANGES };
 
 enum {
     READ_TEXT_BYTES = 8192, /* of one query parameter */
-    READ_KEYS_MAX = 64,     /* key columns that may be named */
+    READ_KEYS_MAX = 64,     /* values in one key */
     READ_WAIT_MS_MAX = 60000,
-    READ_CHANGES_LIMIT_MAX = 100000, /* rows of one limited answer of _changes */
+    READ_CHANGES_LIMIT_MAX = 100000, /* rows in one page of _changes */
     READ_TOKEN_BYTES = 72
 };
 
@@ -28,10 +28,10 @@ struct read_request {
     char table[NAME_BYTES];
     struct read_bound bound;       /* version=, as_of=, until= */
     struct read_bound after;       /* _changes */
-    table_id token_table;          /* _changes: whose token it is, 0 = none was given */
-    uint64_t skip;                 /* _changes: rows of version after+1 that were given already */
+    table_id token_table;          /* _changes: table id in the token, or 0 without one */
+    uint64_t skip;                 /* _changes: rows of version after+1 already returned */
     bool local;                    /* consistency=local */
-    char columns[READ_TEXT_BYTES]; /* "" = all visible ones */
+    char columns[READ_TEXT_BYTES]; /* "" = all visible columns */
     uint64_t limit;                /* 0 = all */
     bool in_key_order;
     bool include_deleted;
@@ -39,41 +39,39 @@ struct read_request {
     uint64_t wait_ms;    /* _changes: long poll */
     uint32_t from_count; /* key= (get), from= */
     uint32_t to_count;
-    struct buf from[READ_KEYS_MAX]; /* texts: owned */
+    struct buf from[READ_KEYS_MAX]; /* unparsed values; owned */
     struct buf to[READ_KEYS_MAX];
 };
 
 /* Fetches the nth value of a query parameter: 0, TG_NOT_FOUND, TG_INVALID, TG_TOO_LARGE. */
 typedef int read_request_lookup(void *ctx, const char *name, unsigned nth, char *out, size_t cap);
 
-/* TG_INVALID with a sentence that names the parameter. Close it either way. */
+/* Fails with TG_INVALID and a message naming the parameter. Close request even on failure. */
 int read_request_parse(enum read_kind kind, const char *db, const char *table,
                        read_request_lookup *lookup, void *ctx, struct read_request *request,
                        struct tg_errmsg *msg);
-/* The names of the parameters that such a read knows. */
+/* Returns the parameter names valid for this kind of read. */
 const char *const *read_request_parameters(enum read_kind kind, size_t *count);
 void read_request_close(struct read_request *request);
 void read_request_point(const struct read_request *request, struct msg_read_point *message);
 
-/* The request in terms of the schema. */
+/* A request resolved against the schema. */
 struct read_terms {
     uint32_t column_count;
-    uint32_t *ids; /* stored column ids to read: those shown, then the delete sign if it is needed:
-                      owned */
+    uint32_t *ids; /* ids of the output columns, then the delete sign if needed; owned */
     uint32_t shown_count;
     struct result_column *shown; /* names point into the schema: owned */
     int delete_sign;             /* index in ids, -1 if not read */
     struct buf from, to;         /* encoded keys: owned */
     int64_t bucket;              /* the only tablet that can hold the key, -1 if unknown */
 };
-/* TG_INVALID (unknown column, a key value that does not parse, more values than key columns),
- * TG_NOMEM. Close it either way. */
+/* Fails with TG_INVALID (unknown column, invalid or too many key values) or TG_NOMEM. Close terms
+ * even on failure. */
 int read_terms_make(const struct read_request *request, const struct msg_read_point_reply *point,
                     struct read_terms *terms, struct tg_errmsg *msg);
 void read_terms_close(struct read_terms *terms);
 
-/* Where a limited answer of _changes ended: every row of versions of that table up to `version`,
- * and `skip` rows of the next one. */
+/* Formats a change feed position: all rows through `version`, plus `skip` rows of the next. */
 void read_token_print(table_id table, version_t version, uint64_t skip, char out[READ_TOKEN_BYTES]);
 
 #endif

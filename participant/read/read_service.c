@@ -16,8 +16,8 @@ struct read_service {
     struct loop *loop;
     struct leader_client *leader;
     struct table_reader_context context;
-    struct thread_pool *main;
-    struct thread_pool *express;
+    struct thread_pool *main_pool;
+    struct thread_pool *express_pool;
 };
 
 /* Owned by the loop until it is submitted to a pool. */
@@ -49,7 +49,8 @@ static void finish(struct read_job *job, int err, const char *message)
 static void enqueue(struct read_job *job, bool express)
 {
     job->express = express;
-    int err = thread_pool_submit(express ? job->service->express : job->service->main, &job->work);
+    int err = thread_pool_submit(express ? job->service->express_pool : job->service->main_pool,
+                                 &job->work);
     if (err != 0)
         finish(job, err, err == TG_BUSY ? "too many reads are waiting; retry later" : "");
 }
@@ -72,9 +73,9 @@ bool read_job_set_blocked(struct read_job *job, bool blocked)
 {
     TG_CHECK(!job->express && !loop_is_here(job->service->loop));
     if (blocked != job->blocked)
-        thread_pool_set_blocked(job->service->main, blocked);
+        thread_pool_set_blocked(job->service->main_pool, blocked);
     job->blocked = blocked;
-    return thread_pool_is_exhausted(job->service->main);
+    return thread_pool_is_exhausted(job->service->main_pool);
 }
 
 /* ---- Resolution ---- */
@@ -130,7 +131,7 @@ static void on_resolved(void *data, const struct rpc_reply *reply)
                "the token belongs to another table or a dropped one; restart with after=0");
     else if (should_poll(job))
         poll_later(job);
-    else if (thread_pool_try_run(job->service->main, &job->work) != 0)
+    else if (thread_pool_try_run(job->service->main_pool, &job->work) != 0)
         enqueue(job, true);
 }
 
@@ -181,10 +182,10 @@ int read_service_open(struct loop *loop, struct leader_client *leader,
     if (s == NULL)
         return TG_NOMEM;
     *s = (struct read_service){.loop = loop, .leader = leader, .context = *context};
-    int err = thread_pool_open(&options, &s->express);
+    int err = thread_pool_open(&options, &s->express_pool);
     options.threads_max = options.spares_max = threads;
     if (err == 0)
-        err = thread_pool_open(&options, &s->main);
+        err = thread_pool_open(&options, &s->main_pool);
     if (err == 0)
         *service = s;
     else
@@ -196,7 +197,7 @@ void read_service_close(struct read_service *service)
 {
     if (service == NULL)
         return;
-    thread_pool_close(service->express); /* first, because it submits to the main pool */
-    thread_pool_close(service->main);
+    thread_pool_close(service->express_pool); /* first, because it submits to the main pool */
+    thread_pool_close(service->main_pool);
     free(service);
 }

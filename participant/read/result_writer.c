@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rows to text: CSV or JSON lines. Room for a whole row is made first, so that its values are
- * written without looking at the buffer's end again. */
+/* Space for a row's worst case is reserved up front, so values are written without bounds
+ * checks. */
 #include "participant/read/result_writer.h"
 
 #include <stdlib.h>
@@ -9,22 +9,22 @@
 #include "common/base/json.h"
 
 enum {
-    COPY_BYTES = 16,     /* what copies may read and write behind a text */
+    COPY_BYTES = 16,     /* copies may overrun source and destination by this much */
     JSON_GROWTH_MAX = 6, /* a byte as \u00XX */
     CSV_GROWTH_MAX = 2   /* a quote doubled */
 };
 
 struct result_slot {
-    type_printer *print; /* NULL: bytes */
+    type_printer *print; /* NULL for variable-length types */
     unsigned scale;
     bool is_real;  /* may be inf or nan */
     bool is_bare;  /* JSON: without quotes */
-    bool is_json;  /* a document */
-    uint8_t *lead; /* JSON: comma, key and colon, COPY_BYTES behind them */
-    size_t before; /* its length */
+    bool is_json;  /* a JSON column */
+    uint8_t *lead; /* JSON: comma, key and colon, padded by COPY_BYTES */
+    size_t before;
 };
 
-/* ---- opening ---- */
+/* ---- Lifecycle ---- */
 
 static int make_lead(struct result_slot *slot, const char *name, bool is_first)
 {
@@ -82,12 +82,12 @@ void result_writer_close(struct result_writer *writer)
     memset(writer, 0, sizeof *writer);
 }
 
-/* ---- bytes ---- */
+/* ---- Strings ---- */
 
 #define ONES UINT64_C(0x0101010101010101)
 #define TOPS UINT64_C(0x8080808080808080)
 
-/* Top bits of the bytes that are c; bytes behind the first such may be marked wrongly. */
+/* Sets the top bit of each byte equal to c. Bytes after the first match may be false positives. */
 static inline uint64_t mark_equal(uint64_t word, uint8_t c)
 {
     uint64_t x = word ^ (ONES * c);
@@ -101,14 +101,14 @@ static inline uint64_t mark_csv(uint64_t word)
            mark_equal(word, '\r');
 }
 
-/* Not plain ASCII, or a character with an escape. */
+/* Marks non-ASCII bytes and those that JSON escapes. */
 static inline uint64_t mark_json(uint64_t word)
 {
     return ((word | ((word - ONES * ' ') & ~word)) & TOPS) | mark_equal(word, '"') |
            mark_equal(word, '\\');
 }
 
-/* The first len bytes of a word, harmless ones behind them. */
+/* Keeps the first len bytes of a word and fills the rest with bytes that need no escaping. */
 static inline uint64_t first_bytes(uint64_t word, size_t len)
 {
     if (len >= sizeof word)
@@ -117,8 +117,7 @@ static inline uint64_t first_bytes(uint64_t word, size_t len)
     return (word & ~behind) | (ONES * 'a' & behind);
 }
 
-/* Copies a value and says whether all of it is plain; may read and write COPY_BYTES behind its
- * end, which vectors and the row's room have. */
+/* Fast path: copies a value and reports whether it needs no escaping. May overrun by COPY_BYTES. */
 #define COPY_PLAIN(name, mark)                                         \
     static inline bool name(uint8_t *to, const uint8_t *p, size_t len) \
     {                                                                  \
@@ -142,7 +141,7 @@ static inline uint8_t *put_bytes(uint8_t *to, const uint8_t *from, size_t len)
     return to + len;
 }
 
-/* A lead: COPY_BYTES behind it may be read, and behind `to` written. */
+/* Copies a key prefix. May overrun by COPY_BYTES. */
 static inline uint8_t *put_lead(uint8_t *to, const struct result_slot *slot)
 {
     for (size_t at = 0; at < slot->before; at += COPY_BYTES)
@@ -150,8 +149,8 @@ static inline uint8_t *put_lead(uint8_t *to, const struct result_slot *slot)
     return to + slot->before;
 }
 
-/* A document as it was loaded. Line ends in it can only lie between its tokens: as blanks they keep
- * one row on one line. */
+/* Copies a JSON value verbatim. Newlines can occur only between tokens, and become spaces to keep
+ * the row on one line. */
 static uint8_t *put_document(uint8_t *to, struct slice bytes)
 {
     for (size_t i = 0; i < bytes.len; i++)
@@ -159,7 +158,7 @@ static uint8_t *put_document(uint8_t *to, struct slice bytes)
     return to + bytes.len;
 }
 
-/* What needs escapes, by way of the careful writer. There is room. */
+/* Slow path for strings that need escaping. The space is already reserved. */
 static uint8_t *put_escaped(uint8_t *to, struct slice bytes, struct buf *out)
 {
     out->len = (size_t)(to - out->data);
@@ -206,14 +205,14 @@ static inline uint8_t *csv_bytes(uint8_t *to, struct slice bytes)
     return to + bytes.len;
 }
 
-/* ---- rows ---- */
+/* ---- Rows ---- */
 
 static inline uint8_t *put_fixed(uint8_t *to, const struct result_slot *slot, const void *value)
 {
     return (uint8_t *)slot->print(value, slot->scale, (char *)to);
 }
 
-/* Numbers bare, but for inf and nan, which do not end in a digit; all else in quotes. */
+/* Quotes everything except finite numbers; inf and nan do not end in a digit. */
 static inline uint8_t *json_fixed(uint8_t *to, const struct result_slot *slot, const void *value)
 {
     *to = '"';
@@ -263,12 +262,12 @@ static uint8_t *csv_row(const struct result_writer *writer, const struct vector 
             to = put_fixed(to, slot, vector_fixed(vector, row));
         *to++ = ',';
     }
-    return to - (writer->column_count > 0); /* no comma behind the last */
+    return to - (writer->column_count > 0); /* drop the trailing comma */
 }
 
-/* The most that a row can take. */
-static size_t row_room(const struct result_writer *writer, const struct vector *vectors,
-                       uint32_t row, size_t prefix)
+/* Returns an upper bound on the formatted size of a row. */
+static size_t max_row_bytes(const struct result_writer *writer, const struct vector *vectors,
+                            uint32_t row, size_t prefix)
 {
     size_t growth = writer->format == RESULT_JSON ? JSON_GROWTH_MAX : CSV_GROWTH_MAX;
     size_t room = writer->row_bytes + prefix;
@@ -286,7 +285,7 @@ void result_writer_row(struct result_writer *writer, const struct vector *vector
     const char *text = prefix == NULL ? "" : json ? prefix->json : prefix->csv;
     size_t len = prefix == NULL ? 0 : strlen(text);
 
-    if (buf_reserve(out, row_room(writer, vectors, row, len)) != 0)
+    if (buf_reserve(out, max_row_bytes(writer, vectors, row, len)) != 0)
         return;
     uint8_t *to = out->data + out->len;
     if (json)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rows to text: CSV or JSON lines. Pure. */
+/* Formats rows as CSV or JSON Lines. */
 #ifndef TG_PARTICIPANT_READ_RESULT_WRITER_H
 #define TG_PARTICIPANT_READ_RESULT_WRITER_H
 
@@ -9,9 +9,8 @@
 #include "common/model/vector.h"
 
 enum result_format {
-    RESULT_JSON, /* one object a line */
-    RESULT_CSV /* comma, quotes where needed, NULL as \N, no header line: loads back with enclose:"
-                  and trim_double_quotes:true */
+    RESULT_JSON, /* one object per line */
+    RESULT_CSV   /* no header, NULL as \N; reloads with enclose:" and trim_double_quotes:true */
 };
 
 struct result_column {
@@ -19,7 +18,7 @@ struct result_column {
     struct column_type type;
 };
 
-/* What stands before the columns of every row. */
+/* Text written before a row's first column. */
 struct result_prefix {
     const char *json; /* e.g. "\"_version\":7,\"_op\":\"upsert\","; "" for none */
     const char *csv;  /* e.g. "7,upsert,"; "" for none */
@@ -31,16 +30,16 @@ struct result_writer {
     enum result_format format;
     uint32_t column_count;
     const struct result_column *columns;
-    struct result_slot *slots; /* per column: how its values are written, made once; owned */
-    size_t row_bytes;          /* room that a row needs, the bytes of its strings left out */
+    struct result_slot *slots; /* precomputed formatting per column; owned */
+    size_t row_bytes;          /* maximum row size, excluding string contents */
 };
 
-/* 0 or TG_NOMEM. */
+/* Borrows columns. Returns 0 or TG_NOMEM. */
 int result_writer_open(struct result_writer *writer, enum result_format format,
                        const struct result_column *columns, uint32_t column_count);
 void result_writer_close(struct result_writer *writer);
-/* Appends row `row` of the vectors, with a newline. prefix may be NULL. Vectors keep the promise of
- * vector.h that 16 bytes behind their end may be read. */
+/* Appends one row and a newline. prefix may be NULL. Relies on the 16 bytes of readable padding
+ * that vector.h guarantees. */
 void result_writer_row(struct result_writer *writer, const struct vector *vectors, uint32_t row,
                        const struct result_prefix *prefix, struct buf *out);
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One read of a whole table at one version. */
+/* Concatenates or merges the rows of a table's tablets. */
 #include "participant/read/table_reader.h"
 
 #include <stdlib.h>
@@ -10,13 +10,13 @@
 #include "common/model/rowset_block.h"
 #include "participant/read/tablet_source.h"
 
-/* Columns to read: the wanted ones first, then key columns that ordering needs. */
+/* The requested columns, followed by any key columns needed for ordering. */
 struct columns {
     uint32_t count;
     uint32_t *ids;
     struct column_type *types;
     uint32_t key_count;
-    uint32_t *keys; /* where each key column is in ids */
+    uint32_t *keys; /* index in ids of each key column */
 };
 
 static void columns_close(struct columns *columns)
@@ -41,12 +41,12 @@ static uint32_t columns_add(struct columns *columns, const struct schema *schema
 static int columns_open(struct columns *columns, const struct table_read *read)
 {
     const struct schema *schema = &read->point->schema;
-    size_t room = read->column_count + schema->key_count + 1;
+    size_t capacity = read->column_count + schema->key_count + 1;
 
     memset(columns, 0, sizeof *columns);
-    columns->ids = calloc(room, sizeof *columns->ids);
-    columns->types = calloc(room, sizeof *columns->types);
-    columns->keys = calloc(room, sizeof *columns->keys);
+    columns->ids = calloc(capacity, sizeof *columns->ids);
+    columns->types = calloc(capacity, sizeof *columns->types);
+    columns->keys = calloc(capacity, sizeof *columns->keys);
     if (columns->ids == NULL || columns->types == NULL || columns->keys == NULL)
         return TG_NOMEM;
     for (uint32_t i = 0; i < read->column_count; i++)
@@ -58,23 +58,23 @@ static int columns_open(struct columns *columns, const struct table_read *read)
     return 0;
 }
 
-/* A tablet's rows, a batch at a time. */
-struct feed {
+/* A tablet and its current batch of rows. */
+struct input {
     struct tablet_source source;
     struct vector *vectors; /* columns.count, and one for versions */
     uint32_t rows, row;
 };
 
-struct reading {
+struct reader {
     const struct table_reader_context *context;
     const struct table_read *read;
     struct columns columns;
-    struct silent_nodes silent;
-    uint32_t feed_count;
-    struct feed *feeds;
+    struct unresponsive_nodes unresponsive;
+    uint32_t input_count;
+    struct input *inputs;
     table_reader_rows *rows;
     void *data;
-    uint64_t left; /* of the limit */
+    uint64_t left; /* rows until the limit */
 };
 
 static struct vector *new_vectors(const struct columns *columns)
@@ -96,23 +96,24 @@ static void close_vectors(struct vector *vectors, const struct columns *columns)
     free(vectors);
 }
 
-static bool must_stop(const struct reading *r)
+static bool must_stop(const struct reader *r)
 {
     return r->read->stop != NULL && atomic_load(r->read->stop);
 }
 
-static int refill(struct reading *r, struct feed *feed, uint32_t max, struct tg_errmsg *msg)
+static int refill(struct reader *r, struct input *input, uint32_t max, struct tg_errmsg *msg)
 {
     bool changes = r->read->mode == READ_TABLET_CHANGES;
 
-    feed->row = 0;
+    input->row = 0;
     if (must_stop(r))
-        return tg_fail(msg, TG_CANCELED, "the read was stopped");
-    return tablet_source_next(&feed->source, max, feed->vectors,
-                              changes ? &feed->vectors[r->columns.count] : NULL, &feed->rows, msg);
+        return tg_fail(msg, TG_CANCELED, "read was canceled");
+    return tablet_source_next(&input->source, max, input->vectors,
+                              changes ? &input->vectors[r->columns.count] : NULL, &input->rows,
+                              msg);
 }
 
-static int give(struct reading *r, const struct vector *vectors, uint32_t rows)
+static int emit(struct reader *r, const struct vector *vectors, uint32_t rows)
 {
     bool changes = r->read->mode == READ_TABLET_CHANGES;
 
@@ -123,29 +124,29 @@ static int give(struct reading *r, const struct vector *vectors, uint32_t rows)
     return r->rows(r->data, vectors, changes ? &vectors[r->columns.count] : NULL, rows);
 }
 
-static int run_one_by_one(struct reading *r, struct tg_errmsg *msg)
+static int run_unordered(struct reader *r, struct tg_errmsg *msg)
 {
-    for (uint32_t i = 0; i < r->feed_count && r->left > 0; i++) {
-        struct feed *feed = &r->feeds[i];
+    for (uint32_t i = 0; i < r->input_count && r->left > 0; i++) {
+        struct input *input = &r->inputs[i];
         int err;
 
-        feed->vectors = new_vectors(&r->columns);
-        if (feed->vectors == NULL)
+        input->vectors = new_vectors(&r->columns);
+        if (input->vectors == NULL)
             return TG_NOMEM;
         do {
-            err = refill(r, feed, r->left < BLOCK_ROWS ? (uint32_t)r->left : BLOCK_ROWS, msg);
-            if (err == 0 && feed->rows > 0)
-                err = give(r, feed->vectors, feed->rows);
-        } while (err == 0 && feed->rows > 0 && r->left > 0);
-        close_vectors(feed->vectors, &r->columns);
-        feed->vectors = NULL;
+            err = refill(r, input, r->left < BLOCK_ROWS ? (uint32_t)r->left : BLOCK_ROWS, msg);
+            if (err == 0 && input->rows > 0)
+                err = emit(r, input->vectors, input->rows);
+        } while (err == 0 && input->rows > 0 && r->left > 0);
+        close_vectors(input->vectors, &r->columns);
+        input->vectors = NULL;
         if (err != 0)
             return err;
     }
     return 0;
 }
 
-static int compare_rows(const struct reading *r, const struct feed *a, const struct feed *b)
+static int compare_rows(const struct reader *r, const struct input *a, const struct input *b)
 {
     int order = 0;
 
@@ -158,19 +159,19 @@ static int compare_rows(const struct reading *r, const struct feed *a, const str
     return order;
 }
 
-/* Which feed's current row comes first, by key or, for changes, by version; equal ones in tablet
- * order. NULL at the end. Few tablets: a plain look at all of them. */
-static struct feed *least(struct reading *r)
+/* Returns the input with the smallest key (for changes, version), or NULL at the end. Ties go to
+ * the first tablet. A linear search suffices for typical bucket counts. */
+static struct input *min_input(struct reader *r)
 {
-    struct feed *best = NULL;
+    struct input *best = NULL;
 
-    for (uint32_t i = 0; i < r->feed_count; i++) {
-        struct feed *feed = &r->feeds[i];
+    for (uint32_t i = 0; i < r->input_count; i++) {
+        struct input *input = &r->inputs[i];
 
-        if (feed->rows == 0)
+        if (input->rows == 0)
             continue;
-        if (best == NULL || compare_rows(r, feed, best) < 0)
-            best = feed;
+        if (best == NULL || compare_rows(r, input, best) < 0)
+            best = input;
     }
     return best;
 }
@@ -184,38 +185,38 @@ static bool is_large(const struct vector *vectors, uint32_t count)
     return bytes >= TABLE_READER_ORDERED_BYTES;
 }
 
-static int merge_feeds(struct reading *r, struct vector *out, uint32_t batch, struct tg_errmsg *msg)
+static int merge_inputs(struct reader *r, struct vector *out, uint32_t batch, struct tg_errmsg *msg)
 {
     uint32_t rows = 0;
     int err = 0;
 
-    for (uint32_t i = 0; i < r->feed_count && err == 0; i++)
-        err = refill(r, &r->feeds[i], batch, msg);
+    for (uint32_t i = 0; i < r->input_count && err == 0; i++)
+        err = refill(r, &r->inputs[i], batch, msg);
     while (err == 0 && r->left > rows) {
-        struct feed *feed = least(r);
+        struct input *input = min_input(r);
 
-        if (feed == NULL)
+        if (input == NULL)
             break;
-        TG_CHECK(feed->row < feed->rows);
+        TG_CHECK(input->row < input->rows);
         for (uint32_t c = 0; c <= r->columns.count && err == 0; c++)
-            if (feed->vectors[c].rows > 0)
-                err = vector_append_row(&out[c], &feed->vectors[c], feed->row);
+            if (input->vectors[c].rows > 0)
+                err = vector_append_row(&out[c], &input->vectors[c], input->row);
         rows++;
-        if (err == 0 && ++feed->row == feed->rows && r->left > rows)
-            err = refill(r, feed, batch, msg);
+        if (err == 0 && ++input->row == input->rows && r->left > rows)
+            err = refill(r, input, batch, msg);
         if (err == 0 && (rows == BLOCK_ROWS || is_large(out, r->columns.count))) {
-            err = give(r, out, rows);
+            err = emit(r, out, rows);
             rows = 0;
             for (uint32_t c = 0; c <= r->columns.count; c++)
                 vector_clear(&out[c]);
         }
     }
-    return err == 0 && rows > 0 ? give(r, out, rows) : err;
+    return err == 0 && rows > 0 ? emit(r, out, rows) : err;
 }
 
-static int run_in_order(struct reading *r, struct tg_errmsg *msg)
+static int run_in_order(struct reader *r, struct tg_errmsg *msg)
 {
-    uint32_t batch = TABLE_READER_ORDERED_ROWS / (r->feed_count + 1) + 64;
+    uint32_t batch = TABLE_READER_ORDERED_ROWS / (r->input_count + 1) + 64;
     struct vector *out = new_vectors(&r->columns);
     int err = out == NULL ? TG_NOMEM : 0;
 
@@ -223,14 +224,14 @@ static int run_in_order(struct reading *r, struct tg_errmsg *msg)
         batch = BLOCK_ROWS;
     if (r->left < batch)
         batch = (uint32_t)r->left;
-    for (uint32_t i = 0; i < r->feed_count && err == 0; i++) {
-        r->feeds[i].vectors = new_vectors(&r->columns);
-        err = r->feeds[i].vectors == NULL ? TG_NOMEM : 0;
+    for (uint32_t i = 0; i < r->input_count && err == 0; i++) {
+        r->inputs[i].vectors = new_vectors(&r->columns);
+        err = r->inputs[i].vectors == NULL ? TG_NOMEM : 0;
     }
     if (err == 0)
-        err = merge_feeds(r, out, batch, msg);
-    for (uint32_t i = 0; i < r->feed_count; i++)
-        close_vectors(r->feeds[i].vectors, &r->columns);
+        err = merge_inputs(r, out, batch, msg);
+    for (uint32_t i = 0; i < r->input_count; i++)
+        close_vectors(r->inputs[i].vectors, &r->columns);
     close_vectors(out, &r->columns);
     return err;
 }
@@ -239,7 +240,7 @@ int table_reader_run(const struct table_reader_context *context, const struct ta
                      table_reader_rows *rows, void *data, struct tg_errmsg *msg)
 {
     const struct msg_read_point_reply *point = read->point;
-    struct reading r = {
+    struct reader r = {
         .context = context,
         .read = read,
         .rows = rows,
@@ -248,22 +249,22 @@ int table_reader_run(const struct table_reader_context *context, const struct ta
     };
     int err = columns_open(&r.columns, read);
 
-    r.feeds = calloc(point->tablet_count + 1, sizeof *r.feeds);
-    if (r.feeds == NULL)
+    r.inputs = calloc(point->tablet_count + 1, sizeof *r.inputs);
+    if (r.inputs == NULL)
         err = TG_NOMEM;
     for (uint32_t i = 0; i < point->tablet_count && err == 0; i++) {
         if (read->bucket >= 0 && read->bucket != i)
             continue;
-        err = tablet_source_open(&r.feeds[r.feed_count].source, context, read, &point->tablets[i],
-                                 r.columns.ids, r.columns.count, &r.silent);
-        r.feed_count++;
+        err = tablet_source_open(&r.inputs[r.input_count].source, context, read, &point->tablets[i],
+                                 r.columns.ids, r.columns.count, &r.unresponsive);
+        r.input_count++;
     }
     if (err == 0)
         err = read->in_key_order || read->mode == READ_TABLET_CHANGES ? run_in_order(&r, msg)
-                                                                      : run_one_by_one(&r, msg);
-    for (uint32_t i = 0; i < r.feed_count; i++)
-        tablet_source_close(&r.feeds[i].source);
-    free(r.feeds);
+                                                                      : run_unordered(&r, msg);
+    for (uint32_t i = 0; i < r.input_count; i++)
+        tablet_source_close(&r.inputs[i].source);
+    free(r.inputs);
     columns_close(&r.columns);
     return err;
 }

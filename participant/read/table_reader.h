@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One read of a whole table at one version, wherever its tablets lie: from the own store where this
- * node has a good replica, from peers where not, and from another replica when one turns out to be
- * behind, damaged or gone. Runs on a worker thread and waits there. */
+/* Reads a table at one version. Each tablet is read locally if this node has a healthy replica,
+ * otherwise from a peer, failing over if a replica is lagging, corrupt or unreachable. Blocks, so
+ * it must run on a worker thread. */
 #ifndef TG_PARTICIPANT_READ_TABLE_READER_H
 #define TG_PARTICIPANT_READ_TABLE_READER_H
 
@@ -19,9 +19,9 @@
 #include "participant/tablet/tablet_set.h"
 
 enum {
-    TABLE_READER_PEER_MS = 10000, /* a peer's answer, one block; then another replica is asked */
-    TABLE_READER_ORDERED_ROWS = 65536,           /* read ahead of all tablets together, … */
-    TABLE_READER_ORDERED_BYTES = 8 * 1024 * 1024 /* … and bytes given at a time, about */
+    TABLE_READER_PEER_MS = 10000,      /* timeout for one block from a peer, before failing over */
+    TABLE_READER_ORDERED_ROWS = 65536, /* merge read-ahead, over all tablets */
+    TABLE_READER_ORDERED_BYTES = 8 * 1024 * 1024 /* approximate limit on a merged batch */
 };
 
 struct table_reader_context {
@@ -35,24 +35,23 @@ struct table_read {
     const struct msg_read_point_reply *point; /* resolved version, tablets and nodes */
     enum read_tablet_mode mode;
     uint32_t column_count;
-    const uint32_t *columns; /* stored column ids, in the order wanted */
+    const uint32_t *columns; /* stored column ids, in output order */
     bool include_deleted;
-    bool in_key_order;       /* over the whole table; else tablet after tablet */
+    bool in_key_order;       /* merge the tablets instead of concatenating them */
     int64_t bucket;          /* only this tablet; -1 = all */
     struct slice from, to;   /* encoded keys: [from, to) */
     uint64_t limit;          /* rows; 0 = all */
-    const atomic_bool *stop; /* checked between blocks: ends with TG_CANCELED. May be NULL */
+    const atomic_bool *stop; /* optional cancellation flag, checked between blocks */
 };
 
-/* Rows of the wanted columns; for READ_TABLET_CHANGES, whose rows come in order of versions over
- * the whole table, also their versions. Valid during the call. 0 to go on, else the read ends with
- * that error. */
+/* Receives a batch, valid during the call. versions is set only for READ_TABLET_CHANGES, whose rows
+ * arrive in version order. A nonzero return ends the read with that error. */
 typedef int table_reader_rows(void *data, const struct vector *columns,
                               const struct vector *versions, uint32_t rows);
 
-/* 0 when all rows were given. TG_UNREACHABLE: no good replica of a tablet answered; TG_CORRUPT:
- * every replica's copy is damaged; TG_CANCELED; what `rows` returned. Rows that were given before
- * an error stay given: whoever writes them must break the answer off. */
+/* Returns 0 after the last row. Errors: TG_UNREACHABLE (no replica could serve a tablet),
+ * TG_CORRUPT, TG_CANCELED, or the callback's. Rows delivered before an error are a partial result
+ * and must not be presented as complete. */
 int table_reader_run(const struct table_reader_context *context, const struct table_read *read,
                      table_reader_rows *rows, void *data, struct tg_errmsg *msg);
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* MSG_READ_TABLET on the node that holds the replica. */
+/* Serves MSG_READ_TABLET from the local replica. */
 #include "participant/read/tablet_reader.h"
 
 #include <pthread.h>
@@ -32,7 +32,7 @@ int tablet_reader_open(struct store *store, struct tablet_set *tablets,
     else
         err = version_map_at(&share, message->version, message->need, &view);
     if (err != 0)
-        tg_fail(msg, err, "tablet %lu has not bound version %lu here", message->tablet,
+        tg_fail(msg, err, "local replica of tablet %lu does not have version %lu", message->tablet,
                 message->need);
     if (err == 0) {
         inputs = calloc((size_t)view.count + 1, sizeof *inputs);
@@ -61,10 +61,10 @@ int tablet_reader_open(struct store *store, struct tablet_set *tablets,
     return err;
 }
 
-/* ---- cursors whose read goes on ---- */
+/* ---- Cursor cache, oldest entry first ---- */
 
-struct kept {
-    struct digest key; /* of the message that goes on */
+struct cached {
+    struct digest key; /* of the request expected next */
     struct msg_read_tablet message;
     struct merge_cursor *cursor;
     uint64_t since_ms;
@@ -86,11 +86,11 @@ struct tablet_reader_pool {
     pthread_mutex_t lock;   /* protects the fields below */
     unsigned encoder_count; /* encoders not in use; there is one per thread */
     struct block_encoder *encoders[TABLET_READER_THREADS];
-    unsigned kept_count;
-    struct kept kept[TABLET_READER_IDLE_MAX];
+    unsigned cached_count;
+    struct cached cached[TABLET_READER_IDLE_MAX];
 };
 
-/* What two messages must have in common for one cursor to serve both: everything but the limit. */
+/* Computes a request's cache key, which covers everything except the row limit. */
 static int key_of(const struct msg_read_tablet *message, struct digest *key)
 {
     struct msg_read_tablet same = *message;
@@ -106,78 +106,80 @@ static int key_of(const struct msg_read_tablet *message, struct digest *key)
     return err;
 }
 
-static void kept_close(struct kept *kept)
+static void cached_close(struct cached *cached)
 {
-    merge_cursor_close(kept->cursor);
-    msg_read_tablet_close(&kept->message);
+    merge_cursor_close(cached->cursor);
+    msg_read_tablet_close(&cached->message);
 }
 
-/* With the lock held. */
-static struct kept take_out(struct tablet_reader_pool *pool, unsigned at)
+/* Requires the lock. */
+static struct cached cache_remove(struct tablet_reader_pool *pool, unsigned at)
 {
-    TG_CHECK(at < pool->kept_count);
-    struct kept kept = pool->kept[at];
+    TG_CHECK(at < pool->cached_count);
+    struct cached cached = pool->cached[at];
 
-    pool->kept_count--;
-    memmove(&pool->kept[at], &pool->kept[at + 1], (pool->kept_count - at) * sizeof pool->kept[0]);
-    return kept;
+    pool->cached_count--;
+    memmove(&pool->cached[at], &pool->cached[at + 1],
+            (pool->cached_count - at) * sizeof pool->cached[0]);
+    return cached;
 }
 
-/* A kept cursor that goes on where the message does. */
-static bool find_kept(struct tablet_reader_pool *pool, const struct digest *key, struct kept *kept)
+/* Removes and returns the entry for key, if there is one. */
+static bool cache_take(struct tablet_reader_pool *pool, const struct digest *key,
+                       struct cached *cached)
 {
     bool is_found = false;
 
     pthread_mutex_lock(&pool->lock);
-    for (unsigned i = 0; i < pool->kept_count && !is_found; i++) {
-        is_found = digest_equal(&pool->kept[i].key, key);
+    for (unsigned i = 0; i < pool->cached_count && !is_found; i++) {
+        is_found = digest_equal(&pool->cached[i].key, key);
         if (is_found)
-            *kept = take_out(pool, i);
+            *cached = cache_remove(pool, i);
     }
     pthread_mutex_unlock(&pool->lock);
     return is_found;
 }
 
-static void keep(struct tablet_reader_pool *pool, struct kept *kept)
+static void cache_put(struct tablet_reader_pool *pool, struct cached *cached)
 {
-    struct kept oldest = {0};
+    struct cached oldest = {0};
 
-    kept->since_ms = clock_monotonic_ms(clock_system());
+    cached->since_ms = clock_monotonic_ms(clock_system());
     pthread_mutex_lock(&pool->lock);
-    if (pool->kept_count == TABLET_READER_IDLE_MAX)
-        oldest = take_out(pool, 0);
-    pool->kept[pool->kept_count++] = *kept;
+    if (pool->cached_count == TABLET_READER_IDLE_MAX)
+        oldest = cache_remove(pool, 0);
+    pool->cached[pool->cached_count++] = *cached;
     pthread_mutex_unlock(&pool->lock);
-    kept_close(&oldest);
+    cached_close(&oldest);
 }
 
-/* Lets go of those whose reader seems to be gone. Returns how long to wait until the next look. */
-static uint64_t drop_old(void *data)
+/* Closes idle cursors. Returns the milliseconds until the next one expires. */
+static uint64_t cache_expire(void *data)
 {
     struct tablet_reader_pool *pool = data;
     uint64_t now = clock_monotonic_ms(clock_system());
 
     for (;;) {
-        struct kept old = {0};
+        struct cached old = {0};
         uint64_t wait = THREAD_POOL_IDLE_MS;
 
         pthread_mutex_lock(&pool->lock);
-        if (pool->kept_count > 0) {
-            uint64_t end = pool->kept[0].since_ms + TABLET_READER_IDLE_MS;
+        if (pool->cached_count > 0) {
+            uint64_t end = pool->cached[0].since_ms + TABLET_READER_IDLE_MS;
 
             if (end <= now)
-                old = take_out(pool, 0);
+                old = cache_remove(pool, 0);
             else
                 wait = end - now;
         }
         pthread_mutex_unlock(&pool->lock);
         if (old.cursor == NULL)
             return wait;
-        kept_close(&old);
+        cached_close(&old);
     }
 }
 
-/* ---- one answer ---- */
+/* ---- Reading one block ---- */
 
 static int encode_rows(struct merge_cursor *cursor, const struct msg_read_tablet *message,
                        uint32_t max, struct block_encoder *encoder, struct vector *vectors,
@@ -197,12 +199,12 @@ static int encode_rows(struct merge_cursor *cursor, const struct msg_read_tablet
     for (uint32_t i = 0; i < count; i++)
         columns[i] = &vectors[i];
     err = block_encode(encoder, columns, ids, count, 0, *rows, payload);
-    return err == 0 ? 0 : tg_fail(msg, err, "the rows cannot be encoded");
+    return err == 0 ? 0 : tg_fail(msg, err, "could not encode rows");
 }
 
-static int answer(struct merge_cursor *cursor, const struct msg_read_tablet *message,
-                  struct block_encoder *encoder, struct msg_read_tablet_reply *reply,
-                  struct buf *payload, struct tg_errmsg *msg)
+static int read_block(struct merge_cursor *cursor, const struct msg_read_tablet *message,
+                      struct block_encoder *encoder, struct msg_read_tablet_reply *reply,
+                      struct buf *payload, struct tg_errmsg *msg)
 {
     uint32_t columns = message->column_count;
     uint32_t max = BLOCK_ROWS;
@@ -235,36 +237,36 @@ static int answer(struct merge_cursor *cursor, const struct msg_read_tablet *mes
 static int read_job(struct tablet_reader_pool *pool, struct job *job, struct block_encoder *encoder,
                     struct msg_read_tablet_reply *reply, struct buf *payload, struct tg_errmsg *msg)
 {
-    struct kept kept = {0};
+    struct cached cached = {0};
     struct digest key;
 
     if (atomic_load(&pool->closing))
-        return tg_fail(msg, TG_CLOSED, "the node shuts down");
+        return tg_fail(msg, TG_CLOSED, "node is shutting down");
     if (job->message.column_count == 0 || job->message.column_count > COLUMNS_MAX + 1)
-        return tg_fail(msg, TG_INVALID, "no columns, or more than %d", COLUMNS_MAX + 1);
+        return tg_fail(msg, TG_INVALID, "column count must be between 1 and %d", COLUMNS_MAX + 1);
     int err = key_of(&job->message, &key);
-    if (err == 0 && (job->message.position.len == 0 || !find_kept(pool, &key, &kept))) {
-        kept.message = job->message;
+    if (err == 0 && (job->message.position.len == 0 || !cache_take(pool, &key, &cached))) {
+        cached.message = job->message;
         memset(&job->message, 0, sizeof job->message);
-        err = tablet_reader_open(pool->store, pool->tablets, &kept.message, &kept.cursor, msg);
+        err = tablet_reader_open(pool->store, pool->tablets, &cached.message, &cached.cursor, msg);
     } else if (err == 0) {
-        kept.message.row_limit = job->message.row_limit;
+        cached.message.row_limit = job->message.row_limit;
     }
     if (err == 0)
-        err = answer(kept.cursor, &kept.message, encoder, reply, payload, msg);
+        err = read_block(cached.cursor, &cached.message, encoder, reply, payload, msg);
     if (err == 0 && !reply->done) {
-        buf_clear(&kept.message.position);
-        buf_append(&kept.message.position, reply->position.data, reply->position.len);
-        if (kept.message.position.err == 0 && key_of(&kept.message, &kept.key) == 0) {
-            keep(pool, &kept);
+        buf_clear(&cached.message.position);
+        buf_append(&cached.message.position, reply->position.data, reply->position.len);
+        if (cached.message.position.err == 0 && key_of(&cached.message, &cached.key) == 0) {
+            cache_put(pool, &cached);
             return 0;
         }
     }
-    kept_close(&kept);
+    cached_close(&cached);
     return err;
 }
 
-/* ---- threads for peers ---- */
+/* ---- Thread pool ---- */
 
 static void run_job(void *data)
 {
@@ -288,8 +290,8 @@ static void run_job(void *data)
         tablet_set_suspect(pool->tablets, tablet);
     if (err != 0) {
         if (err != TG_BEHIND && err != TG_CLOSED)
-            log_warn("read", "cannot_serve tablet=%lu err=%s reason=%s", tablet, tg_err_name(err),
-                     log_quote(msg.text));
+            log_warn("read", "could not serve peer tablet=%lu error=%s reason=%s", tablet,
+                     tg_err_name(err), log_quote(msg.text));
         job->done(job->data, err, msg.text[0] != 0 ? msg.text : tg_err_sentence(err), NULL, NULL);
     } else {
         job->done(job->data, 0, "", &reply, &payload);
@@ -316,7 +318,7 @@ int tablet_reader_pool_open(struct store *store, struct tablet_set *tablets,
     struct thread_pool_options options = {.threads_min = TABLET_READER_THREADS,
                                           .threads_max = TABLET_READER_THREADS,
                                           .queue_max = TABLET_READER_QUEUE_MAX,
-                                          .on_idle = drop_old,
+                                          .on_idle = cache_expire,
                                           .data = p};
     if (p->encoder_count < TABLET_READER_THREADS || thread_pool_open(&options, &p->threads) != 0) {
         tablet_reader_pool_close(p);
@@ -334,8 +336,8 @@ void tablet_reader_pool_close(struct tablet_reader_pool *pool)
     thread_pool_close(pool->threads);
     for (unsigned i = 0; i < pool->encoder_count; i++)
         block_encoder_close(pool->encoders[i]);
-    for (unsigned i = 0; i < pool->kept_count; i++)
-        kept_close(&pool->kept[i]);
+    for (unsigned i = 0; i < pool->cached_count; i++)
+        cached_close(&pool->cached[i]);
     pthread_mutex_destroy(&pool->lock);
     free(pool);
 }
@@ -358,5 +360,5 @@ void tablet_reader_serve(struct tablet_reader_pool *pool, struct msg_read_tablet
         free(job);
     }
     msg_read_tablet_close(message);
-    done(data, TG_BUSY, "too many reads for other nodes are waiting", NULL, NULL);
+    done(data, TG_BUSY, "too many reads from other nodes are waiting", NULL, NULL);
 }

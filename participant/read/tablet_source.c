@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rows of one tablet, from the own store or a peer. */
+/* Replica selection and failover for one tablet. */
 #include "participant/read/tablet_source.h"
 
 #include <string.h>
@@ -11,40 +11,41 @@
 #include "participant/read/tablet_reader.h"
 #include "participant/rowset/merge_cursor.h"
 
-static bool is_silent(const struct silent_nodes *silent, node_id node)
+static bool is_unresponsive(const struct unresponsive_nodes *unresponsive, node_id node)
 {
-    for (uint32_t i = 0; i < silent->count; i++)
-        if (silent->nodes[i] == node)
+    for (uint32_t i = 0; i < unresponsive->count; i++)
+        if (unresponsive->nodes[i] == node)
             return true;
     return false;
 }
 
-static void note_silent(struct silent_nodes *silent, node_id node)
+static void mark_unresponsive(struct unresponsive_nodes *unresponsive, node_id node)
 {
-    if (silent->count < NODES_MAX && !is_silent(silent, node))
-        silent->nodes[silent->count++] = node;
+    if (unresponsive->count < NODES_MAX && !is_unresponsive(unresponsive, node))
+        unresponsive->nodes[unresponsive->count++] = node;
 }
 
-/* The replica to begin with: this node's own if it is a ready one, else one that answers. */
+/* Prefers the local replica, then the first one not known to be unresponsive. */
 static uint8_t first_replica(const struct tablet_source *source)
 {
     node_id self = atomic_load(&source->context->identity->node);
-    int answering = -1;
+    int responsive = -1;
 
     for (uint8_t i = 0; i < source->tablet->ready; i++) {
         node_id node = source->tablet->replicas[i];
 
         if (node == self)
             return i;
-        if (answering < 0 && !is_silent(source->silent, node))
-            answering = i;
+        if (responsive < 0 && !is_unresponsive(source->unresponsive, node))
+            responsive = i;
     }
-    return answering < 0 ? 0 : (uint8_t)answering;
+    return responsive < 0 ? 0 : (uint8_t)responsive;
 }
 
 int tablet_source_open(struct tablet_source *source, const struct table_reader_context *context,
                        const struct table_read *read, const struct read_point_tablet *tablet,
-                       const uint32_t *columns, uint32_t column_count, struct silent_nodes *silent)
+                       const uint32_t *columns, uint32_t column_count,
+                       struct unresponsive_nodes *unresponsive)
 {
     struct msg_read_tablet *message = &source->message;
 
@@ -53,9 +54,8 @@ int tablet_source_open(struct tablet_source *source, const struct table_reader_c
     source->point = read->point;
     source->tablet = tablet;
     source->stop = read->stop;
-    source->silent = silent;
-    /* A tablet that nothing has touched, or nothing in the range of changes: no node need be asked.
-     */
+    source->unresponsive = unresponsive;
+    /* No replica is needed if the tablet has no writes in the range being read. */
     source->done = tablet->need == 0 ||
                    (read->mode == READ_TABLET_CHANGES && tablet->need <= read->point->after);
     message->tablet = tablet->tablet;
@@ -83,8 +83,8 @@ void tablet_source_close(struct tablet_source *source)
     memset(source, 0, sizeof *source);
 }
 
-static int next_at_home(struct tablet_source *source, uint32_t max, struct vector *out,
-                        struct vector *versions, uint32_t *rows, struct tg_errmsg *msg)
+static int next_local(struct tablet_source *source, uint32_t max, struct vector *out,
+                      struct vector *versions, uint32_t *rows, struct tg_errmsg *msg)
 {
     int err = 0;
 
@@ -96,7 +96,7 @@ static int next_at_home(struct tablet_source *source, uint32_t max, struct vecto
     if (err == TG_CORRUPT || err == TG_NOT_FOUND)
         tablet_set_suspect(source->context->tablets, source->message.tablet);
     if (err != 0) {
-        merge_cursor_close(source->cursor); /* the next replica goes on from message.position */
+        merge_cursor_close(source->cursor); /* the next replica resumes at message.position */
         source->cursor = NULL;
         return err;
     }
@@ -106,8 +106,8 @@ static int next_at_home(struct tablet_source *source, uint32_t max, struct vecto
     return source->message.position.err;
 }
 
-static int take_block(struct tablet_source *source, struct slice payload, struct vector *out,
-                      struct vector *versions, uint32_t *rows, struct tg_errmsg *msg)
+static int decode_block(struct tablet_source *source, struct slice payload, struct vector *out,
+                        struct vector *versions, uint32_t *rows, struct tg_errmsg *msg)
 {
     uint32_t columns = source->message.column_count;
     struct block block;
@@ -161,9 +161,10 @@ static int next_from_peer(struct tablet_source *source, uint32_t max, struct vec
     if (err == 0)
         err = msg_read_tablet_reply_decode(slice_of(reply_head.data, reply_head.len), &reply);
     if (err == 0 && reply.rows > 0)
-        err = take_block(source, slice_of(payload.data, payload.len), out, versions, rows, msg);
+        err = decode_block(source, slice_of(payload.data, payload.len), out, versions, rows, msg);
     if (err == 0 && (reply.rows != *rows || *rows > max || (*rows == 0 && !reply.done)))
-        err = tg_fail(msg, TG_CORRUPT, "participant %u sent %u rows, at most %u, and says %lu",
+        err = tg_fail(msg, TG_CORRUPT,
+                      "participant %u sent an invalid block: %u rows, limit %u, header says %lu",
                       node, *rows, max, reply.rows);
     if (err == 0) {
         source->done = reply.done;
@@ -184,7 +185,7 @@ static void clear(struct tablet_source *source, struct vector *out, struct vecto
         vector_clear(versions);
 }
 
-/* What another replica would say too. */
+/* True if every replica would fail in the same way. */
 static bool is_final(int err)
 {
     return err == TG_INVALID || err == TG_LIMIT || err == TG_TOO_LARGE || err == TG_UNSUPPORTED ||
@@ -200,7 +201,7 @@ int tablet_source_next(struct tablet_source *source, uint32_t max, struct vector
                        struct vector *versions, uint32_t *rows, struct tg_errmsg *msg)
 {
     node_id self = atomic_load(&source->context->identity->node);
-    struct tg_errmsg why = {{0}};
+    struct tg_errmsg reason = {{0}};
     int err = TG_UNREACHABLE;
 
     TG_CHECK(max > 0); /* zero rows would be taken for the end of the tablet */
@@ -209,7 +210,7 @@ int tablet_source_next(struct tablet_source *source, uint32_t max, struct vector
     if (source->done)
         return 0;
     if (source->tablet->ready == 0)
-        return tg_fail(msg, TG_UNREACHABLE, "tablet %lu has no replica that is up to date",
+        return tg_fail(msg, TG_UNREACHABLE, "tablet %lu has no up-to-date replica",
                        source->tablet->tablet);
     if (!source->begun)
         source->replica = first_replica(source);
@@ -217,25 +218,25 @@ int tablet_source_next(struct tablet_source *source, uint32_t max, struct vector
     for (uint8_t tried = 0; tried < source->tablet->ready; tried++) {
         node_id node = source->tablet->replicas[source->replica];
 
-        why.text[0] = 0;
-        err = node == self ? next_at_home(source, max, out, versions, rows, &why)
-                           : next_from_peer(source, max, out, versions, rows, &why);
+        reason.text[0] = 0;
+        err = node == self ? next_local(source, max, out, versions, rows, &reason)
+                           : next_from_peer(source, max, out, versions, rows, &reason);
         if (err == 0)
             return 0;
         *rows = 0;
         clear(source, out, versions);
         if (is_stopped(source))
-            return tg_fail(msg, TG_CANCELED, "the read was stopped");
-        log_warn("read", "replica_failed tablet=%lu node=%u err=%s reason=%s",
-                 source->tablet->tablet, node, tg_err_name(err), log_quote(why.text));
+            return tg_fail(msg, TG_CANCELED, "read was canceled");
+        log_warn("read", "replica_failed tablet=%lu node=%u error=%s reason=%s",
+                 source->tablet->tablet, node, tg_err_name(err), log_quote(reason.text));
         if (is_final(err))
             break;
         if (err == TG_UNREACHABLE || tg_err_may_have_applied(err))
-            note_silent(source->silent, node); /* no response arrived */
+            mark_unresponsive(source->unresponsive, node); /* no response arrived */
         source->replica = (uint8_t)((source->replica + 1) % source->tablet->ready);
     }
     if (err != TG_CORRUPT && err != TG_CANCELED && !is_final(err))
         err = TG_UNREACHABLE;
     return tg_fail(msg, err, "tablet %lu: %s", source->tablet->tablet,
-                   why.text[0] != 0 ? why.text : tg_err_sentence(err));
+                   reason.text[0] != 0 ? reason.text : tg_err_sentence(err));
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rows of one tablet, from the own store or a peer. Positions mean the same on every replica,
- * because replicas hold the same bytes: so a source can change replica in the middle. */
+/* Reads one tablet from the local store or a peer. Replicas are byte-identical, so a position is
+ * valid on all of them and a read can fail over midway. */
 #ifndef TG_PARTICIPANT_READ_TABLET_SOURCE_H
 #define TG_PARTICIPANT_READ_TABLET_SOURCE_H
 
@@ -8,8 +8,8 @@
 
 struct merge_cursor;
 
-/* Nodes that did not answer during a read: asked last from then on. Shared by its sources. */
-struct silent_nodes {
+/* Nodes that failed to respond during a read. Its other tablets avoid starting with them. */
+struct unresponsive_nodes {
     uint32_t count;
     node_id nodes[NODES_MAX];
 };
@@ -18,25 +18,26 @@ struct tablet_source {
     const struct table_reader_context *context;
     const struct msg_read_point_reply *point;
     const struct read_point_tablet *tablet;
-    struct msg_read_tablet message; /* position moves on; its columns and schema are borrowed */
+    struct msg_read_tablet message; /* holds the position; borrows columns and schema */
     const atomic_bool *stop;        /* may be NULL */
-    struct silent_nodes *silent;
+    struct unresponsive_nodes *unresponsive;
     bool begun;
     uint8_t replica;               /* index in tablet->replicas being read */
     struct merge_cursor *cursor;   /* open while the replica is this node */
-    struct block_decoder *decoder; /* made when a peer first answers */
+    struct block_decoder *decoder; /* created on first use */
     bool done;
 };
 
-/* columns may hold more than the read wants (keys for ordering). All must outlive the source.
- * Nothing is read yet. 0 or TG_NOMEM. */
+/* columns overrides read->columns. All arguments must outlive the source. Performs no I/O. Returns
+ * 0 or TG_NOMEM; the source must be closed in either case. */
 int tablet_source_open(struct tablet_source *source, const struct table_reader_context *context,
                        const struct table_read *read, const struct read_point_tablet *tablet,
-                       const uint32_t *columns, uint32_t column_count, struct silent_nodes *silent);
+                       const uint32_t *columns, uint32_t column_count,
+                       struct unresponsive_nodes *unresponsive);
 void tablet_source_close(struct tablet_source *source);
-/* Fills out (cleared first) with up to max rows; 0 rows: the end. TG_UNREACHABLE: no replica could
- * serve; TG_CORRUPT: the last one asked has damaged data; TG_CANCELED: stopped; what asking another
- * replica cannot change (TG_INVALID, TG_LIMIT, TG_NOMEM …). */
+/* Replaces out with up to max rows; *rows is 0 at the end. Errors: TG_UNREACHABLE (no replica could
+ * serve it), TG_CORRUPT (from the last replica tried), TG_CANCELED, or one that failover cannot
+ * fix, such as TG_INVALID or TG_NOMEM. */
 int tablet_source_next(struct tablet_source *source, uint32_t max, struct vector *out,
                        struct vector *versions, uint32_t *rows, struct tg_errmsg *msg);
 

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Any bytes as the target of a request: its path's parts and its query decoded, and what the query
- * says of a read. A token that was read is printed as one that is read the same. */
+/* Fuzzes request target decoding and read parameter parsing. Checks that tokens round-trip. */
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -40,7 +39,7 @@ static void check_token(const struct read_request *request)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static struct read_request request; /* large */
+    static struct read_request request; /* too large for the stack */
     struct http_request http = {0};
     struct tg_errmsg msg = {""};
     char part[256];

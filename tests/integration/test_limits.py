@@ -205,7 +205,7 @@ def test_load_memory_limit(cluster):
             },
         )
         assert_load_failed(
-            response, "[INTERNAL_ERROR]memory limit exceeded: the loads of this node hold"
+            response, "[INTERNAL_ERROR]memory limit exceeded: loads on this node use"
         )
         assert c.load_state("document") == "ABORTED"
     finally:
@@ -257,7 +257,7 @@ def test_connection_and_load_limits(cluster):
         )
     wait_until("four loads run", lambda: all(c.load_state(f"s{i}") == "PREPARE" for i in range(4)))
     response = c.load("t", b"1\n", {"label": "fifth"})
-    assert_load_failed(response, "[INTERNAL_ERROR]too many loads run on this node")
+    assert_load_failed(response, "[INTERNAL_ERROR]too many loads are running on this node")
     assert c.load_state("fifth") == "UNKNOWN"
     idle = []
 

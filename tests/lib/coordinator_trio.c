@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Three coordinators on one loop, and how they answer. */
+/* Three fake coordinators on one loop. */
 #include "tests/lib/coordinator_trio.h"
 
 #include <setjmp.h>
@@ -18,7 +18,7 @@ static void handle(void *data, struct rpc_request *request)
     if (f->hold && f->held_count < COORDINATOR_TRIO_HELD_MAX) {
         f->held[f->held_count++] = request;
     } else if (f->errors_given < f->error_count) {
-        rpc_request_fail(request, f->errors[f->errors_given++], "as the test says");
+        rpc_request_fail(request, f->errors[f->errors_given++], "injected error");
     } else {
         rpc_request_reply(request, 0, rpc_request_head(request), slice_of(NULL, 0));
     }

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Three coordinators that say what a test tells them to (fake_coordinator.h), and a participant's
- * client of all three. */
+/* Fixture: three fake coordinators and a leader client configured with all of them. */
 #ifndef TG_TESTS_LIB_COORDINATOR_TRIO_H
 #define TG_TESTS_LIB_COORDINATOR_TRIO_H
 
@@ -16,7 +15,8 @@ struct coordinator_trio {
     struct loop_thread thread;
     struct fake_coordinator coordinators[COORDINATOR_TRIO];
     struct leader_client *client;
-    /* What calls are answered with first, before they are answered well; or kept. */
+    /* Requests are held while hold is set. Otherwise they get these errors in order, then an
+     * echo. */
     int errors[8];
     atomic_uint error_count, errors_given;
     atomic_bool hold;
@@ -24,12 +24,12 @@ struct coordinator_trio {
     atomic_uint held_count;
 };
 
-/* As cmocka wants them; *state is the trio. Nobody leads at first. */
+/* cmocka setup and teardown. There is no leader initially. */
 int coordinator_trio_setup(void **state);
 int coordinator_trio_teardown(void **state);
-/* Ends the client early. */
+/* Closes the client before teardown. */
 void coordinator_trio_close_client(struct coordinator_trio *f);
-/* All name that one, from 0; -1: nobody. */
+/* Makes all three report the leader with this index, or none for -1. */
 void coordinator_trio_follow(struct coordinator_trio *f, int leader);
 
 #endif

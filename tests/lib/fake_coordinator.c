@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A coordinator that says what a test tells it to. */
+/* A scripted coordinator. */
 #include "tests/lib/fake_coordinator.h"
 
 #include <stdio.h>
@@ -10,7 +10,7 @@
 #include "common/proto/msg_status.h"
 #include "tests/lib/test_ports.h"
 
-static void answer_status(struct fake_coordinator *c, struct rpc_request *request)
+static void handle_status(struct fake_coordinator *c, struct rpc_request *request)
 {
     struct msg_status_reply reply = {.coordinator = c->id, .term = 1};
     struct buf head = BUF_INIT;
@@ -30,7 +30,7 @@ static void on_request(void *ctx, struct rpc_request *request)
     struct fake_coordinator *c = ctx;
 
     if (rpc_request_type(request) == MSG_STATUS) {
-        answer_status(c, request);
+        handle_status(c, request);
         return;
     }
     atomic_fetch_add(&c->calls, 1);

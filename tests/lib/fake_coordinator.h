@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A coordinator that says what a test tells it to: an RPC server on loopback that answers
- * MSG_STATUS itself and hands the rest to the test, as long as it believes to lead. */
+/* A scripted coordinator: a loopback RPC server that handles MSG_STATUS itself and, while it is the
+ * leader, passes other requests to the test. */
 #ifndef TG_TESTS_LIB_FAKE_COORDINATOR_H
 #define TG_TESTS_LIB_FAKE_COORDINATOR_H
 
@@ -17,25 +17,25 @@ struct fake_coordinator {
     uint16_t port;
     char address[32];
     uint64_t id;
-    atomic_uint asked; /* MSG_STATUS */
-    atomic_uint calls; /* others */
+    atomic_uint asked; /* MSG_STATUS requests received */
+    atomic_uint calls; /* other requests received */
     pthread_mutex_t lock;
-    uint64_t leader; /* id it names, 0: none; its own: it leads */
+    uint64_t leader; /* id of the leader it reports, or 0 */
     char leader_address[32];
-    /* On the loop, for calls while it leads; NULL: an empty answer without error. */
+    /* Runs on the loop. If NULL, requests get an empty successful response. */
     void (*handle)(void *data, struct rpc_request *request);
     void *data;
 };
 
-/* Listens on a free port, and names nobody. */
+/* Listens on a free port and reports no leader. */
 void fake_coordinator_open(struct fake_coordinator *coordinator, struct loop_thread *thread,
                            uint64_t id);
-/* leader NULL: names nobody. */
+/* Sets the leader to report; NULL for none. */
 void fake_coordinator_follow(struct fake_coordinator *coordinator,
                              const struct fake_coordinator *leader);
 void fake_coordinator_handle(struct fake_coordinator *coordinator,
                              void (*handle)(void *data, struct rpc_request *request), void *data);
-/* Closes its connections and its port; up again on the same port. */
+/* Stops and restarts the server, keeping its port. */
 void fake_coordinator_down(struct fake_coordinator *coordinator);
 void fake_coordinator_up(struct fake_coordinator *coordinator);
 void fake_coordinator_close(struct fake_coordinator *coordinator);

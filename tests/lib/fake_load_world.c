@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The fake world of a load. */
+/* In-memory implementation of struct load_calls. */
 #include "tests/lib/fake_load_world.h"
 
 #include <stdio.h>

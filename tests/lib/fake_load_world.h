@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The world around a load, for tests: a coordinator that begins, hears reports and aborts, and
- * stores that keep what they get, check its seals, and print its rows. */
+/* Fake dependencies of a load: a leader with one transaction, and in-memory replicas that verify
+ * seals and can print their rows. */
 #ifndef TG_TESTS_LIB_FAKE_LOAD_WORLD_H
 #define TG_TESTS_LIB_FAKE_LOAD_WORLD_H
 
@@ -19,25 +19,25 @@ struct fake_replica {
 };
 
 struct fake_load_world {
-    struct load_calls calls;  /* hand out &world.calls */
+    struct load_calls calls;
     struct loop *loop;        /* delivers the leader's responses */
     struct fake_clock *clock; /* advanced when a call to the leader times out */
     struct schema schema;
     uint32_t buckets;
     uint32_t replicas; /* nodes 1 … replicas; the load runs on node 1 */
     bool write_all;
-    /* What goes wrong. */
+    /* Injected faults. */
     int begin_err;
-    int done_err;        /* the first answer to LOAD_DONE … */
-    bool done_applies;   /* … though the log has it */
+    int done_err;        /* result of the first report */
+    bool done_applies;   /* a report takes effect despite its error */
     int done_retry_err;  /* result of later reports */
     unsigned visible_at; /* number of the report at which COMMITTED becomes VISIBLE */
-    int fail_err;        /* of LOAD_FAILED, always */
+    int fail_err;        /* result of every abort */
     int replicate_err[FAKE_NODES_MAX + 1]; /* by node */
-    bool silent[FAKE_NODES_MAX + 1];       /* a node that never answers */
+    bool silent[FAKE_NODES_MAX + 1];       /* the node never responds */
     enum txn_state existing;               /* of the label, for TG_LABEL_EXISTS */
-    enum txn_state committed;              /* what a commit becomes: TXN_VISIBLE unless set */
-    /* What happened. */
+    enum txn_state committed;              /* state after commit; TXN_VISIBLE by default */
+    /* Observations. */
     pthread_mutex_t lock;
     enum txn_state state;
     struct msg_txn_begin begin;
@@ -52,7 +52,7 @@ struct fake_load_world {
         void (*done)(void *data, int err);
         rpc_done *peer_done;
         void *data;
-    } held[256]; /* calls that a silent node owes */
+    } held[256]; /* pending requests to silent nodes */
     unsigned held_count;
 };
 
@@ -62,10 +62,10 @@ void fake_load_world_init(struct fake_load_world *world, uint8_t key_model, uint
 void fake_load_world_close(struct fake_load_world *world);
 /* Fills an initialized plan as a successful begin would. */
 void fake_load_world_plan(const struct fake_load_world *w, struct msg_txn_begin_reply *plan);
-/* Forgets what earlier loads left; what goes wrong stays as it is set. */
+/* Clears data and observations but keeps the injected faults. */
 void fake_load_world_reset(struct fake_load_world *world);
-/* All rows of a node's sealed rowsets, one a line, "1|abc|\N", lines sorted; the delete sign of
- * UNIQUE tables is the last field. The caller frees. */
+/* Returns the rows of a node's sealed rowsets as sorted lines such as "1|abc|\N". UNIQUE tables
+ * have the delete sign last. The caller frees the result. */
 char *fake_load_world_rows(struct fake_load_world *world, node_id node);
 /* Rows of one bucket in stored order. */
 char *fake_load_world_bucket(struct fake_load_world *world, node_id node, uint32_t bucket);

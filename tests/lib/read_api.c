@@ -27,8 +27,8 @@ static int resolve(const struct read_table *table, struct read_bound bound, vers
     return 0;
 }
 
-static int answer_point(struct read_api *api, const struct msg_read_point *message,
-                        struct buf *head)
+static int handle_read_point(struct read_api *api, const struct msg_read_point *message,
+                             struct buf *head)
 {
     struct msg_read_point_reply reply;
     version_t version;
@@ -63,7 +63,7 @@ static void on_call(void *data, struct rpc_request *request)
         pthread_mutex_unlock(&api->lock);
         return;
     }
-    int err = api->point_err != 0 ? api->point_err : answer_point(api, &message, &head);
+    int err = api->point_err != 0 ? api->point_err : handle_read_point(api, &message, &head);
     pthread_mutex_unlock(&api->lock);
     if (err != 0)
         rpc_request_fail(request, err, "so says the coordinator");

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads over HTTP without a cluster: two participants with one small table (read_node.h), the HTTP
- * routes of reads on the first, and a coordinator that answers read points from the table. */
+/* Fixture for HTTP reads: two participants with one table (read_node.h), the read routes on the
+ * first, and a fake coordinator that resolves read points. */
 #ifndef TG_TESTS_LIB_READ_API_H
 #define TG_TESTS_LIB_READ_API_H
 
@@ -20,28 +20,28 @@ struct read_api {
     uint16_t port;
     atomic_bool server_closed;
 
-    pthread_mutex_t lock; /* of what follows, which the loop looks at too */
+    pthread_mutex_t lock; /* protects the fields below */
     struct read_table table;
-    int point_err; /* read points fail with it; 0: they do not */
-    bool hold;     /* read points are not answered */
+    int point_err; /* if nonzero, read point requests fail with it */
+    bool hold;     /* withhold read point responses */
     struct rpc_request *held[READ_API_HELD_MAX];
     unsigned held_count;
-    unsigned points; /* asked for */
+    unsigned points; /* read point requests received */
 };
 
 /* Database "db", table "t". */
 void read_api_open(struct read_api *api, bool unique, uint32_t tablets, unsigned threads);
 void read_api_close(struct read_api *api);
-/* Closes the HTTP server with that grace, and waits for it. */
+/* Closes the HTTP server and waits for it. */
 void read_api_close_http(struct read_api *api, uint64_t grace_ms);
-/* Whichever is left is closed by read_api_close. */
+/* Optional; read_api_close() closes whatever is still open. */
 void read_api_close_api(struct read_api *api);
 void read_api_close_client(struct read_api *api);
-/* As read_table_load and _truncate, while reads run. */
+/* Like read_table_load(), but safe while reads are running. */
 void read_api_load(struct read_api *api, const struct made_row *rows, uint32_t count,
                    uint32_t block_rows);
-/* So many rows with keys from 0 up, of "0123456789" and at last "needle-at-end". From about 100,000 on
- * an answer with all of them is streamed. */
+/* Loads keys 0 to rows - 1 with the value "0123456789", or "needle-at-end" for the last. A scan of
+ * about 100,000 rows or more is streamed. */
 void read_api_load_large(struct read_api *api, int32_t rows);
 void read_api_truncate(struct read_api *api);
 

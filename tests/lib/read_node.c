@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Participants as far as reading goes, and a small table on them. */
+/* Minimal participants for read tests. */
 #include "tests/lib/read_node.h"
 
 #include <dirent.h>
@@ -97,9 +97,9 @@ void read_node_up(struct read_node *node)
     loop_thread_do(node->thread, listen_on_loop, node);
 }
 
-/* ---- damage ---- */
+/* ---- corruption ---- */
 
-static unsigned damage_file(const char *path, const char *bytes)
+static unsigned corrupt_file(const char *path, const char *bytes)
 {
     FILE *file = fopen(path, "r+b");
     size_t len = strlen(bytes);
@@ -138,7 +138,7 @@ unsigned read_node_damage(struct read_node *node, const char *bytes)
         for (struct dirent *entry; (entry = readdir(dir)) != NULL;) {
             snprintf(path, sizeof path, "%s/%s", folder, entry->d_name);
             if (entry->d_name[0] != '.' && strstr(entry->d_name, "lock") == NULL)
-                places += damage_file(path, bytes);
+                places += corrupt_file(path, bytes);
         }
         closedir(dir);
     }
@@ -220,7 +220,7 @@ static void bind(struct read_node *node, struct publish_bind bind_one)
     pthread_cond_destroy(&bound.done);
     pthread_mutex_destroy(&bound.lock);
     TG_CHECK(bound.err == 0);
-    /* A node that missed a version before says that it is behind: as it should. */
+    /* A node that missed an earlier version is expected to report that it is lagging. */
     TG_CHECK(bound.status == PUBLISH_BOUND || bound.status == PUBLISH_BEHIND);
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Participants as far as reading goes (store, versions, RPC server), and a small table on them:
- * t(k INT key, v VARCHAR(16)), hashed by k, whose versions a test makes one by one. */
+/* Minimal participants for read tests (store, versions, RPC server), and a table t(k INT key, v
+ * VARCHAR(16)) distributed by k. */
 #ifndef TG_TESTS_LIB_READ_NODE_H
 #define TG_TESTS_LIB_READ_NODE_H
 
@@ -27,13 +27,13 @@ struct read_node {
     struct table_reader_context context; /* for reads that this node runs */
 };
 
-/* All end the test program on an error. */
+/* These functions abort on error. */
 void read_node_open(struct read_node *node, struct loop_thread *thread, node_id id);
 void read_node_close(struct read_node *node);
 void read_node_down(struct read_node *node);
 void read_node_up(struct read_node *node);
-/* Flips a bit wherever these bytes lie in the store's files; returns in how many places. Only what
- * was not read before is sure to be seen damaged. */
+/* Flips a bit in every occurrence of bytes in the store's files and returns the count. Corruption
+ * of data that was already read may go unnoticed. */
 unsigned read_node_damage(struct read_node *node, const char *bytes);
 
 struct read_table {
@@ -45,7 +45,7 @@ struct read_table {
     struct {
         bool replace;
         bool touched[READ_TABLETS_MAX];
-    } versions[READ_VERSIONS]; /* of version - 1 */
+    } versions[READ_VERSIONS]; /* indexed by version - 1 */
 };
 
 void read_table_open(struct read_table *table, bool unique, uint32_t tablet_count,
@@ -54,14 +54,13 @@ void read_table_close(struct read_table *table);
 uint32_t read_table_bucket(const struct read_table *table, int32_t k);
 /* The completion time of a version in read points: 1000 × version. */
 uint64_t read_table_time(version_t version);
-/* A load of rows that ascend by k, in blocks of block_rows: the next version, on the nodes whose
- * bit is set in `on`. */
+/* Adds a version on the nodes in the bit set `on`. rows must be sorted by k. */
 void read_table_load(struct read_table *table, const struct made_row *rows, uint32_t count,
                      uint32_t block_rows, uint32_t on);
 /* The next version empties the table. */
 void read_table_truncate(struct read_table *table);
-/* What the leader would say about a read of `version`, of changes behind `after`. All nodes are
- * ready, in the order of their ids. Close it. */
+/* Builds the read point for `version`, with changes since `after`. All replicas are ready, in node
+ * id order. The caller closes reply. */
 void read_table_point(const struct read_table *table, version_t version, version_t after,
                       struct msg_read_point_reply *reply);
 

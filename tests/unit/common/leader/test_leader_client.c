@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Calls to whoever leads, with coordinators that lead, follow, die, hang and change their minds. */
+/* Tests for leader discovery, retries, timeouts and shutdown. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,42 +16,41 @@
 
 enum { CALL_MS = 600000 }; /* never expires during a test */
 
-struct calling {
+struct request {
     struct coordinator_trio *fixture;
-    struct rpc_answer answer;
+    struct rpc_answer response;
     const char *text;
     uint64_t timeout_ms, attempt_ms;
 };
 
 static void start_call(void *data)
 {
-    struct calling *calling = data;
+    struct request *request = data;
     struct buf head = BUF_INIT;
 
-    buf_append_str(&head, calling->text != NULL ? calling->text : "");
-    leader_client_call(calling->fixture->client, MSG_QUERY, &head, calling->timeout_ms,
-                       calling->attempt_ms, rpc_answer_done, &calling->answer);
-    assert_int_equal(calling->answer.times, 0); /* never from inside */
+    buf_append_str(&head, request->text != NULL ? request->text : "");
+    leader_client_call(request->fixture->client, MSG_QUERY, &head, request->timeout_ms,
+                       request->attempt_ms, rpc_answer_done, &request->response);
+    assert_int_equal(request->response.times, 0); /* never completes synchronously */
 }
 
-static void begin(struct coordinator_trio *f, struct calling *calling)
+static void begin(struct coordinator_trio *f, struct request *request)
 {
-    calling->fixture = f;
-    rpc_answer_init(&calling->answer);
-    loop_thread_do(&f->thread, start_call, calling);
+    request->fixture = f;
+    rpc_answer_init(&request->response);
+    loop_thread_do(&f->thread, start_call, request);
 }
 
 static int call(struct coordinator_trio *f, uint64_t timeout_ms, uint64_t attempt_ms)
 {
-    struct calling calling = {
-        .text = "a question", .timeout_ms = timeout_ms, .attempt_ms = attempt_ms};
+    struct request request = {.text = "ping", .timeout_ms = timeout_ms, .attempt_ms = attempt_ms};
 
-    begin(f, &calling);
-    int err = rpc_answer_wait(&calling.answer);
+    begin(f, &request);
+    int err = rpc_answer_wait(&request.response);
     if (err == 0)
-        assert_true(slice_equal_str(slice_of(calling.answer.head.data, calling.answer.head.len),
-                                    calling.text));
-    rpc_answer_close(&calling.answer);
+        assert_true(slice_equal_str(slice_of(request.response.head.data, request.response.head.len),
+                                    request.text));
+    rpc_answer_close(&request.response);
     return err;
 }
 
@@ -61,7 +60,7 @@ static void wait_for_probes(struct fake_coordinator *coordinator, unsigned count
         usleep(1000);
 }
 
-/* ---- finding the leader ---- */
+/* ---- Discovery ---- */
 
 static void test_discovers_leader(void **state)
 {
@@ -71,7 +70,7 @@ static void test_discovers_leader(void **state)
         coordinator_trio_follow(f, leader);
         assert_int_equal(call(f, CALL_MS, 0), 0);
     }
-    /* Only the one that leads was bothered, and those that had led before. */
+    /* Requests go only to current or former leaders. */
     assert_int_equal(atomic_load(&f->coordinators[2].calls), 1);
     assert_true(atomic_load(&f->coordinators[0].asked) >= 1);
 }
@@ -89,7 +88,7 @@ static void open_with_two(void *data)
         0);
 }
 
-/* A node's options may be older than the coordinator that leads by now. */
+/* The leader may have joined after this node was configured. */
 static void test_discovers_unlisted_leader(void **state)
 {
     struct coordinator_trio *f = *state;
@@ -103,16 +102,16 @@ static void test_discovers_unlisted_leader(void **state)
 static void test_calls_share_discovery(void **state)
 {
     struct coordinator_trio *f = *state;
-    static struct calling calls[100];
+    static struct request calls[100];
 
     coordinator_trio_follow(f, 2);
     for (unsigned i = 0; i < 100; i++) {
-        calls[i] = (struct calling){.text = "x", .timeout_ms = CALL_MS};
+        calls[i] = (struct request){.text = "x", .timeout_ms = CALL_MS};
         begin(f, &calls[i]);
     }
     for (unsigned i = 0; i < 100; i++) {
-        assert_int_equal(rpc_answer_wait(&calls[i].answer), 0);
-        rpc_answer_close(&calls[i].answer);
+        assert_int_equal(rpc_answer_wait(&calls[i].response), 0);
+        rpc_answer_close(&calls[i].response);
     }
     assert_int_equal(atomic_load(&f->coordinators[2].calls), 100);
     assert_int_equal(atomic_load(&f->coordinators[0].calls), 0);
@@ -137,7 +136,7 @@ static void test_leader_with_different_address(void **state)
 
     coordinator_trio_follow(f, -1);
     fake_coordinator_follow(&f->coordinators[0], &elsewhere);
-    fake_coordinator_follow(&f->coordinators[2], &elsewhere); /* it is number 3 */
+    fake_coordinator_follow(&f->coordinators[2], &elsewhere); /* its own id is 3 */
     assert_int_equal(call(f, CALL_MS, 0), 0);
     assert_int_equal(atomic_load(&f->coordinators[2].calls), 1);
 }
@@ -156,36 +155,36 @@ static void test_disconnected_leader_is_skipped(void **state)
 static void test_stale_leader_hint(void **state)
 {
     struct coordinator_trio *f = *state;
-    struct calling calling = {.timeout_ms = CALL_MS};
+    struct request request = {.timeout_ms = CALL_MS};
 
     coordinator_trio_follow(f, 0);
     assert_int_equal(call(f, CALL_MS, 0), 0);
-    fake_coordinator_down(&f->coordinators[0]); /* the others go on naming it */
-    begin(f, &calling);
+    fake_coordinator_down(&f->coordinators[0]); /* the others still report it as leader */
+    begin(f, &request);
     wait_for_probes(&f->coordinators[1], 2);
-    assert_false(rpc_answer_is_there(&calling.answer));
+    assert_false(rpc_answer_is_there(&request.response));
     coordinator_trio_follow(f, 1);
-    assert_int_equal(rpc_answer_wait(&calling.answer), 0);
-    rpc_answer_close(&calling.answer);
+    assert_int_equal(rpc_answer_wait(&request.response), 0);
+    rpc_answer_close(&request.response);
 }
 
 static void test_survives_total_outage(void **state)
 {
     struct coordinator_trio *f = *state;
-    struct calling calling = {.timeout_ms = CALL_MS};
+    struct request request = {.timeout_ms = CALL_MS};
 
     for (unsigned i = 0; i < COORDINATOR_TRIO; i++)
         fake_coordinator_down(&f->coordinators[i]);
-    begin(f, &calling);
+    begin(f, &request);
     assert_int_equal(call(f, 300, 0), TG_UNREACHABLE);
     coordinator_trio_follow(f, 2);
     for (unsigned i = 0; i < COORDINATOR_TRIO; i++)
         fake_coordinator_up(&f->coordinators[i]);
-    assert_int_equal(rpc_answer_wait(&calling.answer), 0);
-    rpc_answer_close(&calling.answer);
+    assert_int_equal(rpc_answer_wait(&request.response), 0);
+    rpc_answer_close(&request.response);
 }
 
-/* ---- verdicts ---- */
+/* ---- Errors ---- */
 
 static void test_transient_errors_are_retried(void **state)
 {
@@ -200,7 +199,7 @@ static void test_transient_errors_are_retried(void **state)
     assert_int_equal(atomic_load(&f->coordinators[0].calls), 5);
 }
 
-/* No room in the log: once nothing else was tried that is an answer. */
+/* TG_NOSPACE is final only if no earlier attempt may have been applied. */
 static void test_disk_full_after_unknown_outcome(void **state)
 {
     struct coordinator_trio *f = *state;
@@ -219,19 +218,19 @@ static void test_disk_full_after_unknown_outcome(void **state)
 static void test_final_error_keeps_message(void **state)
 {
     struct coordinator_trio *f = *state;
-    struct calling calling = {.timeout_ms = CALL_MS};
+    struct request request = {.timeout_ms = CALL_MS};
 
     coordinator_trio_follow(f, 0);
     f->errors[0] = TG_LABEL_EXISTS;
     f->error_count = 1;
-    begin(f, &calling);
-    assert_int_equal(rpc_answer_wait(&calling.answer), TG_LABEL_EXISTS);
-    assert_string_equal(calling.answer.message, "as the test says");
+    begin(f, &request);
+    assert_int_equal(rpc_answer_wait(&request.response), TG_LABEL_EXISTS);
+    assert_string_equal(request.response.message, "injected error");
     assert_int_equal(atomic_load(&f->coordinators[0].calls), 1);
-    rpc_answer_close(&calling.answer);
+    rpc_answer_close(&request.response);
 }
 
-/* ---- time ---- */
+/* ---- Timeouts and limits ---- */
 
 static void test_attempt_timeout(void **state)
 {
@@ -242,13 +241,13 @@ static void test_attempt_timeout(void **state)
     f->hold = true;
     assert_int_equal(call(f, 100, 0), TG_UNKNOWN_OUTCOME);
 
-    struct calling calling = {.timeout_ms = CALL_MS, .attempt_ms = 100};
-    begin(f, &calling);
+    struct request request = {.timeout_ms = CALL_MS, .attempt_ms = 100};
+    begin(f, &request);
     while (f->held_count < 3)
         usleep(1000);
     f->hold = false;
-    assert_int_equal(rpc_answer_wait(&calling.answer), 0);
-    rpc_answer_close(&calling.answer);
+    assert_int_equal(rpc_answer_wait(&request.response), 0);
+    rpc_answer_close(&request.response);
 }
 
 static void test_deadline_without_coordinators(void **state)
@@ -264,23 +263,23 @@ static void test_deadline_without_coordinators(void **state)
 static void test_hung_leader_is_abandoned(void **state)
 {
     struct coordinator_trio *f = *state;
-    struct calling patient = {.text = "p", .timeout_ms = 60000, .attempt_ms = 60000};
+    struct request long_call = {.text = "p", .timeout_ms = 60000, .attempt_ms = 60000};
 
     coordinator_trio_follow(f, 0);
     f->hold = true;
-    begin(f, &patient);
+    begin(f, &long_call);
     while (f->held_count == 0)
         usleep(1000);
     f->hold = false;
-    /* Number 1 goes on believing in itself, and says nothing any more. */
+    /* The first coordinator still claims to be leader and never responds to the held request. */
     fake_coordinator_follow(&f->coordinators[1], &f->coordinators[1]);
     fake_coordinator_follow(&f->coordinators[2], &f->coordinators[1]);
     f->errors[0] = TG_TIMEOUT; /* as if an attempt had timed out */
     f->error_count = 1;
     assert_int_equal(call(f, CALL_MS, 0), 0);
-    assert_int_equal(rpc_answer_wait(&patient.answer), 0);
+    assert_int_equal(rpc_answer_wait(&long_call.response), 0);
     assert_true(atomic_load(&f->coordinators[1].calls) >= 2);
-    rpc_answer_close(&patient.answer);
+    rpc_answer_close(&long_call.response);
 }
 
 static unsigned canceled;
@@ -309,14 +308,14 @@ static void test_call_limit(void **state)
     assert_int_equal(canceled, LEADER_CALLS_MAX);
 }
 
-/* ---- the end ---- */
+/* ---- Shutdown ---- */
 
 static void test_close_cancels_all_calls(void **state)
 {
     struct coordinator_trio *f = *state;
-    struct calling sent = {.timeout_ms = 60000, .attempt_ms = 60000};
-    struct calling paused = {.timeout_ms = 60000};
-    struct calling parked = {.timeout_ms = 60000};
+    struct request sent = {.timeout_ms = 60000, .attempt_ms = 60000};
+    struct request paused = {.timeout_ms = 60000};
+    struct request parked = {.timeout_ms = 60000};
 
     coordinator_trio_follow(f, 0);
     f->hold = true;
@@ -334,12 +333,12 @@ static void test_close_cancels_all_calls(void **state)
     wait_for_probes(&f->coordinators[1], 1);
     begin(f, &parked);
     coordinator_trio_close_client(f);
-    assert_int_equal(rpc_answer_wait(&sent.answer), TG_CANCELED);
-    assert_int_equal(rpc_answer_wait(&paused.answer), TG_CANCELED);
-    assert_int_equal(rpc_answer_wait(&parked.answer), TG_CANCELED);
-    rpc_answer_close(&sent.answer);
-    rpc_answer_close(&paused.answer);
-    rpc_answer_close(&parked.answer);
+    assert_int_equal(rpc_answer_wait(&sent.response), TG_CANCELED);
+    assert_int_equal(rpc_answer_wait(&paused.response), TG_CANCELED);
+    assert_int_equal(rpc_answer_wait(&parked.response), TG_CANCELED);
+    rpc_answer_close(&sent.response);
+    rpc_answer_close(&paused.response);
+    rpc_answer_close(&parked.response);
 }
 
 struct again {
@@ -403,12 +402,12 @@ static void shut_down(void *data)
 static void test_shutdown_cancels_pending_and_future_calls(void **state)
 {
     struct coordinator_trio *f = *state;
-    struct calling calling = {.timeout_ms = CALL_MS};
+    struct request request = {.timeout_ms = CALL_MS};
 
-    begin(f, &calling);
+    begin(f, &request);
     loop_thread_do(&f->thread, shut_down, f->client);
-    assert_int_equal(rpc_answer_wait(&calling.answer), TG_CANCELED);
-    rpc_answer_close(&calling.answer);
+    assert_int_equal(rpc_answer_wait(&request.response), TG_CANCELED);
+    rpc_answer_close(&request.response);
     assert_int_equal(call(f, CALL_MS, 0), TG_CANCELED);
 }
 

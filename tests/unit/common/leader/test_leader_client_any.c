@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Coordinators that the options do not name, and questions that any of them may answer. */
+/* Tests for learning coordinator addresses and for leader_client_call_any(). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -15,33 +15,33 @@
 
 enum { CALL_MS = 10000 };
 
-struct calling {
+struct request {
     struct coordinator_trio *fixture;
-    struct rpc_answer answer;
+    struct rpc_answer response;
 };
 
 static void start_call(void *data)
 {
-    struct calling *calling = data;
+    struct request *request = data;
     struct buf head = BUF_INIT;
 
     buf_append_str(&head, "x");
-    leader_client_call(calling->fixture->client, MSG_QUERY, &head, CALL_MS, 0, rpc_answer_done,
-                       &calling->answer);
+    leader_client_call(request->fixture->client, MSG_QUERY, &head, CALL_MS, 0, rpc_answer_done,
+                       &request->response);
 }
 
 static int run_call(struct coordinator_trio *f, void (*start)(void *data))
 {
-    struct calling calling = {.fixture = f};
+    struct request request = {.fixture = f};
 
-    rpc_answer_init(&calling.answer);
-    loop_thread_do(&f->thread, start, &calling);
-    int err = rpc_answer_wait(&calling.answer);
-    rpc_answer_close(&calling.answer);
+    rpc_answer_init(&request.response);
+    loop_thread_do(&f->thread, start, &request);
+    int err = rpc_answer_wait(&request.response);
+    rpc_answer_close(&request.response);
     return err;
 }
 
-/* ---- coordinators that the options do not name ---- */
+/* ---- Learned coordinators ---- */
 
 static void open_client_of_one(void *data)
 {
@@ -110,17 +110,17 @@ static void test_peer_eviction(void **state)
     assert_int_equal(run_call(f, start_call), 0);
 }
 
-/* ---- questions for any of them ---- */
+/* ---- Requests to any coordinator ---- */
 
 static void start_call_any(void *data)
 {
-    struct calling *calling = data;
+    struct request *request = data;
     struct buf head = BUF_INIT;
 
     buf_append_str(&head, "x");
-    leader_client_call_any(calling->fixture->client, MSG_READ_POINT, &head, 50, rpc_answer_done,
-                           &calling->answer);
-    assert_int_equal(calling->answer.times, 0);
+    leader_client_call_any(request->fixture->client, MSG_READ_POINT, &head, 50, rpc_answer_done,
+                           &request->response);
+    assert_int_equal(request->response.times, 0);
 }
 
 static int call_any(struct coordinator_trio *f)
@@ -128,7 +128,7 @@ static int call_any(struct coordinator_trio *f)
     return run_call(f, start_call_any);
 }
 
-/* Each takes calls. */
+/* Makes every coordinator accept requests. */
 static void all_lead(struct coordinator_trio *f)
 {
     for (unsigned i = 0; i < COORDINATOR_TRIO; i++)
@@ -153,7 +153,7 @@ static void test_call_any_tries_each_peer(void **state)
     all_lead(f);
     respond_with(f, TG_NOT_LEADER, TG_NOT_FOUND, 0);
     f->error_count = 2;
-    assert_int_equal(call_any(f), 0); /* the third one knows */
+    assert_int_equal(call_any(f), 0); /* served by the third */
     respond_with(f, TG_UNREACHABLE, TG_NOT_FOUND, TG_NOT_LEADER);
     assert_int_equal(call_any(f), TG_NOT_FOUND);
     coordinator_trio_follow(f, -1);

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads over HTTP: answers, errors before and in the middle, clients that leave or dawdle, changes
- * piece by piece, and the end of the node. */
+/* Tests for HTTP reads: results, errors, disconnects, change feed paging and shutdown. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -37,28 +36,29 @@ static int teardown(void **state)
     return 0;
 }
 
-static void ask(struct read_api *f, const char *target, struct test_answer *answer)
+static void get(struct read_api *f, const char *target, struct test_answer *response)
 {
     struct test_call call = {.port = f->port, .target = target};
 
-    test_http(&call, answer);
+    test_http(&call, response);
 }
 
 static void expect(struct read_api *f, const char *target, int status, const char *body)
 {
-    struct test_answer answer;
+    struct test_answer response;
 
-    ask(f, target, &answer);
-    if (answer.status != status || strcmp(answer.body, body) != 0)
-        fail_msg("%s: %d '%s'", target, answer.status, answer.body);
-    test_answer_close(&answer);
+    get(f, target, &response);
+    if (response.status != status || strcmp(response.body, body) != 0)
+        fail_msg("%s: %d '%s'", target, response.status, response.body);
+    test_answer_close(&response);
 }
 
-static void expect_header(const struct test_answer *answer, const char *name, const char *expected)
+static void expect_header(const struct test_answer *response, const char *name,
+                          const char *expected)
 {
     char value[128];
 
-    assert_string_equal(test_answer_header(answer, name, value, sizeof value), expected);
+    assert_string_equal(test_answer_header(response, name, value, sizeof value), expected);
 }
 
 static void load_three(struct read_api *f)
@@ -72,32 +72,32 @@ static void load_three(struct read_api *f)
     read_api_load(f, three, 1, 2);
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
-static void test_a_small_answer_is_whole_and_says_which_version_it_shows(void **state)
+static void test_small_response(void **state)
 {
     struct read_api *f = *state;
-    struct test_answer answer;
+    struct test_answer response;
 
     load_three(f);
-    ask(f, "/api/db/t/_scan?order=key", &answer);
-    assert_int_equal(answer.status, 200);
-    assert_string_equal(answer.body, "{\"k\":2,\"v\":\"B\"}\n{\"k\":3,\"v\":null}\n"
-                                     "{\"k\":4,\"v\":\"x,\\\"y\\\"\"}\n");
-    expect_header(&answer, "X-Tidegate-Version", "3");
-    expect_header(&answer, "X-Tidegate-As-Of", "3000");
-    expect_header(&answer, "Content-Type", "application/x-ndjson");
-    expect_header(&answer, "Transfer-Encoding", "");
-    expect_header(&answer, "X-Tidegate-Token", "");
-    test_answer_close(&answer);
-    ask(f, "/api/db/t/_scan?order=key&format=csv&version=2", &answer);
-    assert_string_equal(answer.body, "1,a\n2,B\n3,\\N\n4,\"x,\"\"y\"\"\"\n");
-    expect_header(&answer, "X-Tidegate-Version", "2");
-    expect_header(&answer, "Content-Type", "text/csv; charset=utf-8");
-    test_answer_close(&answer);
+    get(f, "/api/db/t/_scan?order=key", &response);
+    assert_int_equal(response.status, 200);
+    assert_string_equal(response.body, "{\"k\":2,\"v\":\"B\"}\n{\"k\":3,\"v\":null}\n"
+                                       "{\"k\":4,\"v\":\"x,\\\"y\\\"\"}\n");
+    expect_header(&response, "X-Tidegate-Version", "3");
+    expect_header(&response, "X-Tidegate-As-Of", "3000");
+    expect_header(&response, "Content-Type", "application/x-ndjson");
+    expect_header(&response, "Transfer-Encoding", "");
+    expect_header(&response, "X-Tidegate-Token", "");
+    test_answer_close(&response);
+    get(f, "/api/db/t/_scan?order=key&format=csv&version=2", &response);
+    assert_string_equal(response.body, "1,a\n2,B\n3,\\N\n4,\"x,\"\"y\"\"\"\n");
+    expect_header(&response, "X-Tidegate-Version", "2");
+    expect_header(&response, "Content-Type", "text/csv; charset=utf-8");
+    test_answer_close(&response);
 }
 
-static void test_versions_and_times_choose_what_is_seen(void **state)
+static void test_read_at_version_or_time(void **state)
 {
     struct read_api *f = *state;
 
@@ -118,10 +118,10 @@ static void test_versions_and_times_choose_what_is_seen(void **state)
     expect(f, "/api/db/t/_range?from=2&limit=1", 200, "{\"k\":2,\"v\":\"B\"}\n");
 }
 
-static void test_errors_before_the_first_row_are_answers(void **state)
+static void test_error_before_first_row(void **state)
 {
     struct read_api *f = *state;
-    struct test_answer answer;
+    struct test_answer response;
 
     load_three(f);
     expect(f, "/api/db/t/_scan?limit=x", 400,
@@ -133,90 +133,90 @@ static void test_errors_before_the_first_row_are_answers(void **state)
     expect(
         f, "/api/db/other/_scan", 404,
         "{\"msg\":\"Not Found\",\"code\":404,\"data\":\"so says the coordinator\",\"count\":0}\n");
-    ask(f, "/api/db/t/_scan?version=4", &answer);
-    assert_int_equal(answer.status, tg_err_http_status(TG_NOT_YET));
-    test_answer_close(&answer);
+    get(f, "/api/db/t/_scan?version=4", &response);
+    assert_int_equal(response.status, tg_err_http_status(TG_NOT_YET));
+    test_answer_close(&response);
     f->point_err = TG_EXPIRED;
-    ask(f, "/api/db/t/_scan?version=1", &answer);
-    assert_int_equal(answer.status, 410);
-    test_answer_close(&answer);
+    get(f, "/api/db/t/_scan?version=1", &response);
+    assert_int_equal(response.status, 410);
+    test_answer_close(&response);
 }
 
-static void test_a_damaged_table_is_an_error_not_a_shorter_answer(void **state)
+static void test_corrupt_table_fails(void **state)
 {
     struct read_api *f = *state;
-    struct test_answer answer;
+    struct test_answer response;
     static const struct made_row rows[] = {{1, "a", 0}, {2, "needle-small", 0}};
 
     read_api_load(f, rows, 2, 1);
     for (unsigned i = 0; i < 2; i++)
         assert_int_not_equal(read_node_damage(&f->nodes[i], "needle-small"), 0);
-    ask(f, "/api/db/t/_scan", &answer);
-    assert_int_equal(answer.status, 500);
-    assert_non_null(strstr(answer.body, "rowset 1, block"));
-    assert_null(strstr(answer.body, "\"k\":1"));
-    test_answer_close(&answer);
+    get(f, "/api/db/t/_scan", &response);
+    assert_int_equal(response.status, 500);
+    assert_non_null(strstr(response.body, "rowset 1, block"));
+    assert_null(strstr(response.body, "\"k\":1"));
+    test_answer_close(&response);
 }
 
 /* ---- streams ---- */
 
-static void test_a_large_answer_is_streamed_whole(void **state)
+static void test_large_response_is_streamed(void **state)
 {
     struct read_api *f = *state;
-    struct test_answer answer;
+    struct test_answer response;
     struct buf expected = BUF_INIT;
 
     read_api_load_large(f, 100000);
     for (int32_t i = 0; i < 100000; i++)
         buf_printf(&expected, "%d,%s\n", i, i == 99999 ? "needle-at-end" : "0123456789");
-    ask(f, "/api/db/t/_scan?order=key&format=csv", &answer);
-    assert_int_equal(answer.status, 200);
-    expect_header(&answer, "Transfer-Encoding", "chunked");
-    expect_header(&answer, "X-Tidegate-Version", "1");
-    assert_int_equal(answer.body_len, expected.len);
-    assert_memory_equal(answer.body, expected.data, expected.len);
-    test_answer_close(&answer);
+    get(f, "/api/db/t/_scan?order=key&format=csv", &response);
+    assert_int_equal(response.status, 200);
+    expect_header(&response, "Transfer-Encoding", "chunked");
+    expect_header(&response, "X-Tidegate-Version", "1");
+    assert_int_equal(response.body_len, expected.len);
+    assert_memory_equal(response.body, expected.data, expected.len);
+    test_answer_close(&response);
     buf_close(&expected);
 }
 
-static void test_an_error_in_the_middle_breaks_the_answer_off(void **state)
+static void test_midstream_error_aborts(void **state)
 {
     struct read_api *f = *state;
     struct test_call call = {.port = f->port, .target = "/api/db/t/_scan?order=key"};
-    struct test_answer answer;
+    struct test_answer response;
 
     read_api_load_large(f, 200000);
     for (unsigned i = 0; i < 2; i++)
         assert_int_not_equal(read_node_damage(&f->nodes[i], "needle-at-end"), 0);
-    enum test_http_end end = test_http_try(&call, &answer);
+    enum test_http_end end = test_http_try(&call, &response);
     assert_true(end == TEST_HTTP_CLOSED || end == TEST_HTTP_RESET);
-    test_answer_close(&answer);
-    call.target = "/api/db/t/_get?key=5"; /* the node goes on */
-    test_http(&call, &answer);
-    assert_int_equal(answer.status, 200);
-    test_answer_close(&answer);
+    test_answer_close(&response);
+    call.target = "/api/db/t/_get?key=5"; /* the node still serves */
+    test_http(&call, &response);
+    assert_int_equal(response.status, 200);
+    test_answer_close(&response);
 }
 
-static void test_a_node_that_fails_in_the_middle_is_not_noticed(void **state)
+static void test_midstream_failover(void **state)
 {
     struct read_api *f = *state;
-    struct test_answer answer;
+    struct test_answer response;
 
     read_api_load_large(f, 200000);
     assert_int_not_equal(read_node_damage(&f->nodes[0], "needle-at-end"), 0);
-    ask(f, "/api/db/t/_scan?order=key&format=csv", &answer);
-    assert_int_equal(answer.status, 200);
-    assert_non_null(strstr(answer.body + answer.body_len - 40, "199999,needle-at-end\n"));
-    test_answer_close(&answer);
+    get(f, "/api/db/t/_scan?order=key&format=csv", &response);
+    assert_int_equal(response.status, 200);
+    assert_non_null(strstr(response.body + response.body_len - 40, "199999,needle-at-end\n"));
+    test_answer_close(&response);
 }
 
-static void test_clients_that_leave_in_the_middle_free_their_readers(void **state)
+static void test_disconnect_frees_thread(void **state)
 {
     struct read_api *f = *state;
-    struct test_answer answer;
+    struct test_answer response;
 
     read_api_load_large(f, 300000);
-    /* More than there are threads: if one were held, the last question would wait for ever. */
+    /* More clients than threads, so leaked threads would block later scans. */
     for (unsigned i = 0; i < 6; i++) {
         int fd = test_socket_open(f->port, false);
         char some[1000];
@@ -226,13 +226,13 @@ static void test_clients_that_leave_in_the_middle_free_their_readers(void **stat
         test_socket_close(fd);
     }
     uint64_t before = clock_monotonic_ms(clock_system());
-    ask(f, "/api/db/t/_get?key=7", &answer);
-    assert_int_equal(answer.status, 200);
+    get(f, "/api/db/t/_get?key=7", &response);
+    assert_int_equal(response.status, 200);
     assert_true(clock_monotonic_ms(clock_system()) - before < 5000);
-    test_answer_close(&answer);
+    test_answer_close(&response);
 }
 
-static void test_a_client_that_left_before_the_version_was_known_costs_nothing(void **state)
+static void test_disconnect_during_resolution(void **state)
 {
     struct read_api *f = *state;
 
@@ -246,15 +246,15 @@ static void test_a_client_that_left_before_the_version_was_known_costs_nothing(v
         pthread_mutex_unlock(&f->lock);
     }
     test_socket_close(fd);
-    /* The answer never comes; the end of the fixture ends the read. */
+    /* The read point never arrives; teardown cancels the read. */
 }
 
 /* ---- changes ---- */
 
-static void test_changes_tell_what_each_version_did(void **state)
+static void test_change_operations(void **state)
 {
     struct read_api *f = *state;
-    struct test_answer answer;
+    struct test_answer response;
 
     static const struct made_row one = {1, "a", 0};
     static const struct made_row gone = {1, "", 1};
@@ -263,19 +263,19 @@ static void test_changes_tell_what_each_version_did(void **state)
     read_api_truncate(f);
     read_api_load(f, &one, 1, 1);
     read_api_truncate(f);
-    ask(f, "/api/db/t/_changes?after=0", &answer);
+    get(f, "/api/db/t/_changes?after=0", &response);
     assert_string_equal(
-        answer.body, "{\"_version\":1,\"_time_us\":1000,\"_op\":\"upsert\",\"k\":1,\"v\":\"a\"}\n"
-                     "{\"_version\":2,\"_time_us\":2000,\"_op\":\"delete\",\"k\":1,\"v\":\"\"}\n"
-                     "{\"_version\":3,\"_time_us\":3000,\"_op\":\"truncate\"}\n"
-                     "{\"_version\":4,\"_time_us\":4000,\"_op\":\"upsert\",\"k\":1,\"v\":\"a\"}\n"
-                     "{\"_version\":5,\"_time_us\":5000,\"_op\":\"truncate\"}\n");
-    expect_header(&answer, "X-Tidegate-Version", "5");
-    expect_header(&answer, "X-Tidegate-Token", "1.1.5.0");
-    test_answer_close(&answer);
+        response.body, "{\"_version\":1,\"_time_us\":1000,\"_op\":\"upsert\",\"k\":1,\"v\":\"a\"}\n"
+                       "{\"_version\":2,\"_time_us\":2000,\"_op\":\"delete\",\"k\":1,\"v\":\"\"}\n"
+                       "{\"_version\":3,\"_time_us\":3000,\"_op\":\"truncate\"}\n"
+                       "{\"_version\":4,\"_time_us\":4000,\"_op\":\"upsert\",\"k\":1,\"v\":\"a\"}\n"
+                       "{\"_version\":5,\"_time_us\":5000,\"_op\":\"truncate\"}\n");
+    expect_header(&response, "X-Tidegate-Version", "5");
+    expect_header(&response, "X-Tidegate-Token", "1.1.5.0");
+    test_answer_close(&response);
 }
 
-static void test_bounds_of_changes_are_half_open(void **state)
+static void test_change_bounds_are_half_open(void **state)
 {
     struct read_api *f = *state;
 
@@ -287,15 +287,14 @@ static void test_bounds_of_changes_are_half_open(void **state)
     expect(f, "/api/db/t/_changes?after=2&format=csv", 200, "3,3000,delete,1,\"\"\n");
 }
 
-/* Every piece but the last may be as small as one row; together they are the whole, each row once.
- */
-static void check_pieces(struct read_api *f, unsigned limit)
+/* For any page size, the pages together contain each row exactly once. */
+static void check_pages(struct read_api *f, unsigned limit)
 {
     struct test_answer whole, piece;
     struct buf text = BUF_INIT;
     char token[64] = "";
 
-    ask(f, "/api/db/t/_changes?after=0", &whole);
+    get(f, "/api/db/t/_changes?after=0", &whole);
     for (unsigned asked = 0;; asked++) {
         char target[160];
 
@@ -304,7 +303,7 @@ static void check_pieces(struct read_api *f, unsigned limit)
             snprintf(target, sizeof target, "/api/db/t/_changes?after=0&limit=%u", limit);
         else
             snprintf(target, sizeof target, "/api/db/t/_changes?token=%s&limit=%u", token, limit);
-        ask(f, target, &piece);
+        get(f, target, &piece);
         assert_int_equal(piece.status, 200);
         buf_append(&text, piece.body, piece.body_len);
         test_answer_header(&piece, "X-Tidegate-Token", token, sizeof token);
@@ -321,7 +320,7 @@ static void check_pieces(struct read_api *f, unsigned limit)
     buf_close(&text);
 }
 
-static void test_limits_and_tokens_give_each_row_once(void **state)
+static void test_change_paging(void **state)
 {
     struct read_api *f = *state;
 
@@ -336,48 +335,48 @@ static void test_limits_and_tokens_give_each_row_once(void **state)
             read_api_load(f, rows, 1 + n, 2);
     }
     for (unsigned limit = 1; limit < 12; limit++)
-        check_pieces(f, limit);
+        check_pages(f, limit);
 }
 
-static void test_a_token_in_the_middle_of_a_version_survives_an_earlier_bound(void **state)
+static void test_mid_version_token_with_earlier_bound(void **state)
 {
     struct read_api *f = *state;
-    struct test_answer answer;
+    struct test_answer response;
 
     load_three(f);
-    ask(f, "/api/db/t/_changes?token=1.1.0.2&until=0", &answer);
-    assert_string_equal(answer.body, "");
-    expect_header(&answer, "X-Tidegate-Token", "1.1.0.2");
-    test_answer_close(&answer);
+    get(f, "/api/db/t/_changes?token=1.1.0.2&until=0", &response);
+    assert_string_equal(response.body, "");
+    expect_header(&response, "X-Tidegate-Token", "1.1.0.2");
+    test_answer_close(&response);
 }
 
-static void test_a_token_of_another_table_is_refused(void **state)
+static void test_foreign_token_is_rejected(void **state)
 {
     struct read_api *f = *state;
-    struct test_answer answer;
+    struct test_answer response;
 
     load_three(f);
-    ask(f, "/api/db/t/_changes?token=1.2.1.0", &answer);
-    assert_int_equal(answer.status, 400);
-    assert_non_null(strstr(answer.body, "the token is of another table"));
-    test_answer_close(&answer);
+    get(f, "/api/db/t/_changes?token=1.2.1.0", &response);
+    assert_int_equal(response.status, 400);
+    assert_non_null(strstr(response.body, "the token belongs to another table"));
+    test_answer_close(&response);
 }
 
-static void test_a_misspelt_parameter_is_refused(void **state)
+static void test_unknown_parameter(void **state)
 {
     static const char *const targets[] = {
         "/api/db/t/_scan?versoin=1", "/api/db/t/_get?key=1&asof=5", "/api/db/t/_range?form=1",
         "/api/db/t/_changes?after=0&order=key", "/api/db/t/_scan?key=1"};
     struct read_api *f = *state;
-    struct test_answer answer;
+    struct test_answer response;
 
     load_three(f);
     for (size_t i = 0; i < sizeof targets / sizeof targets[0]; i++) {
-        ask(f, targets[i], &answer);
-        assert_int_equal(answer.status, 400);
-        assert_non_null(strstr(answer.body, "unknown parameter '"));
-        assert_non_null(strstr(answer.body, "expected one of: version, as_of"));
-        test_answer_close(&answer);
+        get(f, targets[i], &response);
+        assert_int_equal(response.status, 400);
+        assert_non_null(strstr(response.body, "unknown parameter '"));
+        assert_non_null(strstr(response.body, "expected one of: version, as_of"));
+        test_answer_close(&response);
     }
 }
 
@@ -397,7 +396,7 @@ static void *load_late(void *data)
     return NULL;
 }
 
-static void test_a_long_poll_answers_as_soon_as_there_is_something(void **state)
+static void test_long_poll_returns_new_version(void **state)
 {
     struct read_api *f = *state;
     struct late_load late = {.api = f, .after_ms = 300};
@@ -411,25 +410,25 @@ static void test_a_long_poll_answers_as_soon_as_there_is_something(void **state)
     pthread_join(late.thread, NULL);
 }
 
-static void test_a_long_poll_ends_empty_when_its_time_is_over(void **state)
+static void test_long_poll_timeout(void **state)
 {
     struct read_api *f = *state;
-    struct test_answer answer;
+    struct test_answer response;
 
     load_three(f);
     uint64_t before = clock_monotonic_ms(clock_system());
-    ask(f, "/api/db/t/_changes?after=3&wait_ms=400", &answer);
+    get(f, "/api/db/t/_changes?after=3&wait_ms=400", &response);
     assert_in_range(clock_monotonic_ms(clock_system()) - before, 350, 5000);
-    assert_string_equal(answer.body, "");
-    expect_header(&answer, "X-Tidegate-Token", "1.1.3.0");
-    test_answer_close(&answer);
-    /* With an end that is reached there is nothing to wait for. */
+    assert_string_equal(response.body, "");
+    expect_header(&response, "X-Tidegate-Token", "1.1.3.0");
+    test_answer_close(&response);
+    /* A read with an upper bound does not poll. */
     before = clock_monotonic_ms(clock_system());
     expect(f, "/api/db/t/_changes?after=3&until=3&wait_ms=20000", 200, "");
     assert_true(clock_monotonic_ms(clock_system()) - before < 5000);
 }
 
-static void test_inserts_of_a_table_that_keeps_every_row(void **state)
+static void test_duplicate_table_changes(void **state)
 {
     struct read_api *f = *state;
     static const struct made_row rows[] = {{1, "a", 0}, {1, "a", 0}};
@@ -441,7 +440,7 @@ static void test_inserts_of_a_table_that_keeps_every_row(void **state)
     expect(f, "/api/db/t/_get?key=1&format=csv", 200, "1,a\n1,a\n");
 }
 
-/* ---- many at once, and the end ---- */
+/* ---- concurrency and shutdown ---- */
 
 struct reader {
     struct read_api *api;
@@ -456,17 +455,17 @@ static void *read_often(void *data)
     for (unsigned i = 0; i < 40; i++) {
         char target[64];
         struct test_call call = {.port = reader->api->port, .target = target};
-        struct test_answer answer;
+        struct test_answer response;
 
         snprintf(target, sizeof target, "/api/db/t/_get?key=%u&version=1&format=csv", i % 4);
-        if (test_http_try(&call, &answer) != TEST_HTTP_ANSWERED || answer.status != 200)
+        if (test_http_try(&call, &response) != TEST_HTTP_ANSWERED || response.status != 200)
             reader->bad++;
-        test_answer_close(&answer);
+        test_answer_close(&response);
     }
     return NULL;
 }
 
-static void test_many_clients_read_while_versions_are_made(void **state)
+static void test_concurrent_reads_and_loads(void **state)
 {
     struct read_api *f = *state;
     struct reader readers[4];
@@ -503,13 +502,13 @@ static void expect_points(struct read_api *f, unsigned count)
     }
 }
 
-static void test_the_node_ends_while_reads_wait_in_every_phase(void **state)
+static void test_shutdown_with_pending_reads(void **state)
 {
     struct read_api *f = *state;
     int polling, asking[3], streaming;
 
     read_api_load_large(f, 300000);
-    send_request(f, &streaming, "/api/db/t/_scan"); /* nobody takes its rows */
+    send_request(f, &streaming, "/api/db/t/_scan"); /* this client never reads */
     send_request(f, &polling, "/api/db/t/_changes?after=1&wait_ms=60000");
     expect_points(f, 2);
     pthread_mutex_lock(&f->lock);
@@ -539,26 +538,26 @@ static void test_the_node_ends_while_reads_wait_in_every_phase(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_a_small_answer_is_whole_and_says_which_version_it_shows),
-        TEST(test_versions_and_times_choose_what_is_seen),
-        TEST(test_errors_before_the_first_row_are_answers),
-        TEST(test_a_damaged_table_is_an_error_not_a_shorter_answer),
-        TEST(test_a_large_answer_is_streamed_whole),
-        TEST(test_an_error_in_the_middle_breaks_the_answer_off),
-        TEST(test_a_node_that_fails_in_the_middle_is_not_noticed),
-        TEST(test_clients_that_leave_in_the_middle_free_their_readers),
-        TEST(test_a_client_that_left_before_the_version_was_known_costs_nothing),
-        TEST(test_changes_tell_what_each_version_did),
-        TEST(test_bounds_of_changes_are_half_open),
-        TEST(test_limits_and_tokens_give_each_row_once),
-        TEST(test_a_token_in_the_middle_of_a_version_survives_an_earlier_bound),
-        TEST(test_a_token_of_another_table_is_refused),
-        TEST(test_a_misspelt_parameter_is_refused),
-        TEST(test_a_long_poll_answers_as_soon_as_there_is_something),
-        TEST(test_a_long_poll_ends_empty_when_its_time_is_over),
-        TEST_DUPLICATE(test_inserts_of_a_table_that_keeps_every_row),
-        TEST(test_many_clients_read_while_versions_are_made),
-        TEST(test_the_node_ends_while_reads_wait_in_every_phase),
+        TEST(test_small_response),
+        TEST(test_read_at_version_or_time),
+        TEST(test_error_before_first_row),
+        TEST(test_corrupt_table_fails),
+        TEST(test_large_response_is_streamed),
+        TEST(test_midstream_error_aborts),
+        TEST(test_midstream_failover),
+        TEST(test_disconnect_frees_thread),
+        TEST(test_disconnect_during_resolution),
+        TEST(test_change_operations),
+        TEST(test_change_bounds_are_half_open),
+        TEST(test_change_paging),
+        TEST(test_mid_version_token_with_earlier_bound),
+        TEST(test_foreign_token_is_rejected),
+        TEST(test_unknown_parameter),
+        TEST(test_long_poll_returns_new_version),
+        TEST(test_long_poll_timeout),
+        TEST_DUPLICATE(test_duplicate_table_changes),
+        TEST(test_concurrent_reads_and_loads),
+        TEST(test_shutdown_with_pending_reads),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

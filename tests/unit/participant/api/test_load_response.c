@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The answer's text, byte for byte. */
+/* Tests for the exact text of the Stream Load response. */
 #include "participant/api/load_response.h"
 
 #include <setjmp.h>
@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-static void test_a_success_has_all_fields_in_order_and_no_error_url(void **state)
+static void test_success_response(void **state)
 {
     struct load_options options = {.label = "L", .comment = "c"};
     struct load_result result = {.status = LOAD_SUCCESS,
@@ -50,7 +50,7 @@ static void test_a_success_has_all_fields_in_order_and_no_error_url(void **state
     buf_close(&out);
 }
 
-static void test_a_used_label_is_told_with_its_state(void **state)
+static void test_label_exists_response(void **state)
 {
     struct load_options options = {.label = "L", .two_phase_commit = true};
     struct load_result result = {
@@ -66,7 +66,7 @@ static void test_a_used_label_is_told_with_its_state(void **state)
     buf_close(&out);
 }
 
-static void test_kept_rows_give_an_error_url(void **state)
+static void test_error_url(void **state)
 {
     struct load_options options = {.label = "L"};
     struct load_result result = {
@@ -84,9 +84,9 @@ static void test_kept_rows_give_an_error_url(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_success_has_all_fields_in_order_and_no_error_url),
-        cmocka_unit_test(test_a_used_label_is_told_with_its_state),
-        cmocka_unit_test(test_kept_rows_give_an_error_url),
+        cmocka_unit_test(test_success_response),
+        cmocka_unit_test(test_label_exists_response),
+        cmocka_unit_test(test_error_url),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

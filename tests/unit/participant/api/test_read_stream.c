@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Text on its way from a reading thread to a client: order, bounds, clients that dawdle or leave.
- */
+/* Tests for response streaming: ordering, backpressure, stalls and disconnects. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -34,7 +33,7 @@ struct fixture {
     enum ending ending;
     atomic_uint written;
     atomic_int err;
-    atomic_bool over;
+    atomic_bool finished;
 };
 
 static void *write_pieces(void *data)
@@ -58,7 +57,7 @@ static void *write_pieces(void *data)
     else
         read_stream_fail(f->stream, 503, &text);
     buf_close(&text);
-    atomic_store(&f->over, true);
+    atomic_store(&f->finished, true);
     return NULL;
 }
 
@@ -119,7 +118,7 @@ static int teardown(void **state)
     return 0;
 }
 
-static int ask(struct fixture *f)
+static int send_request(struct fixture *f)
 {
     int fd = test_socket_open(f->port, false);
 
@@ -127,111 +126,110 @@ static int ask(struct fixture *f)
     return fd;
 }
 
-static void wait_until_over(struct fixture *f)
+static void wait_for_writer(struct fixture *f)
 {
-    for (unsigned ms = 0; !f->over; ms++) {
+    for (unsigned ms = 0; !f->finished; ms++) {
         assert_true(ms < 20000);
         usleep(1000);
     }
 }
 
-static void test_an_answer_without_pieces_is_whole(void **state)
+static void test_unstreamed_response(void **state)
 {
     struct fixture *f = *state;
-    struct test_answer answer;
+    struct test_answer response;
     char value[32];
-    int fd = ask(f);
+    int fd = send_request(f);
 
-    assert_int_equal(test_socket_answer(fd, 10000, &answer), TEST_HTTP_ANSWERED);
-    assert_int_equal(answer.status, 200);
-    assert_string_equal(answer.body, "the end");
-    assert_string_equal(test_answer_header(&answer, "X-Test", value, sizeof value), "yes");
-    assert_string_equal(test_answer_header(&answer, "Content-Length", value, sizeof value), "7");
-    test_answer_close(&answer);
+    assert_int_equal(test_socket_answer(fd, 10000, &response), TEST_HTTP_ANSWERED);
+    assert_int_equal(response.status, 200);
+    assert_string_equal(response.body, "the end");
+    assert_string_equal(test_answer_header(&response, "X-Test", value, sizeof value), "yes");
+    assert_string_equal(test_answer_header(&response, "Content-Length", value, sizeof value), "7");
+    test_answer_close(&response);
     test_socket_close(fd);
 }
 
-static void test_a_failure_before_the_first_piece_is_an_answer(void **state)
+static void test_failure_before_first_chunk(void **state)
 {
     struct fixture *f = *state;
-    struct test_answer answer;
+    struct test_answer response;
 
     f->ending = FAILS;
-    int fd = ask(f);
-    assert_int_equal(test_socket_answer(fd, 10000, &answer), TEST_HTTP_ANSWERED);
-    assert_int_equal(answer.status, 503);
-    assert_string_equal(answer.body, "the end");
-    test_answer_close(&answer);
+    int fd = send_request(f);
+    assert_int_equal(test_socket_answer(fd, 10000, &response), TEST_HTTP_ANSWERED);
+    assert_int_equal(response.status, 503);
+    assert_string_equal(response.body, "the end");
+    test_answer_close(&response);
     test_socket_close(fd);
 }
 
-static void test_a_failure_behind_the_first_piece_breaks_the_answer_off(void **state)
+static void test_failure_after_first_chunk(void **state)
 {
     struct fixture *f = *state;
-    struct test_answer answer;
+    struct test_answer response;
 
     f->ending = FAILS;
     f->pieces = 3;
-    int fd = ask(f);
-    enum test_http_end end = test_socket_answer(fd, 10000, &answer);
+    int fd = send_request(f);
+    enum test_http_end end = test_socket_answer(fd, 10000, &response);
     assert_true(end == TEST_HTTP_CLOSED || end == TEST_HTTP_RESET);
-    test_answer_close(&answer);
+    test_answer_close(&response);
     test_socket_close(fd);
 }
 
-/* The client takes nothing for a while: the writer stops soon, and goes on when it does; at last
- * everything has arrived in order. */
-static void test_a_slow_client_holds_the_writer_back_and_loses_nothing(void **state)
+/* The writer blocks while the client is not reading, then resumes without losing data. */
+static void test_backpressure(void **state)
 {
     struct fixture *f = *state;
-    struct test_answer answer;
+    struct test_answer response;
 
     f->pieces = PIECES;
-    int fd = ask(f);
+    int fd = send_request(f);
     unsigned written = 0;
     for (unsigned same = 0; same < 300;) { /* milliseconds without progress */
         usleep(1000);
         same = f->written == written ? same + 1 : 0;
         written = f->written;
     }
-    assert_false(f->over);
-    /* What is ahead, the exchange's own buffer, and what two sockets hold. */
+    assert_false(f->finished);
+    /* Bounded by the stream's, the exchange's and the sockets' buffers. */
     assert_in_range(written, AHEAD / PIECE, PIECES / 2);
-    assert_int_equal(test_socket_answer(fd, 20000, &answer), TEST_HTTP_ANSWERED);
-    assert_int_equal(answer.body_len, (size_t)PIECES * PIECE + 7);
+    assert_int_equal(test_socket_answer(fd, 20000, &response), TEST_HTTP_ANSWERED);
+    assert_int_equal(response.body_len, (size_t)PIECES * PIECE + 7);
     for (unsigned i = 0; i < PIECES; i++) {
-        assert_int_equal(answer.body[(size_t)i * PIECE], 'a' + (int)(i % 26));
-        assert_int_equal(answer.body[(size_t)(i + 1) * PIECE - 1], 'a' + (int)(i % 26));
+        assert_int_equal(response.body[(size_t)i * PIECE], 'a' + (int)(i % 26));
+        assert_int_equal(response.body[(size_t)(i + 1) * PIECE - 1], 'a' + (int)(i % 26));
     }
-    assert_string_equal(answer.body + (size_t)PIECES * PIECE, "the end");
-    wait_until_over(f);
+    assert_string_equal(response.body + (size_t)PIECES * PIECE, "the end");
+    wait_for_writer(f);
     assert_int_equal(f->err, 0);
-    test_answer_close(&answer);
+    test_answer_close(&response);
     test_socket_close(fd);
 }
 
-static void test_a_client_that_stalls_is_given_up(void **state)
+static void test_stalled_client_times_out(void **state)
 {
     struct fixture *f = *state;
 
     f->pieces = PIECES;
     f->stall_ms = 200;
-    int fd = ask(f);
-    wait_until_over(f);
+    int fd = send_request(f);
+    wait_for_writer(f);
     assert_int_equal(f->err, TG_TIMEOUT);
     test_socket_close(fd);
 }
 
-static void test_a_client_that_leaves_stops_the_writer_at_once(void **state)
+static void test_disconnect_stops_writer(void **state)
 {
     struct fixture *f = *state;
     char some[1000];
 
     f->pieces = PIECES;
-    int fd = ask(f);
+    int fd = send_request(f);
     assert_true(read(fd, some, sizeof some) > 0);
     test_socket_close(fd);
-    wait_until_over(f);
+    wait_for_writer(f);
     assert_int_equal(f->err, TG_CANCELED);
     assert_true(f->written < PIECES);
 }
@@ -241,12 +239,9 @@ static void test_a_client_that_leaves_stops_the_writer_at_once(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_an_answer_without_pieces_is_whole),
-        TEST(test_a_failure_before_the_first_piece_is_an_answer),
-        TEST(test_a_failure_behind_the_first_piece_breaks_the_answer_off),
-        TEST(test_a_slow_client_holds_the_writer_back_and_loses_nothing),
-        TEST(test_a_client_that_stalls_is_given_up),
-        TEST(test_a_client_that_leaves_stops_the_writer_at_once),
+        TEST(test_unstreamed_response),       TEST(test_failure_before_first_chunk),
+        TEST(test_failure_after_first_chunk), TEST(test_backpressure),
+        TEST(test_stalled_client_times_out),  TEST(test_disconnect_stops_writer),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

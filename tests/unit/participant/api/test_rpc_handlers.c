@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Calls from other nodes, over loopback: publishing, replicating, reading, and what is refused. */
+/* Tests for the participant's RPC handlers, over loopback. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -19,7 +19,7 @@ enum { NODE = 3, EPOCH = 30, TABLET = 11, CALL_MS = 10000 };
 struct fixture {
     struct loop_thread thread;
     struct read_node node;
-    struct read_node other; /* who calls */
+    struct read_node other; /* the caller */
     struct read_table table;
 };
 
@@ -48,7 +48,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* Takes head over. */
+/* Consumes head. */
 static int call(struct fixture *f, uint16_t type, struct buf *head, struct slice payload,
                 struct buf *reply, struct tg_errmsg *msg)
 {
@@ -85,7 +85,7 @@ static int publish(struct fixture *f, node_id node, uint64_t epoch, version_t ve
     return err;
 }
 
-static void test_versions_are_published_in_order(void **state)
+static void test_publish_in_order(void **state)
 {
     struct fixture *f = *state;
     uint8_t status;
@@ -99,7 +99,7 @@ static void test_versions_are_published_in_order(void **state)
     assert_int_equal(tablet_set_last(f->node.tablets, TABLET), 1);
 }
 
-static void test_another_node_or_registration_is_fenced(void **state)
+static void test_wrong_node_or_epoch_is_fenced(void **state)
 {
     struct fixture *f = *state;
     uint8_t status;
@@ -129,7 +129,7 @@ static int replicate(struct fixture *f, node_id receiver, const char *bytes)
     return err;
 }
 
-static void test_pieces_are_taken_by_the_node_they_are_for(void **state)
+static void test_replicate_checks_receiver(void **state)
 {
     struct fixture *f = *state;
 
@@ -137,7 +137,7 @@ static void test_pieces_are_taken_by_the_node_they_are_for(void **state)
     assert_int_equal(replicate(f, NODE + 1, "some bytes"), TG_FENCED);
 }
 
-static void test_a_read_that_fails_says_why(void **state)
+static void test_read_error_message(void **state)
 {
     struct fixture *f = *state;
     static const struct made_row row = {1, "needle-rpc", 0};
@@ -167,7 +167,7 @@ static void stop_readers(void *data)
     f->node.handlers.readers = NULL;
 }
 
-static void test_a_node_that_shuts_down_refuses_reads(void **state)
+static void test_read_during_shutdown(void **state)
 {
     struct fixture *f = *state;
     struct tablet_reader_pool *readers = f->node.handlers.readers;
@@ -187,7 +187,7 @@ static void test_a_node_that_shuts_down_refuses_reads(void **state)
     f->node.handlers.readers = readers;
 }
 
-static void test_unknown_and_malformed_messages_are_refused(void **state)
+static void test_invalid_requests(void **state)
 {
     struct fixture *f = *state;
     static const uint16_t types[] = {MSG_PUBLISH, MSG_REPLICATE, MSG_READ_TABLET};
@@ -213,12 +213,9 @@ static void test_unknown_and_malformed_messages_are_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_versions_are_published_in_order),
-        TEST(test_another_node_or_registration_is_fenced),
-        TEST(test_pieces_are_taken_by_the_node_they_are_for),
-        TEST(test_a_read_that_fails_says_why),
-        TEST(test_a_node_that_shuts_down_refuses_reads),
-        TEST(test_unknown_and_malformed_messages_are_refused),
+        TEST(test_publish_in_order),          TEST(test_wrong_node_or_epoch_is_fenced),
+        TEST(test_replicate_checks_receiver), TEST(test_read_error_message),
+        TEST(test_read_during_shutdown),      TEST(test_invalid_requests),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

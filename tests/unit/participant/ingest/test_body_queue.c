@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The queue between loop and load: order, bounds, and its ends. */
+/* Tests for the body queue: ordering, backpressure and termination. */
 #include "participant/ingest/body_queue.h"
 
 #include <setjmp.h>
@@ -13,25 +13,25 @@
 
 #include "tests/lib/fake_clock.h"
 
-static void count_room(void *ctx)
+static void count_resume(void *ctx)
 {
     ++*(int *)ctx;
 }
 
-static void test_bytes_come_out_as_they_went_in_and_the_writer_is_paused(void **state)
+static void test_order_and_backpressure(void **state)
 {
     struct body_queue queue;
     struct tg_errmsg msg;
     uint8_t in[64 * 1024];
     uint8_t *out = malloc(1 << 20);
     size_t n;
-    int rooms = 0;
+    int resumes = 0;
     unsigned pushed = 0;
     uint8_t next_in = 0;
     uint8_t next_out = 0;
 
     (void)state;
-    body_queue_init(&queue, clock_system(), 0, count_room, &rooms);
+    body_queue_init(&queue, clock_system(), 0, count_resume, &resumes);
     for (int round = 0; round < 5; round++) {
         bool paused = false;
         while (!paused) {
@@ -48,7 +48,7 @@ static void test_bytes_come_out_as_they_went_in_and_the_writer_is_paused(void **
                 assert_int_equal(out[i], next_out++);
             pushed--;
         }
-        assert_int_equal(rooms, round + 1);
+        assert_int_equal(resumes, round + 1);
     }
     body_queue_push(&queue, in, 10);
     body_queue_end(&queue);
@@ -60,7 +60,7 @@ static void test_bytes_come_out_as_they_went_in_and_the_writer_is_paused(void **
     free(out);
 }
 
-static void test_a_broken_body_gives_what_came_and_then_the_reason(void **state)
+static void test_error_follows_queued_bytes(void **state)
 {
     struct body_queue queue;
     struct tg_errmsg msg;
@@ -78,7 +78,7 @@ static void test_a_broken_body_gives_what_came_and_then_the_reason(void **state)
     body_queue_free(&queue);
 }
 
-static void test_stop_and_deadline_end_a_reader_that_waits(void **state)
+static void test_stop_and_deadline(void **state)
 {
     struct body_queue queue;
     struct fake_clock clock;
@@ -106,7 +106,7 @@ static void *wait_for_bytes(void *data)
     return err == 0 && n == 3 ? queue : NULL;
 }
 
-static void test_bytes_wake_a_reader(void **state)
+static void test_push_wakes_reader(void **state)
 {
     struct body_queue queue;
     pthread_t thread;
@@ -124,10 +124,10 @@ static void test_bytes_wake_a_reader(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_bytes_come_out_as_they_went_in_and_the_writer_is_paused),
-        cmocka_unit_test(test_a_broken_body_gives_what_came_and_then_the_reason),
-        cmocka_unit_test(test_stop_and_deadline_end_a_reader_that_waits),
-        cmocka_unit_test(test_bytes_wake_a_reader),
+        cmocka_unit_test(test_order_and_backpressure),
+        cmocka_unit_test(test_error_follows_queued_bytes),
+        cmocka_unit_test(test_stop_and_deadline),
+        cmocka_unit_test(test_push_wakes_reader),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

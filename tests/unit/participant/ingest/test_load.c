@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Whole loads in a fake world: what is stored, what is told, and what happens when things go wrong.
- */
+/* Tests of complete loads against a fake leader and fake replicas. */
 #include "participant/ingest/load.h"
 
 #include <setjmp.h>
@@ -35,10 +34,10 @@ struct fixture {
     size_t at;
     size_t piece;
     bool accepted;
-    int read_err;         /* once the body is used up */
-    uint64_t ms_per_read; /* passes with every read */
-    bool stop_in_read;    /* an abort from elsewhere comes while the body is read */
-    char values[16][256]; /* of headers that were asked for, each in a place of its own */
+    int read_err;         /* returned at the end of the body */
+    uint64_t ms_per_read; /* each read advances the clock by this much */
+    bool stop_in_read;    /* simulate an external abort during a read */
+    char values[16][256]; /* storage for the header values that lookup() returns */
     unsigned value_count;
 };
 
@@ -279,7 +278,7 @@ static void test_low_memory_flushes_segments(void **state)
     teardown(&f);
 }
 
-/* Other loads hold all that loads may hold. */
+/* Other loads have exhausted the node's memory limit. */
 static void test_memory_limit(void **state)
 {
     struct fixture f;
@@ -294,7 +293,7 @@ static void test_memory_limit(void **state)
     assert_int_equal(atomic_load(&f.context.memory.refused), 1);
     assert_int_equal(atomic_load(&f.context.memory.used), f.context.memory.limit);
     assert_int_equal(atomic_load(&f.context.active), 0);
-    /* With room it goes, and all is given back. */
+    /* With free memory the load succeeds and releases its charge. */
     atomic_store(&f.context.memory.used, 0);
     assert_int_equal(load(&f, "", buf_cstr(&body)), LOAD_SUCCESS);
     assert_int_equal(atomic_load(&f.context.memory.used), 0);
@@ -567,7 +566,7 @@ static void test_write_quorum(void **state)
     teardown(&f);
 }
 
-/* Every way in which the leader's responses can be lost or negative. */
+/* Combinations of lost and negative responses from the leader. */
 static void test_outcomes(void **state)
 {
     enum { LOST = TG_UNKNOWN_OUTCOME };

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Replicas that fail, fall silent or are slow: dropped while a quorum is left, and nothing of them
- * is forgotten too early. */
+/* Tests for replication with failing, unresponsive and lagging replicas. */
 #include "participant/ingest/replicator.h"
 
 #include <setjmp.h>
@@ -23,11 +22,11 @@ struct fixture {
     struct rowset_meta metas[BUCKETS];
     struct digest_stream *digests[BUCKETS];
     struct replicator *replicator;
-    unsigned looks; /* at whether to stop: each waits a little */
+    unsigned polls;
     unsigned stop_after;
 };
 
-/* Time passes quickly: a second for each look at the clock while somebody waits. */
+/* A clock that advances 100 ms whenever it is read. */
 static uint64_t now_us;
 static uint64_t fast_now(struct clock *clock)
 {
@@ -39,7 +38,7 @@ static struct clock fast = {.wall_us = fast_now, .monotonic_us = fast_now};
 static bool stopped(void *ctx, struct tg_errmsg *msg)
 {
     struct fixture *f = ctx;
-    if (f->stop_after == 0 || ++f->looks < f->stop_after)
+    if (f->stop_after == 0 || ++f->polls < f->stop_after)
         return false;
     tg_fail(msg, TG_CANCELED, "told to stop");
     return true;
@@ -76,7 +75,7 @@ static void setup(struct fixture *f, bool write_all)
 static void teardown(struct fixture *f)
 {
     replicator_close(f->replicator);
-    fake_load_world_close(&f->world); /* late answers come after the load has ended */
+    fake_load_world_close(&f->world); /* delivers responses after the replicator is closed */
     for (uint32_t b = 0; b < BUCKETS; b++) {
         rowset_meta_close(&f->metas[b]);
         digest_stream_close(f->digests[b]);
@@ -116,7 +115,7 @@ static void check_sealed(struct fixture *f, uint8_t bits)
         assert_int_equal(replicator_sealed(f->replicator, b), bits);
 }
 
-static void test_all_replicas_get_the_same_bytes_in_few_messages(void **state)
+static void test_replicas_get_identical_bytes(void **state)
 {
     struct fixture f;
     struct tg_errmsg msg = {{0}};
@@ -136,7 +135,7 @@ static void test_all_replicas_get_the_same_bytes_in_few_messages(void **state)
     teardown(&f);
 }
 
-static void test_big_content_is_cut_into_messages(void **state)
+static void test_large_content_is_split(void **state)
 {
     struct fixture f;
     struct tg_errmsg msg = {{0}};
@@ -150,7 +149,7 @@ static void test_big_content_is_cut_into_messages(void **state)
     teardown(&f);
 }
 
-static void test_a_silent_replica_is_dropped_when_its_backlog_stays_full(void **state)
+static void test_stalled_replica_is_dropped(void **state)
 {
     struct fixture f;
     struct tg_errmsg msg = {{0}};
@@ -167,7 +166,7 @@ static void test_a_silent_replica_is_dropped_when_its_backlog_stays_full(void **
     teardown(&f);
 }
 
-static void test_a_straggler_is_awaited_for_a_bounded_time(void **state)
+static void test_straggler_wait_is_bounded(void **state)
 {
     struct fixture f;
     struct tg_errmsg msg = {{0}};
@@ -183,7 +182,7 @@ static void test_a_straggler_is_awaited_for_a_bounded_time(void **state)
     teardown(&f);
 }
 
-static void test_without_a_quorum_the_load_fails_and_says_which_tablet(void **state)
+static void test_lost_quorum_names_tablet(void **state)
 {
     struct fixture f;
     struct tg_errmsg msg = {{0}};
@@ -212,7 +211,7 @@ static void test_write_all_needs_every_replica(void **state)
     teardown(&f);
 }
 
-static void test_a_replica_that_is_behind_is_neither_sent_to_nor_waited_for(void **state)
+static void test_lagging_replica_is_skipped(void **state)
 {
     struct fixture f;
     struct tg_errmsg msg = {{0}};
@@ -238,8 +237,8 @@ static void test_a_replica_that_is_behind_is_neither_sent_to_nor_waited_for(void
     teardown(&f);
 }
 
-/* Its repair comes to an end: it is written to, and is no part of a quorum. */
-static void test_a_replica_that_catches_up_is_written_to_and_does_not_count(void **state)
+/* A replica that is catching up receives writes but does not count toward the quorum. */
+static void test_catching_up_replica_is_not_in_quorum(void **state)
 {
     struct fixture f;
     struct tg_errmsg msg = {{0}};
@@ -263,7 +262,7 @@ static void test_a_replica_that_catches_up_is_written_to_and_does_not_count(void
     assert_int_equal(seal(&f, &msg), TG_QUORUM);
     teardown(&f);
 
-    /* Dead: no load is kept from its quorum. */
+    /* Its failure does not affect the quorum. */
     setup(&f, false);
     for (uint32_t b = 0; b < BUCKETS; b++)
         f.plan.tablets[b].behind = f.plan.tablets[b].catching = 2;
@@ -274,7 +273,7 @@ static void test_a_replica_that_catches_up_is_written_to_and_does_not_count(void
     teardown(&f);
 }
 
-static void test_a_stop_ends_a_wait(void **state)
+static void test_stop_cancels_wait(void **state)
 {
     struct fixture f;
     struct tg_errmsg msg = {{0}};
@@ -292,15 +291,15 @@ static void test_a_stop_ends_a_wait(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_all_replicas_get_the_same_bytes_in_few_messages),
-        cmocka_unit_test(test_big_content_is_cut_into_messages),
-        cmocka_unit_test(test_a_silent_replica_is_dropped_when_its_backlog_stays_full),
-        cmocka_unit_test(test_a_straggler_is_awaited_for_a_bounded_time),
-        cmocka_unit_test(test_without_a_quorum_the_load_fails_and_says_which_tablet),
+        cmocka_unit_test(test_replicas_get_identical_bytes),
+        cmocka_unit_test(test_large_content_is_split),
+        cmocka_unit_test(test_stalled_replica_is_dropped),
+        cmocka_unit_test(test_straggler_wait_is_bounded),
+        cmocka_unit_test(test_lost_quorum_names_tablet),
         cmocka_unit_test(test_write_all_needs_every_replica),
-        cmocka_unit_test(test_a_replica_that_is_behind_is_neither_sent_to_nor_waited_for),
-        cmocka_unit_test(test_a_replica_that_catches_up_is_written_to_and_does_not_count),
-        cmocka_unit_test(test_a_stop_ends_a_wait),
+        cmocka_unit_test(test_lagging_replica_is_skipped),
+        cmocka_unit_test(test_catching_up_replica_is_not_in_quorum),
+        cmocka_unit_test(test_stop_cancels_wait),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A node that joins, against a scripted coordinator. */
+/* Fixture: a participant's membership against a scripted coordinator. */
 #ifndef TG_TESTS_UNIT_PARTICIPANT_LINK_MEMBERSHIP_FIXTURE_H
 #define TG_TESTS_UNIT_PARTICIPANT_LINK_MEMBERSHIP_FIXTURE_H
 
@@ -29,26 +29,26 @@ struct fixture {
     struct random_seeded random;
     struct node_identity identity;
     struct membership *membership;
-    struct membership_record record; /* at the start */
+    struct membership_record record; /* initial value */
 
-    pthread_mutex_t lock; /* of what follows */
+    pthread_mutex_t lock; /* protects the fields below */
     unsigned registrations, saves, beats;
     struct msg_register registered[REGISTERED_MAX];
     struct membership_record saved[SAVED_MAX];
-    struct msg_heartbeat beat; /* the last one */
+    struct msg_heartbeat beat; /* most recent */
     int register_errors[8];
-    const char *register_sentence;
+    const char *register_message;
     unsigned register_error_count;
     int beat_err;
     int save_err;
     int fill_err;
-    bool hold; /* neither registrations nor heartbeats are answered */
+    bool hold; /* withhold all responses */
     struct rpc_request *held[8];
     unsigned held_count;
     unsigned joined, answered, fenced, closed;
     int fenced_err;
-    char fenced_sentence[128];
-    txn_id dead; /* what the last answer named */
+    char fenced_message[128];
+    txn_id dead; /* from the most recent response */
     bool close_in_joined, close_in_answered;
     bool rejoin;
 };
@@ -66,7 +66,7 @@ static inline void handle_register(struct fixture *f, struct rpc_request *reques
     if (n < REGISTERED_MAX)
         f->registered[n] = message;
     if (n < f->register_error_count) {
-        rpc_request_fail(request, f->register_errors[n], f->register_sentence);
+        rpc_request_fail(request, f->register_errors[n], f->register_message);
         return;
     }
     reply.epoch = 100 + n;
@@ -181,7 +181,7 @@ static inline void fenced(void *data, int err, const char *sentence)
     pthread_mutex_lock(&f->lock);
     f->fenced++;
     f->fenced_err = err;
-    snprintf(f->fenced_sentence, sizeof f->fenced_sentence, "%s", sentence);
+    snprintf(f->fenced_message, sizeof f->fenced_message, "%s", sentence);
     pthread_mutex_unlock(&f->lock);
 }
 
@@ -278,8 +278,6 @@ static inline int teardown(void **state)
     free(f);
     return 0;
 }
-
-/* ---- joining ---- */
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The loads that run here, by request id. */
+/* Tests for the registry of running loads. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -37,7 +37,7 @@ static uint32_t list(struct live_requests *requests, uint64_t *high, uint64_t id
     return count;
 }
 
-static void test_ids_grow_and_only_live_ones_are_listed(void **state)
+static void test_ids_and_listing(void **state)
 {
     struct live_request a = {0}, b = {0}, c = {0};
     uint64_t ids[8];
@@ -64,7 +64,7 @@ static void count_stop(struct live_request *request)
     ++*(unsigned *)request->data;
 }
 
-static void test_a_stop_reaches_its_request_once(void **state)
+static void test_stop_notifies_once(void **state)
 {
     unsigned stops[2] = {0, 0};
     struct live_request a = {.on_stop = count_stop, .data = &stops[0]};
@@ -91,7 +91,7 @@ static void test_a_stop_reaches_its_request_once(void **state)
     live_requests_end(*state, &b);
 }
 
-static void test_nothing_begins_once_all_were_stopped(void **state)
+static void test_stop_all_rejects_new_requests(void **state)
 {
     struct live_request late = {0};
     uint64_t ids[8];
@@ -102,7 +102,7 @@ static void test_nothing_begins_once_all_were_stopped(void **state)
     assert_int_equal(list(*state, &high, ids), 0);
 }
 
-static void test_there_is_a_limit_of_what_a_heartbeat_can_carry(void **state)
+static void test_request_limit(void **state)
 {
     struct live_request *all = calloc(HEARTBEAT_LIVE_MAX + 1, sizeof *all);
 
@@ -144,7 +144,7 @@ static void *work(void *data)
     return NULL;
 }
 
-static void test_threads_may_begin_list_stop_and_end_at_once(void **state)
+static void test_concurrent_use(void **state)
 {
     struct worker workers[4];
     uint64_t ids[8];
@@ -163,14 +163,11 @@ static void test_threads_may_begin_list_stop_and_end_at_once(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_ids_grow_and_only_live_ones_are_listed, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_a_stop_reaches_its_request_once, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_nothing_begins_once_all_were_stopped, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_there_is_a_limit_of_what_a_heartbeat_can_carry, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_threads_may_begin_list_stop_and_end_at_once, setup,
-                                        teardown),
+        cmocka_unit_test_setup_teardown(test_ids_and_listing, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_stop_notifies_once, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_stop_all_rejects_new_requests, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_request_limit, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_concurrent_use, setup, teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Joining the cluster, heartbeats, being fenced, against a scripted coordinator. */
+/* Tests for registration, heartbeats and fencing. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,7 +11,7 @@
 #include "tests/lib/fake_coordinator.h"
 #include "tests/unit/participant/link/membership_fixture.h"
 
-static void test_a_new_node_saves_its_nonce_registers_and_serves(void **state)
+static void test_first_registration(void **state)
 {
     struct fixture *f = *state;
 
@@ -26,7 +26,7 @@ static void test_a_new_node_saves_its_nonce_registers_and_serves(void **state)
     assert_string_equal(message->cluster_uuid, "");
     assert_string_equal(message->http, "127.0.0.1:8040");
     assert_string_equal(message->rpc, "127.0.0.1:8060");
-    /* Durable before it was sent; accepted and durable before the node serves. */
+    /* The nonce is saved as pending before it is sent, and as accepted before the node serves. */
     assert_int_equal(f->saves, 2);
     assert_true(f->saved[0].pending_nonce == message->new_nonce);
     assert_int_equal(f->saved[0].nonce, 0);
@@ -41,7 +41,7 @@ static void test_a_new_node_saves_its_nonce_registers_and_serves(void **state)
     assert_int_equal(atomic_load(&f->identity.epoch), 100);
 }
 
-static void test_a_start_proves_itself_by_the_last_nonce(void **state)
+static void test_restart_presents_last_nonce(void **state)
 {
     struct fixture *f = *state;
 
@@ -59,9 +59,8 @@ static void test_a_start_proves_itself_by_the_last_nonce(void **state)
     pthread_mutex_unlock(&f->lock);
 }
 
-/* The answer to an earlier start's registration was lost: whether the log has its nonce or not, it
- * is registered first, and then this start's own. */
-static void test_the_pending_nonce_of_an_earlier_start_is_cleared_first(void **state)
+/* A previous run's registration may or may not have been applied, so it is repeated first. */
+static void test_pending_nonce_is_registered_first(void **state)
 {
     struct fixture *f = *state;
 
@@ -85,8 +84,8 @@ static void test_the_pending_nonce_of_an_earlier_start_is_cleared_first(void **s
     assert_int_equal(atomic_load(&f->identity.epoch), 101);
 }
 
-/* With --rejoin the earlier start may belong to the past of the place that this one takes. */
-static void test_who_rejoins_does_not_mind_that_its_earlier_start_is_past(void **state)
+/* With --rejoin, the previous run's registration may be obsolete. */
+static void test_rejoin_ignores_fenced_pending_nonce(void **state)
 {
     struct fixture *f = *state;
 
@@ -94,7 +93,7 @@ static void test_who_rejoins_does_not_mind_that_its_earlier_start_is_past(void *
     f->record.nonce = 77;
     f->record.pending_nonce = 78;
     f->register_errors[0] = TG_FENCED;
-    f->register_sentence = "the directory is an old copy";
+    f->register_message = "the directory is an old copy";
     f->register_error_count = 1;
     start(f);
     expect(f, &f->joined, 1);
@@ -107,14 +106,14 @@ static void test_who_rejoins_does_not_mind_that_its_earlier_start_is_past(void *
     pthread_mutex_unlock(&f->lock);
 }
 
-static void test_what_concerns_the_moment_is_tried_again_with_the_same_nonce(void **state)
+static void test_transient_error_retries_same_nonce(void **state)
 {
     struct fixture *f = *state;
 
     f->register_errors[0] = TG_NOSPACE;
     f->register_errors[1] = TG_LIMIT;
     f->register_errors[2] = TG_NOMEM;
-    f->register_sentence = "not now";
+    f->register_message = "not now";
     f->register_error_count = 3;
     start(f);
     expect(f, &f->joined, 1);
@@ -126,38 +125,38 @@ static void test_what_concerns_the_moment_is_tried_again_with_the_same_nonce(voi
     pthread_mutex_unlock(&f->lock);
 }
 
-static void test_a_new_node_waits_for_its_cluster_to_be_formed(void **state)
+static void test_new_node_waits_for_cluster(void **state)
 {
     struct fixture *f = *state;
 
     f->register_errors[0] = f->register_errors[1] = TG_REFUSED;
-    f->register_sentence = REGISTER_NOT_FORMED;
+    f->register_message = REGISTER_NOT_FORMED;
     f->register_error_count = 2;
     start(f);
     expect(f, &f->joined, 1);
     assert_int_equal(f->fenced, 0);
 }
 
-static void test_a_known_node_does_not_join_a_cluster_that_lost_its_memory(void **state)
+static void test_known_node_rejects_unformed_cluster(void **state)
 {
     struct fixture *f = *state;
 
     strcpy(f->record.cluster_uuid, CLUSTER);
     f->record.nonce = 77;
     f->register_errors[0] = TG_REFUSED;
-    f->register_sentence = REGISTER_NOT_FORMED;
+    f->register_message = REGISTER_NOT_FORMED;
     f->register_error_count = 1;
     start(f);
     expect(f, &f->fenced, 1);
     assert_int_equal(f->joined, 0);
 }
 
-static void test_a_stale_copy_is_fenced(void **state)
+static void test_stale_copy_is_fenced(void **state)
 {
     struct fixture *f = *state;
 
     f->register_errors[0] = TG_FENCED;
-    f->register_sentence = "the directory is an old copy";
+    f->register_message = "the directory is an old copy";
     f->register_error_count = 1;
     start(f);
     expect(f, &f->fenced, 1);
@@ -165,13 +164,13 @@ static void test_a_stale_copy_is_fenced(void **state)
     pthread_mutex_lock(&f->lock);
     assert_int_equal(f->fenced, 1);
     assert_int_equal(f->fenced_err, TG_FENCED);
-    assert_string_equal(f->fenced_sentence, "the directory is an old copy");
+    assert_string_equal(f->fenced_message, "the directory is an old copy");
     assert_int_equal(f->joined, 0);
     assert_int_equal(f->registrations, 1);
     pthread_mutex_unlock(&f->lock);
 }
 
-static void test_without_a_durable_nonce_nothing_is_sent(void **state)
+static void test_failed_save_blocks_registration(void **state)
 {
     struct fixture *f = *state;
 
@@ -181,7 +180,7 @@ static void test_without_a_durable_nonce_nothing_is_sent(void **state)
     pthread_mutex_lock(&f->lock);
     assert_int_equal(f->registrations, 0);
     assert_int_equal(f->fenced, 0);
-    f->save_err = 0; /* there is room again */
+    f->save_err = 0; /* the disk has space again */
     pthread_mutex_unlock(&f->lock);
     expect(f, &f->joined, 1);
     pthread_mutex_lock(&f->lock);
@@ -192,7 +191,7 @@ static void test_without_a_durable_nonce_nothing_is_sent(void **state)
 
 /* ---- heartbeats ---- */
 
-static void test_heartbeats_carry_what_the_node_says_and_bring_answers(void **state)
+static void test_heartbeat_round_trip(void **state)
 {
     struct fixture *f = *state;
 
@@ -209,7 +208,7 @@ static void test_heartbeats_carry_what_the_node_says_and_bring_answers(void **st
     pthread_mutex_unlock(&f->lock);
 }
 
-static void test_a_heartbeat_that_cannot_be_filled_is_left_out(void **state)
+static void test_failed_fill_skips_heartbeat(void **state)
 {
     struct fixture *f = *state;
 
@@ -224,7 +223,7 @@ static void test_a_heartbeat_that_cannot_be_filled_is_left_out(void **state)
     expect(f, &f->answered, 1);
 }
 
-static void test_a_heartbeat_refused_for_the_moment_is_followed_by_the_next(void **state)
+static void test_heartbeats_continue_after_error(void **state)
 {
     struct fixture *f = *state;
 
@@ -239,7 +238,7 @@ static void test_a_heartbeat_refused_for_the_moment_is_followed_by_the_next(void
     assert_int_equal(f->fenced, 0);
 }
 
-static void test_a_node_that_registered_elsewhere_is_fenced_by_its_heartbeat(void **state)
+static void test_heartbeat_fences_node(void **state)
 {
     struct fixture *f = *state;
 
@@ -261,7 +260,7 @@ static void hurry(void *data)
     membership_hurry(f->membership);
 }
 
-static void test_a_hurry_is_allowed_at_any_time(void **state)
+static void test_immediate_heartbeat(void **state)
 {
     struct fixture *f = *state;
 
@@ -273,25 +272,23 @@ static void test_a_hurry_is_allowed_at_any_time(void **state)
     expect(f, &f->answered, 10);
 }
 
-/* ---- leaving ---- */
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_a_new_node_saves_its_nonce_registers_and_serves),
-        TEST(test_a_start_proves_itself_by_the_last_nonce),
-        TEST(test_the_pending_nonce_of_an_earlier_start_is_cleared_first),
-        TEST(test_who_rejoins_does_not_mind_that_its_earlier_start_is_past),
-        TEST(test_what_concerns_the_moment_is_tried_again_with_the_same_nonce),
-        TEST(test_a_new_node_waits_for_its_cluster_to_be_formed),
-        TEST(test_a_known_node_does_not_join_a_cluster_that_lost_its_memory),
-        TEST(test_a_stale_copy_is_fenced),
-        TEST(test_without_a_durable_nonce_nothing_is_sent),
-        TEST(test_heartbeats_carry_what_the_node_says_and_bring_answers),
-        TEST(test_a_heartbeat_that_cannot_be_filled_is_left_out),
-        TEST(test_a_heartbeat_refused_for_the_moment_is_followed_by_the_next),
-        TEST(test_a_node_that_registered_elsewhere_is_fenced_by_its_heartbeat),
-        TEST(test_a_hurry_is_allowed_at_any_time),
+        TEST(test_first_registration),
+        TEST(test_restart_presents_last_nonce),
+        TEST(test_pending_nonce_is_registered_first),
+        TEST(test_rejoin_ignores_fenced_pending_nonce),
+        TEST(test_transient_error_retries_same_nonce),
+        TEST(test_new_node_waits_for_cluster),
+        TEST(test_known_node_rejects_unformed_cluster),
+        TEST(test_stale_copy_is_fenced),
+        TEST(test_failed_save_blocks_registration),
+        TEST(test_heartbeat_round_trip),
+        TEST(test_failed_fill_skips_heartbeat),
+        TEST(test_heartbeats_continue_after_error),
+        TEST(test_heartbeat_fences_node),
+        TEST(test_immediate_heartbeat),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Leaving the cluster in every phase, against a scripted coordinator. */
+/* Tests for closing membership in every phase. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,7 +11,7 @@
 #include "tests/lib/fake_coordinator.h"
 #include "tests/unit/participant/link/membership_fixture.h"
 
-static void test_leaving_while_a_registration_is_out(void **state)
+static void test_close_during_registration(void **state)
 {
     struct fixture *f = *state;
 
@@ -19,13 +19,13 @@ static void test_leaving_while_a_registration_is_out(void **state)
     start(f);
     expect(f, &f->held_count, 1);
     loop_thread_do(&f->thread, begin_close, f);
-    assert_int_equal(f->closed, 0); /* waits for it; the client's closing ends it */
+    assert_int_equal(f->closed, 0); /* pending until the leader client closes */
     loop_thread_do(&f->thread, close_client, f);
     expect(f, &f->closed, 1);
     assert_int_equal(f->joined, 0);
 }
 
-static void test_leaving_while_a_heartbeat_is_out(void **state)
+static void test_close_during_heartbeat(void **state)
 {
     struct fixture *f = *state;
 
@@ -40,22 +40,22 @@ static void test_leaving_while_a_heartbeat_is_out(void **state)
     expect(f, &f->closed, 1);
 }
 
-static void test_leaving_at_any_moment_of_joining(void **state)
+static void test_close_during_startup(void **state)
 {
     struct fixture *f = *state;
 
     start(f);
-    loop_thread_do(&f->thread, begin_close, f); /* the first save is under way, or over */
+    loop_thread_do(&f->thread, begin_close, f); /* the first save may still be running */
     expect(f, &f->closed, 1);
 }
 
-static void test_leaving_between_two_tries(void **state)
+static void test_close_between_retries(void **state)
 {
     struct fixture *f = *state;
 
     for (unsigned i = 0; i < 8; i++)
         f->register_errors[i] = TG_NOSPACE;
-    f->register_sentence = "full";
+    f->register_message = "full";
     f->register_error_count = 8;
     start(f);
     expect(f, &f->registrations, 1);
@@ -64,7 +64,7 @@ static void test_leaving_between_two_tries(void **state)
     expect(f, &f->closed, 1);
 }
 
-static void test_leaving_from_inside_the_hooks(void **state)
+static void test_close_from_joined_hook(void **state)
 {
     struct fixture *f = *state;
 
@@ -74,7 +74,7 @@ static void test_leaving_from_inside_the_hooks(void **state)
     assert_int_equal(f->beats, 0);
 }
 
-static void test_leaving_from_inside_an_answer(void **state)
+static void test_close_from_heartbeat_hook(void **state)
 {
     struct fixture *f = *state;
 
@@ -84,7 +84,7 @@ static void test_leaving_from_inside_an_answer(void **state)
     assert_int_equal(f->answered, 1);
 }
 
-static void test_leaving_after_being_fenced(void **state)
+static void test_close_after_fencing(void **state)
 {
     struct fixture *f = *state;
 
@@ -98,10 +98,10 @@ static void test_leaving_after_being_fenced(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_leaving_while_a_registration_is_out), TEST(test_leaving_while_a_heartbeat_is_out),
-        TEST(test_leaving_at_any_moment_of_joining),    TEST(test_leaving_between_two_tries),
-        TEST(test_leaving_from_inside_the_hooks),       TEST(test_leaving_from_inside_an_answer),
-        TEST(test_leaving_after_being_fenced),
+        TEST(test_close_during_registration), TEST(test_close_during_heartbeat),
+        TEST(test_close_during_startup),      TEST(test_close_between_retries),
+        TEST(test_close_from_joined_hook),    TEST(test_close_from_heartbeat_hook),
+        TEST(test_close_after_fencing),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Calls to other participants: answers, absence, moves, stops, and the end. */
+/* Tests for RPC to other participants. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -18,7 +18,7 @@
 
 enum { PEERS = 2, HELD_MAX = 16, CALL_MS = 10000 };
 
-/* A scripted server is a scripted server, whatever it stands for. */
+/* Fake coordinators stand in for the peers. */
 struct fixture {
     struct loop_thread thread;
     struct fake_coordinator servers[PEERS];
@@ -38,7 +38,7 @@ static void handle(void *data, struct rpc_request *request)
         rpc_request_reply(request, 0, rpc_request_head(request), rpc_request_payload(request));
 }
 
-static void answer_held(void *data)
+static void respond_to_held(void *data)
 {
     struct fixture *f = data;
 
@@ -75,7 +75,7 @@ static int teardown(void **state)
     struct fixture *f = *state;
 
     loop_thread_do(&f->thread, close_peers, f);
-    loop_thread_do(&f->thread, answer_held, f);
+    loop_thread_do(&f->thread, respond_to_held, f);
     for (unsigned i = 0; i < PEERS; i++)
         fake_coordinator_close(&f->servers[i]);
     loop_thread_close(&f->thread);
@@ -103,7 +103,7 @@ static int wait_call(struct fixture *f, const char *address, uint64_t timeout_ms
     return err;
 }
 
-static void test_a_thread_gets_head_and_payload(void **state)
+static void test_blocking_call(void **state)
 {
     struct fixture *f = *state;
     atomic_bool stop = false;
@@ -113,7 +113,7 @@ static void test_a_thread_gets_head_and_payload(void **state)
     assert_int_equal(wait_call(f, f->servers[0].address, CALL_MS, &stop, &msg), 0);
 }
 
-static void test_a_node_that_moved_is_called_at_its_new_address(void **state)
+static void test_address_change(void **state)
 {
     struct fixture *f = *state;
     struct tg_errmsg msg;
@@ -123,7 +123,7 @@ static void test_a_node_that_moved_is_called_at_its_new_address(void **state)
     assert_int_equal(atomic_load(&f->servers[1].calls), 1);
 }
 
-static void test_a_node_that_is_down_or_has_no_address_is_unreachable(void **state)
+static void test_unreachable_peer(void **state)
 {
     struct fixture *f = *state;
     struct tg_errmsg msg = {{0}};
@@ -134,7 +134,7 @@ static void test_a_node_that_is_down_or_has_no_address_is_unreachable(void **sta
     assert_int_equal(wait_call(f, "nonsense", 200, NULL, &msg), TG_UNREACHABLE);
 }
 
-static void test_a_silent_node_times_out(void **state)
+static void test_call_timeout(void **state)
 {
     struct fixture *f = *state;
     struct tg_errmsg msg;
@@ -170,7 +170,7 @@ static void start(struct fixture *f, struct waiter *w, bool has_stop)
         usleep(1000);
 }
 
-static void test_a_stopped_call_ends_soon_and_its_late_answer_is_dropped(void **state)
+static void test_stop_cancels_call(void **state)
 {
     struct fixture *f = *state;
     struct waiter w;
@@ -181,13 +181,13 @@ static void test_a_stopped_call_ends_soon_and_its_late_answer_is_dropped(void **
     pthread_join(w.thread, NULL);
     assert_int_equal(w.err, TG_CANCELED);
     assert_true(clock_monotonic_ms(clock_system()) - before < 1000);
-    loop_thread_do(&f->thread, answer_held, f);
+    loop_thread_do(&f->thread, respond_to_held, f);
     f->hold = false;
     struct tg_errmsg msg;
     assert_int_equal(wait_call(f, f->servers[0].address, CALL_MS, NULL, &msg), 0);
 }
 
-static void test_closing_wakes_a_waiting_thread(void **state)
+static void test_close_wakes_caller(void **state)
 {
     struct fixture *f = *state;
     struct waiter w;
@@ -198,7 +198,7 @@ static void test_closing_wakes_a_waiting_thread(void **state)
     assert_int_equal(w.err, TG_CANCELED);
 }
 
-static void test_the_loops_end_wakes_a_waiting_thread(void **state)
+static void test_loop_end_wakes_caller(void **state)
 {
     struct fixture *f = *state;
     struct waiter w;
@@ -211,7 +211,7 @@ static void test_the_loops_end_wakes_a_waiting_thread(void **state)
     assert_int_equal(wait_call(f, f->servers[0].address, CALL_MS, NULL, &msg), TG_CANCELED);
 }
 
-static void test_calls_posted_before_the_end_are_told(void **state)
+static void test_posted_calls_are_canceled(void **state)
 {
     struct fixture *f = *state;
     struct rpc_answer answer;
@@ -242,14 +242,14 @@ static void *call_often(void *data)
         int err =
             wait_call(w->fixture, w->fixture->servers[i % PEERS].address, CALL_MS, &w->stop, &msg);
 
-        /* The address of node 7 moves under the other thread's calls. */
+        /* Node 7 changes address while other threads call it. */
         if (err != 0 && err != TG_CANCELED)
             abort();
     }
     return NULL;
 }
 
-static void test_many_threads_may_call(void **state)
+static void test_concurrent_calls(void **state)
 {
     struct fixture *f = *state;
     struct waiter waiters[3];
@@ -279,15 +279,11 @@ static int teardown_closed(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_a_thread_gets_head_and_payload),
-        TEST(test_a_node_that_moved_is_called_at_its_new_address),
-        TEST(test_a_node_that_is_down_or_has_no_address_is_unreachable),
-        TEST(test_a_silent_node_times_out),
-        TEST(test_a_stopped_call_ends_soon_and_its_late_answer_is_dropped),
-        TEST(test_closing_wakes_a_waiting_thread),
-        TEST(test_the_loops_end_wakes_a_waiting_thread),
-        TEST(test_calls_posted_before_the_end_are_told),
-        TEST(test_many_threads_may_call),
+        TEST(test_blocking_call),         TEST(test_address_change),
+        TEST(test_unreachable_peer),      TEST(test_call_timeout),
+        TEST(test_stop_cancels_call),     TEST(test_close_wakes_caller),
+        TEST(test_loop_end_wakes_caller), TEST(test_posted_calls_are_canceled),
+        TEST(test_concurrent_calls),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

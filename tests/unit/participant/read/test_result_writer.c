@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rows to text: every type, nulls, quotes, what JSON cannot say as a number. */
+/* Tests for CSV and JSON output. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -111,7 +111,7 @@ static void test_values_as_csv(void **state)
     expect((struct column_type){.kind = TYPE_JSON}, "{\"a\":1}", RESULT_CSV, "\"{\"\"a\"\":1}\"\n");
 }
 
-static void test_prefixes_stand_before_the_columns(void **state)
+static void test_row_prefix(void **state)
 {
     const struct result_column columns[] = {{"a\"b", {.kind = TYPE_INT}},
                                             {"c", {.kind = TYPE_VARCHAR, .length = 4}}};
@@ -143,8 +143,8 @@ static void test_prefixes_stand_before_the_columns(void **state)
     buf_close(&out);
 }
 
-/* Whatever is stored, a line of JSON stays one line, and is JSON. */
-static void test_every_type_gives_lines_that_parse(void **state)
+/* Any stored value yields exactly one line of valid JSON. */
+static void test_all_types_yield_valid_json(void **state)
 {
     (void)state;
     for (unsigned t = 0; t < SAMPLE_TYPES; t++) {
@@ -153,7 +153,7 @@ static void test_every_type_gives_lines_that_parse(void **state)
         struct vector vector;
 
         if (sample_types[t].kind == TYPE_JSON)
-            continue; /* its values are made of any bytes here */
+            continue; /* the generated values are arbitrary bytes */
         vector_init(&vector, sample_types[t]);
         sample_column(&vector, type_is_bytes(sample_types[t]) ? SAMPLE_WIDE : SAMPLE_SMALL,
                       SAMPLE_SOME_NULLS, 300, t);
@@ -173,9 +173,9 @@ static void test_every_type_gives_lines_that_parse(void **state)
     }
 }
 
-/* A special character in every place of texts of every length around the words they are copied
- * in, with its like behind the text, where it must not matter. */
-static void test_special_characters_are_seen_in_every_place(void **state)
+/* Tries a special character at every position, for lengths around the copy width. The same
+ * character in the padding after the string must be ignored. */
+static void test_escaping_at_every_position(void **state)
 {
     static const char specials[] = {',', '"', '\n', '\r', '\\', '\t', 0x1F, 'a', '\x7F'};
     struct column_type type = {.kind = TYPE_STRING};
@@ -229,9 +229,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_values_as_json),
         cmocka_unit_test(test_values_as_csv),
-        cmocka_unit_test(test_prefixes_stand_before_the_columns),
-        cmocka_unit_test(test_every_type_gives_lines_that_parse),
-        cmocka_unit_test(test_special_characters_are_seen_in_every_place),
+        cmocka_unit_test(test_row_prefix),
+        cmocka_unit_test(test_all_types_yield_valid_json),
+        cmocka_unit_test(test_escaping_at_every_position),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Whole tables read from several nodes: every version equals a model, whoever reads and whoever
- * fails meanwhile. */
+/* Compares multi-node table reads with a model, including replica failures. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -252,7 +251,7 @@ static void check_changes(struct fixture *f, struct history *h)
     }
 }
 
-static void test_every_version_of_random_histories_equals_the_model(void **state)
+static void test_versions_match_model(void **state)
 {
     struct fixture *f = *state;
     struct history *h = malloc(sizeof *h);
@@ -262,7 +261,7 @@ static void test_every_version_of_random_histories_equals_the_model(void **state
     free_history(h);
 }
 
-static void test_changes_between_any_two_versions_equal_the_model(void **state)
+static void test_changes_match_model(void **state)
 {
     struct fixture *f = *state;
     struct history *h = malloc(sizeof *h);
@@ -272,13 +271,13 @@ static void test_changes_between_any_two_versions_equal_the_model(void **state)
     free_history(h);
 }
 
-static void test_any_replica_alone_gives_the_same(void **state)
+static void test_replicas_are_equivalent(void **state)
 {
     struct fixture *f = *state;
     struct history *h = malloc(sizeof *h);
 
     make_history(f, h, 99);
-    /* Node 1 does not take part as itself: it reads everything from node 2. */
+    /* Node 1 reads everything from node 2. */
     atomic_store(&f->nodes[0].identity.node, 9);
     check_versions(f, h);
     check_changes(f, h);
@@ -301,7 +300,7 @@ static void load_many(struct fixture *f, uint32_t rows, uint32_t block_rows, uin
     free(made);
 }
 
-static void test_a_replica_that_is_behind_is_passed_over(void **state)
+static void test_lagging_replica_failover(void **state)
 {
     struct fixture *f = *state;
     struct buf expected = BUF_INIT;
@@ -312,7 +311,7 @@ static void test_a_replica_that_is_behind_is_passed_over(void **state)
     buf_close(&expected);
 }
 
-static void test_nobody_falls_back_to_an_older_version(void **state)
+static void test_no_fallback_to_older_version(void **state)
 {
     struct fixture *f = *state;
     struct buf expected = BUF_INIT;
@@ -320,7 +319,7 @@ static void test_nobody_falls_back_to_an_older_version(void **state)
     struct tg_errmsg msg = {{0}};
 
     load_many(f, 10, 10, 3, &expected);
-    load_many(f, 10, 10, 0, &expected); /* bound by none */
+    load_many(f, 10, 10, 0, &expected); /* no node has this version */
     assert_int_equal(run(f, 0, 2, 0, ORDERED, &t, &msg), TG_UNREACHABLE);
     assert_int_equal(t.rows, 0);
     assert_non_null(strstr(msg.text, "tablet"));
@@ -328,14 +327,14 @@ static void test_nobody_falls_back_to_an_older_version(void **state)
     buf_close(&t.text);
 }
 
-static void test_a_node_that_is_gone_is_passed_over(void **state)
+static void test_unreachable_node_failover(void **state)
 {
     struct fixture *f = *state;
     struct buf expected = BUF_INIT;
 
     load_many(f, 100, 10, 3, &expected);
     read_node_down(&f->nodes[0]);
-    atomic_store(&f->nodes[0].identity.node, 9); /* so it has to ask others, node 1 first */
+    atomic_store(&f->nodes[0].identity.node, 9); /* forces remote reads, starting with node 1 */
     struct msg_read_point_reply point;
     read_table_point(&f->table, 1, 0, &point);
     for (uint32_t i = 0; i < point.tablet_count; i++)
@@ -356,7 +355,7 @@ static void test_a_node_that_is_gone_is_passed_over(void **state)
     buf_close(&expected);
 }
 
-static void test_damage_at_home_sends_the_reader_to_the_peer(void **state)
+static void test_local_corruption_failover(void **state)
 {
     struct fixture *f = *state;
     static const struct made_row rows[] = {
@@ -368,7 +367,7 @@ static void test_damage_at_home_sends_the_reader_to_the_peer(void **state)
     expect(f, 1, 1, 0, ORDERED, "1=a;2=b;3=needle-here;4=d;5=e;");
 }
 
-static void test_damage_everywhere_is_an_error_and_no_wrong_row(void **state)
+static void test_all_replicas_corrupt(void **state)
 {
     struct fixture *f = *state;
     static const struct made_row rows[] = {{1, "needle-here", 0}};
@@ -384,13 +383,13 @@ static void test_damage_everywhere_is_an_error_and_no_wrong_row(void **state)
     buf_close(&t.text);
 }
 
-static void test_a_replica_lost_in_the_middle_is_replaced_by_another(void **state)
+static void test_failover_mid_read(void **state)
 {
     struct fixture *f = *state;
     struct made_row *rows = calloc(30000, sizeof *rows);
     struct buf expected = BUF_INIT;
 
-    /* One tablet of several blocks; blocks from the third on are damaged at node 2. */
+    /* One tablet whose third and later blocks are corrupt on node 2. */
     read_table_close(&f->table);
     struct read_node *nodes[] = {&f->nodes[1], &f->nodes[0]};
     read_table_open(&f->table, true, 1, nodes, 2);
@@ -405,7 +404,7 @@ static void test_a_replica_lost_in_the_middle_is_replaced_by_another(void **stat
         struct tg_errmsg msg = {{0}};
         struct table_read read = {.bucket = -1, .in_key_order = round == 1};
 
-        /* Node 1 asks node 2 first, as it is not a replica itself; node 2 asks itself. */
+        /* Node 1 does not act as a replica and tries node 2 first; node 2 reads locally. */
         atomic_store(&f->nodes[0].identity.node, round == 2 ? 1 : 9);
         struct msg_read_point_reply point;
         read_table_point(&f->table, 1, 0, &point);
@@ -428,7 +427,7 @@ static void test_a_replica_lost_in_the_middle_is_replaced_by_another(void **stat
     free(rows);
 }
 
-static void test_without_a_ready_replica_nothing_is_read(void **state)
+static void test_no_ready_replica(void **state)
 {
     struct fixture *f = *state;
     struct buf expected = BUF_INIT;
@@ -445,14 +444,14 @@ static void test_without_a_ready_replica_nothing_is_read(void **state)
     read.columns = &f->table.schema.columns[0].id;
     read.column_count = 1;
     assert_int_equal(table_reader_run(&f->nodes[0].context, &read, take, &t, &msg), TG_UNREACHABLE);
-    assert_non_null(strstr(msg.text, "up to date"));
+    assert_non_null(strstr(msg.text, "up-to-date"));
     msg_read_point_reply_close(&point);
     buf_close(&expected);
 }
 
-/* ---- the rest ---- */
+/* ---- pruning, limits and ordering ---- */
 
-static void test_only_the_bucket_of_a_key_is_asked(void **state)
+static void test_bucket_pruning(void **state)
 {
     struct fixture *f = *state;
     static const struct made_row rows[] = {{1, "a", 0}, {2, "b", 0}, {3, "c", 0}, {4, "d", 0},
@@ -477,7 +476,7 @@ static void test_only_the_bucket_of_a_key_is_asked(void **state)
     }
 }
 
-static void test_a_limit_ends_the_read(void **state)
+static void test_row_limit(void **state)
 {
     struct fixture *f = *state;
     struct buf expected = BUF_INIT;
@@ -502,7 +501,7 @@ static void test_a_limit_ends_the_read(void **state)
     buf_close(&expected);
 }
 
-static void test_a_receiver_that_fails_and_a_stop_end_the_read(void **state)
+static void test_callback_error_and_stop(void **state)
 {
     struct fixture *f = *state;
     struct buf expected = BUF_INIT;
@@ -524,7 +523,7 @@ static void test_a_receiver_that_fails_and_a_stop_end_the_read(void **state)
     buf_close(&expected);
 }
 
-static void test_duplicates_come_sorted_over_all_tablets_when_asked(void **state)
+static void test_ordered_duplicate_scan(void **state)
 {
     struct fixture *f = *state;
     static const struct made_row one[] = {{1, "a", 0}, {1, "b", 0}, {2, "c", 0}, {3, NULL, 0}};
@@ -544,20 +543,20 @@ static void test_duplicates_come_sorted_over_all_tablets_when_asked(void **state
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_every_version_of_random_histories_equals_the_model),
-        TEST(test_changes_between_any_two_versions_equal_the_model),
-        TEST(test_any_replica_alone_gives_the_same),
-        TEST(test_a_replica_that_is_behind_is_passed_over),
-        TEST(test_nobody_falls_back_to_an_older_version),
-        TEST(test_a_node_that_is_gone_is_passed_over),
-        TEST(test_damage_at_home_sends_the_reader_to_the_peer),
-        TEST(test_damage_everywhere_is_an_error_and_no_wrong_row),
-        TEST(test_a_replica_lost_in_the_middle_is_replaced_by_another),
-        TEST(test_without_a_ready_replica_nothing_is_read),
-        TEST(test_only_the_bucket_of_a_key_is_asked),
-        TEST(test_a_limit_ends_the_read),
-        TEST(test_a_receiver_that_fails_and_a_stop_end_the_read),
-        TEST_DUPLICATE(test_duplicates_come_sorted_over_all_tablets_when_asked),
+        TEST(test_versions_match_model),
+        TEST(test_changes_match_model),
+        TEST(test_replicas_are_equivalent),
+        TEST(test_lagging_replica_failover),
+        TEST(test_no_fallback_to_older_version),
+        TEST(test_unreachable_node_failover),
+        TEST(test_local_corruption_failover),
+        TEST(test_all_replicas_corrupt),
+        TEST(test_failover_mid_read),
+        TEST(test_no_ready_replica),
+        TEST(test_bucket_pruning),
+        TEST(test_row_limit),
+        TEST(test_callback_error_and_stop),
+        TEST_DUPLICATE(test_ordered_duplicate_scan),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One tablet read for a peer, answer by answer. */
+/* Tests for serving tablet reads to peers. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -56,7 +56,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* What a peer gets. */
+/* The response that a peer would receive. */
 struct served {
     pthread_mutex_t lock;
     pthread_cond_t done;
@@ -106,7 +106,7 @@ static void served_close(struct served *served)
     buf_close(&served->payload);
 }
 
-/* A message about both columns; it is given away by serve. */
+/* Builds a request for both columns; serve() consumes it. */
 static struct msg_read_tablet message_of(struct fixture *f, version_t version, version_t after,
                                          enum read_tablet_mode mode)
 {
@@ -166,7 +166,7 @@ static void append_rows(struct fixture *f, const struct served *served, bool cha
     vector_close(&versions);
 }
 
-/* Reads to the end in answers of `limit` rows. */
+/* Reads the whole tablet, `limit` rows per request. */
 static void expect(struct fixture *f, version_t version, version_t after,
                    enum read_tablet_mode mode, uint64_t limit, const char *expected)
 {
@@ -206,7 +206,7 @@ static void load_three(struct fixture *f)
     read_table_load(&f->table, three, 2, 2, 1);
 }
 
-static void test_rows_of_every_version_in_answers_of_any_size(void **state)
+static void test_all_versions_and_batch_sizes(void **state)
 {
     struct fixture *f = *state;
 
@@ -219,7 +219,7 @@ static void test_rows_of_every_version_in_answers_of_any_size(void **state)
     expect(f, 0, 0, READ_TABLET_ROWS, 0, "");
 }
 
-static void test_changes_between_any_two_versions_in_order(void **state)
+static void test_changes_in_version_order(void **state)
 {
     struct fixture *f = *state;
 
@@ -232,7 +232,7 @@ static void test_changes_between_any_two_versions_in_order(void **state)
     expect(f, 3, 3, READ_TABLET_CHANGES, 0, "");
 }
 
-static void test_a_truncation_hides_what_was_before_but_not_its_changes(void **state)
+static void test_truncate_keeps_changes(void **state)
 {
     struct fixture *f = *state;
     static const struct made_row row = {9, "z", 0};
@@ -246,7 +246,7 @@ static void test_a_truncation_hides_what_was_before_but_not_its_changes(void **s
     expect(f, 5, 2, READ_TABLET_CHANGES, 0, "3:1=;3:7=g;5:9=z;");
 }
 
-static void test_a_table_of_duplicates_gives_rows_load_by_load_or_sorted(void **state)
+static void test_duplicate_table_order(void **state)
 {
     struct fixture *f = *state;
     static const struct made_row one[] = {{1, "a", 0}, {1, "b", 0}, {5, "e", 0}};
@@ -267,7 +267,7 @@ static void test_a_table_of_duplicates_gives_rows_load_by_load_or_sorted(void **
     buf_close(&text);
 }
 
-static void test_a_replica_that_lacks_a_version_says_so(void **state)
+static void test_missing_version(void **state)
 {
     struct fixture *f = *state;
     struct served served;
@@ -282,7 +282,7 @@ static void test_a_replica_that_lacks_a_version_says_so(void **state)
     expect(f, 3, 0, READ_TABLET_ROWS, 0, "2=B;3=c;5=e;7=g;");
 }
 
-static void test_a_damaged_block_is_named(void **state)
+static void test_corrupt_block_is_reported(void **state)
 {
     struct fixture *f = *state;
     struct served served;
@@ -307,7 +307,7 @@ static void encode_key(int32_t k, struct buf *out)
     vector_close(&vector);
 }
 
-static void test_no_block_is_loaded_that_holds_nothing_asked_for(void **state)
+static void test_block_pruning(void **state)
 {
     struct fixture *f = *state;
     struct served served;
@@ -318,7 +318,7 @@ static void test_no_block_is_loaded_that_holds_nothing_asked_for(void **state)
     read_table_load(&f->table, one, 3, 1, 1);
     read_table_load(&f->table, two, 2, 1, 1);
     assert_int_not_equal(read_node_damage(&f->node, "needle-7"), 0);
-    /* Before it is its turn, the damaged block is not touched, … */
+    /* The corrupt block is not loaded ahead of time. */
     struct msg_read_tablet message = message_of(f, 2, 0, READ_TABLET_ROWS);
     message.row_limit = 3;
     serve(f, &message, &served);
@@ -326,7 +326,7 @@ static void test_no_block_is_loaded_that_holds_nothing_asked_for(void **state)
     append_rows(f, &served, false, &text);
     assert_string_equal(buf_cstr(&text), "1=a;2=b;3=c;");
     served_close(&served);
-    /* … nor for keys on either side of it. */
+    /* Nor is it loaded for keys on either side of it. */
     message = message_of(f, 2, 0, READ_TABLET_ROWS);
     encode_key(8, &message.from);
     encode_key(10, &message.to);
@@ -352,7 +352,7 @@ static void refused(struct fixture *f, struct msg_read_tablet *message, int err)
     assert_string_not_equal(served.sentence, "");
 }
 
-static void test_messages_that_make_no_sense_are_refused(void **state)
+static void test_invalid_read_requests(void **state)
 {
     struct fixture *f = *state;
     struct msg_read_tablet message;
@@ -374,7 +374,7 @@ static void test_messages_that_make_no_sense_are_refused(void **state)
         buf_append_str(&message.position, positions[i]);
         refused(f, &message, TG_CORRUPT);
     }
-    /* A place behind the end of a block, of a rowset, of the inputs. */
+    /* Positions past the end of a block, a rowset and the inputs. */
     static const uint8_t places[][5] = {{0x94, 1, 0, 0, 9}, {0x94, 1, 0, 9, 0}, {0x94, 1, 9, 0, 0}};
     for (size_t i = 0; i < 3; i++) {
         message = message_of(f, 3, 0, READ_TABLET_CHANGES);
@@ -383,7 +383,7 @@ static void test_messages_that_make_no_sense_are_refused(void **state)
     }
 }
 
-static void test_long_rows_end_an_answer_early(void **state)
+static void test_long_rows_shorten_batch(void **state)
 {
     struct fixture *f = *state;
     enum { ROWS = 64 };
@@ -421,7 +421,7 @@ static void test_long_rows_end_an_answer_early(void **state)
     free(text);
 }
 
-static void test_many_reads_at_once_each_go_on_where_they_were(void **state)
+static void test_interleaved_reads(void **state)
 {
     struct fixture *f = *state;
     enum { READS = TABLET_READER_IDLE_MAX + 8 };
@@ -429,7 +429,7 @@ static void test_many_reads_at_once_each_go_on_where_they_were(void **state)
     struct buf texts[READS] = {0};
 
     load_three(f);
-    /* More than cursors are kept: some are opened again, at their position. */
+    /* More readers than cached cursors, so some are reopened at their position. */
     for (unsigned step = 0; step < 5; step++)
         for (unsigned i = 0; i < READS; i++) {
             struct msg_read_tablet message = message_of(f, 3, 0, READ_TABLET_ROWS);
@@ -475,7 +475,7 @@ static void on_flood(void *data, int err, const char *sentence, struct msg_read_
     pthread_mutex_unlock(&flood->lock);
 }
 
-static void test_a_flood_is_bounded_and_every_call_is_answered_at_the_end(void **state)
+static void test_queue_limit_and_close(void **state)
 {
     struct fixture *f = *state;
     struct flood flood = {.answered = 0};
@@ -502,17 +502,17 @@ static void test_a_flood_is_bounded_and_every_call_is_answered_at_the_end(void *
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_rows_of_every_version_in_answers_of_any_size),
-        TEST(test_changes_between_any_two_versions_in_order),
-        TEST(test_a_truncation_hides_what_was_before_but_not_its_changes),
-        TEST_DUPLICATE(test_a_table_of_duplicates_gives_rows_load_by_load_or_sorted),
-        TEST(test_a_replica_that_lacks_a_version_says_so),
-        TEST(test_a_damaged_block_is_named),
-        TEST(test_no_block_is_loaded_that_holds_nothing_asked_for),
-        TEST(test_messages_that_make_no_sense_are_refused),
-        TEST(test_long_rows_end_an_answer_early),
-        TEST(test_many_reads_at_once_each_go_on_where_they_were),
-        TEST(test_a_flood_is_bounded_and_every_call_is_answered_at_the_end),
+        TEST(test_all_versions_and_batch_sizes),
+        TEST(test_changes_in_version_order),
+        TEST(test_truncate_keeps_changes),
+        TEST_DUPLICATE(test_duplicate_table_order),
+        TEST(test_missing_version),
+        TEST(test_corrupt_block_is_reported),
+        TEST(test_block_pruning),
+        TEST(test_invalid_read_requests),
+        TEST(test_long_rows_shorten_batch),
+        TEST(test_interleaved_reads),
+        TEST(test_queue_limit_and_close),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
