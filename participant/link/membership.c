@@ -33,7 +33,6 @@ struct membership {
     bool busy;
     bool joined;
     bool fenced;
-    bool hurry;      /* send the next heartbeat without delay */
     bool recovering; /* repeating a previous run's registration */
     /* Continuation of a failed save that will be retried, or NULL. */
     void (*after_retry)(struct loop_work *work);
@@ -271,8 +270,7 @@ static void next_heartbeat(struct membership *m)
 {
     if (m->fenced)
         return;
-    loop_timer_start(m->timer, m->hurry ? 0 : m->options.heartbeat_ms, 0);
-    m->hurry = false;
+    loop_timer_start(m->timer, m->options.heartbeat_ms, 0);
 }
 
 static void on_heartbeat_reply(void *data, const struct rpc_reply *reply)
@@ -358,12 +356,4 @@ static void on_timer(void *data)
     m->busy = true;
     m->work = (struct loop_work){.work = fill_heartbeat, .done = heartbeat_filled, .data = m};
     loop_work_start(m->loop, &m->work);
-}
-
-void membership_hurry(struct membership *m)
-{
-    if (m->busy)
-        m->hurry = true;
-    else if (m->joined && !m->fenced)
-        loop_timer_start(m->timer, 0, 0);
 }

@@ -61,7 +61,5 @@ int membership_open(struct loop *loop, struct leader_client *coordinators,
 void membership_start(struct membership *membership);
 /* Waits for the step in flight, then calls closed; no hook runs after that. Loop only. */
 void membership_close(struct membership *membership, void (*closed)(void *data), void *data);
-/* Sends the next heartbeat without waiting for the interval. Loop only. */
-void membership_hurry(struct membership *membership);
 
 #endif

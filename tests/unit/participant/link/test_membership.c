@@ -253,25 +253,6 @@ static void test_heartbeat_fences_node(void **state)
     assert_int_equal(f->fenced, 1);
 }
 
-static void hurry(void *data)
-{
-    struct fixture *f = data;
-
-    membership_hurry(f->membership);
-}
-
-static void test_immediate_heartbeat(void **state)
-{
-    struct fixture *f = *state;
-
-    start(f);
-    for (unsigned i = 0; i < 50; i++) {
-        loop_thread_do(&f->thread, hurry, f);
-        usleep(500);
-    }
-    expect(f, &f->answered, 10);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -288,7 +269,6 @@ int main(void)
         TEST(test_failed_fill_skips_heartbeat),
         TEST(test_heartbeats_continue_after_error),
         TEST(test_heartbeat_fences_node),
-        TEST(test_immediate_heartbeat),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
