@@ -46,7 +46,7 @@ void load_response_print(const struct load_options *options, const struct load_r
                          const char *address, struct buf *out)
 {
     struct json_writer json;
-    char url[256];
+    char url[ADDRESS_BYTES + ERROR_LOG_NAME_BYTES + 64];
 
     json_writer_init(&json, out, 4);
     json_writer_object(&json);

@@ -170,6 +170,7 @@ static int next_from_peer(struct tablet_source *source, uint32_t max, struct vec
         source->done = reply.done;
         buf_clear(&source->message.position);
         buf_append(&source->message.position, reply.position.data, reply.position.len);
+        err = source->message.position.err;
     }
     msg_read_tablet_reply_close(&reply);
     buf_close(&reply_head);
