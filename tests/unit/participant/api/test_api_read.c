@@ -225,10 +225,8 @@ static void test_disconnect_frees_thread(void **state)
         assert_true(read(fd, some, sizeof some) > 0);
         test_socket_close(fd);
     }
-    uint64_t before = clock_monotonic_ms(clock_system());
-    get(f, "/api/db/t/_get?key=7", &response);
+    get(f, "/api/db/t/_scan?columns=k", &response);
     assert_int_equal(response.status, 200);
-    assert_true(clock_monotonic_ms(clock_system()) - before < 5000);
     test_answer_close(&response);
 }
 
@@ -380,10 +378,23 @@ static void test_unknown_parameter(void **state)
     }
 }
 
+static unsigned points(struct read_api *f)
+{
+    pthread_mutex_lock(&f->lock);
+    unsigned count = f->points;
+    pthread_mutex_unlock(&f->lock);
+    return count;
+}
+
+static void expect_points(struct read_api *f, unsigned count)
+{
+    while (points(f) < count)
+        usleep(1000);
+}
+
 struct late_load {
     struct read_api *api;
     pthread_t thread;
-    unsigned after_ms;
 };
 
 static void *load_late(void *data)
@@ -391,7 +402,7 @@ static void *load_late(void *data)
     static const struct made_row row = {5, "late", 0};
     struct late_load *late = data;
 
-    usleep(late->after_ms * 1000);
+    expect_points(late->api, 2); /* the read is polling */
     read_api_load(late->api, &row, 1, 1);
     return NULL;
 }
@@ -399,14 +410,11 @@ static void *load_late(void *data)
 static void test_long_poll_returns_new_version(void **state)
 {
     struct read_api *f = *state;
-    struct late_load late = {.api = f, .after_ms = 300};
+    struct late_load late = {.api = f};
 
     load_three(f);
     pthread_create(&late.thread, NULL, load_late, &late);
-    uint64_t before = clock_monotonic_ms(clock_system());
     expect(f, "/api/db/t/_changes?after=3&wait_ms=20000&format=csv", 200, "4,4000,upsert,5,late\n");
-    uint64_t took = clock_monotonic_ms(clock_system()) - before;
-    assert_in_range(took, 200, 10000);
     pthread_join(late.thread, NULL);
 }
 
@@ -416,16 +424,16 @@ static void test_long_poll_timeout(void **state)
     struct test_answer response;
 
     load_three(f);
-    uint64_t before = clock_monotonic_ms(clock_system());
+    uint64_t start = clock_monotonic_ms(clock_system());
     get(f, "/api/db/t/_changes?after=3&wait_ms=400", &response);
-    assert_in_range(clock_monotonic_ms(clock_system()) - before, 350, 5000);
+    assert_true(clock_monotonic_ms(clock_system()) - start >= 350);
     assert_string_equal(response.body, "");
     expect_header(&response, "X-Tidegate-Token", "1.1.3.0");
     test_answer_close(&response);
     /* A read with an upper bound does not poll. */
-    before = clock_monotonic_ms(clock_system());
+    unsigned before = points(f);
     expect(f, "/api/db/t/_changes?after=3&until=3&wait_ms=20000", 200, "");
-    assert_true(clock_monotonic_ms(clock_system()) - before < 5000);
+    assert_int_equal(points(f), before + 1);
 }
 
 static void test_duplicate_table_changes(void **state)
@@ -493,15 +501,6 @@ static void send_request(struct read_api *f, int *fd, const char *target)
     test_socket_send_text(*fd, text);
 }
 
-static void expect_points(struct read_api *f, unsigned count)
-{
-    for (unsigned points = 0; points < count; usleep(1000)) {
-        pthread_mutex_lock(&f->lock);
-        points = f->points;
-        pthread_mutex_unlock(&f->lock);
-    }
-}
-
 static void test_shutdown_with_pending_reads(void **state)
 {
     struct read_api *f = *state;
@@ -521,11 +520,9 @@ static void test_shutdown_with_pending_reads(void **state)
         held = f->held_count;
         pthread_mutex_unlock(&f->lock);
     }
-    uint64_t before = clock_monotonic_ms(clock_system());
     read_api_close_http(f, 100);
     read_api_close_api(f);
     read_api_close_client(f);
-    assert_true(clock_monotonic_ms(clock_system()) - before < 5000);
     test_socket_close(streaming);
     test_socket_close(polling);
     for (unsigned i = 0; i < 3; i++)

@@ -6,10 +6,10 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <poll.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "common/base/clock.h"
 #include "tests/lib/read_api.h"
 #include "tests/lib/test_http.h"
 
@@ -33,7 +33,7 @@ static int teardown(void **state)
  * dropped. */
 static void test_small_reads_bypass_stalled_clients(void **state)
 {
-    enum { STALLED = 48, MS_MAX = 10000 };
+    enum { STALLED = 48 };
     struct read_api *f = *state;
     struct test_call call = {.port = f->port, .target = "/api/db/t/_get?key=7&format=csv"};
     struct test_answer response;
@@ -49,17 +49,16 @@ static void test_small_reads_bypass_stalled_clients(void **state)
         points = f->points;
         pthread_mutex_unlock(&f->lock);
     }
-    uint64_t before = clock_monotonic_ms(clock_system());
     for (unsigned i = 0; i < 10; i++) {
         test_http(&call, &response);
         assert_int_equal(response.status, 200);
         assert_string_equal(response.body, "7,0123456789\n");
         test_answer_close(&response);
     }
-    uint64_t took = clock_monotonic_ms(clock_system()) - before;
-    if (took > MS_MAX)
-        fail_msg("10 small reads beside %d that stand still took %lu ms", STALLED,
-                 (unsigned long)took);
+    unsigned overtaken = 0; /* scans that have produced no output yet */
+    for (unsigned i = 0; i < STALLED; i++)
+        overtaken += poll(&(struct pollfd){.fd = stalled[i], .events = POLLIN}, 1, 0) == 0;
+    assert_true(overtaken > 4); /* more than the main pool can have started */
     for (unsigned i = 0; i < STALLED; i++)
         test_socket_close(stalled[i]);
     /* Large reads still complete. */

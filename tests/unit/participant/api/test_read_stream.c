@@ -187,7 +187,8 @@ static void test_backpressure(void **state)
     f->pieces = PIECES;
     int fd = send_request(f);
     unsigned written = 0;
-    for (unsigned same = 0; same < 300;) { /* milliseconds without progress */
+    for (unsigned same = 0;
+         same < 300 || written < AHEAD / PIECE;) { /* milliseconds without progress */
         usleep(1000);
         same = f->written == written ? same + 1 : 0;
         written = f->written;

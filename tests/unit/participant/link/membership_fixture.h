@@ -22,6 +22,8 @@ enum { REGISTERED_MAX = 8, SAVED_MAX = 8, WAIT_MS = 15000 };
 
 static const char CLUSTER[] = "11111111-2222-4333-8444-555555555555";
 
+enum { TICKS = 5, TICK_MS = 20 };
+
 struct fixture {
     struct loop_thread thread;
     struct fake_coordinator coordinator;
@@ -41,6 +43,8 @@ struct fixture {
     unsigned register_error_count;
     int beat_err;
     int save_err;
+    unsigned fills, ticks;
+    struct loop_timer *ticker;
     int fill_err;
     bool hold; /* withhold all responses */
     struct rpc_request *held[8];
@@ -155,6 +159,7 @@ static inline int fill(void *data, struct msg_heartbeat *message)
     message->request_high = 8;
     message->disk_free_bytes = 1234;
     pthread_mutex_lock(&f->lock);
+    f->fills++;
     int err = f->fill_err;
     pthread_mutex_unlock(&f->lock);
     return err;
@@ -259,6 +264,31 @@ static inline void expect(struct fixture *f, const unsigned *counter, unsigned v
         assert_true(ms < WAIT_MS);
         usleep(1000);
     }
+}
+
+static inline void tick(void *data)
+{
+    struct fixture *f = data;
+
+    pthread_mutex_lock(&f->lock);
+    if (++f->ticks == TICKS)
+        loop_timer_close(f->ticker);
+    pthread_mutex_unlock(&f->lock);
+}
+
+static inline void start_ticker(void *data)
+{
+    struct fixture *f = data;
+
+    f->ticker = loop_timer_open(f->thread.loop, tick, f);
+    loop_timer_start(f->ticker, TICK_MS, TICK_MS);
+}
+
+/* Waits for several timer rounds on the loop, so that a pending heartbeat would have fired. */
+static inline void let_timers_run(struct fixture *f)
+{
+    loop_thread_do(&f->thread, start_ticker, f);
+    expect(f, &f->ticks, TICKS);
 }
 
 static inline int teardown(void **state)

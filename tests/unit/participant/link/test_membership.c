@@ -160,7 +160,7 @@ static void test_stale_copy_is_fenced(void **state)
     f->register_error_count = 1;
     start(f);
     expect(f, &f->fenced, 1);
-    usleep(100 * 1000);
+    let_timers_run(f);
     pthread_mutex_lock(&f->lock);
     assert_int_equal(f->fenced, 1);
     assert_int_equal(f->fenced_err, TG_FENCED);
@@ -214,8 +214,7 @@ static void test_failed_fill_skips_heartbeat(void **state)
 
     f->fill_err = TG_IO;
     start(f);
-    expect(f, &f->joined, 1);
-    usleep(100 * 1000);
+    expect(f, &f->fills, 3);
     pthread_mutex_lock(&f->lock);
     assert_int_equal(f->beats, 0);
     f->fill_err = 0;
@@ -248,7 +247,7 @@ static void test_heartbeat_fences_node(void **state)
     pthread_mutex_lock(&f->lock);
     unsigned beats = f->beats;
     pthread_mutex_unlock(&f->lock);
-    usleep(100 * 1000);
+    let_timers_run(f);
     assert_int_equal(f->beats, beats);
     assert_int_equal(f->fenced, 1);
 }

@@ -59,7 +59,7 @@ static void test_close_between_retries(void **state)
     f->register_error_count = 8;
     start(f);
     expect(f, &f->registrations, 1);
-    usleep(20 * 1000);
+    let_timers_run(f);
     loop_thread_do(&f->thread, begin_close, f);
     expect(f, &f->closed, 1);
 }

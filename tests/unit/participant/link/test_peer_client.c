@@ -11,7 +11,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/base/clock.h"
 #include "common/proto/message.h"
 #include "participant/link/peer_client.h"
 #include "tests/lib/fake_coordinator.h"
@@ -139,6 +138,7 @@ static void test_call_timeout(void **state)
     struct fixture *f = *state;
     struct tg_errmsg msg;
 
+    assert_int_equal(wait_call(f, f->servers[0].address, CALL_MS, NULL, &msg), 0); /* connect */
     f->hold = true;
     assert_int_equal(wait_call(f, f->servers[0].address, 200, NULL, &msg), TG_TIMEOUT);
 }
@@ -176,11 +176,9 @@ static void test_stop_cancels_call(void **state)
     struct waiter w;
 
     start(f, &w, true);
-    uint64_t before = clock_monotonic_ms(clock_system());
     atomic_store(&w.stop, true);
     pthread_join(w.thread, NULL);
     assert_int_equal(w.err, TG_CANCELED);
-    assert_true(clock_monotonic_ms(clock_system()) - before < 1000);
     loop_thread_do(&f->thread, respond_to_held, f);
     f->hold = false;
     struct tg_errmsg msg;

@@ -62,19 +62,19 @@ struct served {
     pthread_cond_t done;
     bool is_done;
     int err;
-    char sentence[256];
+    char error_text[256];
     struct msg_read_tablet_reply reply;
     struct buf payload;
 };
 
-static void on_served(void *data, int err, const char *sentence,
+static void on_served(void *data, int err, const char *error_text,
                       struct msg_read_tablet_reply *reply, struct buf *payload)
 {
     struct served *served = data;
 
     pthread_mutex_lock(&served->lock);
     served->err = err;
-    snprintf(served->sentence, sizeof served->sentence, "%s", sentence);
+    snprintf(served->error_text, sizeof served->error_text, "%s", error_text);
     if (err == 0) {
         served->reply = *reply;
         memset(reply, 0, sizeof *reply);
@@ -278,7 +278,7 @@ static void test_missing_version(void **state)
     struct msg_read_tablet message = message_of(f, 4, 0, READ_TABLET_ROWS);
     serve(f, &message, &served);
     assert_int_equal(served.err, TG_BEHIND);
-    assert_non_null(strstr(served.sentence, "version 4"));
+    assert_non_null(strstr(served.error_text, "version 4"));
     expect(f, 3, 0, READ_TABLET_ROWS, 0, "2=B;3=c;5=e;7=g;");
 }
 
@@ -293,7 +293,7 @@ static void test_corrupt_block_is_reported(void **state)
     struct msg_read_tablet message = message_of(f, 1, 0, READ_TABLET_ROWS);
     serve(f, &message, &served);
     assert_int_equal(served.err, TG_CORRUPT);
-    assert_non_null(strstr(served.sentence, "rowset 1, block 1"));
+    assert_non_null(strstr(served.error_text, "rowset 1, block 1"));
 }
 
 static void encode_key(int32_t k, struct buf *out)
@@ -349,7 +349,7 @@ static void refused(struct fixture *f, struct msg_read_tablet *message, int err)
 
     serve(f, message, &served);
     assert_int_equal(served.err, err);
-    assert_string_not_equal(served.sentence, "");
+    assert_string_not_equal(served.error_text, "");
 }
 
 static void test_invalid_read_requests(void **state)
@@ -454,20 +454,25 @@ static void test_interleaved_reads(void **state)
 }
 
 struct flood {
+    pthread_mutex_t gate; /* holds up the workers while the queue fills */
     pthread_mutex_t lock;
-    unsigned answered, busy, canceled;
+    unsigned completed, busy, canceled;
 };
 
-static void on_flood(void *data, int err, const char *sentence, struct msg_read_tablet_reply *reply,
-                     struct buf *payload)
+static void on_flood(void *data, int err, const char *error_text,
+                     struct msg_read_tablet_reply *reply, struct buf *payload)
 {
     struct flood *flood = data;
 
-    (void)sentence;
+    (void)error_text;
     (void)reply;
     (void)payload;
+    if (err != TG_BUSY) {
+        pthread_mutex_lock(&flood->gate);
+        pthread_mutex_unlock(&flood->gate);
+    }
     pthread_mutex_lock(&flood->lock);
-    flood->answered++;
+    flood->completed++;
     flood->busy += err == TG_BUSY;
     flood->canceled += err == TG_CLOSED;
     if (err != 0 && err != TG_BUSY && err != TG_CLOSED)
@@ -478,21 +483,23 @@ static void on_flood(void *data, int err, const char *sentence, struct msg_read_
 static void test_queue_limit_and_close(void **state)
 {
     struct fixture *f = *state;
-    struct flood flood = {.answered = 0};
+    struct flood flood = {.gate = PTHREAD_MUTEX_INITIALIZER};
     struct tablet_reader_pool *pool;
 
     pthread_mutex_init(&flood.lock, NULL);
     load_three(f);
     assert_int_equal(tablet_reader_pool_open(f->node.store, f->node.tablets, &pool), 0);
+    pthread_mutex_lock(&flood.gate);
     for (unsigned i = 0; i < 3000; i++) {
         struct msg_read_tablet message = message_of(f, 3, 0, READ_TABLET_ROWS);
 
         message.row_limit = 1;
         tablet_reader_serve(pool, &message, on_flood, &flood);
     }
+    pthread_mutex_unlock(&flood.gate);
     tablet_reader_pool_close(pool);
-    assert_int_equal(flood.answered, 3000);
-    assert_true(flood.busy > 0 && flood.canceled <= TABLET_READER_QUEUE_MAX);
+    assert_int_equal(flood.completed, 3000);
+    assert_int_equal(flood.busy, 3000 - TABLET_READER_THREADS - TABLET_READER_QUEUE_MAX);
     pthread_mutex_destroy(&flood.lock);
 }
 
