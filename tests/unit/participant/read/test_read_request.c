@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Query strings to requests: what is understood, and what is refused with which words. */
+/* Tests for read parameter parsing and its error messages. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -29,7 +29,7 @@ static int parse(enum read_kind kind, const char *query, struct read_request *re
     return read_request_parse(kind, "db", "t", lookup, &http, request, msg);
 }
 
-/* The request, which the caller closes. */
+/* Returns the parsed request, which the caller closes. */
 static struct read_request good(enum read_kind kind, const char *query)
 {
     struct read_request request;
@@ -52,7 +52,7 @@ static void refused(enum read_kind kind, const char *query, int err, const char 
     read_request_close(&request);
 }
 
-static void test_without_parameters_everything_is_read_at_the_newest_version(void **state)
+static void test_defaults(void **state)
 {
     struct read_request r = good(READ_SCAN, "");
 
@@ -104,7 +104,7 @@ static void test_versions_and_times(void **state)
         {"version=7&version=7", READ_VERSION, 7},
         {"as_of=2026-01-31T11:00:00Z", READ_TIME, AT_2026},
         {"as_of=2026-01-31T12:00:00%2B01:00", READ_TIME, AT_2026},
-        {"as_of=2026-01-31T12:00:00+01:00", READ_TIME, AT_2026}, /* '+' arrives as a blank */
+        {"as_of=2026-01-31T12:00:00+01:00", READ_TIME, AT_2026}, /* '+' arrives as a space */
         {"as_of=2026-01-31T10:30:00.000001-00:30", READ_TIME, AT_2026 + 1},
         {"as_of=2026-01-31+12:00:00.000002+01:00", READ_TIME, AT_2026 + 2},
         {"as_of=2026-01-31+11:00:00Z", READ_TIME, AT_2026},
@@ -128,7 +128,7 @@ static void test_versions_and_times(void **state)
     refused(READ_SCAN, "as_of=yesterday", TG_INVALID, "as_of");
 }
 
-static void test_keys_of_a_get_and_of_a_range(void **state)
+static void test_key_parameters(void **state)
 {
     struct read_request r = good(READ_GET, "key=a%20b&key=&key=3");
 
@@ -153,7 +153,7 @@ static void test_keys_of_a_get_and_of_a_range(void **state)
     refused(READ_GET, query, TG_INVALID, "more than 64");
 }
 
-static void test_bounds_of_changes(void **state)
+static void test_change_bounds(void **state)
 {
     struct read_request r = good(READ_CHANGES, "after=3&until=9&wait_ms=100&limit=10");
 
@@ -189,7 +189,7 @@ static void test_bounds_of_changes(void **state)
         refused(READ_CHANGES, bad_tokens[i], TG_INVALID, "token");
 }
 
-static void test_a_token_is_read_as_it_was_printed(void **state)
+static void test_token_round_trip(void **state)
 {
     char token[READ_TOKEN_BYTES];
     char query[READ_TOKEN_BYTES + 16];
@@ -203,7 +203,7 @@ static void test_a_token_is_read_as_it_was_printed(void **state)
     read_request_close(&r);
 }
 
-static void test_the_point_asks_for_what_the_request_needs(void **state)
+static void test_read_point_request(void **state)
 {
     struct msg_read_point message;
     struct read_request r = good(READ_CHANGES, "after=3&consistency=local");
@@ -222,7 +222,7 @@ static void test_the_point_asks_for_what_the_request_needs(void **state)
     read_request_close(&r);
 }
 
-static void test_names_and_texts_have_limits(void **state)
+static void test_length_limits(void **state)
 {
     struct http_request http = {.query = ""};
     struct read_request request;
@@ -253,14 +253,10 @@ static void test_names_and_texts_have_limits(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_without_parameters_everything_is_read_at_the_newest_version),
-        cmocka_unit_test(test_choices_and_numbers),
-        cmocka_unit_test(test_versions_and_times),
-        cmocka_unit_test(test_keys_of_a_get_and_of_a_range),
-        cmocka_unit_test(test_bounds_of_changes),
-        cmocka_unit_test(test_a_token_is_read_as_it_was_printed),
-        cmocka_unit_test(test_the_point_asks_for_what_the_request_needs),
-        cmocka_unit_test(test_names_and_texts_have_limits),
+        cmocka_unit_test(test_defaults),           cmocka_unit_test(test_choices_and_numbers),
+        cmocka_unit_test(test_versions_and_times), cmocka_unit_test(test_key_parameters),
+        cmocka_unit_test(test_change_bounds),      cmocka_unit_test(test_token_round_trip),
+        cmocka_unit_test(test_read_point_request), cmocka_unit_test(test_length_limits),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

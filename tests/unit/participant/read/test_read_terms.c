@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A request in the terms of a schema: columns, keys, the bucket that can hold a key. */
+/* Tests for resolving a read against a schema: columns, keys and bucket pruning. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -62,7 +62,7 @@ static int make(struct msg_read_point_reply *point, struct read_request *request
     return err;
 }
 
-static void test_all_visible_columns_are_shown_by_default(void **state)
+static void test_default_columns(void **state)
 {
     struct msg_read_point_reply *point = *state;
     struct read_request request = {.kind = READ_SCAN};
@@ -80,7 +80,7 @@ static void test_all_visible_columns_are_shown_by_default(void **state)
     read_terms_close(&terms);
 }
 
-static void test_columns_are_found_by_name_in_the_order_asked(void **state)
+static void test_column_selection(void **state)
 {
     struct msg_read_point_reply *point = *state;
     struct read_request request = {.kind = READ_SCAN, .columns = " AMOUNT, `day` ,"};
@@ -105,7 +105,7 @@ static void test_columns_are_found_by_name_in_the_order_asked(void **state)
     read_terms_close(&terms);
 }
 
-static void test_the_delete_sign_is_read_where_deletions_are_told(void **state)
+static void test_delete_sign(void **state)
 {
     struct msg_read_point_reply *point = *state;
     struct read_request scan = {.kind = READ_SCAN, .include_deleted = true};
@@ -156,7 +156,7 @@ static void encode(struct msg_read_point_reply *point, const char *const *texts,
         vector_close(&vectors[i]);
 }
 
-static void test_a_get_covers_all_keys_that_begin_with_it(void **state)
+static void test_get_by_key_prefix(void **state)
 {
     static const char *const texts[] = {"2026-01-31", "42", "x"};
     struct msg_read_point_reply *point = *state;
@@ -175,7 +175,7 @@ static void test_a_get_covers_all_keys_that_begin_with_it(void **state)
         assert_true(slice_equal(slice_of(terms.from.data, terms.from.len),
                                 slice_of(prefix.data, prefix.len)));
         assert_int_equal(terms.to.len, terms.from.len + 1);
-        /* The bucket is known once all columns that it hangs on are. */
+        /* The bucket is known once all distribution columns are given. */
         if (given >= 2)
             assert_int_equal(terms.bucket, row_key_bucket(hash, BUCKETS));
         else
@@ -185,7 +185,7 @@ static void test_a_get_covers_all_keys_that_begin_with_it(void **state)
     }
 }
 
-static void test_a_range_is_two_prefixes(void **state)
+static void test_range_bounds(void **state)
 {
     static const char *const low[] = {"2026-01-31", "5"};
     static const char *const high[] = {"2026-02-28"};
@@ -211,7 +211,7 @@ static void test_a_range_is_two_prefixes(void **state)
     buf_close(&to);
 }
 
-static void test_keys_that_are_no_keys_are_refused(void **state)
+static void test_invalid_keys(void **state)
 {
     struct msg_read_point_reply *point = *state;
     struct read_request request = {.kind = READ_GET};
@@ -230,7 +230,7 @@ static void test_keys_that_are_no_keys_are_refused(void **state)
     read_terms_close(&terms);
 }
 
-static void test_a_null_in_a_key_is_written_as_in_csv(void **state)
+static void test_null_key(void **state)
 {
     struct msg_read_point_reply *point = *state;
     struct read_request request = {.kind = READ_GET};
@@ -245,7 +245,7 @@ static void test_a_null_in_a_key_is_written_as_in_csv(void **state)
     read_terms_close(&terms);
 }
 
-static void test_a_key_longer_than_any_stored_one_is_refused(void **state)
+static void test_oversized_key(void **state)
 {
     struct msg_read_point_reply *point = *state;
     struct read_request request = {.kind = READ_GET};
@@ -266,14 +266,9 @@ static void test_a_key_longer_than_any_stored_one_is_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_all_visible_columns_are_shown_by_default),
-        TEST(test_columns_are_found_by_name_in_the_order_asked),
-        TEST(test_the_delete_sign_is_read_where_deletions_are_told),
-        TEST(test_a_get_covers_all_keys_that_begin_with_it),
-        TEST(test_a_range_is_two_prefixes),
-        TEST(test_keys_that_are_no_keys_are_refused),
-        TEST(test_a_null_in_a_key_is_written_as_in_csv),
-        TEST(test_a_key_longer_than_any_stored_one_is_refused),
+        TEST(test_default_columns),   TEST(test_column_selection), TEST(test_delete_sign),
+        TEST(test_get_by_key_prefix), TEST(test_range_bounds),     TEST(test_invalid_keys),
+        TEST(test_null_key),          TEST(test_oversized_key),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
