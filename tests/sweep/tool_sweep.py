@@ -108,7 +108,15 @@ class Sweep:
             if status not in (0, 1):
                 raise RuntimeError(f"{name} exited with {status} without faults: {out!r} {err!r}")
             expected[name] = status, out
-            for site, (kind, *_) in sorted(self.shim.sites().items()):
+            sites = self.shim.sites()
+            # libcurl and OpenSSL reach our allocator hooks through hundreds of stacks, all with the
+            # same outcome. Keep a few, so that they do not crowd the others out of a sample.
+            stacks = collections.Counter(caller for _, _, caller in sites.values())
+            kept = collections.Counter()
+            for site, (kind, _, caller) in sorted(sites.items()):
+                kept[caller] += 1
+                if stacks[caller] > 30 and kept[caller] > 3:
+                    continue
                 number = errno.ENOMEM if kind == "alloc" else errno.ENOSPC
                 points += [Point(name, kind, site, how, number) for how in (ONCE, ALL)]
         return expected, points

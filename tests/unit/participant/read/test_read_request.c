@@ -178,7 +178,7 @@ static void test_change_bounds(void **state)
     read_request_close(&r);
     refused(READ_CHANGES, "", TG_INVALID, "needs after=");
     refused(READ_CHANGES, "after=1&token=1.9.0.0", TG_INVALID, "mutually exclusive");
-    refused(READ_CHANGES, "after=1&until=5&version=4", TG_INVALID, "until excludes");
+    refused(READ_CHANGES, "after=1&until=5&version=4", TG_INVALID, "until cannot be combined");
     refused(READ_CHANGES, "after=1&limit=100001", TG_INVALID, "at most 100000");
     refused(READ_CHANGES, "after=1&wait_ms=60001", TG_INVALID, "wait_ms");
     refused(READ_CHANGES, "after=soon", TG_INVALID, "after");
