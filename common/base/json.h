@@ -124,4 +124,9 @@ void json_writer_bool(struct json_writer *writer, bool value);
 void json_writer_null(struct json_writer *writer);
 void json_writer_raw(struct json_writer *writer, struct slice json); /* already JSON */
 
+/* Shorthands for json_writer_key followed by a value. */
+void json_member_str(struct json_writer *writer, const char *key, const char *text);
+void json_member_uint(struct json_writer *writer, const char *key, uint64_t value);
+void json_member_bool(struct json_writer *writer, const char *key, bool value);
+
 #endif

@@ -187,3 +187,21 @@ void json_writer_raw(struct json_writer *writer, struct slice json)
     before_item(writer);
     buf_append(writer->out, json.data, json.len);
 }
+
+void json_member_str(struct json_writer *writer, const char *key, const char *text)
+{
+    json_writer_key(writer, key);
+    json_writer_str(writer, text);
+}
+
+void json_member_uint(struct json_writer *writer, const char *key, uint64_t value)
+{
+    json_writer_key(writer, key);
+    json_writer_uint(writer, value);
+}
+
+void json_member_bool(struct json_writer *writer, const char *key, bool value)
+{
+    json_writer_key(writer, key);
+    json_writer_bool(writer, value);
+}

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Packing through the msgpack library (what is one byte, by itself); reading with a bounded cursor.
- */
+/* Writes msgpack with msgpack-c and reads it with a bounded cursor. */
 #include "common/codec/msgpack.h"
 
 #include <msgpack/pack.h>
@@ -11,7 +10,7 @@
 #include "common/base/endian.h"
 #include "common/base/err.h"
 
-/* The bytes that start an item, by the msgpack specification. */
+/* Type tags from the msgpack specification. */
 enum mp_tag {
     MP_FIXINT_MAX = 0x7F,
     MP_FIXMAP = 0x80,
@@ -63,8 +62,7 @@ static msgpack_packer packer_of(struct buf *buf)
     return packer;
 }
 
-/* Most numbers, lengths and counts of ours are small, and a small one is its only byte: snapshots
- * of a million labels are made of these. */
+/* Single-byte forms take a fast path around the library: large snapshots consist mostly of them. */
 enum { FIXARRAY_COUNT_MAX = 15, FIXSTR_BYTES_MAX = 31 };
 
 void mp_array(struct buf *buf, uint32_t count)
@@ -146,7 +144,7 @@ static uint16_t read_u16(struct cursor *cursor)
     return bytes.len == 0 ? 0 : load_u16be(bytes.data);
 }
 
-/* A length field of 1, 2 or 4 bytes: width 0, 1, 2. */
+/* Reads a length of 1 << width bytes. */
 static uint32_t read_length(struct cursor *cursor, int width)
 {
     switch (width) {
@@ -169,7 +167,7 @@ uint32_t mp_read_array(struct cursor *cursor, uint32_t max)
         count = read_length(cursor, tag - MP_ARRAY16 + 1);
     else
         cursor_fail(cursor, TG_CORRUPT);
-    /* Each element takes a byte at least, so a count over what is left is a lie. */
+    /* Each element takes at least one byte, so the remaining input bounds the count. */
     if (count > max || count > cursor_left(cursor))
         cursor_fail(cursor, TG_CORRUPT);
     return cursor->err != 0 ? 0 : count;
@@ -181,7 +179,7 @@ void mp_expect_array(struct cursor *cursor, uint32_t count)
         cursor_fail(cursor, TG_CORRUPT);
 }
 
-/* Any integer: its bits in two's complement, and whether it is below zero. */
+/* Reads an integer of any width as its two's complement bits and its sign. */
 static uint64_t read_integer(struct cursor *cursor, bool *negative)
 {
     uint8_t tag = cursor_u8(cursor);
@@ -270,7 +268,6 @@ bool mp_read_nil(struct cursor *cursor)
     return true;
 }
 
-/* len bytes if that is allowed and there are so many. */
 static struct slice read_bounded(struct cursor *cursor, size_t len, size_t max)
 {
     if (len > max)
@@ -302,8 +299,8 @@ struct slice mp_read_bin(struct cursor *cursor, size_t max)
     return read_bounded(cursor, len, max);
 }
 
-/* An empty one may have no address, of which C's functions do not like to hear. */
-static struct slice read_without_zero(struct cursor *cursor, size_t max)
+/* An empty slice may have a NULL pointer, which memchr and memcpy do not allow. */
+static struct slice read_without_nul(struct cursor *cursor, size_t max)
 {
     struct slice text = mp_read_str(cursor, max);
     if (text.len > 0 && memchr(text.data, 0, text.len) != NULL) {
@@ -323,14 +320,14 @@ static void copy_text(char *out, struct slice text)
 void mp_read_cstr(struct cursor *cursor, char *out, size_t cap)
 {
     TG_CHECK(cap > 0);
-    copy_text(out, read_without_zero(cursor, cap - 1));
+    copy_text(out, read_without_nul(cursor, cap - 1));
 }
 
 char *mp_read_text(struct cursor *cursor, size_t max)
 {
     if (mp_read_nil(cursor))
         return NULL;
-    struct slice text = read_without_zero(cursor, max);
+    struct slice text = read_without_nul(cursor, max);
     char *copy = cursor->err == 0 ? malloc(text.len + 1) : NULL;
     if (copy != NULL)
         copy_text(copy, text);
@@ -339,8 +336,8 @@ char *mp_read_text(struct cursor *cursor, size_t max)
     return copy;
 }
 
-/* Steps over the head of an item and its plain bytes; returns how many items are nested in it. */
-static uint64_t skip_head(struct cursor *cursor)
+/* Skips an item's header and scalar content. Returns the number of items nested in it. */
+static uint64_t skip_header(struct cursor *cursor)
 {
     uint8_t tag = cursor_u8(cursor);
     if (cursor->err != 0 || tag <= MP_FIXINT_MAX || tag >= MP_NEGATIVE_FIXINT)
@@ -405,7 +402,7 @@ static uint64_t skip_head(struct cursor *cursor)
 
 void mp_skip(struct cursor *cursor)
 {
-    /* Without recursion: how many items are still to come on each level. */
+    /* Items remaining at each nesting level; avoids recursing on untrusted input. */
     uint64_t left[MP_DEPTH_MAX + 1] = {1};
     int depth = 0;
     while (depth >= 0) {
@@ -414,7 +411,7 @@ void mp_skip(struct cursor *cursor)
             continue;
         }
         left[depth]--;
-        uint64_t nested = skip_head(cursor);
+        uint64_t nested = skip_header(cursor);
         if (nested > cursor_left(cursor))
             cursor_fail(cursor, TG_CORRUPT);
         if (cursor->err != 0)

@@ -1,10 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* msgpack on buf and cursor: the encoding of RPC heads, commands, snapshots and LMDB values.
- * Packing uses the library; reading is our own bounded pull cursor, because a five-byte message
- * must not be able to ask for gigabytes. This file alone knows the msgpack library.
- *
- * Habit of every message here: an array whose first element is the format version, then fields in
- * a fixed order. A reader refuses an unknown version and trailing bytes. */
+/* msgpack primitives on buf and cursor. Most code should use record.h instead.
+ * The reader is our own because msgpack-c's allocates whatever a length prefix claims: five bytes
+ * of input could demand gigabytes. */
 #ifndef TG_COMMON_CODEC_MSGPACK_H
 #define TG_COMMON_CODEC_MSGPACK_H
 
@@ -13,7 +10,7 @@
 
 #include "common/base/buf.h"
 
-/* Writing appends to buf; errors stay in buf->err. */
+/* Writers append to buf. Errors are sticky in buf->err. */
 void mp_array(struct buf *buf, uint32_t count);
 void mp_uint(struct buf *buf, uint64_t value);
 void mp_int(struct buf *buf, int64_t value);
@@ -24,31 +21,31 @@ void mp_str_slice(struct buf *buf, struct slice text);
 void mp_bin(struct buf *buf, const void *data, size_t len);
 void mp_double(struct buf *buf, double value);
 
-/* Reading. A reader has a sticky error (cursor->err, TG_CORRUPT); nesting deeper than MP_DEPTH_MAX
- * is an error. */
+/* Readers set a sticky TG_CORRUPT in the cursor and return zero values from then on. mp_skip
+ * accepts at most MP_DEPTH_MAX levels of nesting. */
 enum { MP_DEPTH_MAX = 16 };
 
-/* An array's element count; fails if it is over max or over the bytes that are left. */
+/* Returns an array's element count. Fails if it exceeds max or the remaining input. */
 uint32_t mp_read_array(struct cursor *cursor, uint32_t max);
-/* The same where the count must be exactly `count`. */
+/* Fails unless the next item is an array of exactly `count` elements. */
 void mp_expect_array(struct cursor *cursor, uint32_t count);
 uint64_t mp_read_uint(struct cursor *cursor);
-/* Fails if the value is over max. */
+/* Fails if the value exceeds max. */
 uint64_t mp_read_uint_max(struct cursor *cursor, uint64_t max);
 int64_t mp_read_int(struct cursor *cursor);
 bool mp_read_bool(struct cursor *cursor);
 double mp_read_double(struct cursor *cursor);
-/* True and consumed if the next item is nil. */
+/* If the next item is nil, consumes it and returns true. */
 bool mp_read_nil(struct cursor *cursor);
-/* Text or bytes inside the cursor's memory; fails if longer than max. */
+/* The result points into the cursor's input. Fails if it is longer than max. */
 struct slice mp_read_str(struct cursor *cursor, size_t max);
 struct slice mp_read_bin(struct cursor *cursor, size_t max);
-/* Text into out (zero-terminated, cap bytes); fails if it does not fit or holds a zero byte. */
+/* Copies a string into out[cap] and terminates it. Fails if it does not fit or contains a NUL. */
 void mp_read_cstr(struct cursor *cursor, char *out, size_t cap);
-/* Nil, or text of up to max bytes without a zero byte, for the caller to free. NULL for nil and on a
- * failure (TG_CORRUPT, TG_NOMEM in the cursor). */
+/* Returns a copy, which the caller frees, of a string of up to max bytes without NULs. Returns NULL
+ * for nil and on failure (TG_CORRUPT or TG_NOMEM in the cursor). */
 char *mp_read_text(struct cursor *cursor, size_t max);
-/* Steps over one item of any kind. */
+/* Skips one item of any type. */
 void mp_skip(struct cursor *cursor);
 
 #endif

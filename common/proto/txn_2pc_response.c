@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* _stream_load_2pc as clients speak it. */
+/* Request parsing and response formatting for _stream_load_2pc. */
 #include "common/proto/txn_2pc_response.h"
 
 #include <ctype.h>
@@ -45,14 +45,14 @@ refuse(struct msg_txn_2pc_reply *reply, const char *status, const char *format, 
     return false;
 }
 
-/* Only as much as fits; what does not is nothing that anybody could have meant. */
+/* Truncates to fit. NULL copies as "". */
 static void copy(char *out, size_t cap, const char *value)
 {
     snprintf(out, cap, "%s", value != NULL ? value : "");
 }
 
-static bool take_timeout(const char *value, struct msg_txn_2pc *message,
-                         struct msg_txn_2pc_reply *reply)
+static bool parse_timeout(const char *value, struct msg_txn_2pc *message,
+                          struct msg_txn_2pc_reply *reply)
 {
     char *end;
 
@@ -73,15 +73,15 @@ bool txn_2pc_request(const char *db, const char *user, const struct txn_2pc_head
                      struct msg_txn_2pc *message, struct msg_txn_2pc_reply *reply)
 {
     const char *label = headers->label != NULL ? headers->label : "";
-    bool begins = headers->operation != NULL && strcmp(headers->operation, "begin") == 0;
+    bool is_begin = headers->operation != NULL && strcmp(headers->operation, "begin") == 0;
 
     memset(message, 0, sizeof *message);
     if (headers->contradicted != NULL)
-        return refuse(reply, "INVALID_ARGUMENT", "header '%s' came twice, with different values",
+        return refuse(reply, "INVALID_ARGUMENT", "header '%s' was sent twice with different values",
                       headers->contradicted);
     if (strlen(db) >= sizeof message->db)
         return refuse(reply, "ANALYSIS_ERROR", ANALYSIS "unknown database, database=%s", db);
-    if (begins && label[0] != '\0' && !txn_label_is_valid(label))
+    if (is_begin && label[0] != '\0' && !txn_label_is_valid(label))
         return refuse(reply, "ANALYSIS_ERROR",
                       ANALYSIS "Label format error. regex: ^[-_A-Za-z0-9:]{1,%d}$, label: %s",
                       LABEL_BYTES - 1, label);
@@ -89,14 +89,14 @@ bool txn_2pc_request(const char *db, const char *user, const struct txn_2pc_head
         if (headers->txn_id == NULL)
             return refuse(reply, "ANALYSIS_ERROR", ANALYSIS "transaction not found, label=%s",
                           label);
-        label = ""; /* the id decides */
+        label = ""; /* the id takes precedence */
     }
     copy(message->db, sizeof message->db, db);
     copy(message->user, sizeof message->user, user);
     copy(message->operation, sizeof message->operation, headers->operation);
     copy(message->txn_text, sizeof message->txn_text, headers->txn_id);
     copy(message->label, sizeof message->label, label);
-    return !begins || take_timeout(headers->timeout, message, reply);
+    return !is_begin || parse_timeout(headers->timeout, message, reply);
 }
 
 void txn_2pc_print(const struct msg_txn_2pc *message, const struct msg_txn_2pc_reply *reply,
@@ -107,19 +107,14 @@ void txn_2pc_print(const struct msg_txn_2pc *message, const struct msg_txn_2pc_r
 
     json_writer_init(&json, out, 4);
     json_writer_object(&json);
-    json_writer_key(&json, "status");
-    json_writer_str(&json, reply->status);
-    json_writer_key(&json, "msg");
-    json_writer_str(&json, reply->msg);
+    json_member_str(&json, "status", reply->status);
+    json_member_str(&json, "msg", reply->msg);
     if (strcmp(message->operation, "begin") == 0 && reply->txn != 0) {
         snprintf(id, sizeof id, "%" PRIu64, reply->txn);
-        json_writer_key(&json, "txn_id");
-        json_writer_str(&json, id);
-        json_writer_key(&json, "label");
-        json_writer_str(&json, message->label);
+        json_member_str(&json, "txn_id", id);
+        json_member_str(&json, "label", message->label);
         if (strcmp(reply->status, "Success") != 0) {
-            json_writer_key(&json, "ExistingJobStatus");
-            json_writer_str(&json, txn_state_job_status(reply->state));
+            json_member_str(&json, "ExistingJobStatus", txn_state_job_status(reply->state));
         }
     }
     json_writer_object_end(&json);

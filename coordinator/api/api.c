@@ -94,7 +94,7 @@ static void ask_label(void *ctx, struct http_exchange *exchange, const struct ht
         return;
     http_request_query(http_exchange_request(exchange), "label", 0, label, sizeof label);
     if (label[0] == '\0')
-        api_answer_error(request, 403, "No label selected");
+        api_respond_error(request, 403, "No label selected");
     else
         api_request_query(request, kind, params->value[0], "", label, slice_of(NULL, 0));
 }
@@ -203,12 +203,12 @@ static void run_statement(struct api_request *request)
     const struct json_value *stmt;
 
     if (json_doc_parse(request->body.data, request->body.len, NULL, &doc, &msg) != 0) {
-        api_answer_error(request, 403, msg.text);
+        api_respond_error(request, 403, msg.text);
         return;
     }
     stmt = json_value_get(json_doc_root(doc), "stmt");
     if (stmt == NULL || json_value_kind(stmt) != JSON_STRING)
-        api_answer_error(request, 403, "Invalid body: expected {\"stmt\": \"...\"}");
+        api_respond_error(request, 403, "Invalid body: expected {\"stmt\": \"...\"}");
     else
         api_request_query(request, QUERY_STATEMENT, request->db, "", "", json_value_text(stmt));
     json_doc_close(doc);
@@ -249,9 +249,9 @@ static void get_bootstrap(void *ctx, struct http_exchange *exchange,
     (void)params;
     if (consensus->ops->leader(consensus) == 0 ||
         consensus_state(consensus)->cluster_uuid[0] == '\0')
-        api_answer_error(request, 1, "not ready");
+        api_respond_error(request, 1, "not ready");
     else
-        api_answer_data(request, slice_of(data, sizeof data - 1));
+        api_respond_data(request, slice_of(data, sizeof data - 1));
 }
 
 static void get_metrics(void *ctx, struct http_exchange *exchange, const struct http_params *params)

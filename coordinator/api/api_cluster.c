@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* GET /api/cluster. Answers also when nobody leads: then "cluster" is null and "coordinators" shows
- * who is there. */
+/* GET /api/cluster. It also works without a leader; "cluster" is then null. */
 #include "coordinator/api/api_cluster.h"
 
 #include <stdlib.h>
@@ -15,49 +14,40 @@ enum { CLUSTER_STATUS_MS = 500, CLUSTER_LEADER_MS = 1500 };
 
 struct gather;
 
-struct coordinator_word {
+struct status_probe {
     struct gather *gather;
-    struct dispatch_peer peer; /* as it was when asked: the list may change meanwhile */
-    bool answered;
+    struct dispatch_peer peer; /* a copy: the peer list may change during the call */
+    bool responded;
     struct msg_status_reply status;
 };
 
 struct gather {
     struct api_request *request;
-    unsigned waits_for;
+    unsigned pending;
     uint32_t count;
-    struct coordinator_word words[DISPATCH_PEERS_MAX];
-    struct buf cluster; /* JSON of the leader, empty if it did not answer */
+    struct status_probe probes[DISPATCH_PEERS_MAX];
+    struct buf cluster; /* the leader's JSON; empty if it did not respond */
 };
 
-static void print_coordinator(const struct dispatch_peer *peer, const struct coordinator_word *word,
+static void print_coordinator(const struct dispatch_peer *peer, const struct status_probe *probe,
                               struct json_writer *out)
 {
     json_writer_object(out);
-    json_writer_key(out, "id");
-    json_writer_uint(out, peer->id);
-    json_writer_key(out, "http");
-    json_writer_str(out, peer->http);
-    json_writer_key(out, "rpc");
-    json_writer_str(out, peer->rpc);
-    json_writer_key(out, "alive");
-    json_writer_bool(out, word->answered);
-    if (word->answered) {
-        json_writer_key(out, "leads");
-        json_writer_bool(out, word->status.leader == peer->id);
-        json_writer_key(out, "leader");
-        json_writer_uint(out, word->status.leader);
-        json_writer_key(out, "term");
-        json_writer_uint(out, word->status.term);
-        json_writer_key(out, "applied_index");
-        json_writer_uint(out, word->status.applied_index);
-        json_writer_key(out, "cluster_uuid");
-        json_writer_str(out, word->status.cluster_uuid);
+    json_member_uint(out, "id", peer->id);
+    json_member_str(out, "http", peer->http);
+    json_member_str(out, "rpc", peer->rpc);
+    json_member_bool(out, "alive", probe->responded);
+    if (probe->responded) {
+        json_member_bool(out, "leads", probe->status.leader == peer->id);
+        json_member_uint(out, "leader", probe->status.leader);
+        json_member_uint(out, "term", probe->status.term);
+        json_member_uint(out, "applied_index", probe->status.applied_index);
+        json_member_str(out, "cluster_uuid", probe->status.cluster_uuid);
     }
     json_writer_object_end(out);
 }
 
-static void gathered(struct gather *gather)
+static void respond(struct gather *gather)
 {
     struct api_request *request = gather->request;
     const struct dispatch *dispatch = request->api->link->dispatch;
@@ -66,12 +56,11 @@ static void gathered(struct gather *gather)
 
     json_writer_init(&out, &json, 0);
     json_writer_object(&out);
-    json_writer_key(&out, "answered_by");
-    json_writer_uint(&out, dispatch->self);
+    json_member_uint(&out, "answered_by", dispatch->self);
     json_writer_key(&out, "coordinators");
     json_writer_array(&out);
     for (uint32_t i = 0; i < gather->count; i++)
-        print_coordinator(&gather->words[i].peer, &gather->words[i], &out);
+        print_coordinator(&gather->probes[i].peer, &gather->probes[i], &out);
     json_writer_array_end(&out);
     json_writer_key(&out, "cluster");
     if (gather->cluster.len > 0)
@@ -80,33 +69,33 @@ static void gathered(struct gather *gather)
         json_writer_null(&out);
     json_writer_object_end(&out);
     if (request->exchange != NULL)
-        api_answer_data(request, slice_of(json.data, json.len));
+        api_respond_data(request, slice_of(json.data, json.len));
     buf_close(&json);
     buf_close(&gather->cluster);
-    api_request_release(request);
+    api_request_unref(request);
     free(gather);
 }
 
-static void one_came(struct gather *gather)
+static void finish_one(struct gather *gather)
 {
-    if (--gather->waits_for == 0)
-        gathered(gather);
+    if (--gather->pending == 0)
+        respond(gather);
 }
 
 static void on_status(void *data, const struct rpc_reply *reply)
 {
-    struct coordinator_word *word = data;
+    struct status_probe *probe = data;
 
-    word->answered = reply->err == 0 && msg_status_reply_decode(reply->head, &word->status) == 0;
-    one_came(word->gather);
+    probe->responded = reply->err == 0 && msg_status_reply_decode(reply->head, &probe->status) == 0;
+    finish_one(probe->gather);
 }
 
-static void on_own_status(void *data, int err, const char *sentence, struct slice head)
+static void on_local_status(void *data, int err, const char *error, struct slice header)
 {
-    struct coordinator_word *word = data;
+    struct status_probe *probe = data;
 
-    (void)sentence;
-    word->answered = err == 0 && msg_status_reply_decode(head, &word->status) == 0;
+    (void)error;
+    probe->responded = err == 0 && msg_status_reply_decode(header, &probe->status) == 0;
 }
 
 static void on_cluster(void *data, const struct rpc_reply *response)
@@ -117,31 +106,31 @@ static void on_cluster(void *data, const struct rpc_reply *response)
     if (response->err == 0 && msg_query_reply_decode(response->head, &reply) == 0)
         buf_append(&gather->cluster, reply.data.data, reply.data.len);
     msg_query_reply_close(&reply);
-    one_came(gather);
+    finish_one(gather);
 }
 
-static void ask_peers(struct gather *gather, struct leader_link *link)
+static void probe_peers(struct gather *gather, struct leader_link *link)
 {
     const struct dispatch *dispatch = link->dispatch;
 
     gather->count = dispatch->peer_count;
     for (uint32_t i = 0; i < gather->count; i++)
-        gather->words[i].peer = dispatch->peers[i];
+        gather->probes[i].peer = dispatch->peers[i];
     for (uint32_t i = 0; i < gather->count; i++) {
-        struct coordinator_word *word = &gather->words[i];
-        const struct dispatch_peer *peer = &word->peer;
+        struct status_probe *probe = &gather->probes[i];
+        const struct dispatch_peer *peer = &probe->peer;
 
-        word->gather = gather;
+        probe->gather = gather;
         if (peer->id == dispatch->self) {
-            dispatch_call(link->dispatch, MSG_STATUS, slice_of(NULL, 0), on_own_status, word);
+            dispatch_call(link->dispatch, MSG_STATUS, slice_of(NULL, 0), on_local_status, probe);
             continue;
         }
         struct rpc_client *client = rpc_pool_client(&link->pool, peer->id, peer->rpc, NULL);
         if (client == NULL)
             continue;
-        gather->waits_for++;
+        gather->pending++;
         rpc_client_call(client, MSG_STATUS, slice_of(NULL, 0), slice_of(NULL, 0), CLUSTER_STATUS_MS,
-                        on_status, word);
+                        on_status, probe);
     }
 }
 
@@ -149,7 +138,7 @@ void api_cluster(struct api_request *request)
 {
     struct leader_link *link = request->api->link;
     struct msg_query message = {.kind = QUERY_CLUSTER};
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
     struct gather *gather;
 
     if (!api_request_authorize(request))
@@ -157,10 +146,10 @@ void api_cluster(struct api_request *request)
     gather = calloc(1, sizeof *gather);
     TG_CHECK_MEMORY(gather != NULL);
     gather->request = request;
-    gather->waits_for = 1; /* the leader's answer, which may come from inside */
-    api_request_hold(request);
-    ask_peers(gather, link);
-    msg_query_encode(&message, &head);
-    leader_client_call(link->client, MSG_QUERY, &head, CLUSTER_LEADER_MS, CLUSTER_LEADER_MS,
+    gather->pending = 1; /* the leader call, which may complete synchronously */
+    api_request_ref(request);
+    probe_peers(gather, link);
+    msg_query_encode(&message, &header);
+    leader_client_call(link->client, MSG_QUERY, &header, CLUSTER_LEADER_MS, CLUSTER_LEADER_MS,
                        on_cluster, gather);
 }

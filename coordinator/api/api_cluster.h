@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* GET /api/cluster: every coordinator by its own word, and the rest as the leader sees it. */
+/* GET /api/cluster: each coordinator's own status, plus the leader's view of the cluster. */
 #ifndef TG_COORDINATOR_API_API_CLUSTER_H
 #define TG_COORDINATOR_API_API_CLUSTER_H
 

@@ -42,58 +42,45 @@ static void print_one(const struct msg_coordinator_reply *reply, uint32_t i,
     const struct coordinator_fare *fare = &reply->fares[i];
 
     json_writer_object(out);
-    json_writer_key(out, "id");
-    json_writer_uint(out, info->id);
-    json_writer_key(out, "http");
-    json_writer_str(out, info->http);
-    json_writer_key(out, "rpc");
-    json_writer_str(out, info->rpc);
-    json_writer_key(out, "raft");
-    json_writer_str(out, info->raft);
-    json_writer_key(out, "standing");
-    json_writer_str(out, standing_of(info));
-    json_writer_key(out, "role");
-    json_writer_str(out, role_of(fare));
-    json_writer_key(out, "alive");
-    json_writer_bool(out, fare->alive);
-    json_writer_key(out, "leads");
-    json_writer_bool(out, info->id == reply->leader);
-    json_writer_key(out, "log_index");
-    json_writer_uint(out, fare->match_index);
+    json_member_uint(out, "id", info->id);
+    json_member_str(out, "http", info->http);
+    json_member_str(out, "rpc", info->rpc);
+    json_member_str(out, "raft", info->raft);
+    json_member_str(out, "standing", standing_of(info));
+    json_member_str(out, "role", role_of(fare));
+    json_member_bool(out, "alive", fare->alive);
+    json_member_bool(out, "leads", info->id == reply->leader);
+    json_member_uint(out, "log_index", fare->match_index);
     json_writer_key(out, "clock_ahead_us");
     json_writer_int(out, fare->ahead_us);
-    json_writer_key(out, "disk");
-    json_writer_str(out, room_of(fare));
+    json_member_str(out, "disk", room_of(fare));
     json_writer_object_end(out);
 }
 
-static void answered(struct api_request *request, int err, const char *sentence, struct slice head)
+static void answered(struct api_request *request, int err, const char *error, struct slice header)
 {
     struct msg_coordinator_reply reply;
     struct buf json = BUF_INIT;
     struct json_writer out;
 
     if (err == 0)
-        err = msg_coordinator_reply_decode(head, &reply);
+        err = msg_coordinator_reply_decode(header, &reply);
     if (err != 0) {
-        api_answer_verdict(request, err, sentence);
+        api_respond_leader_error(request, err, error);
         return;
     }
     json_writer_init(&out, &json, 0);
     json_writer_object(&out);
-    json_writer_key(&out, "leader");
-    json_writer_uint(&out, reply.leader);
-    json_writer_key(&out, "log_index");
-    json_writer_uint(&out, reply.last_index);
-    json_writer_key(&out, "next_id");
-    json_writer_uint(&out, reply.coordinators.next_id);
+    json_member_uint(&out, "leader", reply.leader);
+    json_member_uint(&out, "log_index", reply.last_index);
+    json_member_uint(&out, "next_id", reply.coordinators.next_id);
     json_writer_key(&out, "coordinators");
     json_writer_array(&out);
     for (uint32_t i = 0; i < reply.coordinators.count; i++)
         print_one(&reply, i, &out);
     json_writer_array_end(&out);
     json_writer_object_end(&out);
-    api_answer_data(request, slice_of(json.data, json.len));
+    api_respond_data(request, slice_of(json.data, json.len));
     buf_close(&json);
 }
 
@@ -134,16 +121,16 @@ void api_coordinators(struct api_request *request, const char *verb)
 {
     struct msg_coordinator message = {0};
     struct tg_errmsg msg = {{0}};
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
 
     if (!api_request_authorize(request))
         return;
     if (!take_order(http_exchange_request(request->exchange), verb, &message, &msg)) {
-        api_answer_error(request, 403, msg.text);
+        api_respond_error(request, 403, msg.text);
         return;
     }
-    msg_coordinator_encode(&message, &head);
-    api_request_call(request, MSG_COORDINATOR, &head, COORDINATORS_CALL_MS, answered);
+    msg_coordinator_encode(&message, &header);
+    api_request_call(request, MSG_COORDINATOR, &header, COORDINATORS_CALL_MS, answered);
 }
 
 /* Encodes the whole state: for comparing coordinators, not for every second. */
@@ -156,6 +143,6 @@ void api_state(struct api_request *request)
         return;
     buf_printf(&json, "{\"applied_index\":%" PRIu64 ",\"state_hash\":\"%016" PRIx64 "\"}",
                consensus->ops->applied_index(consensus), state_hash(consensus_state(consensus)));
-    api_answer_data(request, slice_of(json.data, json.len));
+    api_respond_data(request, slice_of(json.data, json.len));
     buf_close(&json);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* 307 to a participant: loads and reads. */
+/* Redirects loads and reads to a participant with HTTP 307. */
 #ifndef TG_COORDINATOR_API_API_REDIRECT_H
 #define TG_COORDINATOR_API_API_REDIRECT_H
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One request on its way through the api. */
+/* Request lifetime, authentication, calls to the leader and response envelopes. */
 #include "coordinator/api/api_request.h"
 
 #include <stdio.h>
@@ -10,16 +10,16 @@
 #include "common/base/json.h"
 #include "common/proto/message.h"
 
-/* ---- life ---- */
+/* ---- Lifetime ---- */
 
-void api_request_hold(struct api_request *request)
+void api_request_ref(struct api_request *request)
 {
-    request->holds++;
+    request->refcount++;
 }
 
-void api_request_release(struct api_request *request)
+void api_request_unref(struct api_request *request)
 {
-    if (--request->holds > 0)
+    if (--request->refcount > 0)
         return;
     buf_close(&request->body);
     free(request);
@@ -30,7 +30,7 @@ static void exchange_closed(void *data)
     struct api_request *request = data;
 
     request->exchange = NULL;
-    api_request_release(request);
+    api_request_unref(request);
 }
 
 struct api_request *api_request_open(struct api *api, struct http_exchange *exchange)
@@ -40,44 +40,44 @@ struct api_request *api_request_open(struct api *api, struct http_exchange *exch
     TG_CHECK_MEMORY(request != NULL);
     request->api = api;
     request->exchange = exchange;
-    request->holds = 1; /* the exchange's */
+    request->refcount = 1; /* held by the exchange */
     http_exchange_on_close(exchange, exchange_closed, request);
     return request;
 }
 
-/* ---- asking the leader ---- */
+/* ---- Calling the leader ---- */
 
-static void call_ended(void *data, const struct rpc_reply *response)
+static void on_leader_reply(void *data, const struct rpc_reply *response)
 {
     struct api_request *request = data;
 
     if (request->exchange != NULL)
-        request->called(request, response->err, response->message, response->head);
-    api_request_release(request);
+        request->on_reply(request, response->err, response->message, response->head);
+    api_request_unref(request);
 }
 
-void api_request_call(struct api_request *request, uint16_t type, struct buf *head,
+void api_request_call(struct api_request *request, uint16_t type, struct buf *header,
                       uint64_t timeout_ms,
-                      void (*called)(struct api_request *request, int err, const char *sentence,
-                                     struct slice head))
+                      void (*on_reply)(struct api_request *request, int err, const char *error,
+                                       struct slice header))
 {
-    request->called = called;
-    api_request_hold(request);
-    leader_client_call(request->api->link->client, type, head, timeout_ms, timeout_ms, call_ended,
-                       request);
+    request->on_reply = on_reply;
+    api_request_ref(request);
+    leader_client_call(request->api->link->client, type, header, timeout_ms, timeout_ms,
+                       on_leader_reply, request);
 }
 
-static void query_answered(struct api_request *request, int err, const char *sentence,
-                           struct slice head)
+static void on_query_reply(struct api_request *request, int err, const char *error,
+                           struct slice header)
 {
     struct msg_query_reply reply = {0};
 
     if (err == 0)
-        err = msg_query_reply_decode(head, &reply);
+        err = msg_query_reply_decode(header, &reply);
     if (err == 0)
-        api_answer_data(request, slice_of(reply.data.data, reply.data.len));
+        api_respond_data(request, slice_of(reply.data.data, reply.data.len));
     else
-        api_answer_verdict(request, err, sentence);
+        api_respond_leader_error(request, err, error);
     msg_query_reply_close(&reply);
 }
 
@@ -98,24 +98,25 @@ void api_request_query(struct api_request *request, enum query_kind kind, const 
                        const char *table, const char *label, struct slice text)
 {
     struct msg_query message = {.kind = kind};
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
 
     if (!copy_name(message.db, sizeof message.db, db) ||
         !copy_name(message.table, sizeof message.table, table) ||
         !copy_name(message.label, sizeof message.label, label)) {
-        api_answer_error(request, 1, "errCode = 2, detailMessage = the name is too long");
+        api_respond_error(request, 1,
+                          "errCode = 2, detailMessage = database, table or label name is too long");
         return;
     }
     snprintf(message.user, sizeof message.user, "%.*s", NAME_BYTES - 1, request->user.user);
     buf_append(&message.text, text.data, text.len);
     api_request_key(request, &message.request_hi, &message.request_lo);
-    msg_query_encode(&message, &head);
+    msg_query_encode(&message, &header);
     msg_query_close(&message);
-    api_request_call(request, MSG_QUERY, &head, request->api->options.call_timeout_ms,
-                     query_answered);
+    api_request_call(request, MSG_QUERY, &header, request->api->options.call_timeout_ms,
+                     on_query_reply);
 }
 
-/* ---- bodies ---- */
+/* ---- Request body ---- */
 
 static void on_body(void *data, const uint8_t *bytes, size_t len)
 {
@@ -125,7 +126,7 @@ static void on_body(void *data, const uint8_t *bytes, size_t len)
         return;
     if (request->body.len + len > request->body_max) {
         request->body_done = NULL;
-        api_answer_error(request, 403, "the body is too large");
+        api_respond_error(request, 403, "request body is too large");
         return;
     }
     buf_append(&request->body, bytes, len);
@@ -139,12 +140,12 @@ static void on_end(void *data)
         request->body_done(request);
 }
 
-static void on_abort(void *data, int err, const char *why)
+static void on_abort(void *data, int err, const char *reason)
 {
     struct api_request *request = data;
 
     (void)err;
-    (void)why;
+    (void)reason;
     request->body_done = NULL; /* on_close follows */
 }
 
@@ -159,9 +160,9 @@ void api_request_read(struct api_request *request, size_t max,
     http_exchange_read_body(request->exchange, &sink);
 }
 
-/* ---- who is it ---- */
+/* ---- Authentication ---- */
 
-/* One user, root, with the password of the options. */
+/* The only user is root. */
 int api_request_check_user(struct api_request *request, struct tg_errmsg *msg)
 {
     const struct http_request *http = http_exchange_request(request->exchange);
@@ -174,8 +175,8 @@ int api_request_check_user(struct api_request *request, struct tg_errmsg *msg)
     int err = auth_parse_basic(header, user, msg);
     if (err != 0)
         return err;
-    bool good = auth_equal(user->password, strlen(user->password), password, strlen(password));
-    if (strcmp(user->user, "root") != 0 || !good)
+    bool matches = auth_equal(user->password, strlen(user->password), password, strlen(password));
+    if (strcmp(user->user, "root") != 0 || !matches)
         return tg_fail(msg, TG_DENIED, "Access denied for user '%s@%s' (using password: %s)",
                        user->user, http->peer, user->password[0] != '\0' ? "YES" : "NO");
     return 0;
@@ -187,14 +188,14 @@ bool api_request_authorize(struct api_request *request)
 
     if (api_request_check_user(request, &msg) == 0)
         return true;
-    api_answer_error(request, 401, msg.text);
+    api_respond_error(request, 401, msg.text);
     return false;
 }
 
-/* ---- answers ---- */
+/* ---- Responses ---- */
 
-static void answer_envelope(struct api_request *request, int status, const char *text, int code,
-                            struct slice data)
+static void respond_envelope(struct api_request *request, int status, const char *text, int code,
+                             struct slice data)
 {
     struct buf out = BUF_INIT;
 
@@ -207,12 +208,12 @@ static void answer_envelope(struct api_request *request, int status, const char 
     buf_close(&out);
 }
 
-void api_answer_data(struct api_request *request, struct slice data)
+void api_respond_data(struct api_request *request, struct slice data)
 {
-    answer_envelope(request, 200, "success", 0, data);
+    respond_envelope(request, 200, "success", 0, data);
 }
 
-static void answer_error(struct api_request *request, int status, int code, const char *text)
+static void respond_error(struct api_request *request, int status, int code, const char *text)
 {
     const char *msg = code == 401   ? "Unauthorized"
                       : code == 403 ? "Bad Request"
@@ -222,35 +223,35 @@ static void answer_error(struct api_request *request, int status, int code, cons
     struct buf data = BUF_INIT;
 
     json_append_cstr(&data, text);
-    answer_envelope(request, status, msg, code, slice_of(data.data, data.len));
+    respond_envelope(request, status, msg, code, slice_of(data.data, data.len));
     buf_close(&data);
 }
 
-void api_answer_error(struct api_request *request, int code, const char *text)
+void api_respond_error(struct api_request *request, int code, const char *text)
 {
-    answer_error(request, 200, code, text);
+    respond_error(request, 200, code, text);
 }
 
-void api_answer_refused(struct api_request *request, int status, const char *text)
+void api_respond_status(struct api_request *request, int status, const char *text)
 {
-    answer_error(request, status, status, text);
+    respond_error(request, status, status, text);
 }
 
-void api_answer_verdict(struct api_request *request, int err, const char *sentence)
+void api_respond_leader_error(struct api_request *request, int err, const char *error)
 {
     struct tg_errmsg text;
 
-    if (sentence[0] == '\0')
-        sentence = tg_err_sentence(err);
+    if (error[0] == '\0')
+        error = tg_err_sentence(err);
     if (tg_err_retry_at_leader(err)) {
-        answer_error(request, 503, 500, sentence);
+        respond_error(request, 503, 500, error);
     } else {
-        tg_fail(&text, err, "errCode = 2, detailMessage = %s", sentence);
-        answer_error(request, 200, 1, text.text);
+        tg_fail(&text, err, "errCode = 2, detailMessage = %s", error);
+        respond_error(request, 200, 1, text.text);
     }
 }
 
-void api_answer_failed(struct api_request *request, const char *text)
+void api_respond_load_error(struct api_request *request, const char *text)
 {
     struct buf out = BUF_INIT;
 

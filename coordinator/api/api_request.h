@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One request on its way through the api: it lives until both its exchange and what it asked of the
- * leader have ended, in whichever order. */
+/* The state of one HTTP request. It is freed once both the exchange and any call to the leader have
+ * ended. */
 #ifndef TG_COORDINATOR_API_API_REQUEST_H
 #define TG_COORDINATOR_API_API_REQUEST_H
 
@@ -23,53 +23,51 @@ struct api {
 struct api_request {
     struct api *api;
     struct http_exchange *exchange; /* NULL once it is closed */
-    unsigned holds;
+    unsigned refcount;
     struct auth_basic user;
     char db[HTTP_PARAM_BYTES];
     struct buf body;
     size_t body_max;
     void (*body_done)(struct api_request *request);
-    void (*called)(struct api_request *request, int err, const char *sentence, struct slice head);
-    struct msg_txn_2pc two_phase; /* of _stream_load_2pc */
+    void (*on_reply)(struct api_request *request, int err, const char *error, struct slice header);
+    struct msg_txn_2pc two_phase; /* for _stream_load_2pc */
 };
 
-/* Takes the exchange over. */
+/* Creates the request; the exchange holds its first reference. */
 struct api_request *api_request_open(struct api *api, struct http_exchange *exchange);
-void api_request_hold(struct api_request *request);
-void api_request_release(struct api_request *request);
+void api_request_ref(struct api_request *request);
+void api_request_unref(struct api_request *request);
 
-/* Asks the leader; called is told the end, unless the exchange was closed meanwhile. Takes over
- * head's memory. */
-void api_request_call(struct api_request *request, uint16_t type, struct buf *head,
+/* Calls the leader, taking ownership of header. on_reply is skipped if the client has
+ * disconnected. */
+void api_request_call(struct api_request *request, uint16_t type, struct buf *header,
                       uint64_t timeout_ms,
-                      void (*called)(struct api_request *request, int err, const char *sentence,
-                                     struct slice head));
-/* 128 random bits that mark what a client asked for once, however often it is sent on. */
+                      void (*on_reply)(struct api_request *request, int err, const char *error,
+                                       struct slice header));
+/* Generates a random, nonzero idempotency key. */
 void api_request_key(struct api_request *request, uint64_t *hi, uint64_t *lo);
-/* MSG_QUERY, answered in the envelope. Names longer than any can be are refused. text may be
- * empty. */
+/* Sends a MSG_QUERY and responds with its result. text may be empty. */
 void api_request_query(struct api_request *request, enum query_kind kind, const char *db,
                        const char *table, const char *label, struct slice text);
 /* Reads the body (at most max bytes), then calls done. */
 void api_request_read(struct api_request *request, size_t max,
                       void (*done)(struct api_request *request));
 
-/* Checks the Authorization header into request->user. 0, or TG_DENIED with a sentence in msg. */
+/* Authenticates the request and sets request->user. Returns 0 or TG_DENIED. */
 int api_request_check_user(struct api_request *request, struct tg_errmsg *msg);
-/* The same; on failure the envelope says so and false is returned. */
+/* Like api_request_check_user, but responds and returns false on failure. */
 bool api_request_authorize(struct api_request *request);
 
-/* Answers, in the envelope {"msg":…,"code":…,"data":…,"count":0}. data is JSON. */
-void api_answer_data(struct api_request *request, struct slice data);
-/* code 1: "Error", 401: "Unauthorized", 403: "Bad Request", 404: "Not Found", 500: "Internal
- * Error"; the HTTP status is 200, but 503 if the leader could not be reached. */
-void api_answer_error(struct api_request *request, int code, const char *text);
-/* The same with an HTTP status that fits, as participants answer reads: who asked for rows must not
- * take a 200 for some. */
-void api_answer_refused(struct api_request *request, int status, const char *text);
-/* A verdict of the leader as envelope. */
-void api_answer_verdict(struct api_request *request, int err, const char *sentence);
-/* {"status":"FAILED","msg":…}: what load endpoints answer themselves. */
-void api_answer_failed(struct api_request *request, const char *text);
+/* Responds in Doris's envelope, {"msg":...,"code":...,"data":...,"count":0}. data is JSON. */
+void api_respond_data(struct api_request *request, struct slice data);
+/* Responds with HTTP 200, as Doris does, and an error code in the envelope: 1 "Error", 401
+ * "Unauthorized", 403 "Bad Request", 404 "Not Found" or 500 "Internal Error". */
+void api_respond_error(struct api_request *request, int code, const char *text);
+/* Responds with a real HTTP error status, for reads: a client would take a 200 body for rows. */
+void api_respond_status(struct api_request *request, int status, const char *text);
+/* Responds with an error from the leader; HTTP 503 if a retry may help. */
+void api_respond_leader_error(struct api_request *request, int err, const char *error);
+/* Responds with {"status":"FAILED","msg":...}, the error format of the load endpoints. */
+void api_respond_load_error(struct api_request *request, const char *text);
 
 #endif

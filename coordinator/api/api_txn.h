@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* _stream_load_2pc, executed here whoever leads. */
+/* _stream_load_2pc, forwarded to the leader instead of being redirected. */
 #ifndef TG_COORDINATOR_API_API_TXN_H
 #define TG_COORDINATOR_API_API_TXN_H
 

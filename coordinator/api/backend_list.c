@@ -71,13 +71,13 @@ static void take_backend(struct backend_list *list, const struct json_value *val
     list->count++;
 }
 
-static int take_answer(struct backend_list *list, struct slice head)
+static int take_answer(struct backend_list *list, struct slice header)
 {
     struct msg_query_reply reply = {0};
     struct json_doc *doc = NULL;
     struct json_iter iter;
     const struct json_value *value;
-    int err = msg_query_reply_decode(head, &reply);
+    int err = msg_query_reply_decode(header, &reply);
 
     if (err == 0)
         err = json_doc_parse(reply.data.data, reply.data.len, NULL, &doc, NULL);
@@ -117,11 +117,11 @@ static void told(void *data, const struct rpc_reply *response)
 static void ask(struct backend_list *list)
 {
     struct msg_query message = {.kind = QUERY_BACKENDS};
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
 
     list->asking = true;
-    msg_query_encode(&message, &head);
-    leader_client_call(list->link->client, MSG_QUERY, &head, BACKEND_LIST_ASK_MS,
+    msg_query_encode(&message, &header);
+    leader_client_call(list->link->client, MSG_QUERY, &header, BACKEND_LIST_ASK_MS,
                        BACKEND_LIST_ASK_MS, told, list);
 }
 

@@ -1,144 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Statements and small questions on the leader. */
+/* Routes a MSG_QUERY by its kind. */
 #include "coordinator/query/query.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/check.h"
-#include "common/base/mutant.h"
 #include "coordinator/query/query_call.h"
-
-uint64_t query_now_ms(const struct query_call *call)
-{
-    return clock_monotonic_ms(call->context.clock);
-}
-
-/* ---- ends ---- */
-
-static void query_free(struct query_call *call)
-{
-    if (call->has_ddl)
-        ddl_close(&call->ddl);
-    buf_close(&call->text);
-    free(call);
-}
-
-void query_fail(struct query_call *call, int err, const char *sentence)
-{
-    call->done(call->data, err, sentence[0] != '\0' ? sentence : tg_err_sentence(err),
-               slice_of(NULL, 0));
-    query_free(call);
-}
-
-void query_answer(struct query_call *call, struct buf *json)
-{
-    struct msg_query_reply reply = {.data = *json};
-    struct buf head = BUF_INIT;
-
-    buf_init(json);
-    msg_query_reply_encode(&reply, &head);
-    TG_CHECK_MEMORY(reply.data.err == 0 && head.err == 0);
-    call->done(call->data, 0, "", slice_of(head.data, head.len));
-    buf_close(&head);
-    msg_query_reply_close(&reply);
-    query_free(call);
-}
-
-void query_answer_done(struct query_call *call)
-{
-    struct buf json = BUF_INIT;
-    struct json_writer out;
-
-    json_writer_init(&out, &json, 0);
-    json_writer_object(&out);
-    json_writer_key(&out, "type");
-    json_writer_str(&out, "exec_status");
-    json_writer_key(&out, "status");
-    json_writer_object(&out);
-    json_writer_object_end(&out);
-    json_writer_key(&out, "time");
-    json_writer_uint(&out, query_now_ms(call) - call->started_ms);
-    json_writer_object_end(&out);
-    query_answer(call, &json);
-}
-
-int query_check_size(const struct json_writer *out, struct tg_errmsg *msg)
-{
-    if (out->out->len > QUERY_DATA_MAX)
-        return tg_fail(msg, TG_TOO_LARGE,
-                       "the answer is larger than %d bytes: ask for less, by name, label or limit",
-                       QUERY_DATA_MAX);
-    return 0;
-}
-
-/* ---- reads ---- */
-
-static void barrier_passed(struct consensus_request *request, int err,
-                           const struct apply_result *result)
-{
-    struct query_call *call = request->data;
-    struct tg_errmsg msg = {{0}};
-    struct buf json = BUF_INIT;
-    struct json_writer out;
-
-    (void)result;
-    if (err != 0) {
-        query_fail(call, err, "");
-        return;
-    }
-    json_writer_init(&out, &json, 0);
-    err = call->print(call, &out, &msg);
-    if (err == 0)
-        err = query_check_size(&out, &msg);
-    if (err == 0) {
-        query_answer(call, &json);
-        return;
-    }
-    buf_close(&json);
-    query_fail(call, err, msg.text);
-}
-
-void query_read(struct query_call *call,
-                int (*print)(const struct query_call *call, struct json_writer *out,
-                             struct tg_errmsg *msg))
-{
-    call->print = print;
-    call->request.done = barrier_passed;
-    if (MUTANT(19))
-        barrier_passed(&call->request, 0, NULL);
-    else
-        consensus_barrier(call->context.consensus, 0, &call->request);
-}
-
-/* ---- which database, which table ---- */
-
-int query_find_db(const struct query_call *call, const struct database **db, struct tg_errmsg *msg)
-{
-    const char *name = call->has_ddl && call->ddl.db[0] != '\0' ? call->ddl.db : call->db;
-
-    if (name[0] == '\0')
-        return tg_fail(msg, TG_INVALID, "No database selected.");
-    *db = catalog_database(&query_state(call)->catalog, name);
-    if (*db == NULL)
-        return tg_fail(msg, TG_NOT_FOUND, "Unknown database '%s'", name);
-    return 0;
-}
-
-int query_find_table(const struct query_call *call, const struct table **table,
-                     struct tg_errmsg *msg)
-{
-    const char *name = call->has_ddl ? call->ddl.table : call->table;
-    const struct database *db;
-    int err = query_find_db(call, &db, msg);
-
-    if (err != 0)
-        return err;
-    *table = catalog_table(db, name);
-    if (*table == NULL)
-        return tg_fail(msg, TG_NOT_FOUND, "Unknown table '%s'", name);
-    return 0;
-}
 
 /* ---- _cancel ---- */
 
@@ -152,7 +20,7 @@ static void cancel_applied(struct consensus_request *request, int err,
         query_fail(call, err, "");
         return;
     }
-    if (result->err != 0) { /* another command was faster */
+    if (result->err != 0) { /* the transaction changed state in the meantime */
         struct tg_errmsg msg;
 
         tg_fail(&msg, TG_TXN_STATE, "running transaction not found, label=%s", call->label);
@@ -160,10 +28,11 @@ static void cancel_applied(struct consensus_request *request, int err,
         return;
     }
     buf_append_str(&json, "null");
-    query_answer(call, &json);
+    query_respond(call, &json);
 }
 
-/* Behind a barrier, so that "not found" is the log's word. PREPARE only, as in Doris. */
+/* Runs after a barrier, so that "not found" is authoritative. As in Doris, only a transaction in
+ * PREPARE can be canceled. */
 static void cancel(struct consensus_request *request, int err, const struct apply_result *result)
 {
     struct query_call *call = request->data;
@@ -194,7 +63,7 @@ static void cancel(struct consensus_request *request, int err, const struct appl
     consensus_propose(call->context.consensus, &command, &call->request);
 }
 
-/* ---- begin ---- */
+/* ---- Routing ---- */
 
 void query_run(const struct query_context *context, const struct msg_query *message,
                query_done *done, void *data)
@@ -203,11 +72,9 @@ void query_run(const struct query_context *context, const struct msg_query *mess
 
     TG_CHECK_MEMORY(call != NULL);
     call->context = *context;
-    call->kind = message->kind;
     memcpy(call->db, message->db, sizeof call->db);
     memcpy(call->table, message->table, sizeof call->table);
     memcpy(call->label, message->label, sizeof call->label);
-    memcpy(call->user, message->user, sizeof call->user);
     buf_append(&call->text, message->text.data, message->text.len);
     call->key = (struct request_key){.epoch = message->request_hi, .request = message->request_lo};
     call->request.data = call;

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Statements and small questions on the leader: MSG_QUERY to a JSON text. Changes go through the
- * log; everything that is read is read behind a barrier, so that an answer never goes back behind
- * one given before. */
+/* Executes MSG_QUERY on the leader, on the event loop. Changes go through the Raft log and reads
+ * wait for a barrier, so results are linearizable. */
 #ifndef TG_COORDINATOR_QUERY_QUERY_H
 #define TG_COORDINATOR_QUERY_QUERY_H
 
@@ -16,17 +15,16 @@ struct query_context {
     struct consensus *consensus;
     const struct health *health;
     struct clock *clock;
-    struct query_waits *waits; /* TRUNCATE waits here; NULL: it is answered once it is decided */
+    struct query_waits *waits; /* for TRUNCATE; if NULL, it completes at commit */
     uint64_t self;             /* this coordinator's id */
 };
 
-/* The end: once, possibly from inside query_run. head is an encoded msg_query_reply and stays the
- * query's. err 0, or the verdict with a sentence for the user; TG_NOT_LEADER, TG_UNKNOWN_OUTCOME,
- * TG_BUSY: ask the leader again (statements are repeatable: a repeated CREATE of the same request
- * may answer that it exists). */
-typedef void query_done(void *data, int err, const char *sentence, struct slice head);
+/* Called exactly once, possibly before query_run returns. On success, header is an encoded
+ * msg_query_reply, valid only during the call. A statement retried with the same idempotency key is
+ * applied once. */
+typedef void query_done(void *data, int err, const char *error, struct slice header);
 
-/* The message stays the caller's; context's pointers must live on, context itself is copied. */
+/* Copies the message and the context. What the context points to must outlive the query. */
 void query_run(const struct query_context *context, const struct msg_query *message,
                query_done *done, void *data);
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the files of this folder share: one question on its way. */
+/* Internal to this module: the state of a query in flight. */
 #ifndef TG_COORDINATOR_QUERY_QUERY_CALL_H
 #define TG_COORDINATOR_QUERY_QUERY_CALL_H
 
@@ -8,29 +8,30 @@
 #include "coordinator/sql/ddl.h"
 
 enum {
-    QUERY_DATA_MAX = QUERY_REPLY_MAX - 64, /* bytes of JSON that still fit into a reply */
+    QUERY_DATA_MAX = QUERY_REPLY_MAX - 64, /* bytes of JSON that fit in a reply */
     QUERY_ROWS_MAX = 10000,                /* rows of SHOW TRANSACTION, instants, tables */
     QUERY_REPLICATION_DEFAULT = 3
 };
 
+/* Renders the result of a read from the current state. Returns 0 or an error. */
+typedef int query_printer(const struct query_call *call, struct json_writer *out,
+                          struct tg_errmsg *msg);
+
 struct query_call {
     struct consensus_request request;
     struct query_context context;
-    enum query_kind kind;
-    char db[NAME_BYTES]; /* of the request; statements may name another */
+    char db[NAME_BYTES]; /* the default; a statement may name another */
     char table[NAME_BYTES];
     char label[LABEL_BYTES];
-    char user[NAME_BYTES];
-    struct request_key key; /* of a statement */
+    struct request_key key; /* a statement's idempotency key */
     struct buf text;
     struct ddl ddl;
     bool has_ddl;
-    /* What a read prints once its barrier has passed. */
-    int (*print)(const struct query_call *call, struct json_writer *out, struct tg_errmsg *msg);
+    query_printer *print;
     query_done *done;
     void *data;
     uint64_t started_ms;
-    txn_id waits_for; /* in query_waits */
+    txn_id waits_for; /* set while on the query_waits list */
     uint64_t until_ms;
     struct query_call *prev, *next;
 };
@@ -41,58 +42,43 @@ static inline const struct state *query_state(const struct query_call *call)
 }
 uint64_t query_now_ms(const struct query_call *call);
 
-/* Each ends the call and frees it. */
-void query_fail(struct query_call *call, int err, const char *sentence);
-void query_answer(struct query_call *call, struct buf *json); /* takes json's memory */
-/* {"type":"exec_status", …}: a statement that changed something was done. */
-void query_answer_done(struct query_call *call);
+/* Each of these completes the call and frees it. */
+void query_fail(struct query_call *call, int err, const char *error);
+void query_respond(struct query_call *call, struct buf *json); /* takes ownership of json */
+/* Responds to a successful mutating statement with {"type":"exec_status", ...}. */
+void query_respond_ok(struct query_call *call);
 
-/* Barrier, then print, then answer. */
-void query_read(struct query_call *call,
-                int (*print)(const struct query_call *call, struct json_writer *out,
-                             struct tg_errmsg *msg));
+/* Waits for a barrier, then responds with the printer's output. */
+void query_read(struct query_call *call, query_printer *print);
+/* Calls query_respond_ok once the transaction is visible. */
 void query_wait_visible(struct query_call *call, txn_id txn);
 
-/* Database and table that the call means, by its statement or its request. TG_NOT_FOUND or
- * TG_INVALID with Doris's words. */
+/* Resolve the names in the statement or, failing that, the request. Return TG_NOT_FOUND or
+ * TG_INVALID with Doris's message. */
 int query_find_db(const struct query_call *call, const struct database **db, struct tg_errmsg *msg);
 int query_find_table(const struct query_call *call, const struct table **table,
                      struct tg_errmsg *msg);
-/* TG_TOO_LARGE once the answer does not fit a reply any more. */
+/* Returns TG_TOO_LARGE once the output no longer fits in a reply. */
 int query_check_size(const struct json_writer *out, struct tg_errmsg *msg);
 
-/* A statement. */
+/* Parses and executes call->text. */
 void query_statement(struct query_call *call);
-/* Prints of the questions and of SHOW and DESCRIBE. */
-int query_print_load_state(const struct query_call *call, struct json_writer *out,
-                           struct tg_errmsg *msg);
-int query_print_schema(const struct query_call *call, struct json_writer *out,
-                       struct tg_errmsg *msg);
-int query_print_count(const struct query_call *call, struct json_writer *out,
-                      struct tg_errmsg *msg);
-int query_print_backends(const struct query_call *call, struct json_writer *out,
-                         struct tg_errmsg *msg);
-int query_print_health(const struct query_call *call, struct json_writer *out,
-                       struct tg_errmsg *msg);
-int query_print_replicas(const struct query_call *call, struct json_writer *out,
-                         struct tg_errmsg *msg);
-int query_print_cluster(const struct query_call *call, struct json_writer *out,
-                        struct tg_errmsg *msg);
-int query_print_nodes(const struct query_call *call, struct json_writer *out,
-                      struct tg_errmsg *msg);
+
+query_printer query_print_load_state;
+query_printer query_print_schema;
+query_printer query_print_count;
+query_printer query_print_backends;
+query_printer query_print_health;
+query_printer query_print_replicas;
+query_printer query_print_cluster;
+query_printer query_print_nodes;
 /* "decommission 3": an order about a participant. */
 void query_node_order(struct query_call *call);
-int query_print_timeline(const struct query_call *call, struct json_writer *out,
-                         struct tg_errmsg *msg);
-int query_print_databases(const struct query_call *call, struct json_writer *out,
-                          struct tg_errmsg *msg);
-int query_print_tables(const struct query_call *call, struct json_writer *out,
-                       struct tg_errmsg *msg);
-int query_print_create_table(const struct query_call *call, struct json_writer *out,
-                             struct tg_errmsg *msg);
-int query_print_describe(const struct query_call *call, struct json_writer *out,
-                         struct tg_errmsg *msg);
-int query_print_transactions(const struct query_call *call, struct json_writer *out,
-                             struct tg_errmsg *msg);
+query_printer query_print_timeline;
+query_printer query_print_databases;
+query_printer query_print_tables;
+query_printer query_print_create_table;
+query_printer query_print_describe;
+query_printer query_print_transactions;
 
 #endif

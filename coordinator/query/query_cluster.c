@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Participants, and the cluster as its leader sees it. */
+/* /api/health and the leader's part of /api/cluster. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -31,10 +31,8 @@ int query_print_backends(const struct query_call *call, struct json_writer *out,
         json_writer_object(out);
         json_writer_key(out, "ip");
         json_writer_slice(out, slice_of(member->http, (size_t)(colon - member->http)));
-        json_writer_key(out, "http_port");
-        json_writer_uint(out, strtoull(colon + 1, NULL, 10));
-        json_writer_key(out, "is_alive");
-        json_writer_bool(out, alive);
+        json_member_uint(out, "http_port", strtoull(colon + 1, NULL, 10));
+        json_member_bool(out, "is_alive", alive);
         json_writer_object_end(out);
     }
     json_writer_array_end(out);
@@ -52,10 +50,8 @@ int query_print_health(const struct query_call *call, struct json_writer *out,
     for (uint32_t i = 0; i < members->count; i++)
         online += is_alive(call, &members->list[i]);
     json_writer_object(out);
-    json_writer_key(out, "online_backend_num");
-    json_writer_uint(out, online);
-    json_writer_key(out, "total_backend_num");
-    json_writer_uint(out, members->count);
+    json_member_uint(out, "online_backend_num", online);
+    json_member_uint(out, "total_backend_num", members->count);
     json_writer_object_end(out);
     return 0;
 }
@@ -63,35 +59,27 @@ int query_print_health(const struct query_call *call, struct json_writer *out,
 static void print_participant(const struct query_call *call, const struct member *member,
                               struct json_writer *out)
 {
-    const struct health_node *seen = health_find(call->context.health, member->node);
+    const struct health_node *health = health_find(call->context.health, member->node);
 
     json_writer_object(out);
-    json_writer_key(out, "id");
-    json_writer_uint(out, member->node);
-    json_writer_key(out, "http");
-    json_writer_str(out, member->http);
-    json_writer_key(out, "rpc");
-    json_writer_str(out, member->rpc);
-    json_writer_key(out, "alive");
-    json_writer_bool(out, is_alive(call, member));
-    json_writer_key(out, "epoch");
-    json_writer_uint(out, member->epoch);
+    json_member_uint(out, "id", member->node);
+    json_member_str(out, "http", member->http);
+    json_member_str(out, "rpc", member->rpc);
+    json_member_bool(out, "alive", is_alive(call, member));
+    json_member_uint(out, "epoch", member->epoch);
     json_writer_key(out, "heard_ms_ago");
-    if (seen != NULL)
-        json_writer_uint(out, query_now_ms(call) - seen->heard_ms);
+    if (health != NULL)
+        json_writer_uint(out, query_now_ms(call) - health->heard_ms);
     else
         json_writer_null(out);
-    json_writer_key(out, "live_loads");
-    json_writer_uint(out, seen != NULL ? seen->live_count : 0);
-    json_writer_key(out, "disk_free_bytes");
-    json_writer_uint(out, seen != NULL ? seen->disk_free_bytes : 0);
-    json_writer_key(out, "disk_total_bytes");
-    json_writer_uint(out, seen != NULL ? seen->disk_total_bytes : 0);
+    json_member_uint(out, "live_loads", health != NULL ? health->live_count : 0);
+    json_member_uint(out, "disk_free_bytes", health != NULL ? health->disk_free_bytes : 0);
+    json_member_uint(out, "disk_total_bytes", health != NULL ? health->disk_total_bytes : 0);
     json_writer_object_end(out);
 }
 
-/* Replicas of the table that are behind, or catching. */
-static uint64_t replicas_in(const struct table *table, uint8_t (*slots)(const struct tablet *))
+/* Counts the table's replicas that `slots` selects. */
+static uint64_t count_replicas(const struct table *table, uint8_t (*slots)(const struct tablet *))
 {
     uint64_t count = 0;
 
@@ -104,30 +92,20 @@ static void print_table(const struct database *db, const struct table *table,
                         struct json_writer *out)
 {
     json_writer_object(out);
-    json_writer_key(out, "db");
-    json_writer_str(out, db->name);
-    json_writer_key(out, "table");
-    json_writer_str(out, table->name);
-    json_writer_key(out, "id");
-    json_writer_uint(out, table->id);
-    json_writer_key(out, "buckets");
-    json_writer_uint(out, table->bucket_count);
-    json_writer_key(out, "replication");
-    json_writer_uint(out, table->replication);
-    json_writer_key(out, "version");
-    json_writer_uint(out, table->visible);
-    json_writer_key(out, "committed");
-    json_writer_uint(out, table->committed);
-    json_writer_key(out, "rows");
-    json_writer_uint(out, table->row_estimate);
-    json_writer_key(out, "replicas_behind");
-    json_writer_uint(out, replicas_in(table, tablet_behind));
-    json_writer_key(out, "replicas_catching");
-    json_writer_uint(out, replicas_in(table, tablet_catching));
+    json_member_str(out, "db", db->name);
+    json_member_str(out, "table", table->name);
+    json_member_uint(out, "id", table->id);
+    json_member_uint(out, "buckets", table->bucket_count);
+    json_member_uint(out, "replication", table->replication);
+    json_member_uint(out, "version", table->visible);
+    json_member_uint(out, "committed", table->committed);
+    json_member_uint(out, "rows", table->row_estimate);
+    json_member_uint(out, "replicas_behind", count_replicas(table, tablet_behind));
+    json_member_uint(out, "replicas_catching", count_replicas(table, tablet_catching));
     json_writer_object_end(out);
 }
 
-/* At most QUERY_ROWS_MAX tables; tables_left_off says how many more there are. */
+/* Prints at most QUERY_ROWS_MAX tables; tables_left_off counts the rest. */
 static int print_tables(const struct query_call *call, struct json_writer *out,
                         struct tg_errmsg *msg)
 {
@@ -145,8 +123,7 @@ static int print_tables(const struct query_call *call, struct json_writer *out,
             err = query_check_size(out, msg);
         }
     json_writer_array_end(out);
-    json_writer_key(out, "tables_left_off");
-    json_writer_uint(out, count > QUERY_ROWS_MAX ? count - QUERY_ROWS_MAX : 0);
+    json_member_uint(out, "tables_left_off", count > QUERY_ROWS_MAX ? count - QUERY_ROWS_MAX : 0);
     return err;
 }
 
@@ -157,31 +134,22 @@ int query_print_cluster(const struct query_call *call, struct json_writer *out,
     const struct state *state = query_state(call);
 
     json_writer_object(out);
-    json_writer_key(out, "cluster_uuid");
-    json_writer_str(out, state->cluster_uuid);
-    json_writer_key(out, "leader");
-    json_writer_uint(out, call->context.self);
-    json_writer_key(out, "term");
-    json_writer_uint(out, consensus->ops->term(consensus));
-    json_writer_key(out, "applied_index");
-    json_writer_uint(out, consensus->ops->applied_index(consensus));
-    json_writer_key(out, "closed_us");
-    json_writer_uint(out, state->stamp_us);
+    json_member_str(out, "cluster_uuid", state->cluster_uuid);
+    json_member_uint(out, "leader", call->context.self);
+    json_member_uint(out, "term", consensus->ops->term(consensus));
+    json_member_uint(out, "applied_index", consensus->ops->applied_index(consensus));
+    json_member_uint(out, "closed_us", state->stamp_us);
     json_writer_key(out, "participants");
     json_writer_array(out);
     for (uint32_t i = 0; i < state->members.count; i++)
         print_participant(call, &state->members.list[i], out);
     json_writer_array_end(out);
-    json_writer_key(out, "replicas_behind");
-    json_writer_uint(out, state->catalog.behind_count);
+    json_member_uint(out, "replicas_behind", state->catalog.behind_count);
     json_writer_key(out, "transactions");
     json_writer_object(out);
-    json_writer_key(out, "open");
-    json_writer_uint(out, state->txns.open.count);
-    json_writer_key(out, "publishing");
-    json_writer_uint(out, state->txns.publishing.count);
-    json_writer_key(out, "finished");
-    json_writer_uint(out, state->txns.finished.count);
+    json_member_uint(out, "open", state->txns.open.count);
+    json_member_uint(out, "publishing", state->txns.publishing.count);
+    json_member_uint(out, "finished", state->txns.finished.count);
     json_writer_object_end(out);
     int err = print_tables(call, out, msg);
     json_writer_object_end(out);

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Participants one by one: what they hold, whether they are on their way out, and the orders that
- * change that. */
+/* /api/nodes: each participant's state and replica counts. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,18 +9,18 @@
 #include "coordinator/query/query_call.h"
 #include "coordinator/state/move.h"
 
-/* Replicas of one node, those of dropped tables not counted. */
-struct holding {
+/* One node's replicas, excluding dropped tables. */
+struct node_counts {
     uint64_t replicas;
     uint64_t behind;
-    uint64_t joining; /* of those that are behind */
-    txn_id blocker;   /* what a replica that is to leave waits for, 0 if none does */
+    uint64_t joining; /* a subset of the lagging ones */
+    txn_id blocker;   /* transaction that delays a replica's removal, or 0 */
 };
 
 struct tablet_counts {
-    uint64_t moving; /* have one replica more than they ask for, or one that joins */
-    uint64_t low;    /* have fewer good ones than they ask for */
-    txn_id blocker;  /* a transaction that the end of a move waits for, 0 if none does */
+    uint64_t moving;           /* with a surplus or joining replica */
+    uint64_t under_replicated; /* with fewer healthy replicas than replication_num */
+    txn_id blocker;            /* transaction that delays a move, or 0 */
 };
 
 static bool is_alive(const struct query_call *call, node_id node)
@@ -29,8 +28,8 @@ static bool is_alive(const struct query_call *call, node_id node)
     return health_is_alive(call->context.health, node, query_now_ms(call));
 }
 
-/* holdings: one for each member. */
-static void count_holdings(const struct state *state, struct holding *holdings,
+/* by_node is parallel to the member list. */
+static void count_replicas(const struct state *state, struct node_counts *by_node,
                            struct tablet_counts *counts)
 {
     for (const struct tablet *tablet = state->catalog.tablets; tablet != NULL;
@@ -39,20 +38,21 @@ static void count_holdings(const struct state *state, struct holding *holdings,
             continue;
         bool surplus = __builtin_popcount(tablet_all(tablet)) > tablet->table->replication;
         counts->moving += surplus || tablet_joining(tablet) != 0;
-        counts->low += __builtin_popcount(tablet_good(tablet)) < tablet->table->replication;
+        counts->under_replicated +=
+            __builtin_popcount(tablet_good(tablet)) < tablet->table->replication;
         for (unsigned i = 0; i < tablet->replica_count; i++) {
             const struct replica *replica = &tablet->replicas[i];
             const struct member *member = members_find(&state->members, replica->node);
 
             if (member == NULL)
                 continue;
-            struct holding *holding = &holdings[member - state->members.list];
-            holding->replicas++;
-            holding->behind += replica->behind;
-            holding->joining += replica->joining;
-            if (surplus && tablet_joining(tablet) == 0 && holding->blocker == 0) {
+            struct node_counts *node_counts = &by_node[member - state->members.list];
+            node_counts->replicas++;
+            node_counts->behind += replica->behind;
+            node_counts->joining += replica->joining;
+            if (surplus && tablet_joining(tablet) == 0 && node_counts->blocker == 0) {
                 const struct txn *txn = move_blocker(state, tablet, i);
-                holding->blocker = txn != NULL ? txn->id : 0;
+                node_counts->blocker = txn != NULL ? txn->id : 0;
                 if (txn != NULL)
                     counts->blocker = txn->id;
             }
@@ -68,68 +68,54 @@ static const char *state_name(const struct member *member, uint64_t replicas)
 }
 
 static void print_node(const struct query_call *call, const struct member *member,
-                       const struct holding *holding, struct json_writer *out)
+                       const struct node_counts *node_counts, struct json_writer *out)
 {
-    const struct health_node *seen = health_find(call->context.health, member->node);
+    const struct health_node *health = health_find(call->context.health, member->node);
 
     json_writer_object(out);
-    json_writer_key(out, "id");
-    json_writer_uint(out, member->node);
-    json_writer_key(out, "http");
-    json_writer_str(out, member->http);
-    json_writer_key(out, "rpc");
-    json_writer_str(out, member->rpc);
-    json_writer_key(out, "alive");
-    json_writer_bool(out, health_is_online(call->context.health, member->node, query_now_ms(call)));
-    json_writer_key(out, "silent_ms");
-    json_writer_uint(out, health_silent_ms(call->context.health, member->node, query_now_ms(call)));
-    json_writer_key(out, "state");
-    json_writer_str(out, state_name(member, holding->replicas));
-    json_writer_key(out, "tablets");
-    json_writer_uint(out, holding->replicas);
-    json_writer_key(out, "behind");
-    json_writer_uint(out, holding->behind);
-    json_writer_key(out, "joining");
-    json_writer_uint(out, holding->joining);
+    json_member_uint(out, "id", member->node);
+    json_member_str(out, "http", member->http);
+    json_member_str(out, "rpc", member->rpc);
+    json_member_bool(out, "alive", health_is_online(call->context.health, member->node, query_now_ms(call)));
+    json_member_uint(out, "silent_ms",
+                     health_silent_ms(call->context.health, member->node, query_now_ms(call)));
+    json_member_str(out, "state", state_name(member, node_counts->replicas));
+    json_member_uint(out, "tablets", node_counts->replicas);
+    json_member_uint(out, "behind", node_counts->behind);
+    json_member_uint(out, "joining", node_counts->joining);
     json_writer_key(out, "waits_for_txn");
-    if (member->draining && holding->blocker != 0)
-        json_writer_uint(out, holding->blocker);
+    if (member->draining && node_counts->blocker != 0)
+        json_writer_uint(out, node_counts->blocker);
     else
         json_writer_null(out);
-    json_writer_key(out, "live_loads");
-    json_writer_uint(out, seen != NULL ? seen->live_count : 0);
-    json_writer_key(out, "disk_free_bytes");
-    json_writer_uint(out, seen != NULL ? seen->disk_free_bytes : 0);
-    json_writer_key(out, "disk_total_bytes");
-    json_writer_uint(out, seen != NULL ? seen->disk_total_bytes : 0);
+    json_member_uint(out, "live_loads", health != NULL ? health->live_count : 0);
+    json_member_uint(out, "disk_free_bytes", health != NULL ? health->disk_free_bytes : 0);
+    json_member_uint(out, "disk_total_bytes", health != NULL ? health->disk_total_bytes : 0);
     json_writer_object_end(out);
 }
 
 int query_print_nodes(const struct query_call *call, struct json_writer *out, struct tg_errmsg *msg)
 {
     const struct state *state = query_state(call);
-    struct holding holdings[NODES_MAX] = {{0}};
+    struct node_counts by_node[NODES_MAX] = {{0}};
     struct tablet_counts counts = {0};
 
     (void)msg;
-    count_holdings(state, holdings, &counts);
+    count_replicas(state, by_node, &counts);
     json_writer_object(out);
     json_writer_key(out, "nodes");
     json_writer_array(out);
     for (uint32_t i = 0; i < state->members.count; i++)
-        print_node(call, &state->members.list[i], &holdings[i], out);
+        print_node(call, &state->members.list[i], &by_node[i], out);
     json_writer_array_end(out);
-    json_writer_key(out, "tablets_moving");
-    json_writer_uint(out, counts.moving);
+    json_member_uint(out, "tablets_moving", counts.moving);
     json_writer_key(out, "moves_wait_for_txn");
     if (counts.blocker != 0)
         json_writer_uint(out, counts.blocker);
     else
         json_writer_null(out);
-    json_writer_key(out, "tablets_low");
-    json_writer_uint(out, counts.low);
-    json_writer_key(out, "replicas_behind");
-    json_writer_uint(out, state->catalog.behind_count);
+    json_member_uint(out, "tablets_low", counts.under_replicated);
+    json_member_uint(out, "replicas_behind", state->catalog.behind_count);
     json_writer_object_end(out);
     return 0;
 }
@@ -153,13 +139,12 @@ static void order_applied(struct consensus_request *request, int err,
     const struct member *member = members_find(&state->members, result->node);
     json_writer_init(&out, &json, 0);
     json_writer_object(&out);
-    json_writer_key(&out, "id");
-    json_writer_uint(&out, result->node);
-    json_writer_key(&out, "state");
-    json_writer_str(&out, member == NULL ? "dropped"
-                                         : state_name(member, move_replicas(state, member->node)));
+    json_member_uint(&out, "id", result->node);
+    json_member_str(&out, "state",
+                    member == NULL ? "dropped"
+                                   : state_name(member, move_replicas(state, member->node)));
     json_writer_object_end(&out);
-    query_answer(call, &json);
+    query_respond(call, &json);
 }
 
 /* Those that could take what the node has. */

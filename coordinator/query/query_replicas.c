@@ -1,18 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* QUERY_REPLICAS: each tablet as the log has it, with its replicas. */
+/* /api/_replicas: tablets and their replicas, from the replicated state. */
 #include <stdio.h>
 #include <string.h>
 
 #include "coordinator/query/query_call.h"
-#include "coordinator/query/query_result.h"
 
-static void member(struct json_writer *out, const char *name, uint64_t value)
-{
-    json_writer_key(out, name);
-    json_writer_uint(out, value);
-}
-
-/* Nothing where the log does not know it: see struct tablet. */
+/* Null if the digest chain is unknown; see struct tablet. */
 static void print_digest(const struct tablet *tablet, struct json_writer *out)
 {
     char text[2 * sizeof tablet->chain.bytes + 1];
@@ -30,11 +23,10 @@ static void print_tablet(const struct table *table, const struct tablet *tablet,
                          struct json_writer *out)
 {
     json_writer_object(out);
-    member(out, "tablet", tablet->id);
-    json_writer_key(out, "table");
-    json_writer_str(out, table->name);
-    member(out, "bucket", tablet->bucket);
-    member(out, "version", tablet_need(tablet, UINT64_MAX));
+    json_member_uint(out, "tablet", tablet->id);
+    json_member_str(out, "table", table->name);
+    json_member_uint(out, "bucket", tablet->bucket);
+    json_member_uint(out, "version", tablet_need(tablet, UINT64_MAX));
     print_digest(tablet, out);
     json_writer_key(out, "replicas");
     json_writer_array(out);
@@ -44,10 +36,12 @@ static void print_tablet(const struct table *table, const struct tablet *tablet,
         if (replica->node == 0) /* a free slot */
             continue;
         json_writer_object(out);
-        member(out, "participant", replica->node);
-        json_writer_key(out, "standing");
-        json_writer_str(out, replica->catching ? "catching" : replica->behind ? "behind" : "good");
-        member(out, "lacks_from", replica->behind_version);
+        json_member_uint(out, "participant", replica->node);
+        json_member_str(out, "standing",
+                        replica->catching ? "catching"
+                        : replica->behind ? "behind"
+                                          : "good");
+        json_member_uint(out, "lacks_from", replica->behind_version);
         json_writer_object_end(out);
     }
     json_writer_array_end(out);
@@ -78,7 +72,7 @@ int query_print_replicas(const struct query_call *call, struct json_writer *out,
         }
     }
     json_writer_array_end(out);
-    member(out, "tablets_left_off", count > QUERY_ROWS_MAX ? count - QUERY_ROWS_MAX : 0);
+    json_member_uint(out, "tablets_left_off", count > QUERY_ROWS_MAX ? count - QUERY_ROWS_MAX : 0);
     json_writer_object_end(out);
     return err;
 }

@@ -12,7 +12,7 @@ static int by_name(const void *a, const void *b)
     return strcmp(*(const char *const *)a, *(const char *const *)b);
 }
 
-/* One column of names in order, those that the LIKE pattern takes. */
+/* Prints the names that match the LIKE pattern, sorted. Frees `names`. */
 static int print_names(const struct query_call *call, const char *column, const char **names,
                        size_t count, struct json_writer *out, struct tg_errmsg *msg)
 {

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Statements that change something: text to a command, its outcome to an answer. */
+/* Executes SQL statements. Each kind has one row in the table at the end. */
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "coordinator/query/query_call.h"
 
 static void statement_applied(struct consensus_request *request, int err,
@@ -17,17 +18,10 @@ static void statement_applied(struct consensus_request *request, int err,
     else if (call->ddl.kind == DDL_TRUNCATE_TABLE && result->txn != 0)
         query_wait_visible(call, result->txn);
     else
-        query_answer_done(call);
+        query_respond_ok(call);
 }
 
-static void propose(struct query_call *call, const struct command *command)
-{
-    call->request.done = statement_applied;
-    consensus_propose(call->context.consensus, command, &call->request);
-}
-
-/* Participants that are alive, those with the most free disk first when one is nearly full: a node
- * below a tenth of its disk comes after all others. */
+/* Lists the live participants that are not draining. Those with under 10% free space come last. */
 static uint32_t find_candidates(const struct query_call *call, node_id out[NODES_MAX])
 {
     const struct state *state = query_state(call);
@@ -35,32 +29,32 @@ static uint32_t find_candidates(const struct query_call *call, node_id out[NODES
     uint64_t now = query_now_ms(call);
     uint32_t count = 0;
 
-    for (int turn = 0; turn < 2; turn++)
+    for (int pass = 0; pass < 2; pass++)
         for (uint32_t i = 0; i < state->members.count; i++) {
             node_id node = state->members.list[i].node;
             const struct health_node *seen = health_find(health, node);
             bool full = seen != NULL && seen->disk_total_bytes > 0 &&
                         seen->disk_free_bytes < seen->disk_total_bytes / 10;
 
-            if (full == (turn == 1) && health_is_online(health, node, now) &&
+            if (full == (pass == 1) && health_is_online(health, node, now) &&
                 !state->members.list[i].draining)
                 out[count++] = node;
         }
     return count;
 }
 
-static void create_table(struct query_call *call, const char *db)
+static void build_create_table(const struct query_call *call, const char *db,
+                               struct command *command)
 {
     const struct ddl *ddl = &call->ddl;
     uint32_t members = members_active(&query_state(call)->members, 0);
-    struct command command = {.type = COMMAND_CREATE_TABLE};
-    struct command_create_table *create = &command.create_table;
+    struct command_create_table *create = &command->create_table;
 
     create->key = call->key;
     snprintf(create->db, sizeof create->db, "%s", db);
     memcpy(create->table, ddl->table, sizeof create->table);
     create->if_not_exists = ddl->if_exists;
-    create->schema = ddl->schema; /* borrowed: propose encodes at once */
+    create->schema = ddl->schema; /* borrowed; propose encodes it immediately */
     create->distribution_count = ddl->distribution_count;
     memcpy(create->distribution, ddl->distribution,
            ddl->distribution_count * sizeof ddl->distribution[0]);
@@ -75,37 +69,34 @@ static void create_table(struct query_call *call, const char *db)
     create->occ = ddl->occ;
     create->comment = ddl->comment;
     create->candidate_count = find_candidates(call, create->candidates);
-    propose(call, &command);
 }
 
-static void change(struct query_call *call)
+static void build_name(const struct query_call *call, const char *db, struct command *command)
 {
-    static const enum command_type types[] = {
-        [DDL_CREATE_DATABASE] = COMMAND_CREATE_DB,
-        [DDL_DROP_DATABASE] = COMMAND_DROP_DB,
-        [DDL_DROP_TABLE] = COMMAND_DROP_TABLE,
-        [DDL_TRUNCATE_TABLE] = COMMAND_TRUNCATE_TABLE,
-    };
-    const struct ddl *ddl = &call->ddl;
-    const char *db = ddl->db[0] != '\0' ? ddl->db : call->db;
-    struct command command = {0};
-
-    if (db[0] == '\0') {
-        query_fail(call, TG_INVALID, "No database selected.");
-        return;
-    }
-    if (ddl->kind == DDL_CREATE_TABLE) {
-        create_table(call, db);
-        return;
-    }
-    command.type = types[ddl->kind];
-    command.name.key = call->key;
-    snprintf(command.name.db, sizeof command.name.db, "%s", db);
-    memcpy(command.name.table, ddl->table, sizeof command.name.table);
-    command.name.if_exists = ddl->if_exists;
-    command.name.force = ddl->force;
-    propose(call, &command);
+    command->name.key = call->key;
+    snprintf(command->name.db, sizeof command->name.db, "%s", db);
+    memcpy(command->name.table, call->ddl.table, sizeof command->name.table);
+    command->name.if_exists = call->ddl.if_exists;
+    command->name.force = call->ddl.force;
 }
+
+/* A statement either builds a command or prints a result. */
+static const struct statement_handler {
+    enum command_type command;
+    void (*build)(const struct query_call *call, const char *db, struct command *command);
+    query_printer *print;
+} handlers[] = {
+    [DDL_CREATE_DATABASE] = {.command = COMMAND_CREATE_DB, .build = build_name},
+    [DDL_DROP_DATABASE] = {.command = COMMAND_DROP_DB, .build = build_name},
+    [DDL_CREATE_TABLE] = {.command = COMMAND_CREATE_TABLE, .build = build_create_table},
+    [DDL_DROP_TABLE] = {.command = COMMAND_DROP_TABLE, .build = build_name},
+    [DDL_TRUNCATE_TABLE] = {.command = COMMAND_TRUNCATE_TABLE, .build = build_name},
+    [DDL_SHOW_DATABASES] = {.print = query_print_databases},
+    [DDL_SHOW_TABLES] = {.print = query_print_tables},
+    [DDL_SHOW_CREATE_TABLE] = {.print = query_print_create_table},
+    [DDL_SHOW_TRANSACTION] = {.print = query_print_transactions},
+    [DDL_DESCRIBE] = {.print = query_print_describe},
+};
 
 void query_statement(struct query_call *call)
 {
@@ -117,29 +108,17 @@ void query_statement(struct query_call *call)
         return;
     }
     call->has_ddl = true;
-    switch (call->ddl.kind) {
-    case DDL_CREATE_DATABASE:
-    case DDL_DROP_DATABASE:
-    case DDL_CREATE_TABLE:
-    case DDL_DROP_TABLE:
-    case DDL_TRUNCATE_TABLE:
-        change(call);
-        return;
-    case DDL_SHOW_DATABASES:
-        query_read(call, query_print_databases);
-        return;
-    case DDL_SHOW_TABLES:
-        query_read(call, query_print_tables);
-        return;
-    case DDL_SHOW_CREATE_TABLE:
-        query_read(call, query_print_create_table);
-        return;
-    case DDL_SHOW_TRANSACTION:
-        query_read(call, query_print_transactions);
-        return;
-    case DDL_DESCRIBE:
-        query_read(call, query_print_describe);
-        return;
+    TG_CHECK(call->ddl.kind < sizeof handlers / sizeof handlers[0]);
+    const struct statement_handler *handler = &handlers[call->ddl.kind];
+    const char *db = call->ddl.db[0] != '\0' ? call->ddl.db : call->db;
+    if (handler->print != NULL) {
+        query_read(call, handler->print);
+    } else if (db[0] == '\0') {
+        query_fail(call, TG_INVALID, "No database selected.");
+    } else {
+        struct command command = {.type = handler->command};
+        handler->build(call, db, &command);
+        call->request.done = statement_applied;
+        consensus_propose(call->context.consensus, &command, &call->request);
     }
-    query_fail(call, TG_UNSUPPORTED, "this statement is not supported");
 }

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The timeline of a table, or of all tables of a database: what was done, when it was asked for and
- * when it became visible.
- *
- * A table's completed instants are its versions, so they reach back to its creation; label and
- * request time of a version are known as long as its transaction is. A database's instants are its
+/* The timeline of a table or database: each action with its request and completion time.
+ * A table's completed instants are its versions, which go back to its creation; a version's label
+ * and request time are known only until its transaction is evicted. A database's instants are its
  * transactions. */
 #include <inttypes.h>
 #include <stdio.h>
@@ -34,8 +32,8 @@ struct instant {
     uint64_t completed_us; /* 0 = not completed */
     version_t version;     /* 0 = none, or several tables */
     uint64_t rows;
-    bool lost;                /* a part of it was declared lost */
-    const struct txn *record; /* NULL once it is forgotten */
+    bool lost;                /* part of it was declared lost */
+    const struct txn *record; /* NULL once evicted */
 };
 
 struct instants {
@@ -44,7 +42,7 @@ struct instants {
     size_t capacity;
 };
 
-/* ---- what was asked ---- */
+/* ---- Filter ---- */
 
 /* A named part of the query string; absent ones leave out as it is. */
 static int take_text(const struct http_request *query, const char *name, char *out, size_t cap,
@@ -152,13 +150,13 @@ static int parse_filter(const struct query_call *call, struct filter *filter, st
     return err;
 }
 
-/* An instant lies where it was completed; one that is not yet, where it was requested. */
+/* The completion time, or the request time while incomplete. */
 static uint64_t instant_time(const struct instant *instant)
 {
     return instant->completed_us != 0 ? instant->completed_us : instant->requested_us;
 }
 
-static bool filter_takes(const struct filter *filter, const struct instant *instant)
+static bool filter_matches(const struct filter *filter, const struct instant *instant)
 {
     uint64_t at = instant_time(instant);
 
@@ -172,12 +170,12 @@ static bool filter_takes(const struct filter *filter, const struct instant *inst
            (instant->record != NULL && ddl_like(filter->label, instant->record->label));
 }
 
-/* ---- gathering ---- */
+/* ---- Collecting instants ---- */
 
-static int add(struct instants *instants, const struct filter *filter,
-               const struct instant *instant)
+static int add_instant(struct instants *instants, const struct filter *filter,
+                       const struct instant *instant)
 {
-    if (!filter_takes(filter, instant))
+    if (!filter_matches(filter, instant))
         return 0;
     if (instants->count == instants->capacity) {
         size_t capacity = instants->capacity > 0 ? instants->capacity * 2 : 128;
@@ -200,7 +198,7 @@ static bool has_table(const struct txn *txn, table_id table)
     return false;
 }
 
-/* table 0: of all tables. */
+/* A table id of 0 counts all tables. */
 static uint64_t loaded_rows(const struct txn *txn, table_id table)
 {
     uint64_t rows = 0;
@@ -211,8 +209,7 @@ static uint64_t loaded_rows(const struct txn *txn, table_id table)
     return rows;
 }
 
-/* A transaction as one instant. */
-static struct instant of_txn(const struct txn *txn, table_id table)
+static struct instant txn_instant(const struct txn *txn, table_id table)
 {
     struct instant instant = {.txn = txn->id,
                               .action = "deltacommit",
@@ -236,8 +233,8 @@ static struct instant of_txn(const struct txn *txn, table_id table)
     return instant;
 }
 
-static struct instant of_version(const struct state *state, const struct table *table,
-                                 version_t version)
+static struct instant version_instant(const struct state *state, const struct table *table,
+                                      version_t version)
 {
     const struct version_record *record = &table->versions[version - 1];
     const struct txn *txn = txn_table_find(&state->txns, record->txn);
@@ -255,37 +252,37 @@ static struct instant of_version(const struct state *state, const struct table *
     };
 }
 
-static int gather_table(const struct state *state, const struct table *table,
-                        const struct filter *filter, struct instants *out)
+static int collect_table(const struct state *state, const struct table *table,
+                         const struct filter *filter, struct instants *out)
 {
     struct instant instant;
     int err = 0;
 
     for (const struct txn *txn = state->txns.open.first; txn != NULL && err == 0; txn = txn->next)
         if (has_table(txn, table->id)) {
-            instant = of_txn(txn, table->id);
-            err = add(out, filter, &instant);
+            instant = txn_instant(txn, table->id);
+            err = add_instant(out, filter, &instant);
         }
     size_t open = out->count;
     for (version_t v = table->committed; v > 0 && err == 0 && out->count - open <= filter->limit;
          v--) {
-        instant = of_version(state, table, v);
-        err = add(out, filter, &instant);
+        instant = version_instant(state, table, v);
+        err = add_instant(out, filter, &instant);
         if (instant.completed_us != 0 && instant.completed_us < filter->from_us)
-            break; /* older ones are completed earlier still */
+            break; /* completion times ascend with the version */
     }
     size_t before = out->count;
     for (const struct txn *txn = state->txns.finished.last;
          txn != NULL && err == 0 && out->count - before <= filter->limit; txn = txn->prev)
         if (txn->state == TXN_ABORTED && has_table(txn, table->id)) {
-            instant = of_txn(txn, table->id);
-            err = add(out, filter, &instant);
+            instant = txn_instant(txn, table->id);
+            err = add_instant(out, filter, &instant);
         }
     return err;
 }
 
-static int gather_db(const struct state *state, const struct database *db,
-                     const struct filter *filter, struct instants *out)
+static int collect_db(const struct state *state, const struct database *db,
+                      const struct filter *filter, struct instants *out)
 {
     const struct txn_ids *ids = &state->txns.by_id;
     int err = 0;
@@ -296,13 +293,13 @@ static int gather_db(const struct state *state, const struct database *db,
 
             if (txn == NULL || txn->db != db->id)
                 continue;
-            struct instant instant = of_txn(txn, 0);
-            err = add(out, filter, &instant);
+            struct instant instant = txn_instant(txn, 0);
+            err = add_instant(out, filter, &instant);
         }
     return err;
 }
 
-/* Newest first: what is not completed, then by completion. */
+/* Incomplete instants first, then by descending completion time. */
 static int newest_first(const void *a, const void *b)
 {
     const struct instant *x = a;
@@ -317,7 +314,7 @@ static int newest_first(const void *a, const void *b)
     return x->txn > y->txn ? -1 : x->txn < y->txn;
 }
 
-/* ---- printing ---- */
+/* ---- Output ---- */
 
 static void print_time(struct json_writer *out, const char *name, uint64_t us)
 {
@@ -339,7 +336,7 @@ static void print_time(struct json_writer *out, const char *name, uint64_t us)
     }
 }
 
-/* None before the commit, nor of what was aborted. */
+/* Uncommitted and aborted transactions have no version. */
 static void print_version(struct json_writer *out, version_t version)
 {
     json_writer_key(out, "version");
@@ -358,65 +355,54 @@ static void print_txn_tables(const struct state *state, const struct txn *txn,
         const struct table *table = catalog_table_by_id(&state->catalog, txn->tables[i].table);
 
         json_writer_object(out);
-        json_writer_key(out, "table");
-        json_writer_str(out, table != NULL ? table->name : "");
+        json_member_str(out, "table", table != NULL ? table->name : "");
         print_version(out, txn->tables[i].version);
-        json_writer_key(out, "rows");
-        json_writer_uint(out, loaded_rows(txn, txn->tables[i].table));
+        json_member_uint(out, "rows", loaded_rows(txn, txn->tables[i].table));
         json_writer_object_end(out);
     }
     json_writer_array_end(out);
 }
 
-static void print_instant(const struct state *state, const struct instant *instant, bool of_db,
+static void print_instant(const struct state *state, const struct instant *instant, bool whole_db,
                           struct json_writer *out)
 {
     const struct txn *txn = instant->record;
 
     json_writer_object(out);
-    json_writer_key(out, "txn");
-    json_writer_uint(out, instant->txn);
-    json_writer_key(out, "action");
-    json_writer_str(out, instant->action);
-    json_writer_key(out, "state");
-    json_writer_str(out, instant->state);
+    json_member_uint(out, "txn", instant->txn);
+    json_member_str(out, "action", instant->action);
+    json_member_str(out, "state", instant->state);
     print_time(out, "requested", instant->requested_us);
     print_time(out, "completed", instant->completed_us);
-    if (of_db) {
+    if (whole_db) {
         print_txn_tables(state, txn, out);
     } else {
         print_version(out, instant->version);
         if (instant->lost) {
-            json_writer_key(out, "lost");
-            json_writer_bool(out, true);
+            json_member_bool(out, "lost", true);
         }
     }
-    json_writer_key(out, "rows");
-    json_writer_uint(out, instant->rows);
+    json_member_uint(out, "rows", instant->rows);
     json_writer_key(out, "label");
     if (txn != NULL)
         json_writer_str(out, txn->label);
     else
         json_writer_null(out);
     if (txn != NULL) {
-        json_writer_key(out, "transaction_state");
-        json_writer_str(out, txn_state_name((enum txn_state)txn->state));
+        json_member_str(out, "transaction_state", txn_state_name((enum txn_state)txn->state));
     }
     if (txn != NULL && txn->reason != NULL) {
-        json_writer_key(out, "reason");
-        json_writer_str(out, txn->reason);
+        json_member_str(out, "reason", txn->reason);
     }
     json_writer_object_end(out);
 }
 
-static void print_head(const struct state *state, const struct table *table,
-                       struct json_writer *out)
+static void print_summary(const struct state *state, const struct table *table,
+                          struct json_writer *out)
 {
     if (table != NULL) {
-        json_writer_key(out, "version");
-        json_writer_uint(out, table->visible);
-        json_writer_key(out, "committed");
-        json_writer_uint(out, table->committed);
+        json_member_uint(out, "version", table->visible);
+        json_member_uint(out, "committed", table->committed);
         print_time(out, "created", table->created_us);
     }
     print_time(out, "closed", state->stamp_us);
@@ -436,8 +422,8 @@ int query_print_timeline(const struct query_call *call, struct json_writer *out,
         err = call->table[0] != '\0' ? query_find_table(call, &table, msg)
                                      : query_find_db(call, &db, msg);
     if (err == 0)
-        err = table != NULL ? gather_table(state, table, &filter, &instants)
-                            : gather_db(state, db, &filter, &instants);
+        err = table != NULL ? collect_table(state, table, &filter, &instants)
+                            : collect_db(state, db, &filter, &instants);
     if (err != 0) {
         free(instants.list);
         return err;
@@ -445,7 +431,7 @@ int query_print_timeline(const struct query_call *call, struct json_writer *out,
     if (instants.count > 0)
         qsort(instants.list, instants.count, sizeof *instants.list, newest_first);
     json_writer_object(out);
-    print_head(state, table, out);
+    print_summary(state, table, out);
     json_writer_key(out, "instants");
     json_writer_array(out);
     for (size_t i = 0; i < instants.count && i < filter.limit && err == 0; i++) {
@@ -453,8 +439,7 @@ int query_print_timeline(const struct query_call *call, struct json_writer *out,
         err = query_check_size(out, msg);
     }
     json_writer_array_end(out);
-    json_writer_key(out, "left_off");
-    json_writer_bool(out, instants.count > filter.limit);
+    json_member_bool(out, "left_off", instants.count > filter.limit);
     json_writer_object_end(out);
     free(instants.list);
     return err;

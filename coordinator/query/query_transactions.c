@@ -28,7 +28,7 @@ static const struct query_column columns[] = {{"TransactionId", "BIGINT"},
 /* 2026-01-31 12:00:00 in UTC. */
 static void print_time(struct json_writer *out, uint64_t us)
 {
-    enum { BEHIND_DATE = 10, BEHIND_SECONDS = 19 };
+    enum { DATE_END = 10, SECONDS_END = 19 };
     char text[TIME_TEXT_SIZE];
 
     if (us == 0) {
@@ -36,13 +36,12 @@ static void print_time(struct json_writer *out, uint64_t us)
         return;
     }
     time_text_print(us, text);
-    text[BEHIND_DATE] = ' ';
-    text[BEHIND_SECONDS] = '\0';
+    text[DATE_END] = ' ';
+    text[SECONDS_END] = '\0';
     json_writer_str(out, text);
 }
 
-/* "BE: 10.0.0.1" of the node that ran the load; a client that drives the transaction itself came
- * through a coordinator. */
+/* Doris's Coordinator column: the participant that ran the first load, if any. */
 static void print_origin(const struct state *state, const struct txn *txn, struct json_writer *out)
 {
     const struct request_key *key = txn->load_count > 0 ? &txn->loads[0].key : &txn->begin_key;
@@ -54,7 +53,7 @@ static void print_origin(const struct state *state, const struct txn *txn, struc
     json_writer_str(out, text);
 }
 
-/* Replicas of its tablets that did not take their part, as far as its records are still kept. */
+/* Replicas that did not seal their part. Drops to 0 once the load reports are freed. */
 static uint64_t error_replicas(const struct state *state, const struct txn *txn)
 {
     uint64_t count = 0;
@@ -83,7 +82,7 @@ static void print_txn(const struct state *state, const struct txn *txn, struct j
     print_time(out, txn->begin_us);
     print_time(out, txn->precommit_us);
     print_time(out, txn->commit_us);
-    print_time(out, txn->commit_us); /* publishing begins when it is committed */
+    print_time(out, txn->commit_us); /* publishing starts at commit */
     print_time(out, final ? txn->visible_us : 0);
     json_writer_str(out, txn->reason != NULL ? txn->reason : "");
     json_writer_uint(out, error_replicas(state, txn));
@@ -93,7 +92,7 @@ static void print_txn(const struct state *state, const struct txn *txn, struct j
     json_writer_array_end(out);
 }
 
-static bool takes(const struct ddl *ddl, db_id db, const struct txn *txn)
+static bool filter_matches(const struct ddl *ddl, db_id db, const struct txn *txn)
 {
     if (txn->db != db)
         return false;
@@ -112,8 +111,8 @@ static bool takes(const struct ddl *ddl, db_id db, const struct txn *txn)
     return false;
 }
 
-/* Who asks by label pattern wants to know them all (connectors look for what they left open), so
- * too many are an error there; who just looks gets the newest. */
+/* Connectors search by label pattern for transactions they left open, so truncating that result is
+ * an error. Other listings return the newest rows. */
 static int print_all(const struct query_call *call, db_id db, struct json_writer *out,
                      struct tg_errmsg *msg)
 {
@@ -126,7 +125,7 @@ static int print_all(const struct query_call *call, db_id db, struct json_writer
         for (uint32_t i = TXN_PAGE; ids->pages[p] != NULL && i-- > 0 && err == 0;) {
             const struct txn *txn = ids->pages[p]->txns[i];
 
-            if (txn == NULL || !takes(&call->ddl, db, txn))
+            if (txn == NULL || !filter_matches(&call->ddl, db, txn))
                 continue;
             if (rows == QUERY_ROWS_MAX)
                 return call->ddl.filter == DDL_FILTER_LIKE
@@ -140,13 +139,6 @@ static int print_all(const struct query_call *call, db_id db, struct json_writer
         }
     }
     return err;
-}
-
-static int print_one(const struct query_call *call, const struct txn *txn, struct json_writer *out)
-{
-    if (txn != NULL)
-        print_txn(query_state(call), txn, out);
-    return 0;
 }
 
 int query_print_transactions(const struct query_call *call, struct json_writer *out,
@@ -167,13 +159,12 @@ int query_print_transactions(const struct query_call *call, struct json_writer *
     }
     query_result_begin(out, columns, sizeof columns / sizeof columns[0]);
     if (call->ddl.filter == DDL_FILTER_ID) {
-        err = print_one(call, txn, out);
+        print_txn(query_state(call), txn, out);
     } else if (call->ddl.filter == DDL_FILTER_LABEL) {
         for (txn = txn_table_find_label(txns, db->id, call->ddl.pattern); txn != NULL && err == 0;
              txn = txn->same_label) {
-            err = print_one(call, txn, out);
-            if (err == 0)
-                err = query_check_size(out, msg);
+            print_txn(query_state(call), txn, out);
+            err = query_check_size(out, msg);
         }
     } else {
         err = print_all(call, db->id, out, msg);

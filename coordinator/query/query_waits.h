@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Statements that are decided and wait until their transaction is visible. */
+/* Committed statements (TRUNCATE) whose response waits for their transaction to become visible. */
 #ifndef TG_COORDINATOR_QUERY_QUERY_WAITS_H
 #define TG_COORDINATOR_QUERY_QUERY_WAITS_H
 
@@ -7,7 +7,7 @@
 
 #include "coordinator/state/state.h"
 
-enum { QUERY_VISIBLE_WAIT_MS = 10000 }; /* after it they are answered all the same */
+enum { QUERY_VISIBLE_WAIT_MS = 10000 }; /* then the statement succeeds anyway */
 
 struct query_call;
 
@@ -15,11 +15,11 @@ struct query_waits {
     struct query_call *first;
 };
 
-/* After every applied batch and on a timer: answers whose transaction became visible, or whose wait
- * is over. */
+/* Completes the statements that are visible or have timed out. Call after every applied batch and
+ * on a timer. */
 void query_waits_run(struct query_waits *waits, const struct state *state, uint64_t now_ms);
-/* Leadership was lost, or the coordinator stops: all are answered. What they asked for is
- * COMMITTED and will become visible under any leader. */
+/* Completes all statements, on loss of leadership or shutdown. They succeed: any later leader will
+ * publish a committed transaction. */
 void query_waits_end(struct query_waits *waits);
 
 #endif

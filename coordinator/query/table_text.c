@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A table as the CREATE TABLE statement that makes one like it. */
+/* Renders a table definition for SHOW CREATE TABLE. */
 #include "coordinator/query/table_text.h"
 
 #include "coordinator/sql/ddl.h"

@@ -1,23 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Calls from participants and other coordinators to whoever handles them. */
+/* Connects the RPC server to the dispatcher. */
 #include "coordinator/rpc/rpc_handlers.h"
 
 #include "common/proto/message.h"
 
-static void answer(void *data, int err, const char *sentence, struct slice head)
+static void respond(void *data, int err, const char *error, struct slice header)
 {
-    rpc_request_verdict(data, err, sentence, head);
+    rpc_request_verdict(data, err, error, header);
 }
 
-static void answer_early(const struct rpc_handlers *handlers, struct rpc_request *request)
+static void respond_startup_status(const struct rpc_handlers *handlers, struct rpc_request *request)
 {
     struct msg_status_reply reply = {.coordinator = handlers->dispatch->self,
                                      .phase = handlers->phase,
                                      .nonce = handlers->nonce};
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
 
-    msg_status_reply_encode(&reply, &head);
-    rpc_request_reply_take(request, 0, &head, NULL);
+    msg_status_reply_encode(&reply, &header);
+    rpc_request_reply_take(request, 0, &header, NULL);
 }
 
 void rpc_handlers_call(void *ctx, struct rpc_request *request)
@@ -28,8 +28,8 @@ void rpc_handlers_call(void *ctx, struct rpc_request *request)
     if (handlers->phase != STATUS_SERVES && (!status || handlers->silent))
         rpc_request_fail(request, TG_NOT_LEADER, "this coordinator is starting");
     else if (handlers->phase != STATUS_SERVES)
-        answer_early(handlers, request);
+        respond_startup_status(handlers, request);
     else
         dispatch_call(handlers->dispatch, rpc_request_type(request), rpc_request_head(request),
-                      answer, request);
+                      respond, request);
 }

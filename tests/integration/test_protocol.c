@@ -382,9 +382,9 @@ static void nonsense_is_answered_in_doris_s_words(void **state)
     ask(participant, "txn_operation: COMMIT\r\ntxn_id: 1\r\n", "INTERNAL_ERROR",
         "transaction operation should be 'commit' or 'abort'");
     ask(coordinator, "txn_operation: commit\r\ntxn_id: 1\r\ntxn_id: 2\r\n", "INVALID_ARGUMENT",
-        "header 'txn_id' came twice, with different values");
+        "header 'txn_id' was sent twice with different values");
     ask(participant, "txn_operation: commit\r\ntxn_operation: abort\r\ntxn_id: 1\r\n",
-        "INVALID_ARGUMENT", "header 'txn_operation' came twice, with different values");
+        "INVALID_ARGUMENT", "header 'txn_operation' was sent twice with different values");
     ask(coordinator, "txn_operation: commit\r\ntxn_id: 999999999\r\n", "ANALYSIS_ERROR",
         DETAIL "transaction [999999999] not found");
     ask(coordinator, "txn_operation: abort\r\ntxn_id: -1\r\n", "ANALYSIS_ERROR",

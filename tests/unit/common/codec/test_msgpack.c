@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Msgpack: the bytes are fixed, every value comes back, and no input leads outside. */
+/* msgpack primitives: exact bytes, round trips and malformed input. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,14 +13,14 @@
 #include "common/base/random.h"
 #include "common/codec/msgpack.h"
 
-static void bytes_are(const struct buf *buf, const char *want, size_t len)
+static void assert_bytes(const struct buf *buf, const char *want, size_t len)
 {
     assert_int_equal(buf->err, 0);
     assert_int_equal(buf->len, len);
     assert_memory_equal(buf->data, want, len);
 }
 
-static void a_message_has_exactly_these_bytes(void **state)
+static void test_exact_bytes(void **state)
 {
     (void)state;
     struct buf buf = BUF_INIT;
@@ -36,11 +36,11 @@ static void a_message_has_exactly_these_bytes(void **state)
     mp_double(&buf, 1.5);
     static const char want[] = "\x99\x01\xCD\x01\x2C\xFF\xC3\xC2\xC0\xA3"
                                "abc\xC4\x02\x00\xFF\xCB\x3F\xF8\x00\x00\x00\x00\x00\x00";
-    bytes_are(&buf, want, sizeof want - 1);
+    assert_bytes(&buf, want, sizeof want - 1);
     buf_close(&buf);
 }
 
-static void integers_take_the_shortest_form(void **state)
+static void test_shortest_integer_form(void **state)
 {
     (void)state;
     static const struct {
@@ -64,7 +64,7 @@ static void integers_take_the_shortest_form(void **state)
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct buf buf = BUF_INIT;
         mp_int(&buf, cases[i].value);
-        bytes_are(&buf, cases[i].bytes, cases[i].len);
+        assert_bytes(&buf, cases[i].bytes, cases[i].len);
         struct cursor cursor;
         cursor_init(&cursor, buf.data, buf.len);
         assert_true(mp_read_int(&cursor) == cases[i].value);
@@ -77,7 +77,7 @@ static void integers_take_the_shortest_form(void **state)
     }
 }
 
-static void the_largest_unsigned_number_comes_back_and_is_no_signed_one(void **state)
+static void test_uint64_max(void **state)
 {
     (void)state;
     struct buf buf = BUF_INIT;
@@ -95,7 +95,7 @@ static void the_largest_unsigned_number_comes_back_and_is_no_signed_one(void **s
     buf_close(&buf);
 }
 
-static void texts_and_bytes_of_every_length_form_come_back(void **state)
+static void test_str_and_bin_lengths(void **state)
 {
     (void)state;
     static char text[70001];
@@ -119,7 +119,7 @@ static void texts_and_bytes_of_every_length_form_come_back(void **state)
     }
 }
 
-static void other_values_come_back(void **state)
+static void test_other_types(void **state)
 {
     (void)state;
     struct buf buf = BUF_INIT;
@@ -130,7 +130,7 @@ static void other_values_come_back(void **state)
     mp_str(&buf, NULL);
     struct cursor cursor;
     cursor_init(&cursor, buf.data, buf.len);
-    /* 70,000 elements cannot be in so few bytes. */
+    /* The input is too short for 70,000 elements. */
     assert_int_equal(mp_read_array(&cursor, UINT32_MAX), 0);
     assert_int_equal(cursor.err, TG_CORRUPT);
     cursor_init(&cursor, buf.data + 5, buf.len - 5);
@@ -146,7 +146,7 @@ static void other_values_come_back(void **state)
     buf_close(&buf);
 }
 
-static void an_array_must_have_the_expected_length(void **state)
+static void test_array_length(void **state)
 {
     (void)state;
     struct cursor cursor;
@@ -161,7 +161,7 @@ static void an_array_must_have_the_expected_length(void **state)
     assert_int_equal(cursor.err, TG_CORRUPT);
 }
 
-static void a_short_message_cannot_ask_for_gigabytes(void **state)
+static void test_oversized_length(void **state)
 {
     (void)state;
     static const char *const liars[] = {"\xDD\xFF\xFF\xFF\xFF", "\xDF\xFF\xFF\xFF\xFF",
@@ -184,7 +184,7 @@ static void a_short_message_cannot_ask_for_gigabytes(void **state)
     }
 }
 
-static void a_c_string_fits_and_holds_no_zero(void **state)
+static void test_cstr(void **state)
 {
     (void)state;
     char text[4];
@@ -202,7 +202,7 @@ static void a_c_string_fits_and_holds_no_zero(void **state)
     assert_string_equal(text, "");
 }
 
-static void an_optional_text_may_be_nil_or_empty_and_holds_no_zero(void **state)
+static void test_optional_text(void **state)
 {
     (void)state;
     static const char BYTES[] = "\xC0\xA0\xA2"
@@ -233,7 +233,7 @@ static void an_optional_text_may_be_nil_or_empty_and_holds_no_zero(void **state)
     assert_int_not_equal(cursor.err, 0);
 }
 
-static void skip_steps_over_one_item_of_every_kind(void **state)
+static void test_skip(void **state)
 {
     (void)state;
     static const struct {
@@ -274,7 +274,7 @@ static void skip_steps_over_one_item_of_every_kind(void **state)
         mp_skip(&cursor);
         assert_int_equal(mp_read_uint(&cursor), 42);
         assert_int_equal(cursor_finish(&cursor), 0);
-        /* Every cut of it is noticed. */
+        /* Every truncation is detected. */
         for (size_t cut = 0; cut < items[i].len; cut++) {
             cursor_init(&cursor, items[i].bytes, cut);
             mp_skip(&cursor);
@@ -288,7 +288,7 @@ static void skip_steps_over_one_item_of_every_kind(void **state)
     assert_int_equal(cursor.err, TG_CORRUPT);
 }
 
-static void nesting_is_bounded(void **state)
+static void test_nesting_limit(void **state)
 {
     (void)state;
     uint8_t bytes[MP_DEPTH_MAX + 2];
@@ -305,8 +305,8 @@ static void nesting_is_bounded(void **state)
     assert_int_equal(cursor.err, TG_CORRUPT);
 }
 
-/* Every reader on every kind of damage: the address sanitizer is the judge. */
-static void random_bytes_never_lead_outside(void **state)
+/* Runs every reader on random input; ASan reports any overrun. */
+static void test_random_input(void **state)
 {
     (void)state;
     struct random_seeded seeded;
@@ -361,18 +361,12 @@ static void random_bytes_never_lead_outside(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_message_has_exactly_these_bytes),
-        cmocka_unit_test(integers_take_the_shortest_form),
-        cmocka_unit_test(the_largest_unsigned_number_comes_back_and_is_no_signed_one),
-        cmocka_unit_test(texts_and_bytes_of_every_length_form_come_back),
-        cmocka_unit_test(other_values_come_back),
-        cmocka_unit_test(an_array_must_have_the_expected_length),
-        cmocka_unit_test(a_short_message_cannot_ask_for_gigabytes),
-        cmocka_unit_test(a_c_string_fits_and_holds_no_zero),
-        cmocka_unit_test(an_optional_text_may_be_nil_or_empty_and_holds_no_zero),
-        cmocka_unit_test(skip_steps_over_one_item_of_every_kind),
-        cmocka_unit_test(nesting_is_bounded),
-        cmocka_unit_test(random_bytes_never_lead_outside),
+        cmocka_unit_test(test_exact_bytes),      cmocka_unit_test(test_shortest_integer_form),
+        cmocka_unit_test(test_uint64_max),       cmocka_unit_test(test_str_and_bin_lengths),
+        cmocka_unit_test(test_other_types),      cmocka_unit_test(test_array_length),
+        cmocka_unit_test(test_oversized_length), cmocka_unit_test(test_cstr),
+        cmocka_unit_test(test_optional_text),    cmocka_unit_test(test_skip),
+        cmocka_unit_test(test_nesting_limit),    cmocka_unit_test(test_random_input),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* _stream_load_2pc: headers to a message, outcomes to JSON. */
+/* Request parsing and response formatting for _stream_load_2pc. */
 #include "common/proto/txn_2pc_response.h"
 
 #include <setjmp.h>
@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-static void test_headers_become_a_message(void **state)
+static void test_parse_headers(void **state)
 {
     struct txn_2pc_headers headers = {
         .operation = "commit", .txn_id = "12", .label = "a:b", .timeout = "junk"};
@@ -24,10 +24,10 @@ static void test_headers_become_a_message(void **state)
     assert_string_equal(message.operation, "commit");
     assert_string_equal(message.txn_text, "12");
     assert_string_equal(message.label, "a:b");
-    assert_int_equal(message.timeout_ms, 0); /* only begin looks at it */
+    assert_int_equal(message.timeout_ms, 0); /* used by begin only */
 }
 
-static void test_two_values_of_one_header_are_none(void **state)
+static void test_conflicting_headers(void **state)
 {
     struct txn_2pc_headers headers = {
         .operation = "commit", .txn_id = "12", .contradicted = "txn_id"};
@@ -37,10 +37,10 @@ static void test_two_values_of_one_header_are_none(void **state)
     (void)state;
     assert_false(txn_2pc_request("db", "root", &headers, &message, &reply));
     assert_string_equal(reply.status, "INVALID_ARGUMENT");
-    assert_string_equal(reply.msg, "header 'txn_id' came twice, with different values");
+    assert_string_equal(reply.msg, "header 'txn_id' was sent twice with different values");
 }
 
-static void test_begin_checks_label_and_timeout(void **state)
+static void test_begin_validation(void **state)
 {
     struct txn_2pc_headers headers = {.operation = "begin", .label = "l", .timeout = "30"};
     struct msg_txn_2pc message;
@@ -62,7 +62,7 @@ static void test_begin_checks_label_and_timeout(void **state)
     assert_non_null(strstr(reply.msg, "Label format error"));
 }
 
-static void test_a_label_too_long_is_never_cut_to_another(void **state)
+static void test_long_label_not_truncated(void **state)
 {
     char label[LABEL_BYTES + 10];
     struct txn_2pc_headers headers = {.operation = "abort", .label = label};
@@ -79,7 +79,7 @@ static void test_a_label_too_long_is_never_cut_to_another(void **state)
     assert_string_equal(message.label, "");
 }
 
-static void test_answers_are_maps_of_strings(void **state)
+static void test_response_format(void **state)
 {
     struct msg_txn_2pc message = {.operation = "commit"};
     struct msg_txn_2pc_reply reply = {.status = "Success", .msg = "transaction [7] ok.", .txn = 7};
@@ -105,11 +105,9 @@ static void test_answers_are_maps_of_strings(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_headers_become_a_message),
-        cmocka_unit_test(test_two_values_of_one_header_are_none),
-        cmocka_unit_test(test_begin_checks_label_and_timeout),
-        cmocka_unit_test(test_a_label_too_long_is_never_cut_to_another),
-        cmocka_unit_test(test_answers_are_maps_of_strings),
+        cmocka_unit_test(test_parse_headers),    cmocka_unit_test(test_conflicting_headers),
+        cmocka_unit_test(test_begin_validation), cmocka_unit_test(test_long_label_not_truncated),
+        cmocka_unit_test(test_response_format),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -159,8 +159,8 @@ static int teardown(void **state)
     return 0;
 }
 
-static const char *ask(struct fixture *f, const char *method, const char *target,
-                       const char *headers, const char *body)
+static const char *send_request(struct fixture *f, const char *method, const char *target,
+                                const char *headers, const char *body)
 {
     char all[1024];
     struct tg_errmsg msg = {{0}};
@@ -175,15 +175,15 @@ static const char *ask(struct fixture *f, const char *method, const char *target
 }
 
 static void expect(struct fixture *f, const char *method, const char *target, const char *body,
-                   const char *answer)
+                   const char *expected)
 {
-    assert_string_equal(ask(f, method, target, "", body), answer);
+    assert_string_equal(send_request(f, method, target, "", body), expected);
     assert_int_equal(f->reply.status, 200);
 }
 
 #define ENVELOPE(data) "{\"msg\":\"success\",\"code\":0,\"data\":" data ",\"count\":0}"
 
-static void test_questions_come_in_the_envelope(void **state)
+static void test_response_envelope(void **state)
 {
     struct fixture *f = *state;
 
@@ -197,29 +197,32 @@ static void test_questions_come_in_the_envelope(void **state)
     expect(f, "GET", "/api/d/no/_schema", NULL,
            "{\"msg\":\"Error\",\"code\":1,\"data\":\"errCode = 2, detailMessage = Unknown table "
            "'no'\",\"count\":0}");
-    assert_non_null(strstr(ask(f, "GET", "/api/internal/d/t/_schema", "", NULL), "DUP_KEYS"));
-    assert_non_null(strstr(ask(f, "GET", "/api/backends?is_alive=true", "", NULL),
+    assert_non_null(
+        strstr(send_request(f, "GET", "/api/internal/d/t/_schema", "", NULL), "DUP_KEYS"));
+    assert_non_null(strstr(send_request(f, "GET", "/api/backends?is_alive=true", "", NULL),
                            "{\"ip\":\"127.0.0.1\",\"http_port\":8040,\"is_alive\":true}"));
-    assert_non_null(strstr(ask(f, "GET", "/api/d/t/_timeline", "", NULL), "\"instants\":[]"));
-    assert_non_null(strstr(ask(f, "GET", "/api/cluster", "", NULL), "\"answered_by\":1"));
+    assert_non_null(
+        strstr(send_request(f, "GET", "/api/d/t/_timeline", "", NULL), "\"instants\":[]"));
+    assert_non_null(strstr(send_request(f, "GET", "/api/cluster", "", NULL), "\"answered_by\":1"));
 }
 
-static void test_statements_are_json_bodies(void **state)
+static void test_statement_body(void **state)
 {
     struct fixture *f = *state;
 
-    assert_non_null(strstr(ask(f, "POST", "/api/query/default_cluster/information_schema", "",
-                               "{\"stmt\":\"SHOW DATABASES\"}"),
+    assert_non_null(strstr(send_request(f, "POST", "/api/query/default_cluster/information_schema",
+                                        "", "{\"stmt\":\"SHOW DATABASES\"}"),
                            "\"data\":[[\"d\"]]"));
     assert_non_null(strstr(
-        ask(f, "POST", "/api/query/default_cluster/d", "", "{\"stmt\": \"DESC t\"}"), "\"k\""));
+        send_request(f, "POST", "/api/query/default_cluster/d", "", "{\"stmt\": \"DESC t\"}"),
+        "\"k\""));
     assert_non_null(
-        strstr(ask(f, "POST", "/api/query/default_cluster/d", "", "{}"), "\"code\":403"));
+        strstr(send_request(f, "POST", "/api/query/default_cluster/d", "", "{}"), "\"code\":403"));
     assert_non_null(
-        strstr(ask(f, "POST", "/api/query/default_cluster/d", "", "no"), "\"code\":403"));
+        strstr(send_request(f, "POST", "/api/query/default_cluster/d", "", "no"), "\"code\":403"));
 }
 
-static void test_who_is_not_root_is_denied(void **state)
+static void test_authentication(void **state)
 {
     struct fixture *f = *state;
 
@@ -230,49 +233,50 @@ static void test_who_is_not_root_is_denied(void **state)
     expect(f, "PUT", "/api/d/t/_stream_load", NULL,
            "{\"status\":\"FAILED\",\"msg\":\"Access denied for user 'root@127.0.0.1' (using "
            "password: YES)\"}");
-    ask(f, "GET", "/api/d/t/_scan", "", NULL); /* who asks for rows must not take this for one */
+    send_request(f, "GET", "/api/d/t/_scan", "", NULL); /* a 200 would be taken for rows */
     assert_int_equal(f->reply.status, 401);
     f->auth[0] = '\0';
     expect(
         f, "GET", "/api/d/t/_count", NULL,
         "{\"msg\":\"Unauthorized\",\"code\":401,\"data\":\"Need auth information.\",\"count\":0}");
-    assert_non_null(strstr(ask(f, "GET", "/api/bootstrap", "", NULL), "\"msg\":\"success\""));
+    assert_non_null(
+        strstr(send_request(f, "GET", "/api/bootstrap", "", NULL), "\"msg\":\"success\""));
     expect(f, "GET", "/api/health", NULL,
            ENVELOPE("{\"online_backend_num\":3,\"total_backend_num\":3}"));
-    assert_non_null(strstr(ask(f, "GET", "/", "", NULL), "coordinator"));
+    assert_non_null(strstr(send_request(f, "GET", "/", "", NULL), "coordinator"));
     assert_int_equal(f->reply.status, 200);
 }
 
-static void test_a_load_is_sent_to_a_participant_with_its_credentials(void **state)
+static void test_load_redirect(void **state)
 {
     struct fixture *f = *state;
     char location[512];
 
-    ask(f, "PUT", "/api/d/t%C3%A4/_stream_load", "Expect: 100-continue\r\n", NULL);
+    send_request(f, "PUT", "/api/d/t%C3%A4/_stream_load", "Expect: 100-continue\r\n", NULL);
     assert_int_equal(f->reply.status, 307);
     assert_int_equal(http_reply_header(&f->reply, "Location", location, sizeof location), 0);
     assert_string_equal(location, "http://root:p%40s%3As%2Fw%25rd%231@127.0.0.1:8040"
                                   "/api/d/t%C3%A4/_stream_load?");
     assert_int_equal(f->reply.body.len, 0);
-    ask(f, "PUT", "/api/d/t/_stream_load?x=1", "", "1\n2\n"); /* sends its body at once */
+    send_request(f, "PUT", "/api/d/t/_stream_load?x=1", "", "1\n2\n"); /* sends its body at once */
     assert_int_equal(f->reply.status, 307);
     assert_int_equal(http_reply_header(&f->reply, "Location", location, sizeof location), 0);
-    assert_non_null(strstr(location, "@127.0.0.1:8041/api/d/t/_stream_load?x=1")); /* in turn */
-    ask(f, "GET", "/api/d/t/_scan?limit=3", "", NULL);
+    assert_non_null(strstr(location, "@127.0.0.1:8041/api/d/t/_stream_load?x=1")); /* round-robin */
+    send_request(f, "GET", "/api/d/t/_scan?limit=3", "", NULL);
     assert_int_equal(f->reply.status, 307);
 }
 
-static void test_strict_wants_an_expect_header(void **state)
+static void test_strict_expect(void **state)
 {
     struct fixture *f = *state;
 
     expect(f, "PUT", "/api/d/t/_stream_load", NULL,
            "{\"status\":\"FAILED\",\"msg\":\"There is no 100-continue header\"}");
-    ask(f, "PUT", "/api/d/t/_stream_load", "Expect: anything\r\n", NULL);
+    send_request(f, "PUT", "/api/d/t/_stream_load", "Expect: anything\r\n", NULL);
     assert_int_equal(f->reply.status, 307);
 }
 
-static void test_the_dead_are_not_chosen(void **state)
+static void test_redirect_skips_dead_nodes(void **state)
 {
     struct fixture *f = *state;
     char location[512];
@@ -281,33 +285,36 @@ static void test_the_dead_are_not_chosen(void **state)
     fake_clock_advance_ms(&f->scene.clock, 5001);
     health_heard(&f->health, &message, clock_monotonic_ms(&f->scene.clock.clock));
     for (int i = 0; i < 4; i++) {
-        ask(f, "PUT", "/api/d/t/_stream_load", "", NULL);
+        send_request(f, "PUT", "/api/d/t/_stream_load", "", NULL);
         assert_int_equal(http_reply_header(&f->reply, "Location", location, sizeof location), 0);
         assert_non_null(strstr(location, ":8042/"));
     }
     fake_clock_advance_ms(&f->scene.clock, 5001);
-    assert_non_null(strstr(ask(f, "PUT", "/api/d/t/_stream_load", "", NULL),
+    assert_non_null(strstr(send_request(f, "PUT", "/api/d/t/_stream_load", "", NULL),
                            "No backend load available., policy:"));
-    assert_non_null(strstr(ask(f, "GET", "/api/d/t/_scan", "", NULL), "no participant is alive"));
+    assert_non_null(
+        strstr(send_request(f, "GET", "/api/d/t/_scan", "", NULL), "no participant is alive"));
     assert_int_equal(f->reply.status, 503);
 }
 
-static void test_two_phase_is_executed_here(void **state)
+static void test_two_phase_commit(void **state)
 {
     struct fixture *f = *state;
-    const char *text =
-        ask(f, "PUT", "/api/d/_stream_load_2pc", "txn_operation: begin\r\nlabel: l\r\n", NULL);
+    const char *text = send_request(f, "PUT", "/api/d/_stream_load_2pc",
+                                    "txn_operation: begin\r\nlabel: l\r\n", NULL);
 
     assert_string_equal(text, "{\n    \"status\": \"Success\",\n    \"msg\": \"transaction [1] "
                               "begin successfully.\",\n    \"txn_id\": \"1\",\n    \"label\": "
                               "\"l\"\n}\n");
-    text = ask(f, "PUT", "/api/d/t/_stream_load_2pc",
-               "txn_operation: abort\r\ntxn_id: 1\r\nExpect: 100-continue\r\n", NULL);
+    text = send_request(f, "PUT", "/api/d/t/_stream_load_2pc",
+                        "txn_operation: abort\r\ntxn_id: 1\r\nExpect: 100-continue\r\n", NULL);
     assert_non_null(strstr(text, "transaction [1] abort successfully."));
-    text = ask(f, "PUT", "/api/d/_stream_load_2pc", "txn_operation: commit\r\ntxn_id: 1\r\n", NULL);
+    text = send_request(f, "PUT", "/api/d/_stream_load_2pc",
+                        "txn_operation: commit\r\ntxn_id: 1\r\n", NULL);
     assert_non_null(strstr(text, "transaction [1] is already aborted. abort reason: User Abort"));
     make_auth(f, "root:wrong");
-    text = ask(f, "PUT", "/api/d/_stream_load_2pc", "txn_operation: commit\r\ntxn_id: 1\r\n", NULL);
+    text = send_request(f, "PUT", "/api/d/_stream_load_2pc",
+                        "txn_operation: commit\r\ntxn_id: 1\r\n", NULL);
     assert_non_null(strstr(text, "\"FAILED\""));
 }
 
@@ -318,34 +325,34 @@ static void lose(struct loop_call *call)
     fake_consensus_set_leader(f->scene.fake, false);
 }
 
-static void test_without_a_leader_it_is_503(void **state)
+static void test_no_leader(void **state)
 {
     struct fixture *f = *state;
     struct loop_call call = {.run = lose, .data = f};
 
     loop_post(f->loop, &call);
-    assert_non_null(strstr(ask(f, "GET", "/api/d/t/_count", "", NULL), "\"code\":500"));
+    assert_non_null(strstr(send_request(f, "GET", "/api/d/t/_count", "", NULL), "\"code\":500"));
     assert_int_equal(f->reply.status, 503);
-    assert_non_null(strstr(
-        ask(f, "PUT", "/api/d/_stream_load_2pc", "txn_operation: commit\r\ntxn_id: 1\r\n", NULL),
-        "coordinator leader"));
+    assert_non_null(strstr(send_request(f, "PUT", "/api/d/_stream_load_2pc",
+                                        "txn_operation: commit\r\ntxn_id: 1\r\n", NULL),
+                           "coordinator leader"));
     assert_int_equal(f->reply.status, 503);
-    assert_non_null(strstr(ask(f, "GET", "/api/bootstrap", "", NULL), "not ready"));
-    assert_non_null(strstr(ask(f, "GET", "/api/cluster", "", NULL), "\"cluster\":null"));
+    assert_non_null(strstr(send_request(f, "GET", "/api/bootstrap", "", NULL), "not ready"));
+    assert_non_null(strstr(send_request(f, "GET", "/api/cluster", "", NULL), "\"cluster\":null"));
 }
 
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_questions_come_in_the_envelope),
-        TEST(test_statements_are_json_bodies),
-        TEST(test_who_is_not_root_is_denied),
-        TEST(test_a_load_is_sent_to_a_participant_with_its_credentials),
-        cmocka_unit_test_setup_teardown(test_strict_wants_an_expect_header, setup_strict, teardown),
-        TEST(test_the_dead_are_not_chosen),
-        TEST(test_two_phase_is_executed_here),
-        TEST(test_without_a_leader_it_is_503),
+        TEST(test_response_envelope),
+        TEST(test_statement_body),
+        TEST(test_authentication),
+        TEST(test_load_redirect),
+        cmocka_unit_test_setup_teardown(test_strict_expect, setup_strict, teardown),
+        TEST(test_redirect_skips_dead_nodes),
+        TEST(test_two_phase_commit),
+        TEST(test_no_leader),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

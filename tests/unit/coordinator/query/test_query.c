@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Statements and questions, answered as JSON. */
+/* SQL statements and metadata queries on a fake consensus. */
 #include "coordinator/query/query.h"
 
 #include <setjmp.h>
@@ -20,26 +20,26 @@ struct fixture {
     struct query_waits waits;
 };
 
-struct answer {
+struct response {
     unsigned count;
     int err;
-    char sentence[600];
+    char error[600];
     char *data;
 };
 
-static void on_done(void *data, int err, const char *sentence, struct slice head)
+static void on_done(void *data, int err, const char *error, struct slice header)
 {
-    struct answer *answer = data;
+    struct response *response = data;
     struct msg_query_reply reply = {0};
 
-    answer->count++;
-    answer->err = err;
-    snprintf(answer->sentence, sizeof answer->sentence, "%s", sentence);
-    free(answer->data);
-    answer->data = NULL;
+    response->count++;
+    response->err = err;
+    snprintf(response->error, sizeof response->error, "%s", error);
+    free(response->data);
+    response->data = NULL;
     if (err == 0) {
-        assert_int_equal(msg_query_reply_decode(head, &reply), 0);
-        answer->data = strdup(buf_cstr(&reply.data));
+        assert_int_equal(msg_query_reply_decode(header, &reply), 0);
+        response->data = strdup(buf_cstr(&reply.data));
         msg_query_reply_close(&reply);
     }
 }
@@ -76,7 +76,7 @@ static int teardown(void **state)
 }
 
 static void start(struct fixture *f, enum query_kind kind, const char *table, const char *label,
-                  const char *text, struct answer *answer)
+                  const char *text, struct response *response)
 {
     struct query_context context = {.consensus = f->scene.consensus,
                                     .health = &f->health,
@@ -88,29 +88,29 @@ static void start(struct fixture *f, enum query_kind kind, const char *table, co
     strcpy(message.table, table);
     strcpy(message.label, label);
     buf_append_str(&message.text, text);
-    memset(answer, 0, sizeof *answer);
-    query_run(&context, &message, on_done, answer);
+    memset(response, 0, sizeof *response);
+    query_run(&context, &message, on_done, response);
     msg_query_close(&message);
     fake_consensus_run(f->scene.fake);
 }
 
-/* The answer's text; the caller frees it. */
-static char *ask(struct fixture *f, enum query_kind kind, const char *table, const char *label,
-                 const char *text)
+/* Returns the response JSON; the caller frees it. */
+static char *run_query(struct fixture *f, enum query_kind kind, const char *table,
+                       const char *label, const char *text)
 {
-    struct answer answer;
+    struct response response;
 
-    start(f, kind, table, label, text, &answer);
-    assert_int_equal(answer.count, 1);
-    if (answer.err != 0)
-        fail_msg("%s", answer.sentence);
-    return answer.data;
+    start(f, kind, table, label, text, &response);
+    assert_int_equal(response.count, 1);
+    if (response.err != 0)
+        fail_msg("%s", response.error);
+    return response.data;
 }
 
 static void expect(struct fixture *f, enum query_kind kind, const char *table, const char *label,
                    const char *text, const char *json)
 {
-    char *data = ask(f, kind, table, label, text);
+    char *data = run_query(f, kind, table, label, text);
 
     assert_string_equal(data, json);
     free(data);
@@ -119,7 +119,7 @@ static void expect(struct fixture *f, enum query_kind kind, const char *table, c
 static void expect_part(struct fixture *f, enum query_kind kind, const char *table,
                         const char *text, const char *part)
 {
-    char *data = ask(f, kind, table, "", text);
+    char *data = run_query(f, kind, table, "", text);
 
     if (strstr(data, part) == NULL)
         fail_msg("%s\nis not in\n%s", part, data);
@@ -127,14 +127,14 @@ static void expect_part(struct fixture *f, enum query_kind kind, const char *tab
 }
 
 static void expect_error(struct fixture *f, enum query_kind kind, const char *table,
-                         const char *label, const char *text, int err, const char *sentence)
+                         const char *label, const char *text, int err, const char *error)
 {
-    struct answer answer;
+    struct response response;
 
-    start(f, kind, table, label, text, &answer);
-    assert_int_equal(answer.count, 1);
-    assert_int_equal(answer.err, err);
-    assert_string_equal(answer.sentence, sentence);
+    start(f, kind, table, label, text, &response);
+    assert_int_equal(response.count, 1);
+    assert_int_equal(response.err, err);
+    assert_string_equal(response.error, error);
 }
 
 static void statement(struct fixture *f, const char *text)
@@ -155,7 +155,7 @@ static void make_visible(struct fixture *f, txn_id txn)
 
 /* ---- statements ---- */
 
-static void test_databases_and_tables_come_and_go(void **state)
+static void test_create_and_drop(void **state)
 {
     struct fixture *f = *state;
 
@@ -174,26 +174,26 @@ static void test_databases_and_tables_come_and_go(void **state)
                  "Unknown database 'a'");
 }
 
-static void test_a_mistake_is_told_with_its_place(void **state)
+static void test_syntax_error_position(void **state)
 {
     expect_error(*state, QUERY_STATEMENT, "", "", "CREATE TABEL x", TG_SYNTAX,
                  "line 1, column 8: expected DATABASE or TABLE, found 'TABEL'");
 }
 
-static void test_replication_follows_the_members(void **state)
+static void test_default_replication(void **state)
 {
     struct fixture *f = *state;
 
     statement(f, "CREATE TABLE x (k INT) DISTRIBUTED BY HASH(k) BUCKETS 1");
     assert_int_equal(coordinator_scene_table(&f->scene, "x")->replication, 3);
-    fake_clock_advance_ms(&f->scene.clock, 6000); /* all are silent: nobody to put it on */
+    fake_clock_advance_ms(&f->scene.clock, 6000); /* every lease expires */
     expect_error(f, QUERY_STATEMENT, "", "",
                  "CREATE TABLE y (k INT) DISTRIBUTED BY HASH(k) BUCKETS 1", TG_REFUSED,
                  "Failed to find enough backend, please check the replication num, replication "
                  "num: 3, available backends: 0");
 }
 
-static void test_replicas_go_to_the_living(void **state)
+static void test_placement_on_live_nodes(void **state)
 {
     struct fixture *f = *state;
     struct msg_heartbeat message = {.node = 2};
@@ -207,7 +207,7 @@ static void test_replicas_go_to_the_living(void **state)
         assert_int_equal(table->tablets[i]->replicas[0].node, 2);
 }
 
-static void test_show_create_table_can_be_run_again(void **state)
+static void test_show_create_table_round_trip(void **state)
 {
     struct fixture *f = *state;
     const char *sql =
@@ -233,56 +233,56 @@ static void test_show_create_table_can_be_run_again(void **state)
     expect_part(f, QUERY_STATEMENT, "", "SHOW CREATE TABLE x", sql);
 }
 
-static void test_describe_lists_columns(void **state)
+static void test_describe(void **state)
 {
     expect_part(*state, QUERY_STATEMENT, "", "DESC t",
                 "\"data\":[[\"k\",\"INT\",\"Yes\",\"true\",null,\"\"],[\"v\",\"VARCHAR(20)\","
                 "\"Yes\",\"false\",null,\"NONE\"]]");
 }
 
-static void test_truncate_waits_until_it_is_visible(void **state)
+static void test_truncate_waits_for_visibility(void **state)
 {
     struct fixture *f = *state;
-    struct answer answer;
+    struct response response;
 
-    start(f, QUERY_STATEMENT, "", "", "TRUNCATE TABLE t", &answer);
-    assert_int_equal(answer.count, 0);
+    start(f, QUERY_STATEMENT, "", "", "TRUNCATE TABLE t", &response);
+    assert_int_equal(response.count, 0);
     const struct table *table = coordinator_scene_table(&f->scene, "t");
     make_visible(f, table->versions[0].txn);
-    assert_int_equal(answer.count, 1);
-    assert_int_equal(answer.err, 0);
-    free(answer.data);
+    assert_int_equal(response.count, 1);
+    assert_int_equal(response.err, 0);
+    free(response.data);
 
-    start(f, QUERY_STATEMENT, "", "", "TRUNCATE TABLE t", &answer);
+    start(f, QUERY_STATEMENT, "", "", "TRUNCATE TABLE t", &response);
     fake_clock_advance_ms(&f->scene.clock, QUERY_VISIBLE_WAIT_MS);
     on_applied(f);
-    assert_int_equal(answer.count, 1); /* decided: it will become visible */
-    free(answer.data);
+    assert_int_equal(response.count, 1); /* committed, so it will become visible */
+    free(response.data);
 
-    start(f, QUERY_STATEMENT, "", "", "TRUNCATE TABLE t", &answer);
+    start(f, QUERY_STATEMENT, "", "", "TRUNCATE TABLE t", &response);
     query_waits_end(&f->waits);
-    assert_int_equal(answer.count, 1);
-    free(answer.data);
+    assert_int_equal(response.count, 1);
+    free(response.data);
 }
 
-static void test_an_unknown_outcome_stays_unknown(void **state)
+static void test_unknown_outcome(void **state)
 {
     struct fixture *f = *state;
     struct query_context context = {
         .consensus = f->scene.consensus, .health = &f->health, .clock = &f->scene.clock.clock};
     struct msg_query message = {.kind = QUERY_STATEMENT, .db = "d"};
-    struct answer answer = {0};
+    struct response response = {0};
 
     buf_append_str(&message.text, "DROP TABLE t");
-    query_run(&context, &message, on_done, &answer);
+    query_run(&context, &message, on_done, &response);
     msg_query_close(&message);
     fake_consensus_lose(f->scene.fake, true);
-    assert_int_equal(answer.err, TG_UNKNOWN_OUTCOME);
+    assert_int_equal(response.err, TG_UNKNOWN_OUTCOME);
 }
 
 /* ---- transactions ---- */
 
-static void test_show_transaction_has_doris_columns(void **state)
+static void test_show_transaction(void **state)
 {
     struct fixture *f = *state;
     txn_id txn = coordinator_scene_load(&f->scene, 1, "l_1", LOAD_FINISH_COMMIT);
@@ -302,7 +302,7 @@ static void test_show_transaction_has_doris_columns(void **state)
                  "transaction with id 77 does not exist");
 }
 
-static void test_a_label_has_a_state(void **state)
+static void test_load_state(void **state)
 {
     struct fixture *f = *state;
 
@@ -311,7 +311,7 @@ static void test_a_label_has_a_state(void **state)
     expect(f, QUERY_LOAD_STATE, "", "l", "", "\"PRECOMMITTED\"");
 }
 
-static void test_cancel_takes_prepare_only(void **state)
+static void test_cancel_requires_prepare(void **state)
 {
     struct fixture *f = *state;
     struct command command = {.type = COMMAND_TXN_BEGIN};
@@ -329,9 +329,9 @@ static void test_cancel_takes_prepare_only(void **state)
                  "running transaction not found, label=l");
 }
 
-/* ---- small questions ---- */
+/* ---- metadata ---- */
 
-static void test_schema_and_count_as_connectors_read_them(void **state)
+static void test_schema_and_count(void **state)
 {
     struct fixture *f = *state;
 
@@ -347,7 +347,7 @@ static void test_schema_and_count_as_connectors_read_them(void **state)
     expect_error(f, QUERY_SCHEMA, "no", "", "", TG_NOT_FOUND, "Unknown table 'no'");
 }
 
-static void test_backends_tell_who_is_alive(void **state)
+static void test_health_and_cluster(void **state)
 {
     struct fixture *f = *state;
     struct msg_heartbeat message = {.node = 3};
@@ -367,17 +367,17 @@ static void test_backends_tell_who_is_alive(void **state)
 
 /* ---- timeline ---- */
 
-static void test_the_timeline_is_newest_first(void **state)
+static void test_timeline_order(void **state)
 {
     struct fixture *f = *state;
-    struct answer answer;
+    struct response response;
 
     make_visible(f, coordinator_scene_load(&f->scene, 1, "first", LOAD_FINISH_COMMIT));
     fake_clock_advance_ms(&f->scene.clock, 1000);
     make_visible(f, coordinator_scene_load(&f->scene, 2, "second", LOAD_FINISH_COMMIT));
     coordinator_scene_load(&f->scene, 3, "open", LOAD_FINISH_PRECOMMIT);
-    start(f, QUERY_STATEMENT, "", "", "TRUNCATE TABLE t", &answer);
-    char *data = ask(f, QUERY_TIMELINE, "t", "", "");
+    start(f, QUERY_STATEMENT, "", "", "TRUNCATE TABLE t", &response);
+    char *data = run_query(f, QUERY_TIMELINE, "t", "", "");
     char *open = strstr(data, "\"label\":\"open\"");
     char *second = strstr(data, "\"label\":\"second\"");
     char *first = strstr(data, "\"label\":\"first\"");
@@ -388,10 +388,10 @@ static void test_the_timeline_is_newest_first(void **state)
     assert_non_null(strstr(data, "\"left_off\":false"));
     free(data);
     query_waits_end(&f->waits);
-    free(answer.data);
+    free(response.data);
 }
 
-static void test_the_timeline_is_filtered(void **state)
+static void test_timeline_filters(void **state)
 {
     struct fixture *f = *state;
 
@@ -401,7 +401,7 @@ static void test_the_timeline_is_filtered(void **state)
     make_visible(f, coordinator_scene_load(&f->scene, 2, "second", LOAD_FINISH_COMMIT));
     char text[128];
     snprintf(text, sizeof text, "to=%lu", (unsigned long)middle);
-    char *data = ask(f, QUERY_TIMELINE, "t", "", text);
+    char *data = run_query(f, QUERY_TIMELINE, "t", "", text);
     assert_non_null(strstr(data, "\"first\""));
     assert_null(strstr(data, "\"second\""));
     free(data);
@@ -426,40 +426,40 @@ static void test_the_timeline_is_filtered(void **state)
         "nor a number of microseconds");
 }
 
-/* A node that was the leader a moment ago must not answer from what it still remembers. */
-static void test_a_label_s_state_is_asked_behind_a_barrier(void **state)
+/* A deposed leader must not serve stale state. */
+static void test_load_state_waits_for_barrier(void **state)
 {
     struct fixture *f = *state;
-    struct answer answer;
+    struct response response;
 
     coordinator_scene_load(&f->scene, 1, "l", LOAD_FINISH_PRECOMMIT);
     fake_consensus_set_leader(f->scene.fake, false);
-    start(f, QUERY_LOAD_STATE, "", "l", "", &answer);
-    assert_int_equal(answer.count, 1);
-    assert_int_equal(answer.err, TG_NOT_LEADER);
-    assert_null(answer.data);
+    start(f, QUERY_LOAD_STATE, "", "l", "", &response);
+    assert_int_equal(response.count, 1);
+    assert_int_equal(response.err, TG_NOT_LEADER);
+    assert_null(response.data);
 }
 
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_databases_and_tables_come_and_go),
-        TEST(test_a_mistake_is_told_with_its_place),
-        TEST(test_replication_follows_the_members),
-        TEST(test_replicas_go_to_the_living),
-        TEST(test_show_create_table_can_be_run_again),
-        TEST(test_describe_lists_columns),
-        TEST(test_truncate_waits_until_it_is_visible),
-        TEST(test_an_unknown_outcome_stays_unknown),
-        TEST(test_show_transaction_has_doris_columns),
-        TEST(test_a_label_has_a_state),
-        TEST(test_cancel_takes_prepare_only),
-        TEST(test_schema_and_count_as_connectors_read_them),
-        TEST(test_backends_tell_who_is_alive),
-        TEST(test_the_timeline_is_newest_first),
-        TEST(test_the_timeline_is_filtered),
-        TEST(test_a_label_s_state_is_asked_behind_a_barrier),
+        TEST(test_create_and_drop),
+        TEST(test_syntax_error_position),
+        TEST(test_default_replication),
+        TEST(test_placement_on_live_nodes),
+        TEST(test_show_create_table_round_trip),
+        TEST(test_describe),
+        TEST(test_truncate_waits_for_visibility),
+        TEST(test_unknown_outcome),
+        TEST(test_show_transaction),
+        TEST(test_load_state),
+        TEST(test_cancel_requires_prepare),
+        TEST(test_schema_and_count),
+        TEST(test_health_and_cluster),
+        TEST(test_timeline_order),
+        TEST(test_timeline_filters),
+        TEST(test_load_state_waits_for_barrier),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -53,7 +53,7 @@ static int teardown(void **state)
     return 0;
 }
 
-static void on_done(void *data, int err, const char *sentence, struct slice head)
+static void on_done(void *data, int err, const char *error, struct slice header)
 {
     struct fixture *f = data;
     struct msg_query_reply reply = {0};
@@ -61,10 +61,10 @@ static void on_done(void *data, int err, const char *sentence, struct slice head
     f->answers++;
     f->err = err;
     if (err != 0) {
-        snprintf(f->text, sizeof f->text, "%s", sentence);
+        snprintf(f->text, sizeof f->text, "%s", error);
         return;
     }
-    assert_int_equal(msg_query_reply_decode(head, &reply), 0);
+    assert_int_equal(msg_query_reply_decode(header, &reply), 0);
     snprintf(f->text, sizeof f->text, "%s", buf_cstr(&reply.data));
     msg_query_reply_close(&reply);
 }
@@ -114,7 +114,7 @@ static void pass(struct fixture *f, node_id silent)
     }
 }
 
-static void test_the_list_tells_who_holds_what(void **state)
+static void test_node_list(void **state)
 {
     struct fixture *f = *state;
 
@@ -126,7 +126,7 @@ static void test_the_list_tells_who_holds_what(void **state)
     lists(f, "\"id\":3,\"http\":\"127.0.0.1:8042\",\"rpc\":\"127.0.0.1:8062\",\"alive\":false");
 }
 
-static void test_a_node_drains_and_comes_back(void **state)
+static void test_decommission_and_recommission(void **state)
 {
     struct fixture *f = *state;
 
@@ -141,7 +141,7 @@ static void test_a_node_drains_and_comes_back(void **state)
     assert_non_null(strstr(f->text, "8042"));
 }
 
-static void test_the_dead_take_nothing(void **state)
+static void test_decommission_needs_live_targets(void **state)
 {
     struct fixture *f = *state;
 
@@ -149,7 +149,7 @@ static void test_the_dead_take_nothing(void **state)
     order(f, "decommission 2", TG_REFUSED, "only 2 of the 3 participants");
 }
 
-static void test_only_the_dead_and_the_empty_are_dropped(void **state)
+static void test_drop_requires_dead_or_empty(void **state)
 {
     struct fixture *f = *state;
 
@@ -161,7 +161,7 @@ static void test_only_the_dead_and_the_empty_are_dropped(void **state)
     lists(f, "\"tablets_low\":1");
 }
 
-static void test_orders_that_are_none(void **state)
+static void test_invalid_action(void **state)
 {
     struct fixture *f = *state;
 
@@ -175,11 +175,11 @@ int main(void)
 {
 #define STORY(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
-        STORY(test_the_list_tells_who_holds_what),
-        STORY(test_a_node_drains_and_comes_back),
-        STORY(test_the_dead_take_nothing),
-        STORY(test_only_the_dead_and_the_empty_are_dropped),
-        STORY(test_orders_that_are_none),
+        STORY(test_node_list),
+        STORY(test_decommission_and_recommission),
+        STORY(test_decommission_needs_live_targets),
+        STORY(test_drop_requires_dead_or_empty),
+        STORY(test_invalid_action),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Messages to the leader: who answers, who does not, and what a read waits for. */
+/* Request dispatch on leaders and followers, and the barriers that reads wait for. */
 #include "coordinator/rpc/dispatch.h"
 
 #include <setjmp.h>
@@ -23,10 +23,10 @@ struct fixture {
     struct health health;
     struct txn_manager *txns;
     struct dispatch dispatch;
-    unsigned answers;
+    unsigned responses;
     int err;
-    char sentence[600];
-    struct buf head;
+    char error[600];
+    struct buf header;
 };
 
 static int setup(void **state)
@@ -57,53 +57,53 @@ static int teardown(void **state)
     txn_manager_close(f->txns);
     coordinator_scene_close(&f->scene);
     health_close(&f->health);
-    buf_close(&f->head);
+    buf_close(&f->header);
     free(f);
     return 0;
 }
 
-static void on_done(void *data, int err, const char *sentence, struct slice head)
+static void on_done(void *data, int err, const char *error, struct slice header)
 {
     struct fixture *f = data;
 
-    f->answers++;
+    f->responses++;
     f->err = err;
-    snprintf(f->sentence, sizeof f->sentence, "%s", sentence);
-    buf_clear(&f->head);
-    buf_append(&f->head, head.data, head.len);
+    snprintf(f->error, sizeof f->error, "%s", error);
+    buf_clear(&f->header);
+    buf_append(&f->header, header.data, header.len);
 }
 
-/* Takes over head. */
-static void call(struct fixture *f, uint16_t type, struct buf *head)
+/* Takes ownership of the header. */
+static void call(struct fixture *f, uint16_t type, struct buf *header)
 {
-    f->answers = 0;
-    dispatch_call(&f->dispatch, type, slice_of(head->data, head->len), on_done, f);
-    buf_close(head);
+    f->responses = 0;
+    dispatch_call(&f->dispatch, type, slice_of(header->data, header->len), on_done, f);
+    buf_close(header);
 }
 
-static void call_and_run(struct fixture *f, uint16_t type, struct buf *head)
+static void call_and_run(struct fixture *f, uint16_t type, struct buf *header)
 {
-    call(f, type, head);
+    call(f, type, header);
     fake_consensus_run(f->scene.fake);
-    assert_int_equal(f->answers, 1);
+    assert_int_equal(f->responses, 1);
 }
 
-static struct slice head_of(const struct fixture *f)
+static struct slice reply_header(const struct fixture *f)
 {
-    return slice_of(f->head.data, f->head.len);
+    return slice_of(f->header.data, f->header.len);
 }
 
-static void test_anybody_tells_the_status(void **state)
+static void test_follower_serves_status(void **state)
 {
     struct fixture *f = *state;
     struct msg_status_reply reply;
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
 
     fake_consensus_set_leader(f->scene.fake, false);
     fake_consensus_set_other_leader(f->scene.fake, 2);
-    call(f, MSG_STATUS, &head);
+    call(f, MSG_STATUS, &header);
     assert_int_equal(f->err, 0);
-    assert_int_equal(msg_status_reply_decode(head_of(f), &reply), 0);
+    assert_int_equal(msg_status_reply_decode(reply_header(f), &reply), 0);
     assert_int_equal(reply.coordinator, 1);
     assert_int_equal(reply.leader, 2);
     assert_string_equal(reply.leader_rpc, "127.0.0.1:9021");
@@ -112,7 +112,7 @@ static void test_anybody_tells_the_status(void **state)
     assert_string_equal(reply.cluster_uuid, coordinator_scene_state(&f->scene)->cluster_uuid);
 }
 
-static void test_a_follower_sends_everything_else_away(void **state)
+static void test_follower_rejects_requests(void **state)
 {
     static const uint16_t types[] = {MSG_REGISTER,    MSG_HEARTBEAT, MSG_TXN_BEGIN,  MSG_LOAD_DONE,
                                      MSG_LOAD_FAILED, MSG_TXN_2PC,   MSG_READ_POINT, MSG_QUERY};
@@ -120,87 +120,87 @@ static void test_a_follower_sends_everything_else_away(void **state)
 
     fake_consensus_set_leader(f->scene.fake, false);
     for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
-        struct buf head = BUF_INIT;
+        struct buf header = BUF_INIT;
 
-        call(f, types[i], &head);
-        assert_int_equal(f->answers, 1);
+        call(f, types[i], &header);
+        assert_int_equal(f->responses, 1);
         assert_int_equal(f->err, TG_NOT_LEADER);
     }
 }
 
-static void test_garbage_and_strangers_are_refused(void **state)
+static void test_malformed_and_unknown_requests(void **state)
 {
     struct fixture *f = *state;
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
 
     for (uint16_t type = 2; type < 100; type++) {
-        buf_append_str(&head, "\x95garbage");
-        call(f, type, &head);
-        assert_int_equal(f->answers, 1);
+        buf_append_str(&header, "\x95garbage");
+        call(f, type, &header);
+        assert_int_equal(f->responses, 1);
         assert_true(f->err != 0);
     }
 }
 
-static void test_a_participant_registers(void **state)
+static void test_register(void **state)
 {
     struct fixture *f = *state;
     struct msg_register message = {.new_nonce = 99, .http = "h:1", .rpc = "r:1"};
     struct msg_register_reply reply;
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
 
     strcpy(message.node_uuid, "00000000-0000-4000-8000-00000000abcd");
-    msg_register_encode(&message, &head);
-    call_and_run(f, MSG_REGISTER, &head);
+    msg_register_encode(&message, &header);
+    call_and_run(f, MSG_REGISTER, &header);
     assert_int_equal(f->err, 0);
-    assert_int_equal(msg_register_reply_decode(head_of(f), &reply), 0);
+    assert_int_equal(msg_register_reply_decode(reply_header(f), &reply), 0);
     assert_int_equal(reply.node, 4);
     fake_clock_advance_ms(&f->scene.clock, 4000);
     assert_non_null(health_find(&f->health, 4)); /* alive without a heartbeat yet */
     assert_string_equal(reply.cluster_uuid, coordinator_scene_state(&f->scene)->cluster_uuid);
-    message.previous_nonce = 5; /* an old copy of the directory */
+    message.previous_nonce = 5; /* a stale copy of the data directory */
     message.new_nonce = 100;
-    msg_register_encode(&message, &head);
-    call_and_run(f, MSG_REGISTER, &head);
+    msg_register_encode(&message, &header);
+    call_and_run(f, MSG_REGISTER, &header);
     assert_int_equal(f->err, TG_FENCED);
 }
 
-static void test_a_heartbeat_counts_for_its_registration_only(void **state)
+static void test_heartbeat_epoch(void **state)
 {
     struct fixture *f = *state;
     struct msg_heartbeat message = {.node = 2};
     struct msg_heartbeat_reply reply;
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
 
     message.epoch = members_find(&coordinator_scene_state(&f->scene)->members, 2)->epoch;
-    msg_heartbeat_encode(&message, &head);
-    call(f, MSG_HEARTBEAT, &head);
+    msg_heartbeat_encode(&message, &header);
+    call(f, MSG_HEARTBEAT, &header);
     assert_int_equal(f->err, 0);
-    assert_int_equal(msg_heartbeat_reply_decode(head_of(f), &reply), 0);
+    assert_int_equal(msg_heartbeat_reply_decode(reply_header(f), &reply), 0);
     assert_int_equal(reply.closed_us, coordinator_scene_state(&f->scene)->stamp_us);
     msg_heartbeat_reply_close(&reply);
     assert_non_null(health_find(&f->health, 2));
     message.epoch += 100;
-    msg_heartbeat_encode(&message, &head);
-    call_and_run(f, MSG_HEARTBEAT, &head);
+    msg_heartbeat_encode(&message, &header);
+    call_and_run(f, MSG_HEARTBEAT, &header);
     assert_int_equal(f->err, TG_FENCED);
-    /* Not by the word of one that another leader has followed: there it may have registered. */
-    msg_heartbeat_encode(&message, &head);
-    call(f, MSG_HEARTBEAT, &head);
-    assert_int_equal(f->answers, 0);
+    /* A deposed leader must not fence: the node may have registered with its successor. */
+    msg_heartbeat_encode(&message, &header);
+    call(f, MSG_HEARTBEAT, &header);
+    assert_int_equal(f->responses, 0);
     fake_consensus_set_leader(f->scene.fake, false);
     fake_consensus_run(f->scene.fake);
-    assert_int_equal(f->answers, 1);
+    assert_int_equal(f->responses, 1);
     assert_int_equal(f->err, TG_UNKNOWN_OUTCOME);
 }
 
-/* What it is told to drop must be so at a moment after it asked. */
-static void test_a_heartbeat_with_a_tablet_that_moved_waits_for_a_barrier(void **state)
+/* The decision to drop a tablet must be based on state newer than the heartbeat. */
+static void test_heartbeat_barrier_for_moved_tablet(void **state)
 {
     struct fixture *f = *state;
     const struct tablet *tablet = coordinator_scene_table(&f->scene, "t")->tablets[0];
     struct msg_heartbeat message = {.tablets = (tablet_id[]){tablet->id}, .tablet_count = 1};
     struct msg_heartbeat_reply reply;
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
     struct command member = {.type = COMMAND_MEMBER_REGISTER};
 
     strcpy(member.member.message.node_uuid, "00000000-0000-4000-8000-000000000099");
@@ -209,24 +209,24 @@ static void test_a_heartbeat_with_a_tablet_that_moved_waits_for_a_barrier(void *
     assert_int_equal(joined.err, 0);
     message.node = joined.node;
     message.epoch = joined.epoch;
-    msg_heartbeat_encode(&message, &head);
-    call(f, MSG_HEARTBEAT, &head);
-    assert_int_equal(f->answers, 0);
+    msg_heartbeat_encode(&message, &header);
+    call(f, MSG_HEARTBEAT, &header);
+    assert_int_equal(f->responses, 0);
     fake_consensus_run(f->scene.fake);
-    assert_int_equal(f->answers, 1);
+    assert_int_equal(f->responses, 1);
     assert_int_equal(f->err, 0);
-    assert_int_equal(msg_heartbeat_reply_decode(head_of(f), &reply), 0);
+    assert_int_equal(msg_heartbeat_reply_decode(reply_header(f), &reply), 0);
     assert_int_equal(reply.dropped_count, 1);
     msg_heartbeat_reply_close(&reply);
-    /* It is given the tablet meanwhile: then nothing is said. */
-    msg_heartbeat_encode(&message, &head);
-    call(f, MSG_HEARTBEAT, &head);
+    /* The tablet is reassigned to the node in the meantime, so it is not dropped. */
+    msg_heartbeat_encode(&message, &header);
+    call(f, MSG_HEARTBEAT, &header);
     struct command add = {.type = COMMAND_REPLICA_ADD,
                           .move = {tablet->id, joined.node, tablet->table->placement_epoch}};
     assert_int_equal(fake_consensus_do(f->scene.fake, &add).err, 0);
     fake_consensus_run(f->scene.fake);
     assert_int_equal(f->err, 0);
-    assert_int_equal(msg_heartbeat_reply_decode(head_of(f), &reply), 0);
+    assert_int_equal(msg_heartbeat_reply_decode(reply_header(f), &reply), 0);
     assert_int_equal(reply.dropped_count, 0);
     msg_heartbeat_reply_close(&reply);
 }
@@ -236,24 +236,24 @@ static void test_a_heartbeat_with_a_tablet_that_moved_waits_for_a_barrier(void *
 static void read_at(struct fixture *f, struct read_bound bound, bool local)
 {
     struct msg_read_point message = {.db = "d", .table = "t", .bound = bound, .local = local};
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
 
-    msg_read_point_encode(&message, &head);
-    call(f, MSG_READ_POINT, &head);
+    msg_read_point_encode(&message, &header);
+    call(f, MSG_READ_POINT, &header);
 }
 
-static void test_a_read_waits_for_a_barrier(void **state)
+static void test_read_waits_for_barrier(void **state)
 {
     struct fixture *f = *state;
     struct msg_read_point_reply reply;
 
     read_at(f, (struct read_bound){READ_LATEST, 0}, false);
-    assert_int_equal(f->answers, 0);
+    assert_int_equal(f->responses, 0);
     fake_consensus_run(f->scene.fake);
-    assert_int_equal(f->answers, 1);
+    assert_int_equal(f->responses, 1);
     assert_int_equal(f->err, 0);
     msg_read_point_reply_init(&reply);
-    assert_int_equal(msg_read_point_reply_decode(head_of(f), &reply), 0);
+    assert_int_equal(msg_read_point_reply_decode(reply_header(f), &reply), 0);
     assert_int_equal(reply.version, 0);
     assert_int_equal(reply.tablet_count, 2);
     assert_int_equal(reply.node_count, 3);
@@ -263,38 +263,38 @@ static void test_a_read_waits_for_a_barrier(void **state)
     assert_int_equal(f->err, TG_NOT_YET);
 }
 
-static void test_a_local_read_asks_nobody(void **state)
+static void test_local_read_skips_barrier(void **state)
 {
     struct fixture *f = *state;
 
     fake_consensus_set_leader(f->scene.fake, false);
     read_at(f, (struct read_bound){READ_LATEST, 0}, true);
-    assert_int_equal(f->answers, 1);
+    assert_int_equal(f->responses, 1);
     assert_int_equal(f->err, 0);
 }
 
-static void test_a_read_of_the_settled_past_needs_no_barrier(void **state)
+static void test_historical_read_skips_barrier(void **state)
 {
     struct fixture *f = *state;
     uint64_t closed = coordinator_scene_state(&f->scene)->stamp_us;
 
     read_at(f, (struct read_bound){READ_VERSION, 0}, false);
-    assert_int_equal(f->answers, 1);
+    assert_int_equal(f->responses, 1);
     assert_int_equal(f->err, 0);
     read_at(f, (struct read_bound){READ_TIME, closed}, false);
-    assert_int_equal(f->answers, 1);
+    assert_int_equal(f->responses, 1);
     assert_int_equal(f->err, 0);
     read_at(f, (struct read_bound){READ_TIME, closed + 1}, false);
-    assert_int_equal(f->answers, 0);
+    assert_int_equal(f->responses, 0);
     fake_consensus_run(f->scene.fake);
-    assert_int_equal(f->answers, 1);
+    assert_int_equal(f->responses, 1);
     read_at(f, (struct read_bound){READ_VERSION, 1}, false);
-    assert_int_equal(f->answers, 0);
+    assert_int_equal(f->responses, 0);
     fake_consensus_run(f->scene.fake);
     assert_int_equal(f->err, TG_NOT_YET);
 }
 
-static void test_a_read_as_of_now_closes_that_time(void **state)
+static void test_read_closes_timestamp(void **state)
 {
     struct fixture *f = *state;
     uint64_t now = clock_wall_us(&f->scene.clock.clock);
@@ -302,42 +302,42 @@ static void test_a_read_as_of_now_closes_that_time(void **state)
     fake_clock_advance_ms(&f->scene.clock, 5);
     read_at(f, (struct read_bound){READ_TIME, now + 3000}, false);
     fake_consensus_run(f->scene.fake);
-    assert_int_equal(f->answers, 1);
+    assert_int_equal(f->responses, 1);
     assert_int_equal(f->err, 0);
     assert_true(coordinator_scene_state(&f->scene)->stamp_us >= now + 3000);
 }
 
-static void test_a_read_a_little_ahead_waits_for_its_time(void **state)
+static void test_near_future_read_waits(void **state)
 {
     struct fixture *f = *state;
     uint64_t now = clock_wall_us(&f->scene.clock.clock);
 
     read_at(f, (struct read_bound){READ_TIME, now + 300000}, false);
     fake_consensus_run(f->scene.fake);
-    assert_int_equal(f->answers, 0);
+    assert_int_equal(f->responses, 0);
     fake_clock_advance_ms(&f->scene.clock, 301);
     fake_consensus_run(f->scene.fake);
-    assert_int_equal(f->answers, 1);
+    assert_int_equal(f->responses, 1);
     assert_int_equal(f->err, 0);
 }
 
-static void test_a_read_far_ahead_is_refused(void **state)
+static void test_far_future_read_fails(void **state)
 {
     struct fixture *f = *state;
 
     read_at(f, (struct read_bound){READ_TIME, clock_wall_us(&f->scene.clock.clock) + 600000},
             false);
-    assert_int_equal(f->answers, 1);
+    assert_int_equal(f->responses, 1);
     assert_int_equal(f->err, TG_FUTURE);
 }
 
-static void test_a_read_without_its_barrier_fails(void **state)
+static void test_read_fails_with_barrier(void **state)
 {
     struct fixture *f = *state;
 
     read_at(f, (struct read_bound){READ_LATEST, 0}, false);
     fake_consensus_set_leader(f->scene.fake, false);
-    assert_int_equal(f->answers, 1);
+    assert_int_equal(f->responses, 1);
     assert_true(f->err == TG_NOT_LEADER || f->err == TG_UNKNOWN_OUTCOME);
 }
 
@@ -345,19 +345,19 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_anybody_tells_the_status),
-        TEST(test_a_follower_sends_everything_else_away),
-        TEST(test_garbage_and_strangers_are_refused),
-        TEST(test_a_participant_registers),
-        TEST(test_a_heartbeat_counts_for_its_registration_only),
-        TEST(test_a_heartbeat_with_a_tablet_that_moved_waits_for_a_barrier),
-        TEST(test_a_read_waits_for_a_barrier),
-        TEST(test_a_local_read_asks_nobody),
-        TEST(test_a_read_of_the_settled_past_needs_no_barrier),
-        TEST(test_a_read_as_of_now_closes_that_time),
-        TEST(test_a_read_a_little_ahead_waits_for_its_time),
-        TEST(test_a_read_far_ahead_is_refused),
-        TEST(test_a_read_without_its_barrier_fails),
+        TEST(test_follower_serves_status),
+        TEST(test_follower_rejects_requests),
+        TEST(test_malformed_and_unknown_requests),
+        TEST(test_register),
+        TEST(test_heartbeat_epoch),
+        TEST(test_heartbeat_barrier_for_moved_tablet),
+        TEST(test_read_waits_for_barrier),
+        TEST(test_local_read_skips_barrier),
+        TEST(test_historical_read_skips_barrier),
+        TEST(test_read_closes_timestamp),
+        TEST(test_near_future_read_waits),
+        TEST(test_far_future_read_fails),
+        TEST(test_read_fails_with_barrier),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,134 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Helpers shared by all queries. */
+#include "coordinator/query/query_call.h"
+
+#include <stdlib.h>
+
+#include "common/base/check.h"
+#include "common/base/mutant.h"
+
+uint64_t query_now_ms(const struct query_call *call)
+{
+    return clock_monotonic_ms(call->context.clock);
+}
+
+/* ---- Completion ---- */
+
+static void query_free(struct query_call *call)
+{
+    if (call->has_ddl)
+        ddl_close(&call->ddl);
+    buf_close(&call->text);
+    free(call);
+}
+
+void query_fail(struct query_call *call, int err, const char *error)
+{
+    call->done(call->data, err, error[0] != '\0' ? error : tg_err_sentence(err), slice_of(NULL, 0));
+    query_free(call);
+}
+
+void query_respond(struct query_call *call, struct buf *json)
+{
+    struct msg_query_reply reply = {.data = *json};
+    struct buf header = BUF_INIT;
+
+    buf_init(json);
+    msg_query_reply_encode(&reply, &header);
+    TG_CHECK_MEMORY(reply.data.err == 0 && header.err == 0);
+    call->done(call->data, 0, "", slice_of(header.data, header.len));
+    buf_close(&header);
+    msg_query_reply_close(&reply);
+    query_free(call);
+}
+
+void query_respond_ok(struct query_call *call)
+{
+    struct buf json = BUF_INIT;
+    struct json_writer out;
+
+    json_writer_init(&out, &json, 0);
+    json_writer_object(&out);
+    json_member_str(&out, "type", "exec_status");
+    json_writer_key(&out, "status");
+    json_writer_object(&out);
+    json_writer_object_end(&out);
+    json_member_uint(&out, "time", query_now_ms(call) - call->started_ms);
+    json_writer_object_end(&out);
+    query_respond(call, &json);
+}
+
+int query_check_size(const struct json_writer *out, struct tg_errmsg *msg)
+{
+    if (out->out->len > QUERY_DATA_MAX)
+        return tg_fail(msg, TG_TOO_LARGE,
+                       "result exceeds %d bytes; narrow it by name, label or limit",
+                       QUERY_DATA_MAX);
+    return 0;
+}
+
+/* ---- Reads ---- */
+
+static void barrier_passed(struct consensus_request *request, int err,
+                           const struct apply_result *result)
+{
+    struct query_call *call = request->data;
+    struct tg_errmsg msg = {{0}};
+    struct buf json = BUF_INIT;
+    struct json_writer out;
+
+    (void)result;
+    if (err != 0) {
+        query_fail(call, err, "");
+        return;
+    }
+    json_writer_init(&out, &json, 0);
+    err = call->print(call, &out, &msg);
+    if (err == 0)
+        err = query_check_size(&out, &msg);
+    if (err == 0) {
+        query_respond(call, &json);
+        return;
+    }
+    buf_close(&json);
+    query_fail(call, err, msg.text);
+}
+
+void query_read(struct query_call *call, query_printer *print)
+{
+    call->print = print;
+    call->request.done = barrier_passed;
+    if (MUTANT(19))
+        barrier_passed(&call->request, 0, NULL);
+    else
+        consensus_barrier(call->context.consensus, 0, &call->request);
+}
+
+/* ---- Name resolution ---- */
+
+int query_find_db(const struct query_call *call, const struct database **db, struct tg_errmsg *msg)
+{
+    const char *name = call->has_ddl && call->ddl.db[0] != '\0' ? call->ddl.db : call->db;
+
+    if (name[0] == '\0')
+        return tg_fail(msg, TG_INVALID, "No database selected.");
+    *db = catalog_database(&query_state(call)->catalog, name);
+    if (*db == NULL)
+        return tg_fail(msg, TG_NOT_FOUND, "Unknown database '%s'", name);
+    return 0;
+}
+
+int query_find_table(const struct query_call *call, const struct table **table,
+                     struct tg_errmsg *msg)
+{
+    const char *name = call->has_ddl ? call->ddl.table : call->table;
+    const struct database *db;
+    int err = query_find_db(call, &db, msg);
+
+    if (err != 0)
+        return err;
+    *table = catalog_table(db, name);
+    if (*table == NULL)
+        return tg_fail(msg, TG_NOT_FOUND, "Unknown table '%s'", name);
+    return 0;
+}
