@@ -8,7 +8,7 @@
 #include "common/base/random.h"
 #include "common/net/loop.h"
 #include "common/proto/msg_coordinator.h"
-#include "coordinator/rpc/dispatch_call.h"
+#include "coordinator/rpc/dispatch.h"
 
 enum {
     JOIN_TIMEOUT_MS = 1000, /* per request */

@@ -11,7 +11,7 @@
 
 #include "common/net/loop.h"
 #include "common/proto/msg_status.h"
-#include "coordinator/rpc/dispatch_call.h"
+#include "coordinator/rpc/dispatch.h"
 
 enum {
     PREFLIGHT_TIMEOUT_MS = 400,    /* per request */

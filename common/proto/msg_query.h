@@ -13,14 +13,11 @@ enum query_kind {
     QUERY_CANCEL = 3,     /* db, label */
     QUERY_SCHEMA = 4,     /* db, table */
     QUERY_COUNT = 5,      /* db, table */
-    QUERY_BACKENDS = 6,
-    QUERY_TIMELINE = 7, /* db, table or ""; text: the HTTP query string */
-    QUERY_HEALTH = 8,
-    QUERY_CLUSTER = 9,
-    QUERY_NODES = 10,
-    QUERY_NODE_ORDER = 11,
-    QUERY_REPLICAS = 12, /* db, table; "" matches all */
-    QUERY_DECLARE_LOST = 13,
+    QUERY_TIMELINE = 6,   /* db, table or ""; text: the HTTP query string */
+    QUERY_HEALTH = 7,
+    QUERY_CLUSTER = 8,
+    QUERY_NODES = 9,
+    QUERY_REPLICAS = 10, /* db, table; "" matches all */
     QUERY_KIND_END
 };
 enum { QUERY_TEXT_MAX = 1024 * 1024, QUERY_REPLY_MAX = 8 * 1024 * 1024 };

@@ -1,18 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The routes of a coordinator. */
+/* The coordinator's HTTP routes. */
 #include "coordinator/api/api.h"
 
-#include <stdio.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "common/base/json.h"
 #include "common/base/metrics.h"
+#include "coordinator/api/api_admin.h"
 #include "coordinator/api/api_cluster.h"
-#include "coordinator/api/api_coordinators.h"
 #include "coordinator/api/api_redirect.h"
 #include "coordinator/api/api_request.h"
 #include "coordinator/api/api_txn.h"
+#include "coordinator/snapshot/snapshot.h"
 
 int api_open(struct leader_link *link, const struct api_options *options,
              struct random_source *random, struct api **api)
@@ -54,74 +56,74 @@ static void get_read(void *ctx, struct http_exchange *exchange, const struct htt
     api_redirect_read(api_request_open(ctx, exchange));
 }
 
-/* ---- questions ---- */
+/* ---- metadata ---- */
 
-static void ask_table(void *ctx, struct http_exchange *exchange, enum query_kind kind,
-                      const char *db, const char *table, const char *text)
+/* Doris URLs may name a catalog. Serving any other would present local tables as its own. */
+static void check_catalog(struct api_request *request, const char *name)
 {
-    struct api_request *request = api_request_open(ctx, exchange);
-
-    if (api_request_authorize(request))
-        api_request_query(request, kind, db, table, "", slice_str(text));
+    if (strcasecmp(name, "internal") != 0 && strcasecmp(name, "default_cluster") != 0)
+        http_query_fail(&request->query,
+                        "unknown catalog '%s'; expected internal or default_cluster", name);
 }
 
 static void get_schema(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
-    size_t first = params->count - 2; /* a catalog may stand before */
+    struct api_request *request = api_request_accept(ctx, exchange);
+    size_t db = params->count - 2;
 
-    ask_table(ctx, exchange, QUERY_SCHEMA, params->value[first], params->value[first + 1], "");
+    if (request == NULL)
+        return;
+    if (db > 0)
+        check_catalog(request, params->value[0]);
+    api_request_query(request, QUERY_SCHEMA, params->value[db], params->value[db + 1], "",
+                      slice_of(NULL, 0));
 }
 
 static void get_count(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
-    ask_table(ctx, exchange, QUERY_COUNT, params->value[0], params->value[1], "");
+    struct api_request *request = api_request_accept(ctx, exchange);
+
+    if (request != NULL)
+        api_request_query(request, QUERY_COUNT, params->value[0], params->value[1], "",
+                          slice_of(NULL, 0));
 }
 
 static void get_timeline(void *ctx, struct http_exchange *exchange,
                          const struct http_params *params)
 {
-    ask_table(ctx, exchange, QUERY_TIMELINE, params->value[0],
-              params->count > 1 ? params->value[1] : "", http_exchange_request(exchange)->query);
+    struct api_request *request = api_request_accept(ctx, exchange);
+
+    if (request == NULL)
+        return;
+    /* The leader parses the filter, because participants forward this route too. */
+    struct slice filter = slice_str(request->query.text);
+    request->query.text = "";
+    api_request_query(request, QUERY_TIMELINE, params->value[0],
+                      params->count > 1 ? params->value[1] : "", "", filter);
 }
 
-static void ask_label(void *ctx, struct http_exchange *exchange, const struct http_params *params,
-                      enum query_kind kind)
+static void query_label(void *ctx, struct http_exchange *exchange, const struct http_params *params,
+                        enum query_kind kind)
 {
-    struct api_request *request = api_request_open(ctx, exchange);
-    char label[LABEL_BYTES * 2] = "";
+    struct api_request *request = api_request_accept(ctx, exchange);
+    char label[HTTP_PARAM_BYTES] = "";
 
-    if (!api_request_authorize(request))
+    if (request == NULL)
         return;
-    http_request_query(http_exchange_request(exchange), "label", 0, label, sizeof label);
-    if (label[0] == '\0')
-        api_respond_error(request, 403, "No label selected");
-    else
-        api_request_query(request, kind, params->value[0], "", label, slice_of(NULL, 0));
+    if (!http_query_text(&request->query, "label", label, sizeof label) || label[0] == '\0')
+        http_query_fail(&request->query, "No label selected");
+    api_request_query(request, kind, params->value[0], "", label, slice_of(NULL, 0));
 }
 
 static void get_load_state(void *ctx, struct http_exchange *exchange,
                            const struct http_params *params)
 {
-    ask_label(ctx, exchange, params, QUERY_LOAD_STATE);
+    query_label(ctx, exchange, params, QUERY_LOAD_STATE);
 }
 
 static void post_cancel(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
-    ask_label(ctx, exchange, params, QUERY_CANCEL);
-}
-
-static void get_backends(void *ctx, struct http_exchange *exchange,
-                         const struct http_params *params)
-{
-    struct api_request *request = api_request_open(ctx, exchange);
-    char alive[8] = "";
-
-    (void)params;
-    if (!api_request_authorize(request))
-        return;
-    http_request_query(http_exchange_request(exchange), "is_alive", 0, alive, sizeof alive);
-    api_request_query(request, QUERY_BACKENDS, "", "", "",
-                      slice_str(strcmp(alive, "true") == 0 ? "alive" : ""));
+    query_label(ctx, exchange, params, QUERY_CANCEL);
 }
 
 static void get_health(void *ctx, struct http_exchange *exchange, const struct http_params *params)
@@ -132,66 +134,35 @@ static void get_health(void *ctx, struct http_exchange *exchange, const struct h
 
 static void get_cluster(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
+    struct api_request *request = api_request_accept(ctx, exchange);
+
     (void)params;
-    api_cluster(api_request_open(ctx, exchange));
+    if (request != NULL)
+        api_cluster(request);
 }
 
 static void get_replicas(void *ctx, struct http_exchange *exchange,
                          const struct http_params *params)
 {
+    struct api_request *request = api_request_accept(ctx, exchange);
     char db[NAME_BYTES] = "";
     char table[NAME_BYTES] = "";
 
     (void)params;
-    http_request_query(http_exchange_request(exchange), "db", 0, db, sizeof db);
-    http_request_query(http_exchange_request(exchange), "table", 0, table, sizeof table);
-    ask_table(ctx, exchange, QUERY_REPLICAS, db, table, "");
-}
-
-static void post_declare_lost(void *ctx, struct http_exchange *exchange,
-                              const struct http_params *params)
-{
-    ask_table(ctx, exchange, QUERY_DECLARE_LOST, params->value[0], params->value[1],
-              http_exchange_request(exchange)->query);
-}
-
-static void get_coordinators(void *ctx, struct http_exchange *exchange,
-                             const struct http_params *params)
-{
-    (void)params;
-    api_coordinators(api_request_open(ctx, exchange), "list");
-}
-
-static void post_coordinators(void *ctx, struct http_exchange *exchange,
-                              const struct http_params *params)
-{
-    api_coordinators(api_request_open(ctx, exchange), params->value[0]);
-}
-
-static void get_state(void *ctx, struct http_exchange *exchange, const struct http_params *params)
-{
-    (void)params;
-    api_state(api_request_open(ctx, exchange));
+    if (request == NULL)
+        return;
+    http_query_text(&request->query, "db", db, sizeof db);
+    http_query_text(&request->query, "table", table, sizeof table);
+    api_request_query(request, QUERY_REPLICAS, db, table, "", slice_of(NULL, 0));
 }
 
 static void get_nodes(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
-    struct api_request *request = api_request_open(ctx, exchange);
+    struct api_request *request = api_request_accept(ctx, exchange);
 
     (void)params;
-    if (api_request_authorize(request))
+    if (request != NULL)
         api_request_query(request, QUERY_NODES, "", "", "", slice_of(NULL, 0));
-}
-
-static void post_node(void *ctx, struct http_exchange *exchange, const struct http_params *params)
-{
-    struct api_request *request = api_request_open(ctx, exchange);
-    char order[2 * HTTP_PARAM_BYTES + 2];
-
-    if (!api_request_authorize(request))
-        return;
-    snprintf(order, sizeof order, "%s %s", params->value[1], params->value[0]);
-    api_request_query(request, QUERY_NODE_ORDER, "", "", "", slice_str(order));
 }
 
 /* ---- statements ---- */
@@ -216,17 +187,33 @@ static void run_statement(struct api_request *request)
 
 static void post_query(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
-    struct api_request *request = api_request_open(ctx, exchange);
+    struct api_request *request = api_request_accept(ctx, exchange);
 
-    if (!api_request_authorize(request))
+    if (request == NULL)
         return;
-    /* "information_schema" is what connectors name when they mean none. */
+    check_catalog(request, params->value[0]);
+    /* Connectors send "information_schema" to mean no default database. */
     if (params->count > 1 && strcmp(params->value[1], "information_schema") != 0)
         memcpy(request->db, params->value[1], sizeof request->db);
     api_request_read(request, QUERY_TEXT_MAX, run_statement);
 }
 
 /* ---- this node ---- */
+
+/* For comparing coordinators. Expensive: it encodes the whole state. */
+static void get_state(void *ctx, struct http_exchange *exchange, const struct http_params *params)
+{
+    struct api_request *request = api_request_accept(ctx, exchange);
+    struct buf json = BUF_INIT;
+
+    (void)params;
+    if (request == NULL || !api_request_check_params(request))
+        return;
+    const struct consensus *consensus = request->api->link->dispatch->consensus;
+    buf_printf(&json, "{\"applied_index\":%" PRIu64 ",\"state_hash\":\"%016" PRIx64 "\"}",
+               consensus->ops->applied_index(consensus), state_hash(consensus_state(consensus)));
+    api_respond_json(request, &json);
+}
 
 static void get_root(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
@@ -268,28 +255,28 @@ static void get_metrics(void *ctx, struct http_exchange *exchange, const struct 
     buf_close(&out);
 }
 
-/* Literal paths stand before patterns that would take them too. */
+/* The first match wins. A database may be named "nodes", "coordinators" or "query". */
 static const struct http_route routes[] = {
     {"GET", "/", get_root},
     {"GET", "/metrics", get_metrics},
     {"GET", "/api/bootstrap", get_bootstrap},
     {"GET", "/api/health", get_health},
-    {"GET", "/api/backends", get_backends},
+    {"GET", "/api/backends", api_backends},
     {"GET", "/api/cluster", get_cluster},
     {"GET", "/api/_replicas", get_replicas},
-    {"POST", "/api/{db}/{table}/_declare_lost", post_declare_lost},
-    {"GET", "/api/coordinators", get_coordinators},
+    {"POST", "/api/{db}/{table}/_declare_lost", api_declare_lost},
+    {"POST", "/api/{db}/_cancel", post_cancel},
+    {"GET", "/api/coordinators", api_coordinators},
     {"GET", "/api/state", get_state},
-    {"POST", "/api/coordinators/{verb}", post_coordinators},
+    {"POST", "/api/coordinators/{action}", api_coordinators},
     {"GET", "/api/nodes", get_nodes},
-    {"POST", "/api/nodes/{id}/{order}", post_node},
-    {"POST", "/api/query/{cluster}/{db}", post_query},
-    {"POST", "/api/query/{cluster}", post_query},
+    {"POST", "/api/nodes/{id}/{action}", api_node_admin},
+    {"POST", "/api/query/{catalog}/{db}", post_query},
+    {"POST", "/api/query/{catalog}", post_query},
     {"PUT", "/api/{db}/_stream_load_2pc", put_2pc},
     {"PUT", "/api/{db}/{table}/_stream_load_2pc", put_2pc},
     {"PUT", "/api/{db}/{table}/_stream_load", put_stream_load},
     {"GET", "/api/{db}/get_load_state", get_load_state},
-    {"POST", "/api/{db}/_cancel", post_cancel},
     {"GET", "/api/{db}/_timeline", get_timeline},
     {"GET", "/api/{db}/{table}/_timeline", get_timeline},
     {"GET", "/api/{db}/{table}/_schema", get_schema},

@@ -141,7 +141,7 @@ void api_cluster(struct api_request *request)
     struct buf header = BUF_INIT;
     struct gather *gather;
 
-    if (!api_request_authorize(request))
+    if (!api_request_check_params(request))
         return;
     gather = calloc(1, sizeof *gather);
     TG_CHECK_MEMORY(gather != NULL);

@@ -39,6 +39,7 @@ struct api_request *api_request_open(struct api *api, struct http_exchange *exch
 
     TG_CHECK_MEMORY(request != NULL);
     request->api = api;
+    request->query.text = "";
     request->exchange = exchange;
     request->refcount = 1; /* held by the exchange */
     http_exchange_on_close(exchange, exchange_closed, request);
@@ -52,33 +53,29 @@ static void on_leader_reply(void *data, const struct rpc_reply *response)
     struct api_request *request = data;
 
     if (request->exchange != NULL)
-        request->on_reply(request, response->err, response->message, response->head);
+        request->on_reply(request, response);
     api_request_unref(request);
 }
 
-void api_request_call(struct api_request *request, uint16_t type, struct buf *header,
-                      uint64_t timeout_ms,
-                      void (*on_reply)(struct api_request *request, int err, const char *error,
-                                       struct slice header))
+void api_request_call(struct api_request *request, uint16_t type, const void *message,
+                      uint64_t timeout_ms, api_reply_handler *on_reply)
 {
+    struct buf header = BUF_INIT;
+
+    if (message != NULL)
+        record_encode(message_find(type)->request, message, &header);
     request->on_reply = on_reply;
     api_request_ref(request);
-    leader_client_call(request->api->link->client, type, header, timeout_ms, timeout_ms,
+    leader_client_call(request->api->link->client, type, &header, timeout_ms, timeout_ms,
                        on_leader_reply, request);
 }
 
-static void on_query_reply(struct api_request *request, int err, const char *error,
-                           struct slice header)
+static void on_query_reply(struct api_request *request, const struct rpc_reply *response)
 {
-    struct msg_query_reply reply = {0};
+    struct msg_query_reply reply;
 
-    if (err == 0)
-        err = msg_query_reply_decode(header, &reply);
-    if (err == 0)
-        api_respond_data(request, slice_of(reply.data.data, reply.data.len));
-    else
-        api_respond_leader_error(request, err, error);
-    msg_query_reply_close(&reply);
+    if (api_decode_reply(request, response, msg_query_reply_record, &reply))
+        api_respond_json(request, &reply.data);
 }
 
 void api_request_key(struct api_request *request, uint64_t *hi, uint64_t *lo)
@@ -89,31 +86,39 @@ void api_request_key(struct api_request *request, uint64_t *hi, uint64_t *lo)
     } while (*hi == 0 || *lo == 0); /* zero means no key */
 }
 
-static bool copy_name(char *out, size_t cap, const char *name)
+bool api_request_check_params(struct api_request *request)
 {
-    return snprintf(out, cap, "%s", name) < (int)cap;
+    if (http_query_finish(&request->query) == 0)
+        return true;
+    api_respond_error(request, 403, request->query.msg.text);
+    return false;
+}
+
+bool api_request_copy_name(struct api_request *request, char *out, size_t cap, const char *name)
+{
+    if (snprintf(out, cap, "%s", name) < (int)cap)
+        return true;
+    api_respond_error(request, 1,
+                      "errCode = 2, detailMessage = database, table or label name is too long");
+    return false;
 }
 
 void api_request_query(struct api_request *request, enum query_kind kind, const char *db,
                        const char *table, const char *label, struct slice text)
 {
     struct msg_query message = {.kind = kind};
-    struct buf header = BUF_INIT;
 
-    if (!copy_name(message.db, sizeof message.db, db) ||
-        !copy_name(message.table, sizeof message.table, table) ||
-        !copy_name(message.label, sizeof message.label, label)) {
-        api_respond_error(request, 1,
-                          "errCode = 2, detailMessage = database, table or label name is too long");
+    if (!api_request_check_params(request) ||
+        !api_request_copy_name(request, message.db, sizeof message.db, db) ||
+        !api_request_copy_name(request, message.table, sizeof message.table, table) ||
+        !api_request_copy_name(request, message.label, sizeof message.label, label))
         return;
-    }
     snprintf(message.user, sizeof message.user, "%.*s", NAME_BYTES - 1, request->user.user);
     buf_append(&message.text, text.data, text.len);
     api_request_key(request, &message.request_hi, &message.request_lo);
-    msg_query_encode(&message, &header);
-    msg_query_close(&message);
-    api_request_call(request, MSG_QUERY, &header, request->api->options.call_timeout_ms,
+    api_request_call(request, MSG_QUERY, &message, request->api->options.call_timeout_ms,
                      on_query_reply);
+    msg_query_close(&message);
 }
 
 /* ---- Request body ---- */
@@ -182,14 +187,16 @@ int api_request_check_user(struct api_request *request, struct tg_errmsg *msg)
     return 0;
 }
 
-bool api_request_authorize(struct api_request *request)
+struct api_request *api_request_accept(struct api *api, struct http_exchange *exchange)
 {
+    struct api_request *request = api_request_open(api, exchange);
     struct tg_errmsg msg;
 
+    request->query.text = http_exchange_request(exchange)->query;
     if (api_request_check_user(request, &msg) == 0)
-        return true;
+        return request;
     api_respond_error(request, 401, msg.text);
-    return false;
+    return NULL;
 }
 
 /* ---- Responses ---- */
@@ -211,6 +218,13 @@ static void respond_envelope(struct api_request *request, int status, const char
 void api_respond_data(struct api_request *request, struct slice data)
 {
     respond_envelope(request, 200, "success", 0, data);
+}
+
+void api_respond_json(struct api_request *request, struct buf *json)
+{
+    TG_CHECK_MEMORY(json->err == 0);
+    api_respond_data(request, slice_of(json->data, json->len));
+    buf_close(json);
 }
 
 static void respond_error(struct api_request *request, int status, int code, const char *text)
@@ -237,18 +251,22 @@ void api_respond_status(struct api_request *request, int status, const char *tex
     respond_error(request, status, status, text);
 }
 
-void api_respond_leader_error(struct api_request *request, int err, const char *error)
+bool api_decode_reply(struct api_request *request, const struct rpc_reply *response,
+                      record_type *type, void *reply)
 {
+    int err = response->err != 0 ? response->err : record_decode(type, response->head, reply);
     struct tg_errmsg text;
 
-    if (error[0] == '\0')
-        error = tg_err_sentence(err);
+    if (err == 0)
+        return true;
+    const char *error = response->message[0] != '\0' ? response->message : tg_err_sentence(err);
     if (tg_err_retry_at_leader(err)) {
         respond_error(request, 503, 500, error);
     } else {
         tg_fail(&text, err, "errCode = 2, detailMessage = %s", error);
         respond_error(request, 200, 1, text.text);
     }
+    return false;
 }
 
 void api_respond_load_error(struct api_request *request, const char *text)

@@ -4,6 +4,7 @@
 #ifndef TG_COORDINATOR_API_API_REQUEST_H
 #define TG_COORDINATOR_API_API_REQUEST_H
 
+#include "common/http/http_query.h"
 #include "common/http/http_router.h"
 #include "common/net/auth.h"
 #include "common/proto/msg_query.h"
@@ -20,16 +21,21 @@ struct api {
 
 #define API_JSON "application/json;charset=utf-8"
 
+struct api_request;
+typedef void api_reply_handler(struct api_request *request, const struct rpc_reply *response);
+
 struct api_request {
     struct api *api;
     struct http_exchange *exchange; /* NULL once it is closed */
     unsigned refcount;
     struct auth_basic user;
+    struct http_query query;
     char db[HTTP_PARAM_BYTES];
     struct buf body;
     size_t body_max;
     void (*body_done)(struct api_request *request);
-    void (*on_reply)(struct api_request *request, int err, const char *error, struct slice header);
+    api_reply_handler *on_reply;
+    bool alive_only;              /* for /api/backends */
     struct msg_txn_2pc two_phase; /* for _stream_load_2pc */
 };
 
@@ -38,15 +44,16 @@ struct api_request *api_request_open(struct api *api, struct http_exchange *exch
 void api_request_ref(struct api_request *request);
 void api_request_unref(struct api_request *request);
 
-/* Calls the leader, taking ownership of header. on_reply is skipped if the client has
+/* Sends the leader `message`, the request record of `type`. on_reply is skipped if the client has
  * disconnected. */
-void api_request_call(struct api_request *request, uint16_t type, struct buf *header,
-                      uint64_t timeout_ms,
-                      void (*on_reply)(struct api_request *request, int err, const char *error,
-                                       struct slice header));
+void api_request_call(struct api_request *request, uint16_t type, const void *message,
+                      uint64_t timeout_ms, api_reply_handler *on_reply);
+/* For an api_reply_handler: decodes the reply, or responds with the error and returns false. */
+bool api_decode_reply(struct api_request *request, const struct rpc_reply *response,
+                      record_type *type, void *reply);
 /* Generates a random, nonzero idempotency key. */
 void api_request_key(struct api_request *request, uint64_t *hi, uint64_t *lo);
-/* Sends a MSG_QUERY and responds with its result. text may be empty. */
+/* Checks the parameters, sends a MSG_QUERY and responds with its result. */
 void api_request_query(struct api_request *request, enum query_kind kind, const char *db,
                        const char *table, const char *label, struct slice text);
 /* Reads the body (at most max bytes), then calls done. */
@@ -55,18 +62,22 @@ void api_request_read(struct api_request *request, size_t max,
 
 /* Authenticates the request and sets request->user. Returns 0 or TG_DENIED. */
 int api_request_check_user(struct api_request *request, struct tg_errmsg *msg);
-/* Like api_request_check_user, but responds and returns false on failure. */
-bool api_request_authorize(struct api_request *request);
+/* Opens and authenticates a request. On failure, responds and returns NULL. */
+struct api_request *api_request_accept(struct api *api, struct http_exchange *exchange);
+/* Call after reading request->query. On an invalid parameter, responds and returns false. */
+bool api_request_check_params(struct api_request *request);
+/* Copies a name from the URL. If it does not fit, responds and returns false. */
+bool api_request_copy_name(struct api_request *request, char *out, size_t cap, const char *name);
 
 /* Responds in Doris's envelope, {"msg":...,"code":...,"data":...,"count":0}. data is JSON. */
 void api_respond_data(struct api_request *request, struct slice data);
+/* The same, taking ownership of json. */
+void api_respond_json(struct api_request *request, struct buf *json);
 /* Responds with HTTP 200, as Doris does, and an error code in the envelope: 1 "Error", 401
  * "Unauthorized", 403 "Bad Request", 404 "Not Found" or 500 "Internal Error". */
 void api_respond_error(struct api_request *request, int code, const char *text);
 /* Responds with a real HTTP error status, for reads: a client would take a 200 body for rows. */
 void api_respond_status(struct api_request *request, int status, const char *text);
-/* Responds with an error from the leader; HTTP 503 if a retry may help. */
-void api_respond_leader_error(struct api_request *request, int err, const char *error);
 /* Responds with {"status":"FAILED","msg":...}, the error format of the load endpoints. */
 void api_respond_load_error(struct api_request *request, const char *text);
 

@@ -16,11 +16,13 @@ static void respond(struct api_request *request, int status, const struct msg_tx
     buf_close(&out);
 }
 
-static void on_reply(struct api_request *request, int err, const char *error, struct slice header)
+static void on_reply(struct api_request *request, const struct rpc_reply *response)
 {
+    const char *error = response->message;
+    int err = response->err;
     struct msg_txn_2pc_reply reply;
 
-    if (err == 0 && msg_txn_2pc_reply_decode(header, &reply) != 0)
+    if (err == 0 && msg_txn_2pc_reply_decode(response->head, &reply) != 0)
         err = TG_UNKNOWN_OUTCOME;
     if (err == 0) {
         respond(request, 200, &reply);
@@ -46,7 +48,6 @@ void api_txn_2pc(struct api_request *request, const char *db)
     };
     struct msg_txn_2pc_reply refusal;
     struct tg_errmsg msg;
-    struct buf header = BUF_INIT;
 
     if (api_request_check_user(request, &msg) != 0) {
         api_respond_load_error(request, msg.text);
@@ -59,6 +60,5 @@ void api_txn_2pc(struct api_request *request, const char *db)
     }
     api_request_key(request, &message->request_hi, &message->request_lo);
     message->wait_visible_ms = options->commit_visible_wait_ms;
-    msg_txn_2pc_encode(message, &header);
-    api_request_call(request, MSG_TXN_2PC, &header, options->txn_timeout_ms, on_reply);
+    api_request_call(request, MSG_TXN_2PC, message, options->txn_timeout_ms, on_reply);
 }

@@ -287,16 +287,18 @@ static void barrier_passed(struct consensus_request *request, int err,
         answer(call, entry == MEMBERS_ENTRY_START);
 }
 
-int members_call(struct members_calls *calls, struct slice head, members_done *done, void *data)
+int members_call(struct members_calls *calls, const struct msg_coordinator *message,
+                 members_done *done, void *data)
 {
     struct call *call = calloc(1, sizeof *call);
     struct tg_errmsg msg = {{0}};
 
     TG_CHECK_MEMORY(call != NULL);
-    int err = msg_coordinator_decode(head, &call->message);
-    if (err != 0 || calls->consensus->ops->servers == NULL) {
+    int err = 0;
+    call->message = *message;
+    if (calls->consensus->ops->servers == NULL) {
         free(call);
-        return err != 0 ? err : TG_UNSUPPORTED;
+        return TG_UNSUPPORTED;
     }
     call->calls = calls;
     call->done = done;

@@ -24,7 +24,8 @@ int members_calls_open(struct loop *loop, struct consensus *consensus, struct cl
 /* Consensus must be closed. NULL is fine. */
 void members_calls_close(struct members_calls *calls);
 /* 0 and done will be called (or was), or an error and it will not. */
-int members_call(struct members_calls *calls, struct slice head, members_done *done, void *data);
+int members_call(struct members_calls *calls, const struct msg_coordinator *message,
+                 members_done *done, void *data);
 
 /* The replicated list as messages carry it. */
 void members_infos(const struct coordinators *coordinators, struct coordinator_infos *infos);

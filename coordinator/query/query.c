@@ -65,6 +65,13 @@ static void cancel(struct consensus_request *request, int err, const struct appl
 
 /* ---- Routing ---- */
 
+static query_printer *const printers[QUERY_KIND_END] = {
+    [QUERY_LOAD_STATE] = query_print_load_state, [QUERY_SCHEMA] = query_print_schema,
+    [QUERY_COUNT] = query_print_count,           [QUERY_TIMELINE] = query_print_timeline,
+    [QUERY_HEALTH] = query_print_health,         [QUERY_CLUSTER] = query_print_cluster,
+    [QUERY_NODES] = query_print_nodes,           [QUERY_REPLICAS] = query_print_replicas,
+};
+
 void query_run(const struct query_context *context, const struct msg_query *message,
                query_done *done, void *data)
 {
@@ -81,47 +88,15 @@ void query_run(const struct query_context *context, const struct msg_query *mess
     call->done = done;
     call->data = data;
     call->started_ms = query_now_ms(call);
-    switch (message->kind) {
-    case QUERY_STATEMENT:
+    if (buf_cstr(&call->text) == NULL) {
+        query_fail(call, TG_NOMEM, "");
+    } else if (message->kind == QUERY_STATEMENT) {
         query_statement(call);
-        return;
-    case QUERY_LOAD_STATE:
-        query_read(call, query_print_load_state);
-        return;
-    case QUERY_CANCEL:
+    } else if (message->kind == QUERY_CANCEL) {
         call->request.done = cancel;
         consensus_barrier(context->consensus, 0, &call->request);
-        return;
-    case QUERY_SCHEMA:
-        query_read(call, query_print_schema);
-        return;
-    case QUERY_COUNT:
-        query_read(call, query_print_count);
-        return;
-    case QUERY_BACKENDS:
-        query_read(call, query_print_backends);
-        return;
-    case QUERY_TIMELINE:
-        query_read(call, query_print_timeline);
-        return;
-    case QUERY_HEALTH:
-        query_read(call, query_print_health);
-        return;
-    case QUERY_CLUSTER:
-        query_read(call, query_print_cluster);
-        return;
-    case QUERY_NODES:
-        query_read(call, query_print_nodes);
-        return;
-    case QUERY_NODE_ORDER:
-        query_node_order(call);
-        return;
-    case QUERY_REPLICAS:
-        query_read(call, query_print_replicas);
-        return;
-    case QUERY_KIND_END:
-    case QUERY_DECLARE_LOST:
-        break; /* the dispatcher's */
+    } else {
+        TG_CHECK(printers[message->kind] != NULL);
+        query_read(call, printers[message->kind]);
     }
-    query_fail(call, TG_UNSUPPORTED, "unknown kind of question");
 }

@@ -24,7 +24,7 @@ struct query_call {
     char table[NAME_BYTES];
     char label[LABEL_BYTES];
     struct request_key key; /* a statement's idempotency key */
-    struct buf text;
+    struct buf text;        /* NUL-terminated */
     struct ddl ddl;
     bool has_ddl;
     query_printer *print;
@@ -67,13 +67,10 @@ void query_statement(struct query_call *call);
 query_printer query_print_load_state;
 query_printer query_print_schema;
 query_printer query_print_count;
-query_printer query_print_backends;
 query_printer query_print_health;
 query_printer query_print_replicas;
 query_printer query_print_cluster;
 query_printer query_print_nodes;
-/* "decommission 3": an order about a participant. */
-void query_node_order(struct query_call *call);
 query_printer query_print_timeline;
 query_printer query_print_databases;
 query_printer query_print_tables;

@@ -1,43 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* /api/health and the leader's part of /api/cluster. */
-#include <stdlib.h>
-#include <string.h>
-
 #include "coordinator/query/query_call.h"
 
 static bool is_alive(const struct query_call *call, const struct member *member)
 {
     return health_is_online(call->context.health, member->node, query_now_ms(call));
-}
-
-int query_print_backends(const struct query_call *call, struct json_writer *out,
-                         struct tg_errmsg *msg)
-{
-    const struct members *members = &query_state(call)->members;
-    bool alive_only = slice_equal_str(slice_of(call->text.data, call->text.len), "alive");
-
-    (void)msg;
-    json_writer_object(out);
-    json_writer_key(out, "backends");
-    json_writer_array(out);
-    for (uint32_t i = 0; i < members->count; i++) {
-        const struct member *member = &members->list[i];
-        const char *colon = strrchr(member->http, ':');
-        bool alive = health_is_reachable(call->context.health, member->node, query_now_ms(call));
-
-        /* No client should begin anything on one that is on its way out. */
-        if (colon == NULL || member->draining || (alive_only && !alive))
-            continue;
-        json_writer_object(out);
-        json_writer_key(out, "ip");
-        json_writer_slice(out, slice_of(member->http, (size_t)(colon - member->http)));
-        json_member_uint(out, "http_port", strtoull(colon + 1, NULL, 10));
-        json_member_bool(out, "is_alive", alive);
-        json_writer_object_end(out);
-    }
-    json_writer_array_end(out);
-    json_writer_object_end(out);
-    return 0;
 }
 
 int query_print_health(const struct query_call *call, struct json_writer *out,

@@ -1,11 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* /api/nodes: each participant's state and replica counts. */
-#include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-
-#include "common/base/check.h"
 #include "coordinator/query/query_call.h"
 #include "coordinator/state/move.h"
 
@@ -22,11 +16,6 @@ struct tablet_counts {
     uint64_t under_replicated; /* with fewer healthy replicas than replication_num */
     txn_id blocker;            /* transaction that delays a move, or 0 */
 };
-
-static bool is_alive(const struct query_call *call, node_id node)
-{
-    return health_is_alive(call->context.health, node, query_now_ms(call));
-}
 
 /* by_node is parallel to the member list. */
 static void count_replicas(const struct state *state, struct node_counts *by_node,
@@ -60,8 +49,10 @@ static void count_replicas(const struct state *state, struct node_counts *by_nod
     }
 }
 
-static const char *state_name(const struct member *member, uint64_t replicas)
+const char *query_node_state(const struct member *member, uint64_t replicas)
 {
+    if (member == NULL)
+        return "dropped";
     if (!member->draining)
         return "active";
     return replicas > 0 ? "draining" : "decommissioned";
@@ -76,10 +67,11 @@ static void print_node(const struct query_call *call, const struct member *membe
     json_member_uint(out, "id", member->node);
     json_member_str(out, "http", member->http);
     json_member_str(out, "rpc", member->rpc);
-    json_member_bool(out, "alive", health_is_online(call->context.health, member->node, query_now_ms(call)));
+    json_member_bool(out, "alive",
+                     health_is_online(call->context.health, member->node, query_now_ms(call)));
     json_member_uint(out, "silent_ms",
                      health_silent_ms(call->context.health, member->node, query_now_ms(call)));
-    json_member_str(out, "state", state_name(member, node_counts->replicas));
+    json_member_str(out, "state", query_node_state(member, node_counts->replicas));
     json_member_uint(out, "tablets", node_counts->replicas);
     json_member_uint(out, "behind", node_counts->behind);
     json_member_uint(out, "joining", node_counts->joining);
@@ -118,131 +110,4 @@ int query_print_nodes(const struct query_call *call, struct json_writer *out, st
     json_member_uint(out, "replicas_behind", state->catalog.behind_count);
     json_writer_object_end(out);
     return 0;
-}
-
-/* ---- orders ---- */
-
-static void order_applied(struct consensus_request *request, int err,
-                          const struct apply_result *result)
-{
-    struct query_call *call = request->data;
-    struct buf json = BUF_INIT;
-    struct json_writer out;
-
-    if (err == 0)
-        err = result->err;
-    if (err != 0) {
-        query_fail(call, err, result != NULL ? result->msg.text : "");
-        return;
-    }
-    const struct state *state = query_state(call);
-    const struct member *member = members_find(&state->members, result->node);
-    json_writer_init(&out, &json, 0);
-    json_writer_object(&out);
-    json_member_uint(&out, "id", result->node);
-    json_member_str(&out, "state",
-                    member == NULL ? "dropped"
-                                   : state_name(member, move_replicas(state, member->node)));
-    json_writer_object_end(&out);
-    query_respond(call, &json);
-}
-
-/* Those that could take what the node has. */
-static uint32_t count_takers(const struct query_call *call, node_id except)
-{
-    const struct members *members = &query_state(call)->members;
-    uint32_t count = 0;
-
-    for (uint32_t i = 0; i < members->count; i++)
-        count += members->list[i].node != except && !members->list[i].draining &&
-                 is_alive(call, members->list[i].node);
-    return count;
-}
-
-static int check_decommission(const struct query_call *call, const struct member *member,
-                              struct tg_errmsg *msg)
-{
-    const struct state *state = query_state(call);
-    uint32_t active = members_active(&state->members, member->node);
-    uint32_t takers = count_takers(call, member->node);
-
-    if (member->draining)
-        return 0;
-    int err = move_check_drain(state, member->node, active, msg);
-    if (err == 0 && move_check_drain(state, member->node, takers, NULL) != 0)
-        err = tg_fail(msg, TG_REFUSED,
-                      "only %" PRIu32 " of the %" PRIu32
-                      " participants that would be left without participant %u are alive: too few "
-                      "for a table's replication_num",
-                      takers, active, member->node);
-    return err;
-}
-
-/* Who is alive is drained first; a dead one's replicas are made anew from others. */
-static int check_drop(const struct query_call *call, const struct member *member,
-                      struct tg_errmsg *msg)
-{
-    const struct state *state = query_state(call);
-    uint32_t replicas = move_replicas(state, member->node);
-
-    if (replicas > 0 && is_alive(call, member->node))
-        return tg_fail(msg, TG_REFUSED,
-                       "participant %u is alive and has %" PRIu32
-                       " replicas: decommission it, or stop it and wait until it counts as dead",
-                       member->node, replicas);
-    return move_check_drop(state, member->node, msg);
-}
-
-/* "decommission 3", "recommission 3", "drop 3". */
-static int parse_order(struct query_call *call, const struct member **member,
-                       struct command *command, struct tg_errmsg *msg)
-{
-    const char *text = buf_cstr(&call->text);
-    char verb[16];
-    unsigned node;
-    char more;
-
-    if (text == NULL)
-        return TG_NOMEM;
-    if (sscanf(text, "%15s %u%c", verb, &node, &more) != 2)
-        return tg_fail(msg, TG_INVALID, "'%s' is not decommission, recommission or drop and an id",
-                       text);
-    *member = members_find(&query_state(call)->members, node);
-    if (*member == NULL)
-        return tg_fail(msg, TG_NOT_FOUND, "there is no participant %u", node);
-    command->node = (struct command_node){.node = node, .epoch = (*member)->epoch};
-    if (strcmp(verb, "drop") == 0) {
-        command->type = COMMAND_NODE_DROP;
-        return check_drop(call, *member, msg);
-    }
-    command->type = COMMAND_NODE_DRAIN;
-    command->node.drain = strcmp(verb, "decommission") == 0;
-    if (!command->node.drain && strcmp(verb, "recommission") != 0)
-        return tg_fail(msg, TG_INVALID, "'%s' is not decommission, recommission or drop", verb);
-    return command->node.drain ? check_decommission(call, *member, msg) : 0;
-}
-
-/* Behind a barrier, so that what is refused is refused by the newest state. */
-static void order(struct consensus_request *request, int err, const struct apply_result *result)
-{
-    struct query_call *call = request->data;
-    const struct member *member = NULL;
-    struct command command = {0};
-    struct tg_errmsg msg = {{0}};
-
-    (void)result;
-    if (err == 0)
-        err = parse_order(call, &member, &command, &msg);
-    if (err != 0) {
-        query_fail(call, err, msg.text);
-        return;
-    }
-    call->request.done = order_applied;
-    consensus_propose(call->context.consensus, &command, &call->request);
-}
-
-void query_node_order(struct query_call *call)
-{
-    call->request.done = order;
-    consensus_barrier(call->context.consensus, 0, &call->request);
 }

@@ -7,19 +7,18 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
 #include "common/base/time_text.h"
-#include "common/http/http_server.h"
+#include "common/http/http_query.h"
 #include "coordinator/query/query_call.h"
 
-enum { TIMELINE_LIMIT_DEFAULT = 100, TIMELINE_WORD_BYTES = 24, TIMELINE_TIME_BYTES = 80 };
+enum { TIMELINE_LIMIT_DEFAULT = 100, TIMELINE_KEY_BYTES = 24, TIMELINE_TIME_BYTES = 80 };
 
 struct filter {
     uint64_t from_us;
     uint64_t to_us;
-    char action[TIMELINE_WORD_BYTES]; /* "" = all */
-    char state[TIMELINE_WORD_BYTES];
+    const char *action;            /* NULL = all */
+    const char *state;             /* NULL = all */
     char label[DDL_PATTERN_BYTES]; /* LIKE pattern, "" = all */
     uint64_t limit;
 };
@@ -44,110 +43,32 @@ struct instants {
 
 /* ---- Filter ---- */
 
-/* A named part of the query string; absent ones leave out as it is. */
-static int take_text(const struct http_request *query, const char *name, char *out, size_t cap,
-                     struct tg_errmsg *msg)
+static void parse_time(struct http_query *query, const char *name, uint64_t *us)
 {
-    int err = http_request_query(query, name, 0, out, cap);
+    char text[TIMELINE_TIME_BYTES];
+    struct tg_errmsg msg;
 
-    if (err == TG_NOT_FOUND)
-        return 0;
-    return err == 0 ? 0 : tg_fail(msg, TG_INVALID, "the value of %s is not usable", name);
-}
-
-static int take_time(const struct http_request *query, const char *name, uint64_t *us,
-                     struct tg_errmsg *msg)
-{
-    char text[TIMELINE_TIME_BYTES] = "";
-    struct tg_errmsg why = {{0}};
-    int err = take_text(query, name, text, sizeof text, msg);
-
-    if (err != 0 || text[0] == '\0')
-        return err;
-    if (time_text_parse(text, us, &why) != 0)
-        return tg_fail(msg, TG_INVALID, "parameter %s: %s", name, why.text);
-    return 0;
-}
-
-static int take_limit(const struct http_request *query, uint64_t *limit, struct tg_errmsg *msg)
-{
-    char text[TIMELINE_WORD_BYTES] = "";
-    char *end;
-    int err = take_text(query, "limit", text, sizeof text, msg);
-
-    if (err != 0 || text[0] == '\0')
-        return err;
-    *limit = strtoull(text, &end, 10);
-    if (*end != '\0' || text[0] == '-' || *limit == 0 || *limit > QUERY_ROWS_MAX)
-        return tg_fail(msg, TG_INVALID, "limit must be in 1..%d", QUERY_ROWS_MAX);
-    return 0;
-}
-
-/* One of the words, or nothing. */
-static int check_word(const char *name, const char *value, const char *const *words, size_t count,
-                      struct tg_errmsg *msg)
-{
-    struct buf list = BUF_INIT;
-
-    for (size_t i = 0; i < count; i++) {
-        if (value[0] == '\0' || strcasecmp(value, words[i]) == 0) {
-            buf_close(&list);
-            return 0;
-        }
-        buf_printf(&list, "%s%s", i > 0 ? ", " : "", words[i]);
-    }
-    tg_fail(msg, TG_INVALID, "%s=%s is none of %s", name, value, buf_cstr(&list));
-    buf_close(&list);
-    return TG_INVALID;
-}
-
-/* What is misspelt must not look like a timeline on which nothing was found. */
-static int check_filter(const struct http_request *query, const struct filter *filter,
-                        struct tg_errmsg *msg)
-{
-    static const char *const names[] = {"from", "to", "action", "state", "label", "limit"};
-    static const char *const actions[] = {
-        "commit",     "deltacommit",   "rollback",   "clean",         "savepoint", "restore",
-        "compaction", "logcompaction", "clustering", "replacecommit", "indexing"};
-    static const char *const states[] = {"REQUESTED", "INFLIGHT", "COMPLETED"};
-    char stranger[TIMELINE_WORD_BYTES];
-
-    if (http_request_stranger(query, names, sizeof names / sizeof names[0], stranger,
-                              sizeof stranger) == 0)
-        return tg_fail(msg, TG_INVALID,
-                       "unknown parameter '%s'; known are from, to, action, state, label, limit",
-                       stranger);
-    int err =
-        check_word("action", filter->action, actions, sizeof actions / sizeof actions[0], msg);
-    return err != 0
-               ? err
-               : check_word("state", filter->state, states, sizeof states / sizeof states[0], msg);
+    if (http_query_text(query, name, text, sizeof text) && time_text_parse(text, us, &msg) != 0)
+        http_query_fail(query, "parameter %s: %s", name, msg.text);
 }
 
 static int parse_filter(const struct query_call *call, struct filter *filter, struct tg_errmsg *msg)
 {
-    struct buf text = BUF_INIT;
-    struct http_request query = {0};
-    int err;
+    /* Apache Hudi's names, including actions that never occur here. */
+    static const char *const actions[] = {
+        "commit",     "deltacommit",   "rollback",   "clean",         "savepoint", "restore",
+        "compaction", "logcompaction", "clustering", "replacecommit", "indexing",  NULL};
+    static const char *const states[] = {"REQUESTED", "INFLIGHT", "COMPLETED", NULL};
+    struct http_query query = {.text = call->text.len > 0 ? (const char *)call->text.data : ""};
 
-    *filter = (struct filter){.to_us = UINT64_MAX, .limit = TIMELINE_LIMIT_DEFAULT};
-    buf_append(&text, call->text.data, call->text.len);
-    query.query = buf_cstr(&text);
-    err = query.query == NULL ? TG_NOMEM : take_time(&query, "from", &filter->from_us, msg);
-    if (err == 0)
-        err = take_time(&query, "to", &filter->to_us, msg);
-    if (err == 0)
-        err = take_text(&query, "action", filter->action, sizeof filter->action, msg);
-    if (err == 0)
-        err = take_text(&query, "state", filter->state, sizeof filter->state, msg);
-    if (err == 0)
-        err = take_text(&query, "label", filter->label, sizeof filter->label, msg);
-    if (err == 0)
-        err = take_limit(&query, &filter->limit, msg);
-    if (err == 0)
-        err = check_filter(&query, filter, msg);
-    buf_close(&text);
-    return err;
+    *filter = (struct filter){.to_us = UINT64_MAX};
+    parse_time(&query, "from", &filter->from_us);
+    parse_time(&query, "to", &filter->to_us);
+    filter->action = http_query_choice(&query, "action", actions);
+    filter->state = http_query_choice(&query, "state", states);
+    http_query_text(&query, "label", filter->label, sizeof filter->label);
+    filter->limit = http_query_uint(&query, "limit", 1, QUERY_ROWS_MAX, TIMELINE_LIMIT_DEFAULT);
+    return http_query_finish(&query) == 0 ? 0 : tg_fail(msg, query.err, "%s", query.msg.text);
 }
 
 /* The completion time, or the request time while incomplete. */
@@ -162,9 +83,9 @@ static bool filter_matches(const struct filter *filter, const struct instant *in
 
     if (at < filter->from_us || at > filter->to_us)
         return false;
-    if (filter->action[0] != '\0' && strcasecmp(filter->action, instant->action) != 0)
+    if (filter->action != NULL && strcmp(filter->action, instant->action) != 0)
         return false;
-    if (filter->state[0] != '\0' && strcasecmp(filter->state, instant->state) != 0)
+    if (filter->state != NULL && strcmp(filter->state, instant->state) != 0)
         return false;
     return filter->label[0] == '\0' ||
            (instant->record != NULL && ddl_like(filter->label, instant->record->label));
@@ -319,7 +240,7 @@ static int newest_first(const void *a, const void *b)
 static void print_time(struct json_writer *out, const char *name, uint64_t us)
 {
     char text[TIME_TEXT_SIZE];
-    char key[TIMELINE_WORD_BYTES];
+    char key[TIMELINE_KEY_BYTES];
 
     snprintf(key, sizeof key, "%s_us", name);
     json_writer_key(out, key);

@@ -47,9 +47,11 @@ static void print_origin(const struct state *state, const struct txn *txn, struc
     const struct request_key *key = txn->load_count > 0 ? &txn->loads[0].key : &txn->begin_key;
     const struct member *member = members_find(&state->members, key->node);
     char text[ADDRESS_BYTES + 8] = "FE: client";
+    char host[HOST_BYTES];
+    uint16_t port;
 
-    if (member != NULL)
-        snprintf(text, sizeof text, "BE: %.*s", (int)strcspn(member->http, ":"), member->http);
+    if (member != NULL && address_split(member->http, host, &port, NULL) == 0)
+        snprintf(text, sizeof text, "BE: %s", host);
     json_writer_str(out, text);
 }
 

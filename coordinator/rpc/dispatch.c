@@ -1,17 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A message to the leader to whoever handles it. */
+/* The handler table, and the handlers that only delegate to another module. */
 #include "coordinator/rpc/dispatch.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#include "common/proto/message.h"
-#include "common/proto/msg_query.h"
-#include "common/proto/msg_status.h"
 #include "coordinator/query/query.h"
-#include "coordinator/rpc/dispatch_lost.h"
-#include "coordinator/rpc/dispatch_member.h"
-#include "coordinator/rpc/dispatch_read.h"
+#include "coordinator/rpc/dispatch_request.h"
 
 const struct dispatch_peer *dispatch_peer_find(const struct dispatch *dispatch, uint64_t id)
 {
@@ -21,151 +16,122 @@ const struct dispatch_peer *dispatch_peer_find(const struct dispatch *dispatch, 
     return NULL;
 }
 
-static void fail(dispatch_done *done, void *data, int err)
+static void handle_status(struct dispatch_request *request)
 {
-    done(data, err, tg_err_sentence(err), slice_of(NULL, 0));
-}
-
-static void call_status(struct dispatch *dispatch, dispatch_done *done, void *data)
-{
+    const struct dispatch *dispatch = request->dispatch;
     const struct consensus_ops *ops = dispatch->consensus->ops;
-    struct msg_status_reply reply = {.coordinator = dispatch->self};
-    const struct state *state = consensus_state(dispatch->consensus);
-    struct buf head = BUF_INIT;
+    const struct state *state = request->state;
+    struct msg_status_reply *reply = request->reply;
 
-    reply.leader = ops->leader(dispatch->consensus);
-    const struct dispatch_peer *leader = dispatch_peer_find(dispatch, reply.leader);
+    reply->coordinator = dispatch->self;
+    reply->leader = ops->leader(dispatch->consensus);
+    const struct dispatch_peer *leader = dispatch_peer_find(dispatch, reply->leader);
     if (leader != NULL) {
-        snprintf(reply.leader_rpc, sizeof reply.leader_rpc, "%s", leader->rpc);
-        snprintf(reply.leader_http, sizeof reply.leader_http, "%s", leader->http);
+        snprintf(reply->leader_rpc, sizeof reply->leader_rpc, "%s", leader->rpc);
+        snprintf(reply->leader_http, sizeof reply->leader_http, "%s", leader->http);
     }
-    memcpy(reply.cluster_uuid, state->cluster_uuid, sizeof reply.cluster_uuid);
-    reply.term = ops->term(dispatch->consensus);
-    reply.applied_index = ops->applied_index(dispatch->consensus);
-    reply.last_stamp_us = state->stamp_us;
-    reply.of_cluster = dispatch->of_cluster && state->cluster_uuid[0] == '\0';
-    reply.wall_us = clock_wall_us(dispatch->clock);
-    reply.room = dispatch->room;
-    reply.disk_free_bytes = dispatch->disk_free_bytes;
-    members_infos(&state->coordinators, &reply.coordinators);
-    msg_status_reply_encode(&reply, &head);
-    done(data, head.err, "", slice_of(head.data, head.len));
-    buf_close(&head);
+    memcpy(reply->cluster_uuid, state->cluster_uuid, sizeof reply->cluster_uuid);
+    reply->term = ops->term(dispatch->consensus);
+    reply->applied_index = ops->applied_index(dispatch->consensus);
+    reply->last_stamp_us = state->stamp_us;
+    reply->of_cluster = dispatch->of_cluster && state->cluster_uuid[0] == '\0';
+    reply->wall_us = clock_wall_us(dispatch->clock);
+    reply->room = dispatch->room;
+    reply->disk_free_bytes = dispatch->disk_free_bytes;
+    members_infos(&state->coordinators, &reply->coordinators);
+    dispatch_reply(request);
 }
 
-/* Each decodes, hands over, closes. */
-
-static int call_begin(struct dispatch *dispatch, struct slice head, dispatch_done *done, void *data)
+static void handle_begin(struct dispatch_request *request)
 {
-    struct msg_txn_begin message;
-    int err = msg_txn_begin_decode(head, &message);
-
-    if (err == 0)
-        txn_manager_begin(dispatch->txns, &message, done, data);
-    return err;
+    txn_manager_begin(request->dispatch->txns, request->message, request->done, request->data);
+    dispatch_release(request);
 }
 
-static int call_load_done(struct dispatch *dispatch, struct slice head, dispatch_done *done,
-                          void *data)
+static void handle_load_done(struct dispatch_request *request)
 {
-    struct msg_load_done message;
-    int err = msg_load_done_decode(head, &message);
-
-    if (err != 0)
-        return err;
-    txn_manager_load_done(dispatch->txns, &message, done, data);
-    msg_load_done_close(&message);
-    return 0;
+    txn_manager_load_done(request->dispatch->txns, request->message, request->done, request->data);
+    dispatch_release(request);
 }
 
-static int call_load_failed(struct dispatch *dispatch, struct slice head, dispatch_done *done,
-                            void *data)
+static void handle_load_failed(struct dispatch_request *request)
 {
-    struct msg_load_failed message;
-    int err = msg_load_failed_decode(head, &message);
-
-    if (err == 0)
-        txn_manager_load_failed(dispatch->txns, &message, done, data);
-    return err;
+    txn_manager_load_failed(request->dispatch->txns, request->message, request->done,
+                            request->data);
+    dispatch_release(request);
 }
 
-static int call_2pc(struct dispatch *dispatch, struct slice head, dispatch_done *done, void *data)
+static void handle_2pc(struct dispatch_request *request)
 {
-    struct msg_txn_2pc message;
-    int err = msg_txn_2pc_decode(head, &message);
-
-    if (err == 0)
-        txn_manager_2pc(dispatch->txns, &message, done, data);
-    return err;
+    txn_manager_2pc(request->dispatch->txns, request->message, request->done, request->data);
+    dispatch_release(request);
 }
 
-static int call_query(struct dispatch *dispatch, struct slice head, dispatch_done *done, void *data)
+static void handle_query(struct dispatch_request *request)
 {
+    const struct dispatch *dispatch = request->dispatch;
     struct query_context context = {.consensus = dispatch->consensus,
                                     .health = dispatch->health,
                                     .clock = dispatch->clock,
                                     .waits = dispatch->waits,
                                     .self = dispatch->self};
-    struct msg_query message;
-    int err = msg_query_decode(head, &message);
 
-    if (err != 0)
-        return err;
-    if (message.kind == QUERY_DECLARE_LOST)
-        dispatch_lost(dispatch, &message, done, data);
-    else
-        query_run(&context, &message, done, data);
-    msg_query_close(&message);
-    return 0;
+    query_run(&context, request->message, request->done, request->data);
+    dispatch_release(request);
 }
 
-void dispatch_call(struct dispatch *dispatch, uint16_t type, struct slice head, dispatch_done *done,
-                   void *data)
+static void handle_coordinator(struct dispatch_request *request)
 {
-    int err;
+    struct members_calls *members = request->dispatch->members;
+    int err = members != NULL
+                  ? members_call(members, request->message, request->done, request->data)
+                  : TG_UNSUPPORTED;
 
-    if (type == MSG_STATUS) {
-        call_status(dispatch, done, data);
-        return;
-    }
-    if (!consensus_is_leader(dispatch->consensus) &&
-        !dispatch_read_wants_no_leader(dispatch, type, head)) {
-        fail(done, data, TG_NOT_LEADER);
-        return;
-    }
-    switch (type) {
-    case MSG_REGISTER:
-        err = dispatch_member_register(dispatch, head, done, data);
-        break;
-    case MSG_HEARTBEAT:
-        err = dispatch_member_heartbeat(dispatch, head, done, data);
-        break;
-    case MSG_COORDINATOR:
-        err = dispatch->members != NULL ? members_call(dispatch->members, head, done, data)
-                                        : TG_UNSUPPORTED;
-        break;
-    case MSG_TXN_BEGIN:
-        err = call_begin(dispatch, head, done, data);
-        break;
-    case MSG_LOAD_DONE:
-        err = call_load_done(dispatch, head, done, data);
-        break;
-    case MSG_LOAD_FAILED:
-        err = call_load_failed(dispatch, head, done, data);
-        break;
-    case MSG_TXN_2PC:
-        err = call_2pc(dispatch, head, done, data);
-        break;
-    case MSG_READ_POINT:
-        err = dispatch_read_point(dispatch, head, done, data);
-        break;
-    case MSG_QUERY:
-        err = call_query(dispatch, head, done, data);
-        break;
-    default:
-        err = TG_UNSUPPORTED;
-        break;
-    }
     if (err != 0)
-        fail(done, data, err);
+        dispatch_fail(request, err, "");
+    else
+        dispatch_release(request);
+}
+
+static const struct handler {
+    dispatch_step *run;
+    bool on_followers;
+} handlers[] = {
+    [MSG_STATUS] = {.run = handle_status, .on_followers = true},
+    [MSG_READ_POINT] = {.run = handle_read_point, .on_followers = true},
+    [MSG_REGISTER] = {.run = handle_register},
+    [MSG_HEARTBEAT] = {.run = handle_heartbeat},
+    [MSG_COORDINATOR] = {.run = handle_coordinator},
+    [MSG_NODE_ADMIN] = {.run = handle_node_admin},
+    [MSG_DECLARE_LOST] = {.run = handle_declare_lost},
+    [MSG_BACKENDS] = {.run = handle_backends},
+    [MSG_TXN_BEGIN] = {.run = handle_begin},
+    [MSG_LOAD_DONE] = {.run = handle_load_done},
+    [MSG_LOAD_FAILED] = {.run = handle_load_failed},
+    [MSG_TXN_2PC] = {.run = handle_2pc},
+    [MSG_QUERY] = {.run = handle_query},
+};
+
+void dispatch_call(struct dispatch *dispatch, uint16_t type, struct slice header,
+                   dispatch_done *done, void *data)
+{
+    bool is_leader = consensus_is_leader(dispatch->consensus);
+    bool known = type < sizeof handlers / sizeof handlers[0] && handlers[type].run != NULL;
+    struct dispatch_request *request = NULL;
+    int err = TG_UNSUPPORTED;
+
+    if (known && (is_leader || handlers[type].on_followers))
+        err = dispatch_request_open(message_find(type), header, &request);
+    if (request == NULL) {
+        /* Only the leader's rejection is final: it may run a newer version than this node. */
+        if (!is_leader)
+            err = TG_NOT_LEADER;
+        done(data, err, tg_err_sentence(err), slice_of(NULL, 0));
+        return;
+    }
+    request->dispatch = dispatch;
+    request->state = consensus_state(dispatch->consensus);
+    request->done = done;
+    request->data = data;
+    handlers[type].run(request);
 }

@@ -1,15 +1,58 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A message to the leader, from RPC or from this node's own HTTP, to whoever handles it. Only a
- * leader answers; every other coordinator says TG_NOT_LEADER, except to MSG_STATUS and to reads
- * that want no leader: with consistency=local, or of a past that can no longer change. */
+/* Routes requests, from RPC or from this node's HTTP API, to their handlers. Runs on the event
+ * loop.
+ * A follower serves MSG_STATUS, reads with consistency=local and reads of immutable history. It
+ * fails everything else with TG_NOT_LEADER. */
 #ifndef TG_COORDINATOR_RPC_DISPATCH_H
 #define TG_COORDINATOR_RPC_DISPATCH_H
 
-#include "coordinator/rpc/dispatch_call.h"
+#include <stdint.h>
 
-void dispatch_call(struct dispatch *dispatch, uint16_t type, struct slice head, dispatch_done *done,
-                   void *data);
-/* NULL for an id that the options do not name. */
+#include "common/base/buf.h"
+#include "common/base/clock.h"
+#include "common/proto/msg_admin.h"
+#include "coordinator/cluster/health.h"
+#include "coordinator/consensus/consensus.h"
+#include "coordinator/membership/members_call.h"
+#include "coordinator/query/query_waits.h"
+#include "coordinator/replica/repair_daemon.h"
+#include "coordinator/txn/publish_daemon.h"
+#include "coordinator/txn/txn_manager.h"
+
+/* A coordinator's addresses, from the configuration or the replicated state. */
+struct dispatch_peer {
+    uint64_t id;
+    char rpc[ADDRESS_BYTES];
+    char http[ADDRESS_BYTES];
+};
+enum { DISPATCH_PEERS_MAX = 2 * COORDINATORS_MAX };
+
+struct dispatch {
+    struct consensus *consensus;
+    struct txn_manager *txns;
+    struct health *health;
+    struct clock *clock;
+    struct query_waits *waits;
+    struct publish_daemon *publisher;
+    struct repair_daemon *repairs; /* NULL disables MSG_DECLARE_LOST */
+    struct members_calls *members; /* NULL disables MSG_COORDINATOR */
+    bool of_cluster;               /* the data directory belongs to a cluster */
+    enum status_room room;         /* free space on the local disk */
+    uint64_t disk_free_bytes;
+    uint64_t self;
+    uint32_t peer_count;
+    struct dispatch_peer peers[DISPATCH_PEERS_MAX];
+};
+
+/* Called exactly once, possibly before dispatch_call returns. The error message and the reply
+ * header are valid only during the call. */
+typedef void dispatch_done(void *data, int err, const char *error, struct slice header);
+
+void dispatch_call(struct dispatch *dispatch, uint16_t type, struct slice header,
+                   dispatch_done *done, void *data);
+/* Returns NULL for an unknown coordinator. */
 const struct dispatch_peer *dispatch_peer_find(const struct dispatch *dispatch, uint64_t id);
+/* Lists the backends from local state. A follower gets no heartbeats and reports all as alive. */
+void dispatch_list_backends(const struct dispatch *dispatch, struct msg_backends_reply *backends);
 
 #endif

@@ -123,7 +123,7 @@ static void nothing_is_lost_while_a_copy_is_good(void **state)
     test_replicas_table(&cluster, "safe", "DUPLICATE", 2, 0);
     test_replicas_row(&cluster, "safe", 1);
     assert_int_not_equal(declare_lost("safe", "", said, sizeof said), 0);
-    if (strstr(said, "nothing of table safe is lost") == NULL)
+    if (strstr(said, "table safe has no lost data") == NULL)
         fail_msg("it said: %s", said);
     assert_int_not_equal(declare_lost("nosuch", "", said, sizeof said), 0);
     assert_int_equal(test_row_count(port, "d", "safe", "_scan"), 1);

@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "common/proto/msg_admin.h"
 #include "coordinator/state/move.h"
 #include "tests/sim/sim_setup.h"
 
@@ -28,13 +29,15 @@ static void on_ordered(void *data, int err, struct slice head)
     sim_world_trace(&nodes->net->world, "node order ended err=%d", err);
 }
 
-static void order(struct sim_nodes *nodes, const char *verb, node_id node)
+static void order(struct sim_nodes *nodes, enum node_action action, node_id node)
 {
-    struct buf text = BUF_INIT;
-    buf_printf(&text, "%s %u", verb, node);
+    struct msg_node_admin message = {.action = action, .node = node};
+    struct buf header = BUF_INIT;
+    msg_node_admin_encode(&message, &header);
     nodes->ordering = true;
-    sim_world_trace(&nodes->net->world, "node order %s %u", verb, node);
-    sim_setup_node_order(nodes->net, nodes->coordinators, &text, on_ordered, nodes);
+    sim_world_trace(&nodes->net->world, "node admin action=%d node=%u", action, node);
+    sim_call_start(nodes->net, nodes->coordinators, SIM_CLIENT, MSG_NODE_ADMIN, &header, on_ordered,
+                   nodes);
 }
 
 static void add(struct sim_nodes *nodes)
@@ -58,7 +61,7 @@ static void drop(struct sim_nodes *nodes, node_id node)
     nodes->net->result->nodes_dropped++;
     participant->wanted = false;
     sim_participant_crash(participant, SIM_LOSS_NONE);
-    order(nodes, "drop", node);
+    order(nodes, NODE_DROP, node);
 }
 
 /* Planted: without a look at who is alive and what it has. */
@@ -96,7 +99,7 @@ static void look(struct sim_nodes *nodes)
         return;
     if (nodes->dropping != 0) {
         if (members_find(&state->members, nodes->dropping) != NULL)
-            order(nodes, "drop", nodes->dropping);
+            order(nodes, NODE_DROP, nodes->dropping);
         else
             nodes->dropping = 0;
         return;
@@ -115,13 +118,13 @@ static void look(struct sim_nodes *nodes)
     } else if (leaving == NULL && chance(nodes, 400) && state->members.count > 0) {
         uint64_t at = sim_world_below(&nodes->net->world, state->members.count);
         nodes->net->result->decommissions++;
-        order(nodes, "decommission", state->members.list[at].node);
+        order(nodes, NODE_DECOMMISSION, state->members.list[at].node);
     } else if (leaving != NULL && move_replicas(state, leaving->node) == 0) {
         if (chance(nodes, 600))
             drop(nodes, leaving->node);
     } else if (leaving != NULL && chance(nodes, 40)) {
         nodes->net->result->recommissions++;
-        order(nodes, "recommission", leaving->node);
+        order(nodes, NODE_RECOMMISSION, leaving->node);
     }
 }
 

@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/proto/message.h"
+#include "common/proto/msg_admin.h"
 #include "common/proto/msg_query.h"
 
 enum {
@@ -236,33 +237,22 @@ static void ask(struct sim_net *net, struct sim_coordinator **coordinators,
     sim_call_start(net, coordinators, SIM_CLIENT, MSG_QUERY, &head, done, data);
 }
 
-static void ask_text(struct sim_net *net, struct sim_coordinator **coordinators,
-                     enum query_kind kind, struct buf *text, sim_call_done *done, void *data)
-{
-    struct msg_query message = {.kind = kind, .text = *text};
-    buf_init(text);
-    ask(net, coordinators, &message, done, data);
-}
-
 void sim_setup_statement(struct sim_net *net, struct sim_coordinator **coordinators,
                          struct buf *text, sim_call_done *done, void *data)
 {
-    ask_text(net, coordinators, QUERY_STATEMENT, text, done, data);
-}
-
-void sim_setup_node_order(struct sim_net *net, struct sim_coordinator **coordinators,
-                          struct buf *text, sim_call_done *done, void *data)
-{
-    ask_text(net, coordinators, QUERY_NODE_ORDER, text, done, data);
+    struct msg_query message = {.kind = QUERY_STATEMENT, .text = *text};
+    buf_init(text);
+    ask(net, coordinators, &message, done, data);
 }
 
 void sim_setup_declare_lost(struct sim_net *net, struct sim_coordinator **coordinators,
                             unsigned number, bool force, sim_call_done *done, void *data)
 {
-    struct msg_query message = {.kind = QUERY_DECLARE_LOST, .text = BUF_INIT};
+    struct msg_declare_lost message = {.db = "db", .force = force};
+    struct buf header = BUF_INIT;
     snprintf(message.table, sizeof message.table, "t%u", number);
-    buf_append_str(&message.text, force ? "force=true" : "");
-    ask(net, coordinators, &message, done, data);
+    msg_declare_lost_encode(&message, &header);
+    sim_call_start(net, coordinators, SIM_CLIENT, MSG_DECLARE_LOST, &header, done, data);
 }
 
 void sim_setup_load_state(struct sim_net *net, struct sim_coordinator **coordinators,

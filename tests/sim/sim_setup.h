@@ -29,9 +29,6 @@ void sim_setup_create_text(const struct sim_net *net, unsigned number, struct bu
 /* Sends a statement to whoever leads. */
 void sim_setup_statement(struct sim_net *net, struct sim_coordinator **coordinators,
                          struct buf *text, sim_call_done *done, void *data);
-/* "decommission 3", "recommission 3", "drop 3". */
-void sim_setup_node_order(struct sim_net *net, struct sim_coordinator **coordinators,
-                          struct buf *text, sim_call_done *done, void *data);
 /* `tidegate declare-lost db t<number>`. */
 void sim_setup_declare_lost(struct sim_net *net, struct sim_coordinator **coordinators,
                             unsigned number, bool force, sim_call_done *done, void *data);

@@ -284,6 +284,11 @@ static void test_redirect_skips_dead_nodes(void **state)
     struct msg_heartbeat message = {.node = 3};
     fake_clock_advance_ms(&f->scene.clock, 5001);
     health_heard(&f->health, &message, clock_monotonic_ms(&f->scene.clock.clock));
+    expect(
+        f, "GET", "/api/backends?is_alive=TRUE", NULL,
+        ENVELOPE("{\"backends\":[{\"ip\":\"127.0.0.1\",\"http_port\":8042,\"is_alive\":true}]}"));
+    assert_non_null(
+        strstr(send_request(f, "GET", "/api/backends", "", NULL), "8041,\"is_alive\":false"));
     for (int i = 0; i < 4; i++) {
         send_request(f, "PUT", "/api/d/t/_stream_load", "", NULL);
         assert_int_equal(http_reply_header(&f->reply, "Location", location, sizeof location), 0);
@@ -316,6 +321,49 @@ static void test_two_phase_commit(void **state)
     text = send_request(f, "PUT", "/api/d/_stream_load_2pc",
                         "txn_operation: commit\r\ntxn_id: 1\r\n", NULL);
     assert_non_null(strstr(text, "\"FAILED\""));
+}
+
+static void test_invalid_parameters(void **state)
+{
+    static const struct {
+        const char *method, *target, *error;
+    } cases[] = {
+        {"POST", "/api/nodes/4294967298/drop", "invalid participant id"},
+        {"POST", "/api/nodes/-4294967294/drop", "invalid participant id"},
+        {"POST", "/api/nodes/2x/drop", "invalid participant id"},
+        {"POST", "/api/nodes/2/paint", "unknown action 'paint'"},
+        {"POST", "/api/nodes/2/drop?dry_run=true", "unknown parameter 'dry_run'"},
+        {"POST", "/api/d/t/_declare_lost?tablet=abc", "invalid tablet"},
+        {"POST", "/api/d/t/_declare_lost?tablet=", "invalid tablet"},
+        {"POST", "/api/d/t/_declare_lost?tablet=18446744073709551616", "invalid tablet"},
+        {"POST", "/api/d/t/_declare_lost?tablet=1&tablet=2", "more than once"},
+        {"POST", "/api/d/t/_declare_lost?tablet_id=1", "expected one of tablet, force"},
+        {"POST", "/api/d/t/_declare_lost?noforce=true", "unknown parameter"},
+        {"POST", "/api/d/t/_declare_lost?force=trueish", "invalid force"},
+        {"POST", "/api/coordinators/drop?id=2x", "invalid id"},
+        {"POST", "/api/coordinators/drop", "id is required"},
+        {"POST", "/api/coordinators/transfer?id=two", "invalid id"},
+        {"POST", "/api/coordinators/transfer?to=2", "unknown parameter"},
+        {"POST", "/api/coordinators/add?id=4&raft=h:1&rpc=h&http=h:3", "rpc must be host:port"},
+        {"POST", "/api/d/_cancel?label=job%zz", "invalid percent escape"},
+        {"POST", "/api/query/_cancel", "No label selected"},
+        {"POST", "/api/query/hive/d", "unknown catalog"},
+        {"GET", "/api/d/get_load_state?label=job%001", "invalid percent escape"},
+        {"GET", "/api/d/t/_count?version=1", "unknown parameter"},
+        {"GET", "/api/hive/d/t/_schema", "unknown catalog"},
+        {"GET", "/api/backends?is_alive=yes", "invalid is_alive"},
+        {"GET",
+         "/api/_replicas?db=ddddddddddddddddddddddddddddddddddddddddddddddddddddddddddddddddd",
+         "longer than 64 bytes"},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        const char *body = strstr(cases[i].target, "/query/") ? "{\"stmt\":\"DESC t\"}" : NULL;
+        const char *text = send_request(*state, cases[i].method, cases[i].target, "", body);
+        if (strstr(text, "\"code\":403") == NULL || strstr(text, cases[i].error) == NULL)
+            fail_msg("%s: %s", cases[i].target, text);
+    }
+    expect(*state, "POST", "/api/nodes/2/recommission", NULL,
+           ENVELOPE("{\"id\":2,\"state\":\"active\"}"));
 }
 
 static void lose(struct loop_call *call)
@@ -352,6 +400,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_strict_expect, setup_strict, teardown),
         TEST(test_redirect_skips_dead_nodes),
         TEST(test_two_phase_commit),
+        TEST(test_invalid_parameters),
         TEST(test_no_leader),
     };
 

@@ -354,12 +354,6 @@ static void test_health_and_cluster(void **state)
 
     fake_clock_advance_ms(&f->scene.clock, 5001);
     health_heard(&f->health, &message, clock_monotonic_ms(&f->scene.clock.clock));
-    expect(f, QUERY_BACKENDS, "", "", "",
-           "{\"backends\":[{\"ip\":\"127.0.0.1\",\"http_port\":8040,\"is_alive\":false},{\"ip\":"
-           "\"127.0.0.1\",\"http_port\":8041,\"is_alive\":false},{\"ip\":\"127.0.0.1\","
-           "\"http_port\":8042,\"is_alive\":true}]}");
-    expect(f, QUERY_BACKENDS, "", "", "alive",
-           "{\"backends\":[{\"ip\":\"127.0.0.1\",\"http_port\":8042,\"is_alive\":true}]}");
     expect(f, QUERY_HEALTH, "", "", "", "{\"online_backend_num\":1,\"total_backend_num\":3}");
     expect_part(f, QUERY_CLUSTER, "", "", "\"db\":\"d\",\"table\":\"t\"");
     expect_part(f, QUERY_CLUSTER, "", "", "\"leader\":1");
@@ -411,15 +405,16 @@ static void test_timeline_filters(void **state)
     expect_part(f, QUERY_TIMELINE, "t", "limit=1", "\"left_off\":true");
     expect_part(f, QUERY_TIMELINE, "", "action=deltacommit&label=first",
                 "\"tables\":[{\"table\":\"t\",\"version\":1,\"rows\":20}]");
-    expect_error(f, QUERY_TIMELINE, "t", "", "limit=0", TG_INVALID, "limit must be in 1..10000");
+    expect_error(f, QUERY_TIMELINE, "t", "", "limit=0", TG_INVALID,
+                 "invalid limit '0'; expected an integer in 1..10000");
     expect_error(f, QUERY_TIMELINE, "t", "", "limt=1", TG_INVALID,
-                 "unknown parameter 'limt'; known are from, to, action, state, label, limit");
+                 "unknown parameter 'limt'; expected one of from, to, action, state, label, limit");
     expect_error(f, QUERY_TIMELINE, "t", "", "state=done", TG_INVALID,
-                 "state=done is none of REQUESTED, INFLIGHT, COMPLETED");
-    expect_error(
-        f, QUERY_TIMELINE, "", "", "action=delta", TG_INVALID,
-        "action=delta is none of commit, deltacommit, rollback, clean, savepoint, restore, "
-        "compaction, logcompaction, clustering, replacecommit, indexing");
+                 "invalid state 'done'; expected one of REQUESTED, INFLIGHT, COMPLETED");
+    expect_error(f, QUERY_TIMELINE, "", "", "action=delta", TG_INVALID,
+                 "invalid action 'delta'; expected one of commit, deltacommit, rollback, clean, "
+                 "savepoint, restore, "
+                 "compaction, logcompaction, clustering, replacecommit, indexing");
     expect_error(
         f, QUERY_TIMELINE, "t", "", "from=yesterday", TG_INVALID,
         "parameter from: time 'yesterday' is neither RFC 3339 (2026-01-31T12:00:00.123456Z) "

@@ -1,0 +1,252 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Admin routes: URL to request record, and reply record to JSON. */
+#include "coordinator/api/api_admin.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/json.h"
+#include "common/proto/message.h"
+#include "common/proto/msg_coordinator.h"
+
+enum { COORDINATORS_CALL_MS = 15000 };
+
+/* ---- Coordinators ---- */
+
+static const char *status_name(const struct coordinator_info *info)
+{
+    static const char *const names[] = {"", "joins", "votes", "leaves"};
+
+    return info->standing < sizeof names / sizeof names[0] ? names[info->standing] : "";
+}
+
+static const char *role_name(const struct coordinator_fare *health)
+{
+    static const char *const names[] = {"none", "spare", "standby", "voter"};
+
+    return health->role < sizeof names / sizeof names[0] ? names[health->role] : "";
+}
+
+static const char *disk_name(const struct coordinator_fare *health)
+{
+    static const char *const names[] = {"free", "reserve", "full"};
+
+    return names[health->room];
+}
+
+static void print_coordinator(const struct msg_coordinator_reply *reply, uint32_t i,
+                              struct json_writer *out)
+{
+    const struct coordinator_info *info = &reply->coordinators.list[i];
+    const struct coordinator_fare *health = &reply->fares[i];
+
+    json_writer_object(out);
+    json_member_uint(out, "id", info->id);
+    json_member_str(out, "http", info->http);
+    json_member_str(out, "rpc", info->rpc);
+    json_member_str(out, "raft", info->raft);
+    json_member_str(out, "standing", status_name(info));
+    json_member_str(out, "role", role_name(health));
+    json_member_bool(out, "alive", health->alive);
+    json_member_bool(out, "leads", info->id == reply->leader);
+    json_member_uint(out, "log_index", health->match_index);
+    json_writer_key(out, "clock_ahead_us");
+    json_writer_int(out, health->ahead_us);
+    json_member_str(out, "disk", disk_name(health));
+    json_writer_object_end(out);
+}
+
+static void on_coordinators(struct api_request *request, const struct rpc_reply *response)
+{
+    struct msg_coordinator_reply reply;
+    struct buf json = BUF_INIT;
+    struct json_writer out;
+
+    if (!api_decode_reply(request, response, msg_coordinator_reply_record, &reply))
+        return;
+    json_writer_init(&out, &json, 0);
+    json_writer_object(&out);
+    json_member_uint(&out, "leader", reply.leader);
+    json_member_uint(&out, "log_index", reply.last_index);
+    json_member_uint(&out, "next_id", reply.coordinators.next_id);
+    json_writer_key(&out, "coordinators");
+    json_writer_array(&out);
+    for (uint32_t i = 0; i < reply.coordinators.count; i++)
+        print_coordinator(&reply, i, &out);
+    json_writer_array_end(&out);
+    json_writer_object_end(&out);
+    api_respond_json(request, &json);
+}
+
+static void parse_address(struct http_query *query, const char *name, char out[ADDRESS_BYTES])
+{
+    char host[HOST_BYTES];
+    uint16_t port;
+
+    if (!http_query_text(query, name, out, ADDRESS_BYTES) ||
+        address_split(out, host, &port, NULL) != 0)
+        http_query_fail(query, "parameter %s must be host:port", name);
+}
+
+static void parse_coordinator_action(struct http_query *query, const char *action,
+                                     struct msg_coordinator *message)
+{
+    if (strcmp(action, "add") == 0)
+        message->order = COORDINATOR_ADMIN_ADD;
+    else if (strcmp(action, "drop") == 0)
+        message->order = COORDINATOR_ADMIN_DROP;
+    else if (strcmp(action, "transfer") == 0)
+        message->order = COORDINATOR_ADMIN_TRANSFER;
+    else
+        http_query_fail(query, "unknown action '%s'; expected add, drop or transfer", action);
+    message->id = http_query_uint(query, "id", 0, UINT32_MAX, 0);
+    if (message->id == 0 && message->order != COORDINATOR_ADMIN_TRANSFER)
+        http_query_fail(query, "parameter id is required and must not be 0");
+    if (message->order == COORDINATOR_ADMIN_ADD) {
+        parse_address(query, "raft", message->raft);
+        parse_address(query, "rpc", message->rpc);
+        parse_address(query, "http", message->http);
+    }
+}
+
+void api_coordinators(void *ctx, struct http_exchange *exchange, const struct http_params *params)
+{
+    struct api_request *request = api_request_accept(ctx, exchange);
+    struct msg_coordinator message = {.order = COORDINATOR_ADMIN_LIST};
+
+    if (request == NULL)
+        return;
+    if (params->count > 0)
+        parse_coordinator_action(&request->query, params->value[0], &message);
+    if (api_request_check_params(request))
+        api_request_call(request, MSG_COORDINATOR, &message, COORDINATORS_CALL_MS, on_coordinators);
+}
+
+/* ---- Participants ---- */
+
+static void on_node_admin(struct api_request *request, const struct rpc_reply *response)
+{
+    struct msg_node_admin_reply reply;
+    struct buf json = BUF_INIT;
+    struct json_writer out;
+
+    if (!api_decode_reply(request, response, msg_node_admin_reply_record, &reply))
+        return;
+    json_writer_init(&out, &json, 0);
+    json_writer_object(&out);
+    json_member_uint(&out, "id", reply.node);
+    json_member_str(&out, "state", reply.state);
+    json_writer_object_end(&out);
+    api_respond_json(request, &json);
+}
+
+void api_node_admin(void *ctx, struct http_exchange *exchange, const struct http_params *params)
+{
+    struct api_request *request = api_request_accept(ctx, exchange);
+    const char *action = params->value[1];
+    struct msg_node_admin message = {0};
+
+    if (request == NULL)
+        return;
+    if (strcmp(action, "decommission") == 0)
+        message.action = NODE_DECOMMISSION;
+    else if (strcmp(action, "recommission") == 0)
+        message.action = NODE_RECOMMISSION;
+    else if (strcmp(action, "drop") == 0)
+        message.action = NODE_DROP;
+    else
+        http_query_fail(&request->query,
+                        "unknown action '%s'; expected decommission, recommission or drop", action);
+    message.node = (node_id)http_query_parse_uint(&request->query, "participant id",
+                                                  params->value[0], 1, UINT32_MAX);
+    if (api_request_check_params(request))
+        api_request_call(request, MSG_NODE_ADMIN, &message, request->api->options.call_timeout_ms,
+                         on_node_admin);
+}
+
+static void on_backends(struct api_request *request, const struct rpc_reply *response)
+{
+    struct msg_backends_reply reply;
+    struct buf json = BUF_INIT;
+    struct json_writer out;
+
+    if (!api_decode_reply(request, response, msg_backends_reply_record, &reply))
+        return;
+    json_writer_init(&out, &json, 0);
+    json_writer_object(&out);
+    json_writer_key(&out, "backends");
+    json_writer_array(&out);
+    for (uint32_t i = 0; i < reply.count; i++) {
+        struct backend *backend = &reply.list[i];
+        /* Not address_split: an IPv6 host keeps its brackets, because connectors append ":port". */
+        char *colon = strrchr(backend->http, ':');
+
+        if (colon == NULL || (request->alive_only && !backend->alive))
+            continue;
+        *colon = '\0';
+        json_writer_object(&out);
+        json_member_str(&out, "ip", backend->http);
+        json_member_uint(&out, "http_port", strtoull(colon + 1, NULL, 10));
+        json_member_bool(&out, "is_alive", backend->alive);
+        json_writer_object_end(&out);
+    }
+    json_writer_array_end(&out);
+    json_writer_object_end(&out);
+    api_respond_json(request, &json);
+}
+
+void api_backends(void *ctx, struct http_exchange *exchange, const struct http_params *params)
+{
+    struct api_request *request = api_request_accept(ctx, exchange);
+
+    (void)params;
+    if (request == NULL)
+        return;
+    request->alive_only = http_query_bool(&request->query, "is_alive", false);
+    if (api_request_check_params(request))
+        api_request_call(request, MSG_BACKENDS, NULL, request->api->options.call_timeout_ms,
+                         on_backends);
+}
+
+/* ---- Lost data ---- */
+
+static void on_declare_lost(struct api_request *request, const struct rpc_reply *response)
+{
+    struct msg_declare_lost_reply reply;
+    struct buf json = BUF_INIT;
+    struct json_writer out;
+
+    if (!api_decode_reply(request, response, msg_declare_lost_reply_record, &reply))
+        return;
+    json_writer_init(&out, &json, 0);
+    json_writer_object(&out);
+    json_writer_key(&out, "tablets");
+    json_writer_array(&out);
+    for (uint32_t i = 0; i < reply.count; i++) {
+        json_writer_object(&out);
+        json_member_uint(&out, "tablet", reply.tablets[i].tablet);
+        json_member_uint(&out, "kept_version", reply.tablets[i].kept);
+        json_member_bool(&out, "lost", reply.tablets[i].lost);
+        json_writer_object_end(&out);
+    }
+    json_writer_array_end(&out);
+    json_writer_object_end(&out);
+    api_respond_json(request, &json);
+    msg_declare_lost_reply_close(&reply);
+}
+
+void api_declare_lost(void *ctx, struct http_exchange *exchange, const struct http_params *params)
+{
+    struct api_request *request = api_request_accept(ctx, exchange);
+    struct msg_declare_lost message = {0};
+
+    if (request == NULL)
+        return;
+    message.tablet = http_query_uint(&request->query, "tablet", 0, UINT64_MAX, 0);
+    message.force = http_query_bool(&request->query, "force", false);
+    if (api_request_check_params(request) &&
+        api_request_copy_name(request, message.db, sizeof message.db, params->value[0]) &&
+        api_request_copy_name(request, message.table, sizeof message.table, params->value[1]))
+        api_request_call(request, MSG_DECLARE_LOST, &message, request->api->options.call_timeout_ms,
+                         on_declare_lost);
+}

@@ -1,0 +1,100 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The lifetime of a request: decoding, waiting for consensus and responding. */
+#include "coordinator/rpc/dispatch_request.h"
+
+#include <stdlib.h>
+
+static void *new_record(record_type *type)
+{
+    return calloc(1, type != NULL ? type()->size : 1);
+}
+
+static void free_record(record_type *type, void *record)
+{
+    if (type != NULL && record != NULL)
+        record_close(type, record);
+    free(record);
+}
+
+int dispatch_request_open(const struct message_info *info, struct slice header,
+                          struct dispatch_request **request)
+{
+    struct dispatch_request *r = calloc(1, sizeof *r);
+
+    if (r == NULL)
+        return TG_NOMEM;
+    r->info = info;
+    r->message = new_record(info->request);
+    r->reply = new_record(info->reply);
+    int err = r->message == NULL || r->reply == NULL ? TG_NOMEM : 0;
+    if (err == 0 && info->request != NULL)
+        err = record_decode(info->request, header, r->message);
+    if (err != 0)
+        dispatch_release(r);
+    else
+        *request = r;
+    return err;
+}
+
+void dispatch_release(struct dispatch_request *request)
+{
+    free_record(request->info->request, request->message);
+    free_record(request->info->reply, request->reply);
+    free(request);
+}
+
+void dispatch_fail(struct dispatch_request *request, int err, const char *error)
+{
+    request->done(request->data, err, error[0] != '\0' ? error : tg_err_sentence(err),
+                  slice_of(NULL, 0));
+    dispatch_release(request);
+}
+
+void dispatch_reply(struct dispatch_request *request)
+{
+    struct buf header = BUF_INIT;
+
+    if (request->info->reply != NULL)
+        record_encode(request->info->reply, request->reply, &header);
+    if (header.err != 0) {
+        dispatch_fail(request, header.err, "");
+    } else {
+        request->done(request->data, 0, "", slice_of(header.data, header.len));
+        dispatch_release(request);
+    }
+    buf_close(&header);
+}
+
+static void resume(struct consensus_request *pending, int err, const struct apply_result *result)
+{
+    struct dispatch_request *request = pending->data;
+
+    if (err != 0) {
+        dispatch_fail(request, err, "");
+    } else if (result != NULL && result->err != 0) {
+        dispatch_fail(request, result->err, result->msg.text);
+    } else {
+        request->state = consensus_state(request->dispatch->consensus);
+        request->result = result;
+        request->next(request);
+    }
+}
+
+static struct consensus_request *suspend(struct dispatch_request *request, dispatch_step *next)
+{
+    request->next = next;
+    request->pending.done = resume;
+    request->pending.data = request;
+    return &request->pending;
+}
+
+void dispatch_barrier(struct dispatch_request *request, uint64_t closes_us, dispatch_step *next)
+{
+    consensus_barrier(request->dispatch->consensus, closes_us, suspend(request, next));
+}
+
+void dispatch_propose(struct dispatch_request *request, const struct command *command,
+                      dispatch_step *next)
+{
+    consensus_propose(request->dispatch->consensus, command, suspend(request, next));
+}

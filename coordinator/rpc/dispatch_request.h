@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Internal to this module: a request in flight, and the handlers. */
+#ifndef TG_COORDINATOR_RPC_DISPATCH_REQUEST_H
+#define TG_COORDINATOR_RPC_DISPATCH_REQUEST_H
+
+#include "common/proto/message.h"
+#include "coordinator/rpc/dispatch.h"
+
+struct dispatch_request;
+
+/* A handler, or a later step of one. It must end with exactly one of the dispatch_* calls below,
+ * after which the request may have been freed. */
+typedef void dispatch_step(struct dispatch_request *request);
+
+struct dispatch_request {
+    struct dispatch *dispatch;
+    const struct state *state;
+    /* Records of the types in the message table, closed with the request. */
+    void *message;
+    void *reply;                       /* initially zeroed */
+    const struct apply_result *result; /* valid in the step that follows dispatch_propose */
+    uint32_t progress;                 /* for handlers that propose several commands */
+    dispatch_done *done;
+    void *data;
+
+    const struct message_info *info;
+    struct consensus_request pending;
+    dispatch_step *next;
+};
+
+/* Allocates a request and decodes its header. Returns 0 or an error of record_decode(). */
+int dispatch_request_open(const struct message_info *info, struct slice header,
+                          struct dispatch_request **request);
+
+/* Succeeds with request->reply. */
+void dispatch_reply(struct dispatch_request *request);
+/* An empty error message stands for the default message of err. */
+void dispatch_fail(struct dispatch_request *request, int err, const char *error);
+/* Continues with `next` after consensus_barrier(), or fails the request. */
+void dispatch_barrier(struct dispatch_request *request, uint64_t closes_us, dispatch_step *next);
+/* Continues with `next` if the command is applied successfully, or fails the request. */
+void dispatch_propose(struct dispatch_request *request, const struct command *command,
+                      dispatch_step *next);
+/* Frees the request without responding, after done and data were handed to another module. */
+void dispatch_release(struct dispatch_request *request);
+
+dispatch_step handle_register, handle_heartbeat;                       /* dispatch_member.c */
+dispatch_step handle_read_point;                                       /* dispatch_read.c */
+dispatch_step handle_node_admin, handle_declare_lost, handle_backends; /* dispatch_admin.c */
+
+#endif
