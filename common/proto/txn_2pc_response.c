@@ -91,6 +91,9 @@ bool txn_2pc_request(const char *db, const char *user, const struct txn_2pc_head
                           label);
         label = ""; /* the id takes precedence */
     }
+    if (headers->txn_id != NULL && strlen(headers->txn_id) >= sizeof message->txn_text)
+        return refuse(reply, "ANALYSIS_ERROR", ANALYSIS "transaction [%s] not found",
+                      headers->txn_id);
     copy(message->db, sizeof message->db, db);
     copy(message->user, sizeof message->user, user);
     copy(message->operation, sizeof message->operation, headers->operation);

@@ -6,6 +6,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <string.h>
 
 #include <cmocka.h>
@@ -62,7 +63,7 @@ static void test_begin_validation(void **state)
     assert_non_null(strstr(reply.msg, "Label format error"));
 }
 
-static void test_long_label_not_truncated(void **state)
+static void test_long_values_not_truncated(void **state)
 {
     char label[LABEL_BYTES + 10];
     struct txn_2pc_headers headers = {.operation = "abort", .label = label};
@@ -77,6 +78,9 @@ static void test_long_label_not_truncated(void **state)
     headers.txn_id = "5";
     assert_true(txn_2pc_request("db", "root", &headers, &message, &reply));
     assert_string_equal(message.label, "");
+    snprintf(label, sizeof label, "%064d", 57); /* truncated, this id would be 5 */
+    headers.txn_id = label;
+    assert_false(txn_2pc_request("db", "root", &headers, &message, &reply));
 }
 
 static void test_response_format(void **state)
@@ -106,7 +110,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_parse_headers),    cmocka_unit_test(test_conflicting_headers),
-        cmocka_unit_test(test_begin_validation), cmocka_unit_test(test_long_label_not_truncated),
+        cmocka_unit_test(test_begin_validation), cmocka_unit_test(test_long_values_not_truncated),
         cmocka_unit_test(test_response_format),
     };
 
