@@ -2,12 +2,12 @@
 /* Routes: method and path pattern to handler. */
 #include "common/http/http_router.h"
 
+#include <stdio.h>
 #include <string.h>
 
 enum http_match { HTTP_MATCH_NO, HTTP_MATCH_YES, HTTP_MATCH_BAD_ESCAPE, HTTP_MATCH_TOO_LONG };
 
-static enum http_match http_router_match(const char *pattern, const char *path,
-                                         struct http_params *params)
+static enum http_match match_path(const char *pattern, const char *path, struct http_params *params)
 {
     enum http_match found = HTTP_MATCH_YES;
     params->count = 0;
@@ -33,18 +33,38 @@ static enum http_match http_router_match(const char *pattern, const char *path,
     }
 }
 
-/* A HEAD is a GET whose body the server leaves out. */
-static bool http_router_method(const char *route, const char *method)
+/* GET routes also serve HEAD; the server omits the body. */
+static bool method_matches(const char *route, const char *method)
 {
     return strcmp(route, "*") == 0 || strcmp(route, method) == 0 ||
            (strcmp(method, "HEAD") == 0 && strcmp(route, "GET") == 0);
 }
 
-static void http_router_refuse(struct http_exchange *exchange, int status, const char *headers,
-                               const char *text)
+static void respond_text(struct http_exchange *exchange, int status, const char *headers,
+                         const char *text)
 {
     http_exchange_respond(exchange, status, "text/plain;charset=utf-8", headers, text,
                           strlen(text));
+}
+
+static void allow_method(struct buf *allow, const char *method)
+{
+    const char *listed = buf_cstr(allow);
+    if (listed != NULL && strstr(listed, method) == NULL)
+        buf_printf(allow, "%s%s", allow->len > 0 ? ", " : "", method);
+}
+
+/* RFC 9110 section 15.5.6. The usual mistake is a load sent with curl --data, which implies POST. */
+static void reject_method(struct http_exchange *exchange, const char *allowed)
+{
+    const struct http_request *request = http_exchange_request(exchange);
+    char header[128], text[512];
+    const char *hint =
+        strcmp(allowed, "PUT") == 0 ? " (curl -X PUT, or curl -T FILE to load a file)" : "";
+    snprintf(header, sizeof header, "Allow: %.100s\r\n", allowed);
+    snprintf(text, sizeof text, "Method Not Allowed: %.256s accepts %.100s%s, not %.32s\n",
+             request->path, allowed, hint, request->method);
+    respond_text(exchange, 405, header, text);
 }
 
 void http_router_dispatch(const struct http_route *routes, size_t count, void *ctx,
@@ -55,28 +75,31 @@ void http_router_dispatch(const struct http_route *routes, size_t count, void *c
     struct buf allow = BUF_INIT;
     for (size_t i = 0; i < count; i++) {
         const struct http_route *route = &routes[i];
-        enum http_match match = http_router_match(route->pattern, request->path, &params);
+        enum http_match match = match_path(route->pattern, request->path, &params);
         if (match == HTTP_MATCH_NO)
             continue;
-        if (!http_router_method(route->method, request->method)) {
-            buf_append_str(&allow, allow.len == 0 ? "Allow: " : ", ");
-            buf_append_str(&allow, route->method);
+        if (!method_matches(route->method, request->method)) {
+            allow_method(&allow, route->method);
+            if (strcmp(route->method, "GET") == 0)
+                allow_method(&allow, "HEAD");
             continue;
         }
         if (match == HTTP_MATCH_YES)
             route->handle(ctx, exchange, &params);
         else if (match == HTTP_MATCH_BAD_ESCAPE)
-            http_router_refuse(exchange, 400, NULL, "Bad percent escape in the path\n");
+            respond_text(exchange, 400, NULL, "Bad percent escape in the path\n");
         else
-            http_router_refuse(exchange, 414, NULL, "A part of the path is too long\n");
+            respond_text(exchange, 414, NULL, "Path segment is too long\n");
         buf_close(&allow);
         return;
     }
-    if (allow.len > 0) {
-        buf_append_str(&allow, "\r\n");
-        http_router_refuse(exchange, 405, buf_cstr(&allow), "Method Not Allowed\n");
+    const char *allowed = buf_cstr(&allow);
+    if (allowed == NULL) {
+        respond_text(exchange, 503, NULL, "Out of memory\n");
+    } else if (allow.len > 0) {
+        reject_method(exchange, allowed);
     } else {
-        http_router_refuse(exchange, 404, NULL, "Not Found\n");
+        respond_text(exchange, 404, NULL, "Not Found\n");
     }
     buf_close(&allow);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Method and path pattern to handler: a table. Patterns: "/api/{db}/{table}/_scan"; {x} matches one
- * non-empty segment, percent-decoded into params. */
+/* Table-driven routing. In a pattern such as "/api/{db}/{table}/_scan", each {name} matches one
+ * non-empty path segment, which is percent-decoded into params. */
 #ifndef TG_COMMON_HTTP_HTTP_ROUTER_H
 #define TG_COMMON_HTTP_HTTP_ROUTER_H
 
@@ -19,8 +19,8 @@ struct http_route {
     void (*handle)(void *ctx, struct http_exchange *exchange, const struct http_params *params);
 };
 
-/* Calls the first matching route. Answers 404 if no pattern fits, 405 if only the method differs,
- * 400 on a bad percent escape. */
+/* Calls the first matching route. Otherwise responds with 404 (no pattern matches), 405 and an
+ * Allow header (wrong method), 400 (bad percent escape) or 414 (segment too long). */
 void http_router_dispatch(const struct http_route *routes, size_t count, void *ctx,
                           struct http_exchange *exchange);
 
