@@ -152,6 +152,10 @@ static void http_connection_flush(struct http_connection *connection)
     }
     if (out->len == 0)
         return;
+    if (connection->probed) {
+        buf_consume(out, 1);
+        connection->probed = false;
+    }
     uv_stream_t *stream = (uv_stream_t *)&connection->tcp;
     uv_buf_t bytes = uv_buf_init((char *)out->data, (unsigned)out->len);
     int rc = uv_try_write(stream, &bytes, 1);
@@ -489,6 +493,19 @@ static bool http_connection_is_dead(const struct http_connection *connection)
            getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 && info.tcpi_state == TCP_CLOSE;
 }
 
+/* EOF after a request body means that the client either half-closed and is waiting, or has gone.
+ * Only a write tells them apart, by drawing a reset from a closed socket. Every response starts
+ * with "HTTP", so its first byte can be sent before the rest is known. */
+static void http_connection_probe(struct http_connection *connection)
+{
+    char first = 'H';
+    uv_buf_t byte = uv_buf_init(&first, 1);
+
+    if (connection->peer_ended && !connection->probed && connection->exchange->has_sink &&
+        !connection->exchange->responded && connection->out.len == 0)
+        connection->probed = uv_try_write((uv_stream_t *)&connection->tcp, &byte, 1) == 1;
+}
+
 void http_connection_sweep(struct http_connection *connection, uint64_t now_ms)
 {
     if (connection->state == HTTP_CONNECTION_CLOSING)
@@ -504,6 +521,7 @@ void http_connection_sweep(struct http_connection *connection, uint64_t now_ms)
         }
     }
     if (connection->state == HTTP_CONNECTION_EXCHANGE) {
+        http_connection_probe(connection);
         if (!connection->reading && http_connection_is_dead(connection))
             http_connection_close(connection);
         return;

@@ -87,6 +87,7 @@ struct http_connection {
     bool write_busy;
     bool reading;
     bool peer_ended; /* the client shut down its write side */
+    bool probed;     /* the first byte of the next response has already been sent */
     char peer[64];
     struct http_connection **rejected_slot; /* set if it exceeded the connection limit */
     uint64_t deadline_ms;

@@ -10,6 +10,7 @@ import gzip
 import itertools
 import json
 import lzma
+import socket
 import struct
 import zlib
 import zoneinfo
@@ -377,6 +378,24 @@ def test_decompressed_size_is_limited(c, kind, form):
     headers = {"compress_type": kind, "format": form}
     c.load_ok(name, NEWLINES[kind](2**20), headers)
     assert_load_failed(c.load(name, NEWLINES[kind](2**20 + 1), headers), "streaming_load_max_mb")
+
+
+@pytest.mark.parametrize("half_close", [False, True])
+def test_load_stops_only_if_client_is_gone(cluster, half_close):
+    c = cluster(1, 1, participant=["streaming_load_max_mb=1048576"])
+    c.sql("CREATE DATABASE d")
+    body = NEWLINES["bz2"](2**25) * 10000  # arrives at once, but expands to 335 GB
+    headers = {"label": "bomb", "compress_type": "bz2", "Content-Length": len(body)}
+    header = tide.request_header("PUT", f"/api/d/{create(c, KV)}/_stream_load", headers)
+    with tide.connect(c.participants[0].http) as sock:
+        sock.sendall(header + body)
+        c.wait_load_state("bomb", "PREPARE")
+        if half_close:
+            sock.shutdown(socket.SHUT_WR)
+            assert sock.recv(9, socket.MSG_PEEK) == b"H"  # the server's probe
+            assert request(c.address(), "POST", "/api/d/_cancel?label=bomb").json()["code"] == 0
+            assert_load_failed(tide.read_response(sock).json(), "aborted")
+    c.wait_load_state("bomb", "ABORTED")
 
 
 def generators(rng):
