@@ -268,6 +268,8 @@ static int run(const char *program, const char *arguments, char *out, size_t cap
     assert_non_null(pipe);
     n = fread(out, 1, cap - 1, pipe);
     out[n] = '\0';
+    while (fgetc(pipe) != EOF) /* closing early would fail the program's next write */
+        continue;
     int status = pclose(pipe);
     return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
 }
