@@ -112,7 +112,7 @@ static int read_options(const struct http_request *request, const char *default_
 
     if (headers.contradicted == NULL)
         return err;
-    return tg_fail(msg, TG_INVALID, INVALID "header '%s' came twice, with different values",
+    return tg_fail(msg, TG_INVALID, INVALID "header '%s' was sent twice with different values",
                    headers.contradicted);
 }
 

@@ -240,7 +240,8 @@ static void failures_say_why_with_status_200(void **state)
     test_load_text(coordinator, "d", "t", "timeout: 0\r\n", "1\n", &load);
     test_load_failed(&load, "Invalid timeout: 0. Timeout should between 1 and 259200 seconds");
     test_load_text(coordinator, "d", "t", "label: a\r\nlabel: b\r\n", "1\n", &load);
-    test_load_failed(&load, "[INVALID_ARGUMENT]header 'label' came twice, with different values");
+    test_load_failed(&load,
+                     "[INVALID_ARGUMENT]header 'label' was sent twice with different values");
     test_load_text(coordinator, "d", "t", "timeout: 9\r\ntimeout: 9\r\n", "1\ta\n", &load);
     assert_string_equal(load.status, "Success");
     struct test_call call = {.port = participant,
