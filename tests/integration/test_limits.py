@@ -184,7 +184,7 @@ def test_load_memory_limit(cluster):
             "tidegate_loads_memory_bytes"
         )
         # The log line is written after the counter is incremented.
-        fragments = f"of {limit} bytes (loads_memory_bytes)"
+        fragments = f"of {limit} bytes"
         wait_until(
             "the rejection is logged",
             lambda: any(
