@@ -61,7 +61,7 @@ int coordinator_admin(struct client *client, const char *verb, const char *id,
     buf_append_str(&target, "/api/coordinators");
     if (!list)
         buf_printf(&target, "/%s", verb);
-    if (strcmp(verb, "add") == 0)
+    if (strcmp(verb, "add") == 0 || strcmp(verb, "set-address") == 0)
         err = add_target(id, &target, msg);
     else if (!list && id != NULL)
         buf_printf(&target, "?id=%" PRIu64, coordinator_admin_id(id));
@@ -101,7 +101,7 @@ int coordinator_admin_wait(struct client *client, const char *verb, const char *
 {
     uint64_t until = clock_monotonic_ms(clock_system()) + timeout_ms;
 
-    if (strcmp(verb, "list") == 0)
+    if (strcmp(verb, "list") == 0 || strcmp(verb, "set-address") == 0)
         return 0;
     do {
         struct json_doc *doc = NULL;

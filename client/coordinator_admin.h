@@ -7,9 +7,9 @@
 
 enum { COORDINATOR_ADMIN_STEP_MS = 100, COORDINATOR_ADMIN_RETRY_MS = 10000 };
 
-/* Sends a command. verb and id are list, add ("4=host:raft:rpc:http"), drop ("4") or transfer ("4"
- * or NULL). *data is as for GET /api/coordinators; the caller closes *doc. Errors: TG_INVALID
- * (malformed id), and those of client_request and client_envelope. */
+/* Sends a command. verb and id are list, add or set-address ("4=host:raft:rpc:http"), drop ("4") or
+ * transfer ("4" or NULL). *data is as for GET /api/coordinators; the caller closes *doc. Errors:
+ * TG_INVALID (malformed id), and those of client_request and client_envelope. */
 int coordinator_admin(struct client *client, const char *verb, const char *id,
                       struct json_doc **doc, const struct json_value **data, struct tg_errmsg *msg);
 /* Waits until the coordinator is a voter (add) or has left (drop), or until leadership has moved

@@ -18,15 +18,6 @@
 
 /* ---- components ---- */
 
-static uint16_t port_of(const char *address)
-{
-    char host[HOST_BYTES];
-    uint16_t port = 0;
-
-    address_split(address, host, &port, NULL);
-    return port;
-}
-
 static int open_rpc(struct coordinator *c, struct tg_errmsg *msg)
 {
     struct rpc_server_options options = {

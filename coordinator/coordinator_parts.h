@@ -46,6 +46,9 @@ struct coordinator {
     bool joins;                     /* admitted to a cluster with an empty directory */
     struct coordinator_infos known; /* the members reported on admission; otherwise empty */
     uint64_t peers_seen;            /* coordinators.changes at the last peer update */
+    bool use_replicated
+        [COORDINATORS_MAX]; /* per entry of addresses: prefer the replicated address */
+    uint64_t address_check_ms, address_warning_ms; /* when they are next due */
     struct peer_watch *peer_watch;
     struct members_daemon *members;
     struct raft_node *raft;
@@ -80,6 +83,8 @@ struct coordinator {
 
 /* coordinator_peers.c. Initializes the peer list from the options. */
 int coordinator_peers_init(struct coordinator *coordinator, struct tg_errmsg *msg);
+/* Handles configured addresses that differ from the replicated ones. Call it periodically. */
+void coordinator_peers_check(struct coordinator *coordinator);
 /* Updates the peer list if the replicated membership has changed. */
 void coordinator_peers_refresh(struct coordinator *coordinator);
 /* Starts peer polling and the membership daemon. Raft must be open. */
@@ -97,5 +102,15 @@ void coordinator_watch_metrics(void *coordinator);
 /* coordinator_stop.c: starts a graceful shutdown with the given exit status. */
 void coordinator_stop(struct coordinator *coordinator, int status);
 void coordinator_stop_on_signal(void *coordinator);
+
+/* The port of an address, or 0 if it is invalid. */
+static inline uint16_t port_of(const char *address)
+{
+    char host[HOST_BYTES];
+    uint16_t port = 0;
+
+    address_split(address, host, &port, NULL);
+    return port;
+}
 
 #endif

@@ -1,12 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Maintains the list of peer coordinators. It comes from the options at first and from the
- * replicated membership later. */
+ * replicated membership later.
+ *
+ * When a coordinator moves, its configured and replicated addresses differ, and either may be the
+ * stale one: the options after set-address, the membership before it. Both are therefore tried. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "common/base/log.h"
 #include "coordinator/coordinator_parts.h"
+
+enum { ADDRESS_WARNING_INTERVAL_MS = 60000 };
 
 int coordinator_peers_init(struct coordinator *c, struct tg_errmsg *msg)
 {
@@ -55,8 +60,7 @@ static bool contains(const struct coordinator_infos *infos, uint64_t id)
     return false;
 }
 
-/* Merges the replicated membership with the options, which override addresses and add ids that the
- * membership has not assigned yet. */
+/* The replicated membership, plus configured ids that it has not assigned yet. */
 static void collect_peers(const struct coordinator *c, struct coordinator_infos *infos)
 {
     const struct coordinators *coordinators = &consensus_state(c->dispatch.consensus)->coordinators;
@@ -64,33 +68,91 @@ static void collect_peers(const struct coordinator *c, struct coordinator_infos 
     members_infos(coordinators, infos);
     if (infos->count == 0)
         *infos = c->known;
-    for (uint32_t i = 0; i < infos->count; i++) {
-        const struct coordinator_address *address = find_address(c, infos->list[i].id);
-        if (address != NULL)
-            info_of_address(address, &infos->list[i]);
-    }
     for (uint32_t i = 0; i < c->address_count && infos->count < COORDINATORS_MAX; i++)
         if (c->addresses[i].id >= infos->next_id && !contains(infos, c->addresses[i].id))
             info_of_address(&c->addresses[i], &infos->list[infos->count++]);
 }
 
-static void set_peers(struct coordinator *c)
+static void set_rpc_peers(struct coordinator *c)
 {
-    struct raft_node_server servers[COORDINATORS_MAX];
     struct dispatch *dispatch = &c->dispatch;
     struct coordinator_infos infos;
 
     collect_peers(c, &infos);
     dispatch->peer_count = infos.count;
     for (uint32_t i = 0; i < infos.count; i++) {
-        dispatch->peers[i].id = infos.list[i].id;
-        memcpy(dispatch->peers[i].rpc, infos.list[i].rpc, sizeof dispatch->peers[i].rpc);
-        memcpy(dispatch->peers[i].http, infos.list[i].http, sizeof dispatch->peers[i].http);
-        servers[i].id = infos.list[i].id;
-        memcpy(servers[i].address, infos.list[i].raft, sizeof servers[i].address);
+        struct coordinator_info *info = &infos.list[i];
+        const struct coordinator_address *address = find_address(c, info->id);
+
+        if (address != NULL && !c->use_replicated[address - c->addresses] &&
+            strcmp(address->rpc, info->rpc) != 0)
+            info_of_address(address, info);
+        dispatch->peers[i].id = info->id;
+        memcpy(dispatch->peers[i].rpc, info->rpc, sizeof dispatch->peers[i].rpc);
+        memcpy(dispatch->peers[i].http, info->http, sizeof dispatch->peers[i].http);
     }
-    raft_node_set_servers(c->raft, servers, infos.count, infos.next_id);
     peer_watch_set(c->peer_watch, &infos);
+}
+
+static void set_peers(struct coordinator *c)
+{
+    struct raft_node_server servers[2 * COORDINATORS_MAX];
+    struct coordinator_infos infos;
+    uint32_t count = 0;
+
+    collect_peers(c, &infos);
+    for (uint32_t i = 0; i < infos.count; i++) {
+        const struct coordinator_address *address = find_address(c, infos.list[i].id);
+
+        if (address != NULL) {
+            servers[count].id = address->id;
+            memcpy(servers[count++].address, address->raft, ADDRESS_BYTES);
+        }
+        servers[count].id = infos.list[i].id;
+        memcpy(servers[count++].address, infos.list[i].raft, ADDRESS_BYTES);
+    }
+    raft_node_set_servers(c->raft, servers, count, infos.next_id);
+    set_rpc_peers(c);
+}
+
+static void warn_mismatch(const struct coordinator_address *configured,
+                          const struct coordinator_record *record)
+{
+    log_warn("coordinator",
+             "address_mismatch id=%" PRIu64
+             " reason=\"the coordinators option differs from the replicated address; correct the "
+             "option, or run: tidegate coordinator set-address %" PRIu64
+             "=%s:%u:%u\" replicated=%s:%u:%u",
+             record->id, record->id, configured->raft, port_of(configured->rpc),
+             port_of(configured->http), record->raft, port_of(record->rpc), port_of(record->http));
+}
+
+void coordinator_peers_check(struct coordinator *c)
+{
+    uint64_t now_us = clock_monotonic_us(clock_system());
+    uint64_t now_ms = now_us / 1000;
+    bool warn = now_ms >= c->address_warning_ms;
+
+    if (c->stopping || now_ms < c->address_check_ms)
+        return;
+    c->address_check_ms = now_ms + PEER_ALIVE_MS;
+    for (uint32_t i = 0; i < c->address_count; i++) {
+        const struct coordinator_address *address = &c->addresses[i];
+        const struct coordinator_record *record =
+            coordinators_find(&consensus_state(c->dispatch.consensus)->coordinators, address->id);
+
+        if (record == NULL || coordinator_is_at(record, address->raft, address->rpc, address->http))
+            continue;
+        if (warn) {
+            warn_mismatch(address, record);
+            c->address_warning_ms = now_ms + ADDRESS_WARNING_INTERVAL_MS;
+        }
+        if (address != c->own &&
+            !peer_words_is_alive(peer_watch_words(c->peer_watch), address->id, now_us)) {
+            c->use_replicated[i] = !c->use_replicated[i];
+            set_rpc_peers(c);
+        }
+    }
 }
 
 /* Shuts down after this coordinator has been removed from the cluster. */

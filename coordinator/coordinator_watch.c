@@ -190,6 +190,7 @@ void coordinator_watch_sweep(void *data)
 
     if (c->dispatch.clock != NULL)
         check_clock(c);
+    coordinator_peers_check(c);
     if (!consensus_is_leader(c->dispatch.consensus))
         return;
     sweep_daemon_run(c->sweeper);

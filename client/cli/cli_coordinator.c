@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tidegate coordinator: list, add, drop, transfer. */
+/* tidegate coordinator: list, add, set-address, drop, transfer. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -63,6 +63,8 @@ static int run(struct client *client, const char *verb, const char *id, uint64_t
         return cli_failed(&msg);
     if (strcmp(verb, "add") == 0)
         printf("coordinator %" PRIu64 " is now a voter\n", coordinator_admin_id(id));
+    else if (strcmp(verb, "set-address") == 0)
+        printf("address of coordinator %" PRIu64 " updated\n", coordinator_admin_id(id));
     else if (strcmp(verb, "drop") == 0)
         printf("coordinator %" PRIu64 " dropped\n", coordinator_admin_id(id));
     else if (strcmp(verb, "transfer") == 0)
@@ -75,13 +77,14 @@ int cli_coordinator(int argc, char **argv)
     struct cli_connect connect = CLI_CONNECT_INIT;
     const struct cli_flag flags[] = {CLI_CONNECT_TABLE(connect)};
     const struct cli_usage usage = {
-        "tidegate coordinator list | add ID=HOST:RAFT_PORT:RPC_PORT:HTTP_PORT | drop ID | "
-        "transfer [ID]",
+        "tidegate coordinator list | add ENTRY | set-address ENTRY | drop ID | transfer [ID]",
         "Manages the coordinators of a cluster.\n\n"
-        "  list      show the coordinators\n"
-        "  add       add a coordinator that was started with join = true and an empty data_dir\n"
-        "  drop      remove a coordinator, whether or not it is running\n"
-        "  transfer  transfer leadership\n\n"
+        "  list         show the coordinators\n"
+        "  add          add a coordinator that was started with join = true and an empty data_dir\n"
+        "  set-address  record the new address of a coordinator that has moved\n"
+        "  drop         remove a coordinator, whether or not it is running\n"
+        "  transfer     transfer leadership\n\n"
+        "ENTRY is ID=HOST:RAFT_PORT:RPC_PORT:HTTP_PORT, as in the coordinators option.\n"
         "Each command waits up to --wait seconds for the change. IDs are never reused: to\n"
         "replace a coordinator, drop it and add one with a new ID.",
         flags, sizeof flags / sizeof flags[0]};
@@ -93,11 +96,12 @@ int cli_coordinator(int argc, char **argv)
         return rc;
     const char *verb = args.count > 0 ? args.items[0] : "";
     const char *id = args.count > 1 ? args.items[1] : NULL;
-    bool needs_id = strcmp(verb, "add") == 0 || strcmp(verb, "drop") == 0;
+    bool needs_id =
+        strcmp(verb, "set-address") == 0 || strcmp(verb, "add") == 0 || strcmp(verb, "drop") == 0;
     bool takes_id = needs_id || strcmp(verb, "transfer") == 0;
 
     if (!takes_id && strcmp(verb, "list") != 0)
-        return cli_usage_error(&usage, "expected list, add, drop or transfer");
+        return cli_usage_error(&usage, "expected list, add, set-address, drop or transfer");
     if ((needs_id && id == NULL) || args.count > (takes_id ? 2u : 1u))
         return cli_usage_error(&usage, needs_id && id == NULL ? "a coordinator ID is required"
                                                               : "too many arguments");

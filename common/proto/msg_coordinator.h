@@ -9,18 +9,19 @@
 
 enum coordinator_admin {
     COORDINATOR_ADMIN_LIST = 1,
-    COORDINATOR_ADMIN_ADD = 2,      /* id and addresses; the node must be waiting to join */
-    COORDINATOR_ADMIN_DROP = 3,     /* id */
-    COORDINATOR_ADMIN_TRANSFER = 4, /* id, or 0 for the best candidate; replies once started */
-    COORDINATOR_ADMIN_JOIN = 5      /* id and nonce; a joining node polls for its admission */
+    COORDINATOR_ADMIN_ADD = 2,        /* id and addresses; the node must be waiting to join */
+    COORDINATOR_ADMIN_DROP = 3,       /* id */
+    COORDINATOR_ADMIN_TRANSFER = 4,   /* id, or 0 for the best candidate; replies once started */
+    COORDINATOR_ADMIN_JOIN = 5,       /* id and nonce; a joining node polls for its admission */
+    COORDINATOR_ADMIN_SET_ADDRESS = 6 /* id and addresses */
 };
 
-#define MSG_COORDINATOR_FIELDS(F)                                      \
-    F(RANGE(enum coordinator_admin, 0, COORDINATOR_ADMIN_JOIN), order) \
-    F(RANGE(uint64_t, 0, UINT32_MAX), id)                              \
-    F(UINT(uint64_t), nonce)                                           \
-    F(CHARS(ADDRESS_BYTES), raft)                                      \
-    F(CHARS(ADDRESS_BYTES), rpc)                                       \
+#define MSG_COORDINATOR_FIELDS(F)                                             \
+    F(RANGE(enum coordinator_admin, 0, COORDINATOR_ADMIN_SET_ADDRESS), order) \
+    F(RANGE(uint64_t, 0, UINT32_MAX), id)                                     \
+    F(UINT(uint64_t), nonce)                                                  \
+    F(CHARS(ADDRESS_BYTES), raft)                                             \
+    F(CHARS(ADDRESS_BYTES), rpc)                                              \
     F(CHARS(ADDRESS_BYTES), http)
 MESSAGE_DECLARE(msg_coordinator, MSG_COORDINATOR_FIELDS);
 

@@ -93,16 +93,20 @@ static void parse_coordinator_action(struct http_query *query, const char *actio
 {
     if (strcmp(action, "add") == 0)
         message->order = COORDINATOR_ADMIN_ADD;
+    else if (strcmp(action, "set-address") == 0)
+        message->order = COORDINATOR_ADMIN_SET_ADDRESS;
     else if (strcmp(action, "drop") == 0)
         message->order = COORDINATOR_ADMIN_DROP;
     else if (strcmp(action, "transfer") == 0)
         message->order = COORDINATOR_ADMIN_TRANSFER;
     else
-        http_query_fail(query, "unknown action '%s'; expected add, drop or transfer", action);
+        http_query_fail(query, "unknown action '%s'; expected add, set-address, drop or transfer",
+                        action);
     message->id = http_query_uint(query, "id", 0, UINT32_MAX, 0);
     if (message->id == 0 && message->order != COORDINATOR_ADMIN_TRANSFER)
         http_query_fail(query, "parameter id is required and must not be 0");
-    if (message->order == COORDINATOR_ADMIN_ADD) {
+    if (message->order == COORDINATOR_ADMIN_ADD ||
+        message->order == COORDINATOR_ADMIN_SET_ADDRESS) {
         parse_address(query, "raft", message->raft);
         parse_address(query, "rpc", message->rpc);
         parse_address(query, "http", message->http);

@@ -49,8 +49,9 @@ RECORD_DECLARE(limits, LIMITS_FIELDS);
     F(UINT(uint64_t), epoch) /* NODE_DROP: refused if the node has registered again */ \
     F(BOOL, drain)           /* NODE_DRAIN: false cancels */
 
-/* COORDINATOR_FOUND lists a founding member from the Raft configuration. For the others see
- * coordinator/state/coordinators.h; PROMOTE, DROP and GONE use only the id. */
+/* COORDINATOR_FOUND lists a founding member from the Raft configuration, and SET_ADDRESS records
+ * that a coordinator has moved. For the others see coordinator/state/coordinators.h; PROMOTE, DROP
+ * and GONE use only the id. */
 #define COMMAND_COORDINATOR_FIELDS(F)                                         \
     F(RANGE(uint64_t, 0, UINT32_MAX), id)                                     \
     F(UINT(uint64_t), nonce) /* ADD: identifies the joining data directory */ \
@@ -191,6 +192,7 @@ RECORD_DECLARE(visible_txn, VISIBLE_TXN_FIELDS);
         X(COORDINATOR_PROMOTE, 42, coordinator, apply_coordinator_promote, 1)                      \
         X(COORDINATOR_DROP, 43, coordinator, apply_coordinator_drop, 1)                            \
         X(COORDINATOR_GONE, 44, coordinator, apply_coordinator_gone, 1)                            \
+        X(COORDINATOR_SET_ADDRESS, 45, coordinator, apply_coordinator_set_address, 1)              \
     BODY(name, COMMAND_NAME_FIELDS, )                                                              \
         X(CREATE_DB, 10, name, apply_create_db, 1, STATEMENT(name), NEW_WORK)                      \
         X(DROP_DB, 11, name, apply_drop_db, 1, STATEMENT(name))                                    \

@@ -13,6 +13,14 @@ static uint32_t voters(const struct coordinators *coordinators)
     return count;
 }
 
+static void copy_addresses(struct coordinator_record *record,
+                           const struct command_coordinator *command)
+{
+    memcpy(record->raft, command->raft, sizeof record->raft);
+    memcpy(record->rpc, command->rpc, sizeof record->rpc);
+    memcpy(record->http, command->http, sizeof record->http);
+}
+
 static void insert(struct coordinators *coordinators, const struct command_coordinator *command,
                    enum coordinator_standing standing)
 {
@@ -26,9 +34,7 @@ static void insert(struct coordinators *coordinators, const struct command_coord
     struct coordinator_record *record = &coordinators->list[at];
     *record = (struct coordinator_record){
         .id = command->id, .standing = standing, .nonce = command->nonce};
-    memcpy(record->raft, command->raft, sizeof record->raft);
-    memcpy(record->rpc, command->rpc, sizeof record->rpc);
-    memcpy(record->http, command->http, sizeof record->http);
+    copy_addresses(record, command);
     coordinators->count++;
     coordinators->changes++;
     if (coordinators->next_id <= command->id)
@@ -181,5 +187,21 @@ int apply_coordinator_gone(struct state *state, const struct command_coordinator
     coordinators->count--;
     coordinators->changes++;
     memset(&coordinators->list[coordinators->count], 0, sizeof *record);
+    return 0;
+}
+
+/* Another coordinator may be listed at the same address, so that two can swap addresses. */
+int apply_coordinator_set_address(struct state *state, const struct command_coordinator *command,
+                                  struct apply_result *result)
+{
+    struct coordinator_record *record;
+    int err = find(state, command->id, &record, &result->msg);
+    if (err != 0)
+        return err;
+    result->repeated = coordinator_is_at(record, command->raft, command->rpc, command->http);
+    if (result->repeated)
+        return 0;
+    copy_addresses(record, command);
+    state->coordinators.changes++;
     return 0;
 }

@@ -41,7 +41,8 @@ static void on_status(void *data, const struct rpc_reply *reply)
         return;
     if (status.coordinator != expected)
         rpc_client_reresolve(request->client);
-    peer_words_heard(&watch->peers, &status, request->sent_us);
+    else
+        peer_words_heard(&watch->peers, &status, request->sent_us);
     if (watch->on_update != NULL)
         watch->on_update(watch->data, &status);
 }

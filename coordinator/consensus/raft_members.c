@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Raft's configuration looked at and changed, and the leadership handed over. */
+#include <stdio.h>
 #include <string.h>
 
 #include "common/base/log.h"
@@ -62,6 +63,18 @@ static void members_on_changed(struct raft_change *change, int status)
     core->options.wake(core->options.data);
 }
 
+/* libraft keeps a server's first address for ever and refuses duplicates. If a server that has since
+ * moved had this address, a suffix makes it unique; the transport ignores the suffix. */
+static int members_add(struct raft_core *core, uint64_t id, const char *address)
+{
+    char name[ADDRESS_BYTES + 24];
+    snprintf(name, sizeof name, "%s#%lu", address, (unsigned long)id);
+    for (unsigned i = 0; i < core->raft.configuration.n; i++)
+        if (strcmp(core->raft.configuration.servers[i].address, address) == 0)
+            address = name;
+    return raft_add(&core->raft, &core->change, id, address, members_on_changed);
+}
+
 int raft_members_step(struct consensus *consensus, enum consensus_step step, uint64_t id,
                       const char *address)
 {
@@ -76,7 +89,7 @@ int raft_members_step(struct consensus *consensus, enum consensus_step step, uin
     core->change.data = core;
     switch (step) {
     case CONSENSUS_STEP_ADD:
-        rc = raft_add(&core->raft, &core->change, id, address, members_on_changed);
+        rc = members_add(core, id, address);
         break;
     case CONSENSUS_STEP_STANDBY:
         rc = raft_assign(&core->raft, &core->change, id, RAFT_STANDBY, members_on_changed);

@@ -17,6 +17,13 @@
 
 enum { RAFT_TRANSPORT_ACCEPT_RETRY_MS = 100 };
 
+/* What connections have shown about a known server. */
+struct raft_transport_route {
+    uint64_t id;
+    char announced[ADDRESS_BYTES]; /* from its last identity message, or "" */
+    uint32_t failures;             /* of connects; selects the address to try next */
+};
+
 struct raft_transport {
     struct raft_uv_transport uv; /* uv.impl points back to this struct */
     struct loop *loop;
@@ -24,6 +31,7 @@ struct raft_transport {
     char own_address[ADDRESS_BYTES];
     struct raft_transport_server servers[RAFT_TRANSPORT_SERVERS_MAX];
     uint32_t server_count;
+    struct raft_transport_route routes[RAFT_TRANSPORT_SERVERS_MAX];
     uint64_t next_id;
     uint64_t id;
     uv_tcp_t listener;
@@ -81,6 +89,47 @@ raft_transport_find(const struct raft_transport *transport, uint64_t id)
         if (transport->servers[i].id == id)
             return &transport->servers[i];
     return NULL;
+}
+
+/* Returns NULL for an unknown server. */
+static struct raft_transport_route *raft_transport_route(struct raft_transport *transport,
+                                                         uint64_t id)
+{
+    struct raft_transport_route *unused = NULL;
+    if (raft_transport_find(transport, id) == NULL)
+        return NULL;
+    for (uint32_t i = 0; i < RAFT_TRANSPORT_SERVERS_MAX; i++) {
+        if (transport->routes[i].id == id)
+            return &transport->routes[i];
+        if (raft_transport_find(transport, transport->routes[i].id) == NULL)
+            unused = &transport->routes[i];
+    }
+    TG_CHECK(unused != NULL);
+    *unused = (struct raft_transport_route){.id = id};
+    return unused;
+}
+
+/* After a server has moved, any of its addresses may be stale: the configured one, the replicated
+ * one (which cannot change without a quorum) or the announced one. Each failure moves on to the next.
+ * A wrong address is harmless, because the other end checks the server id. `name` is the address in
+ * libraft's configuration, which is never updated and is used only for an unknown server. */
+static void raft_transport_pick_address(struct raft_transport *transport, uint64_t id,
+                                        const char *name, char address[ADDRESS_BYTES])
+{
+    const struct raft_transport_route *route = raft_transport_route(transport, id);
+    const char *candidates[RAFT_TRANSPORT_SERVERS_MAX + 1];
+    uint32_t count = 0;
+    if (route == NULL) {
+        snprintf(address, ADDRESS_BYTES, "%.*s", (int)strcspn(name, "#"), name);
+        return;
+    }
+    for (uint32_t i = 0; i < transport->server_count; i++)
+        if (transport->servers[i].id == id)
+            candidates[count++] = transport->servers[i].address;
+    if (route->announced[0] != '\0')
+        candidates[count++] = route->announced;
+    TG_CHECK(count > 0);
+    memcpy(address, candidates[route->failures % count], ADDRESS_BYTES);
 }
 
 void raft_transport_set_servers(struct raft_transport *transport,
@@ -165,6 +214,9 @@ static void raft_transport_on_link(struct raft_link *link, struct uv_stream_s *s
     if (link->accepting) {
         if (stream != NULL) {
             const struct raft_transport_server *server = raft_transport_find(transport, link->from);
+            struct raft_transport_route *route = raft_transport_route(transport, link->from);
+            if (route != NULL)
+                memcpy(route->announced, link->address, sizeof route->announced);
             transport->stats.accepted++;
             transport->accepted(&transport->uv, link->from,
                                 server != NULL ? server->address : link->address, stream);
@@ -174,6 +226,9 @@ static void raft_transport_on_link(struct raft_link *link, struct uv_stream_s *s
     } else {
         int status = 0;
         if (stream == NULL) {
+            struct raft_transport_route *route = raft_transport_route(transport, link->to);
+            if (route != NULL)
+                route->failures++;
             status = link->err == TG_CANCELED ? RAFT_CANCELED : RAFT_NOCONNECTION;
             raft_transport_record_failure(transport, link);
         } else {
@@ -253,8 +308,8 @@ static int raft_transport_connect(struct raft_uv_transport *uv, struct raft_uv_c
                                   raft_id id, const char *address, raft_uv_connect_cb cb)
 {
     struct raft_transport *transport = uv->impl;
-    /* The address in libraft's configuration may be outdated, so prefer the server list. */
-    const struct raft_transport_server *server = raft_transport_find(transport, id);
+    char target[ADDRESS_BYTES];
+    raft_transport_pick_address(transport, id, address, target);
     struct raft_link *link = raft_transport_new_link(transport, false);
     if (link == NULL)
         return RAFT_NOMEM;
@@ -262,8 +317,7 @@ static int raft_transport_connect(struct raft_uv_transport *uv, struct raft_uv_c
     link->request = request;
     link->from = transport->id;
     link->to = id;
-    raft_link_connect(link, server != NULL ? server->address : address,
-                      RAFT_TRANSPORT_CONNECT_MS_MAX);
+    raft_link_connect(link, target, RAFT_TRANSPORT_CONNECT_MS_MAX);
     return 0;
 }
 

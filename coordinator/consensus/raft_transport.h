@@ -59,7 +59,8 @@ struct raft_transport_stats {
 int raft_transport_open(struct loop *loop, const struct raft_transport_options *options,
                         struct raft_transport **out, struct tg_errmsg *msg);
 /* Copies the list of known servers, including this one. Any other id below next_id belongs to a
- * removed member. */
+ * removed member.
+ * An id may appear more than once; its addresses are then tried in turn. */
 void raft_transport_set_servers(struct raft_transport *transport,
                                 const struct raft_transport_server *servers, uint32_t count,
                                 uint64_t next_id);

@@ -287,6 +287,25 @@ static void barrier_passed(struct consensus_request *request, int err,
         answer(call, entry == MEMBERS_ENTRY_START);
 }
 
+static int check_addresses(const struct msg_coordinator *message, struct tg_errmsg *msg)
+{
+    const char *addresses[] = {message->raft, message->rpc, message->http};
+
+    for (size_t i = 0; i < sizeof addresses / sizeof addresses[0]; i++) {
+        char host[HOST_BYTES];
+        uint16_t port;
+        int err = address_split(addresses[i], host, &port, msg);
+
+        if (err != 0)
+            return err;
+        if (host_is_wildcard(host))
+            return tg_fail(msg, TG_INVALID,
+                           "%s is a wildcard address; use one that other nodes can connect to",
+                           addresses[i]);
+    }
+    return 0;
+}
+
 int members_call(struct members_calls *calls, const struct msg_coordinator *message,
                  members_done *done, void *data)
 {
@@ -304,8 +323,15 @@ int members_call(struct members_calls *calls, const struct msg_coordinator *mess
     call->done = done;
     call->data = data;
     switch (call->message.order) {
+    case COORDINATOR_ADMIN_SET_ADDRESS:
+        err = check_addresses(&call->message, &msg);
+        if (err == 0)
+            propose(call, COMMAND_COORDINATOR_SET_ADDRESS);
+        break;
     case COORDINATOR_ADMIN_ADD:
-        err = ask_candidate(call, &msg);
+        err = check_addresses(&call->message, &msg);
+        if (err == 0)
+            err = ask_candidate(call, &msg);
         break;
     case COORDINATOR_ADMIN_DROP:
         err = check_drop(call, &msg);

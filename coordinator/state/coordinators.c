@@ -2,6 +2,8 @@
 /* Lookups in the list of coordinators. */
 #include "coordinator/state/coordinators.h"
 
+#include <string.h>
+
 const struct coordinator_record *coordinators_find(const struct coordinators *coordinators,
                                                    uint64_t id)
 {
@@ -22,4 +24,11 @@ const struct coordinator_record *coordinators_changing(const struct coordinators
 bool coordinators_is_gone(const struct coordinators *coordinators, uint64_t id)
 {
     return id < coordinators->next_id && coordinators_find(coordinators, id) == NULL;
+}
+
+bool coordinator_is_at(const struct coordinator_record *record, const char *raft, const char *rpc,
+                       const char *http)
+{
+    return strcmp(record->raft, raft) == 0 && strcmp(record->rpc, rpc) == 0 &&
+           strcmp(record->http, http) == 0;
 }

@@ -43,5 +43,8 @@ const struct coordinator_record *coordinators_find(const struct coordinators *co
 const struct coordinator_record *coordinators_changing(const struct coordinators *coordinators);
 /* True if the id is used up and not in the list. */
 bool coordinators_is_gone(const struct coordinators *coordinators, uint64_t id);
+/* True if the record has exactly these addresses. */
+bool coordinator_is_at(const struct coordinator_record *record, const char *raft, const char *rpc,
+                       const char *http);
 
 #endif

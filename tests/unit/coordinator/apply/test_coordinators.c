@@ -146,6 +146,27 @@ static void test_snapshot_round_trip(void **state)
     assert_int_equal(state_hash(&b.state), hash);
 }
 
+static void test_set_address(void **state)
+{
+    (void)state;
+    const struct coordinators *list = &b.state.coordinators;
+    uint64_t changes = list->changes;
+    /* The addresses of coordinator 3, as in the first step of a swap. */
+    struct command command = {
+        .type = COMMAND_COORDINATOR_SET_ADDRESS,
+        .coordinator = {.id = 2, .raft = "h3:1", .rpc = "h3:2", .http = "h3:3"}};
+    for (int retry = 0; retry < 2; retry++) {
+        assert_int_equal(state_builder_apply(&b, &command), 0);
+        assert_int_equal(b.last.repeated, retry);
+        assert_int_equal(list->changes, changes + 1);
+    }
+    state_builder_prove(&b);
+    assert_true(coordinator_is_at(coordinators_find(list, 2), "h3:1", "h3:2", "h3:3"));
+    assert_int_equal(standing(2), COORDINATOR_VOTES);
+    command.coordinator.id = 9;
+    assert_int_equal(state_builder_apply(&b, &command), TG_NOT_FOUND);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -157,6 +178,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_addresses_are_unique, begin, end),
         cmocka_unit_test_setup_teardown(test_coordinator_limit, begin, end),
         cmocka_unit_test_setup_teardown(test_snapshot_round_trip, begin, end),
+        cmocka_unit_test_setup_teardown(test_set_address, begin, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

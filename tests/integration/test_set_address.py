@@ -1,0 +1,113 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Moving coordinators to new addresses with `tidegate coordinator set-address`."""
+
+import os
+import shutil
+from pathlib import Path
+
+import tide
+from tide import run, wait_until
+
+
+def entry(node):
+    rpc, http = (tide.split_address(address)[1] for address in (node.rpc, node.http))
+    return f"{node.id}={node.raft}:{rpc}:{http}"
+
+
+def addresses(node):
+    return {"raft": node.raft, "rpc": node.rpc, "http": node.http}
+
+
+def move(c, nodes):
+    """Restarts the coordinators on new ports. Only their own options are updated."""
+    for node in nodes:
+        node.kill()
+        node.raft, node.rpc, node.http = (f"127.0.0.1:{c.ports.spare.pop()}" for _ in range(3))
+    for node in nodes:
+        node.set_option("coordinators", ",".join(map(entry, c.coordinators)))
+        node.start(wait=False)
+
+
+def admin(c, *args, **kwargs):
+    return run("tidegate", "coordinator", *args, "--url", f"http://{c.leader().http}", **kwargs)
+
+
+def wait_addresses_known(c):
+    wait_until("all coordinators are alive", lambda: all(m["alive"] for m in c.members().values()))
+    for node in c.coordinators:
+        assert addresses(node).items() <= c.members()[node.id].items()
+    saved = Path(c.participants[0].data, "coordinators")
+    expected = [node.rpc for node in c.coordinators]
+    wait_until("the participant has the addresses", lambda: saved.read_text().split() == expected)
+
+
+def start_with_table(cluster):
+    c = cluster(3, 1)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    wait_until("the founders are listed", lambda: len(c.members()) == 3)
+    return c
+
+
+def test_move_one_coordinator(cluster):
+    c = start_with_table(cluster)
+    first, second, moved = c.coordinators
+    move(c, [moved])
+    moved.wait_log(f"tidegate coordinator set-address {entry(moved)}")
+
+    # The second coordinator misses the change, and both others keep their stale options.
+    second.kill()
+    assert "updated" in admin(c, "set-address", entry(moved))
+    c.make_leader(moved)
+    second.start()
+    wait_addresses_known(c)
+    first.kill()
+    c.load_eventually("t", b"1\n", {"label": "a"})
+    c.wait_equal_states()
+
+
+def test_move_all_coordinators(cluster):
+    c = start_with_table(cluster)
+    c.load_ok("t", b"1\n")
+    move(c, c.coordinators)
+    for node in c.coordinators:
+        admin(c, "set-address", entry(node))
+        assert node.http in admin(c, "list")
+
+    participant = c.participants[0]
+    participant.kill()
+    participant.set_option("coordinators", c.coordinators[0].rpc)
+    participant.start()
+    wait_addresses_known(c)
+    c.coordinators[0].kill()
+    c.load_eventually("t", b"2\n", {"label": "a"})
+    assert c.scan("t") == [["1"], ["2"]]
+
+
+def test_add_coordinator_at_vacated_address(cluster):
+    c = cluster(1, 1)
+    moved = c.coordinators[0]
+    added = tide.Node(c, "coordinator", {"id": 2, **addresses(moved)})
+    move(c, [moved])
+    admin(c, "set-address", entry(moved))
+
+    os.mkdir(added.folder)
+    shutil.copy(moved.conf, added.conf)
+    added.set_option("coordinator_id", 2)
+    added.set_option("coordinators", f"{entry(moved)},{entry(added)}")
+    added.set_option("data_dir", added.data)
+    added.set_option("bootstrap", "false")
+    added.set_option("join", "true")
+    added.start(wait=False)
+    added.wait_log("join waiting")
+    assert "is now a voter" in admin(c, "add", entry(added))
+
+
+def test_invalid_addresses_are_refused(cluster):
+    c = cluster(1, 1)
+    assert "coordinator 9" in admin(c, "set-address", "9=host:1:2:3", status=1)
+    for verb, number in (("set-address", 1), ("add", 2)):
+        assert "wildcard" in admin(c, verb, f"{number}=0.0.0.0:1:2:3", status=1)
+        assert "wildcard" in admin(c, verb, f"{number}=[::]:1:2:3", status=1)
+        assert "port" in admin(c, verb, f"{number}=host:1:0:3", status=1)
+    assert addresses(c.coordinators[0]).items() <= c.members()[1].items()
