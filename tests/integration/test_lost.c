@@ -156,7 +156,7 @@ static void the_only_copy_is_gone_and_later_transactions_go_on(void **state)
     test_replicas_wait(&cluster, true);
     test_load_text(port, "d", "single", "column_separator: ,\r\n", "3,c\n", &refused);
     assert_string_equal(refused.status, "Fail");
-    if (strstr(refused.message, "are behind") == NULL &&
+    if (strstr(refused.message, "are lagging") == NULL &&
         strstr(refused.message, "is lagging") == NULL)
         fail_msg("it is refused without saying why: %s", refused.message);
     test_state(port, "d", "stuck", state_word);
