@@ -26,7 +26,7 @@
     F(UINT(version_t), prev)  /* predecessor of next; anything in between was declared lost */  \
     /* The next four fields apply only to a replica that is catching up. */                     \
     F(BOOL, catching)                                                                           \
-    F(UINT(version_t), missed) /* last version it must have before verifying */  \
+    F(UINT(version_t), missed) /* last version it must have before verifying */                 \
     F(UINT(version_t), prove)  /* report the digest chain up to this version */                 \
     F(BOOL, chain_known)                                                                        \
     F(RAW(struct digest), chain)     /* expected value, if chain_known */                       \
