@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
+#include "common/base/private_dir.h"
 #include "coordinator/consensus/raft_dir.h"
 
 int data_dir_open(const char *data_dir, int *lock, char raft_dir[DATA_DIR_RAFT_BYTES],
@@ -20,11 +21,11 @@ int data_dir_open(const char *data_dir, int *lock, char raft_dir[DATA_DIR_RAFT_B
     char path[OPTION_PATH_BYTES + 16];
 
     *lock = -1;
-    if (mkdir(data_dir, 0755) != 0 && errno != EEXIST)
+    if (mkdir(data_dir, 0700) != 0 && errno != EEXIST)
         return tg_fail(msg, TG_IO, "could not create data_dir \"%s\": %s", data_dir,
                        strerror(errno));
     snprintf(path, sizeof path, "%s/lock", data_dir);
-    *lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0644);
+    *lock = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     if (*lock < 0)
         return tg_fail(msg, TG_IO, "could not open \"%s\": %s", path, strerror(errno));
     if (flock(*lock, LOCK_EX | LOCK_NB) != 0) {
@@ -33,6 +34,7 @@ int data_dir_open(const char *data_dir, int *lock, char raft_dir[DATA_DIR_RAFT_B
         return tg_fail(msg, TG_BUSY,
                        "could not lock data_dir \"%s\": another coordinator runs on it", data_dir);
     }
+    private_dir_tighten(data_dir, (const char *[]){"lock", "join", "raft", NULL});
     snprintf(raft_dir, DATA_DIR_RAFT_BYTES, "%s/raft", data_dir);
     return raft_dir_prepare(raft_dir, msg);
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/log.h"
+#include "common/base/private_dir.h"
 #include "coordinator/coordinator.h"
 #include "coordinator/recover.h"
 
@@ -47,6 +48,7 @@ int main(int argc, char **argv)
     bool version = false;
     int err;
 
+    private_dir_set_umask();
     /* Raft issues concurrent disk writes in this pool. Must be set before the first loop opens. */
     setenv("UV_THREADPOOL_SIZE", "16", 0);
     bool recover = take_flag(&argc, argv, RECOVER_FLAG);

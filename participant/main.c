@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/log.h"
+#include "common/base/private_dir.h"
 #include "participant/participant.h"
 
 #define PURPOSE                                                                                \
@@ -33,6 +34,7 @@ int main(int argc, char **argv)
     bool version = false;
     int err;
 
+    private_dir_set_umask();
     /* Heartbeats and identity updates block on disk I/O in this pool; libuv's default is 4. */
     setenv("UV_THREADPOOL_SIZE", "8", 0);
     if (wants_example(argc, argv)) {

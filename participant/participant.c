@@ -15,6 +15,7 @@
 #include "common/base/clock_watch.h"
 #include "common/base/log.h"
 #include "common/base/metrics.h"
+#include "common/base/private_dir.h"
 #include "common/base/random.h"
 #include "common/net/fd_limit.h"
 #include "participant/api/api.h"
@@ -186,6 +187,11 @@ static int open_store(struct participant *p, struct tg_errmsg *msg)
     options.cache_bytes = p->options->cache_bytes;
     int err = store_open(p->options->data_dir, &options, &p->store, msg);
     if (err == 0) {
+        static const char *const entries[] = {"lock",         "reserve",     "meta",
+                                              "blocks-64k",   "blocks-256k", "error_log",
+                                              "coordinators", NULL};
+
+        private_dir_tighten(p->options->data_dir, entries);
         err = tablet_set_open(p->store, &p->tablets);
         if (err != 0)
             tg_fail(msg, err, "could not load tablet versions: %s", tg_err_sentence(err));

@@ -9,6 +9,7 @@
 
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
+#include "common/base/private_dir.h"
 
 static const struct {
     const char *name;
@@ -77,6 +78,7 @@ int main(int argc, char **argv)
 {
     reserve_standard_fds();
     client_set_allocators();
+    private_dir_set_umask();
     signal(SIGPIPE, SIG_IGN);
     int rc = run(argc, argv);
 

@@ -32,7 +32,7 @@ static int take_lock(struct cluster *cluster, struct tg_errmsg *msg)
     const struct timespec step = {.tv_nsec = LOCK_STEP_MS * 1000000L};
 
     snprintf(path, sizeof path, "%s/lock", cluster->dir);
-    cluster->lock_fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0644);
+    cluster->lock_fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     if (cluster->lock_fd < 0)
         return tg_fail(msg, TG_IO, "%s: %s", path, strerror(errno));
     for (int waited = 0; flock(cluster->lock_fd, LOCK_EX | LOCK_NB) != 0; waited += LOCK_STEP_MS) {
@@ -69,7 +69,7 @@ int cluster_dir_open(const char *path, bool make, struct cluster *cluster, struc
 
     memset(cluster, 0, sizeof *cluster);
     cluster->lock_fd = -1;
-    if (make && mkdir(path, 0755) != 0 && errno != EEXIST)
+    if (make && mkdir(path, 0700) != 0 && errno != EEXIST)
         return tg_fail(msg, TG_IO, "cannot create %s: %s", path, strerror(errno));
     if (realpath(path, full) == NULL)
         return tg_fail(msg, errno == ENOENT ? TG_NOT_FOUND : TG_IO, "%s: %s", path,
@@ -85,6 +85,9 @@ int cluster_dir_open(const char *path, bool make, struct cluster *cluster, struc
     if (access(json, F_OK) != 0 && !is_empty(cluster->dir))
         return tg_fail(msg, TG_INVALID, "%s is not empty and does not contain a cluster",
                        cluster->dir);
+    /* Best effort: it may belong to another user, and everything created in it is private. */
+    if (make)
+        (void)chmod(cluster->dir, 0700);
     return take_lock(cluster, msg);
 }
 
@@ -309,7 +312,7 @@ static void print_conf(const struct cluster *cluster, const struct cluster_node 
 
 static int make_directory(const char *path, struct tg_errmsg *msg)
 {
-    if (mkdir(path, 0755) != 0 && errno != EEXIST)
+    if (mkdir(path, 0700) != 0 && errno != EEXIST)
         return tg_fail(msg, TG_IO, "cannot create %s: %s", path, strerror(errno));
     return 0;
 }
@@ -327,7 +330,7 @@ int cluster_dir_write_node(const struct cluster *cluster, const struct cluster_n
     if (err == 0)
         err = make_directory(path, msg);
     cluster_dir_conf_path(cluster, node, path);
-    return err != 0 ? err : cluster_file_write(path, slice_of(conf->data, conf->len), 0600, msg);
+    return err != 0 ? err : cluster_file_write(path, slice_of(conf->data, conf->len), msg);
 }
 
 int cluster_dir_make(struct cluster *cluster, const struct cluster_plan *plan,
@@ -351,6 +354,6 @@ int cluster_dir_make(struct cluster *cluster, const struct cluster_plan *plan,
             return err;
     }
     forming_path(cluster, marker);
-    int err = cluster_file_write(marker, slice_of("", 0), 0644, msg);
+    int err = cluster_file_write(marker, slice_of("", 0), msg);
     return err != 0 ? err : cluster_json_write(cluster, msg);
 }

@@ -14,13 +14,13 @@
 
 /* ---- files ---- */
 
-int cluster_file_write(const char *path, struct slice bytes, mode_t mode, struct tg_errmsg *msg)
+int cluster_file_write(const char *path, struct slice bytes, struct tg_errmsg *msg)
 {
     char temporary[CLUSTER_PATH_BYTES + 8];
     int fd;
 
     snprintf(temporary, sizeof temporary, "%s.new", path);
-    fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, mode);
+    fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0)
         return tg_fail(msg, TG_IO, "cannot create %s: %s", temporary, strerror(errno));
     ssize_t n = write(fd, bytes.data, bytes.len);
@@ -103,7 +103,7 @@ int cluster_json_write(const struct cluster *cluster, struct tg_errmsg *msg)
     snprintf(path, sizeof path, "%s/" CLUSTER_JSON_NAME, cluster->dir);
     int err = text.err;
     if (err == 0)
-        err = cluster_file_write(path, slice_of(text.data, text.len), 0644, msg);
+        err = cluster_file_write(path, slice_of(text.data, text.len), msg);
     buf_close(&text);
     return err;
 }

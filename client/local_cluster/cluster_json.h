@@ -22,7 +22,7 @@ int cluster_json_read(struct cluster *cluster, struct tg_errmsg *msg);
 int cluster_json_write(const struct cluster *cluster, struct tg_errmsg *msg);
 
 /* Replaces a file atomically. Errors: TG_IO, TG_NOSPACE. */
-int cluster_file_write(const char *path, struct slice bytes, mode_t mode, struct tg_errmsg *msg);
+int cluster_file_write(const char *path, struct slice bytes, struct tg_errmsg *msg);
 /* Appends at most max bytes from the end of a file. TG_NOT_FOUND, TG_IO. */
 int cluster_file_read(const char *path, size_t max, struct buf *out);
 

@@ -120,7 +120,7 @@ static int create_files(const struct cluster *cluster, const struct cluster_node
 
     for (size_t i = 0; i < sizeof folders / sizeof folders[0] && err == 0; i++) {
         cluster_dir_path(cluster, node, folders[i], path);
-        if (mkdir(path, 0755) != 0)
+        if (mkdir(path, 0700) != 0)
             err = tg_fail(msg, errno == EEXIST ? TG_EXISTS : TG_IO, "cannot create %s: %s", path,
                           strerror(errno));
     }
@@ -130,8 +130,8 @@ static int create_files(const struct cluster *cluster, const struct cluster_node
     if (err == 0) {
         print_conf(cluster, node, buf_cstr(&base), &conf);
         cluster_dir_conf_path(cluster, node, path);
-        err = conf.err != 0 ? conf.err
-                            : cluster_file_write(path, slice_of(conf.data, conf.len), 0600, msg);
+        err =
+            conf.err != 0 ? conf.err : cluster_file_write(path, slice_of(conf.data, conf.len), msg);
     }
     buf_close(&base);
     buf_close(&conf);

@@ -269,7 +269,7 @@ static int record_pid(const struct cluster *cluster, const struct cluster_node *
     int len = snprintf(text, sizeof text, "%ld\n", node->pid);
 
     cluster_dir_path(cluster, node, "pid", path);
-    return cluster_file_write(path, slice_of(text, (size_t)len), 0644, msg);
+    return cluster_file_write(path, slice_of(text, (size_t)len), msg);
 }
 
 int cluster_node_start(const struct cluster *cluster, struct cluster_node *node, const char *flag,
@@ -290,7 +290,7 @@ int cluster_node_start(const struct cluster *cluster, struct cluster_node *node,
     cluster_dir_conf_path(cluster, node, conf);
     cluster_dir_path(cluster, node, "log", log);
     int null_fd = open("/dev/null", O_RDONLY | O_CLOEXEC);
-    int log_fd = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
+    int log_fd = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
     pid_t pid = null_fd < 0 || log_fd < 0 ? -1 : spawn(argv, null_fd, log_fd);
     if (pid < 0)
         err = tg_fail(msg, TG_IO, "cannot start %s: %s", node->name, strerror(errno));

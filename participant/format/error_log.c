@@ -119,7 +119,7 @@ int error_logs_open(const char *dir, struct clock *clock, struct random_source *
     l->random = random;
     pthread_mutex_init(&l->lock, NULL);
     DIR *listing = NULL;
-    if ((mkdir(dir, 0755) != 0 && errno != EEXIST) || (listing = opendir(dir)) == NULL) {
+    if ((mkdir(dir, 0700) != 0 && errno != EEXIST) || (listing = opendir(dir)) == NULL) {
         int err = tg_fail(msg, TG_IO, "could not open error log directory \"%s\": %s", dir,
                           strerror(errno));
         error_logs_close(l);
@@ -198,7 +198,7 @@ void error_log_add(struct error_log *log, const char *reason, struct slice line)
 
 static int write_file(const char *path, const struct buf *text)
 {
-    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
+    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     size_t done = 0;
 
     if (fd < 0)

@@ -18,7 +18,7 @@
 
 enum {
     FILE_SHARE = 4, /* the reserve file holds a quarter of the reserve */
-    FILE_MODE = 0644,
+    FILE_MODE = 0600,
     FULL_DISK_FREE_BYTES = 1024 * 1024 /* below this, a short write is blamed on a full disk */
 };
 

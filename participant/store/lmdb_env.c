@@ -17,8 +17,8 @@
 #include "participant/store/lmdb_guard.h"
 
 enum {
-    FILE_MODE = 0644,
-    DIRECTORY_MODE = 0755,
+    FILE_MODE = 0600,
+    DIRECTORY_MODE = 0700,
     FATAL_EXIT_CODE = 70,  /* EX_SOFTWARE */
     BLOCK_UNIT_BYTES = 512 /* the unit of st_blocks */
 };

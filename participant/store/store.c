@@ -26,7 +26,7 @@
 #define WRITER_QUEUE_BYTES (32ull << 20)
 #define CACHE_BYTES        (32ull << 20)
 
-enum { RESUME_TABLETS_MAX = 256, FORMAT_BYTES = 4, LOCK_MODE = 0644 };
+enum { RESUME_TABLETS_MAX = 256, FORMAT_BYTES = 4, LOCK_MODE = 0600 };
 
 void store_options_init(struct store_options *options)
 {
