@@ -320,7 +320,7 @@ static int drop_if_source_complete(struct clone_tablet *clone, const char *reaso
     version_t last = reply.last;
     msg_clone_list_reply_close(&reply);
     if (last < clone->request.last)
-        return tg_fail(msg, TG_BEHIND, "%s, and the source only has versions up to %" PRIu64 PRIu64,
+        return tg_fail(msg, TG_BEHIND, "%s, and the source only has versions up to %" PRIu64,
                        reason, last);
     return drop_chain(clone, reason, msg);
 }

@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -83,6 +84,26 @@ static int sync_directory(const char *path)
     return code;
 }
 
+/* LMDB does not reveal where it mapped the file (me_mapaddr is set only with MDB_FIXEDMAP), so ask
+ * the kernel. If that fails, only faults inside LMDB's own code are attributed to the store. */
+static void guard_map(const struct lmdb_env *env)
+{
+    char line[PATH_MAX + 128];
+    char dir[PATH_MAX];
+    uintptr_t begin = 0, end = 0;
+    FILE *maps = realpath(env->path, dir) != NULL ? fopen("/proc/self/maps", "re") : NULL;
+    bool found = false;
+    while (maps != NULL && !found && fgets(line, sizeof line, maps) != NULL) {
+        const char *name = strchr(line, '/');
+        found = name != NULL && strncmp(name, dir, strlen(dir)) == 0 &&
+                strcmp(name + strlen(dir), "/data.mdb\n") == 0 &&
+                sscanf(line, "%" SCNxPTR "-%" SCNxPTR, &begin, &end) == 2;
+    }
+    if (maps != NULL)
+        fclose(maps);
+    lmdb_guard_add(env->path, (void *)begin, found ? end - begin : 0);
+}
+
 /* LMDB does not validate the pages it reads, so detect a truncated file up front. */
 static int check_length(struct lmdb_env *env)
 {
@@ -100,7 +121,7 @@ static int check_length(struct lmdb_env *env)
     if (code == 0 && (uint64_t)file.st_size < (info.me_last_pgno + 1) * stat.ms_psize)
         code = MDB_CORRUPTED;
     if (code == 0)
-        lmdb_guard_add(env->path, info.me_mapaddr, info.me_mapsize);
+        guard_map(env);
     return code;
 }
 
@@ -170,8 +191,9 @@ static int open_environment(struct lmdb_env *env, const char *dir)
 }
 
 /* LMDB maps its sparse lock file. Without preallocation, the first use of a reader slot on a full
- * disk would raise SIGBUS. */
-static void preallocate_lock_file(const struct lmdb_env *env)
+ * disk would raise SIGBUS. The descriptor stays open, because closing it would release LMDB's
+ * fcntl locks on the file. */
+static void preallocate_lock_file(struct lmdb_env *env)
 {
     char path[PATH_MAX];
     struct stat file;
@@ -179,8 +201,7 @@ static void preallocate_lock_file(const struct lmdb_env *env)
     int fd = open(path, O_RDWR | O_CLOEXEC);
     if (fd < 0 || fstat(fd, &file) != 0 || posix_fallocate(fd, 0, file.st_size) != 0)
         log_warn("store", "could not preallocate lock file path=%s", path);
-    if (fd >= 0)
-        close(fd);
+    env->lock_fd = fd;
 }
 
 int lmdb_env_open(struct lmdb_env *env, const char *dir, const char *name, uint64_t map_bytes,
@@ -188,6 +209,7 @@ int lmdb_env_open(struct lmdb_env *env, const char *dir, const char *name, uint6
 {
     memset(env, 0, sizeof *env);
     env->name = name;
+    env->lock_fd = -1;
     env->page_bytes = (uint32_t)sysconf(_SC_PAGESIZE);
     env->map_bytes = map_bytes - map_bytes % env->page_bytes;
     size_t size = strlen(dir) + strlen(name) + 2;
@@ -218,6 +240,8 @@ void lmdb_env_close(struct lmdb_env *env)
         lmdb_guard_remove(env->path);
     if (env->env != NULL)
         mdb_env_close(env->env);
+    if (env->env != NULL && env->lock_fd >= 0)
+        close(env->lock_fd);
     free(env->path);
     env->env = NULL;
     env->path = NULL;

@@ -22,6 +22,7 @@ struct lmdb_env {
     struct disk_reserve *disk; /* borrowed; may be NULL */
     const char *name;          /* static string, for log messages */
     char *path;
+    int lock_fd; /* lock.mdb, or -1; valid while `env` is set */
     uint64_t map_bytes;
     uint32_t page_bytes;
 };

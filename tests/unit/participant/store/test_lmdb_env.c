@@ -3,6 +3,7 @@
 #include "participant/store/lmdb_env.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <setjmp.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -17,6 +18,7 @@
 #include <cmocka.h>
 
 #include "participant/store/disk_reserve.h"
+#include "participant/store/lmdb_guard.h"
 #include "participant/store/lmdb_txn.h"
 #include "tests/lib/test_dir.h"
 
@@ -212,6 +214,53 @@ static void test_partial_file_is_recreated(void **state)
     assert_int_equal(status, 0);
 }
 
+/* cmocka replaces signal handlers around each test, so main saves the guard's. */
+static struct sigaction guard;
+
+/* Returns the exit status after a fault at `address`, or 0 if the guard passes it on. */
+static int status_after_fault(const void *address)
+{
+    int status;
+    pid_t child = fork();
+    if (child == 0) {
+        siginfo_t info = {.si_addr = (void *)(uintptr_t)address};
+        guard.sa_sigaction(SIGBUS, &info, &(ucontext_t){0});
+        _exit(0);
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
+}
+
+/* The guard advises wiping the node, so it must not claim an ordinary NULL dereference. */
+static void test_guard_covers_only_the_map(void **state)
+{
+    (void)state;
+    struct lmdb_txn txn;
+    struct slice value;
+    assert_int_equal(lmdb_txn_write(&env, &txn), 0);
+    lmdb_txn_put(&txn, db, slice_str("k"), slice_str("v"));
+    assert_int_equal(lmdb_txn_commit(&txn), 0);
+    assert_int_equal(lmdb_txn_read(&env, &txn), 0);
+    assert_true(lmdb_txn_get(&txn, db, slice_str("k"), &value));
+    lmdb_txn_abort(&txn);
+    assert_int_equal(status_after_fault(NULL), 0);
+    assert_int_equal(status_after_fault(value.data), FATAL);
+}
+
+/* Without this lock, a tool such as mdb_stat would reset the reader table of a running node. */
+static void test_lock_file_stays_locked(void **state)
+{
+    (void)state;
+    struct buf path = BUF_INIT;
+    struct flock lock = {.l_type = F_WRLCK, .l_len = 1};
+    buf_printf(&path, "%s/lock.mdb", env.path);
+    int fd = open(buf_cstr(&path), O_RDWR);
+    assert_int_equal(fcntl(fd, F_OFD_GETLK, &lock), 0);
+    close(fd);
+    buf_close(&path);
+    assert_int_equal(lock.l_type, F_RDLCK);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -220,7 +269,11 @@ int main(void)
         TEST(test_reader_pins_pages),
         TEST(test_stale_reader_is_cleared),
         TEST(test_failed_commit_exits),
+        TEST(test_guard_covers_only_the_map),
+        TEST(test_lock_file_stays_locked),
         TEST(test_partial_file_is_recreated),
     };
+    lmdb_guard_add("none", NULL, 0);
+    sigaction(SIGBUS, NULL, &guard);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
