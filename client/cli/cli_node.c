@@ -24,6 +24,7 @@ static void print_node(const struct json_value *node)
     struct slice http = json_value_text(json_value_get(node, "http"));
     struct slice state = json_value_text(json_value_get(node, "state"));
     uint64_t waits = client_json_uint(node, "waits_for_txn");
+    struct slice error = json_value_text(json_value_get(node, "placement_error"));
     char disk_free[32];
     char disk_total[32];
 
@@ -37,6 +38,8 @@ static void print_node(const struct json_value *node)
            disk_total);
     if (waits != 0)
         printf("  waiting for transaction %" PRIu64, waits);
+    if (error.len > 0)
+        printf("  receives no new replicas: %.*s", (int)error.len, (const char *)error.data);
     putchar('\n');
 }
 

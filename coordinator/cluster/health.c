@@ -2,8 +2,18 @@
 /* Participant leases, and responses to heartbeats. */
 #include "coordinator/cluster/health.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+#include "common/base/log.h"
+
+static const char DISK_LOW[] = "less than 10% of its disk is free";
+
+static bool is_disk_low(const struct health_node *node)
+{
+    return node->disk_free_bytes < node->disk_total_bytes / 10;
+}
 
 void health_init(struct health *health, uint64_t lease_ms, uint64_t now_ms)
 {
@@ -85,12 +95,17 @@ int health_heard(struct health *health, struct msg_heartbeat *message, uint64_t 
         node->unreachable = false;
         node->reached_ms = now_ms;
     }
+    if (node->epoch != message->epoch)
+        node->excluded_until_ms = 0;
     node->epoch = message->epoch;
     node->heard_ms = now_ms;
     node->suspect = false;
     node->request_high = message->request_high;
+    bool was_low = is_disk_low(node);
     node->disk_free_bytes = message->disk_free_bytes;
     node->disk_total_bytes = message->disk_total_bytes;
+    if (!was_low && is_disk_low(node))
+        log_warn("moves", "target_excluded node=%u reason=%s", node->node, log_quote(DISK_LOW));
     return 0;
 }
 
@@ -231,4 +246,48 @@ int health_answer(const struct state *state, const struct msg_heartbeat *message
             memcpy(reply->coordinators[reply->coordinator_count++], state->coordinators.list[i].rpc,
                    ADDRESS_BYTES);
     return 0;
+}
+
+/* ---- targets for new replicas ---- */
+
+bool health_is_excluded(const struct health *health, node_id node, uint64_t now_ms)
+{
+    const struct health_node *n = health_find(health, node);
+
+    return n != NULL && now_ms < n->excluded_until_ms;
+}
+
+const char *health_target_error(const struct health *health, node_id node, uint64_t now_ms)
+{
+    const struct health_node *n = health_find(health, node);
+
+    if (n == NULL)
+        return NULL;
+    if (now_ms < n->excluded_until_ms)
+        return n->exclusion_reason;
+    return is_disk_low(n) ? DISK_LOW : NULL;
+}
+
+void health_exclude_target(struct health *health, node_id node, const char *reason, uint64_t now_ms)
+{
+    struct health_node *n = (struct health_node *)health_find(health, node);
+
+    if (n == NULL || now_ms < n->excluded_until_ms)
+        return;
+    n->exclusion_ms = n->exclusion_ms == 0 ? HEALTH_EXCLUDE_MS_MIN : n->exclusion_ms * 2;
+    if (n->exclusion_ms > HEALTH_EXCLUDE_MS_MAX)
+        n->exclusion_ms = HEALTH_EXCLUDE_MS_MAX;
+    n->excluded_until_ms = now_ms + n->exclusion_ms;
+    snprintf(n->exclusion_reason, sizeof n->exclusion_reason, "cloning keeps failing: %.200s",
+             reason);
+    log_warn("moves", "target_excluded node=%u retry_in_s=%lu reason=%s", node,
+             n->exclusion_ms / 1000, log_quote(n->exclusion_reason));
+}
+
+void health_target_succeeded(struct health *health, node_id node)
+{
+    struct health_node *n = (struct health_node *)health_find(health, node);
+
+    if (n != NULL)
+        n->exclusion_ms = 0;
 }

@@ -15,6 +15,12 @@ enum {
     HEALTH_UNREACHABLE_MS = 3000 /* how long heartbeats may arrive without a successful probe */
 };
 
+enum {
+    HEALTH_EXCLUDE_MS_MIN = 10000, /* see health_exclude_target */
+    HEALTH_EXCLUDE_MS_MAX = 600000,
+    HEALTH_REASON_BYTES = 256
+};
+
 struct health_node {
     node_id node;
     uint64_t epoch;        /* of the last heartbeat; 0 = none yet under this leader */
@@ -27,6 +33,9 @@ struct health_node {
     uint64_t reached_ms; /* last successful probe, or when the node came up */
     uint64_t disk_free_bytes;
     uint64_t disk_total_bytes;
+    uint64_t excluded_until_ms; /* receives no new replicas until then */
+    uint64_t exclusion_ms;      /* length of the last exclusion; 0 after a successful repair */
+    char exclusion_reason[HEALTH_REASON_BYTES];
     struct damaged_version *damaged; /* reported corruption, until it is taken; owned */
     uint32_t damaged_count;
 };
@@ -75,5 +84,18 @@ bool health_has_retired(const struct state *state, const struct msg_heartbeat *m
  * TG_NOMEM. */
 int health_answer(const struct state *state, const struct msg_heartbeat *message,
                   bool after_barrier, struct msg_heartbeat_reply *reply);
+
+/* ---- targets for new replicas ---- */
+
+/* Returns why the node should receive no new replicas (it is excluded, or has less than 10% of its
+ * disk free), or NULL. The string is valid until `health` changes. */
+const char *health_target_error(const struct health *health, node_id node, uint64_t now_ms);
+/* Excludes a node on which a clone keeps failing, each time for twice as long. No effect if it is
+ * already excluded. A restart of the node lifts the exclusion. */
+void health_exclude_target(struct health *health, node_id node, const char *reason,
+                           uint64_t now_ms);
+bool health_is_excluded(const struct health *health, node_id node, uint64_t now_ms);
+/* Resets the backoff after a replica on the node became healthy. */
+void health_target_succeeded(struct health *health, node_id node);
 
 #endif

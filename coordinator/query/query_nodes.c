@@ -83,6 +83,12 @@ static void print_node(const struct query_call *call, const struct member *membe
     json_member_uint(out, "live_loads", health != NULL ? health->live_count : 0);
     json_member_uint(out, "disk_free_bytes", health != NULL ? health->disk_free_bytes : 0);
     json_member_uint(out, "disk_total_bytes", health != NULL ? health->disk_total_bytes : 0);
+    const char *error = health_target_error(call->context.health, member->node, query_now_ms(call));
+    json_writer_key(out, "placement_error");
+    if (error != NULL)
+        json_writer_str(out, error);
+    else
+        json_writer_null(out);
     json_writer_object_end(out);
 }
 

@@ -32,9 +32,7 @@ static uint32_t find_candidates(const struct query_call *call, node_id out[NODES
     for (int pass = 0; pass < 2; pass++)
         for (uint32_t i = 0; i < state->members.count; i++) {
             node_id node = state->members.list[i].node;
-            const struct health_node *seen = health_find(health, node);
-            bool full = seen != NULL && seen->disk_total_bytes > 0 &&
-                        seen->disk_free_bytes < seen->disk_total_bytes / 10;
+            bool full = health_target_error(health, node, now) != NULL;
 
             if (full == (pass == 1) && health_is_online(health, node, now) &&
                 !state->members.list[i].draining)

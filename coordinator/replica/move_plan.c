@@ -6,8 +6,6 @@
 
 #include "coordinator/state/move.h"
 
-enum { FULL_PART = 10 }; /* a node with less than a tenth of its disk free gets nothing more */
-
 /* The arrays are indexed like state->members.list. */
 struct plan {
     const struct state *state;
@@ -17,9 +15,10 @@ struct plan {
     uint32_t joining;
     uint32_t into[NODES_MAX]; /* joining replicas */
     bool alive[NODES_MAX];
-    bool dead[NODES_MAX];   /* down long enough to be replaced */
-    bool source[NODES_MAX]; /* may give up replicas for balance */
-    bool target[NODES_MAX]; /* may receive replicas */
+    bool dead[NODES_MAX];           /* down long enough to be replaced */
+    bool source[NODES_MAX];         /* may give up replicas for balance */
+    bool target[NODES_MAX];         /* may receive replicas */
+    uint64_t backoff_ms[NODES_MAX]; /* grows while clones to the node keep failing */
     /* Current replica counts: overall, and of the table being planned. */
     int32_t has_total[NODES_MAX];
     int32_t has[NODES_MAX];
@@ -33,8 +32,9 @@ struct plan {
 const char *move_reason_name(enum move_reason reason)
 {
     static const char *const names[] = {
-        [MOVE_MISSING] = "missing", [MOVE_DRAIN] = "drain",     [MOVE_DEAD] = "dead",
-        [MOVE_BALANCE] = "balance", [MOVE_SURPLUS] = "surplus", [MOVE_GAVE_UP] = "gave_up"};
+        [MOVE_MISSING] = "missing",          [MOVE_DRAIN] = "drain",     [MOVE_DEAD] = "dead",
+        [MOVE_BALANCE] = "balance",          [MOVE_SURPLUS] = "surplus", [MOVE_GAVE_UP] = "gave_up",
+        [MOVE_UNREPAIRABLE] = "unrepairable"};
 
     return names[reason];
 }
@@ -58,14 +58,13 @@ static void classify_members(struct plan *p)
     for (uint32_t i = 0; i < members->count; i++) {
         node_id node = members->list[i].node;
         const struct health_node *seen = health_find(p->health, node);
-        bool full = seen != NULL && seen->disk_total_bytes > 0 &&
-                    seen->disk_free_bytes < seen->disk_total_bytes / FULL_PART;
 
+        p->backoff_ms[i] = seen != NULL ? seen->exclusion_ms : 0;
         p->alive[i] = health_is_online(p->health, node, p->now_ms);
         p->dead[i] = !p->alive[i] && p->options->replace_dead_ms > 0 &&
                      health_silent_ms(p->health, node, p->now_ms) >= p->options->replace_dead_ms;
         p->source[i] = p->alive[i] && !members->list[i].draining;
-        p->target[i] = p->source[i] && !full;
+        p->target[i] = p->source[i] && health_target_error(p->health, node, p->now_ms) == NULL;
     }
 }
 
@@ -160,6 +159,16 @@ static void check_joining(struct plan *p, const struct tablet *tablet)
 
 /* ---- adding replicas ---- */
 
+/* Past failures count first, or two failing nodes could take turns while a third is never tried. */
+static bool is_better_target(const struct plan *p, uint32_t a, int b)
+{
+    if (p->backoff_ms[a] != p->backoff_ms[b])
+        return p->backoff_ms[a] < p->backoff_ms[b];
+    if (p->of_table[a] != p->of_table[b])
+        return p->of_table[a] < p->of_table[b];
+    return p->total[a] < p->total[b];
+}
+
 static int choose_target(const struct plan *p, const struct tablet *tablet)
 {
     int best = -1;
@@ -168,8 +177,7 @@ static int choose_target(const struct plan *p, const struct tablet *tablet)
         if (!p->target[i] || p->into[i] >= MOVES_PER_NODE ||
             tablet_slot(tablet, p->state->members.list[i].node) >= 0)
             continue;
-        if (best < 0 || p->of_table[i] < p->of_table[best] ||
-            (p->of_table[i] == p->of_table[best] && p->total[i] < p->total[best]))
+        if (best < 0 || is_better_target(p, i, best))
             best = (int)i;
     }
     return best;
@@ -213,6 +221,9 @@ static enum move_reason find_reason(const struct plan *p, const struct tablet *t
             return MOVE_DEAD;
         if (index >= 0 && is_draining(p, index))
             reason = MOVE_DRAIN;
+        else if (tablet->replicas[i].behind &&
+                 health_is_excluded(p->health, tablet->replicas[i].node, p->now_ms))
+            reason = MOVE_UNREPAIRABLE;
     }
     return reason;
 }

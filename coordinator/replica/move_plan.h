@@ -2,9 +2,12 @@
 /* Plans replica moves as a pure function of the replicated state and participant health. Each step
  * is one command, whose effect the next plan sees in the state:
  *
- *   under-replicated, unbalanced, or on a draining or dead node   ADD a replica elsewhere
- *   the new replica's node is unusable                           REMOVE the new replica
- *   the new replica is healthy                                   REMOVE the surplus replica */
+ *   under-replicated or unbalanced                     ADD a replica
+ *   a replica's node is draining, dead or failing      ADD a replica elsewhere
+ *   the new replica's node is draining or down         REMOVE the new replica
+ *   the new replica is healthy                         REMOVE the surplus replica
+ *
+ * A move whose clone keeps failing is abandoned by repair_daemon. */
 #ifndef TG_COORDINATOR_REPLICA_MOVE_PLAN_H
 #define TG_COORDINATOR_REPLICA_MOVE_PLAN_H
 
@@ -27,8 +30,9 @@ enum move_reason {
     MOVE_DRAIN = 2,   /* a replica's node is being decommissioned */
     MOVE_DEAD = 3,    /* a replica's node has been down for replace_dead_ms */
     MOVE_BALANCE = 4,
-    MOVE_SURPLUS = 5, /* REMOVE: completes a move */
-    MOVE_GAVE_UP = 6  /* REMOVE: abandons a move */
+    MOVE_SURPLUS = 5,     /* REMOVE: completes a move */
+    MOVE_GAVE_UP = 6,     /* REMOVE: abandons a move */
+    MOVE_UNREPAIRABLE = 7 /* a replica lags on a node where cloning keeps failing */
 };
 struct move_step {
     enum move_action action;

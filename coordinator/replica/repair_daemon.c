@@ -156,8 +156,22 @@ static void back_off(struct repair_daemon *d, struct repair *repair)
     repair->not_before_ms = clock_monotonic_ms(d->clock) + wait;
 }
 
+/* A full disk rarely recovers within seconds, so it gets only one retry. */
+static void count_error(struct repair_daemon *d, struct repair *repair, int err, const char *reason)
+{
+    node_id node = (node_id)repair->key.node;
+
+    if (!repair->trusted || repair->source == node)
+        return; /* without a healthy source, another target would fail too */
+    repair->errors += err == TG_NOSPACE ? REPAIR_ERRORS_MAX / 2 : 1;
+    if (repair->errors >= REPAIR_ERRORS_MAX)
+        health_exclude_target(d->health, node, reason, clock_monotonic_ms(d->clock));
+}
+
 static void record_versions(struct repair *repair, const struct msg_clone_reply *reply)
 {
+    if (reply->bound > repair->bound)
+        repair->errors = 0;
     repair->reported = true;
     repair->bound = reply->bound;
     repair->damaged = reply->damaged;
@@ -171,6 +185,7 @@ static void round_failed(struct repair_daemon *d, struct repair *repair, int err
              log_quote(reason));
     repair->active = false;
     repair->failures++;
+    count_error(d, repair, err, reason);
     back_off(d, repair);
 }
 
@@ -198,6 +213,14 @@ static void round_done(struct repair_daemon *d, struct repair *repair,
              repair->round_took_ms);
 }
 
+static void round_running(struct repair_daemon *d, struct repair *repair)
+{
+    /* Occasional lost polls during a long round must not add up. */
+    if (repair->failures == 0)
+        repair->errors = 0;
+    wait_longer(d, repair, REPAIR_POLL_MS_MIN, REPAIR_POLL_MS_MAX);
+}
+
 static void on_response(void *data, int err, const struct msg_clone_reply *reply)
 {
     struct repair_call *call = data;
@@ -214,9 +237,12 @@ static void on_response(void *data, int err, const struct msg_clone_reply *reply
     else if (err == 0 && reply->state == CLONE_DONE)
         round_done(d, repair, reply);
     else if (err == 0)
-        wait_longer(d, repair, REPAIR_POLL_MS_MIN, REPAIR_POLL_MS_MAX);
-    else /* the request may have been lost; resend the same round */
+        round_running(d, repair);
+    else {
+        /* The request may have been lost, so resend the same round. */
+        count_error(d, repair, err, tg_err_sentence(err));
         wait_longer(d, repair, REPAIR_RETRY_MS_MIN, REPAIR_RETRY_MS_MAX);
+    }
     d->next_plan_ms = 0;
 }
 
@@ -305,15 +331,18 @@ static void on_proposed(struct consensus_request *request, int err,
 
     if (err == 0 && result->err == 0 && !result->repeated && d != NULL)
         log_info("repair", "%s tablet=%lu node=%lu",
-                 type == COMMAND_REPLICA_PROVEN  ? "healed"
-                 : type == COMMAND_REPLICA_CATCH ? "catching_up"
-                                                 : "marked_corrupt",
+                 type == COMMAND_REPLICA_PROVEN   ? "healed"
+                 : type == COMMAND_REPLICA_CATCH  ? "catching_up"
+                 : type == COMMAND_REPLICA_REMOVE ? "move_abandoned"
+                                                  : "marked_corrupt",
                  key.tablet, key.node);
     if (err == 0 && result->err == TG_DIGEST)
         log_error("repair", "verification_failed tablet=%lu node=%lu reason=%s", key.tablet,
                   key.node, log_quote(result->msg.text));
     if (repair == NULL)
         return;
+    if (err == 0 && result->err == 0 && type == COMMAND_REPLICA_PROVEN)
+        health_target_succeeded(d->health, (node_id)key.node);
     if (err != 0 || result->err != 0) {
         /* The replica has missed more versions, or leadership was lost. Run another round. */
         repair->done = false;
@@ -327,6 +356,7 @@ static void propose(struct repair_daemon *d, struct repair *repair, enum command
                     version_t damaged)
 {
     struct repair_call *call = new_call(d, &repair->key);
+    const struct catalog *catalog = &consensus_state(d->consensus)->catalog;
     tablet_id tablet = repair->key.tablet;
     node_id node = (node_id)repair->key.node;
 
@@ -337,6 +367,11 @@ static void propose(struct repair_daemon *d, struct repair *repair, enum command
                                                        .bound = repair->bound,
                                                        .version = repair->proven,
                                                        .chain = repair->chain};
+    else if (type == COMMAND_REPLICA_REMOVE)
+        call->command.move = (struct command_move){
+            .tablet = tablet,
+            .node = node,
+            .placement_epoch = catalog_tablet(catalog, tablet)->table->placement_epoch};
     else
         call->command.replica =
             (struct command_replica){.tablet = tablet, .node = node, .version = damaged};
@@ -430,6 +465,8 @@ void repair_daemon_run(struct repair_daemon *d)
 
         if (step->action == REPAIR_START || step->action == REPAIR_POLL)
             send_clone(d, step);
+        else if (step->action == REPAIR_ABANDON)
+            propose(d, repair_of(d, step->tablet->id, step->node), COMMAND_REPLICA_REMOVE, 0);
         else
             propose(d, repair_of(d, step->tablet->id, step->node),
                     step->action == REPAIR_HEAL ? COMMAND_REPLICA_PROVEN : COMMAND_REPLICA_CATCH,

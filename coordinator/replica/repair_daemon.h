@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Repairs lagging and corrupt replicas. It starts a clone from a healthy replica and polls it,
  * proposes that loads write to the replica again, and after a final clone proposes that it is
- * healthy. Level-triggered, so a new leader needs no handover. Runs on the event loop. */
+ * healthy. Level-triggered, so a new leader needs no handover. Runs on the event loop.
+ *
+ * When a clone keeps failing, its node is excluded as a target (health_exclude_target). A joining
+ * replica is then removed, and an established one is replaced by move_daemon if possible. */
 #ifndef TG_COORDINATOR_REPLICA_REPAIR_DAEMON_H
 #define TG_COORDINATOR_REPLICA_REPAIR_DAEMON_H
 

@@ -129,6 +129,11 @@ static bool next_step(const struct state *state, const struct health *health, st
                                    repair != NULL ? repair->failures : 0, trusted, now_ms);
     *step = (struct repair_step){
         .tablet = tablet, .node = replica->node, .trusted = trusted, .source = source};
+    if (repair != NULL && !repair->in_flight && repair->errors >= REPAIR_ERRORS_MAX &&
+        replica->joining && trusted) {
+        step->action = REPAIR_ABANDON;
+        return true;
+    }
     if (repair != NULL && (repair->in_flight || (now_ms < repair->not_before_ms &&
                                                  !source_appeared(replica, repair, source))))
         return false;

@@ -18,6 +18,7 @@ enum {
     REPAIR_CLONES_PER_SOURCE = 8, /* per source */
     REPAIR_SHORT_ROUND_MS = 5000, /* a round this short means the replica has nearly caught up */
     REPAIR_ROUNDS_MAX = 8,        /* after this many rounds, loads write to it regardless */
+    REPAIR_ERRORS_MAX = 8,        /* consecutive errors before giving up on a target */
     REPAIR_STEPS_MAX = 64         /* per plan */
 };
 
@@ -40,6 +41,7 @@ struct repair {
     uint64_t round_took_ms;
     unsigned rounds;
     unsigned failures;   /* consecutive rounds without progress */
+    unsigned errors;     /* failures with a healthy source since the last progress */
     bool reported;       /* a round has ended and reported the next two fields */
     version_t bound;     /* the last bound version */
     version_t damaged;   /* the first corrupt version found, or 0 */
@@ -54,7 +56,8 @@ enum repair_action {
     REPAIR_START = 1,    /* start a round */
     REPAIR_POLL = 2,     /* poll the running round */
     REPAIR_CATCH_UP = 3, /* propose that loads write to the replica again */
-    REPAIR_HEAL = 4      /* propose that the replica is healthy */
+    REPAIR_HEAL = 4,     /* propose that the replica is healthy */
+    REPAIR_ABANDON = 5   /* propose removing a joining replica whose clone keeps failing */
 };
 struct repair_step {
     enum repair_action action;

@@ -337,6 +337,46 @@ static void test_full_node_not_target(void **state)
     assert_int_equal(f->count, 0);
 }
 
+static void test_failed_target_chosen_last(void **state)
+{
+    struct fixture *f = *state;
+
+    table(f, "t", 1, 3);
+    state_builder_members(&f->b, 4, 5);
+    drain(f, 1, true);
+    advance(f, 100, 0);
+    health_exclude_target(&f->health, 4, "test", f->now_ms);
+    advance(f, HEALTH_EXCLUDE_MS_MIN, 0);
+    plan(f);
+    assert_int_equal(f->count, 1);
+    assert_int_equal(f->steps[0].node, 5);
+}
+
+static void test_excluded_target_backs_off(void **state)
+{
+    struct fixture *f = *state;
+    static const uint64_t seconds[] = {10, 20, 40, 80, 160, 320, 600, 600};
+
+    table(f, "t", 4, 3);
+    state_builder_members(&f->b, 4, 4);
+    drain(f, 1, true);
+    advance(f, 100, 0);
+    for (size_t i = 0; i < sizeof seconds / sizeof seconds[0]; i++) {
+        health_exclude_target(&f->health, 4, "test", f->now_ms);
+        health_exclude_target(&f->health, 4, "a concurrent clone", f->now_ms);
+        advance(f, seconds[i] * 1000 - 1, 0);
+        plan(f);
+        assert_int_equal(f->count, 0);
+        advance(f, 1, 0);
+        plan(f);
+        assert_int_equal(f->count, 4);
+    }
+    health_exclude_target(&f->health, 4, "test", f->now_ms);
+    struct msg_heartbeat restarted = {.node = 4, .epoch = 2};
+    assert_int_equal(health_heard(&f->health, &restarted, f->now_ms), 0);
+    assert_null(health_target_error(&f->health, 4, f->now_ms));
+}
+
 int main(void)
 {
 #define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
@@ -352,6 +392,8 @@ int main(void)
         TEST(test_move_to_dead_node_abandoned),
         TEST(test_open_txn_blocks_removal),
         TEST(test_full_node_not_target),
+        TEST(test_failed_target_chosen_last),
+        TEST(test_excluded_target_backs_off),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

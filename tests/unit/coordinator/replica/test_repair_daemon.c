@@ -436,10 +436,88 @@ static void test_last_readable_version(void **state)
     assert_int_equal(reach, 1);
 }
 
+/* ---- failing targets ---- */
+
+static const char *target_error(struct fixture *f, node_id node)
+{
+    return health_target_error(&f->health, node, clock_monotonic_ms(&f->scene.clock.clock));
+}
+
+/* Fails the next clone request, either in transport (rpc_err) or on the participant. */
+static void fail_next(struct fixture *f, int rpc_err, int err, version_t bound)
+{
+    struct msg_clone_reply reply = {
+        .state = CLONE_FAILED, .err = err, .bound = bound, .reason = "injected"};
+
+    fake_clock_advance_ms(&f->scene.clock, REPAIR_RETRY_MS_MAX);
+    heartbeat(f, 1, 4);
+    tick(f, 1);
+    struct call call = take(f);
+    call.done(call.data, rpc_err, rpc_err == 0 ? &reply : NULL);
+    tick(f, 1);
+}
+
+static void check_move_abandoned(int rpc_err, int err, unsigned attempts)
+{
+    struct fixture *f = calloc(1, sizeof *f);
+    struct state_builder b;
+    struct state_builder_table table = {.db = "d", .table = "t", .buckets = 1, .replication = 3};
+
+    state_builder_init(&b);
+    state_builder_members(&b, 1, 3);
+    state_builder_db(&b, "d");
+    assert_int_equal(state_builder_table(&b, &table), 0);
+    state_builder_members(&b, 4, 4);
+    coordinator_scene_open_with(&f->scene, &b);
+    f->participants.base.ops = &fake_ops;
+    health_init(&f->health, LEASE_MS, clock_monotonic_ms(&f->scene.clock.clock));
+    assert_int_equal(repair_daemon_open(f->scene.consensus, &f->participants.base, &f->health,
+                                        &f->scene.clock.clock, &f->daemon),
+                     0);
+    const struct tablet *tablet = tablet_of(f, 0);
+    struct command add = {.type = COMMAND_REPLICA_ADD,
+                          .move = {.tablet = tablet->id,
+                                   .node = 4,
+                                   .placement_epoch = tablet->table->placement_epoch}};
+    assert_int_equal(fake_consensus_do(f->scene.fake, &add).err, 0);
+    for (unsigned i = 0; i < attempts; i++) {
+        assert_true(tablet_slot(tablet, 4) >= 0);
+        assert_null(target_error(f, 4));
+        fail_next(f, rpc_err, err, 0);
+    }
+    assert_true(tablet_slot(tablet, 4) < 0);
+    assert_non_null(target_error(f, 4));
+    teardown(&(void *){f});
+}
+
+static void test_failing_move_abandoned(void **state)
+{
+    (void)state;
+    check_move_abandoned(0, TG_NOSPACE, 2);
+    check_move_abandoned(0, TG_IO, REPAIR_ERRORS_MAX);
+    check_move_abandoned(TG_UNREACHABLE, 0, REPAIR_ERRORS_MAX);
+}
+
+static void test_failing_repair_keeps_replica(void **state)
+{
+    struct fixture *f = *state;
+
+    lacks(f, 0, 2, 2);
+    fail_next(f, 0, TG_NOSPACE, 0);
+    fail_next(f, 0, TG_NOSPACE, 1); /* progress resets the count */
+    assert_null(target_error(f, 2));
+    fail_next(f, 0, TG_NOSPACE, 1);
+    assert_string_equal(target_error(f, 2), "cloning keeps failing: injected");
+    fail_next(f, 0, TG_NOSPACE, 1); /* still retried */
+    assert_true(tablet_slot(tablet_of(f, 0), 2) >= 0);
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_failing_move_abandoned),
+        cmocka_unit_test_setup_teardown(test_failing_repair_keeps_replica, setup, teardown),
         TEST(test_repair_sequence),
         TEST(test_gap_needs_another_round),
         TEST(test_failure_retried_with_other_source),
