@@ -71,6 +71,9 @@ class LoopDisk:
             raise tide.Unsupported("could not mount a loop device") from error
         node.data = shutil.copytree(node.data, os.path.join(self.path, "data"))
         node.set_option("data_dir", node.data)
+        self.sync()
+
+    def sync(self):
         subprocess.run(["sync", "--file-system", self.path], check=True)
 
     def mount(self):

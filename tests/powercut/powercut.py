@@ -188,6 +188,9 @@ class PowerCuts:
     def run(self):
         self.start(self.cluster.nodes())
         self.cluster.wait_healthy()
+        if self.options.nosync:  # lose the loads, not the nodes' registrations
+            for disk in self.disks.values():
+                disk.sync()
         number = 0
         while number < self.options.cuts and not self.violations:
             cuts = min(TABLE_CUTS, self.options.cuts - number)
