@@ -133,7 +133,7 @@ class FeedConsumer(threading.Thread):
             if chance < 0.6:
                 self.saved = self.position
             elif chance > 0.97 and self.saved != self.position:
-                self.history.count("pullers killed")
+                self.history.count("consumer restarts")
                 self.history.log(p=self.name, type="info", f="restart", at=self.saved)
                 self.position = self.saved
             time.sleep(self.random.random() * 0.5)

@@ -97,7 +97,9 @@ def test_clock_jumps(cluster):
         )
         + b"2\n"
     )
+    c.wait_load_state("slow", "PREPARE")
     before = registrations(c)
+    assert before > 0
     # The leader's clock goes back, then a node with a later clock takes over.
     leader = c.leader()
     clocks.set(leader, -HOUR)
@@ -139,11 +141,13 @@ def test_clock_jumps(cluster):
     response = read_response(upload).json()
     assert response["Status"] == "Success", response
     upload.close()
-    assert c.end_txn(held, "commit")["status"] == "Success"
-    wait_until("all of it is visible", lambda: len(c.scan("p")) == 3)
+    c.commit(held)
+    assert len(c.scan("p")) == 3
     for node in c.nodes():
         node.wait_log("clock jumped")
-    assert sum(n.metric("tidegate_clock_jumps_total") for n in c.nodes()) > 0
+    wait_until(
+        "a jump is counted", lambda: any(n.metric("tidegate_clock_jumps_total") for n in c.nodes())
+    )
     # The history survives a restart with correct clocks.
     for node in c.nodes():
         clocks.set(node, 0)

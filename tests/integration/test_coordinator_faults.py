@@ -4,6 +4,7 @@
 acknowledged load is lost, and the faulty one recovers."""
 
 import itertools
+import shutil
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -96,6 +97,8 @@ def test_snapshot_install_survives_kills(cluster):
 def test_voter_below_disk_reserve_blocks_loads(cluster):
     c = cluster(3, 1)
     create_schema(c)
+    if shutil.disk_usage(c.top).free > 999 << 30:
+        pytest.skip("free space exceeds the largest disk reserve")
     low_on_space = c.follower()
     opened = c.load_ok("t", b"1\n", {"label": "opened", "two_phase_commit": "true"})["TxnId"]
     low_on_space.stop()
@@ -108,8 +111,7 @@ def test_voter_below_disk_reserve_blocks_loads(cluster):
 
     response = wait_until("loads are refused", refused)
     assert "space" in response["Message"], response
-    assert c.end_txn(opened, "commit")["status"] == "Success"
-    c.wait_load_state("opened", "VISIBLE")
+    c.commit(opened)
     # It must not become the leader either.
     request(c.address(), "POST", f"/api/coordinators/transfer?id={low_on_space.id}")
     c.leader(other_than=low_on_space)
@@ -167,7 +169,7 @@ def test_leader_disk_fault(cluster, inject, repair):
         loads.wait_progress(20)
     wait_until(f"{node} is running", recovered)
     for txn in txns[20:]:
-        assert c.end_txn(txn, "commit")["status"] == "Success"
+        c.commit(txn)
     c.make_leader(node)
     c.load_eventually("u", b"40\n", {"label": "u40"})  # free space is sampled periodically
     c.wait_equal_states()

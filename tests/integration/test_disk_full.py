@@ -82,7 +82,7 @@ def test_all_disks_full(cluster):
         assert free_bytes(node) > 0, f"{node} used up its disk reserve"
     # Reads and commits still work.
     assert count_rows(c, "new") == rows
-    assert "Success" == c.end_txn(txn_of(c, "held"), "commit")["status"]
+    c.commit(txn_of(c, "held"))
     rows += 1
     assert count_rows(c, "new") == rows
     # Another program takes the remaining space, then every participant crashes.

@@ -55,7 +55,7 @@ def test_running_transaction_limit(cluster):
     ).json()
     assert begun["status"] != "Success" and fragments[0] in begun["msg"], begun
     c.load_ok("t", b"1\n", {"label": "sixth"}, db="other")
-    assert c.end_txn(held[0], "commit")["status"] == "Success"
+    c.commit(held[0])
     rows = assert_rolled_back(c, "t", 1, "sixth")
     # The limit survives a failover and follows the leader's configuration.
     leader = c.leader()
@@ -72,7 +72,7 @@ def test_running_transaction_limit(cluster):
         node.wait_ready()
     c.load_eventually("t", b"9\n", {"label": "larger"})
     for txn in held[1:] + [fifth]:
-        assert c.end_txn(txn, "commit")["status"] == "Success"
+        c.commit(txn)
     assert len(c.scan("t")) == rows + 6
 
 

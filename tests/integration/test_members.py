@@ -115,12 +115,16 @@ def test_cli_rejects_participant_url(cluster):
 
 
 def test_unsafe_changes_are_rejected(cluster):
-    c = cluster(3, 1)
+    # A new leader has not yet heard from anyone, so avoid spurious elections.
+    c = cluster(3, 1, coordinator=["election_timeout_ms=3000"])
     leader = c.leader()
     dead = next(node for node in c.coordinators if node is not leader)
     other = next(node for node in c.coordinators if node not in (leader, dead))
     dead.kill()
-    wait_until("it is reported dead", lambda: not c.members()[dead.id]["alive"])
+    wait_until(
+        "only it is reported dead",
+        lambda: [m["id"] for m in c.members().values() if not m["alive"]] == [dead.id],
+    )
     admin(c, "drop", error="no majority", id=other.id)
     admin(c, "drop", error="no majority", id=leader.id)
     admin(c, "drop", error="has no coordinator 9", id=9)
@@ -157,7 +161,7 @@ def test_unsafe_changes_are_rejected(cluster):
 def test_concurrent_changes_are_rejected(cluster):
     c = cluster(1, 1)
     c.tool("add-coordinator")
-    # Admit a node and kill it before it catches up, so that the change stays pending.
+    # Admit a node under an unreachable Raft address, so that the change stays pending.
     joiner = by_id(c, 2)
     conf = joiner.conf
     c.tool("drop-coordinator", "coordinator-2")
@@ -171,29 +175,21 @@ def test_concurrent_changes_are_rejected(cluster):
     joiner.start(wait=False)
     wait_until("it waits to be added", lambda: "join waiting" in joiner.log())
     joiner.signal(signal.SIGSTOP)
-    add = dict(id=3, raft=joiner.raft, rpc=joiner.rpc, http=joiner.http)
+    add = dict(id=3, raft=f"127.0.0.1:{c.ports.spare[0]}", rpc=joiner.rpc, http=joiner.http)
     admin(c, "add", error="does not answer", **add)
     joiner.signal(signal.SIGCONT)
     admin(c, "add", **add)
-    joiner.kill()
-    # If it was promoted before the kill, the quorum is gone and no change is pending.
-    status = c.coordinators[0].get("/api/coordinators").json()
-    members = status["data"]["coordinators"] if status["code"] == 0 else []
-    pending = any(
-        m["id"] == 3 and m["standing"] == "joins" and m["role"] != "voter" for m in members
-    )
     admin(
         c,
         "add",
-        error="one change at a time" if pending else "",
+        error="one change at a time",
         id=4,
         raft="127.0.0.1:1",
         rpc="127.0.0.1:2",
         http="127.0.0.1:3",
     )
-    if pending:
-        admin(c, "drop", id=3)
-        wait_until("it is removed", lambda: 3 not in c.members())
+    admin(c, "drop", id=3)
+    wait_until("it is removed", lambda: 3 not in c.members())
 
 
 @pytest.mark.slow
@@ -262,7 +258,7 @@ def test_quorum_loss_and_recovery(cluster):
     wait_until("the others are removed", lambda: len(c.members()) == 1)
     assert c.scan("t") == expected
     assert c.load_state("open") == "PRECOMMITTED"
-    assert c.end_txn(open_txn, "commit")["status"] == "Success"
+    c.commit(open_txn)
     c.load_ok("t", b"100\n", {"label": "after"})
     assert len(c.scan("t")) == 22
     running = subprocess.run(

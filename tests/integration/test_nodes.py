@@ -413,7 +413,7 @@ def test_move_waits_for_open_transactions(cluster):
     sock.sendall(rest)
     response = read_response(sock).json()
     assert response["Status"] == "Success", response["Message"]
-    assert c.end_txn(precommitted["TxnId"], "commit")["status"] == "Success"
+    c.commit(precommitted["TxnId"])
     wait_settled(c, lambda found: found[3]["state"] == "decommissioned")
     wait_moved_data_deleted(c)
     by_id(c)[3].kill()

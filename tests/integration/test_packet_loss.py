@@ -98,9 +98,8 @@ def test_staged_rowsets_survive_partition(cluster):
         rows += 1
         c.wait_load_state(f"txn-{i}-0", "VISIBLE")
         # The undecided transaction kept its rowsets and can still commit.
-        assert c.end_txn(held[2], "commit")["status"] == "Success"
+        c.commit(held[2])
         rows += 1
-        c.wait_load_state(f"txn-{i}-2", "VISIBLE")
         # The uploading client gets the outcome recorded in the log, or no response.
         state = c.wait_load_state(f"txn-{i}-up", *FINAL)
         try:

@@ -615,6 +615,15 @@ class Cluster:
         headers = {"txn_id": str(txn), "txn_operation": operation}
         return request(node or self.address(), "PUT", path, b"", headers, timeout).json()
 
+    def commit(self, txn, db="d"):
+        """Commits and waits for visibility, which the response alone does not guarantee."""
+        response = self.end_txn(txn, "commit", db)
+        assert response["status"] == "Success", str(response)
+        show = f"SHOW TRANSACTION WHERE id = {txn}"
+        wait_until(
+            f"transaction {txn} is visible", lambda: "VISIBLE" in self.sql(show, db)["data"][0]
+        )
+
     def load_state(self, label, db="d", node=None):
         path = f"/api/{db}/get_load_state?label={label}"
         return request(node or self.address(), "GET", path).json()["data"]
