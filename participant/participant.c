@@ -144,6 +144,8 @@ static void on_heartbeat_response(void *data, struct msg_heartbeat_reply *reply)
     for (uint32_t i = 0; i < reply->dropped_count && !p->stopping; i++)
         if (!cloner_ordered_since(p->cloner, reply->dropped[i], atomic_load(&p->heartbeat_ms)))
             gc_drop_tablet(p->gc, reply->dropped[i]);
+    for (uint32_t i = 0; i < reply->visible_count && !p->stopping; i++)
+        tablet_set_note_visible(p->tablets, reply->visible[i].tablet, reply->visible[i].version);
     rowset_store_set_low_water(p->store, reply->txn_low_water);
     if (reply->coordinator_count > 0)
         known_coordinators_set(&p->known, reply->coordinators, reply->coordinator_count);

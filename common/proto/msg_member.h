@@ -58,6 +58,11 @@ RECORD_DECLARE(damaged_version, DAMAGED_VERSION_FIELDS);
     F(LIST(RECORD(damaged_version), damaged_count, HEARTBEAT_DAMAGED_MAX), damaged)
 MESSAGE_DECLARE(msg_heartbeat, MSG_HEARTBEAT_FIELDS);
 
+#define VISIBLE_VERSION_FIELDS(F) \
+    F(UINT(tablet_id), tablet)    \
+    F(UINT(version_t), version)
+RECORD_DECLARE(visible_version, VISIBLE_VERSION_FIELDS);
+
 #define MSG_HEARTBEAT_REPLY_FIELDS(F)                                                         \
     /* Staged transactions that are aborted or below txn_low_water: delete their rowsets. */  \
     F(LIST(UINT(txn_id), dead_count, HEARTBEAT_STAGED_MAX), dead)                             \
@@ -69,7 +74,9 @@ MESSAGE_DECLARE(msg_heartbeat, MSG_HEARTBEAT_FIELDS);
     F(UINT(uint64_t), closed_us)       /* nothing more can complete at or before this time */ \
     F(UINT(uint64_t), closed_position) /* applied index at which closed_us holds */           \
     /* RPC addresses of the coordinators; empty if the log does not record them. */           \
-    F(ARRAY(CHARS(ADDRESS_BYTES), coordinator_count, COORDINATORS_MAX), coordinators)
+    F(ARRAY(CHARS(ADDRESS_BYTES), coordinator_count, COORDINATORS_MAX), coordinators)         \
+    /* For each tablet of the heartbeat, its table's latest visible version. */               \
+    F(ADDED(LIST(RECORD(visible_version), visible_count, HEARTBEAT_TABLETS_MAX)), visible)
 MESSAGE_DECLARE(msg_heartbeat_reply, MSG_HEARTBEAT_REPLY_FIELDS);
 
 #endif

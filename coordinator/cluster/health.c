@@ -216,6 +216,19 @@ bool health_has_retired(const struct state *state, const struct msg_heartbeat *m
     return false;
 }
 
+/* A visible version stays visible, so even a deposed leader's state is safe to report. */
+static void list_visible(const struct state *state, const struct msg_heartbeat *message,
+                         struct msg_heartbeat_reply *reply)
+{
+    for (uint32_t i = 0; i < message->tablet_count; i++) {
+        const struct tablet *tablet = catalog_tablet(&state->catalog, message->tablets[i]);
+
+        if (tablet != NULL)
+            reply->visible[reply->visible_count++] =
+                (struct visible_version){.tablet = tablet->id, .version = tablet->table->visible};
+    }
+}
+
 int health_answer(const struct state *state, const struct msg_heartbeat *message,
                   bool after_barrier, struct msg_heartbeat_reply *reply)
 {
@@ -223,7 +236,9 @@ int health_answer(const struct state *state, const struct msg_heartbeat *message
     reply->dead = calloc(message->staged_count + 1, sizeof *reply->dead);
     reply->stopped = calloc(message->live_count + 1, sizeof *reply->stopped);
     reply->dropped = calloc(message->tablet_count + 1, sizeof *reply->dropped);
-    if (reply->dead == NULL || reply->stopped == NULL || reply->dropped == NULL) {
+    reply->visible = calloc(message->tablet_count + 1, sizeof *reply->visible);
+    if (reply->dead == NULL || reply->stopped == NULL || reply->dropped == NULL ||
+        reply->visible == NULL) {
         msg_heartbeat_reply_close(reply);
         return TG_NOMEM;
     }
@@ -239,6 +254,7 @@ int health_answer(const struct state *state, const struct msg_heartbeat *message
         if (is_dropped(state, message->tablets[i]) ||
             (after_barrier && is_retired(state, message->tablets[i], message->node)))
             reply->dropped[reply->dropped_count++] = message->tablets[i];
+    list_visible(state, message, reply);
     reply->txn_low_water = state->txn_low_water;
     reply->closed_us = state->stamp_us;
     for (uint32_t i = 0; i < state->coordinators.count; i++)

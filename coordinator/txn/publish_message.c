@@ -40,7 +40,7 @@ static void add_rowsets(const struct txn *txn, uint32_t count, struct publish_bi
 }
 
 static void add_bind(struct msg_publish *message, const struct txn *txn,
-                     const struct txn_publish_tablet *publish, uint32_t rowsets)
+                     const struct txn_publish_tablet *publish, uint32_t rowsets, version_t visible)
 {
     const struct txn_table_ref *table = &txn->tables[publish->table_index];
 
@@ -59,6 +59,7 @@ static void add_bind(struct msg_publish *message, const struct txn *txn,
         .prev = publish->prev,
         .txn = txn->id,
         .replace = table->truncate,
+        .visible = visible,
     };
     add_rowsets(txn, rowsets, bind);
 }
@@ -75,7 +76,7 @@ bool publish_message_add(const struct state *state, const struct txn *txn, const
         uint32_t rowsets = count_rowsets(txn, tablet->id);
         if (message->bind_count == PUBLISH_BINDS_MAX || rowsets > *capacity)
             return false;
-        add_bind(message, txn, &txn->publish[i], rowsets);
+        add_bind(message, txn, &txn->publish[i], rowsets, tablet->table->visible);
         *capacity -= rowsets;
     }
     return true;

@@ -90,6 +90,7 @@ static void on_bound(void *data, int err)
             expose(call, bind, &call->reply.status[i]);
         else if (refused++ == 0)
             first = i;
+        tablet_set_note_visible(call->set, bind->tablet, bind->visible);
     }
     if (refused > 0)
         log_refused(call, first, refused);

@@ -15,6 +15,7 @@ enum { TABLETS_MIN = 16 };
 struct tablet {
     tablet_id id;
     bool suspect;
+    version_t visible;
     struct version_map map;
 };
 
@@ -212,6 +213,24 @@ version_t tablet_set_last(struct tablet_set *set, tablet_id tablet)
     version_t last = found == NULL ? 0 : version_map_last(&found->map);
     pthread_rwlock_unlock(&set->lock);
     return last;
+}
+
+void tablet_set_note_visible(struct tablet_set *set, tablet_id tablet, version_t version)
+{
+    pthread_rwlock_wrlock(&set->lock);
+    struct tablet *found = find(set, tablet);
+    if (found != NULL && version > found->visible)
+        found->visible = version;
+    pthread_rwlock_unlock(&set->lock);
+}
+
+version_t tablet_set_visible(struct tablet_set *set, tablet_id tablet)
+{
+    pthread_rwlock_rdlock(&set->lock);
+    const struct tablet *found = find(set, tablet);
+    version_t visible = found == NULL ? 0 : found->visible;
+    pthread_rwlock_unlock(&set->lock);
+    return visible;
 }
 
 void tablet_set_suspect(struct tablet_set *set, tablet_id tablet)

@@ -38,4 +38,11 @@ tablet_id tablet_set_take_suspect(struct tablet_set *set);
 /* Last bound version, 0 if none. */
 version_t tablet_set_last(struct tablet_set *set, tablet_id tablet);
 
+/* Records that all versions of the tablet's table up to `version` are VISIBLE, whether or not they
+ * are bound here. The mark never decreases. Unknown tablets are ignored and nothing is persisted,
+ * because heartbeat responses repeat the mark. */
+void tablet_set_note_visible(struct tablet_set *set, tablet_id tablet, version_t version);
+/* The highest version noted as visible, 0 if none. May exceed the last bound version. */
+version_t tablet_set_visible(struct tablet_set *set, tablet_id tablet);
+
 #endif

@@ -342,6 +342,9 @@ void sim_participant_heartbeat_answer(struct sim_participant *participant,
     bool keeps = participant->net->options->mutant == MUTANT_KEEPS_MOVED;
     for (uint32_t i = 0; i < reply->dropped_count && !keeps; i++)
         gc_drop_tablet(participant->gc, reply->dropped[i]);
+    for (uint32_t i = 0; i < reply->visible_count; i++)
+        tablet_set_note_visible(participant->tablets, reply->visible[i].tablet,
+                                reply->visible[i].version);
     if (!leaks)
         rowset_store_set_low_water(participant->store, reply->txn_low_water);
     msg_heartbeat_reply_close(reply);

@@ -83,6 +83,9 @@ static void test_staged_rowsets_die_on_the_logs_word_only(void **state)
     assert_int_equal(reply.stopped[0], aborted_request);
     assert_int_equal(reply.dropped_count, 0); /* an id that was never given out is nobody's */
     assert_int_equal(reply.txn_low_water, running);
+    assert_int_equal(reply.visible_count, 1);
+    assert_int_equal(reply.visible[0].tablet, tablet);
+    assert_int_equal(reply.visible[0].version, 1);
     assert_int_equal(reply.closed_us, b.state.stamp_us);
     msg_heartbeat_reply_close(&reply);
 

@@ -173,6 +173,7 @@ static void test_message_rowset_limit(void **state)
         assert_int_equal(table->visible, i);
         assert_int_equal(f.message.bind_count, BUCKETS);
         assert_int_equal(f.message.binds[0].rowset_count, LOADS_PER_TXN_MAX);
+        assert_in_range(f.message.binds[0].visible, i > 0 ? i - 1 : 0, i);
         respond(&f, 0);
     }
     assert_int_equal(table->visible, TXNS);

@@ -36,7 +36,10 @@ static void test_chain_survives_restart(void **state)
     struct publish_bind binds[] = {publish_bind_of(1, 2, 0, 10, &rowsets[0]),
                                    publish_bind_of(1, 4, 2, 11, &rowsets[1]),
                                    publish_bind_of(1, 9, 4, 12, &rowsets[2])};
+    binds[1].visible = 3;
+    binds[2].visible = 1;
     publish_and_wait(fixture, set, binds, 3, &wait);
+    assert_int_equal(tablet_set_visible(set, 1), 3);
     assert_int_equal(wait.err, 0);
     for (uint32_t i = 0; i < 3; i++)
         assert_int_equal(wait.status[i], PUBLISH_BOUND);
