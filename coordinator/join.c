@@ -167,7 +167,7 @@ static void on_status(void *data, const struct rpc_reply *reply)
     struct msg_status_reply status;
     struct msg_coordinator message = {
         .order = COORDINATOR_ADMIN_JOIN, .id = join->self, .nonce = join->nonce};
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
     struct rpc_client *client;
 
     peer->in_flight = false;
@@ -179,11 +179,11 @@ static void on_status(void *data, const struct rpc_reply *reply)
     if (status.leader == 0 || status.leader != status.coordinator ||
         (client = rpc_pool_client(&join->pool, peer->id, peer->rpc, NULL)) == NULL)
         return;
-    msg_coordinator_encode(&message, &head);
+    msg_coordinator_encode(&message, &header);
     peer->in_flight = true;
-    rpc_client_call(client, MSG_COORDINATOR, slice_of(head.data, head.len), slice_of(NULL, 0),
+    rpc_client_call(client, MSG_COORDINATOR, slice_of(header.data, header.len), slice_of(NULL, 0),
                     JOIN_TIMEOUT_MS, on_join_response, peer);
-    buf_close(&head);
+    buf_close(&header);
 }
 
 static void poll_peers(void *data)

@@ -124,11 +124,6 @@ static bool http_body_frame_byte(struct http_body *body, uint8_t byte)
 enum http_body_event http_body_next(struct http_body *body, const uint8_t **at, const uint8_t *end,
                                     struct slice *piece)
 {
-    if (body->kind == HTTP_BODY_UNTIL_END) {
-        *piece = slice_of(*at, (size_t)(end - *at));
-        *at = end;
-        return piece->len > 0 ? HTTP_BODY_PIECE : HTTP_BODY_MORE;
-    }
     for (;;) {
         if (body->state == DONE)
             return HTTP_BODY_DONE;

@@ -16,7 +16,7 @@ enum {
     HTTP_TRAILER_BYTES_MAX = 8 * 1024
 };
 
-enum http_body_kind { HTTP_BODY_BY_LENGTH, HTTP_BODY_BY_CHUNKS, HTTP_BODY_UNTIL_END };
+enum http_body_kind { HTTP_BODY_BY_LENGTH, HTTP_BODY_BY_CHUNKS };
 
 enum http_body_event {
     HTTP_BODY_MORE,  /* input exhausted; more is needed */

@@ -78,7 +78,7 @@ int tcp_listen(struct loop *loop, uv_tcp_t *handle, const char *host, uint16_t p
     uv_close((uv_handle_t *)handle, on_close);
     if (result.count == 0)
         return tg_fail(msg, TG_INVALID, "could not resolve host \"%s\": %s", host, result.error);
-    return tg_fail(msg, TG_IO, "cannot listen on %s: %s", address_format(address, host, port),
+    return tg_fail(msg, TG_IO, "could not listen on %s: %s", address_format(address, host, port),
                    uv_strerror(rc));
 }
 

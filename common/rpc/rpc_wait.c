@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Threads that wait for answers which come on the loop. */
+/* Lets a worker thread block on an RPC made by the loop. */
 #include "common/rpc/rpc_wait.h"
 
 #include <time.h>
@@ -8,25 +8,25 @@
 
 static void release(struct rpc_wait *wait)
 {
-    if (atomic_fetch_sub(&wait->references, 1) != 1)
+    if (atomic_fetch_sub(&wait->refcount, 1) != 1)
         return;
-    buf_close(&wait->head);
+    buf_close(&wait->header);
     buf_close(&wait->payload);
     pthread_cond_destroy(&wait->ended);
     pthread_mutex_destroy(&wait->lock);
-    wait->gone(wait);
+    wait->destroy(wait);
 }
 
-/* The first end counts. */
+/* Only the first completion takes effect. */
 static void finish(struct rpc_wait *wait, const struct rpc_reply *reply)
 {
     pthread_mutex_lock(&wait->lock);
-    if (!wait->over) {
-        wait->over = true;
+    if (!wait->completed) {
+        wait->completed = true;
         wait->err = reply->err;
-        buf_append(&wait->head, reply->head.data, reply->head.len);
+        buf_append(&wait->header, reply->head.data, reply->head.len);
         buf_append(&wait->payload, reply->payload.data, reply->payload.len);
-        if (wait->head.err != 0 || wait->payload.err != 0)
+        if (wait->header.err != 0 || wait->payload.err != 0)
             wait->err = TG_NOMEM;
         tg_fail(&wait->msg, wait->err, "%s",
                 reply->message != NULL && reply->message[0] != 0 ? reply->message
@@ -38,12 +38,12 @@ static void finish(struct rpc_wait *wait, const struct rpc_reply *reply)
 
 static void on_loop_end(struct loop_end_watch *watch)
 {
-    struct rpc_reply reply = {.err = TG_CANCELED, .message = "the node shuts down"};
+    struct rpc_reply reply = {.err = TG_CANCELED, .message = "node is shutting down"};
 
     finish(watch->data, &reply);
 }
 
-int rpc_wait_begin(struct rpc_wait *wait, struct loop *loop, void (*gone)(struct rpc_wait *wait),
+int rpc_wait_begin(struct rpc_wait *wait, struct loop *loop, void (*destroy)(struct rpc_wait *wait),
                    struct tg_errmsg *msg)
 {
     pthread_condattr_t attributes;
@@ -51,10 +51,10 @@ int rpc_wait_begin(struct rpc_wait *wait, struct loop *loop, void (*gone)(struct
     TG_CHECK(!loop_is_here(loop));
     wait->loop = loop;
     wait->end = (struct loop_end_watch){.ended = on_loop_end, .data = wait};
-    wait->gone = gone;
-    wait->over = false;
-    atomic_init(&wait->references, 1);
-    buf_init(&wait->head);
+    wait->destroy = destroy;
+    wait->completed = false;
+    atomic_init(&wait->refcount, 1);
+    buf_init(&wait->header);
     buf_init(&wait->payload);
     pthread_mutex_init(&wait->lock, NULL);
     pthread_condattr_init(&attributes);
@@ -63,9 +63,9 @@ int rpc_wait_begin(struct rpc_wait *wait, struct loop *loop, void (*gone)(struct
     pthread_condattr_destroy(&attributes);
     if (!loop_end_watch_add(loop, &wait->end)) {
         release(wait);
-        return tg_fail(msg, TG_CANCELED, "the node shuts down");
+        return tg_fail(msg, TG_CANCELED, "node is shutting down");
     }
-    atomic_fetch_add(&wait->references, 1);
+    atomic_fetch_add(&wait->refcount, 1);
     return 0;
 }
 
@@ -75,38 +75,38 @@ void rpc_wait_reply(void *data, const struct rpc_reply *reply)
     release(data);
 }
 
-static void wait_a_moment(struct rpc_wait *wait)
+static void timed_wait(struct rpc_wait *wait)
 {
     struct timespec until;
 
     clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_nsec += RPC_WAIT_LOOK_MS * 1000000l;
+    until.tv_nsec += RPC_WAIT_POLL_MS * 1000000l;
     until.tv_sec += until.tv_nsec / 1000000000;
     until.tv_nsec %= 1000000000;
     pthread_cond_timedwait(&wait->ended, &wait->lock, &until);
 }
 
-static void wait_for_end(struct rpc_wait *wait, const atomic_bool *stop)
+static void wait_for_completion(struct rpc_wait *wait, const atomic_bool *stop)
 {
-    struct rpc_reply stopped = {.err = TG_CANCELED, .message = "the call was stopped"};
-    bool over = false;
+    struct rpc_reply stopped = {.err = TG_CANCELED, .message = "request was canceled"};
+    bool completed = false;
 
-    while (!over) {
+    while (!completed) {
         if (stop != NULL && atomic_load(stop))
             finish(wait, &stopped);
         pthread_mutex_lock(&wait->lock);
         if (stop == NULL) {
-            while (!wait->over)
+            while (!wait->completed)
                 pthread_cond_wait(&wait->ended, &wait->lock);
-        } else if (!wait->over) {
-            wait_a_moment(wait);
+        } else if (!wait->completed) {
+            timed_wait(wait);
         }
-        over = wait->over;
+        completed = wait->completed;
         pthread_mutex_unlock(&wait->lock);
     }
 }
 
-static void take(struct buf *from, struct buf *to)
+static void move_buffer(struct buf *from, struct buf *to)
 {
     if (to == NULL)
         return;
@@ -115,18 +115,18 @@ static void take(struct buf *from, struct buf *to)
     buf_init(from);
 }
 
-int rpc_wait_end(struct rpc_wait *wait, const atomic_bool *stop, struct buf *head,
+int rpc_wait_end(struct rpc_wait *wait, const atomic_bool *stop, struct buf *header,
                  struct buf *payload, struct tg_errmsg *msg)
 {
-    wait_for_end(wait, stop);
+    wait_for_completion(wait, stop);
     loop_end_watch_remove(wait->loop, &wait->end);
-    /* What was given up may still be answered on the loop. */
+    /* The loop may still complete an abandoned call. */
     pthread_mutex_lock(&wait->lock);
     int err = wait->err;
     if (err != 0)
         tg_fail(msg, err, "%s", wait->msg.text);
-    take(&wait->head, head);
-    take(&wait->payload, payload);
+    move_buffer(&wait->header, header);
+    move_buffer(&wait->payload, payload);
     pthread_mutex_unlock(&wait->lock);
     release(wait);
     return err;

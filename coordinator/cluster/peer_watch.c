@@ -76,7 +76,7 @@ static void poll_peers(void *data)
         request->client = client;
         request->id = peer->id;
         request->sent_us = clock_monotonic_us(watch->clock);
-        rpc_client_call(client, MSG_STATUS, slice_of(NULL, 0), slice_of(NULL, 0), PEER_ANSWER_MS,
+        rpc_client_call(client, MSG_STATUS, slice_of(NULL, 0), slice_of(NULL, 0), PEER_TIMEOUT_MS,
                         on_status, request);
     }
 }
@@ -101,7 +101,7 @@ int peer_watch_open(struct loop *loop, const char *secret, struct clock *clock, 
     w->self = self;
     w->on_update = on_update;
     w->data = data;
-    loop_timer_start(w->timer, 0, PEER_ASK_MS);
+    loop_timer_start(w->timer, 0, PEER_POLL_MS);
     *watch = w;
     return 0;
 }
@@ -119,7 +119,7 @@ void peer_watch_close(struct peer_watch *watch)
 void peer_watch_set(struct peer_watch *watch, const struct coordinator_infos *infos)
 {
     peer_words_set(&watch->peers, watch->self, infos);
-    loop_timer_start(watch->timer, 0, PEER_ASK_MS);
+    loop_timer_start(watch->timer, 0, PEER_POLL_MS);
 }
 
 const struct peer_words *peer_watch_words(const struct peer_watch *watch)

@@ -74,21 +74,21 @@ static void fail_later(struct loop_call *later)
 
 /* Takes ownership of the buffer and of pending. */
 static void call(struct rpc_participants *participants, node_id node, const char *address,
-                 uint16_t type, struct buf *head, uint64_t timeout_ms, rpc_done *done,
+                 uint16_t type, struct buf *header, uint64_t timeout_ms, rpc_done *done,
                  struct pending *pending)
 {
     struct tg_errmsg msg = {{0}};
     struct buf payload = BUF_INIT;
     struct rpc_client *client = rpc_pool_client(&participants->pool, node, address, &msg);
 
-    if (client == NULL || head->err != 0) {
+    if (client == NULL || header->err != 0) {
         log_warn("participants", "cannot_call node=%u reason=%s", node, log_quote(msg.text));
-        buf_close(head);
+        buf_close(header);
         pending->later = (struct loop_call){.run = fail_later, .data = pending};
         loop_post(participants->pool.loop, &pending->later);
         return;
     }
-    rpc_client_call_take(client, type, head, &payload, timeout_ms, done, pending);
+    rpc_client_call_take(client, type, header, &payload, timeout_ms, done, pending);
 }
 
 static struct pending *new_pending(struct participants *base, node_id node, void *data)
@@ -107,11 +107,11 @@ static void publish(struct participants *base, node_id node, const char *address
                     participants_publish_done *done, void *data)
 {
     struct pending *pending = new_pending(base, node, data);
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
 
     pending->published = done;
-    msg_publish_encode(message, &head);
-    call((struct rpc_participants *)base, node, address, MSG_PUBLISH, &head, timeout_ms,
+    msg_publish_encode(message, &header);
+    call((struct rpc_participants *)base, node, address, MSG_PUBLISH, &header, timeout_ms,
          on_published, pending);
 }
 
@@ -120,11 +120,11 @@ static void clone_tablet(struct participants *base, node_id node, const char *ad
                          participants_clone_done *done, void *data)
 {
     struct pending *pending = new_pending(base, node, data);
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
 
     pending->cloned = done;
-    msg_clone_encode(message, &head);
-    call((struct rpc_participants *)base, node, address, MSG_CLONE, &head, timeout_ms, on_cloned,
+    msg_clone_encode(message, &header);
+    call((struct rpc_participants *)base, node, address, MSG_CLONE, &header, timeout_ms, on_cloned,
          pending);
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Any text as the list of coordinators, as an address, as a UUID: refused with a sentence, or what
- * can be split again. */
+/* Parses arbitrary text as a coordinator list, an address and a UUID. It must either be rejected
+ * with an error message or yield values that parse again. */
 #include <stdint.h>
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Any bytes as a body in chunks, and as the first bytes of a link between nodes: the same outcome
- * however they are cut. */
+/* Feeds arbitrary bytes to the chunk decoder and the handshake. The result must not depend on how
+ * the input is split. */
 #include <stdint.h>
 #include <string.h>
 
@@ -54,7 +54,7 @@ static int feed_hello(bool accepting, const uint8_t *data, size_t size, size_t p
         TG_CHECK(used <= n);
         at += n;
     }
-    TG_CHECK(err != 0); /* nobody guesses a proof */
+    TG_CHECK(err != 0); /* the fuzzer cannot forge an HMAC */
     buf_close(&out);
     return err;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Fuzz: a connection's bytes as head and body. Whatever they are, the outcome must not depend on
- * where they were cut, and what a head lets through must obey our rules. */
+/* Parses arbitrary bytes as an HTTP request. The result must not depend on how the input is split,
+ * and accepted requests must satisfy the parser's invariants. */
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -32,7 +32,7 @@ static void check_head(const struct http_head *head)
     http_decode_segment(slice_str(request->path), out, sizeof out);
 }
 
-/* The body's bytes in pieces of `step`, summed up. */
+/* Decodes the body `step` bytes at a time and checksums the result. */
 static uint64_t decode_body(enum http_body_kind kind, uint64_t length, const uint8_t *data,
                             size_t size, size_t step, enum http_body_event *event)
 {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Fuzz: a stream of bytes as RPC frames, whole and cut, as they are and with their checksums made
- * right (so that the fuzzer gets past them), and as a hello. */
+/* Parses arbitrary bytes as a handshake and as RPC frames, whole and split. Frames are also tried
+ * with corrected checksums, so that the fuzzer reaches the code behind them. */
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -63,7 +63,7 @@ static void check_hello(const uint8_t *data, size_t size, bool accepting)
     size_t used = 0;
     rpc_hello_init(&hello, "rpc", "secret", accepting, nonce, &out);
     int err = rpc_hello_feed(&hello, data, size, &used, &out);
-    TG_CHECK(err != 0); /* nobody guesses a proof */
+    TG_CHECK(err != 0); /* the fuzzer cannot forge an HMAC */
     TG_CHECK(used <= size);
     buf_close(&out);
 }
@@ -78,7 +78,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint8_t *fixed = malloc(size);
     TG_CHECK(fixed != NULL);
     memcpy(fixed, data, size);
-    /* one frame over all the bytes there are, so that its sums can be right */
+    /* Make one frame span the whole input, so that its checksums can be corrected. */
     size_t body = size - RPC_FRAME_PREAMBLE_BYTES;
     size_t text = load_u32le(fixed + 20) % (body + 1);
     size_t head = load_u32le(fixed + 24) % (body - text + 1);

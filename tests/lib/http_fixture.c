@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The HTTP server that tests talk to, and their raw end of the talk. */
+/* A test HTTP server and raw socket clients. */
 #include "tests/lib/http_fixture.h"
 
 #include <arpa/inet.h>
@@ -18,7 +18,7 @@
 
 /* ---- the server under test ---- */
 
-/* What one handler keeps of one exchange. */
+/* Per-exchange handler state. */
 struct job {
     struct http_fixture *fixture;
     struct http_exchange *exchange;
@@ -128,7 +128,7 @@ static void job_late_read(void *data)
     job_read(data);
 }
 
-/* Looks at the body only after a while. */
+/* Starts reading the body after a delay. */
 static void handle_late_read(void *ctx, struct http_exchange *exchange,
                              const struct http_params *params)
 {
@@ -138,8 +138,8 @@ static void handle_late_read(void *ctx, struct http_exchange *exchange,
     loop_timer_start(job->timer, 30, 0);
 }
 
-/* Takes the first piece of the body, then answers. */
-static void job_answer_early(void *data, const uint8_t *bytes, size_t len)
+/* Responds after the first piece of the body. */
+static void job_respond_early(void *data, const uint8_t *bytes, size_t len)
 {
     struct job *job = data;
     (void)bytes;
@@ -153,7 +153,7 @@ static void handle_first_piece(void *ctx, struct http_exchange *exchange,
     (void)params;
     struct job *job = job_open(ctx, exchange);
     struct http_body_sink sink = {
-        .on_body = job_answer_early, .on_end = job_on_end, .on_abort = job_on_abort, .data = job};
+        .on_body = job_respond_early, .on_end = job_on_end, .on_abort = job_on_abort, .data = job};
     http_exchange_read_body(exchange, &sink);
 }
 
@@ -345,7 +345,6 @@ void http_fixture_put_text(int fd, const char *text)
     assert_true(http_fixture_put(fd, text, strlen(text)));
 }
 
-/* Reads until `text` stands in what came (or, with NULL, to the end). Returns all of it. */
 const char *http_fixture_get_until(int fd, struct buf *in, const char *text)
 {
     size_t looked = 0;
@@ -365,7 +364,6 @@ const char *http_fixture_get_until(int fd, struct buf *in, const char *text)
     return buf_cstr(in);
 }
 
-/* One answer's status line starts with `status` and its end is body. */
 void http_fixture_expect_answer(int fd, const char *status, const char *body)
 {
     struct buf in = BUF_INIT;
@@ -394,7 +392,6 @@ bool http_fixture_is_closed(int fd)
     return recv(fd, &byte, 1, 0) <= 0;
 }
 
-/* Waits for a counter the loop's thread moves. */
 void http_fixture_expect(atomic_uint *counter, unsigned value)
 {
     for (int i = 0; i < 5000 && atomic_load(counter) < value; i++)

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* An HTTP server on a loop of its own thread, with handlers that do what tests want to see, and raw
- * clients that send bytes as they like. */
+/* A test HTTP server running on its own thread, and raw socket clients for it. */
 #ifndef TG_TESTS_LIB_HTTP_FIXTURE_H
 #define TG_TESTS_LIB_HTTP_FIXTURE_H
 
@@ -24,16 +23,16 @@ enum {
 };
 
 /* Routes:
- *   PUT POST GET /echo   the body comes back when it is complete
+ *   PUT POST GET /echo   echoes the complete body
  *   PUT /slow            the same, with a pause of 2 ms at each piece
  *   PUT /redirect        307 at once
- *   *   /late            "late" after 30 ms, the body never looked at
- *   PUT /late_read       as /echo, but the body is asked for after 30 ms only
+ *   *   /late            "late" after 30 ms, without reading the body
+ *   PUT /late_read       as /echo, but starts reading after 30 ms
  *   PUT /first_piece     "enough" at the first piece of the body
  *   PUT /drop            drops the body, "late" after 50 ms
- *   *   /abort           closes without an answer
+ *   *   /abort           closes without a response
  *   GET /stream          STREAM_BYTES, byte i is 1 + i % 251
- *   GET /broken_stream   "row", then broken off
+ *   GET /broken_stream   "row", then aborts
  *   GET /api/{db}/{table}/_scan   "count db|table peer" */
 struct http_fixture {
     struct loop *loop;
@@ -45,24 +44,22 @@ struct http_fixture {
     atomic_size_t body_bytes;
 };
 
-/* cmocka's set-up and tear-down. The latter closes the server and checks that each exchange was
- * closed once. */
+/* cmocka setup and teardown. Teardown checks that every exchange was closed exactly once. */
 int http_fixture_setup(void **state);
 int http_fixture_teardown(void **state);
-/* Asks the server to close within 300 ms; the loop ends when it has. call must live until then. */
+/* Closes the server with a 300 ms grace period, then stops the loop. call must outlive that. */
 void http_fixture_stop(struct http_fixture *fixture, struct loop_call *call);
-/* Waits (up to 5 s) for a counter the loop's thread moves, then checks it. */
+/* Waits for a counter updated by the loop thread to reach the expected value. */
 void http_fixture_expect(atomic_uint *counter, unsigned value);
 
-/* A socket to the server, with limits of 10 s on reading and writing. */
+/* Connects to the server, with read and write timeouts. */
 int http_fixture_dial(const struct http_fixture *fixture);
-/* False if the other side does not take all of it. */
+/* Returns false if not all bytes could be sent. */
 bool http_fixture_put(int fd, const void *bytes, size_t len);
 void http_fixture_put_text(int fd, const char *text);
-/* Reads until `text` stands in what came (with NULL: to the end). Returns all that is in `in`. */
+/* Reads until `in` contains text, or until EOF if text is NULL. Returns the contents of `in`. */
 const char *http_fixture_get_until(int fd, struct buf *in, const char *text);
-/* The next answer's status line starts with `status`, it has a Content-Length and this body, and
- * nothing more came. */
+/* Asserts the status line prefix and body of the next response, and that nothing follows it. */
 void http_fixture_expect_answer(int fd, const char *status, const char *body);
 /* True if the other side closed. */
 bool http_fixture_is_closed(int fd);

@@ -36,7 +36,7 @@ struct doing {
     bool is_done;
 };
 
-static void do_it(struct loop_call *call)
+static void run_posted(struct loop_call *call)
 {
     struct doing *doing = call->data;
 
@@ -55,7 +55,7 @@ void loop_thread_do(struct loop_thread *thread, void (*what)(void *data), void *
         what(data);
         return;
     }
-    doing.call = (struct loop_call){.run = do_it, .data = &doing};
+    doing.call = (struct loop_call){.run = run_posted, .data = &doing};
     pthread_mutex_init(&doing.lock, NULL);
     pthread_cond_init(&doing.done, NULL);
     loop_post(thread->loop, &doing.call);

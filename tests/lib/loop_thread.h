@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* An event loop on a thread of its own, ways for a test to do things there, and a place where an
- * RPC answer arrives. */
+/* An event loop on its own thread, with helpers to run code on it and to collect RPC responses. */
 #ifndef TG_TESTS_LIB_LOOP_THREAD_H
 #define TG_TESTS_LIB_LOOP_THREAD_H
 
@@ -18,16 +17,16 @@ struct loop_thread {
     bool runs;
 };
 
-/* All end the test program on an error. */
+/* These functions abort the test on error. */
 void loop_thread_open(struct loop_thread *thread);
-/* Runs it on the loop and waits for its return. */
+/* Runs a function on the loop and waits for it to return. */
 void loop_thread_do(struct loop_thread *thread, void (*run)(void *data), void *data);
-/* The loop's run ends; what still belongs to it may be closed from the calling thread. */
+/* Stops the loop. Its remaining handles may then be closed from the calling thread. */
 void loop_thread_end(struct loop_thread *thread);
-/* The end, and loop_close. */
+/* Stops and closes the loop. */
 void loop_thread_close(struct loop_thread *thread);
 
-/* What became of a call. */
+/* The result of an RPC. */
 struct rpc_answer {
     pthread_mutex_t lock;
     pthread_cond_t came;
@@ -38,9 +37,9 @@ struct rpc_answer {
 };
 void rpc_answer_init(struct rpc_answer *answer);
 void rpc_answer_close(struct rpc_answer *answer);
-/* An rpc_done; data is the rpc_answer. */
+/* An rpc_done callback; data points to the result struct. */
 void rpc_answer_done(void *data, const struct rpc_reply *reply);
-/* Waits up to 20 s for the answer, checks that it came once, returns its err. */
+/* Waits for the response, asserts that it arrived once, and returns its status. */
 int rpc_answer_wait(struct rpc_answer *answer);
 bool rpc_answer_is_there(struct rpc_answer *answer);
 

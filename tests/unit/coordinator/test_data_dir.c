@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A coordinator's data directory is locked, and knows whose it is. */
+/* Tests of the data directory's lock, owner id and join nonce. */
 #include <fcntl.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -15,7 +15,7 @@
 #include "coordinator/join.h"
 #include "tests/lib/test_dir.h"
 
-/* Opens it as coordinator id would; what data_dir_claim says. */
+/* Opens the directory as coordinator `id` and returns the result of data_dir_claim. */
 static int claim(const char *path, uint64_t id, bool fresh, struct tg_errmsg *msg)
 {
     char raft_dir[DATA_DIR_RAFT_BYTES];
@@ -27,7 +27,7 @@ static int claim(const char *path, uint64_t id, bool fresh, struct tg_errmsg *ms
     return err;
 }
 
-static void test_the_directory_of_another_coordinator_is_refused(void **state)
+static void test_other_owner_is_rejected(void **state)
 {
     const char *path = ((struct test_dir *)*state)->path;
     struct tg_errmsg msg = {{0}};
@@ -41,7 +41,7 @@ static void test_the_directory_of_another_coordinator_is_refused(void **state)
     assert_int_equal(claim(path, 1, false, &msg), 0);
 }
 
-static void test_an_emptied_one_may_be_another_s(void **state)
+static void test_empty_directory_can_change_owner(void **state)
 {
     const char *path = ((struct test_dir *)*state)->path;
     struct tg_errmsg msg = {{0}};
@@ -51,7 +51,7 @@ static void test_an_emptied_one_may_be_another_s(void **state)
     assert_int_equal(claim(path, 12, false, &msg), TG_REFUSED);
 }
 
-static void test_one_that_does_not_say_is_taken_and_then_says(void **state)
+static void test_missing_owner_is_recorded(void **state)
 {
     static const char *const LEFT[] = {"", "7", "seven\n", "99999999999999999999999"};
     const char *path = ((struct test_dir *)*state)->path;
@@ -65,7 +65,7 @@ static void test_one_that_does_not_say_is_taken_and_then_says(void **state)
     }
 }
 
-static void test_one_that_cannot_be_read_is_not_taken(void **state)
+static void test_unreadable_lock_fails(void **state)
 {
     char path[TEST_PATH_SIZE];
     struct tg_errmsg msg = {{0}};
@@ -78,7 +78,7 @@ static void test_one_that_cannot_be_read_is_not_taken(void **state)
     assert_int_equal(claim(((struct test_dir *)*state)->path, 3, false, &msg), 0);
 }
 
-static void test_a_number_to_join_with_is_made_once(void **state)
+static void test_join_nonce_is_stable(void **state)
 {
     const char *path = ((struct test_dir *)*state)->path;
     char file[TEST_PATH_SIZE];
@@ -90,13 +90,13 @@ static void test_a_number_to_join_with_is_made_once(void **state)
     assert_int_equal(again, first);
     assert_int_equal(join_nonce(path, 5, random_system(), &again, &msg), 0);
     assert_int_not_equal(again, first);
-    /* A name that leads to itself is there and cannot be read. */
+    /* A symlink loop exists but cannot be read, even by root. */
     assert_int_equal(unlink(test_dir_path(*state, "join", file)), 0);
     assert_int_equal(symlink("join", file), 0);
     assert_int_equal(join_nonce(path, 5, random_system(), &again, &msg), TG_IO);
 }
 
-static void test_two_processes_do_not_share_it(void **state)
+static void test_lock_is_exclusive(void **state)
 {
     const char *path = ((struct test_dir *)*state)->path;
     char raft_dir[DATA_DIR_RAFT_BYTES];
@@ -127,15 +127,12 @@ static int tear_down(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_the_directory_of_another_coordinator_is_refused,
-                                        set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_an_emptied_one_may_be_another_s, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_one_that_does_not_say_is_taken_and_then_says, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_one_that_cannot_be_read_is_not_taken, set_up,
-                                        tear_down),
-        cmocka_unit_test_setup_teardown(test_a_number_to_join_with_is_made_once, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_two_processes_do_not_share_it, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_other_owner_is_rejected, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_empty_directory_can_change_owner, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_missing_owner_is_recorded, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_unreadable_lock_fails, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_join_nonce_is_stable, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_lock_is_exclusive, set_up, tear_down),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

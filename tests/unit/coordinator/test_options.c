@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The coordinator's options, and the configuration files that are handed out. */
+/* Tests of the coordinator's options and the shipped configuration files. */
 #include "coordinator/options.h"
 
 #include <setjmp.h>
@@ -21,7 +21,7 @@ static void set_defaults(struct coordinator_options *options)
     strcpy(options->data_dir, "d");
 }
 
-static void test_defaults_are_one_coordinator_on_loopback(void **state)
+static void test_defaults(void **state)
 {
     struct coordinator_options options;
     struct coordinator_address list[COORDINATORS_MAX];
@@ -39,7 +39,7 @@ static void test_defaults_are_one_coordinator_on_loopback(void **state)
     assert_string_equal(list[0].http, "127.0.0.1:8030");
 }
 
-static void test_the_list_names_every_port(void **state)
+static void test_coordinator_list(void **state)
 {
     struct coordinator_options options;
     struct coordinator_address list[COORDINATORS_MAX];
@@ -58,7 +58,7 @@ static void test_the_list_names_every_port(void **state)
     assert_string_equal(list[1].http, "10.0.0.7:6");
 }
 
-static void refuse(const char *coordinators, const char *why)
+static void assert_rejected(const char *coordinators, const char *reason)
 {
     struct coordinator_options options;
     struct tg_errmsg msg = {{0}};
@@ -66,29 +66,30 @@ static void refuse(const char *coordinators, const char *why)
     set_defaults(&options);
     strcpy(options.coordinators, coordinators);
     assert_int_equal(coordinator_options_check(&options, &msg), TG_INVALID);
-    assert_non_null(strstr(msg.text, why));
+    assert_non_null(strstr(msg.text, reason));
 }
 
-static void test_a_bad_list_is_refused_with_its_reason(void **state)
+static void test_invalid_coordinator_list(void **state)
 {
     (void)state;
-    refuse("1", "is not id=host");
-    refuse("1=h", "is not id=host");
-    refuse("1=h:1:2", "is not id=host");
-    refuse("1=h:1:2:99999", "is not id=host");
-    refuse("0=h:1:2:3", "is not id=host");
-    refuse("1=:1:2:3", "is not id=host");
-    refuse("1=h:1:2:3,1=h:4:5:6", "duplicate id");
-    refuse("1=::1:1:2:3", "brackets");
-    refuse("1=[h]:1:2:3", "not a host name");
-    refuse("1=h:1:2:3,2=[::]:1:2:3", "wildcard");
-    refuse("2=h:1:2:3", "no entry for");
-    refuse("1=h:1:2:3,2=h:1:2:3,3=h:1:2:3,4=h:1:2:3,5=h:1:2:3,6=h:1:2:3,7=h:1:2:3,8=h:1:2:3,"
-           "9=h:1:2:3,10=h:1:2:3",
-           "limit 9");
+    assert_rejected("1", "is not id=host");
+    assert_rejected("1=h", "is not id=host");
+    assert_rejected("1=h:1:2", "is not id=host");
+    assert_rejected("1=h:1:2:99999", "is not id=host");
+    assert_rejected("0=h:1:2:3", "is not id=host");
+    assert_rejected("1=:1:2:3", "is not id=host");
+    assert_rejected("1=h:1:2:3,1=h:4:5:6", "duplicate id");
+    assert_rejected("1=::1:1:2:3", "brackets");
+    assert_rejected("1=[h]:1:2:3", "not a host name");
+    assert_rejected("1=h:1:2:3,2=[::]:1:2:3", "wildcard");
+    assert_rejected("2=h:1:2:3", "no entry for");
+    assert_rejected(
+        "1=h:1:2:3,2=h:1:2:3,3=h:1:2:3,4=h:1:2:3,5=h:1:2:3,6=h:1:2:3,7=h:1:2:3,8=h:1:2:3,"
+        "9=h:1:2:3,10=h:1:2:3",
+        "limit 9");
 }
 
-static void test_an_empty_password_stays_on_loopback(void **state)
+static void test_empty_password_needs_loopback(void **state)
 {
     struct coordinator_options options;
     struct tg_errmsg msg = {{0}};
@@ -106,7 +107,7 @@ static void test_an_empty_password_stays_on_loopback(void **state)
     assert_int_equal(coordinator_options_check(&options, &msg), 0);
 }
 
-static void test_a_heartbeat_fits_the_election_timeout(void **state)
+static void test_heartbeat_limit(void **state)
 {
     struct coordinator_options options;
     struct tg_errmsg msg = {{0}};
@@ -128,7 +129,7 @@ static const char *config_path(const char *name)
     return path;
 }
 
-static void test_the_files_handed_out_are_good(void **state)
+static void test_shipped_configs_are_valid(void **state)
 {
     static const char *const names[] = {"coordinator-1.conf", "coordinator-2.conf",
                                         "coordinator-3.conf", "single-coordinator.conf"};
@@ -147,7 +148,7 @@ static void test_the_files_handed_out_are_good(void **state)
     }
 }
 
-static void test_the_example_is_the_option_table(void **state)
+static void test_example_matches_option_table(void **state)
 {
     struct buf expected = BUF_INIT;
     static char found[64 * 1024];
@@ -172,13 +173,13 @@ static void test_the_example_is_the_option_table(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_defaults_are_one_coordinator_on_loopback),
-        cmocka_unit_test(test_the_list_names_every_port),
-        cmocka_unit_test(test_a_bad_list_is_refused_with_its_reason),
-        cmocka_unit_test(test_an_empty_password_stays_on_loopback),
-        cmocka_unit_test(test_a_heartbeat_fits_the_election_timeout),
-        cmocka_unit_test(test_the_files_handed_out_are_good),
-        cmocka_unit_test(test_the_example_is_the_option_table),
+        cmocka_unit_test(test_defaults),
+        cmocka_unit_test(test_coordinator_list),
+        cmocka_unit_test(test_invalid_coordinator_list),
+        cmocka_unit_test(test_empty_password_needs_loopback),
+        cmocka_unit_test(test_heartbeat_limit),
+        cmocka_unit_test(test_shipped_configs_are_valid),
+        cmocka_unit_test(test_example_matches_option_table),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Is there a cluster already? Coordinators that start at once, late, or without their disk. */
+/* Tests of the bootstrap check, with coordinators that start together, late or with an empty
+ * disk. */
 #include "coordinator/preflight.h"
 
 #include <setjmp.h>
@@ -29,14 +30,14 @@ struct node {
 };
 
 struct fixture {
-    struct coordinator_scene scene; /* a formed cluster, for those that serve */
+    struct coordinator_scene scene; /* state of an existing cluster */
     struct loop *loop;
     struct loop_timer *limit;
     struct node nodes[NODES];
     uint16_t ports[NODES];
 };
 
-static void too_long(void *data)
+static void on_timeout(void *data)
 {
     (void)data;
     fail_msg("it takes too long");
@@ -61,7 +62,7 @@ static int setup(void **state)
 
     coordinator_scene_open(&f->scene);
     assert_int_equal(loop_open(&f->loop, &msg), 0);
-    f->limit = loop_timer_open(f->loop, too_long, NULL);
+    f->limit = loop_timer_open(f->loop, on_timeout, NULL);
     for (unsigned i = 0; i < NODES; i++) {
         struct node *node = &f->nodes[i];
 
@@ -143,7 +144,7 @@ static void run_for(struct fixture *f, uint64_t ms)
     loop_timer_close(timer);
 }
 
-static void test_nodes_that_start_together_go_on_together(void **state)
+static void test_simultaneous_start(void **state)
 {
     struct fixture *f = *state;
 
@@ -157,7 +158,7 @@ static void test_nodes_that_start_together_go_on_together(void **state)
     }
 }
 
-static void test_an_empty_directory_is_refused_where_a_cluster_is(void **state)
+static void test_empty_directory_rejected_if_cluster_exists(void **state)
 {
     struct fixture *f = *state;
 
@@ -171,7 +172,7 @@ static void test_an_empty_directory_is_refused_where_a_cluster_is(void **state)
 
 /* The whole cluster is restarted, one node without its disk: the others have not applied their log
  * yet and do not know their uuid. That must not be read as "no cluster". */
-static void test_nodes_that_still_load_are_waited_for(void **state)
+static void test_waits_for_log_replay(void **state)
 {
     struct fixture *f = *state;
     char uuid[UUID_BYTES];
@@ -191,7 +192,7 @@ static void test_nodes_that_still_load_are_waited_for(void **state)
     assert_int_equal(f->nodes[0].err, TG_REFUSED);
 }
 
-static void test_all_are_waited_for_and_the_last_is_still_of_the_cluster(void **state)
+static void test_waits_for_late_node(void **state)
 {
     struct fixture *f = *state;
     char uuid[UUID_BYTES];
@@ -206,8 +207,7 @@ static void test_all_are_waited_for_and_the_last_is_still_of_the_cluster(void **
     assert_int_equal(f->nodes[0].ended + f->nodes[1].ended, 0);
     open_server(&f->nodes[2], f->ports[2]);
     start(&f->nodes[2]);
-    /* As soon as one goes on, the cluster gets its uuid; the others, that asked before, go on too.
-     */
+    /* The first node to proceed assigns the UUID. Nodes that checked earlier must still proceed. */
     while (f->nodes[0].ended + f->nodes[1].ended + f->nodes[2].ended == 0)
         loop_run(f->loop);
     memcpy(applied->cluster_uuid, uuid, sizeof uuid);
@@ -221,10 +221,10 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_nodes_that_start_together_go_on_together),
-        TEST(test_an_empty_directory_is_refused_where_a_cluster_is),
-        TEST(test_nodes_that_still_load_are_waited_for),
-        TEST(test_all_are_waited_for_and_the_last_is_still_of_the_cluster),
+        TEST(test_simultaneous_start),
+        TEST(test_empty_directory_rejected_if_cluster_exists),
+        TEST(test_waits_for_log_replay),
+        TEST(test_waits_for_late_node),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

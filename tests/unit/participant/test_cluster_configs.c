@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The participants' configuration files that are handed out. */
+/* Tests of the shipped participant configuration files. */
 #include "participant/options.h"
 
 #include <setjmp.h>
@@ -30,7 +30,7 @@ static const char *config_path(const char *name)
     return path;
 }
 
-static void test_the_files_handed_out_are_good(void **state)
+static void test_shipped_configs_are_valid(void **state)
 {
     static const char *const names[] = {"participant-1.conf", "participant-2.conf",
                                         "participant-3.conf", "single-participant.conf"};
@@ -48,7 +48,7 @@ static void test_the_files_handed_out_are_good(void **state)
     }
 }
 
-static void test_the_example_is_the_option_table(void **state)
+static void test_example_matches_option_table(void **state)
 {
     struct buf expected = BUF_INIT;
     static char found[64 * 1024];
@@ -73,8 +73,8 @@ static void test_the_example_is_the_option_table(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_the_files_handed_out_are_good),
-        cmocka_unit_test(test_the_example_is_the_option_table),
+        cmocka_unit_test(test_shipped_configs_are_valid),
+        cmocka_unit_test(test_example_matches_option_table),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

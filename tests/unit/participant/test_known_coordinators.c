@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A participant remembers the coordinators it was told of. */
+/* Tests of the coordinator address cache. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -15,40 +15,40 @@
 
 static struct test_dir dir;
 
-static int begin(void **state)
+static int setup(void **state)
 {
     (void)state;
     test_dir_make(&dir);
     return 0;
 }
 
-static int end(void **state)
+static int teardown(void **state)
 {
     (void)state;
     test_dir_remove(&dir);
     return 0;
 }
 
-static void test_what_was_told_is_known_after_a_restart(void **state)
+static void test_save_and_load(void **state)
 {
     struct known_coordinators known;
-    const char told[2][ADDRESS_BYTES] = {"10.0.0.1:9020", "host.example:9021"};
+    const char addresses[2][ADDRESS_BYTES] = {"10.0.0.1:9020", "host.example:9021"};
 
     (void)state;
     known_coordinators_load(&known, dir.path);
     assert_int_equal(known.count, 0);
-    known_coordinators_set(&known, told, 2);
+    known_coordinators_set(&known, addresses, 2);
     assert_true(known.changed);
     assert_int_equal(known_coordinators_save(&known, dir.path), 0);
     assert_false(known.changed);
-    known_coordinators_set(&known, told, 2);
+    known_coordinators_set(&known, addresses, 2);
     assert_false(known.changed);
     known_coordinators_load(&known, dir.path);
     assert_int_equal(known.count, 2);
     assert_string_equal(known.list[1], "host.example:9021");
 }
 
-static void test_a_damaged_file_says_no_more_than_it_holds(void **state)
+static void test_corrupt_file(void **state)
 {
     struct known_coordinators known;
     char path[sizeof dir.path + 16];
@@ -69,13 +69,13 @@ static void test_a_damaged_file_says_no_more_than_it_holds(void **state)
     assert_int_equal(known.count, 0);
 }
 
-static void test_a_directory_that_is_gone_is_told(void **state)
+static void test_missing_directory(void **state)
 {
     struct known_coordinators known = {0};
-    const char told[1][ADDRESS_BYTES] = {"a:1"};
+    const char addresses[1][ADDRESS_BYTES] = {"a:1"};
 
     (void)state;
-    known_coordinators_set(&known, told, 1);
+    known_coordinators_set(&known, addresses, 1);
     assert_int_equal(known_coordinators_save(&known, "/nowhere/at/all"), TG_IO);
     assert_true(known.changed);
 }
@@ -83,9 +83,9 @@ static void test_a_directory_that_is_gone_is_told(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_what_was_told_is_known_after_a_restart, begin, end),
-        cmocka_unit_test_setup_teardown(test_a_damaged_file_says_no_more_than_it_holds, begin, end),
-        cmocka_unit_test(test_a_directory_that_is_gone_is_told),
+        cmocka_unit_test_setup_teardown(test_save_and_load, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_corrupt_file, setup, teardown),
+        cmocka_unit_test(test_missing_directory),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

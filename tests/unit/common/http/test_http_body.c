@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests of body framing at every cut. */
+/* Tests of body framing, with the input split at every offset. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,15 +11,15 @@
 
 #include "common/http/http_body.h"
 
-/* Decodes text in pieces cut at `cut`; returns the last event, the bytes in out, what was left in
- * *left. */
+/* Decodes text in two parts. Returns the last event; out gets the body, *left the unconsumed
+ * length. */
 static enum http_body_event decode(enum http_body_kind kind, uint64_t length, const char *text,
-                                   size_t cut, struct buf *out, size_t *left)
+                                   size_t split, struct buf *out, size_t *left)
 {
     struct http_body body;
     http_body_init(&body, kind, length);
     size_t len = strlen(text);
-    size_t ends[2] = {cut, len};
+    size_t ends[2] = {split, len};
     size_t from = 0;
     enum http_body_event event = HTTP_BODY_MORE;
     for (size_t i = 0; i < 2 && event == HTTP_BODY_MORE; i++) {
@@ -42,10 +42,10 @@ static enum http_body_event decode(enum http_body_kind kind, uint64_t length, co
 static void check(enum http_body_kind kind, uint64_t length, const char *text,
                   enum http_body_event expected, const char *expected_bytes, size_t expected_left)
 {
-    for (size_t cut = 0; cut <= strlen(text); cut++) {
+    for (size_t split = 0; split <= strlen(text); split++) {
         struct buf out = BUF_INIT;
         size_t left = 0;
-        enum http_body_event event = decode(kind, length, text, cut, &out, &left);
+        enum http_body_event event = decode(kind, length, text, split, &out, &left);
         assert_int_equal(event, expected);
         if (expected_bytes != NULL)
             assert_true(slice_equal_str(slice_of(out.data, out.len), expected_bytes));
@@ -61,7 +61,7 @@ static void check_chunks(const char *text, enum http_body_event expected, const 
     check(HTTP_BODY_BY_CHUNKS, 0, text, expected, bytes, left);
 }
 
-static void test_a_length_counts_and_leaves_the_rest(void **state)
+static void test_content_length(void **state)
 {
     (void)state;
     check(HTTP_BODY_BY_LENGTH, 5, "helloGET ", HTTP_BODY_DONE, "hello", 4);
@@ -69,13 +69,7 @@ static void test_a_length_counts_and_leaves_the_rest(void **state)
     check(HTTP_BODY_BY_LENGTH, 0, "x", HTTP_BODY_DONE, "", 1);
 }
 
-static void test_until_end_takes_everything(void **state)
-{
-    (void)state;
-    check(HTTP_BODY_UNTIL_END, 0, "anything\r\n", HTTP_BODY_MORE, "anything\r\n", 0);
-}
-
-static void test_chunks_are_joined(void **state)
+static void test_chunked(void **state)
 {
     (void)state;
     check_chunks("3\r\nabc\r\nA\r\n0123456789\r\n0\r\n\r\nNEXT", HTTP_BODY_DONE, "abc0123456789",
@@ -87,7 +81,7 @@ static void test_chunks_are_joined(void **state)
     check_chunks("3\r\nabc\r\n", HTTP_BODY_MORE, "abc", 0);
 }
 
-static void test_malformed_chunks_are_broken(void **state)
+static void test_malformed_chunks(void **state)
 {
     (void)state;
     check_chunks("3\r\nabcXX0\r\n\r\n", HTTP_BODY_BROKEN, "abc", 0);
@@ -107,7 +101,7 @@ static void test_malformed_chunks_are_broken(void **state)
     check_chunks("0\r\n\rX", HTTP_BODY_BROKEN, "", 0);
 }
 
-static void test_lines_and_trailers_are_bounded(void **state)
+static void test_line_and_trailer_limits(void **state)
 {
     (void)state;
     char *text = malloc(HTTP_TRAILER_BYTES_MAX + 100);
@@ -128,11 +122,10 @@ static void test_lines_and_trailers_are_bounded(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_length_counts_and_leaves_the_rest),
-        cmocka_unit_test(test_until_end_takes_everything),
-        cmocka_unit_test(test_chunks_are_joined),
-        cmocka_unit_test(test_malformed_chunks_are_broken),
-        cmocka_unit_test(test_lines_and_trailers_are_bounded),
+        cmocka_unit_test(test_content_length),
+        cmocka_unit_test(test_chunked),
+        cmocka_unit_test(test_malformed_chunks),
+        cmocka_unit_test(test_line_and_trailer_limits),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests of connections: heads at every cut, keep-alive, early answers, clients that go away, time.
- */
+/* Tests of connections: split input, keep-alive, early responses, disconnects and timeouts. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -17,7 +16,7 @@
 
 #define H "HTTP/1.1\r\nHost: h\r\n"
 
-static void test_keep_alive_serves_one_request_after_the_other(void **state)
+static void test_keep_alive(void **state)
 {
     int fd = http_fixture_dial(*state);
     for (int i = 0; i < 5; i++) {
@@ -32,7 +31,7 @@ static void test_keep_alive_serves_one_request_after_the_other(void **state)
     close(fd);
 }
 
-static void test_http_1_0_is_kept_only_if_asked(void **state)
+static void test_http_1_0_keep_alive_is_opt_in(void **state)
 {
     int fd = http_fixture_dial(*state);
     http_fixture_put_text(
@@ -44,7 +43,7 @@ static void test_http_1_0_is_kept_only_if_asked(void **state)
     close(fd);
 }
 
-static void test_a_request_comes_whole_however_it_is_cut(void **state)
+static void test_split_request(void **state)
 {
     struct http_fixture *fixture = *state;
     static const char request[] = "PUT /echo " H "Transfer-Encoding: chunked\r\n\r\n"
@@ -63,7 +62,7 @@ static void test_a_request_comes_whole_however_it_is_cut(void **state)
     close(fd);
 }
 
-static void test_pipelined_requests_are_answered_in_order(void **state)
+static void test_pipelining(void **state)
 {
     int fd = http_fixture_dial(*state);
     http_fixture_put_text(fd, "PUT /late " H "Content-Length: 0\r\n\r\n"
@@ -80,7 +79,7 @@ static void test_pipelined_requests_are_answered_in_order(void **state)
     close(fd);
 }
 
-static void test_an_early_answer_is_readable_while_4_mib_are_sent(void **state)
+static void test_early_response_during_upload(void **state)
 {
     char *body = malloc(4 * MIB);
     for (size_t i = 0; i < 4 * MIB; i += 2)
@@ -104,7 +103,7 @@ static void test_an_early_answer_is_readable_while_4_mib_are_sent(void **state)
     free(body);
 }
 
-static void test_an_early_answer_keeps_the_connection_if_the_body_is_all_there(void **state)
+static void test_early_response_after_full_body_keeps_alive(void **state)
 {
     int fd = http_fixture_dial(*state);
     for (int i = 0; i < 3; i++) {
@@ -121,7 +120,7 @@ static void test_an_early_answer_keeps_the_connection_if_the_body_is_all_there(v
     close(fd);
 }
 
-static void test_more_than_the_drain_limit_is_cut(void **state)
+static void test_drain_limit(void **state)
 {
     char *body = calloc(1, MIB);
     int fd = http_fixture_dial(*state);
@@ -135,7 +134,7 @@ static void test_more_than_the_drain_limit_is_cut(void **state)
     free(body);
 }
 
-static void test_a_client_that_goes_inside_the_body_aborts_it(void **state)
+static void test_disconnect_aborts_body(void **state)
 {
     struct http_fixture *fixture = *state;
     int fd = http_fixture_dial(fixture);
@@ -148,7 +147,7 @@ static void test_a_client_that_goes_inside_the_body_aborts_it(void **state)
     assert_int_equal(fixture->ends, 0);
 }
 
-static void test_a_client_that_resets_while_nobody_reads_is_noticed(void **state)
+static void test_reset_detected_while_not_reading(void **state)
 {
     struct http_fixture *fixture = *state;
     int fd = http_fixture_dial(fixture);
@@ -159,7 +158,7 @@ static void test_a_client_that_resets_while_nobody_reads_is_noticed(void **state
     http_fixture_expect(&fixture->closes, 1);
 }
 
-static void test_a_half_closed_client_gets_its_answer(void **state)
+static void test_half_closed_client_gets_response(void **state)
 {
     int fd = http_fixture_dial(*state);
     http_fixture_put_text(fd, "PUT /late " H "Content-Length: 4\r\n\r\nbody");
@@ -174,7 +173,7 @@ static void test_a_half_closed_client_gets_its_answer(void **state)
     close(fd);
 }
 
-static void test_a_half_closed_client_with_half_a_body_is_aborted(void **state)
+static void test_half_close_aborts_partial_body(void **state)
 {
     struct http_fixture *fixture = *state;
     int fd = http_fixture_dial(fixture);
@@ -185,7 +184,7 @@ static void test_a_half_closed_client_with_half_a_body_is_aborted(void **state)
     close(fd);
 }
 
-static void test_slow_heads_and_idle_connections_end_but_slow_bodies_do_not(void **state)
+static void test_header_and_idle_timeouts(void **state)
 {
     struct http_fixture *fixture = *state;
     int upload = http_fixture_dial(fixture);
@@ -208,7 +207,7 @@ static void test_slow_heads_and_idle_connections_end_but_slow_bodies_do_not(void
     close(idle);
 }
 
-static void test_a_chunked_body_without_its_last_chunk_is_aborted(void **state)
+static void test_missing_last_chunk_aborts_body(void **state)
 {
     struct http_fixture *fixture = *state;
     int fd = http_fixture_dial(fixture);
@@ -225,19 +224,19 @@ int main(void)
 #define HTTP_TEST(name) \
     cmocka_unit_test_setup_teardown(name, http_fixture_setup, http_fixture_teardown)
     const struct CMUnitTest tests[] = {
-        HTTP_TEST(test_keep_alive_serves_one_request_after_the_other),
-        HTTP_TEST(test_http_1_0_is_kept_only_if_asked),
-        HTTP_TEST(test_a_request_comes_whole_however_it_is_cut),
-        HTTP_TEST(test_pipelined_requests_are_answered_in_order),
-        HTTP_TEST(test_an_early_answer_is_readable_while_4_mib_are_sent),
-        HTTP_TEST(test_an_early_answer_keeps_the_connection_if_the_body_is_all_there),
-        HTTP_TEST(test_more_than_the_drain_limit_is_cut),
-        HTTP_TEST(test_a_client_that_goes_inside_the_body_aborts_it),
-        HTTP_TEST(test_a_client_that_resets_while_nobody_reads_is_noticed),
-        HTTP_TEST(test_a_half_closed_client_gets_its_answer),
-        HTTP_TEST(test_a_half_closed_client_with_half_a_body_is_aborted),
-        HTTP_TEST(test_slow_heads_and_idle_connections_end_but_slow_bodies_do_not),
-        HTTP_TEST(test_a_chunked_body_without_its_last_chunk_is_aborted),
+        HTTP_TEST(test_keep_alive),
+        HTTP_TEST(test_http_1_0_keep_alive_is_opt_in),
+        HTTP_TEST(test_split_request),
+        HTTP_TEST(test_pipelining),
+        HTTP_TEST(test_early_response_during_upload),
+        HTTP_TEST(test_early_response_after_full_body_keeps_alive),
+        HTTP_TEST(test_drain_limit),
+        HTTP_TEST(test_disconnect_aborts_body),
+        HTTP_TEST(test_reset_detected_while_not_reading),
+        HTTP_TEST(test_half_closed_client_gets_response),
+        HTTP_TEST(test_half_close_aborts_partial_body),
+        HTTP_TEST(test_header_and_idle_timeouts),
+        HTTP_TEST(test_missing_last_chunk_aborts_body),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

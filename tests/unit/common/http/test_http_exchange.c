@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests of exchanges over loopback: bodies in, answers out, whole and streamed. */
+/* Tests of request bodies and of complete and streamed responses, over loopback. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -15,7 +15,7 @@
 
 #define H "HTTP/1.1\r\nHost: h\r\n"
 
-static void test_100_continue_is_sent_when_the_body_is_wanted(void **state)
+static void test_100_continue(void **state)
 {
     int fd = http_fixture_dial(*state);
     struct buf in = BUF_INIT;
@@ -24,12 +24,12 @@ static void test_100_continue_is_sent_when_the_body_is_wanted(void **state)
                         "HTTP/1.1 100 Continue\r\n\r\n");
     http_fixture_put_text(fd, "hi");
     http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "hi");
-    /* not if the body is there already, and not for an empty one */
+    /* No 100 if the body is empty or has already arrived. */
     http_fixture_put_text(fd, "PUT /echo " H "Expect: 100-continue\r\nContent-Length: 2\r\n\r\nhi");
     http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "hi");
     http_fixture_put_text(fd, "PUT /echo " H "Expect: 100-continue\r\nContent-Length: 0\r\n\r\n");
     http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "");
-    /* nor if the answer is another one */
+    /* No 100 before an early response. */
     http_fixture_put_text(fd,
                           "PUT /redirect " H "Expect: 100-continue\r\nContent-Length: 2\r\n\r\n");
     http_fixture_expect_answer(fd, "HTTP/1.1 307", "");
@@ -38,7 +38,7 @@ static void test_100_continue_is_sent_when_the_body_is_wanted(void **state)
     close(fd);
 }
 
-static void test_a_late_reader_still_sends_the_100(void **state)
+static void test_100_continue_with_delayed_read(void **state)
 {
     int fd = http_fixture_dial(*state);
     struct buf in = BUF_INIT;
@@ -56,7 +56,7 @@ static void test_a_late_reader_still_sends_the_100(void **state)
     close(fd);
 }
 
-static void test_an_answer_in_the_middle_of_the_body_ends_it(void **state)
+static void test_response_stops_body(void **state)
 {
     struct http_fixture *fixture = *state;
     int fd = http_fixture_dial(fixture);
@@ -67,7 +67,7 @@ static void test_an_answer_in_the_middle_of_the_body_ends_it(void **state)
     assert_int_equal(fixture->aborts, 0);
 }
 
-static void test_a_dropped_body_is_read_and_forgotten(void **state)
+static void test_dropped_body_is_drained(void **state)
 {
     struct http_fixture *fixture = *state;
     char *body = calloc(1, MIB);
@@ -82,7 +82,7 @@ static void test_a_dropped_body_is_read_and_forgotten(void **state)
     free(body);
 }
 
-static void test_both_framings_are_answered_and_closed(void **state)
+static void test_both_framings_close_connection(void **state)
 {
     int fd = http_fixture_dial(*state);
     http_fixture_put_text(fd, "PUT /redirect " H
@@ -107,7 +107,7 @@ static void test_both_framings_are_answered_and_closed(void **state)
     close(fd);
 }
 
-static void test_a_slow_reader_slows_the_client_and_loses_nothing(void **state)
+static void test_request_backpressure(void **state)
 {
     struct http_fixture *fixture = *state;
     size_t len = 2 * MIB;
@@ -127,12 +127,12 @@ static void test_a_slow_reader_slows_the_client_and_loses_nothing(void **state)
     close(fd);
 }
 
-static void test_a_stream_waits_for_its_reader(void **state)
+static void test_response_backpressure(void **state)
 {
     struct http_fixture *fixture = *state;
     int fd = http_fixture_dial(fixture);
     http_fixture_put_text(fd, "GET /stream " H "\r\n");
-    usleep(50000); /* nobody reads: the producer must have stopped */
+    usleep(50000); /* the client is not reading, so the producer must pause */
     struct buf in = BUF_INIT;
     http_fixture_get_until(fd, &in, "\r\n0\r\n\r\n");
     assert_true(atomic_load(&fixture->drains) > 0);
@@ -174,7 +174,7 @@ static void test_http_1_0_stream_is_never_truncated(void **state)
     }
 }
 
-static void test_a_broken_stream_never_looks_whole(void **state)
+static void test_aborted_stream_has_no_last_chunk(void **state)
 {
     int fd = http_fixture_dial(*state);
     http_fixture_put_text(fd, "GET /broken_stream " H "\r\n");
@@ -186,7 +186,7 @@ static void test_a_broken_stream_never_looks_whole(void **state)
     close(fd);
 }
 
-static void test_head_answers_have_no_body(void **state)
+static void test_head_response_has_no_body(void **state)
 {
     int fd = http_fixture_dial(*state);
     struct buf in = BUF_INIT;
@@ -202,7 +202,7 @@ static void test_head_answers_have_no_body(void **state)
     close(fd);
 }
 
-static void test_broken_chunks_abort_the_body_with_400(void **state)
+static void test_malformed_chunks_return_400(void **state)
 {
     struct http_fixture *fixture = *state;
     int fd = http_fixture_dial(fixture);
@@ -214,7 +214,7 @@ static void test_broken_chunks_abort_the_body_with_400(void **state)
     close(fd);
 }
 
-static void test_an_aborted_exchange_gets_no_answer(void **state)
+static void test_abort_sends_no_response(void **state)
 {
     int fd = http_fixture_dial(*state);
     http_fixture_put_text(fd, "GET /abort " H "\r\n");
@@ -227,18 +227,18 @@ int main(void)
 #define HTTP_TEST(name) \
     cmocka_unit_test_setup_teardown(name, http_fixture_setup, http_fixture_teardown)
     const struct CMUnitTest tests[] = {
-        HTTP_TEST(test_100_continue_is_sent_when_the_body_is_wanted),
-        HTTP_TEST(test_a_late_reader_still_sends_the_100),
-        HTTP_TEST(test_an_answer_in_the_middle_of_the_body_ends_it),
-        HTTP_TEST(test_a_dropped_body_is_read_and_forgotten),
-        HTTP_TEST(test_both_framings_are_answered_and_closed),
-        HTTP_TEST(test_a_slow_reader_slows_the_client_and_loses_nothing),
-        HTTP_TEST(test_a_stream_waits_for_its_reader),
+        HTTP_TEST(test_100_continue),
+        HTTP_TEST(test_100_continue_with_delayed_read),
+        HTTP_TEST(test_response_stops_body),
+        HTTP_TEST(test_dropped_body_is_drained),
+        HTTP_TEST(test_both_framings_close_connection),
+        HTTP_TEST(test_request_backpressure),
+        HTTP_TEST(test_response_backpressure),
         HTTP_TEST(test_http_1_0_stream_is_never_truncated),
-        HTTP_TEST(test_a_broken_stream_never_looks_whole),
-        HTTP_TEST(test_head_answers_have_no_body),
-        HTTP_TEST(test_broken_chunks_abort_the_body_with_400),
-        HTTP_TEST(test_an_aborted_exchange_gets_no_answer),
+        HTTP_TEST(test_aborted_stream_has_no_last_chunk),
+        HTTP_TEST(test_head_response_has_no_body),
+        HTTP_TEST(test_malformed_chunks_return_400),
+        HTTP_TEST(test_abort_sends_no_response),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests of request heads: what is accepted, what is refused and how, at every cut. */
+/* Tests of request line and header parsing, with the input split at every offset. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -19,16 +19,16 @@ struct parsed {
     const char *reason;
 };
 
-/* Scans in two pieces cut at `cut`, then parses. */
-static void parse_bytes(struct parsed *parsed, const char *bytes, size_t len, size_t cut)
+/* Scans the input in two parts, then parses it. */
+static void parse_bytes(struct parsed *parsed, const char *bytes, size_t len, size_t split)
 {
     memset(parsed, 0, sizeof *parsed);
     struct http_head_scan scan = {0};
     size_t end = 0;
-    /* each piece in memory of its own size, so that looking too far is noticed */
-    uint8_t *first = malloc(cut > 0 ? cut : 1);
-    memcpy(first, bytes, cut);
-    int err = http_head_scan(&scan, first, cut, &end);
+    /* Exact-size allocations let ASan detect over-reads. */
+    uint8_t *first = malloc(split > 0 ? split : 1);
+    memcpy(first, bytes, split);
+    int err = http_head_scan(&scan, first, split, &end);
     free(first);
     uint8_t *whole = malloc(len);
     memcpy(whole, bytes, len);
@@ -65,12 +65,12 @@ static int status_of(const char *text)
     "PUT /api/db/t/_stream_load?a=1&b=%20 HTTP/1.1\r\nHost: here:8030\r\nLabel:  x y \t\r\n" \
     "Empty:\r\nExpect: 100-continue\r\nContent-Length: 12\r\n\r\n"
 
-static void test_a_head_is_the_same_wherever_it_is_cut(void **state)
+static void test_split_input(void **state)
 {
     (void)state;
-    for (size_t cut = 0; cut <= strlen(PUT_HEAD); cut++) {
+    for (size_t split = 0; split <= strlen(PUT_HEAD); split++) {
         struct parsed parsed;
-        parse_bytes(&parsed, PUT_HEAD "body", strlen(PUT_HEAD) + 4, cut);
+        parse_bytes(&parsed, PUT_HEAD "body", strlen(PUT_HEAD) + 4, split);
         assert_int_equal(parsed.status, 0);
         struct http_request *request = &parsed.head.request;
         assert_string_equal(request->method, "PUT");
@@ -95,7 +95,7 @@ static void test_a_head_is_the_same_wherever_it_is_cut(void **state)
 #define G "GET / HTTP/1.1\r\nHost: h\r\n"
 #define P "PUT / HTTP/1.1\r\nHost: h\r\n"
 
-static void test_smuggling_attempts_are_refused(void **state)
+static void test_smuggling_is_rejected(void **state)
 {
     (void)state;
     static const char *const bad[] = {
@@ -106,8 +106,8 @@ static void test_smuggling_attempts_are_refused(void **state)
         G "A: b\nContent-Length: 3\r\n\r\n",  /* bare LF inside */
         G "A: b\r\n folded\r\n\r\n",          /* folded line */
         G "A: b\r\n\tfolded\r\n\r\n",         /* folded line */
-        " GET / HTTP/1.1\r\nHost: h\r\n\r\n", /* blank before the line */
-        G "A : b\r\n\r\n",                    /* blank before the colon */
+        " GET / HTTP/1.1\r\nHost: h\r\n\r\n", /* leading space */
+        G "A : b\r\n\r\n",                    /* space before the colon */
         G ": chunked\r\n\r\n",                /* no name */
         G "A\x01: b\r\n\r\n",                 /* control character */
         G "A: b\x7f\r\n\r\n",                 /* control character */
@@ -141,7 +141,7 @@ static void test_smuggling_attempts_are_refused(void **state)
     assert_int_equal(parsed.status, 400);
 }
 
-static void test_versions_and_encodings_have_their_own_status(void **state)
+static void test_unsupported_version_and_encoding(void **state)
 {
     (void)state;
     assert_int_equal(status_of("GET / HTTP/2.0\r\nHost: h\r\n\r\n"), 505);
@@ -151,7 +151,7 @@ static void test_versions_and_encodings_have_their_own_status(void **state)
     assert_int_equal(status_of(P "Transfer-Encoding: xchunked\r\n\r\n"), 501);
 }
 
-static void test_an_upload_with_both_framings_reaches_the_handler(void **state)
+static void test_put_with_both_framings(void **state)
 {
     (void)state;
     struct parsed parsed;
@@ -170,7 +170,7 @@ static void test_an_upload_with_both_framings_reaches_the_handler(void **state)
     free(parsed.text);
 }
 
-static void test_limits_have_their_statuses(void **state)
+static void test_size_limits(void **state)
 {
     (void)state;
     char *text = malloc(2 * HTTP_HEAD_BYTES_MAX);
@@ -213,7 +213,7 @@ static bool keeps_alive(const char *version, const char *connection)
     return parsed.head.request.keep_alive;
 }
 
-static void test_keep_alive_follows_version_and_connection(void **state)
+static void test_keep_alive(void **state)
 {
     (void)state;
     assert_true(keeps_alive("HTTP/1.1", ""));
@@ -224,7 +224,7 @@ static void test_keep_alive_follows_version_and_connection(void **state)
     assert_true(keeps_alive("HTTP/1.1", "Connection: closely\r\n"));
 }
 
-static void test_targets_may_be_absolute_and_values_may_be_utf8(void **state)
+static void test_absolute_target_and_utf8_values(void **state)
 {
     (void)state;
     struct parsed parsed;
@@ -238,7 +238,7 @@ static void test_targets_may_be_absolute_and_values_may_be_utf8(void **state)
     assert_int_equal(status_of("OPTIONS * HTTP/1.1\r\nHost: h\r\n\r\n"), 0);
 }
 
-static void test_upgrade_and_connect_do_not_confuse_the_parser(void **state)
+static void test_upgrade_and_connect(void **state)
 {
     (void)state;
     assert_int_equal(status_of(G "Connection: upgrade\r\nUpgrade: h2c\r\n\r\n"), 0);
@@ -248,14 +248,14 @@ static void test_upgrade_and_connect_do_not_confuse_the_parser(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_head_is_the_same_wherever_it_is_cut),
-        cmocka_unit_test(test_smuggling_attempts_are_refused),
-        cmocka_unit_test(test_versions_and_encodings_have_their_own_status),
-        cmocka_unit_test(test_an_upload_with_both_framings_reaches_the_handler),
-        cmocka_unit_test(test_limits_have_their_statuses),
-        cmocka_unit_test(test_keep_alive_follows_version_and_connection),
-        cmocka_unit_test(test_targets_may_be_absolute_and_values_may_be_utf8),
-        cmocka_unit_test(test_upgrade_and_connect_do_not_confuse_the_parser),
+        cmocka_unit_test(test_split_input),
+        cmocka_unit_test(test_smuggling_is_rejected),
+        cmocka_unit_test(test_unsupported_version_and_encoding),
+        cmocka_unit_test(test_put_with_both_framings),
+        cmocka_unit_test(test_size_limits),
+        cmocka_unit_test(test_keep_alive),
+        cmocka_unit_test(test_absolute_target_and_utf8_values),
+        cmocka_unit_test(test_upgrade_and_connect),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -10,7 +10,7 @@
 
 #include "common/http/http_server.h"
 
-static void test_query_parameters_are_found_and_decoded(void **state)
+static void test_query_parameters(void **state)
 {
     (void)state;
     struct http_request request = {.query =
@@ -36,7 +36,7 @@ static void test_query_parameters_are_found_and_decoded(void **state)
     assert_int_equal(http_request_query(&request, "key", 0, out, sizeof out), TG_NOT_FOUND);
 }
 
-static void test_a_header_with_two_values_is_named(void **state)
+static void test_conflicting_headers(void **state)
 {
     (void)state;
     static const struct http_header headers[] = {
@@ -49,7 +49,7 @@ static void test_a_header_with_two_values_is_named(void **state)
     assert_string_equal(http_request_contradiction(&request, names, 4), "columns");
 }
 
-static void test_the_first_parameter_that_nobody_knows_is_named(void **state)
+static void test_unknown_parameter(void **state)
 {
     (void)state;
     static const char *const known[] = {"key", "as_of"};
@@ -72,7 +72,7 @@ static int decode(const char *text, char *out, size_t cap)
     return http_decode_segment(slice_str(text), out, cap);
 }
 
-static void test_segments_keep_their_plus(void **state)
+static void test_segment_decoding(void **state)
 {
     (void)state;
     char out[8];
@@ -89,7 +89,7 @@ static void test_segments_keep_their_plus(void **state)
     assert_int_equal(decode("", out, 0), TG_TOO_LARGE);
 }
 
-static void test_userinfo_survives_a_round_trip(void **state)
+static void test_userinfo_round_trip(void **state)
 {
     (void)state;
     struct buf out = BUF_INIT;
@@ -104,11 +104,9 @@ static void test_userinfo_survives_a_round_trip(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_query_parameters_are_found_and_decoded),
-        cmocka_unit_test(test_a_header_with_two_values_is_named),
-        cmocka_unit_test(test_the_first_parameter_that_nobody_knows_is_named),
-        cmocka_unit_test(test_segments_keep_their_plus),
-        cmocka_unit_test(test_userinfo_survives_a_round_trip),
+        cmocka_unit_test(test_query_parameters),    cmocka_unit_test(test_conflicting_headers),
+        cmocka_unit_test(test_unknown_parameter),   cmocka_unit_test(test_segment_decoding),
+        cmocka_unit_test(test_userinfo_round_trip),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

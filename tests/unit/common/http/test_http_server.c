@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests of the server as a whole: refusals, limits of connections and descriptors, its end. */
+/* Tests of the server: invalid requests, connection and descriptor limits, and shutdown. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -22,7 +22,7 @@
 
 #define H "HTTP/1.1\r\nHost: h\r\n"
 
-static void test_bad_and_oversize_heads_are_told_so(void **state)
+static void test_invalid_and_oversized_requests(void **state)
 {
     static const struct {
         const char *head;
@@ -66,7 +66,7 @@ static void test_bad_and_oversize_heads_are_told_so(void **state)
     buf_close(&in);
 }
 
-static void test_hundreds_of_stalled_uploads_do_not_hinder_others(void **state)
+static void test_stalled_uploads_do_not_block_others(void **state)
 {
     struct http_fixture *fixture = *state;
     enum { STALLED = 300 };
@@ -87,7 +87,7 @@ static void test_hundreds_of_stalled_uploads_do_not_hinder_others(void **state)
     http_fixture_expect(&fixture->aborts, STALLED);
 }
 
-static void test_connections_over_the_limit_get_503(void **state)
+static void test_connection_limit_returns_503(void **state)
 {
     struct http_fixture *fixture = *state;
     int fds[CONNECTIONS_MAX];
@@ -106,7 +106,7 @@ static void test_connections_over_the_limit_get_503(void **state)
         close(fds[i]);
 }
 
-static void test_no_descriptors_left_is_survived(void **state)
+static void test_descriptor_exhaustion(void **state)
 {
     struct http_fixture *fixture = *state;
     int fd = http_fixture_dial(fixture);
@@ -137,7 +137,7 @@ static void test_no_descriptors_left_is_survived(void **state)
     close(fd);
 }
 
-static void test_every_socket_of_the_server_has_nodelay(void **state)
+static void test_sockets_have_nodelay(void **state)
 {
     struct http_fixture *fixture = *state;
     int fd = http_fixture_dial(fixture);
@@ -166,7 +166,7 @@ static void test_every_socket_of_the_server_has_nodelay(void **state)
     close(fd);
 }
 
-static void test_closing_lets_requests_finish_and_cuts_the_rest(void **state)
+static void test_graceful_shutdown(void **state)
 {
     struct http_fixture *fixture = *state;
     int idle = http_fixture_dial(fixture);
@@ -199,12 +199,12 @@ int main(void)
 #define HTTP_TEST(name) \
     cmocka_unit_test_setup_teardown(name, http_fixture_setup, http_fixture_teardown)
     const struct CMUnitTest tests[] = {
-        HTTP_TEST(test_bad_and_oversize_heads_are_told_so),
-        HTTP_TEST(test_hundreds_of_stalled_uploads_do_not_hinder_others),
-        HTTP_TEST(test_connections_over_the_limit_get_503),
-        HTTP_TEST(test_no_descriptors_left_is_survived),
-        HTTP_TEST(test_every_socket_of_the_server_has_nodelay),
-        HTTP_TEST(test_closing_lets_requests_finish_and_cuts_the_rest),
+        HTTP_TEST(test_invalid_and_oversized_requests),
+        HTTP_TEST(test_stalled_uploads_do_not_block_others),
+        HTTP_TEST(test_connection_limit_returns_503),
+        HTTP_TEST(test_descriptor_exhaustion),
+        HTTP_TEST(test_sockets_have_nodelay),
+        HTTP_TEST(test_graceful_shutdown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

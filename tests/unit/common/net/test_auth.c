@@ -27,7 +27,7 @@ static int parse(const char *credentials, struct auth_basic *basic)
     return err;
 }
 
-static void test_user_and_password_are_taken_apart(void **state)
+static void test_parse_basic(void **state)
 {
     (void)state;
     struct auth_basic basic;
@@ -41,7 +41,7 @@ static void test_user_and_password_are_taken_apart(void **state)
     assert_string_equal(basic.user, "root");
 }
 
-static void test_everything_else_is_denied(void **state)
+static void test_malformed_credentials(void **state)
 {
     (void)state;
     struct auth_basic basic;
@@ -56,7 +56,7 @@ static void test_everything_else_is_denied(void **state)
     assert_int_equal(parse("@cluster:password", &basic), TG_DENIED);
 }
 
-static void test_lengths_are_bounded(void **state)
+static void test_length_limits(void **state)
 {
     (void)state;
     struct auth_basic basic;
@@ -71,7 +71,7 @@ static void test_lengths_are_bounded(void **state)
     assert_int_equal(parse(text, &basic), TG_DENIED);
 }
 
-static void test_equal_compares_lengths_and_bytes(void **state)
+static void test_equal(void **state)
 {
     (void)state;
     assert_true(auth_equal("abc", 3, "abc", 3));
@@ -80,7 +80,7 @@ static void test_equal_compares_lengths_and_bytes(void **state)
     assert_true(auth_equal("", 0, "", 0));
 }
 
-static void test_a_proof_depends_on_secret_role_and_nonces(void **state)
+static void test_proof(void **state)
 {
     (void)state;
     unsigned char a[AUTH_PROOF_BYTES];
@@ -108,11 +108,9 @@ static void test_a_proof_depends_on_secret_role_and_nonces(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_user_and_password_are_taken_apart),
-        cmocka_unit_test(test_everything_else_is_denied),
-        cmocka_unit_test(test_lengths_are_bounded),
-        cmocka_unit_test(test_equal_compares_lengths_and_bytes),
-        cmocka_unit_test(test_a_proof_depends_on_secret_role_and_nonces),
+        cmocka_unit_test(test_parse_basic),   cmocka_unit_test(test_malformed_credentials),
+        cmocka_unit_test(test_length_limits), cmocka_unit_test(test_equal),
+        cmocka_unit_test(test_proof),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests of the event loop: posts, hooks, work, timers, the end. */
+/* Tests of the event loop: posts, hooks, pool work, timers and shutdown. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -20,7 +20,7 @@ enum { POSTERS = 4, POSTS = 2000 };
 struct poster {
     struct loop *loop;
     struct loop_call calls[POSTS];
-    unsigned next; /* loop thread: which of this poster's calls must come now */
+    unsigned next; /* next expected call; loop thread only */
     bool out_of_order;
     unsigned *total;
 };
@@ -44,7 +44,7 @@ static void *poster_main(void *data)
     return NULL;
 }
 
-static void test_posts_of_many_threads_run_in_each_ones_order(void **state)
+static void test_posts_keep_per_thread_order(void **state)
 {
     (void)state;
     struct loop *loop;
@@ -102,7 +102,7 @@ static void turns_other(struct loop_turn_hook *hook)
     ((struct turns *)hook->data)->other_runs++;
 }
 
-static void test_a_hook_runs_once_after_all_posts_of_a_turn(void **state)
+static void test_hook_runs_once_per_turn(void **state)
 {
     (void)state;
     struct turns turns = {0};
@@ -118,7 +118,7 @@ static void test_a_hook_runs_once_after_all_posts_of_a_turn(void **state)
     loop_run(turns.loop);
     assert_int_equal(turns.posts_at_first_hook, 3);
     assert_int_equal(turns.hook_runs, 5);
-    assert_int_equal(turns.other_runs, 3); /* armed again while it was armed counts once */
+    assert_int_equal(turns.other_runs, 3); /* arming an armed hook has no effect */
     loop_turn_hook_arm(turns.loop, &turns.hook);
     loop_turn_hook_arm(turns.loop, &turns.other);
     loop_turn_hook_remove(turns.loop, &turns.hook);
@@ -152,7 +152,7 @@ static void job_done(struct loop_work *work)
     loop_stop(job->loop);
 }
 
-static void test_work_runs_elsewhere_and_ends_on_the_loop(void **state)
+static void test_pool_work_completes_on_loop(void **state)
 {
     (void)state;
     struct job job = {.work = {.work = job_work, .done = job_done}};
@@ -181,7 +181,7 @@ static void ticks_fire(void *data)
     }
 }
 
-static void test_a_timer_repeats_until_it_is_stopped(void **state)
+static void test_repeating_timer(void **state)
 {
     (void)state;
     struct ticks ticks = {0};
@@ -208,7 +208,7 @@ static void watch_set(struct loop_end_watch *watch)
     *(bool *)watch->data = true;
 }
 
-static void test_the_end_of_a_loop_is_told_and_late_posts_still_run(void **state)
+static void test_end_watch_and_late_posts(void **state)
 {
     (void)state;
     struct loop *loop;
@@ -233,14 +233,14 @@ static void test_the_end_of_a_loop_is_told_and_late_posts_still_run(void **state
     assert_true(ran);
 }
 
-static void stop_asked(void *data)
+static void on_stop_signal(void *data)
 {
-    /* The first signal asks, the second one does not wait for an answer. */
+    /* The first signal requests a shutdown; the second exits without waiting for it. */
     (void)data;
     raise(SIGTERM);
 }
 
-static void test_the_second_stop_signal_ends_the_process(void **state)
+static void test_second_signal_exits(void **state)
 {
     (void)state;
     pid_t child = fork();
@@ -248,7 +248,7 @@ static void test_the_second_stop_signal_ends_the_process(void **state)
     if (child == 0) {
         alarm(10);
         struct loop *loop;
-        if (loop_open(&loop, NULL) != 0 || loop_on_stop_signal(loop, stop_asked, loop) != 0)
+        if (loop_open(&loop, NULL) != 0 || loop_on_stop_signal(loop, on_stop_signal, loop) != 0)
             _exit(1);
         raise(SIGTERM);
         loop_run(loop);
@@ -264,12 +264,12 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         /* first: it forks, and must do so before the pool has threads */
-        cmocka_unit_test(test_the_second_stop_signal_ends_the_process),
-        cmocka_unit_test(test_posts_of_many_threads_run_in_each_ones_order),
-        cmocka_unit_test(test_a_hook_runs_once_after_all_posts_of_a_turn),
-        cmocka_unit_test(test_work_runs_elsewhere_and_ends_on_the_loop),
-        cmocka_unit_test(test_a_timer_repeats_until_it_is_stopped),
-        cmocka_unit_test(test_the_end_of_a_loop_is_told_and_late_posts_still_run),
+        cmocka_unit_test(test_second_signal_exits),
+        cmocka_unit_test(test_posts_keep_per_thread_order),
+        cmocka_unit_test(test_hook_runs_once_per_turn),
+        cmocka_unit_test(test_pool_work_completes_on_loop),
+        cmocka_unit_test(test_repeating_timer),
+        cmocka_unit_test(test_end_watch_and_late_posts),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

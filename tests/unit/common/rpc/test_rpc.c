@@ -59,7 +59,7 @@ static void fixture_handle(void *ctx, struct rpc_request *request)
     }
 }
 
-/* ---- doing things on the loop from the test's thread ---- */
+/* ---- running code on the loop ---- */
 
 struct on_loop {
     struct loop_call call;
@@ -218,7 +218,7 @@ static int call(struct fixture *fixture, uint16_t type, const char *head_text, s
     return err;
 }
 
-static void test_a_call_is_answered_whatever_its_size(void **state)
+static void test_round_trip_sizes(void **state)
 {
     struct fixture *fixture = *state;
     static const size_t sizes[] = {0, 1, 16384, 16385, 65536, 3000000, RPC_PAYLOAD_BYTES_MAX};
@@ -227,14 +227,14 @@ static void test_a_call_is_answered_whatever_its_size(void **state)
     assert_int_equal(call(fixture, ECHO, "", 0, CALL_MS, NULL), 0);
 }
 
-static void test_an_error_brings_its_sentence(void **state)
+static void test_error_message(void **state)
 {
     struct tg_errmsg msg = {0};
     assert_int_equal(call(*state, FAIL, "", 0, CALL_MS, &msg), TG_NOT_LEADER);
     assert_string_equal(msg.text, "ask 10.0.0.2");
 }
 
-static void test_what_does_not_fit_is_refused_on_either_side(void **state)
+static void test_oversized_messages(void **state)
 {
     struct tg_errmsg msg = {0};
     assert_int_equal(call(*state, ECHO, "", (size_t)RPC_PAYLOAD_BYTES_MAX + 1, CALL_MS, &msg),
@@ -243,7 +243,7 @@ static void test_what_does_not_fit_is_refused_on_either_side(void **state)
     assert_int_equal(call(*state, ECHO, "still fine", 10, CALL_MS, &msg), 0);
 }
 
-/* ---- many at once ---- */
+/* ---- concurrent calls ---- */
 
 struct many {
     unsigned want, done, busy, wrong, inside;
@@ -285,7 +285,7 @@ static void many_wait(struct many *many)
     pthread_mutex_unlock(&many->lock);
 }
 
-static void test_many_calls_are_outstanding_and_too_many_are_refused(void **state)
+static void test_in_flight_limit(void **state)
 {
     struct fixture *fixture = *state;
     struct many many = {.want = RPC_CALLS_MAX + 10,
@@ -298,7 +298,7 @@ static void test_many_calls_are_outstanding_and_too_many_are_refused(void **stat
     assert_int_equal(many.inside, 0);
     many.done = 0;
     many.busy = 0;
-    many.want = RPC_CALLS_MAX; /* all slots came back; this time the link is up */
+    many.want = RPC_CALLS_MAX; /* All slots were released. This time the link is already up. */
     on_loop(fixture, many_start, &many);
     many_wait(&many);
     assert_int_equal(many.busy + many.wrong + many.inside, 0);
@@ -314,7 +314,7 @@ static void reply_all(struct fixture *fixture, void *data)
     fixture->held_count = 0;
 }
 
-static void test_a_deadline_ends_a_call_and_a_late_answer_is_dropped(void **state)
+static void test_timeout_drops_late_response(void **state)
 {
     struct fixture *fixture = *state;
     assert_int_equal(call(fixture, HOLD, "", 0, 30, NULL), TG_TIMEOUT);
@@ -322,7 +322,7 @@ static void test_a_deadline_ends_a_call_and_a_late_answer_is_dropped(void **stat
     assert_int_equal(call(fixture, ECHO, "x", 0, CALL_MS, NULL), 0);
 }
 
-static void test_without_a_server_the_call_was_not_sent_for_sure(void **state)
+static void test_no_server_is_unreachable(void **state)
 {
     struct fixture *fixture = *state;
     on_loop(fixture, fixture_stop_serving, NULL);
@@ -354,16 +354,17 @@ static int held_call_after(struct fixture *fixture, void (*then)(struct fixture 
     return (int)(intptr_t)result;
 }
 
-static void test_a_lost_connection_ends_sent_calls_and_the_next_one_reconnects(void **state)
+static void test_reconnect_after_connection_loss(void **state)
 {
     struct fixture *fixture = *state;
     assert_int_equal(held_call_after(fixture, fixture_stop_serving), TG_CLOSED);
-    on_loop(fixture, reply_all, NULL); /* into a dead connection: nothing but memory goes */
+    on_loop(fixture, reply_all,
+            NULL); /* responding on a closed connection only frees the request */
     on_loop(fixture, fixture_serve, "secret");
     assert_int_equal(call(fixture, ECHO, "again", 0, CALL_MS, NULL), 0);
 }
 
-static void limit_patience(struct fixture *fixture, void *data)
+static void enable_fail_fast(struct fixture *fixture, void *data)
 {
     (void)data;
     rpc_client_set_patience(fixture->client, 60);
@@ -377,15 +378,15 @@ static uint64_t call_ms(struct fixture *fixture, int expected)
     return clock_monotonic_ms(clock_system()) - begun;
 }
 
-static void test_with_patience_a_node_out_of_reach_is_given_up_until_it_is_back(void **state)
+static void test_fail_fast_and_recovery(void **state)
 {
     struct fixture *fixture = *state;
-    on_loop(fixture, limit_patience, NULL);
+    on_loop(fixture, enable_fail_fast, NULL);
     on_loop(fixture, fixture_stop_serving, NULL);
     assert_true(call_ms(fixture, TG_UNREACHABLE) < CALL_MS / 2);
-    for (int i = 0; i < 20; i++) /* without waiting for a back-off that grows */
+    for (int i = 0; i < 20; i++) /* the backoff is shortened */
         assert_true(call_ms(fixture, TG_UNREACHABLE) < CALL_MS / 2);
-    /* Back, it is reached by the first call: a quorum may want it. */
+    /* The first call after the server returns must succeed. */
     on_loop(fixture, fixture_serve, "secret");
     assert_int_equal(call(fixture, ECHO, "", 0, CALL_MS, NULL), 0);
 }
@@ -397,7 +398,7 @@ static void reopen_client(struct fixture *fixture, void *data)
     fixture_connect(fixture, "secret");
 }
 
-static void test_closing_the_client_cancels_its_calls(void **state)
+static void test_close_cancels_calls(void **state)
 {
     assert_int_equal(held_call_after(*state, reopen_client), TG_CANCELED);
 }
@@ -408,7 +409,7 @@ static void stop_loop(struct fixture *fixture, void *data)
     loop_stop(fixture->loop);
 }
 
-static void test_a_stopping_loop_cancels_calls_that_wait(void **state)
+static void test_loop_stop_cancels_waiters(void **state)
 {
     struct fixture *fixture = *state;
     assert_int_equal(held_call_after(fixture, stop_loop), TG_CANCELED);
@@ -418,7 +419,7 @@ static void test_a_stopping_loop_cancels_calls_that_wait(void **state)
     pthread_create(&fixture->thread, NULL, fixture_run, fixture); /* for the teardown */
 }
 
-/* ---- strangers ---- */
+/* ---- unauthenticated and invalid input ---- */
 
 static void bad_frames(struct fixture *fixture, void *data)
 {
@@ -452,7 +453,7 @@ static bool read_to_end(int fd)
     return true;
 }
 
-/* A raw connection on which the hello was done properly. */
+/* Opens a raw connection and completes the handshake. */
 static int dial_with_hello(const struct fixture *fixture)
 {
     int fd = dial(fixture);
@@ -476,7 +477,7 @@ static int dial_with_hello(const struct fixture *fixture)
     return fd;
 }
 
-static void test_a_wrong_secret_closes_the_connection_and_is_counted(void **state)
+static void test_wrong_secret(void **state)
 {
     struct fixture *fixture = *state;
     on_loop(fixture, fixture_disconnect, NULL);
@@ -485,7 +486,7 @@ static void test_a_wrong_secret_closes_the_connection_and_is_counted(void **stat
     assert_true(count_bad_frames(fixture) >= 1);
 }
 
-static void test_frames_before_the_hello_are_refused(void **state)
+static void test_frame_before_handshake(void **state)
 {
     struct fixture *fixture = *state;
     int fd = dial(fixture);
@@ -498,7 +499,7 @@ static void test_frames_before_the_hello_are_refused(void **state)
     assert_int_equal(count_bad_frames(fixture), 1);
 }
 
-static void test_a_corrupt_frame_closes_the_connection_and_is_counted(void **state)
+static void test_corrupt_frame(void **state)
 {
     struct fixture *fixture = *state;
     int fd = dial_with_hello(fixture);
@@ -513,7 +514,7 @@ static void test_a_corrupt_frame_closes_the_connection_and_is_counted(void **sta
     assert_int_equal(call(fixture, ECHO, "others go on", 0, CALL_MS, NULL), 0);
 }
 
-static void test_every_socket_has_nodelay(void **state)
+static void test_sockets_have_nodelay(void **state)
 {
     struct fixture *fixture = *state;
     assert_int_equal(call(fixture, ECHO, "", 0, CALL_MS, NULL), 0);
@@ -537,7 +538,7 @@ static void test_every_socket_has_nodelay(void **state)
     assert_int_equal(connected, 2); /* both ends of the one connection */
 }
 
-static void test_more_connections_than_allowed_are_closed(void **state)
+static void test_connection_limit(void **state)
 {
     struct fixture *fixture = *state;
     int fds[9];
@@ -554,21 +555,21 @@ int main(void)
 {
 #define RPC_TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
-        RPC_TEST(test_a_call_is_answered_whatever_its_size),
-        RPC_TEST(test_an_error_brings_its_sentence),
-        RPC_TEST(test_what_does_not_fit_is_refused_on_either_side),
-        RPC_TEST(test_many_calls_are_outstanding_and_too_many_are_refused),
-        RPC_TEST(test_a_deadline_ends_a_call_and_a_late_answer_is_dropped),
-        RPC_TEST(test_without_a_server_the_call_was_not_sent_for_sure),
-        RPC_TEST(test_a_lost_connection_ends_sent_calls_and_the_next_one_reconnects),
-        RPC_TEST(test_with_patience_a_node_out_of_reach_is_given_up_until_it_is_back),
-        RPC_TEST(test_closing_the_client_cancels_its_calls),
-        RPC_TEST(test_a_stopping_loop_cancels_calls_that_wait),
-        RPC_TEST(test_a_wrong_secret_closes_the_connection_and_is_counted),
-        RPC_TEST(test_frames_before_the_hello_are_refused),
-        RPC_TEST(test_a_corrupt_frame_closes_the_connection_and_is_counted),
-        RPC_TEST(test_every_socket_has_nodelay),
-        RPC_TEST(test_more_connections_than_allowed_are_closed),
+        RPC_TEST(test_round_trip_sizes),
+        RPC_TEST(test_error_message),
+        RPC_TEST(test_oversized_messages),
+        RPC_TEST(test_in_flight_limit),
+        RPC_TEST(test_timeout_drops_late_response),
+        RPC_TEST(test_no_server_is_unreachable),
+        RPC_TEST(test_reconnect_after_connection_loss),
+        RPC_TEST(test_fail_fast_and_recovery),
+        RPC_TEST(test_close_cancels_calls),
+        RPC_TEST(test_loop_stop_cancels_waiters),
+        RPC_TEST(test_wrong_secret),
+        RPC_TEST(test_frame_before_handshake),
+        RPC_TEST(test_corrupt_frame),
+        RPC_TEST(test_sockets_have_nodelay),
+        RPC_TEST(test_connection_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

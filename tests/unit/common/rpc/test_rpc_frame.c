@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests of the RPC frame codec: round trips, every cut, every damaged byte, every cap. */
+/* Tests of the RPC frame codec: round trips, split input, corruption and size limits. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -59,19 +59,19 @@ static void assert_sample(const struct rpc_frame *frame)
     assert_true(slice_equal(frame->payload, sample.payload));
 }
 
-static void test_a_frame_comes_out_whole_wherever_it_is_cut(void **state)
+static void test_split_input(void **state)
 {
     (void)state;
     struct buf bytes = BUF_INIT;
     append_frame(&bytes, &sample);
     append_frame(&bytes, &sample);
-    for (size_t cut = 0; cut <= bytes.len; cut++) {
+    for (size_t split = 0; split <= bytes.len; split++) {
         struct rpc_reader reader;
         struct seen seen = {0};
         rpc_reader_init(&reader);
-        assert_int_equal(rpc_reader_feed(&reader, bytes.data, cut, seen_frame, &seen), 0);
+        assert_int_equal(rpc_reader_feed(&reader, bytes.data, split, seen_frame, &seen), 0);
         assert_int_equal(
-            rpc_reader_feed(&reader, bytes.data + cut, bytes.len - cut, seen_frame, &seen), 0);
+            rpc_reader_feed(&reader, bytes.data + split, bytes.len - split, seen_frame, &seen), 0);
         assert_int_equal(seen.count, 2);
         assert_sample(&seen.last);
         free(seen.body);
@@ -88,7 +88,7 @@ static void test_a_frame_comes_out_whole_wherever_it_is_cut(void **state)
     buf_close(&bytes);
 }
 
-static void test_a_frame_without_body_is_a_frame(void **state)
+static void test_empty_frame(void **state)
 {
     (void)state;
     struct rpc_frame empty = {.type = 7, .id = 1};
@@ -106,7 +106,7 @@ static void test_a_frame_without_body_is_a_frame(void **state)
     buf_close(&bytes);
 }
 
-static void test_any_flipped_bit_is_noticed(void **state)
+static void test_bit_flips_are_detected(void **state)
 {
     (void)state;
     struct buf bytes = BUF_INIT;
@@ -132,7 +132,7 @@ static int decode_with(size_t offset, uint32_t value)
     struct rpc_frame empty = {.type = 7, .id = 1};
     rpc_frame_encode(&empty, preamble);
     store_u32le(preamble + offset, value);
-    store_u64le(preamble + 48, checksum64(preamble, 48)); /* a liar that knows how to sum */
+    store_u64le(preamble + 48, checksum64(preamble, 48)); /* invalid field, valid checksum */
     struct rpc_frame_preamble out;
     const char *reason = NULL;
     int err = rpc_frame_decode(preamble, &out, &reason);
@@ -140,7 +140,7 @@ static int decode_with(size_t offset, uint32_t value)
     return err;
 }
 
-static void test_lengths_over_their_caps_take_no_memory(void **state)
+static void test_limits_checked_before_allocation(void **state)
 {
     (void)state;
     assert_int_equal(decode_with(20, RPC_FRAME_TEXT_BYTES_MAX), 0);
@@ -153,10 +153,10 @@ static void test_lengths_over_their_caps_take_no_memory(void **state)
     assert_int_equal(decode_with(16, (uint32_t)-5), TG_CORRUPT); /* an error on a request */
     assert_int_equal(decode_with(16, 5), TG_CORRUPT);
     assert_int_equal(decode_with(4, 0x00070002), TG_UNSUPPORTED); /* version 2 */
-    assert_int_equal(decode_with(4, 0x00078001), TG_UNSUPPORTED); /* a flag of tomorrow */
+    assert_int_equal(decode_with(4, 0x00078001), TG_UNSUPPORTED); /* unknown flag */
 }
 
-static void test_a_large_body_is_read_to_its_place(void **state)
+static void test_large_body_is_not_copied(void **state)
 {
     (void)state;
     size_t len = 1024 * 1024;
@@ -191,7 +191,7 @@ static void test_a_large_body_is_read_to_its_place(void **state)
     rpc_reader_close(&reader);
 }
 
-static void test_the_callee_may_stop_between_frames(void **state)
+static void test_callback_stops_reading(void **state)
 {
     (void)state;
     struct buf bytes = BUF_INIT;
@@ -210,12 +210,12 @@ static void test_the_callee_may_stop_between_frames(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_frame_comes_out_whole_wherever_it_is_cut),
-        cmocka_unit_test(test_a_frame_without_body_is_a_frame),
-        cmocka_unit_test(test_any_flipped_bit_is_noticed),
-        cmocka_unit_test(test_lengths_over_their_caps_take_no_memory),
-        cmocka_unit_test(test_a_large_body_is_read_to_its_place),
-        cmocka_unit_test(test_the_callee_may_stop_between_frames),
+        cmocka_unit_test(test_split_input),
+        cmocka_unit_test(test_empty_frame),
+        cmocka_unit_test(test_bit_flips_are_detected),
+        cmocka_unit_test(test_limits_checked_before_allocation),
+        cmocka_unit_test(test_large_body_is_not_copied),
+        cmocka_unit_test(test_callback_stops_reading),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests of the hello between nodes, without sockets. */
+/* Tests of the handshake, without sockets. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -37,8 +37,8 @@ static void pair_close(struct pair *pair)
     buf_close(&pair->to_server);
 }
 
-/* Moves bytes in pieces of `piece` until nobody has anything to say. */
-static void pair_talk(struct pair *pair, size_t piece)
+/* Delivers `piece` bytes at a time until neither side has output. */
+static void pair_run(struct pair *pair, size_t piece)
 {
     bool moved = true;
     while (moved) {
@@ -59,13 +59,13 @@ static void pair_talk(struct pair *pair, size_t piece)
     }
 }
 
-static void test_both_sides_agree_at_every_cut(void **state)
+static void test_split_input(void **state)
 {
     (void)state;
     for (size_t piece = 1; piece <= RPC_HELLO_MESSAGE_BYTES_MAX; piece++) {
         struct pair pair;
         pair_init(&pair, "rpc", "open sesame", "open sesame");
-        pair_talk(&pair, piece);
+        pair_run(&pair, piece);
         assert_int_equal(pair.server_err, 0);
         assert_int_equal(pair.client_err, 0);
         assert_int_equal(pair.to_client.len, 0);
@@ -74,7 +74,7 @@ static void test_both_sides_agree_at_every_cut(void **state)
     }
 }
 
-static void test_bytes_after_the_hello_are_left_alone(void **state)
+static void test_trailing_bytes_not_consumed(void **state)
 {
     (void)state;
     struct pair pair;
@@ -92,12 +92,12 @@ static void test_bytes_after_the_hello_are_left_alone(void **state)
     pair_close(&pair);
 }
 
-static void test_a_wrong_secret_is_denied_and_learns_nothing(void **state)
+static void test_wrong_secret_fails_on_both_sides(void **state)
 {
     (void)state;
     struct pair pair;
     pair_init(&pair, "rpc", "right", "wrong");
-    pair_talk(&pair, 1000);
+    pair_run(&pair, 1000);
     assert_int_equal(pair.server_err, TG_DENIED);
     assert_int_equal(pair.client_err, TG_DENIED);
     assert_false(pair.server.done);
@@ -106,17 +106,17 @@ static void test_a_wrong_secret_is_denied_and_learns_nothing(void **state)
     pair_close(&pair);
 }
 
-static void test_a_link_for_another_service_is_denied(void **state)
+static void test_wrong_service(void **state)
 {
     (void)state;
     struct pair pair;
     pair_init(&pair, "raft", "same", "same");
-    pair_talk(&pair, 1000);
+    pair_run(&pair, 1000);
     assert_int_equal(pair.server_err, TG_DENIED);
     pair_close(&pair);
 }
 
-static void test_a_server_that_does_not_know_the_secret_is_refused(void **state)
+static void test_wrong_server_proof(void **state)
 {
     (void)state;
     struct pair pair;
@@ -134,7 +134,7 @@ static void test_a_server_that_does_not_know_the_secret_is_refused(void **state)
     pair_close(&pair);
 }
 
-static void test_strangers_and_other_versions_are_refused_early(void **state)
+static void test_wrong_magic_and_version(void **state)
 {
     (void)state;
     struct pair pair;
@@ -154,12 +154,12 @@ static void test_strangers_and_other_versions_are_refused_early(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_both_sides_agree_at_every_cut),
-        cmocka_unit_test(test_bytes_after_the_hello_are_left_alone),
-        cmocka_unit_test(test_a_wrong_secret_is_denied_and_learns_nothing),
-        cmocka_unit_test(test_a_link_for_another_service_is_denied),
-        cmocka_unit_test(test_a_server_that_does_not_know_the_secret_is_refused),
-        cmocka_unit_test(test_strangers_and_other_versions_are_refused_early),
+        cmocka_unit_test(test_split_input),
+        cmocka_unit_test(test_trailing_bytes_not_consumed),
+        cmocka_unit_test(test_wrong_secret_fails_on_both_sides),
+        cmocka_unit_test(test_wrong_service),
+        cmocka_unit_test(test_wrong_server_proof),
+        cmocka_unit_test(test_wrong_magic_and_version),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

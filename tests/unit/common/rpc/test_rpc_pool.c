@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One connection a node, on a loop that is run by hand. */
+/* Tests of the RPC client pool. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -37,7 +37,7 @@ static int teardown(void **state)
     return 0;
 }
 
-static void test_a_node_keeps_its_connection_until_it_moves(void **state)
+static void test_client_reused_until_address_changes(void **state)
 {
     struct fixture *f = *state;
     struct rpc_client *first = rpc_pool_client(&f->pool, 1, "127.0.0.1:1", NULL);
@@ -52,7 +52,7 @@ static void test_a_node_keeps_its_connection_until_it_moves(void **state)
     assert_ptr_equal(rpc_pool_client(&f->pool, 2, "127.0.0.1:1", NULL), other);
 }
 
-static void test_a_bad_address_leaves_what_is_there(void **state)
+static void test_invalid_address_keeps_client(void **state)
 {
     struct fixture *f = *state;
     struct tg_errmsg msg = {{0}};
@@ -63,14 +63,14 @@ static void test_a_bad_address_leaves_what_is_there(void **state)
     assert_ptr_equal(rpc_pool_client(&f->pool, 1, "127.0.0.1:1", NULL), first);
 }
 
-static void test_there_is_room_for_a_whole_cluster_and_nodes_that_left_make_it(void **state)
+static void test_lru_eviction(void **state)
 {
     struct fixture *f = *state;
     struct tg_errmsg msg = {{0}};
 
     for (uint64_t node = 1; node <= RPC_POOL_NODES_MAX; node++)
         assert_non_null(rpc_pool_client(&f->pool, node, "127.0.0.1:1", NULL));
-    /* One more takes the place of the one that was not wanted for the longest. */
+    /* One more evicts the least recently used client. */
     assert_non_null(rpc_pool_client(&f->pool, 1, "127.0.0.1:1", &msg));
     assert_non_null(rpc_pool_client(&f->pool, RPC_POOL_NODES_MAX + 1, "127.0.0.1:1", &msg));
     assert_int_equal(f->pool.count, RPC_POOL_NODES_MAX);
@@ -79,7 +79,7 @@ static void test_there_is_room_for_a_whole_cluster_and_nodes_that_left_make_it(v
     assert_non_null(rpc_pool_client(&f->pool, RPC_POOL_NODES_MAX, "127.0.0.1:2", NULL));
 }
 
-static void test_a_secret_that_is_too_long_is_refused(void **state)
+static void test_secret_too_long(void **state)
 {
     struct fixture *f = *state;
     struct rpc_pool pool;
@@ -97,7 +97,7 @@ struct moving {
     unsigned told;
 };
 
-/* What a caller does whose call was canceled: it tries the node again. */
+/* Retries from within the cancellation callback. */
 static void call_node_again(void *data, const struct rpc_reply *reply)
 {
     struct moving *moving = data;
@@ -108,7 +108,7 @@ static void call_node_again(void *data, const struct rpc_reply *reply)
     assert_string_equal(rpc_client_address(client), "127.0.0.1:2");
 }
 
-static void test_a_move_cancels_calls_whose_owners_may_ask_the_pool_at_once(void **state)
+static void test_reentry_from_canceled_call(void **state)
 {
     struct fixture *f = *state;
     struct moving moving = {.pool = &f->pool};
@@ -125,11 +125,11 @@ static void test_a_move_cancels_calls_whose_owners_may_ask_the_pool_at_once(void
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_a_node_keeps_its_connection_until_it_moves),
-        TEST(test_a_bad_address_leaves_what_is_there),
-        TEST(test_there_is_room_for_a_whole_cluster_and_nodes_that_left_make_it),
-        TEST(test_a_secret_that_is_too_long_is_refused),
-        TEST(test_a_move_cancels_calls_whose_owners_may_ask_the_pool_at_once),
+        TEST(test_client_reused_until_address_changes),
+        TEST(test_invalid_address_keeps_client),
+        TEST(test_lru_eviction),
+        TEST(test_secret_too_long),
+        TEST(test_reentry_from_canceled_call),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Participants as a leader has heard them, and what a heartbeat is answered. */
+/* Tests of participant leases, probes and heartbeat responses. */
 #include "coordinator/cluster/health.h"
 
 #include <setjmp.h>
@@ -14,7 +14,7 @@
 
 #include "tests/lib/state_builder.h"
 
-static void test_a_lease_begins_with_the_leadership(void **state)
+static void test_lease_starts_with_leadership(void **state)
 {
     struct health health;
 
@@ -31,7 +31,7 @@ static void test_a_lease_begins_with_the_leadership(void **state)
     health_close(&health);
 }
 
-static void test_the_number_of_nodes_is_bounded(void **state)
+static void test_node_limit(void **state)
 {
     struct health health;
 
@@ -44,7 +44,7 @@ static void test_the_number_of_nodes_is_bounded(void **state)
     health_close(&health);
 }
 
-static void test_staged_rowsets_die_on_the_logs_word_only(void **state)
+static void test_heartbeat_reports_dead_transactions(void **state)
 {
     struct state_builder b;
     struct msg_heartbeat message = {.node = 1};
@@ -74,14 +74,14 @@ static void test_staged_rowsets_die_on_the_logs_word_only(void **state)
     message.tablets = (tablet_id[]){tablet, 99999};
     message.tablet_count = 2;
     assert_int_equal(health_answer(&b.state, &message, false, &reply), 0);
-    /* A transaction below the low water has nothing unbound any more; one that the log has never
-     * given out (99999) is not dead but unknown. */
+    /* Staged data below the low-water mark is garbage. An id that was never assigned (99999) is
+     * unknown and must be kept. */
     assert_int_equal(reply.dead_count, 2);
     assert_int_equal(reply.dead[0], visible);
     assert_int_equal(reply.dead[1], aborted);
     assert_int_equal(reply.stopped_count, 1);
     assert_int_equal(reply.stopped[0], aborted_request);
-    assert_int_equal(reply.dropped_count, 0); /* an id that was never given out is nobody's */
+    assert_int_equal(reply.dropped_count, 0); /* never assigned */
     assert_int_equal(reply.txn_low_water, running);
     assert_int_equal(reply.closed_us, b.state.stamp_us);
     msg_heartbeat_reply_close(&reply);
@@ -95,9 +95,8 @@ static void test_staged_rowsets_die_on_the_logs_word_only(void **state)
     state_builder_close(&b);
 }
 
-/* A tablet that moved away is dropped on proven word only: an old leader may not know that the node
- * got it back. */
-static void test_a_tablet_that_moved_away_is_dropped_on_proven_word(void **state)
+/* A deposed leader may not know that the tablet has moved back, hence the barrier. */
+static void test_moved_tablet_dropped_only_after_barrier(void **state)
 {
     struct state_builder b;
     struct msg_heartbeat message = {.node = 2};
@@ -128,14 +127,14 @@ static void test_a_tablet_that_moved_away_is_dropped_on_proven_word(void **state
     state_builder_close(&b);
 }
 
-static void test_who_cannot_be_reached_is_sent_no_clients_until_it_is_heard(void **state)
+static void test_suspect_until_next_heartbeat(void **state)
 {
     struct health health;
     struct msg_heartbeat message = {.node = 1, .epoch = 1};
 
     (void)state;
     health_init(&health, 5000, 1000);
-    health_doubt(&health, 1); /* nothing is known of it */
+    health_doubt(&health, 1); /* no effect before the first heartbeat */
     assert_true(health_is_reachable(&health, 1, 2000));
     assert_int_equal(health_heard(&health, &message, 2000), 0);
     health_doubt(&health, 1);
@@ -176,11 +175,11 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_failed_probes_outweigh_heartbeats),
-        cmocka_unit_test(test_a_lease_begins_with_the_leadership),
-        cmocka_unit_test(test_the_number_of_nodes_is_bounded),
-        cmocka_unit_test(test_staged_rowsets_die_on_the_logs_word_only),
-        cmocka_unit_test(test_a_tablet_that_moved_away_is_dropped_on_proven_word),
-        cmocka_unit_test(test_who_cannot_be_reached_is_sent_no_clients_until_it_is_heard),
+        cmocka_unit_test(test_lease_starts_with_leadership),
+        cmocka_unit_test(test_node_limit),
+        cmocka_unit_test(test_heartbeat_reports_dead_transactions),
+        cmocka_unit_test(test_moved_tablet_dropped_only_after_barrier),
+        cmocka_unit_test(test_suspect_until_next_heartbeat),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

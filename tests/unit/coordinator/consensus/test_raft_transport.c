@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* raft's links: only servers that know the secret and say who they are get through, and none waits
- * for Nagle. */
+/* Tests of the Raft transport: authentication, identity checks, timeouts and limits. */
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <setjmp.h>
@@ -26,7 +25,7 @@ struct side {
     struct raft_transport_server servers[2];
     uv_stream_t *stream; /* accepted or connected */
     uint64_t from;
-    char address[ADDRESS_BYTES]; /* of who was accepted */
+    char address[ADDRESS_BYTES]; /* of the accepted peer */
     int status;
     bool done;
     bool closed;
@@ -147,7 +146,7 @@ static int no_delay(const uv_stream_t *stream)
     return value;
 }
 
-static void test_a_proven_link_is_handed_over_on_both_sides_without_delay(void **state)
+static void test_authenticated_link_has_nodelay(void **state)
 {
     struct fixture fixture;
     (void)state;
@@ -167,7 +166,7 @@ static void test_a_proven_link_is_handed_over_on_both_sides_without_delay(void *
 
 static char received[16];
 
-static void give_space(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
+static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
 {
     (void)handle;
     (void)suggested;
@@ -176,7 +175,7 @@ static void give_space(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
 
 static bool got_bytes;
 
-static void take_bytes(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
+static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 {
     (void)stream;
     (void)buf;
@@ -184,7 +183,7 @@ static void take_bytes(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
     got_bytes = true;
 }
 
-static void test_the_first_bytes_of_raft_arrive_whole(void **state)
+static void test_first_bytes_after_handshake(void **state)
 {
     struct fixture fixture;
     (void)state;
@@ -196,7 +195,7 @@ static void test_the_first_bytes_of_raft_arrive_whole(void **state)
     while (!fixture.a.done)
         turn(&fixture);
     got_bytes = false;
-    assert_int_equal(uv_read_start(fixture.a.stream, give_space, take_bytes), 0);
+    assert_int_equal(uv_read_start(fixture.a.stream, on_alloc, on_read), 0);
     for (int i = 0; i < TURNS_MAX && !got_bytes; i++)
         turn(&fixture);
     assert_true(got_bytes);
@@ -204,7 +203,7 @@ static void test_the_first_bytes_of_raft_arrive_whole(void **state)
     close_both(&fixture);
 }
 
-static void test_another_secret_is_refused_and_counted(void **state)
+static void test_wrong_secret(void **state)
 {
     struct fixture fixture;
     (void)state;
@@ -222,12 +221,12 @@ static void test_another_secret_is_refused_and_counted(void **state)
     close_both(&fixture);
 }
 
-static void test_a_link_meant_for_another_server_is_refused(void **state)
+static void test_wrong_destination_id(void **state)
 {
     struct fixture fixture;
     (void)state;
     open_both(&fixture, "secret", "secret");
-    /* b believes that server 3 lives where server 1 does. */
+    /* b has server 1's address listed for server 3. */
     connect_b_to(&fixture, 3, fixture.b.servers[0].address);
     run_until_connected(&fixture);
     assert_int_equal(fixture.b.status, RAFT_NOCONNECTION);
@@ -239,7 +238,7 @@ static void test_a_link_meant_for_another_server_is_refused(void **state)
     close_both(&fixture);
 }
 
-static void test_a_member_that_is_none_any_more_is_refused(void **state)
+static void test_removed_member_is_rejected(void **state)
 {
     struct fixture fixture;
     (void)state;
@@ -256,7 +255,7 @@ static void test_a_member_that_is_none_any_more_is_refused(void **state)
     close_both(&fixture);
 }
 
-static void test_a_newer_member_is_believed_and_says_where_it_is(void **state)
+static void test_new_member_is_accepted(void **state)
 {
     struct fixture fixture;
     (void)state;
@@ -281,7 +280,7 @@ static int dial(uint16_t port)
     return fd;
 }
 
-static void test_garbage_closes_the_connection_and_is_counted(void **state)
+static void test_invalid_handshake(void **state)
 {
     struct fixture fixture;
     (void)state;
@@ -293,7 +292,7 @@ static void test_garbage_closes_the_connection_and_is_counted(void **state)
          i < TURNS_MAX && raft_transport_stats(fixture.a.transport)->refused_garbage == 0; i++)
         turn(&fixture);
     assert_int_equal(raft_transport_stats(fixture.a.transport)->refused_garbage, 1);
-    /* What we are told ends with the connection. */
+    /* The server closes the connection. */
     char bytes[256];
     ssize_t n;
     while ((n = recv(fd, bytes, sizeof bytes, 0)) > 0)
@@ -303,7 +302,7 @@ static void test_garbage_closes_the_connection_and_is_counted(void **state)
     close_both(&fixture);
 }
 
-static void test_a_server_that_says_nothing_is_given_up(void **state)
+static void test_handshake_timeout(void **state)
 {
     struct fixture fixture;
     (void)state;
@@ -328,7 +327,7 @@ static void test_a_server_that_says_nothing_is_given_up(void **state)
     close_both(&fixture);
 }
 
-static void test_closing_ends_a_connect_that_is_under_way(void **state)
+static void test_close_cancels_connect(void **state)
 {
     struct fixture fixture;
     (void)state;
@@ -353,7 +352,7 @@ static void heap_free(void *data, void *memory)
     free(memory);
 }
 
-static void test_a_connection_without_memory_is_accepted_later(void **state)
+static void test_accept_retried_after_oom(void **state)
 {
     (void)state;
     struct fixture fixture;
@@ -372,7 +371,7 @@ static void test_a_connection_without_memory_is_accepted_later(void **state)
     close_both(&fixture);
 }
 
-static void test_too_many_strangers_are_turned_away(void **state)
+static void test_pending_connection_limit(void **state)
 {
     struct fixture fixture;
     int fds[RAFT_TRANSPORT_PENDING_MAX + 5];
@@ -392,17 +391,17 @@ static void test_too_many_strangers_are_turned_away(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_proven_link_is_handed_over_on_both_sides_without_delay),
-        cmocka_unit_test(test_the_first_bytes_of_raft_arrive_whole),
-        cmocka_unit_test(test_another_secret_is_refused_and_counted),
-        cmocka_unit_test(test_a_link_meant_for_another_server_is_refused),
-        cmocka_unit_test(test_a_member_that_is_none_any_more_is_refused),
-        cmocka_unit_test(test_a_newer_member_is_believed_and_says_where_it_is),
-        cmocka_unit_test(test_garbage_closes_the_connection_and_is_counted),
-        cmocka_unit_test(test_a_server_that_says_nothing_is_given_up),
-        cmocka_unit_test(test_closing_ends_a_connect_that_is_under_way),
-        cmocka_unit_test(test_a_connection_without_memory_is_accepted_later),
-        cmocka_unit_test(test_too_many_strangers_are_turned_away),
+        cmocka_unit_test(test_authenticated_link_has_nodelay),
+        cmocka_unit_test(test_first_bytes_after_handshake),
+        cmocka_unit_test(test_wrong_secret),
+        cmocka_unit_test(test_wrong_destination_id),
+        cmocka_unit_test(test_removed_member_is_rejected),
+        cmocka_unit_test(test_new_member_is_accepted),
+        cmocka_unit_test(test_invalid_handshake),
+        cmocka_unit_test(test_handshake_timeout),
+        cmocka_unit_test(test_close_cancels_connect),
+        cmocka_unit_test(test_accept_retried_after_oom),
+        cmocka_unit_test(test_pending_connection_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
