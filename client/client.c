@@ -446,7 +446,8 @@ static int envelope_error(const struct json_value *root, const struct json_value
         detail += sizeof DETAIL - 1;
         text = slice_of(detail, (size_t)(text.data + text.len - detail));
     }
-    return tg_fail(msg, TG_REFUSED, "%.*s", (int)(text.len < 400 ? text.len : 400),
+    return tg_fail(msg, TG_REFUSED, "%.*s",
+                   (int)(text.len < TG_ERRMSG_MAX ? text.len : TG_ERRMSG_MAX),
                    (const char *)text.data);
 }
 

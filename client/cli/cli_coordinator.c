@@ -8,6 +8,7 @@
 
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
+#include "client/cli/table_print.h"
 #include "client/coordinator_admin.h"
 
 static void print_text(const struct json_value *member, const char *key, int width)
@@ -28,13 +29,14 @@ static void print_list(const struct json_value *data)
 {
     struct json_iter iter;
     const struct json_value *member;
+    int width = table_column_width(json_value_get(data, "coordinators"), "http", 21);
 
-    printf("%-4s %-21s %-9s %-8s %-6s %-8s %12s %-16s %s\n", "ID", "HTTP", "STATUS", "ROLE",
+    printf("%-4s %-*s %-9s %-8s %-6s %-8s %12s %-16s %s\n", "ID", width, "HTTP", "STATUS", "ROLE",
            "ALIVE", "LEADER", "LOG INDEX", "CLOCK AHEAD US", "DISK");
     json_iter_init(&iter, json_value_get(data, "coordinators"));
     while (json_iter_element(&iter, &member)) {
         printf("%-4" PRIu64, client_json_uint(member, "id"));
-        print_text(member, "http", 21);
+        print_text(member, "http", width);
         print_text(member, "standing", 9);
         print_text(member, "role", 8);
         printf(" %-6s %-8s %12" PRIu64, is_true(member, "alive") ? "yes" : "no",

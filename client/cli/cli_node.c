@@ -7,6 +7,7 @@
 
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
+#include "client/cli/table_print.h"
 #include "client/local_cluster/cluster_grow.h"
 
 /* ---- list ---- */
@@ -19,7 +20,7 @@ static void print_size(uint64_t bytes, char *out, size_t size)
         snprintf(out, size, "%.1f GiB", (double)bytes / (1024.0 * 1024.0 * 1024.0));
 }
 
-static void print_node(const struct json_value *node)
+static void print_node(const struct json_value *node, int address_width)
 {
     struct slice http = json_value_text(json_value_get(node, "http"));
     struct slice state = json_value_text(json_value_get(node, "state"));
@@ -30,8 +31,8 @@ static void print_node(const struct json_value *node)
 
     print_size(client_json_uint(node, "disk_free_bytes"), disk_free, sizeof disk_free);
     print_size(client_json_uint(node, "disk_total_bytes"), disk_total, sizeof disk_total);
-    printf("%-4" PRIu64 " %-22.*s %-6s %-15.*s %-8" PRIu64 " %-8" PRIu64 " %-6" PRIu64 " %-12s %s",
-           client_json_uint(node, "id"), (int)http.len, (const char *)http.data,
+    printf("%-4" PRIu64 " %-*.*s %-6s %-15.*s %-8" PRIu64 " %-8" PRIu64 " %-6" PRIu64 " %-12s %s",
+           client_json_uint(node, "id"), address_width, (int)http.len, (const char *)http.data,
            json_value_bool(json_value_get(node, "alive")) ? "yes" : "no", (int)state.len,
            (const char *)state.data, client_json_uint(node, "tablets"),
            client_json_uint(node, "behind"), client_json_uint(node, "live_loads"), disk_free,
@@ -47,12 +48,13 @@ static int print_list(const struct json_value *data)
 {
     struct json_iter iter;
     const struct json_value *node;
+    int width = table_column_width(json_value_get(data, "nodes"), "http", 22);
 
-    printf("%-4s %-22s %-6s %-15s %-8s %-8s %-6s %-12s %s\n", "ID", "ADDRESS", "ALIVE", "STATE",
-           "TABLETS", "LAGGING", "LOADS", "DISK FREE", "DISK SIZE");
+    printf("%-4s %-*s %-6s %-15s %-8s %-8s %-6s %-12s %s\n", "ID", width, "ADDRESS", "ALIVE",
+           "STATE", "TABLETS", "LAGGING", "LOADS", "DISK FREE", "DISK SIZE");
     json_iter_init(&iter, json_value_get(data, "nodes"));
     while (json_iter_element(&iter, &node))
-        print_node(node);
+        print_node(node, width);
     if (client_json_uint(data, "tablets_moving") > 0)
         printf("%" PRIu64 " tablets are moving.\n", client_json_uint(data, "tablets_moving"));
     if (client_json_uint(data, "moves_wait_for_txn") > 0)

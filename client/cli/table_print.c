@@ -77,3 +77,17 @@ bool table_print(const struct json_value *value, FILE *out)
     }
     return true;
 }
+
+int table_column_width(const struct json_value *rows, const char *key, int min)
+{
+    struct json_iter iter;
+    const struct json_value *row;
+    int width = min;
+
+    json_iter_init(&iter, rows);
+    while (json_iter_element(&iter, &row)) {
+        int len = (int)json_value_text(json_value_get(row, key)).len;
+        width = len > width ? len : width;
+    }
+    return width;
+}

@@ -12,4 +12,7 @@ enum { TABLE_COLUMNS_MAX = 64, TABLE_WIDTH_MAX = 60 /* longer cells do not widen
 /* Returns false, printing nothing, if value is not a result set. */
 bool table_print(const struct json_value *value, FILE *out);
 
+/* Length of the longest value of `key` in an array of objects, but at least `min`. */
+int table_column_width(const struct json_value *rows, const char *key, int min);
+
 #endif

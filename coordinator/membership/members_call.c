@@ -171,11 +171,11 @@ static void candidate_answered(void *data, const struct rpc_reply *reply)
     if (err == 0)
         err = msg_status_reply_decode(reply->head, &status);
     if (err != 0)
-        err = tg_fail(&msg, TG_REFUSED,
-                      "coordinator %lu does not answer at %s: start it first, with the option join "
-                      "(%s)",
-                      (unsigned long)call->message.id, call->message.rpc,
-                      reply->err != 0 ? reply->message : tg_err_sentence(err));
+        err = tg_fail(
+            &msg, TG_REFUSED,
+            "could not contact coordinator %lu, which must be running with the join option: %s",
+            (unsigned long)call->message.id,
+            reply->err != 0 ? reply->message : tg_err_sentence(err));
     else if (status.coordinator != call->message.id)
         err = tg_fail(&msg, TG_REFUSED, "at %s is coordinator %lu, not %lu", call->message.rpc,
                       (unsigned long)status.coordinator, (unsigned long)call->message.id);

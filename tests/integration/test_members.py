@@ -133,7 +133,7 @@ def test_unsafe_changes_are_rejected(cluster):
     admin(
         c,
         "add",
-        error="does not answer",
+        error="could not contact",
         id=9,
         raft="127.0.0.1:1",
         rpc="127.0.0.1:2",
@@ -176,7 +176,7 @@ def test_concurrent_changes_are_rejected(cluster):
     wait_until("it waits to be added", lambda: "join waiting" in joiner.log())
     joiner.signal(signal.SIGSTOP)
     add = dict(id=3, raft=f"127.0.0.1:{c.ports.spare[0]}", rpc=joiner.rpc, http=joiner.http)
-    admin(c, "add", error="does not answer", **add)
+    admin(c, "add", error="could not contact", **add)
     joiner.signal(signal.SIGCONT)
     admin(c, "add", **add)
     admin(

@@ -3,6 +3,7 @@
 
 import contextlib
 import os
+import shutil
 import socket
 import subprocess
 import time
@@ -261,27 +262,39 @@ def test_wrong_secret_is_logged_on_both_sides(cluster):
     assert logged <= 1 + (time.monotonic() - started) / 10
 
 
-def test_join_with_wrong_secret(cluster):
-    c = cluster(3, 1)
-    node = c.coordinators[2]
-    node.stop()
-    node.wipe()
-    node.id = 4
-    node.raft, node.rpc, node.http = (f"127.0.0.1:{spare}" for spare in c.ports.spare[:3])
+def test_join_by_name_with_wrong_then_right_secret(named):
+    c = named(1, 1)
+    member = c.coordinators[0]
+    addresses = (f"127.0.0.1:{spare}" for spare in c.ports.spare[:3])
+    node = tide.Node(
+        c, "coordinator", dict(zip(("raft", "rpc", "http"), addresses, strict=True), id=2)
+    )
+    os.mkdir(node.folder)
+    shutil.copy(member.conf, node.conf)
+    set_dns(node, "127.0.0.1")
     node.set_option("coordinator_id", node.id)
-    node.set_option("coordinators", ",".join(entry(n, "127.0.0.1") for n in c.coordinators))
+    node.set_option("data_dir", node.data)
+    node.set_option("coordinators", ",".join(entry(n, name(n)) for n in (member, node)))
     node.set_option("join", "true")
+    correct = Path(node.conf).read_text()
     node.set_option("cluster_secret", "wrong")
     node.start(wait=False)
     node.wait_log(WRONG_SECRET)
 
-    def add(host):
+    def add(host, status=1):
         return run(
-            "tidegate", "coordinator", "add", "--url", c.address(), entry(node, host), status=None
+            "tidegate", "coordinator", "add", "--url", member.http, entry(node, host), status=status
         )
 
-    wait_until("the tool reports the cause", lambda: WRONG_SECRET in add("127.0.0.1"))
+    wait_until("the tool reports the cause", lambda: WRONG_SECRET in add(name(node)))
     assert "wildcard" in add("0.0.0.0")
+    assert "wildcard" in add("[::]")
+    node.stop()
+    Path(node.conf).write_text(correct)
+    node.start(wait=False)
+    node.wait_log("join waiting")
+    add(name(node), status=0)
+    assert c.members()[2]["http"] == f"{name(node)}:{port(node.http)}"
 
 
 def get_http_1_0(node, path):
