@@ -241,7 +241,7 @@ static enum consensus_clock clock_state(void *data, uint64_t wall_us, uint64_t m
     return CONSENSUS_CLOCK_GOOD;
 }
 
-static bool fit(void *data, uint64_t id)
+static bool peer_can_lead(void *data, uint64_t id)
 {
     const struct coordinator *c = data;
     struct clock *clock = clock_system();
@@ -251,7 +251,7 @@ static bool fit(void *data, uint64_t id)
                              clock_monotonic_us(clock));
 }
 
-static bool others_have_room(void *data)
+static bool all_peers_have_space(void *data)
 {
     const struct coordinator *c = data;
 
@@ -260,13 +260,13 @@ static bool others_have_room(void *data)
                                     clock_monotonic_us(clock_system())) == NULL;
 }
 
-static bool someone_has_room(void *data)
+static bool any_peer_can_lead(void *data)
 {
     const struct coordinator *c = data;
 
     for (uint32_t i = 0; i < c->dispatch.peer_count; i++)
         if (c->dispatch.peers[i].id != c->dispatch.self && is_voter(c, c->dispatch.peers[i].id) &&
-            c->peer_watch != NULL && fit(data, c->dispatch.peers[i].id))
+            c->peer_watch != NULL && peer_can_lead(data, c->dispatch.peers[i].id))
             return true;
     return false;
 }
@@ -274,8 +274,8 @@ static bool someone_has_room(void *data)
 void coordinator_peers_set_callbacks(struct coordinator *c, struct raft_node_options *options)
 {
     options->clock_state = clock_state;
-    options->fit = fit;
-    options->others_have_room = others_have_room;
-    options->someone_has_room = someone_has_room;
+    options->fit = peer_can_lead;
+    options->others_have_room = all_peers_have_space;
+    options->someone_has_room = any_peer_can_lead;
     options->peers_data = c;
 }

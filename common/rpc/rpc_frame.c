@@ -42,9 +42,9 @@ void rpc_frame_encode(const struct rpc_frame *frame, uint8_t preamble[RPC_FRAME_
     store_u64le(preamble + 48, checksum64(preamble, 48));
 }
 
-static int rpc_frame_fail(int err, const char *sentence, const char **reason)
+static int rpc_frame_fail(int err, const char *message, const char **reason)
 {
-    *reason = sentence;
+    *reason = message;
     return err;
 }
 

@@ -33,13 +33,13 @@ void peer_words_set(struct peer_words *peers, uint64_t self, const struct coordi
 }
 
 void peer_words_heard(struct peer_words *peers, const struct msg_status_reply *status,
-                      uint64_t asked_us)
+                      uint64_t sent_us)
 {
     struct peer_word *peer = (struct peer_word *)peer_words_find(peers, status->coordinator);
 
     if (peer == NULL || status->phase != STATUS_SERVES)
         return;
-    peer->asked_us = asked_us > 0 ? asked_us : 1;
+    peer->sent_us = sent_us > 0 ? sent_us : 1;
     peer->wall_us = status->wall_us;
     peer->leader = status->leader;
     peer->applied_index = status->applied_index;
@@ -49,7 +49,7 @@ void peer_words_heard(struct peer_words *peers, const struct msg_status_reply *s
 
 static bool responded_within(const struct peer_word *peer, uint64_t now_us, uint64_t ms)
 {
-    return peer->asked_us != 0 && now_us - peer->asked_us <= ms * 1000;
+    return peer->sent_us != 0 && now_us - peer->sent_us <= ms * 1000;
 }
 
 bool peer_words_is_alive(const struct peer_words *peers, uint64_t id, uint64_t now_us)
@@ -66,7 +66,7 @@ bool peer_words_ahead(const struct peer_word *peer, uint64_t wall_us, uint64_t n
 {
     if (!responded_within(peer, now_us, PEER_FRESH_MS))
         return false;
-    *ahead_us = (int64_t)(wall_us - (peer->wall_us + (now_us - peer->asked_us)));
+    *ahead_us = (int64_t)(wall_us - (peer->wall_us + (now_us - peer->sent_us)));
     return true;
 }
 

@@ -28,8 +28,8 @@ enum peer_clock {
 struct peer_word {
     uint64_t id;
     char rpc[ADDRESS_BYTES];
-    uint64_t asked_us; /* when the last successful request was sent; 0 if none */
-    uint64_t wall_us;  /* the peer's clock in that response */
+    uint64_t sent_us; /* when the last successful request was sent; 0 if none */
+    uint64_t wall_us; /* the peer's clock in that response */
     uint64_t leader;
     uint64_t applied_index;
     enum status_room room;
@@ -46,7 +46,7 @@ const struct peer_word *peer_words_find(const struct peer_words *peers, uint64_t
 void peer_words_set(struct peer_words *peers, uint64_t self, const struct coordinator_infos *infos);
 /* Records the response to a request that was sent at the given monotonic time. */
 void peer_words_heard(struct peer_words *peers, const struct msg_status_reply *status,
-                      uint64_t asked_us);
+                      uint64_t sent_us);
 bool peer_words_is_alive(const struct peer_words *peers, uint64_t id, uint64_t now_us);
 /* Computes a lower bound on how far the local wall clock is ahead of the peer's (negative if
  * behind). Returns false if the peer has not responded recently. */

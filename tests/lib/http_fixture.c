@@ -364,7 +364,7 @@ const char *http_fixture_get_until(int fd, struct buf *in, const char *text)
     return buf_cstr(in);
 }
 
-void http_fixture_expect_answer(int fd, const char *status, const char *body)
+void http_fixture_expect_response(int fd, const char *status, const char *body)
 {
     struct buf in = BUF_INIT;
     const char *text = http_fixture_get_until(fd, &in, "\r\n\r\n");

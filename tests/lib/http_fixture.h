@@ -60,7 +60,7 @@ void http_fixture_put_text(int fd, const char *text);
 /* Reads until `in` contains text, or until EOF if text is NULL. Returns the contents of `in`. */
 const char *http_fixture_get_until(int fd, struct buf *in, const char *text);
 /* Asserts the status line prefix and body of the next response, and that nothing follows it. */
-void http_fixture_expect_answer(int fd, const char *status, const char *body);
+void http_fixture_expect_response(int fd, const char *status, const char *body);
 /* True if the other side closed. */
 bool http_fixture_is_closed(int fd);
 

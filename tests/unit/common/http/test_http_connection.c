@@ -21,12 +21,12 @@ static void test_keep_alive(void **state)
     int fd = http_fixture_dial(*state);
     for (int i = 0; i < 5; i++) {
         http_fixture_put_text(fd, "PUT /echo " H "Content-Length: 5\r\n\r\nhello");
-        http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "hello");
+        http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "hello");
         http_fixture_put_text(fd, "GET /echo " H "\r\n");
-        http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "");
+        http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "");
     }
     http_fixture_put_text(fd, "PUT /echo " H "Connection: close\r\nContent-Length: 1\r\n\r\nx");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "x");
+    http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "x");
     assert_true(http_fixture_is_closed(fd));
     close(fd);
 }
@@ -36,9 +36,9 @@ static void test_http_1_0_keep_alive_is_opt_in(void **state)
     int fd = http_fixture_dial(*state);
     http_fixture_put_text(
         fd, "POST /echo HTTP/1.0\r\nConnection: keep-alive\r\nContent-Length: 1\r\n\r\na");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "a");
+    http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "a");
     http_fixture_put_text(fd, "POST /echo HTTP/1.0\r\nContent-Length: 1\r\n\r\nb");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "b");
+    http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "b");
     assert_true(http_fixture_is_closed(fd));
     close(fd);
 }
@@ -54,11 +54,11 @@ static void test_split_request(void **state)
         assert_true(http_fixture_put(fd, request, cut));
         usleep(cut % 8 == 0 ? 300 : 0);
         assert_true(http_fixture_put(fd, request + cut, len - cut));
-        http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "abcde");
+        http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "abcde");
     }
     for (size_t i = 0; i < len; i++)
         assert_true(http_fixture_put(fd, request + i, 1));
-    http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "abcde");
+    http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "abcde");
     close(fd);
 }
 
@@ -108,14 +108,14 @@ static void test_early_response_after_full_body_keeps_alive(void **state)
     int fd = http_fixture_dial(*state);
     for (int i = 0; i < 3; i++) {
         http_fixture_put_text(fd, "PUT /redirect " H "Content-Length: 4\r\n\r\nbody");
-        http_fixture_expect_answer(fd, "HTTP/1.1 307", "");
+        http_fixture_expect_response(fd, "HTTP/1.1 307", "");
         http_fixture_put_text(fd, "PUT /redirect " H "Content-Length: 0\r\n\r\n");
-        http_fixture_expect_answer(fd, "HTTP/1.1 307", "");
+        http_fixture_expect_response(fd, "HTTP/1.1 307", "");
         http_fixture_put_text(fd, "PUT /redirect " H "\r\n"); /* no framing at all */
-        http_fixture_expect_answer(fd, "HTTP/1.1 307", "");
+        http_fixture_expect_response(fd, "HTTP/1.1 307", "");
         http_fixture_put_text(fd, "PUT /redirect " H
                                   "Transfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n");
-        http_fixture_expect_answer(fd, "HTTP/1.1 307", "");
+        http_fixture_expect_response(fd, "HTTP/1.1 307", "");
     }
     close(fd);
 }
@@ -163,13 +163,13 @@ static void test_half_closed_client_gets_response(void **state)
     int fd = http_fixture_dial(*state);
     http_fixture_put_text(fd, "PUT /late " H "Content-Length: 4\r\n\r\nbody");
     shutdown(fd, SHUT_WR);
-    http_fixture_expect_answer(fd, "HTTP/1.1 200", "late");
+    http_fixture_expect_response(fd, "HTTP/1.1 200", "late");
     assert_true(http_fixture_is_closed(fd));
     close(fd);
     fd = http_fixture_dial(*state);
     http_fixture_put_text(fd, "PUT /slow " H "Content-Length: 4\r\n\r\nbody");
     shutdown(fd, SHUT_WR);
-    http_fixture_expect_answer(fd, "HTTP/1.1 200", "body");
+    http_fixture_expect_response(fd, "HTTP/1.1 200", "body");
     close(fd);
 }
 
@@ -194,13 +194,13 @@ static void test_header_and_idle_timeouts(void **state)
     int silent = http_fixture_dial(fixture);
     int idle = http_fixture_dial(fixture);
     http_fixture_put_text(idle, "GET /echo " H "\r\n");
-    http_fixture_expect_answer(idle, "HTTP/1.1 200", "");
-    http_fixture_expect_answer(head, "HTTP/1.1 408", "timed out reading the request headers\n");
+    http_fixture_expect_response(idle, "HTTP/1.1 200", "");
+    http_fixture_expect_response(head, "HTTP/1.1 408", "timed out reading the request headers\n");
     assert_true(http_fixture_is_closed(head));
     assert_true(http_fixture_is_closed(silent));
     assert_true(http_fixture_is_closed(idle));
     http_fixture_put_text(upload, "b");
-    http_fixture_expect_answer(upload, "HTTP/1.1 200", "ab");
+    http_fixture_expect_response(upload, "HTTP/1.1 200", "ab");
     close(upload);
     close(head);
     close(silent);

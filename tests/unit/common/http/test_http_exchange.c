@@ -23,16 +23,16 @@ static void test_100_continue(void **state)
     assert_string_equal(http_fixture_get_until(fd, &in, "\r\n\r\n"),
                         "HTTP/1.1 100 Continue\r\n\r\n");
     http_fixture_put_text(fd, "hi");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "hi");
+    http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "hi");
     /* No 100 if the body is empty or has already arrived. */
     http_fixture_put_text(fd, "PUT /echo " H "Expect: 100-continue\r\nContent-Length: 2\r\n\r\nhi");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "hi");
+    http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "hi");
     http_fixture_put_text(fd, "PUT /echo " H "Expect: 100-continue\r\nContent-Length: 0\r\n\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "");
+    http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "");
     /* No 100 before an early response. */
     http_fixture_put_text(fd,
                           "PUT /redirect " H "Expect: 100-continue\r\nContent-Length: 2\r\n\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 307", "");
+    http_fixture_expect_response(fd, "HTTP/1.1 307", "");
     assert_true(http_fixture_is_closed(fd));
     buf_close(&in);
     close(fd);
@@ -47,11 +47,11 @@ static void test_100_continue_with_delayed_read(void **state)
     assert_string_equal(http_fixture_get_until(fd, &in, "\r\n\r\n"),
                         "HTTP/1.1 100 Continue\r\n\r\n");
     http_fixture_put_text(fd, "hi");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "hi");
+    http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "hi");
     http_fixture_put_text(fd, "PUT /late_read " H "Content-Length: 3\r\n\r\nyes");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "yes");
+    http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "yes");
     http_fixture_put_text(fd, "PUT /late_read " H "\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "");
+    http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "");
     buf_close(&in);
     close(fd);
 }
@@ -61,7 +61,7 @@ static void test_response_stops_body(void **state)
     struct http_fixture *fixture = *state;
     int fd = http_fixture_dial(fixture);
     http_fixture_put_text(fd, "PUT /first_piece " H "Content-Length: 1000000\r\n\r\nsome");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200", "enough");
+    http_fixture_expect_response(fd, "HTTP/1.1 200", "enough");
     assert_true(http_fixture_is_closed(fd));
     close(fd);
     assert_int_equal(fixture->aborts, 0);
@@ -74,9 +74,9 @@ static void test_dropped_body_is_drained(void **state)
     int fd = http_fixture_dial(fixture);
     http_fixture_put_text(fd, "PUT /drop " H "Content-Length: 1048576\r\n\r\n");
     assert_true(http_fixture_put(fd, body, MIB));
-    http_fixture_expect_answer(fd, "HTTP/1.1 200", "late");
+    http_fixture_expect_response(fd, "HTTP/1.1 200", "late");
     http_fixture_put_text(fd, "PUT /echo " H "Content-Length: 1\r\n\r\nx");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200", "x");
+    http_fixture_expect_response(fd, "HTTP/1.1 200", "x");
     assert_int_equal(fixture->body_bytes, 1);
     close(fd);
     free(body);
@@ -88,21 +88,21 @@ static void test_both_framings_close_connection(void **state)
     http_fixture_put_text(fd, "PUT /redirect " H
                               "Content-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n"
                               "0\r\n\r\nGET /echo " H "\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 307", "");
+    http_fixture_expect_response(fd, "HTTP/1.1 307", "");
     assert_true(http_fixture_is_closed(fd));
     close(fd);
     fd = http_fixture_dial(*state);
     http_fixture_put_text(fd,
                           "PUT /echo " H "Content-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n"
                           "1\r\nx\r\n0\r\n\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200", "x");
+    http_fixture_expect_response(fd, "HTTP/1.1 200", "x");
     assert_true(http_fixture_is_closed(fd));
     close(fd);
     fd = http_fixture_dial(*state);
     http_fixture_put_text(fd, "POST /echo " H
                               "Content-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 400",
-                               "request has both Content-Length and Transfer-Encoding\n");
+    http_fixture_expect_response(fd, "HTTP/1.1 400",
+                                 "request has both Content-Length and Transfer-Encoding\n");
     assert_true(http_fixture_is_closed(fd));
     close(fd);
 }
@@ -151,7 +151,7 @@ static void test_response_backpressure(void **state)
     }
     assert_int_equal(seen, STREAM_BYTES);
     http_fixture_put_text(fd, "PUT /echo " H "Content-Length: 1\r\n\r\nx");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200", "x");
+    http_fixture_expect_response(fd, "HTTP/1.1 200", "x");
     buf_close(&in);
     close(fd);
 }
@@ -208,7 +208,7 @@ static void test_malformed_chunks_return_400(void **state)
     int fd = http_fixture_dial(fixture);
     http_fixture_put_text(fd,
                           "PUT /echo " H "Transfer-Encoding: chunked\r\n\r\n3\r\nabcXX0\r\n\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 400", "chunk longer than its size");
+    http_fixture_expect_response(fd, "HTTP/1.1 400", "chunk longer than its size");
     assert_true(http_fixture_is_closed(fd));
     assert_int_equal(fixture->aborts, 1);
     close(fd);

@@ -79,7 +79,7 @@ static void test_stalled_uploads_do_not_block_others(void **state)
     int fd = http_fixture_dial(fixture);
     for (int i = 0; i < 100; i++) {
         http_fixture_put_text(fd, "PUT /echo " H "Content-Length: 5\r\n\r\nhello");
-        http_fixture_expect_answer(fd, "HTTP/1.1 200", "hello");
+        http_fixture_expect_response(fd, "HTTP/1.1 200", "hello");
     }
     close(fd);
     for (size_t i = 0; i < STALLED; i++)
@@ -98,10 +98,10 @@ static void test_connection_limit_returns_503(void **state)
     http_fixture_expect(&fixture->requests, CONNECTIONS_MAX);
     int fd = http_fixture_dial(fixture);
     http_fixture_put_text(fd, "GET /echo " H "\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 503", "too many connections\n");
+    http_fixture_expect_response(fd, "HTTP/1.1 503", "too many connections\n");
     close(fd);
     http_fixture_put_text(fds[7], "b");
-    http_fixture_expect_answer(fds[7], "HTTP/1.1 200", "ab");
+    http_fixture_expect_response(fds[7], "HTTP/1.1 200", "ab");
     for (size_t i = 0; i < CONNECTIONS_MAX; i++)
         close(fds[i]);
 }
@@ -111,7 +111,7 @@ static void test_descriptor_exhaustion(void **state)
     struct http_fixture *fixture = *state;
     int fd = http_fixture_dial(fixture);
     http_fixture_put_text(fd, "GET /echo " H "\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200", "");
+    http_fixture_expect_response(fd, "HTTP/1.1 200", "");
     int spare = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     struct rlimit before;
     getrlimit(RLIMIT_NOFILE, &before);
@@ -127,13 +127,13 @@ static void test_descriptor_exhaustion(void **state)
     assert_int_equal(connect(spare, (struct sockaddr *)&address, sizeof address), 0);
     assert_true(http_fixture_is_closed(spare));
     http_fixture_put_text(fd, "GET /echo " H "\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200", "");
+    http_fixture_expect_response(fd, "HTTP/1.1 200", "");
     setrlimit(RLIMIT_NOFILE, &before);
     close(spare);
     close(fd);
     fd = http_fixture_dial(fixture);
     http_fixture_put_text(fd, "GET /echo " H "\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200", "");
+    http_fixture_expect_response(fd, "HTTP/1.1 200", "");
     close(fd);
 }
 
@@ -142,7 +142,7 @@ static void test_sockets_have_nodelay(void **state)
     struct http_fixture *fixture = *state;
     int fd = http_fixture_dial(fixture);
     http_fixture_put_text(fd, "GET /echo " H "\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200", "");
+    http_fixture_expect_response(fd, "HTTP/1.1 200", "");
     unsigned found = 0;
     DIR *dir = opendir("/proc/self/fd");
     for (struct dirent *entry = readdir(dir); entry != NULL; entry = readdir(dir)) {
@@ -171,7 +171,7 @@ static void test_graceful_shutdown(void **state)
     struct http_fixture *fixture = *state;
     int idle = http_fixture_dial(fixture);
     http_fixture_put_text(idle, "GET /echo " H "\r\n");
-    http_fixture_expect_answer(idle, "HTTP/1.1 200", "");
+    http_fixture_expect_response(idle, "HTTP/1.1 200", "");
     int late = http_fixture_dial(fixture);
     http_fixture_put_text(late, "PUT /late " H "Content-Length: 0\r\n\r\n");
     int stuck = http_fixture_dial(fixture);
@@ -180,7 +180,7 @@ static void test_graceful_shutdown(void **state)
     struct loop_call call;
     http_fixture_stop(fixture, &call);
     assert_true(http_fixture_is_closed(idle));
-    http_fixture_expect_answer(late, "HTTP/1.1 200", "late");
+    http_fixture_expect_response(late, "HTTP/1.1 200", "late");
     assert_true(http_fixture_is_closed(late));
     close(late);
     assert_true(http_fixture_is_closed(stuck));

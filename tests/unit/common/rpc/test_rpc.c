@@ -25,7 +25,7 @@
 #include "common/rpc/rpc_wait.h"
 #include "tests/lib/test_ports.h"
 
-enum { ECHO = 1, HOLD = 2, FAIL = 3, BIG_ANSWER = 4, HELD_MAX = 64, CALL_MS = 5000 };
+enum { ECHO = 1, HOLD = 2, FAIL = 3, BIG_RESPONSE = 4, HELD_MAX = 64, CALL_MS = 5000 };
 
 struct fixture {
     struct loop *loop;
@@ -239,7 +239,7 @@ static void test_oversized_messages(void **state)
     struct tg_errmsg msg = {0};
     assert_int_equal(call(*state, ECHO, "", (size_t)RPC_PAYLOAD_BYTES_MAX + 1, CALL_MS, &msg),
                      TG_TOO_LARGE);
-    assert_int_equal(call(*state, BIG_ANSWER, "", 0, CALL_MS, &msg), TG_TOO_LARGE);
+    assert_int_equal(call(*state, BIG_RESPONSE, "", 0, CALL_MS, &msg), TG_TOO_LARGE);
     assert_int_equal(call(*state, ECHO, "still fine", 10, CALL_MS, &msg), 0);
 }
 

@@ -94,7 +94,7 @@ static void test_secret_too_long(void **state)
 
 struct moving {
     struct rpc_pool *pool;
-    unsigned told;
+    unsigned notified;
 };
 
 /* Retries from within the cancellation callback. */
@@ -103,7 +103,7 @@ static void call_node_again(void *data, const struct rpc_reply *reply)
     struct moving *moving = data;
 
     assert_int_equal(reply->err, TG_CANCELED);
-    moving->told++;
+    moving->notified++;
     struct rpc_client *client = rpc_pool_client(moving->pool, 1, "127.0.0.1:2", NULL);
     assert_string_equal(rpc_client_address(client), "127.0.0.1:2");
 }
@@ -116,7 +116,7 @@ static void test_reentry_from_canceled_call(void **state)
 
     rpc_client_call(first, 1, slice_of(NULL, 0), slice_of(NULL, 0), 1000, call_node_again, &moving);
     struct rpc_client *moved = rpc_pool_client(&f->pool, 1, "127.0.0.1:2", NULL);
-    assert_int_equal(moving.told, 1);
+    assert_int_equal(moving.notified, 1);
     assert_ptr_equal(rpc_pool_client(&f->pool, 1, "127.0.0.1:2", NULL), moved);
 }
 
