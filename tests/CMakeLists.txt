@@ -107,6 +107,7 @@ function(tidegate_preload name source)
 endfunction()
 
 tidegate_preload(chaos_faults chaos/faults.c)
+tidegate_preload(dns_shim integration/dns_shim.c)
 
 # The sweeps replace malloc, as the sanitizers do.
 if(NOT SANITIZE AND NOT FUZZ)
@@ -126,13 +127,6 @@ if(NOT SANITIZE AND NOT FUZZ)
     target_compile_options(${name} PRIVATE -fno-builtin)
   endforeach()
 endif()
-
-# Fake DNS, preloaded by test_network.py.
-add_library(dns_shim MODULE integration/dns_shim.c)
-target_link_libraries(dns_shim PRIVATE tidegate_flags ${CMAKE_DL_LIBS})
-target_compile_options(dns_shim PRIVATE -fno-sanitize=all)
-target_link_options(dns_shim PRIVATE -fno-sanitize=all)
-set_target_properties(dns_shim PROPERTIES LIBRARY_OUTPUT_DIRECTORY "${CMAKE_BINARY_DIR}/bin/tests")
 
 # Fuzz targets: with FUZZ=ON real libFuzzer programs; otherwise the same functions replay the
 # committed corpus (tests/fuzz/corpus/<name>/) as ordinary tests.

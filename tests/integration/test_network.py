@@ -183,7 +183,7 @@ def test_unreachable_participant_is_not_healthy(cluster):
     c.leader().wait_log(f"WARN participants unreachable node={node.id}")
     wait_online(c, 1)
     assert not c.status("/api/backends")["backends"][1]["is_alive"]
-    assert not c.status("/api/cluster")["participants"][1]["alive"]
+    assert not c.status("/api/cluster")["cluster"]["participants"][1]["alive"]
     assert not c.status("/api/nodes")["nodes"][1]["alive"]
 
 
