@@ -86,9 +86,9 @@ int http_reply_header(const struct http_reply *reply, const char *name, char *ou
 {
     size_t name_len = strlen(name);
 
-    for (size_t at = 0; at < reply->head.len;) {
-        const char *line = (const char *)reply->head.data + at;
-        const char *end = memchr(line, '\n', reply->head.len - at);
+    for (size_t at = 0; at < reply->headers.len;) {
+        const char *line = (const char *)reply->headers.data + at;
+        const char *end = memchr(line, '\n', reply->headers.len - at);
 
         if (end == NULL)
             break;
@@ -110,7 +110,7 @@ int http_reply_header(const struct http_reply *reply, const char *name, char *ou
 
 void http_reply_close(struct http_reply *reply)
 {
-    buf_close(&reply->head);
+    buf_close(&reply->headers);
     buf_close(&reply->body);
 }
 
@@ -152,13 +152,14 @@ static size_t on_header(char *line, size_t size, size_t count, void *data)
     long status = 0;
 
     if (line[0] != '\r' && line[0] != '\n')
-        return append_bounded(request, &reply->head, CLIENT_HEADER_BYTES_MAX, line, size * count);
+        return append_bounded(request, &reply->headers, CLIENT_HEADER_BYTES_MAX, line,
+                              size * count);
     curl_easy_getinfo(client->curl, CURLINFO_RESPONSE_CODE, &status);
     reply->status = (int)status;
     request->headers_complete = status >= 200;
     request->streaming = request->sink != NULL && contains_rows(reply);
     if (!request->headers_complete)
-        buf_clear(&reply->head);
+        buf_clear(&reply->headers);
     return size * count;
 }
 

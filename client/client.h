@@ -30,7 +30,7 @@ struct client_options {
 
 struct http_reply {
     int status;
-    struct buf head; /* raw header lines */
+    struct buf headers; /* raw header lines */
     struct buf body;
 };
 

@@ -28,7 +28,7 @@ static int open_rpc(struct coordinator *c, struct tg_errmsg *msg)
     };
 
     c->handlers.dispatch = &c->dispatch;
-    c->handlers.phase = STATUS_LOOKS;
+    c->handlers.phase = STATUS_DISCOVERING;
     int err = rpc_server_open(c->loop, &options, rpc_handlers_call, &c->handlers, &c->rpc, msg);
     return err != 0 ? tg_wrap(msg, err, "rpc port") : 0;
 }
@@ -147,7 +147,7 @@ static int start_timers(struct coordinator *c)
 static void fail_start(struct coordinator *c, int err, const char *reason)
 {
     log_error("coordinator", "cannot_start error=%s reason=%s", tg_err_name(err),
-              log_quote(reason[0] != '\0' ? reason : tg_err_sentence(err)));
+              log_quote(reason[0] != '\0' ? reason : tg_strerror(err)));
     coordinator_stop(c, 1);
 }
 
@@ -166,8 +166,8 @@ static void serve(struct coordinator *c)
     if (err == 0)
         err = raft_node_start(c->raft, &msg);
     if (err == 0) {
-        c->dispatch.of_cluster = c->handlers.silent || c->joins;
-        c->handlers.phase = STATUS_SERVES;
+        c->dispatch.in_cluster = c->handlers.hide_status || c->joins;
+        c->handlers.phase = STATUS_SERVING;
         err = open_http(c, &msg);
     }
     if (err == 0)
@@ -213,7 +213,7 @@ static int start_join(struct coordinator *c, struct tg_errmsg *msg)
     if (err != 0)
         return err;
     log_info("join", "begins id=%" PRIu64 " rpc=%s raft=%s", c->own->id, c->own->rpc, c->own->raft);
-    c->handlers.phase = STATUS_JOINS;
+    c->handlers.phase = STATUS_JOINING;
     return join_start(c->loop, &c->dispatch, c->options->cluster_secret, c->handlers.nonce,
                       join_done, c, &c->join, msg);
 }
@@ -236,7 +236,7 @@ static int start(struct coordinator *c, struct tg_errmsg *msg)
         err = loop_on_stop_signal(c->loop, coordinator_stop_on_signal, c);
     if (err != 0)
         return err;
-    c->handlers.silent = !fresh;
+    c->handlers.hide_status = !fresh;
     if (dir.kind != RAFT_DIR_COMPLETE && c->options->join)
         return start_join(c, msg);
     if (fresh && c->options->bootstrap && c->dispatch.peer_count > 1)

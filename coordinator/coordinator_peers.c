@@ -148,7 +148,7 @@ void coordinator_peers_check(struct coordinator *c)
             c->address_warning_ms = now_ms + ADDRESS_WARNING_INTERVAL_MS;
         }
         if (address != c->own &&
-            !peer_words_is_alive(peer_watch_words(c->peer_watch), address->id, now_us)) {
+            !peer_table_is_alive(peer_watch_table(c->peer_watch), address->id, now_us)) {
             c->use_replicated[i] = !c->use_replicated[i];
             set_rpc_peers(c);
         }
@@ -185,7 +185,7 @@ void coordinator_peers_refresh(struct coordinator *c)
     c->peers_seen = coordinators->changes;
     log_info("coordinator", "coordinators count=%u next_id=%" PRIu64, coordinators->count,
              coordinators->next_id);
-    if (coordinators_is_gone(coordinators, c->dispatch.self))
+    if (coordinators_was_removed(coordinators, c->dispatch.self))
         leave(c);
     else
         set_peers(c);
@@ -205,7 +205,7 @@ int coordinator_peers_open(struct coordinator *c, struct tg_errmsg *msg)
         err = members_daemon_open(consensus, clock, c->dispatch.self, &founders, &c->members);
     if (err == 0)
         err = members_calls_open(c->loop, consensus, clock, c->options->cluster_secret,
-                                 c->dispatch.self, peer_watch_words(c->peer_watch),
+                                 c->dispatch.self, peer_watch_table(c->peer_watch),
                                  &c->dispatch.members, msg);
     c->dispatch.consensus = consensus;
     c->dispatch.clock = clock;
@@ -221,7 +221,7 @@ static bool is_voter(const struct coordinator *c, uint64_t id)
     const struct coordinator_record *record =
         coordinators_find(&consensus_state(c->dispatch.consensus)->coordinators, id);
 
-    return record == NULL || record->standing == COORDINATOR_VOTES;
+    return record == NULL || record->status == COORDINATOR_VOTING;
 }
 
 static enum consensus_clock clock_state(void *data, uint64_t wall_us, uint64_t monotonic_us)
@@ -230,12 +230,12 @@ static enum consensus_clock clock_state(void *data, uint64_t wall_us, uint64_t m
 
     if (c->peer_watch == NULL)
         return CONSENSUS_CLOCK_UNKNOWN;
-    switch (peer_words_clock(peer_watch_words(c->peer_watch), wall_us, monotonic_us)) {
+    switch (peer_table_check_clock(peer_watch_table(c->peer_watch), wall_us, monotonic_us)) {
     case PEER_CLOCK_AHEAD:
         return CONSENSUS_CLOCK_AHEAD;
     case PEER_CLOCK_UNKNOWN:
         return CONSENSUS_CLOCK_UNKNOWN;
-    case PEER_CLOCK_GOOD:
+    case PEER_CLOCK_OK:
         break;
     }
     return CONSENSUS_CLOCK_GOOD;
@@ -247,8 +247,8 @@ static bool peer_can_lead(void *data, uint64_t id)
     struct clock *clock = clock_system();
 
     return c->peer_watch == NULL ||
-           peer_words_is_fit(peer_watch_words(c->peer_watch), id, clock_wall_us(clock),
-                             clock_monotonic_us(clock));
+           peer_table_can_lead(peer_watch_table(c->peer_watch), id, clock_wall_us(clock),
+                               clock_monotonic_us(clock));
 }
 
 static bool all_peers_have_space(void *data)
@@ -256,7 +256,7 @@ static bool all_peers_have_space(void *data)
     const struct coordinator *c = data;
 
     return c->peer_watch == NULL ||
-           peer_words_short_of_room(peer_watch_words(c->peer_watch),
+           peer_table_find_low_disk(peer_watch_table(c->peer_watch),
                                     clock_monotonic_us(clock_system())) == NULL;
 }
 

@@ -34,8 +34,8 @@ static void close_rest(void *data)
 
 static void close_raft(struct coordinator *c)
 {
-    c->handlers.phase = STATUS_LOOKS; /* redirect further requests */
-    c->handlers.silent = true;        /* and stop reporting cluster status */
+    c->handlers.phase = STATUS_DISCOVERING; /* redirect further requests */
+    c->handlers.hide_status = true;         /* and stop reporting cluster status */
     if (c->tick != NULL)
         loop_timer_close(c->tick);
     if (c->sweep != NULL)

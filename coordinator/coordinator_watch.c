@@ -99,7 +99,7 @@ void coordinator_watch_leadership(void *data, bool leads)
         publish_daemon_run(c->publisher);
         return;
     }
-    txn_manager_lost(c->txns);
+    txn_manager_leadership_lost(c->txns);
     query_waits_end(&c->waits);
 }
 
@@ -171,14 +171,14 @@ void coordinator_watch_tick(void *data)
 
         raft_node_stats(c->raft, &raft);
         c->dispatch.disk_free_bytes = raft.disk_free_bytes;
-        c->dispatch.room = (enum status_room)raft.room;
+        c->dispatch.disk = (enum status_disk)raft.room;
     }
 }
 
 static void check_clock(struct coordinator *c)
 {
-    int64_t jump = clock_watch_look(&c->clock_watch, clock_wall_us(c->dispatch.clock),
-                                    clock_monotonic_us(c->dispatch.clock));
+    int64_t jump = clock_watch_sample(&c->clock_watch, clock_wall_us(c->dispatch.clock),
+                                      clock_monotonic_us(c->dispatch.clock));
 
     if (jump != 0)
         log_warn("coordinator", "clock jumped ms=%" PRId64, jump / 1000);
@@ -245,14 +245,14 @@ void coordinator_watch_metrics(void *data)
     set("tidegate_labels_bytes", "memory accounted to finished transactions",
         state->txns.finished_bytes);
     set("tidegate_replicas_behind", "lagging replicas, under repair or waiting for it",
-        state->catalog.behind_count);
+        state->catalog.lagging_count);
     set("tidegate_clones", "clones in flight (leader only)",
         c->repairer != NULL ? repair_daemon_active(c->repairer) : 0);
     set_count("tidegate_clock_jumps_total", "jumps of this machine's wall clock",
               c->clock_watch.jumps);
     uint64_t wall = clock_wall_us(c->dispatch.clock);
     set("tidegate_clock_behind_us", "how far the wall clock is behind the last log timestamp",
-        state->stamp_us > wall ? state->stamp_us - wall : 0);
+        state->timestamp_us > wall ? state->timestamp_us - wall : 0);
     set("tidegate_participants", "registered participants", state->members.count);
     set("tidegate_http_connections", "open HTTP connections", http_server_connections(c->http));
     set_count("tidegate_rpc_bad_frames", "invalid RPC frames and failed handshakes",

@@ -145,7 +145,7 @@ static void on_join_response(void *data, const struct rpc_reply *reply)
         finish(join, TG_REFUSED, reply->message, NULL);
         return;
     }
-    if (reply->err != 0 || msg_coordinator_reply_decode(reply->head, &response) != 0)
+    if (reply->err != 0 || msg_coordinator_reply_decode(reply->header, &response) != 0)
         return;
     if (response.admitted) {
         finish(join, 0, "", &response.coordinators);
@@ -166,13 +166,13 @@ static void on_status(void *data, const struct rpc_reply *reply)
     struct join *join = peer->join;
     struct msg_status_reply status;
     struct msg_coordinator message = {
-        .order = COORDINATOR_ADMIN_JOIN, .id = join->self, .nonce = join->nonce};
+        .action = COORDINATOR_ADMIN_JOIN, .id = join->self, .nonce = join->nonce};
     struct buf header = BUF_INIT;
     struct rpc_client *client;
 
     peer->in_flight = false;
     if (join->closing || join->finished || reply->err != 0 ||
-        msg_status_reply_decode(reply->head, &status) != 0)
+        msg_status_reply_decode(reply->header, &status) != 0)
         return;
     for (uint32_t i = 0; i < status.coordinators.count; i++)
         add_peer(join, status.coordinators.list[i].id, status.coordinators.list[i].rpc);

@@ -101,15 +101,15 @@ static void on_status(void *data, const struct rpc_reply *reply)
     p->in_flight--;
     if (p->closing || p->finished)
         return;
-    if (reply->err == 0 && msg_status_reply_decode(reply->head, &status) == 0 &&
-        !status.of_cluster) {
+    if (reply->err == 0 && msg_status_reply_decode(reply->header, &status) == 0 &&
+        !status.in_cluster) {
         /* A cluster that appears after all peers reported none was formed with this node. */
         if (status.cluster_uuid[0] != '\0' && *p->phase != STATUS_READY) {
             refuse(p, &status);
             return;
         }
         peer->no_cluster = true;
-        peer->ready = status.phase != STATUS_LOOKS;
+        peer->ready = status.phase != STATUS_DISCOVERING;
     }
     if (p->in_flight == 0)
         loop_timer_start(p->timer, 0, 0);
@@ -177,7 +177,7 @@ int preflight_start(struct loop *loop, const struct dispatch *dispatch, const ch
     p->data = data;
     p->began_ms = loop_now_ms(loop);
     p->logged_ms = p->began_ms;
-    *phase = STATUS_LOOKS;
+    *phase = STATUS_DISCOVERING;
     loop_timer_start(p->timer, 0, 0);
     *preflight = p;
     return 0;

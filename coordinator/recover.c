@@ -63,7 +63,7 @@ int recover_run(const struct coordinator_options *options, bool accepted)
         close(lock);
     if (err != 0) {
         fprintf(stderr, "tidegate-coordinator: %s\n",
-                msg.text[0] != '\0' ? msg.text : tg_err_sentence(err));
+                msg.text[0] != '\0' ? msg.text : tg_strerror(err));
         return 1;
     }
     explain(&recover);

@@ -44,7 +44,7 @@ struct participant {
     struct peer_clients *peers;
     struct membership *membership;
     struct gc *gc;
-    struct damage_list damage;
+    struct corruption_list damage;
     struct cloner *cloner;
     struct clone_source *source;
     struct scrubber *scrubber;
@@ -125,7 +125,7 @@ static int fill_heartbeat(void *data, struct msg_heartbeat *message)
     p->tablets_after = message->tablet_count == HEARTBEAT_TABLETS_MAX
                            ? message->tablets[message->tablet_count - 1]
                            : 0;
-    err = damage_list_copy(&p->damage, &message->damaged, &message->damaged_count);
+    err = corruption_list_copy(&p->damage, &message->corrupt, &message->corrupt_count);
     if (err != 0)
         return err;
     return store_disk(p->store, &message->disk_free_bytes, &message->disk_total_bytes);
@@ -142,7 +142,7 @@ static void on_heartbeat_response(void *data, struct msg_heartbeat_reply *reply)
         gc_drop_txn(p->gc, reply->dead[i]);
     /* A tablet that moved away may have been assigned here again since this response was built. */
     for (uint32_t i = 0; i < reply->dropped_count && !p->stopping; i++)
-        if (!cloner_ordered_since(p->cloner, reply->dropped[i], atomic_load(&p->heartbeat_ms)))
+        if (!cloner_requested_since(p->cloner, reply->dropped[i], atomic_load(&p->heartbeat_ms)))
             gc_drop_tablet(p->gc, reply->dropped[i]);
     rowset_store_set_low_water(p->store, reply->txn_low_water);
     if (reply->coordinator_count > 0)
@@ -168,7 +168,7 @@ static void check_clock(void *data)
     struct participant *p = data;
     struct clock *clock = clock_system();
     int64_t jump =
-        clock_watch_look(&p->clock_watch, clock_wall_us(clock), clock_monotonic_us(clock));
+        clock_watch_sample(&p->clock_watch, clock_wall_us(clock), clock_monotonic_us(clock));
 
     if (jump != 0)
         log_warn("participant", "clock jumped ms=%" PRId64, jump / 1000);
@@ -194,7 +194,7 @@ static int open_store(struct participant *p, struct tg_errmsg *msg)
         private_dir_tighten(p->options->data_dir, entries);
         err = tablet_set_open(p->store, &p->tablets);
         if (err != 0)
-            tg_fail(msg, err, "could not load tablet versions: %s", tg_err_sentence(err));
+            tg_fail(msg, err, "could not load tablet versions: %s", tg_strerror(err));
     }
     if (err == TG_CORRUPT) {
         struct tg_errmsg cause = *msg;
@@ -219,15 +219,15 @@ static int open_clones(struct participant *p)
 {
     struct cloner_options options = {.store = p->store,
                                      .tablets = p->tablets,
-                                     .damage = &p->damage,
+                                     .corruption = &p->damage,
                                      .clock = clock_system(),
                                      .bytes_per_s = p->options->clone_bytes_per_s};
 
-    damage_list_init(&p->damage);
+    corruption_list_init(&p->damage);
     clone_calls_init(&options.calls, p->peers);
     struct scrubber_options scrub = {.store = p->store,
                                      .tablets = p->tablets,
-                                     .damage = &p->damage,
+                                     .corruption = &p->damage,
                                      .clock = clock_system(),
                                      .bytes_per_s = p->options->scrub_bytes_per_s,
                                      .interval_ms = p->options->scrub_interval_s * 1000};
@@ -253,7 +253,7 @@ static int open_workers(struct participant *p, struct tg_errmsg *msg)
         err = read_service_open(p->loop, p->coordinators, &context, (unsigned)p->options->scans_max,
                                 &p->api.read);
     if (err != 0)
-        tg_fail(msg, err, "could not start worker threads: %s", tg_err_sentence(err));
+        tg_fail(msg, err, "could not start worker threads: %s", tg_strerror(err));
     return err;
 }
 
@@ -303,7 +303,7 @@ static void refresh_metrics(void *data)
                (int64_t)atomic_load(&memory->used));
     metric_set_count(metric_counter("tidegate_loads_memory_refused_total",
                                     "loads rejected by the memory limit", NULL, 0),
-                     atomic_load(&memory->refused));
+                     atomic_load(&memory->rejected));
     uint64_t open_rowsets;
     uint64_t open_bytes;
     rowset_store_open_count(p->store, &open_rowsets, &open_bytes);
@@ -316,14 +316,14 @@ static void refresh_metrics(void *data)
         metric_counter("tidegate_clock_jumps_total", "jumps of this machine's wall clock", NULL, 0),
         p->clock_watch.jumps);
     struct scrubber_state scrub;
-    scrubber_look(p->scrubber, &scrub);
+    scrubber_get_state(p->scrubber, &scrub);
     metric_set_count(metric_counter("tidegate_scrub_passes", "completed scrub passes", NULL, 0),
                      scrub.passes);
     metric_set_count(metric_counter("tidegate_scrub_bytes", "bytes read by the scrubber", NULL, 0),
                      scrub.bytes);
     metric_set_count(
         metric_counter("tidegate_scrub_damaged", "corrupt tablets found by the scrubber", NULL, 0),
-        scrub.damaged);
+        scrub.corrupt);
     metric_set(metric_gauge("tidegate_scrub_tablet", "tablet being scrubbed, 0 if idle", NULL, 0),
                (int64_t)scrub.tablet);
     metric_set(metric_gauge("tidegate_joined", "1 while this node serves its cluster", NULL, 0),
@@ -376,7 +376,7 @@ static int open_membership(struct participant *p, struct tg_errmsg *msg)
     struct membership_hooks hooks = {.save = save_identity,
                                      .joined = joined,
                                      .fill = fill_heartbeat,
-                                     .answered = on_heartbeat_response,
+                                     .on_heartbeat_reply = on_heartbeat_response,
                                      .fenced = fenced,
                                      .data = p};
     struct membership_record record = {0};

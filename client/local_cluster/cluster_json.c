@@ -189,6 +189,6 @@ int cluster_json_read(struct cluster *cluster, struct tg_errmsg *msg)
     if (err == 0)
         return 0;
     if (err == TG_NOT_FOUND || err == TG_IO)
-        return tg_fail(msg, err, "%s: %s", path, tg_err_sentence(err));
+        return tg_fail(msg, err, "%s: %s", path, tg_strerror(err));
     return tg_fail(msg, TG_CORRUPT, "%s does not describe a cluster", path);
 }

@@ -2,7 +2,7 @@
 /* Wall-clock jump detection. */
 #include "common/base/clock_watch.h"
 
-int64_t clock_watch_look(struct clock_watch *watch, uint64_t wall_us, uint64_t monotonic_us)
+int64_t clock_watch_sample(struct clock_watch *watch, uint64_t wall_us, uint64_t monotonic_us)
 {
     /* Neither value reaches 2^63 for about 290,000 years. */
     int64_t offset = (int64_t)wall_us - (int64_t)monotonic_us;

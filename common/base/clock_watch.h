@@ -17,6 +17,6 @@ struct clock_watch {
 
 /* Returns the size of the jump since the last sample in microseconds (negative: backwards), or 0 if
  * there was none. Call it about once a second. */
-int64_t clock_watch_look(struct clock_watch *watch, uint64_t wall_us, uint64_t monotonic_us);
+int64_t clock_watch_sample(struct clock_watch *watch, uint64_t wall_us, uint64_t monotonic_us);
 
 #endif

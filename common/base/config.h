@@ -21,12 +21,12 @@ enum config_kind {
 struct config_option {
     const char *name; /* "http_port": also the flag --http-port (either spelling) */
     enum config_kind kind;
-    size_t offset;       /* in the options struct */
-    size_t size;         /* CONFIG_STRING: capacity, including the NUL */
-    uint64_t min, max;   /* CONFIG_UINT, CONFIG_BYTES */
-    const char *initial; /* default, as text */
-    const char *help;    /* one sentence, with the unit */
-    const char *section; /* heading in --help and example files; NULL continues a section */
+    size_t offset;             /* in the options struct */
+    size_t size;               /* CONFIG_STRING: capacity, including the NUL */
+    uint64_t min, max;         /* CONFIG_UINT, CONFIG_BYTES */
+    const char *default_value; /* default, as text */
+    const char *help;          /* one sentence, with the unit */
+    const char *section;       /* heading in --help and example files; NULL continues a section */
 };
 
 /* Size limits. */

@@ -40,7 +40,7 @@ static int read_file(const char *path, struct buf *out, struct tg_errmsg *msg)
     bool failed = ferror(file) != 0;
     (void)fclose(file);
     if (out->err != 0)
-        return tg_fail(msg, out->err, "%s: %s", path, tg_err_sentence(out->err));
+        return tg_fail(msg, out->err, "%s: %s", path, tg_strerror(out->err));
     if (failed)
         return tg_fail(msg, TG_IO, "%s: read failed", path);
     return 0;

@@ -51,7 +51,9 @@ static void append_bounds(struct buf *out, const struct config_option *option)
 
 static const char *default_text(const struct config_option *option)
 {
-    return option->initial == NULL || option->initial[0] == '\0' ? "empty" : option->initial;
+    return option->default_value == NULL || option->default_value[0] == '\0'
+               ? "empty"
+               : option->default_value;
 }
 
 void config_print_help(const struct config_option *options, size_t count, const char *program,
@@ -90,6 +92,6 @@ void config_print_example(const struct config_option *options, size_t count, str
             buf_close(&bounds);
         }
         buf_printf(out, "\n#%s = %s\n", option->name,
-                   option->initial == NULL ? "" : option->initial);
+                   option->default_value == NULL ? "" : option->default_value);
     }
 }

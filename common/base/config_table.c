@@ -165,7 +165,7 @@ int config_defaults(const struct config_option *options, size_t count, void *int
 {
     TG_CHECK(count <= CONFIG_OPTIONS_MAX);
     for (size_t i = 0; i < count; i++) {
-        const char *initial = options[i].initial == NULL ? "" : options[i].initial;
+        const char *initial = options[i].default_value == NULL ? "" : options[i].default_value;
         int err = config_set(&options[i], initial, into, msg);
         if (err != 0)
             return tg_wrap(msg, err, "default");

@@ -38,7 +38,7 @@ const char *tg_err_name(int err)
     return err_find(err)->name;
 }
 
-const char *tg_err_sentence(int err)
+const char *tg_strerror(int err)
 {
     return err_find(err)->text;
 }

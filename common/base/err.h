@@ -58,9 +58,9 @@ struct tg_errmsg {
     char text[TG_ERRMSG_MAX];
 };
 
-const char *tg_err_name(int err);     /* "NOT_LEADER"; "OK" for 0; "UNKNOWN" if not in the table */
-const char *tg_err_sentence(int err); /* the default message */
-int tg_err_http_status(int err);      /* 200 for 0 */
+const char *tg_err_name(int err); /* "NOT_LEADER"; "OK" for 0; "UNKNOWN" if not in the table */
+const char *tg_strerror(int err); /* the default message */
+int tg_err_http_status(int err);  /* 200 for 0 */
 
 /* True if err is not the leader's decision on a request, so that the request should be resent to
  * the current leader. */

@@ -101,7 +101,7 @@ bool failpoint_hit(const char *name)
     return due && fire(name, action);
 }
 
-unsigned failpoint_done(const char *name)
+unsigned failpoint_fired(const char *name)
 {
     unsigned done = 0;
     pthread_mutex_lock(&lock);

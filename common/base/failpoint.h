@@ -19,7 +19,7 @@
 /* Returns true if an `error` action fires. Thread-safe. */
 bool failpoint_hit(const char *name);
 /* Returns how many actions have fired at this failpoint. Thread-safe. */
-unsigned failpoint_done(const char *name);
+unsigned failpoint_fired(const char *name);
 #define FAILPOINT(name)              ((void)failpoint_hit(name))
 #define FAILPOINT_ERROR(name, error) (failpoint_hit(name) ? (error) : 0)
 #else

@@ -161,7 +161,7 @@ void metric_set(struct metric *metric, int64_t value)
     atomic_store_explicit(&metric->value, value, memory_order_relaxed);
 }
 
-void metric_shift(struct metric *metric, int64_t by)
+void metric_gauge_add(struct metric *metric, int64_t by)
 {
     atomic_fetch_add_explicit(&metric->value, by, memory_order_relaxed);
 }

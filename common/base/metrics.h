@@ -51,7 +51,7 @@ void metric_add(struct metric *metric, uint64_t n); /* counter */
 /* Sets a counter to a total that is maintained elsewhere. */
 void metric_set_count(struct metric *metric, uint64_t n);
 void metric_set(struct metric *metric, int64_t value);      /* gauge */
-void metric_shift(struct metric *metric, int64_t by);       /* adds to a gauge */
+void metric_gauge_add(struct metric *metric, int64_t by);   /* adds to a gauge */
 void metric_observe(struct metric *metric, uint64_t value); /* histogram */
 /* A counter's or gauge's value; a histogram's number of observations. */
 int64_t metric_value(const struct metric *metric);

@@ -110,8 +110,8 @@ int http_query_finish(struct http_query *query)
     struct http_request request = {.query = query->text};
     char unknown[WORD_BYTES];
 
-    if (query->err == 0 && http_request_stranger(&request, query->names, query->name_count, unknown,
-                                                 sizeof unknown) == 0) {
+    if (query->err == 0 && http_request_unknown_parameter(&request, query->names, query->name_count,
+                                                          unknown, sizeof unknown) == 0) {
         http_query_fail(query, "unknown parameter '%s'", unknown);
         append_expected(query, query->names);
     }

@@ -28,8 +28,8 @@ static bool has_conflicting_values(const struct http_request *request, const cha
     return false;
 }
 
-const char *http_request_contradiction(const struct http_request *request, const char *const *names,
-                                       size_t count)
+const char *http_request_conflicting_header(const struct http_request *request,
+                                            const char *const *names, size_t count)
 {
     for (size_t i = 0; i < count; i++)
         if (has_conflicting_values(request, names[i]))
@@ -107,8 +107,8 @@ static bool is_known(struct slice name, const char *const *known, size_t count)
     return false;
 }
 
-int http_request_stranger(const struct http_request *request, const char *const *known,
-                          size_t count, char *out, size_t cap)
+int http_request_unknown_parameter(const struct http_request *request, const char *const *known,
+                                   size_t count, char *out, size_t cap)
 {
     for (const char *at = request->query; *at != '\0'; at += *at == '&') {
         size_t len = strcspn(at, "&");

@@ -64,16 +64,16 @@ struct http_request {
 /* Returns NULL if the header is absent or empty (Doris treats both alike). name is lower case. */
 const char *http_request_header(const struct http_request *request, const char *name);
 /* Returns the first of names that occurs more than once with different values, or NULL. */
-const char *http_request_contradiction(const struct http_request *request, const char *const *names,
-                                       size_t count);
+const char *http_request_conflicting_header(const struct http_request *request,
+                                            const char *const *names, size_t count);
 /* Decodes the nth (from 0) query parameter called name into out; '+' is a space. Returns
  * TG_NOT_FOUND, TG_INVALID (bad escape) or TG_TOO_LARGE. */
 int http_request_query(const struct http_request *request, const char *name, unsigned nth,
                        char *out, size_t cap);
 /* Copies the name of the first query parameter not in `known` to out, undecoded and truncated to
  * cap, so that handlers can reject misspellings. Returns TG_NOT_FOUND if all are known. */
-int http_request_stranger(const struct http_request *request, const char *const *known,
-                          size_t count, char *out, size_t cap);
+int http_request_unknown_parameter(const struct http_request *request, const char *const *known,
+                                   size_t count, char *out, size_t cap);
 /* Percent-decodes one path segment; '+' stays '+'. TG_INVALID or TG_TOO_LARGE. */
 int http_decode_segment(struct slice text, char *out, size_t cap);
 void http_encode_userinfo(const char *text, struct buf *out); /* escapes all reserved bytes */

@@ -261,7 +261,7 @@ static void on_probe_reply(void *data, const struct rpc_reply *reply)
 
     if (c->shut_down)
         return;
-    if (reply->err != 0 || msg_status_reply_decode(reply->head, &status) != 0) {
+    if (reply->err != 0 || msg_status_reply_decode(reply->header, &status) != 0) {
         c->suspect_until_ms[peer] = now + SUSPECT_MS;
     } else {
         c->suspect_until_ms[peer] = 0;
@@ -404,7 +404,7 @@ static void on_reply(void *data, const struct rpc_reply *reply)
 
 static void on_local_reply(void *attempt, int err, const char *message, struct slice head)
 {
-    on_reply(attempt, &(struct rpc_reply){.err = err, .message = message, .head = head});
+    on_reply(attempt, &(struct rpc_reply){.err = err, .message = message, .header = head});
 }
 
 static void send_to(struct call *call, int target, uint64_t timeout_ms)
@@ -434,7 +434,7 @@ static void on_call_timer(void *data)
     else if (call->rejected == TG_BUSY)
         fail(call, TG_BUSY, "too many requests to the coordinator leader are in flight");
     else if (call->rejected != 0)
-        fail(call, call->rejected, tg_err_sentence(call->rejected));
+        fail(call, call->rejected, tg_strerror(call->rejected));
     else if (time_left(call) > 0)
         send_to_leader(call);
     else if (call->may_have_applied)

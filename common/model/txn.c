@@ -2,7 +2,7 @@
 /* Transaction states and transitions. */
 #include "common/model/txn.h"
 
-bool txn_state_may_move(enum txn_state from, enum txn_state to)
+bool txn_state_can_transition(enum txn_state from, enum txn_state to)
 {
     switch (from) {
     case TXN_UNKNOWN:

@@ -20,7 +20,7 @@ enum txn_state {
  *                       │  └───────────── commit ─────────────────▲
  *                       └──── abort, failure, timeout ──▶ ABORTED ◀─ abort, timeout ─ PRECOMMITTED
  */
-bool txn_state_may_move(enum txn_state from, enum txn_state to);
+bool txn_state_can_transition(enum txn_state from, enum txn_state to);
 bool txn_state_is_final(enum txn_state state);    /* VISIBLE, ABORTED */
 const char *txn_state_name(enum txn_state state); /* "PRECOMMITTED" */
 /* Doris's ExistingJobStatus: RUNNING, PRECOMMITTED, FINISHED. */

@@ -357,7 +357,7 @@ struct uv_loop_s *loop_uv(struct loop *loop)
     return &loop->uv;
 }
 
-bool loop_is_here(const struct loop *loop)
+bool loop_is_current_thread(const struct loop *loop)
 {
     return pthread_equal(atomic_load(&loop->thread), pthread_self()) != 0;
 }

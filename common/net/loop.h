@@ -25,7 +25,7 @@ void loop_close(struct loop *loop);
 /* The underlying libuv loop, for the modules that are allowed to use libuv. */
 struct uv_loop_s *loop_uv(struct loop *loop);
 /* Thread-safe. True on the loop thread. */
-bool loop_is_here(const struct loop *loop);
+bool loop_is_current_thread(const struct loop *loop);
 /* Cached monotonic time of this turn, in milliseconds. */
 uint64_t loop_now_ms(const struct loop *loop);
 

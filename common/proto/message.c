@@ -89,11 +89,11 @@ MESSAGE_DEFINE(msg_clone_read_reply, MSG_CLONE_READ_REPLY_FIELDS);
 static bool validate_coordinator_reply(void *record)
 {
     const struct msg_coordinator_reply *reply = record;
-    return reply->fare_count == reply->coordinators.count;
+    return reply->health_count == reply->coordinators.count;
 }
 
 MESSAGE_DEFINE(msg_coordinator, MSG_COORDINATOR_FIELDS);
-PART_DEFINE(coordinator_fare, COORDINATOR_FARE_FIELDS);
+PART_DEFINE(coordinator_health, COORDINATOR_HEALTH_FIELDS);
 MESSAGE_DEFINE(msg_coordinator_reply, MSG_COORDINATOR_REPLY_FIELDS,
                .validate = validate_coordinator_reply);
 
@@ -101,7 +101,7 @@ MESSAGE_DEFINE(msg_coordinator_reply, MSG_COORDINATOR_REPLY_FIELDS,
 
 MESSAGE_DEFINE(msg_register, MSG_REGISTER_FIELDS);
 MESSAGE_DEFINE(msg_register_reply, MSG_REGISTER_REPLY_FIELDS);
-PART_DEFINE(damaged_version, DAMAGED_VERSION_FIELDS);
+PART_DEFINE(corrupt_version, CORRUPT_VERSION_FIELDS);
 MESSAGE_DEFINE(msg_heartbeat, MSG_HEARTBEAT_FIELDS);
 MESSAGE_DEFINE(msg_heartbeat_reply, MSG_HEARTBEAT_REPLY_FIELDS);
 
@@ -185,8 +185,8 @@ MESSAGE_DEFINE(msg_status_reply, MSG_STATUS_REPLY_FIELDS);
 static bool validate_load_plan_tablet(void *record)
 {
     const struct load_plan_tablet *tablet = record;
-    return tablet->behind >> tablet->replica_count == 0 &&
-           (tablet->catching & ~tablet->behind) == 0;
+    return tablet->lagging >> tablet->replica_count == 0 &&
+           (tablet->catching_up & ~tablet->lagging) == 0;
 }
 
 static bool validate_txn_begin_reply(void *record)

@@ -12,42 +12,43 @@
 /* ---- MSG_CLONE: leader to participant ---- */
 
 /* The first request with a new, higher round starts a clone; repeats poll its progress. */
-#define MSG_CLONE_FIELDS(F)                                                                     \
-    F(UINT(node_id), node)                                                                      \
-    F(UINT(uint64_t), epoch)                                                                    \
-    F(UINT(tablet_id), tablet)                                                                  \
-    F(UINT(table_id), table)                                                                    \
-    F(UINT(uint64_t), round)                                                                    \
-    F(UINT(version_t), lacks) /* reported corrupt: check local data from here on first, or 0 */ \
-    F(UINT(node_id), source)  /* the receiver itself to verify without copying */               \
-    F(BOOL, trusted)          /* the source is healthy, so it wins any conflict */              \
-    F(UINT(version_t), last)  /* the tablet's last version in the log */                        \
-    F(UINT(version_t), next)  /* first version not yet visible, or 0 */                         \
-    F(UINT(version_t), prev)  /* predecessor of next; anything in between was declared lost */  \
-    /* The next four fields apply only to a replica that is catching up. */                     \
-    F(BOOL, catching)                                                                           \
-    F(UINT(version_t), missed) /* last version it must have before verifying */                 \
-    F(UINT(version_t), prove)  /* report the digest chain up to this version */                 \
-    F(BOOL, chain_known)                                                                        \
-    F(RAW(struct digest), chain)     /* expected value, if chain_known */                       \
+#define MSG_CLONE_FIELDS(F)                                                                    \
+    F(UINT(node_id), node)                                                                     \
+    F(UINT(uint64_t), epoch)                                                                   \
+    F(UINT(tablet_id), tablet)                                                                 \
+    F(UINT(table_id), table)                                                                   \
+    F(UINT(uint64_t), round)                                                                   \
+    F(UINT(version_t),                                                                         \
+      check_from)            /* reported corrupt: check local data from here on first, or 0 */ \
+    F(UINT(node_id), source) /* the receiver itself to verify without copying */               \
+    F(BOOL, trusted)         /* the source is healthy, so it wins any conflict */              \
+    F(UINT(version_t), last) /* the tablet's last version in the log */                        \
+    F(UINT(version_t), next) /* first version not yet visible, or 0 */                         \
+    F(UINT(version_t), prev) /* predecessor of next; anything in between was declared lost */  \
+    /* The next four fields apply only to a replica that is catching up. */                    \
+    F(BOOL, catching_up)                                                                       \
+    F(UINT(version_t), missed)    /* last version it must have before verifying */             \
+    F(UINT(version_t), verify_to) /* report the digest chain up to this version */             \
+    F(BOOL, chain_known)                                                                       \
+    F(RAW(struct digest), chain)     /* expected value, if chain_known */                      \
     F(CHARS(ADDRESS_BYTES), address) /* the source's RPC address */
 MESSAGE_DECLARE(msg_clone, MSG_CLONE_FIELDS);
 
 enum clone_state {
-    CLONE_UNDER_WAY = 0, /* running or queued */
-    CLONE_DONE = 1,      /* the replica has everything the source had */
-    CLONE_FAILED = 2     /* another round may succeed */
+    CLONE_RUNNING = 0, /* running or queued */
+    CLONE_DONE = 1,    /* the replica has everything the source had */
+    CLONE_FAILED = 2   /* another round may succeed */
 };
 
 /* Errors: TG_FENCED (wrong node or epoch), TG_BUSY (the queue is full), TG_CLOSED. */
-#define MSG_CLONE_REPLY_FIELDS(F)                                            \
-    F(RANGE(enum clone_state, 0, CLONE_FAILED), state)                       \
-    F(UINT(version_t), bound)   /* last bound version */                     \
-    F(UINT(version_t), damaged) /* first corrupt version found, or 0 */      \
-    F(UINT(version_t), proven)  /* version up to which chain was computed */ \
-    F(RAW(struct digest), chain)                                             \
-    F(UINT(uint64_t), bytes) /* copied so far in this round */               \
-    F(INT(int), err)         /* for CLONE_FAILED */                          \
+#define MSG_CLONE_REPLY_FIELDS(F)                                             \
+    F(RANGE(enum clone_state, 0, CLONE_FAILED), state)                        \
+    F(UINT(version_t), bound)    /* last bound version */                     \
+    F(UINT(version_t), corrupt)  /* first corrupt version found, or 0 */      \
+    F(UINT(version_t), verified) /* version up to which chain was computed */ \
+    F(RAW(struct digest), chain)                                              \
+    F(UINT(uint64_t), bytes) /* copied so far in this round */                \
+    F(INT(int), err)         /* for CLONE_FAILED */                           \
     F(CHARS(200), reason)
 MESSAGE_DECLARE(msg_clone_reply, MSG_CLONE_REPLY_FIELDS);
 

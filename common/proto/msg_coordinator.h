@@ -16,24 +16,24 @@ enum coordinator_admin {
     COORDINATOR_ADMIN_SET_ADDRESS = 6 /* id and addresses */
 };
 
-#define MSG_COORDINATOR_FIELDS(F)                                             \
-    F(RANGE(enum coordinator_admin, 0, COORDINATOR_ADMIN_SET_ADDRESS), order) \
-    F(RANGE(uint64_t, 0, UINT32_MAX), id)                                     \
-    F(UINT(uint64_t), nonce)                                                  \
-    F(CHARS(ADDRESS_BYTES), raft)                                             \
-    F(CHARS(ADDRESS_BYTES), rpc)                                              \
+#define MSG_COORDINATOR_FIELDS(F)                                              \
+    F(RANGE(enum coordinator_admin, 0, COORDINATOR_ADMIN_SET_ADDRESS), action) \
+    F(RANGE(uint64_t, 0, UINT32_MAX), id)                                      \
+    F(UINT(uint64_t), nonce)                                                   \
+    F(CHARS(ADDRESS_BYTES), raft)                                              \
+    F(CHARS(ADDRESS_BYTES), rpc)                                               \
     F(CHARS(ADDRESS_BYTES), http)
 MESSAGE_DECLARE(msg_coordinator, MSG_COORDINATOR_FIELDS);
 
 /* The leader's view of one coordinator. */
-#define COORDINATOR_FARE_FIELDS(F)                                                          \
-    F(RANGE(uint32_t, 0, 3), role) /* enum consensus_role; 0 if not in the configuration */ \
-    F(BOOL, alive)                 /* responded in the last few seconds */                  \
-    F(UINT(uint64_t), match_index)                                                          \
-    F(INT(int64_t), ahead_us) /* estimated clock offset from the leader; 0 if unknown */    \
-    F(RANGE(enum status_room, 0, STATUS_ROOM_NONE), room)                                   \
+#define COORDINATOR_HEALTH_FIELDS(F)                                                            \
+    F(RANGE(uint32_t, 0, 3), role) /* enum consensus_role; 0 if not in the configuration */     \
+    F(BOOL, alive)                 /* responded in the last few seconds */                      \
+    F(UINT(uint64_t), match_index)                                                              \
+    F(INT(int64_t), clock_offset_us) /* estimated clock offset from the leader; 0 if unknown */ \
+    F(RANGE(enum status_disk, 0, STATUS_DISK_FULL), disk)                                       \
     F(UINT(uint64_t), disk_free_bytes)
-RECORD_DECLARE(coordinator_fare, COORDINATOR_FARE_FIELDS);
+RECORD_DECLARE(coordinator_health, COORDINATOR_HEALTH_FIELDS);
 
 /* Errors: TG_REFUSED (another change is in flight, the quorum would be lost, the node to add is not
  * waiting, or its data directory may not rejoin), TG_EXISTS (id or address taken), TG_NOT_FOUND. */
@@ -44,7 +44,7 @@ RECORD_DECLARE(coordinator_fare, COORDINATOR_FARE_FIELDS);
     F(CHARS(UUID_BYTES), cluster_uuid)                      \
     F(RECORD(coordinator_infos), coordinators)              \
     /* Parallel to coordinators.list. */                    \
-    F(ARRAY(RECORD(coordinator_fare), fare_count, COORDINATORS_MAX), fares)
+    F(ARRAY(RECORD(coordinator_health), health_count, COORDINATORS_MAX), health)
 MESSAGE_DECLARE(msg_coordinator_reply, MSG_COORDINATOR_REPLY_FIELDS);
 
 #endif

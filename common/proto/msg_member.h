@@ -10,7 +10,7 @@
 enum { UUID_BYTES = 37 };
 
 #define MSG_REGISTER_FIELDS(F)                                               \
-    F(UINT(node_id), wanted) /* 0 for any id */                              \
+    F(UINT(node_id), requested_id) /* 0 for any id */                        \
     F(CHARS(UUID_BYTES), node_uuid)                                          \
     F(CHARS(UUID_BYTES), cluster_uuid) /* "" if the data directory is new */ \
     F(UINT(uint64_t), previous_nonce)  /* 0 if the data directory is new */  \
@@ -35,13 +35,13 @@ enum {
     HEARTBEAT_LIVE_MAX = 8192,
     HEARTBEAT_STAGED_MAX = 4096,
     HEARTBEAT_TABLETS_MAX = 4096,
-    HEARTBEAT_DAMAGED_MAX = 64
+    HEARTBEAT_CORRUPT_MAX = 64
 };
 
-#define DAMAGED_VERSION_FIELDS(F) \
+#define CORRUPT_VERSION_FIELDS(F) \
     F(UINT(tablet_id), tablet)    \
     F(UINT(version_t), version)
-RECORD_DECLARE(damaged_version, DAMAGED_VERSION_FIELDS);
+RECORD_DECLARE(corrupt_version, CORRUPT_VERSION_FIELDS);
 
 #define MSG_HEARTBEAT_FIELDS(F)                                                         \
     F(UINT(node_id), node)                                                              \
@@ -55,7 +55,7 @@ RECORD_DECLARE(damaged_version, DAMAGED_VERSION_FIELDS);
     F(UINT(uint64_t), disk_free_bytes)                                                  \
     F(UINT(uint64_t), disk_total_bytes)                                                 \
     /* Bound versions whose data is corrupt. */                                         \
-    F(LIST(RECORD(damaged_version), damaged_count, HEARTBEAT_DAMAGED_MAX), damaged)
+    F(LIST(RECORD(corrupt_version), corrupt_count, HEARTBEAT_CORRUPT_MAX), corrupt)
 MESSAGE_DECLARE(msg_heartbeat, MSG_HEARTBEAT_FIELDS);
 
 #define MSG_HEARTBEAT_REPLY_FIELDS(F)                                                         \

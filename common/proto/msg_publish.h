@@ -41,7 +41,7 @@ MESSAGE_DECLARE(msg_publish, MSG_PUBLISH_FIELDS);
 
 enum publish_status {
     PUBLISH_BOUND = 0,   /* durably bound, now or earlier */
-    PUBLISH_BEHIND = 1,  /* the replica's last bound version is not prev */
+    PUBLISH_LAGGING = 1, /* the replica's last bound version is not prev */
     PUBLISH_MISSING = 2, /* a rowset is missing or unsealed */
     PUBLISH_DIGEST = 3,  /* a rowset's digest does not match */
     PUBLISH_FAILED = 4   /* storage error; retry */

@@ -35,7 +35,8 @@ MESSAGE_DECLARE(msg_read_point, MSG_READ_POINT_FIELDS);
 
 #define READ_POINT_TABLET_FIELDS(F)                                                             \
     F(UINT(tablet_id), tablet)                                                                  \
-    F(UINT(version_t), need) /* last version up to the read's that wrote the tablet (rule 1) */ \
+    F(UINT(version_t),                                                                          \
+      required_version)      /* last version up to the read's that wrote the tablet (rule 1) */ \
     F(UINT(uint32_t), ready) /* number of replicas that are not lagging; they come first */     \
     F(ARRAY(UINT(node_id), replica_count, REPLICAS_MAX), replicas)
 RECORD_DECLARE(read_point_tablet, READ_POINT_TABLET_FIELDS);
@@ -87,7 +88,7 @@ enum read_tablet_mode {
 #define MSG_READ_TABLET_FIELDS(F)                                                        \
     F(UINT(tablet_id), tablet)                                                           \
     F(UINT(version_t), version)                                                          \
-    F(UINT(version_t), need)                                                             \
+    F(UINT(version_t), required_version)                                                 \
     F(UINT(version_t), after)                                                            \
     F(RANGE(enum read_tablet_mode, 0, READ_TABLET_CHANGES), mode)                        \
     F(RECORD(schema), schema)                                                            \

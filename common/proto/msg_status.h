@@ -6,26 +6,26 @@
 #include "common/model/ids.h"
 #include "common/proto/msg_member.h"
 
-/* Startup phase. All but STATUS_SERVES imply an empty data directory. */
+/* Startup phase. All but STATUS_SERVING imply an empty data directory. */
 enum status_phase {
-    STATUS_SERVES = 0, /* running Raft */
-    STATUS_LOOKS = 1,  /* asking its peers whether a cluster exists */
-    STATUS_READY = 2,  /* every peer has confirmed that none does */
-    STATUS_JOINS = 3   /* waiting to be added to an existing cluster */
+    STATUS_SERVING = 0,     /* running Raft */
+    STATUS_DISCOVERING = 1, /* asking its peers whether a cluster exists */
+    STATUS_READY = 2,       /* every peer has confirmed that none does */
+    STATUS_JOINING = 3      /* waiting to be added to an existing cluster */
 };
 
 /* Free space on the disk that holds the Raft log. */
-enum status_room {
-    STATUS_ROOM_FREE = 0,
-    STATUS_ROOM_RESERVE = 1, /* only the reserve is left: new work is rejected (rule 19) */
-    STATUS_ROOM_NONE = 2
+enum status_disk {
+    STATUS_DISK_OK = 0,
+    STATUS_DISK_LOW = 1, /* only the reserve is left: new work is rejected (rule 19) */
+    STATUS_DISK_FULL = 2
 };
 
-#define COORDINATOR_INFO_FIELDS(F)                                     \
-    F(UINT(uint64_t), id)                                              \
-    F(RANGE(uint32_t, 0, 3), standing) /* enum coordinator_standing */ \
-    F(CHARS(ADDRESS_BYTES), raft)                                      \
-    F(CHARS(ADDRESS_BYTES), rpc)                                       \
+#define COORDINATOR_INFO_FIELDS(F)                                 \
+    F(UINT(uint64_t), id)                                          \
+    F(RANGE(uint32_t, 0, 3), status) /* enum coordinator_status */ \
+    F(CHARS(ADDRESS_BYTES), raft)                                  \
+    F(CHARS(ADDRESS_BYTES), rpc)                                   \
     F(CHARS(ADDRESS_BYTES), http)
 RECORD_DECLARE(coordinator_info, COORDINATOR_INFO_FIELDS);
 
@@ -42,12 +42,12 @@ RECORD_DECLARE(coordinator_infos, COORDINATOR_INFOS_FIELDS);
     F(CHARS(UUID_BYTES), cluster_uuid) /* "" until the cluster is formed */                \
     F(UINT(uint64_t), term)                                                                \
     F(UINT(uint64_t), applied_index)                                                       \
-    F(UINT(uint64_t), last_stamp_us)                                                       \
-    F(RANGE(enum status_phase, 0, STATUS_JOINS), phase)                                    \
-    F(BOOL, of_cluster)        /* belongs to a cluster but has not applied its uuid yet */ \
+    F(UINT(uint64_t), last_timestamp_us)                                                   \
+    F(RANGE(enum status_phase, 0, STATUS_JOINING), phase)                                  \
+    F(BOOL, in_cluster)        /* belongs to a cluster but has not applied its uuid yet */ \
     F(UINT(uint64_t), nonce)   /* identifies the data directory while joining, else 0 */   \
     F(UINT(uint64_t), wall_us) /* the sender's clock */                                    \
-    F(RANGE(enum status_room, 0, STATUS_ROOM_NONE), room)                                  \
+    F(RANGE(enum status_disk, 0, STATUS_DISK_FULL), disk)                                  \
     F(UINT(uint64_t), disk_free_bytes)                                                     \
     F(RECORD(coordinator_infos), coordinators) /* as applied by the sender */
 MESSAGE_DECLARE(msg_status_reply, MSG_STATUS_REPLY_FIELDS);

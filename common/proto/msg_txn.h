@@ -26,12 +26,12 @@
     F(UINT(uint64_t), timeout_ms) /* 0 for the default */
 MESSAGE_DECLARE(msg_txn_begin, MSG_TXN_BEGIN_FIELDS);
 
-#define LOAD_PLAN_TABLET_FIELDS(F)                                                          \
-    F(UINT(tablet_id), tablet)                                                              \
-    /* Bitmasks refer to these slots. An empty slot holds 0 and counts as lagging. */       \
-    F(ARRAY(UINT(node_id), replica_count, REPLICAS_MAX), replicas)                          \
-    F(UINT(uint8_t), behind)   /* lagging slots, which do not count toward the quorum */    \
-    F(UINT(uint8_t), catching) /* lagging slots that are catching up and do receive data */ \
+#define LOAD_PLAN_TABLET_FIELDS(F)                                                             \
+    F(UINT(tablet_id), tablet)                                                                 \
+    /* Bitmasks refer to these slots. An empty slot holds 0 and counts as lagging. */          \
+    F(ARRAY(UINT(node_id), replica_count, REPLICAS_MAX), replicas)                             \
+    F(UINT(uint8_t), lagging)     /* lagging slots, which do not count toward the quorum */    \
+    F(UINT(uint8_t), catching_up) /* lagging slots that are catching up and do receive data */ \
     F(RANGE(uint8_t, 0, REPLICAS_MAX), quorum) /* sealed replicas required */
 RECORD_DECLARE(load_plan_tablet, LOAD_PLAN_TABLET_FIELDS);
 

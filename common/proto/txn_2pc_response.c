@@ -25,7 +25,7 @@ bool txn_label_is_valid(const char *label)
     return len > 0 && len < LABEL_BYTES;
 }
 
-void txn_2pc_refuse(struct msg_txn_2pc_reply *reply, const char *status, const char *text)
+void txn_2pc_set_error(struct msg_txn_2pc_reply *reply, const char *status, const char *text)
 {
     memset(reply, 0, sizeof *reply);
     snprintf(reply->status, sizeof reply->status, "%s", status);
@@ -41,7 +41,7 @@ refuse(struct msg_txn_2pc_reply *reply, const char *status, const char *format, 
     va_start(args, format);
     vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    txn_2pc_refuse(reply, status, text);
+    txn_2pc_set_error(reply, status, text);
     return false;
 }
 
@@ -76,9 +76,9 @@ bool txn_2pc_request(const char *db, const char *user, const struct txn_2pc_head
     bool is_begin = headers->operation != NULL && strcmp(headers->operation, "begin") == 0;
 
     memset(message, 0, sizeof *message);
-    if (headers->contradicted != NULL)
+    if (headers->conflicting != NULL)
         return refuse(reply, "INVALID_ARGUMENT", "header '%s' was sent twice with different values",
-                      headers->contradicted);
+                      headers->conflicting);
     if (strlen(db) >= sizeof message->db)
         return refuse(reply, "ANALYSIS_ERROR", ANALYSIS "unknown database, database=%s", db);
     if (is_begin && label[0] != '\0' && !txn_label_is_valid(label))

@@ -20,8 +20,8 @@ struct txn_2pc_headers {
     const char *operation; /* txn_operation */
     const char *txn_id;
     const char *label;
-    const char *timeout;      /* in seconds; begin only */
-    const char *contradicted; /* name of a header sent with conflicting values */
+    const char *timeout;     /* in seconds; begin only */
+    const char *conflicting; /* name of a header sent with conflicting values */
 };
 
 /* Fills message and returns true, or fills reply with the error and returns false. The caller sets
@@ -29,7 +29,7 @@ struct txn_2pc_headers {
 bool txn_2pc_request(const char *db, const char *user, const struct txn_2pc_headers *headers,
                      struct msg_txn_2pc *message, struct msg_txn_2pc_reply *reply);
 /* Fills reply with an error. */
-void txn_2pc_refuse(struct msg_txn_2pc_reply *reply, const char *status, const char *text);
+void txn_2pc_set_error(struct msg_txn_2pc_reply *reply, const char *status, const char *text);
 /* 1 to 128 of A-Z, a-z, 0-9, '-', '_', ':'. */
 bool txn_label_is_valid(const char *label);
 /* Appends {"status": ..., "msg": ...} and a newline. A begin also reports txn_id and label, even if

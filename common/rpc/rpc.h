@@ -14,7 +14,7 @@
 #include "common/net/loop.h"
 
 enum {
-    RPC_HEAD_BYTES_MAX = 8 * 1024 * 1024,
+    RPC_HEADER_BYTES_MAX = 8 * 1024 * 1024,
     RPC_PAYLOAD_BYTES_MAX = 32 * 1024 * 1024,
     RPC_CALLS_MAX = 4096, /* in flight per connection; further calls fail with TG_BUSY */
     /* Unsent bytes per connection; further calls fail with TG_BUSY. */
@@ -31,7 +31,7 @@ struct rpc_request;
 typedef void rpc_handler(void *ctx, struct rpc_request *request);
 
 uint16_t rpc_request_type(const struct rpc_request *request);
-struct slice rpc_request_head(const struct rpc_request *request);
+struct slice rpc_request_header(const struct rpc_request *request);
 struct slice rpc_request_payload(const struct rpc_request *request);
 /* Responds with err (0 or an enum tg_err) and copies of header and payload. The response is
  * discarded if the connection has closed. */
@@ -43,8 +43,8 @@ void rpc_request_reply_take(struct rpc_request *request, int err, struct buf *he
 /* Responds with an error; the caller receives text as rpc_reply.message. */
 void rpc_request_fail(struct rpc_request *request, int err, const char *text);
 /* Responds with a status, an error message ("" for none) and a copy of header. */
-void rpc_request_verdict(struct rpc_request *request, int err, const char *text,
-                         struct slice header);
+void rpc_request_reply_status(struct rpc_request *request, int err, const char *text,
+                              struct slice header);
 /* Responds with TG_CANCELED. */
 void rpc_request_drop(struct rpc_request *request);
 
@@ -73,7 +73,7 @@ struct rpc_reply {
     /* The server's status; TG_UNREACHABLE if the request was not sent; TG_TIMEOUT or TG_CLOSED if
      * it was sent and the outcome is unknown. */
     int err;
-    struct slice head; /* valid during the callback */
+    struct slice header; /* valid during the callback */
     struct slice payload;
     const char *message; /* error message, "" if none */
 };
@@ -93,7 +93,7 @@ void rpc_client_call_take(struct rpc_client *client, uint16_t type, struct buf *
  * a connection attempt after the minimum backoff and fails with TG_UNREACHABLE if that attempt
  * fails, or immediately if the current attempt has also lasted this long. With 0, the default,
  * calls wait until they time out. */
-void rpc_client_set_patience(struct rpc_client *client, uint64_t fail_fast_ms);
+void rpc_client_set_fail_fast(struct rpc_client *client, uint64_t fail_fast_ms);
 /* Call when a response came from the wrong node: a stale DNS record may have led to an IP address
  * that another node has taken over. Closes the connection if it is idle and was made by name, so
  * that the next call resolves again. Done automatically on TG_FENCED and TG_NOT_LEADER. */

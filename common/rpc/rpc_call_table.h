@@ -20,7 +20,7 @@ struct rpc_call {
     uint16_t type;
     int err;            /* RPC_CALL_FAILED */
     const char *reason; /* RPC_CALL_FAILED */
-    struct buf head;
+    struct buf header;
     struct buf payload;
     rpc_done *done;
     void *data;

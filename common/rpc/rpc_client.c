@@ -73,7 +73,7 @@ static void rpc_client_release(struct rpc_client *client)
 static void rpc_client_finish(struct rpc_call *call, const struct rpc_reply *reply)
 {
     call->done(call->data, reply);
-    buf_close(&call->head);
+    buf_close(&call->header);
     buf_close(&call->payload);
     free(call);
 }
@@ -87,7 +87,7 @@ static void rpc_client_finish_err(struct rpc_call *call, int err, const char *me
 static void rpc_client_remove_call(struct rpc_client *client, struct rpc_call *call)
 {
     if (call->state == RPC_CALL_WAITING)
-        client->waiting_bytes -= call->head.len + call->payload.len;
+        client->waiting_bytes -= call->header.len + call->payload.len;
     rpc_call_list_remove(call->state == RPC_CALL_WAITING ? &client->waiting : &client->sent, call);
     rpc_call_table_remove(&client->table, call);
 }
@@ -100,7 +100,7 @@ static void rpc_client_fail_all(struct rpc_client *client, struct rpc_call_list 
     *list = (struct rpc_call_list){0};
     for (struct rpc_call *call = all.first; call != NULL; call = call->next) {
         if (call->state == RPC_CALL_WAITING)
-            client->waiting_bytes -= call->head.len + call->payload.len;
+            client->waiting_bytes -= call->header.len + call->payload.len;
         if (call->state != RPC_CALL_FAILED)
             rpc_call_table_remove(&client->table, call);
     }
@@ -176,7 +176,7 @@ static void rpc_client_send(struct rpc_client *client, struct rpc_call *call)
     struct rpc_frame frame = {.type = call->type, .id = call->id};
     call->state = RPC_CALL_SENT;
     rpc_call_list_append(&client->sent, call);
-    rpc_link_send(&client->link->link, &frame, &call->head, &call->payload);
+    rpc_link_send(&client->link->link, &frame, &call->header, &call->payload);
 }
 
 static bool rpc_client_should_fail_fast(const struct rpc_client *client)
@@ -238,7 +238,7 @@ static void rpc_client_on_up(void *data)
     while (client->waiting.first != NULL) {
         struct rpc_call *call = client->waiting.first;
         rpc_call_list_remove(&client->waiting, call);
-        client->waiting_bytes -= call->head.len + call->payload.len;
+        client->waiting_bytes -= call->header.len + call->payload.len;
         rpc_client_send(client, call);
     }
 }
@@ -255,7 +255,7 @@ static void rpc_client_on_frame(void *data, const struct rpc_frame *frame, uint8
             memcpy(text, frame->text.data, frame->text.len);
         text[frame->text.len] = '\0';
         struct rpc_reply reply = {
-            .err = frame->err, .head = frame->head, .payload = frame->payload, .message = text};
+            .err = frame->err, .header = frame->header, .payload = frame->payload, .message = text};
         rpc_client_remove_call(client, call);
         if (reply.err == TG_FENCED || reply.err == TG_NOT_LEADER)
             rpc_client_reresolve(client);
@@ -361,17 +361,18 @@ void rpc_client_call_take(struct rpc_client *client, uint16_t type, struct buf *
     call->done = done;
     call->data = data;
     if (header != NULL)
-        call->head = *header;
+        call->header = *header;
     if (payload != NULL)
         call->payload = *payload;
     if (header != NULL)
         buf_init(header);
     if (payload != NULL)
         buf_init(payload);
-    size_t bytes = call->head.len + call->payload.len;
-    if (call->head.err != 0 || call->payload.err != 0) {
+    size_t bytes = call->header.len + call->payload.len;
+    if (call->header.err != 0 || call->payload.err != 0) {
         rpc_client_reject(client, call, TG_NOMEM, "could not build request: out of memory");
-    } else if (call->head.len > RPC_HEAD_BYTES_MAX || call->payload.len > RPC_PAYLOAD_BYTES_MAX) {
+    } else if (call->header.len > RPC_HEADER_BYTES_MAX ||
+               call->payload.len > RPC_PAYLOAD_BYTES_MAX) {
         rpc_client_reject(client, call, TG_TOO_LARGE, "request exceeds the maximum frame size");
     } else if (rpc_client_queued_bytes(client) + bytes > RPC_QUEUED_BYTES_MAX) {
         rpc_client_reject(client, call, TG_BUSY, "send queue to this node is full");
@@ -407,7 +408,7 @@ void rpc_client_call(struct rpc_client *client, uint16_t type, struct slice head
     rpc_client_call_take(client, type, &header_copy, &payload_copy, timeout_ms, done, data);
 }
 
-void rpc_client_set_patience(struct rpc_client *client, uint64_t fail_fast_ms)
+void rpc_client_set_fail_fast(struct rpc_client *client, uint64_t fail_fast_ms)
 {
     client->fail_fast_ms = fail_fast_ms;
 }

@@ -17,7 +17,7 @@ enum {
 
 static uint64_t rpc_frame_header_sum(const struct rpc_frame *frame)
 {
-    uint64_t sum = checksum64(frame->head.data, frame->head.len);
+    uint64_t sum = checksum64(frame->header.data, frame->header.len);
     return frame->text.len == 0 ? sum : sum ^ checksum64(frame->text.data, frame->text.len);
 }
 
@@ -35,7 +35,7 @@ void rpc_frame_encode(const struct rpc_frame *frame, uint8_t preamble[RPC_FRAME_
     store_u64le(preamble + 8, frame->id);
     store_u32le(preamble + 16, (uint32_t)frame->err);
     store_u32le(preamble + 20, (uint32_t)frame->text.len);
-    store_u32le(preamble + 24, (uint32_t)frame->head.len);
+    store_u32le(preamble + 24, (uint32_t)frame->header.len);
     store_u32le(preamble + 28, (uint32_t)frame->payload.len);
     store_u64le(preamble + 32, rpc_frame_header_sum(frame));
     store_u64le(preamble + 40, rpc_frame_payload_sum(frame));
@@ -63,7 +63,7 @@ int rpc_frame_decode(const uint8_t preamble[RPC_FRAME_PREAMBLE_BYTES],
     frame->id = load_u64le(preamble + 8);
     frame->err = (int)load_u32le(preamble + 16);
     frame->text = slice_of(NULL, load_u32le(preamble + 20));
-    frame->head = slice_of(NULL, load_u32le(preamble + 24));
+    frame->header = slice_of(NULL, load_u32le(preamble + 24));
     frame->payload = slice_of(NULL, load_u32le(preamble + 28));
     out->header_sum = load_u64le(preamble + 32);
     out->payload_sum = load_u64le(preamble + 40);
@@ -73,7 +73,7 @@ int rpc_frame_decode(const uint8_t preamble[RPC_FRAME_PREAMBLE_BYTES],
         return rpc_frame_fail(TG_CORRUPT, "invalid error code in frame", reason);
     if (frame->text.len > RPC_FRAME_TEXT_BYTES_MAX)
         return rpc_frame_fail(TG_TOO_LARGE, "frame error message is too long", reason);
-    if (frame->head.len > RPC_HEAD_BYTES_MAX)
+    if (frame->header.len > RPC_HEADER_BYTES_MAX)
         return rpc_frame_fail(TG_TOO_LARGE, "frame header is too long", reason);
     if (frame->payload.len > RPC_PAYLOAD_BYTES_MAX)
         return rpc_frame_fail(TG_TOO_LARGE, "frame payload is too long", reason);
@@ -87,9 +87,9 @@ int rpc_frame_open(struct rpc_frame_preamble *preamble, const uint8_t *body, con
         frame->text.data = body;
         body += frame->text.len;
     }
-    if (frame->head.len > 0) {
-        frame->head.data = body;
-        body += frame->head.len;
+    if (frame->header.len > 0) {
+        frame->header.data = body;
+        body += frame->header.len;
     }
     if (frame->payload.len > 0)
         frame->payload.data = body;
@@ -136,7 +136,7 @@ static int rpc_reader_begin_body(struct rpc_reader *reader)
         return err;
     const struct rpc_frame *frame = &reader->preamble.frame;
     reader->body_received = 0;
-    reader->body_len = frame->text.len + frame->head.len + frame->payload.len;
+    reader->body_len = frame->text.len + frame->header.len + frame->payload.len;
     if (reader->body_len == 0)
         return 0;
     reader->body = malloc(reader->body_len);

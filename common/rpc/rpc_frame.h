@@ -40,7 +40,7 @@ struct rpc_frame {
     uint64_t id;
     int err;
     struct slice text;
-    struct slice head;
+    struct slice header;
     struct slice payload;
 };
 

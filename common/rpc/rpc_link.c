@@ -106,7 +106,7 @@ void rpc_link_send(struct rpc_link *link, struct rpc_frame *frame, struct buf *h
 {
     if (link->closing)
         return;
-    frame->head = header == NULL ? slice_of(NULL, 0) : slice_of(header->data, header->len);
+    frame->header = header == NULL ? slice_of(NULL, 0) : slice_of(header->data, header->len);
     frame->payload = payload == NULL ? slice_of(NULL, 0) : slice_of(payload->data, payload->len);
     uint8_t preamble[RPC_FRAME_PREAMBLE_BYTES];
     rpc_frame_encode(frame, preamble);

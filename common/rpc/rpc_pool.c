@@ -49,7 +49,7 @@ struct rpc_client *rpc_pool_client(struct rpc_pool *pool, uint64_t node, const c
         return found->client;
     if (rpc_client_open(pool->loop, address, pool->secret, &client, msg) != 0)
         return NULL;
-    rpc_client_set_patience(client, pool->patience_ms);
+    rpc_client_set_fail_fast(client, pool->fail_fast_ms);
     if (found == NULL && pool->count == RPC_POOL_NODES_MAX)
         found = least_recently_used(pool);
     if (found != NULL)

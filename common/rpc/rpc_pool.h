@@ -15,7 +15,7 @@ enum { RPC_POOL_NODES_MAX = 64, RPC_POOL_SECRET_BYTES = 256 };
 struct rpc_pool {
     struct loop *loop;
     char secret[RPC_POOL_SECRET_BYTES];
-    uint64_t patience_ms; /* fail-fast limit of new clients; 0 by default */
+    uint64_t fail_fast_ms; /* fail-fast limit of new clients; 0 by default */
     uint64_t uses;
     unsigned count;
     struct rpc_pool_node {

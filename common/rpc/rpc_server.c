@@ -54,9 +54,9 @@ uint16_t rpc_request_type(const struct rpc_request *request)
     return request->frame.type;
 }
 
-struct slice rpc_request_head(const struct rpc_request *request)
+struct slice rpc_request_header(const struct rpc_request *request)
 {
-    return request->frame.head;
+    return request->frame.header;
 }
 
 struct slice rpc_request_payload(const struct rpc_request *request)
@@ -66,7 +66,7 @@ struct slice rpc_request_payload(const struct rpc_request *request)
 
 static size_t rpc_request_bytes(const struct rpc_request *request)
 {
-    return request->frame.head.len + request->frame.payload.len;
+    return request->frame.header.len + request->frame.payload.len;
 }
 
 /* Backpressure: stop reading while the peer has too many pending requests or unread responses. */
@@ -106,7 +106,7 @@ static void rpc_request_send_response(struct rpc_request *request, int err, cons
         size_t header_len = header == NULL ? 0 : header->len;
         size_t payload_len = payload == NULL ? 0 : payload->len;
         const char *failure = NULL;
-        if (header_len > RPC_HEAD_BYTES_MAX || payload_len > RPC_PAYLOAD_BYTES_MAX) {
+        if (header_len > RPC_HEADER_BYTES_MAX || payload_len > RPC_PAYLOAD_BYTES_MAX) {
             frame.err = TG_TOO_LARGE;
             failure = "response exceeds the maximum frame size";
         } else if (connection->link.queued_bytes + header_len + payload_len >
@@ -156,8 +156,8 @@ void rpc_request_fail(struct rpc_request *request, int err, const char *text)
     rpc_request_send_response(request, err, text == NULL ? "" : text, NULL, NULL);
 }
 
-void rpc_request_verdict(struct rpc_request *request, int err, const char *text,
-                         struct slice header)
+void rpc_request_reply_status(struct rpc_request *request, int err, const char *text,
+                              struct slice header)
 {
     struct buf copy = BUF_INIT;
     if (request->connection != NULL)

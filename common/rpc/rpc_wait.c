@@ -24,13 +24,13 @@ static void finish(struct rpc_wait *wait, const struct rpc_reply *reply)
     if (!wait->completed) {
         wait->completed = true;
         wait->err = reply->err;
-        buf_append(&wait->header, reply->head.data, reply->head.len);
+        buf_append(&wait->header, reply->header.data, reply->header.len);
         buf_append(&wait->payload, reply->payload.data, reply->payload.len);
         if (wait->header.err != 0 || wait->payload.err != 0)
             wait->err = TG_NOMEM;
         tg_fail(&wait->msg, wait->err, "%s",
                 reply->message != NULL && reply->message[0] != 0 ? reply->message
-                                                                 : tg_err_sentence(wait->err));
+                                                                 : tg_strerror(wait->err));
         pthread_cond_signal(&wait->ended);
     }
     pthread_mutex_unlock(&wait->lock);
@@ -48,7 +48,7 @@ int rpc_wait_begin(struct rpc_wait *wait, struct loop *loop, void (*destroy)(str
 {
     pthread_condattr_t attributes;
 
-    TG_CHECK(!loop_is_here(loop));
+    TG_CHECK(!loop_is_current_thread(loop));
     wait->loop = loop;
     wait->end = (struct loop_end_watch){.ended = on_loop_end, .data = wait};
     wait->destroy = destroy;

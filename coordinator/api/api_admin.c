@@ -17,28 +17,28 @@ static const char *status_name(const struct coordinator_info *info)
 {
     static const char *const names[] = {"", "joins", "votes", "leaves"};
 
-    return info->standing < sizeof names / sizeof names[0] ? names[info->standing] : "";
+    return info->status < sizeof names / sizeof names[0] ? names[info->status] : "";
 }
 
-static const char *role_name(const struct coordinator_fare *health)
+static const char *role_name(const struct coordinator_health *health)
 {
     static const char *const names[] = {"none", "spare", "standby", "voter"};
 
     return health->role < sizeof names / sizeof names[0] ? names[health->role] : "";
 }
 
-static const char *disk_name(const struct coordinator_fare *health)
+static const char *disk_name(const struct coordinator_health *health)
 {
     static const char *const names[] = {"free", "reserve", "full"};
 
-    return names[health->room];
+    return names[health->disk];
 }
 
 static void print_coordinator(const struct msg_coordinator_reply *reply, uint32_t i,
                               struct json_writer *out)
 {
     const struct coordinator_info *info = &reply->coordinators.list[i];
-    const struct coordinator_fare *health = &reply->fares[i];
+    const struct coordinator_health *health = &reply->health[i];
 
     json_writer_object(out);
     json_member_uint(out, "id", info->id);
@@ -51,7 +51,7 @@ static void print_coordinator(const struct msg_coordinator_reply *reply, uint32_
     json_member_bool(out, "leads", info->id == reply->leader);
     json_member_uint(out, "log_index", health->match_index);
     json_writer_key(out, "clock_ahead_us");
-    json_writer_int(out, health->ahead_us);
+    json_writer_int(out, health->clock_offset_us);
     json_member_str(out, "disk", disk_name(health));
     json_writer_object_end(out);
 }
@@ -92,21 +92,21 @@ static void parse_coordinator_action(struct http_query *query, const char *actio
                                      struct msg_coordinator *message)
 {
     if (strcmp(action, "add") == 0)
-        message->order = COORDINATOR_ADMIN_ADD;
+        message->action = COORDINATOR_ADMIN_ADD;
     else if (strcmp(action, "set-address") == 0)
-        message->order = COORDINATOR_ADMIN_SET_ADDRESS;
+        message->action = COORDINATOR_ADMIN_SET_ADDRESS;
     else if (strcmp(action, "drop") == 0)
-        message->order = COORDINATOR_ADMIN_DROP;
+        message->action = COORDINATOR_ADMIN_DROP;
     else if (strcmp(action, "transfer") == 0)
-        message->order = COORDINATOR_ADMIN_TRANSFER;
+        message->action = COORDINATOR_ADMIN_TRANSFER;
     else
         http_query_fail(query, "unknown action '%s'; expected add, set-address, drop or transfer",
                         action);
     message->id = http_query_uint(query, "id", 0, UINT32_MAX, 0);
-    if (message->id == 0 && message->order != COORDINATOR_ADMIN_TRANSFER)
+    if (message->id == 0 && message->action != COORDINATOR_ADMIN_TRANSFER)
         http_query_fail(query, "parameter id is required and must not be 0");
-    if (message->order == COORDINATOR_ADMIN_ADD ||
-        message->order == COORDINATOR_ADMIN_SET_ADDRESS) {
+    if (message->action == COORDINATOR_ADMIN_ADD ||
+        message->action == COORDINATOR_ADMIN_SET_ADDRESS) {
         parse_address(query, "raft", message->raft);
         parse_address(query, "rpc", message->rpc);
         parse_address(query, "http", message->http);
@@ -116,7 +116,7 @@ static void parse_coordinator_action(struct http_query *query, const char *actio
 void api_coordinators(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
     struct api_request *request = api_request_accept(ctx, exchange);
-    struct msg_coordinator message = {.order = COORDINATOR_ADMIN_LIST};
+    struct msg_coordinator message = {.action = COORDINATOR_ADMIN_LIST};
 
     if (request == NULL)
         return;

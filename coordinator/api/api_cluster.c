@@ -86,7 +86,8 @@ static void on_status(void *data, const struct rpc_reply *reply)
 {
     struct status_probe *probe = data;
 
-    probe->responded = reply->err == 0 && msg_status_reply_decode(reply->head, &probe->status) == 0;
+    probe->responded =
+        reply->err == 0 && msg_status_reply_decode(reply->header, &probe->status) == 0;
     finish_one(probe->gather);
 }
 
@@ -103,7 +104,7 @@ static void on_cluster(void *data, const struct rpc_reply *response)
     struct gather *gather = data;
     struct msg_query_reply reply = {0};
 
-    if (response->err == 0 && msg_query_reply_decode(response->head, &reply) == 0)
+    if (response->err == 0 && msg_query_reply_decode(response->header, &reply) == 0)
         buf_append(&gather->cluster, reply.data.data, reply.data.len);
     msg_query_reply_close(&reply);
     finish_one(gather);

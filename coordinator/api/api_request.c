@@ -254,12 +254,12 @@ void api_respond_status(struct api_request *request, int status, const char *tex
 bool api_decode_reply(struct api_request *request, const struct rpc_reply *response,
                       record_type *type, void *reply)
 {
-    int err = response->err != 0 ? response->err : record_decode(type, response->head, reply);
+    int err = response->err != 0 ? response->err : record_decode(type, response->header, reply);
     struct tg_errmsg text;
 
     if (err == 0)
         return true;
-    const char *error = response->message[0] != '\0' ? response->message : tg_err_sentence(err);
+    const char *error = response->message[0] != '\0' ? response->message : tg_strerror(err);
     if (tg_err_retry_at_leader(err)) {
         respond_error(request, 503, 500, error);
     } else {

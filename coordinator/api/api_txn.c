@@ -22,14 +22,14 @@ static void on_reply(struct api_request *request, const struct rpc_reply *respon
     int err = response->err;
     struct msg_txn_2pc_reply reply;
 
-    if (err == 0 && msg_txn_2pc_reply_decode(response->head, &reply) != 0)
+    if (err == 0 && msg_txn_2pc_reply_decode(response->header, &reply) != 0)
         err = TG_UNKNOWN_OUTCOME;
     if (err == 0) {
         respond(request, 200, &reply);
     } else if (tg_err_may_have_applied(err)) {
         http_exchange_abort(request->exchange);
     } else {
-        txn_2pc_refuse(&reply, "INTERNAL_ERROR", error[0] != '\0' ? error : tg_err_sentence(err));
+        txn_2pc_set_error(&reply, "INTERNAL_ERROR", error[0] != '\0' ? error : tg_strerror(err));
         respond(request, tg_err_http_status(err), &reply);
     }
 }
@@ -43,8 +43,8 @@ void api_txn_2pc(struct api_request *request, const char *db)
         .txn_id = http_request_header(http, "txn_id"),
         .label = http_request_header(http, "label"),
         .timeout = http_request_header(http, "timeout"),
-        .contradicted =
-            http_request_contradiction(http, txn_2pc_header_names, TXN_2PC_HEADER_COUNT),
+        .conflicting =
+            http_request_conflicting_header(http, txn_2pc_header_names, TXN_2PC_HEADER_COUNT),
     };
     struct msg_txn_2pc_reply refusal;
     struct tg_errmsg msg;

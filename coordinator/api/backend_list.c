@@ -36,7 +36,7 @@ static void on_refreshed(void *data, const struct rpc_reply *response)
 
     list->waiting = NULL;
     list->waiting_count = 0;
-    if (response->err == 0 && msg_backends_reply_decode(response->head, &reply) == 0) {
+    if (response->err == 0 && msg_backends_reply_decode(response->header, &reply) == 0) {
         list->backends = reply;
         list->from_leader = true;
         list->updated_ms = loop_now_ms(list->link->loop);

@@ -7,16 +7,16 @@
 #include "coordinator/apply/handlers.h"
 
 /* Sanity limits for batch headers. Timestamps must fit the upper 52 bits of a clock reading. */
-#define STAMP_MAX            (UINT64_C(1) << 52)
+#define TIMESTAMP_MAX        (UINT64_C(1) << 52)
 #define ELAPSED_DELTA_MAX_MS (UINT64_C(1) << 40)
 
 int state_begin_batch(struct state *state, const struct batch_header *header)
 {
-    if ((header->stamp_us <= state->stamp_us && !MUTANT(9)) || header->stamp_us >= STAMP_MAX ||
-        header->elapsed_delta_ms > ELAPSED_DELTA_MAX_MS)
+    if ((header->timestamp_us <= state->timestamp_us && !MUTANT(9)) ||
+        header->timestamp_us >= TIMESTAMP_MAX || header->elapsed_delta_ms > ELAPSED_DELTA_MAX_MS)
         return TG_INVALID;
-    state->stamp_us = header->stamp_us;
-    state->batch_next_us = header->stamp_us;
+    state->timestamp_us = header->timestamp_us;
+    state->batch_next_us = header->timestamp_us;
     state->elapsed_ms += header->elapsed_delta_ms;
     return 0;
 }
@@ -24,7 +24,7 @@ int state_begin_batch(struct state *state, const struct batch_header *header)
 static bool replay_statement(const struct state *state, const struct request_key *key,
                              struct apply_result *result)
 {
-    const struct done_statement *done = statements_find(&state->statements, key);
+    const struct applied_statement *done = statements_find(&state->statements, key);
     if (done == NULL)
         return false;
     result->repeated = true;
@@ -60,7 +60,7 @@ void state_apply(struct state *state, const struct command *command, struct appl
     TG_CHECK(result->err == 0 ||
              (state->batch_next_us == next_us && state->next_rowset == next_rowset));
     if (key != NULL && result->err == 0)
-        *statements_add(&state->statements) = (struct done_statement){
+        *statements_add(&state->statements) = (struct applied_statement){
             .key = *key, .table = result->table, .txn = result->txn, .time_us = result->time_us};
     state_raise_low_water(state);
 }

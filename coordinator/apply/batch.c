@@ -13,7 +13,7 @@ void batch_begin(const struct batch_header *header, struct buf *out)
     buf_append_u8(out, COMMAND_FORMAT);
     buf_append(out, "\0\0\0", 3);
     buf_append_u32le(out, header->count);
-    buf_append_u64le(out, header->stamp_us);
+    buf_append_u64le(out, header->timestamp_us);
     buf_append_u64le(out, header->elapsed_delta_ms);
 }
 
@@ -35,7 +35,7 @@ int batch_decode_header(struct cursor *cursor, struct batch_header *header)
             cursor_fail(cursor, TG_CORRUPT);
     }
     *header = (struct batch_header){.count = cursor_u32le(cursor)};
-    header->stamp_us = cursor_u64le(cursor);
+    header->timestamp_us = cursor_u64le(cursor);
     header->elapsed_delta_ms = cursor_u64le(cursor);
     if (header->count > BATCH_COMMANDS_MAX)
         cursor_fail(cursor, TG_CORRUPT);
@@ -69,7 +69,7 @@ static const char *decode_error(int err)
 {
     return err == TG_UNSUPPORTED ? "it was written by an incompatible version; run the same "
                                    "version as the other coordinators"
-                                 : tg_err_sentence(err);
+                                 : tg_strerror(err);
 }
 
 int batch_apply(struct state *state, struct slice bytes, struct apply_result *results,
@@ -85,7 +85,7 @@ int batch_apply(struct state *state, struct slice bytes, struct apply_result *re
                        decode_error(err));
     *count = header.count;
     if (state_begin_batch(state, &header) != 0) {
-        skip_batch(results, results_max, header.count, header.stamp_us);
+        skip_batch(results, results_max, header.count, header.timestamp_us);
         return 0;
     }
     struct apply_result discarded = {0};

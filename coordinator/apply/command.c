@@ -11,7 +11,7 @@
 /* RPC messages have a separate layout in the log, so that an RPC can change without changing the
  * log format. */
 #define LOGGED_REGISTER_FIELDS(F)      \
-    F(UINT(node_id), wanted)           \
+    F(UINT(node_id), requested_id)     \
     F(CHARS(UUID_BYTES), node_uuid)    \
     F(CHARS(UUID_BYTES), cluster_uuid) \
     F(UINT(uint64_t), previous_nonce)  \

@@ -49,7 +49,7 @@ RECORD_DECLARE(limits, LIMITS_FIELDS);
     F(UINT(uint64_t), epoch) /* NODE_DROP: refused if the node has registered again */ \
     F(BOOL, drain)           /* NODE_DRAIN: false cancels */
 
-/* COORDINATOR_FOUND lists a founding member from the Raft configuration, and SET_ADDRESS records
+/* COORDINATOR_BOOTSTRAP lists a founding member from the Raft configuration, and SET_ADDRESS records
  * that a coordinator has moved. For the others see coordinator/state/coordinators.h; PROMOTE, DROP
  * and GONE use only the id. */
 #define COMMAND_COORDINATOR_FIELDS(F)                                         \
@@ -131,24 +131,24 @@ RECORD_DECLARE(visible_txn, VISIBLE_TXN_FIELDS);
 #define COMMAND_VISIBLE_FIELDS(F) F(LIST(INLINE(visible_txn), count, BATCH_BYTES_MAX), txns)
 
 /* Evicts finished transactions whose labels have expired. */
-#define COMMAND_FORGET_FIELDS(F) F(LIST(UINT(txn_id), count, BATCH_BYTES_MAX), txns)
+#define COMMAND_EVICT_FIELDS(F) F(LIST(UINT(txn_id), count, BATCH_BYTES_MAX), txns)
 
 /* ---- Replicas (see coordinator/state/replica.h) ---- */
 
 /* A replica could not bind a transaction. */
-#define COMMAND_BEHIND_FIELDS(F) \
-    F(UINT(tablet_id), tablet)   \
-    F(UINT(node_id), node)       \
+#define COMMAND_LAGGING_FIELDS(F) \
+    F(UINT(tablet_id), tablet)    \
+    F(UINT(node_id), node)        \
     F(UINT(txn_id), txn)
 
-/* REPLICA_LACKS: a bound version is corrupt or missing. REPLICA_CATCH resumes writes. */
+/* REPLICA_LACKS: a bound version is corrupt or missing. REPLICA_CATCH_UP resumes writes. */
 #define COMMAND_REPLICA_FIELDS(F) \
     F(UINT(tablet_id), tablet)    \
     F(UINT(node_id), node)        \
     F(UINT(version_t), version) /* REPLICA_LACKS only */
 
 /* A repaired replica presents its version chain, and is healthy if that matches. */
-#define COMMAND_PROVEN_FIELDS(F)                                               \
+#define COMMAND_VERIFY_FIELDS(F)                                               \
     F(UINT(tablet_id), tablet)                                                 \
     F(UINT(node_id), node)                                                     \
     F(UINT(version_t), bound)   /* its last bound version */                   \
@@ -187,7 +187,7 @@ RECORD_DECLARE(visible_txn, VISIBLE_TXN_FIELDS);
         X(NODE_DRAIN, 50, node, apply_node_drain, 1)                                               \
         X(NODE_DROP, 51, node, apply_node_drop, 1)                                                 \
     BODY(coordinator, COMMAND_COORDINATOR_FIELDS, )                                                \
-        X(COORDINATOR_FOUND, 40, coordinator, apply_coordinator_found, 1)                          \
+        X(COORDINATOR_BOOTSTRAP, 40, coordinator, apply_coordinator_bootstrap, 1)                          \
         X(COORDINATOR_ADD, 41, coordinator, apply_coordinator_add, 1)                              \
         X(COORDINATOR_PROMOTE, 42, coordinator, apply_coordinator_promote, 1)                      \
         X(COORDINATOR_DROP, 43, coordinator, apply_coordinator_drop, 1)                            \
@@ -215,15 +215,15 @@ RECORD_DECLARE(visible_txn, VISIBLE_TXN_FIELDS);
     BODY(visible, COMMAND_VISIBLE_FIELDS, .bare = true)                                            \
         X(TXN_VISIBLE, 27, visible, apply_txn_visible, 1)                                          \
         X(TXN_CONFIRM, 28, visible, apply_txn_confirm, 1)                                          \
-    BODY(forget, COMMAND_FORGET_FIELDS, .bare = true)                                              \
-        X(FORGET, 30, forget, apply_forget, 1)                                                     \
-    BODY(behind, COMMAND_BEHIND_FIELDS, )                                                          \
-        X(REPLICA_BEHIND, 29, behind, apply_replica_behind, 1)                                     \
+    BODY(evict, COMMAND_EVICT_FIELDS, .bare = true)                                              \
+        X(TXN_EVICT, 30, evict, apply_txn_evict, 1)                                                     \
+    BODY(lagging, COMMAND_LAGGING_FIELDS, )                                                          \
+        X(REPLICA_LAGGING, 29, lagging, apply_replica_lagging, 1)                                     \
     BODY(replica, COMMAND_REPLICA_FIELDS, )                                                        \
         X(REPLICA_LACKS, 31, replica, apply_replica_lacks, 1)                                      \
-        X(REPLICA_CATCH, 32, replica, apply_replica_catch, 1)                                      \
-    BODY(proven, COMMAND_PROVEN_FIELDS, )                                                          \
-        X(REPLICA_PROVEN, 60, proven, apply_replica_proven, 1)                                     \
+        X(REPLICA_CATCH_UP, 32, replica, apply_replica_catch_up, 1)                                      \
+    BODY(verify, COMMAND_VERIFY_FIELDS, )                                                          \
+        X(REPLICA_VERIFY, 60, verify, apply_replica_verify, 1)                                     \
     BODY(lost, COMMAND_LOST_FIELDS, )                                                              \
         X(DECLARE_LOST, 62, lost, apply_declare_lost, 1)                                           \
     BODY(move, COMMAND_MOVE_FIELDS, )                                                              \

@@ -9,7 +9,7 @@ static uint32_t voters(const struct coordinators *coordinators)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < coordinators->count; i++)
-        count += coordinators->list[i].standing == COORDINATOR_VOTES;
+        count += coordinators->list[i].status == COORDINATOR_VOTING;
     return count;
 }
 
@@ -22,7 +22,7 @@ static void copy_addresses(struct coordinator_record *record,
 }
 
 static void insert(struct coordinators *coordinators, const struct command_coordinator *command,
-                   enum coordinator_standing standing)
+                   enum coordinator_status standing)
 {
     TG_CHECK(coordinators->count < COORDINATORS_MAX);
     TG_CHECK(coordinators_find(coordinators, command->id) == NULL);
@@ -32,8 +32,8 @@ static void insert(struct coordinators *coordinators, const struct command_coord
     memmove(&coordinators->list[at + 1], &coordinators->list[at],
             (coordinators->count - at) * sizeof coordinators->list[0]);
     struct coordinator_record *record = &coordinators->list[at];
-    *record = (struct coordinator_record){
-        .id = command->id, .standing = standing, .nonce = command->nonce};
+    *record =
+        (struct coordinator_record){.id = command->id, .status = standing, .nonce = command->nonce};
     copy_addresses(record, command);
     coordinators->count++;
     coordinators->changes++;
@@ -57,7 +57,7 @@ static int check_no_other_change(const struct coordinators *coordinators, uint64
         return 0;
     return tg_fail(
         msg, TG_REFUSED, "coordinator %lu is still %s; only one change at a time is allowed",
-        (unsigned long)busy->id, busy->standing == COORDINATOR_JOINS ? "joining" : "leaving");
+        (unsigned long)busy->id, busy->status == COORDINATOR_JOINING ? "joining" : "leaving");
 }
 
 static int check_addresses(const struct coordinators *coordinators,
@@ -76,8 +76,8 @@ static int check_addresses(const struct coordinators *coordinators,
     return 0;
 }
 
-int apply_coordinator_found(struct state *state, const struct command_coordinator *command,
-                            struct apply_result *result)
+int apply_coordinator_bootstrap(struct state *state, const struct command_coordinator *command,
+                                struct apply_result *result)
 {
     if (command->id == 0 || command->id >= UINT32_MAX)
         return tg_fail(&result->msg, TG_INVALID, "coordinator id must be between 1 and %u",
@@ -88,7 +88,7 @@ int apply_coordinator_found(struct state *state, const struct command_coordinato
     }
     int err = check_capacity(&state->coordinators, &result->msg);
     if (err == 0)
-        insert(&state->coordinators, command, COORDINATOR_VOTES);
+        insert(&state->coordinators, command, COORDINATOR_VOTING);
     return err;
 }
 
@@ -98,7 +98,7 @@ int apply_coordinator_add(struct state *state, const struct command_coordinator 
     struct coordinators *coordinators = &state->coordinators;
     const struct coordinator_record *existing = coordinators_find(coordinators, command->id);
     if (existing != NULL && existing->nonce == command->nonce && command->nonce != 0 &&
-        existing->standing != COORDINATOR_LEAVES) {
+        existing->status != COORDINATOR_LEAVING) {
         result->repeated = true;
         return 0;
     }
@@ -116,7 +116,7 @@ int apply_coordinator_add(struct state *state, const struct command_coordinator 
     if (err == 0)
         err = check_capacity(coordinators, &result->msg);
     if (err == 0)
-        insert(coordinators, command, COORDINATOR_JOINS);
+        insert(coordinators, command, COORDINATOR_JOINING);
     return err;
 }
 
@@ -136,13 +136,13 @@ int apply_coordinator_promote(struct state *state, const struct command_coordina
     int err = find(state, command->id, &record, &result->msg);
     if (err != 0)
         return err;
-    if (record->standing == COORDINATOR_LEAVES)
+    if (record->status == COORDINATOR_LEAVING)
         return tg_fail(&result->msg, TG_STALE, "coordinator %lu is leaving",
                        (unsigned long)command->id);
-    result->repeated = record->standing == COORDINATOR_VOTES;
+    result->repeated = record->status == COORDINATOR_VOTING;
     if (!result->repeated)
         state->coordinators.changes++;
-    record->standing = COORDINATOR_VOTES;
+    record->status = COORDINATOR_VOTING;
     return 0;
 }
 
@@ -150,7 +150,7 @@ int apply_coordinator_drop(struct state *state, const struct command_coordinator
                            struct apply_result *result)
 {
     struct coordinator_record *record;
-    if (coordinators_is_gone(&state->coordinators, command->id)) {
+    if (coordinators_was_removed(&state->coordinators, command->id)) {
         result->repeated = true;
         return 0;
     }
@@ -159,14 +159,14 @@ int apply_coordinator_drop(struct state *state, const struct command_coordinator
         err = check_no_other_change(&state->coordinators, command->id, &result->msg);
     if (err != 0)
         return err;
-    if (record->standing == COORDINATOR_VOTES && voters(&state->coordinators) == 1)
+    if (record->status == COORDINATOR_VOTING && voters(&state->coordinators) == 1)
         return tg_fail(&result->msg, TG_REFUSED,
                        "cannot drop coordinator %lu: it is the only voter",
                        (unsigned long)command->id);
-    result->repeated = record->standing == COORDINATOR_LEAVES;
+    result->repeated = record->status == COORDINATOR_LEAVING;
     if (!result->repeated)
         state->coordinators.changes++;
-    record->standing = COORDINATOR_LEAVES;
+    record->status = COORDINATOR_LEAVING;
     return 0;
 }
 
@@ -175,7 +175,7 @@ int apply_coordinator_gone(struct state *state, const struct command_coordinator
 {
     struct coordinators *coordinators = &state->coordinators;
     struct coordinator_record *record;
-    if (coordinators_is_gone(coordinators, command->id)) {
+    if (coordinators_was_removed(coordinators, command->id)) {
         result->repeated = true;
         return 0;
     }

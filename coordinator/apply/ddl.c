@@ -199,7 +199,7 @@ int apply_create_table(struct state *state, const struct command_create_table *c
         return err;
 
     table = build_table(state, database, command);
-    place_replicas(&state->members.placement_turn, candidates, available, table);
+    place_replicas(&state->members.placement_cursor, candidates, available, table);
     catalog_add_table(&state->catalog, table);
     for (uint32_t i = 0; i < table->bucket_count; i++)
         catalog_add_tablet(&state->catalog, table->tablets[i]);

@@ -50,7 +50,7 @@ static void bump_placement_epoch(struct state *state, struct tablet *tablet)
 static void remove_replica(struct state *state, struct tablet *tablet, unsigned slot)
 {
     TG_CHECK(slot < tablet->replica_count && tablet->replicas[slot].node != 0);
-    state->catalog.behind_count -= tablet->replicas[slot].behind;
+    state->catalog.lagging_count -= tablet->replicas[slot].lagging;
     tablet->replicas[slot] = (struct replica){0};
     catalog_update_lagging(&state->catalog, tablet);
     while (tablet->replica_count > 1 && tablet->replicas[tablet->replica_count - 1].node == 0)
@@ -107,11 +107,11 @@ int apply_replica_add(struct state *state, const struct command_move *command,
             tablet->id, __builtin_popcount(tablet_all(tablet)), tablet->table->replication);
 
     tablet->replicas[slot] = (struct replica){
-        .node = command->node, .behind = true, .joining = true, .behind_version = 1};
+        .node = command->node, .lagging = true, .joining = true, .first_missing = 1};
     tablet->generation++; /* the node may have held, and since deleted, an earlier replica */
     if (slot == tablet->replica_count)
         tablet->replica_count++;
-    state->catalog.behind_count++;
+    state->catalog.lagging_count++;
     catalog_update_lagging(&state->catalog, tablet);
     clear_slot(state, tablet, slot);
     bump_placement_epoch(state, tablet);
@@ -125,7 +125,7 @@ static int check_remove(const struct state *state, const struct tablet *tablet, 
                         struct tg_errmsg *msg)
 {
     const struct replica *replica = &tablet->replicas[slot];
-    unsigned others = tablet_good(tablet) & ~(1u << slot);
+    unsigned others = tablet_healthy(tablet) & ~(1u << slot);
     if (replica->joining)
         return 0;
     if (__builtin_popcount(others) < tablet->table->replication)

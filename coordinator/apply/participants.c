@@ -42,8 +42,8 @@ static struct member *insert(struct members *members, node_id node)
 
 static bool was_dropped(const struct members *members, const char *uuid)
 {
-    for (uint32_t i = 0; i < members->gone_count; i++) {
-        if (strcmp(members->gone[i], uuid) == 0)
+    for (uint32_t i = 0; i < members->dropped_count; i++) {
+        if (strcmp(members->dropped_uuids[i], uuid) == 0)
             return true;
     }
     return false;
@@ -61,14 +61,14 @@ static int check_new(const struct state *state, const struct msg_register *messa
                        "node %s is not registered, although its data directory belongs to this "
                        "cluster; start it with an empty directory",
                        message->node_uuid);
-    if (message->wanted != 0 && members_find(&state->members, message->wanted) != NULL)
+    if (message->requested_id != 0 && members_find(&state->members, message->requested_id) != NULL)
         return tg_fail(msg, TG_REFUSED,
                        "participant id %u belongs to another data directory; if that directory is "
                        "lost, start with --rejoin to fetch its data from the other participants",
-                       message->wanted);
-    if (message->wanted > NODE_ID_MAX)
-        return tg_fail(msg, TG_REFUSED, "participant id %u is larger than %d", message->wanted,
-                       NODE_ID_MAX);
+                       message->requested_id);
+    if (message->requested_id > NODE_ID_MAX)
+        return tg_fail(msg, TG_REFUSED, "participant id %u is larger than %d",
+                       message->requested_id, NODE_ID_MAX);
     if (state->members.count == NODES_MAX)
         return tg_fail(msg, TG_LIMIT, "too many participants (limit %d)", NODES_MAX);
     return 0;
@@ -79,9 +79,9 @@ static int check_new(const struct state *state, const struct msg_register *messa
 static int check_known(const struct member *member, const struct msg_register *message,
                        struct tg_errmsg *msg)
 {
-    if (message->wanted != 0 && message->wanted != member->node)
+    if (message->requested_id != 0 && message->requested_id != member->node)
         return tg_fail(msg, TG_REFUSED, "this data directory belongs to participant %u, not to %u",
-                       member->node, message->wanted);
+                       member->node, message->requested_id);
     if (message->previous_nonce != member->nonce && message->new_nonce != member->nonce)
         return tg_fail(msg, TG_FENCED,
                        "another process registered as participant %u with this data directory, or "
@@ -95,8 +95,8 @@ static int check_known(const struct member *member, const struct msg_register *m
  * --rejoin it would otherwise displace the running process. */
 static bool is_old_nonce(const struct member *member, uint64_t nonce)
 {
-    for (uint32_t i = 0; i < member->past_count; i++)
-        if (member->past[i] == nonce)
+    for (uint32_t i = 0; i < member->old_nonce_count; i++)
+        if (member->old_nonces[i] == nonce)
             return true;
     return false;
 }
@@ -105,9 +105,10 @@ static void remember_nonce(struct member *member)
 {
     if (member->nonce == 0)
         return;
-    memmove(member->past + 1, member->past, sizeof member->past - sizeof member->past[0]);
-    member->past[0] = member->nonce;
-    member->past_count += member->past_count < MEMBER_STARTS_KEPT;
+    memmove(member->old_nonces + 1, member->old_nonces,
+            sizeof member->old_nonces - sizeof member->old_nonces[0]);
+    member->old_nonces[0] = member->nonce;
+    member->old_nonce_count += member->old_nonce_count < MEMBER_STARTS_KEPT;
 }
 
 /* Finds the member that a rejoining participant replaces; *old is NULL if it registers as a new
@@ -117,23 +118,24 @@ static int check_rejoin(const struct state *state, const struct member *by_uuid,
                         struct tg_errmsg *msg)
 {
     *old = by_uuid;
-    if (by_uuid != NULL && ((message->wanted != 0 && message->wanted != by_uuid->node) ||
-                            is_old_nonce(by_uuid, message->new_nonce)))
+    if (by_uuid != NULL &&
+        ((message->requested_id != 0 && message->requested_id != by_uuid->node) ||
+         is_old_nonce(by_uuid, message->new_nonce)))
         return check_known(by_uuid, message, msg);
     if (by_uuid != NULL)
         return 0;
-    if (message->wanted == 0)
+    if (message->requested_id == 0)
         return tg_fail(msg, TG_REFUSED,
                        "this data directory is not registered; set participant_id to the "
                        "participant that it replaces");
-    *old = members_find(&state->members, message->wanted);
+    *old = members_find(&state->members, message->requested_id);
     if (*old != NULL && is_old_nonce(*old, message->new_nonce))
         return check_known(*old, message, msg);
-    if (*old == NULL && message->wanted <= state->members.dropped_high)
+    if (*old == NULL && message->requested_id <= state->members.dropped_high)
         return tg_fail(msg, TG_REFUSED,
                        "participant %u was dropped and cannot rejoin; start it with an empty "
                        "directory, without --rejoin",
-                       message->wanted);
+                       message->requested_id);
     return *old != NULL ? 0 : check_new(state, message, msg);
 }
 
@@ -210,7 +212,8 @@ static int register_member(struct state *state, const struct command_member *com
         return 0;
     }
     if (old == NULL)
-        old = insert(members, message->wanted != 0 ? message->wanted : next_free_id(members));
+        old = insert(members,
+                     message->requested_id != 0 ? message->requested_id : next_free_id(members));
     member = &members->list[old - members->list];
     memcpy(member->uuid, message->node_uuid, sizeof member->uuid);
     if (rejoin) {

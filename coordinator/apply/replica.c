@@ -24,15 +24,16 @@ static int find_replica(const struct state *state, tablet_id id, node_id node,
 static void report_missing(struct state *state, struct tablet *tablet, struct replica *replica,
                            version_t version, struct apply_result *result)
 {
-    result->repeated = replica->behind && !replica->catching && replica->behind_version <= version;
+    result->repeated =
+        replica->lagging && !replica->catching_up && replica->first_missing <= version;
     if (result->repeated)
         return;
     replica_mark_lagging(&state->catalog, tablet, replica, version);
     txn_finish_all_complete(state);
 }
 
-int apply_replica_behind(struct state *state, const struct command_behind *command,
-                         struct apply_result *result)
+int apply_replica_lagging(struct state *state, const struct command_lagging *command,
+                          struct apply_result *result)
 {
     struct tablet *tablet;
     struct replica *replica = NULL;
@@ -43,7 +44,7 @@ int apply_replica_behind(struct state *state, const struct command_behind *comma
     if (txn == NULL)
         return txn_fail_not_found(command->txn, &result->msg);
     version_t version = txn_table_version(txn, tablet->table->id);
-    if (version == 0 || tablet_need(tablet, version) != version)
+    if (version == 0 || tablet_required_version(tablet, version) != version)
         return tg_fail(&result->msg, TG_TXN_STATE,
                        "transaction [%" PRIu64 "] has no version of tablet %" PRIu64, txn->id,
                        tablet->id);
@@ -59,7 +60,8 @@ int apply_replica_lacks(struct state *state, const struct command_replica *comma
     int err = find_replica(state, command->tablet, command->node, &tablet, &replica, &result->msg);
     if (err != 0)
         return err;
-    if (command->version == 0 || tablet_need(tablet, command->version) != command->version)
+    if (command->version == 0 ||
+        tablet_required_version(tablet, command->version) != command->version)
         return tg_fail(&result->msg, TG_NOT_FOUND,
                        "version %" PRIu64 " did not touch tablet %" PRIu64, command->version,
                        tablet->id);
@@ -67,15 +69,15 @@ int apply_replica_lacks(struct state *state, const struct command_replica *comma
     return 0;
 }
 
-int apply_replica_catch(struct state *state, const struct command_replica *command,
-                        struct apply_result *result)
+int apply_replica_catch_up(struct state *state, const struct command_replica *command,
+                           struct apply_result *result)
 {
     struct tablet *tablet;
     struct replica *replica = NULL;
     int err = find_replica(state, command->tablet, command->node, &tablet, &replica, &result->msg);
     if (err != 0)
         return err;
-    result->repeated = !replica->behind || replica->catching;
+    result->repeated = !replica->lagging || replica->catching_up;
     if (result->repeated)
         return 0;
     replica_start_catch_up(tablet, replica);
@@ -87,7 +89,7 @@ int apply_replica_catch(struct state *state, const struct command_replica *comma
  * version at or after the last missed one and before the tablet's next one, which also rules out
  * extra versions in between. If the tablet's chain is unknown, the first verified replica defines
  * it. */
-int apply_replica_proven(struct state *state, const struct command_proven *command,
+int apply_replica_verify(struct state *state, const struct command_verify *command,
                          struct apply_result *result)
 {
     struct tablet *tablet;
@@ -95,21 +97,21 @@ int apply_replica_proven(struct state *state, const struct command_proven *comma
     int err = find_replica(state, command->tablet, command->node, &tablet, &replica, &result->msg);
     if (err != 0)
         return err;
-    result->repeated = !replica->behind;
+    result->repeated = !replica->lagging;
     if (result->repeated)
         return 0;
-    if (!replica->catching || command->bound < replica->missed_version ||
-        tablet_need(tablet, command->version) != replica->missed_version)
+    if (!replica->catching_up || command->bound < replica->last_missing ||
+        tablet_required_version(tablet, command->version) != replica->last_missing)
         return tg_fail(&result->msg, TG_STALE,
                        "participant %u is still lagging at version %" PRIu64 " of tablet %" PRIu64,
                        command->node, command->bound, tablet->id);
-    if (tablet_need(tablet, command->bound) != command->bound ||
+    if (tablet_required_version(tablet, command->bound) != command->bound ||
         (replica->missed_known && !digest_equal(&command->chain, &replica->missed_chain)))
         return tg_fail(&result->msg, TG_DIGEST,
                        "the replica on participant %u of tablet %" PRIu64
                        " does not match the committed versions up to %" PRIu64,
                        command->node, tablet->id, command->bound);
-    if (!tablet->chain_known && replica->missed_version == tablet_last_touched(tablet)) {
+    if (!tablet->chain_known && replica->last_missing == tablet_last_touched(tablet)) {
         tablet->chain_known = true;
         tablet->chain = command->chain;
     }
@@ -164,13 +166,13 @@ int apply_declare_lost(struct state *state, const struct command_lost *command,
         return tg_fail(&result->msg, TG_NOT_FOUND, "tablet %" PRIu64 " does not exist",
                        command->tablet);
     for (unsigned i = 0; i < tablet->replica_count; i++) {
-        if (tablet->replicas[i].node != 0 && !tablet->replicas[i].behind)
+        if (tablet->replicas[i].node != 0 && !tablet->replicas[i].lagging)
             return tg_fail(&result->msg, TG_REFUSED,
                            "participant %u has a healthy replica of tablet %" PRIu64
                            ", so no data is lost",
                            tablet->replicas[i].node, tablet->id);
     }
-    if (tablet_need(tablet, command->kept) != command->kept)
+    if (tablet_required_version(tablet, command->kept) != command->kept)
         return tg_fail(&result->msg, TG_NOT_FOUND,
                        "version %" PRIu64 " did not touch tablet %" PRIu64, command->kept,
                        tablet->id);

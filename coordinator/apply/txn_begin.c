@@ -200,8 +200,8 @@ int apply_load_start(struct state *state, const struct command_load_start *comma
 
 /* Evicts expired transactions. Ages are checked again here, so a premature request has no
  * effect. */
-int apply_forget(struct state *state, const struct command_forget *command,
-                 struct apply_result *result)
+int apply_txn_evict(struct state *state, const struct command_evict *command,
+                    struct apply_result *result)
 {
     uint32_t evicted = 0;
     for (uint32_t i = 0; i < command->count; i++) {

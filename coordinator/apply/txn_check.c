@@ -58,9 +58,9 @@ int txn_fail_quorum(const struct txn *txn, const struct tablet *tablet, uint8_t 
             continue;
         int n = snprintf(detail + at, sizeof detail - at, "%sparticipant %u %s",
                          at == 0 ? "" : ", ", tablet->replicas[i].node,
-                         (healthy >> i & 1) != 0      ? "succeeded"
-                         : tablet->replicas[i].behind ? "is lagging"
-                                                      : "failed");
+                         (healthy >> i & 1) != 0       ? "succeeded"
+                         : tablet->replicas[i].lagging ? "is lagging"
+                                                       : "failed");
         at += (size_t)n < sizeof detail - at ? (size_t)n : sizeof detail - 1 - at;
     }
     return tg_fail(msg, TG_QUORUM,
@@ -160,7 +160,7 @@ int txn_check_quorum(const struct state *state, const struct txn *txn, struct tg
         txn_summarize_writes(state, txn, table, written, &rows);
         for (uint32_t j = 0; j < table->bucket_count; j++) {
             const struct tablet *tablet = table->tablets[j];
-            uint8_t healthy = (uint8_t)(written[j].sealed & ~tablet_behind(tablet));
+            uint8_t healthy = (uint8_t)(written[j].sealed & ~tablet_lagging(tablet));
             if (written[j].any &&
                 (uint32_t)__builtin_popcount(healthy) < tablet_write_quorum(tablet))
                 return txn_fail_quorum(txn, tablet, healthy, msg);

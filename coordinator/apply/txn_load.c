@@ -75,8 +75,8 @@ static int check_tablet(const struct state *state, const struct txn *txn,
     /* The seal of a replica that is catching up is recorded, but does not count for the quorum. */
     unsigned held = report->sealed & tablet_planned(tablet, load->rowset) &
                     ~(unsigned)rejoined_slots(state, tablet, load->rowset);
-    uint8_t healthy = (uint8_t)(held & (unsigned)~tablet_behind(tablet));
-    *sealed = (uint8_t)(held & (healthy | tablet_catching(tablet)));
+    uint8_t healthy = (uint8_t)(held & (unsigned)~tablet_lagging(tablet));
+    *sealed = (uint8_t)(held & (healthy | tablet_catching_up(tablet)));
     if ((uint32_t)__builtin_popcount(healthy) < tablet_write_quorum(tablet))
         return txn_fail_quorum(txn, tablet, healthy, msg);
     return 0;
@@ -198,7 +198,7 @@ int apply_load_done(struct state *state, const struct command_load_done *command
         txn_set_precommitted(state, txn);
     }
     txn_report(txn, result);
-    result->time_us = state->stamp_us;
+    result->time_us = state->timestamp_us;
     return 0;
 }
 

@@ -32,7 +32,7 @@ struct txn *txn_create(struct state *state, struct database *database, const cha
 
 void txn_set_precommitted(struct state *state, struct txn *txn)
 {
-    TG_CHECK(txn_state_may_move(txn->state, TXN_PRECOMMITTED));
+    TG_CHECK(txn_state_can_transition(txn->state, TXN_PRECOMMITTED));
     txn->state = TXN_PRECOMMITTED;
     txn->state_seq = state->seq;
     txn->precommit_elapsed_ms = state->elapsed_ms;
@@ -95,7 +95,7 @@ static bool commit_table(struct state *state, struct txn *txn, uint32_t table_in
 void txn_set_committed(struct state *state, struct txn *txn, const struct request_key *key)
 {
     TG_CHECK(!txn->failed && txn->publish_count == 0);
-    TG_CHECK(txn_state_may_move(txn->state, TXN_COMMITTED));
+    TG_CHECK(txn_state_can_transition(txn->state, TXN_COMMITTED));
     txn->state = TXN_COMMITTED;
     txn->state_seq = state->seq;
     txn->commit_elapsed_ms = state->elapsed_ms;
@@ -142,7 +142,7 @@ void txn_set_visible(struct state *state, struct txn *txn)
     txn->final_elapsed_ms = state->elapsed_ms;
     for (uint32_t i = 0; i < (MUTANT(6) ? 1 : txn->table_count); i++) {
         const struct txn_table_ref *ref = &txn->tables[i];
-        if (ref->gone)
+        if (ref->dropped)
             continue;
         struct table *table = catalog_table_by_id(&state->catalog, ref->table);
         TG_CHECK(ref->version == table->visible + 1 && ref->version <= table->committed);
@@ -187,7 +187,7 @@ static void set_finished(struct state *state, struct txn *txn)
 void txn_set_aborted(struct state *state, struct txn *txn, const struct request_key *key,
                      const char *reason)
 {
-    TG_CHECK(txn_state_may_move(txn->state, TXN_ABORTED) || MUTANT(3));
+    TG_CHECK(txn_state_can_transition(txn->state, TXN_ABORTED) || MUTANT(3));
     txn->state = TXN_ABORTED;
     txn->state_seq = state->seq;
     txn->visible_us = state_take_time(state);
@@ -206,7 +206,7 @@ static bool is_complete(const struct state *state, const struct txn *txn)
         return false;
     for (uint32_t i = 0; i < txn->publish_count; i++) {
         const struct txn_publish_tablet *publish = &txn->publish[i];
-        if (txn->tables[publish->table_index].gone || publish->lost)
+        if (txn->tables[publish->table_index].dropped || publish->lost)
             continue;
         const struct tablet *tablet = catalog_tablet(&state->catalog, publish->tablet);
         uint8_t awaited = tablet_awaited(tablet, txn->tables[publish->table_index].version);
@@ -239,7 +239,7 @@ void txn_skip_dropped_table(struct state *state, struct table *table)
     for (struct txn *txn = state->txns.publishing.first; txn != NULL; txn = txn->next) {
         for (uint32_t i = 0; i < txn->table_count; i++) {
             if (txn->tables[i].table == table->id)
-                txn->tables[i].gone = true;
+                txn->tables[i].dropped = true;
         }
     }
     txn_finish_all_complete(state);

@@ -74,7 +74,7 @@ static int for_each(struct state *state, const struct command_visible *command,
         else if (first_err == 0)
             first_err = err;
     }
-    result->time_us = state->stamp_us;
+    result->time_us = state->timestamp_us;
     return done > 0 ? 0 : first_err;
 }
 

@@ -26,7 +26,7 @@ void health_close(struct health *health)
 {
     for (uint32_t i = 0; i < health->count; i++) {
         free(health->nodes[i].live);
-        free(health->nodes[i].damaged);
+        free(health->nodes[i].corrupt);
     }
     health->count = 0;
 }
@@ -45,7 +45,7 @@ const struct health_node *health_find(const struct health *health, node_id node)
     return NULL;
 }
 
-void health_keep_members(struct health *health, const struct members *members)
+void health_evict_non_members(struct health *health, const struct members *members)
 {
     for (uint32_t i = 0; i < health->count;) {
         struct health_node *node = &health->nodes[i];
@@ -55,7 +55,7 @@ void health_keep_members(struct health *health, const struct members *members)
             continue;
         }
         free(node->live);
-        free(node->damaged);
+        free(node->corrupt);
         *node = health->nodes[--health->count];
     }
 }
@@ -68,7 +68,7 @@ static int by_value(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-int health_heard(struct health *health, struct msg_heartbeat *message, uint64_t now_ms)
+int health_record_heartbeat(struct health *health, struct msg_heartbeat *message, uint64_t now_ms)
 {
     struct health_node *node = (struct health_node *)health_find(health, message->node);
 
@@ -86,11 +86,11 @@ int health_heard(struct health *health, struct msg_heartbeat *message, uint64_t 
     message->live_count = 0;
     if (node->live_count > 0)
         qsort(node->live, node->live_count, sizeof *node->live, by_value);
-    free(node->damaged);
-    node->damaged = message->damaged;
-    node->damaged_count = message->damaged_count;
-    message->damaged = NULL;
-    message->damaged_count = 0;
+    free(node->corrupt);
+    node->corrupt = message->corrupt;
+    node->corrupt_count = message->corrupt_count;
+    message->corrupt = NULL;
+    message->corrupt_count = 0;
     if (node->epoch != message->epoch || !health_is_alive(health, node->node, now_ms)) {
         node->unreachable = false;
         node->reached_ms = now_ms;
@@ -98,7 +98,7 @@ int health_heard(struct health *health, struct msg_heartbeat *message, uint64_t 
     if (node->epoch != message->epoch)
         node->excluded_until_ms = 0;
     node->epoch = message->epoch;
-    node->heard_ms = now_ms;
+    node->heartbeat_ms = now_ms;
     node->suspect = false;
     node->request_high = message->request_high;
     bool was_low = is_disk_low(node);
@@ -109,33 +109,33 @@ int health_heard(struct health *health, struct msg_heartbeat *message, uint64_t 
     return 0;
 }
 
-struct damaged_version *health_take_damaged(struct health *health, node_id id, uint32_t *count)
+struct corrupt_version *health_take_corrupt(struct health *health, node_id id, uint32_t *count)
 {
     struct health_node *node = (struct health_node *)health_find(health, id);
 
     *count = 0;
     if (node == NULL)
         return NULL;
-    struct damaged_version *damaged = node->damaged;
-    *count = node->damaged_count;
-    node->damaged = NULL;
-    node->damaged_count = 0;
+    struct corrupt_version *damaged = node->corrupt;
+    *count = node->corrupt_count;
+    node->corrupt = NULL;
+    node->corrupt_count = 0;
     return damaged;
 }
 
-uint64_t health_silent_ms(const struct health *health, node_id node, uint64_t now_ms)
+uint64_t health_heartbeat_age_ms(const struct health *health, node_id node, uint64_t now_ms)
 {
     const struct health_node *n = health_find(health, node);
 
-    return now_ms - (n != NULL ? n->heard_ms : health->since_ms);
+    return now_ms - (n != NULL ? n->heartbeat_ms : health->since_ms);
 }
 
 bool health_is_alive(const struct health *health, node_id node, uint64_t now_ms)
 {
-    return health_silent_ms(health, node, now_ms) <= health->lease_ms;
+    return health_heartbeat_age_ms(health, node, now_ms) <= health->lease_ms;
 }
 
-void health_doubt(struct health *health, node_id node)
+void health_mark_suspect(struct health *health, node_id node)
 {
     struct health_node *n = (struct health_node *)health_find(health, node);
 
@@ -153,7 +153,7 @@ bool health_probed(struct health *health, node_id node, bool ok, uint64_t now_ms
     if (ok)
         n->reached_ms = now_ms;
     /* Compared with the last heartbeat, not the clock: a node that is down is left to its lease. */
-    n->unreachable = n->heard_ms > n->reached_ms + HEALTH_UNREACHABLE_MS;
+    n->unreachable = n->heartbeat_ms > n->reached_ms + HEALTH_UNREACHABLE_MS;
     return n->unreachable != was_unreachable;
 }
 
@@ -216,8 +216,8 @@ bool health_has_retired(const struct state *state, const struct msg_heartbeat *m
     return false;
 }
 
-int health_answer(const struct state *state, const struct msg_heartbeat *message,
-                  bool after_barrier, struct msg_heartbeat_reply *reply)
+int health_build_response(const struct state *state, const struct msg_heartbeat *message,
+                          bool after_barrier, struct msg_heartbeat_reply *reply)
 {
     memset(reply, 0, sizeof *reply);
     reply->dead = calloc(message->staged_count + 1, sizeof *reply->dead);
@@ -228,9 +228,9 @@ int health_answer(const struct state *state, const struct msg_heartbeat *message
         return TG_NOMEM;
     }
     bool may_be_clone =
-        message->staged_count > 0 && catalog_has_behind(&state->catalog, message->node);
+        message->staged_count > 0 && catalog_has_lagging(&state->catalog, message->node);
     for (uint32_t i = 0; i < message->staged_count; i++)
-        if (state_staged_is_dead(state, message->staged[i], may_be_clone))
+        if (state_staged_is_garbage(state, message->staged[i], may_be_clone))
             reply->dead[reply->dead_count++] = message->staged[i];
     for (uint32_t i = 0; i < message->live_count; i++)
         if (must_stop(state, message, message->live[i]))
@@ -240,9 +240,9 @@ int health_answer(const struct state *state, const struct msg_heartbeat *message
             (after_barrier && is_retired(state, message->tablets[i], message->node)))
             reply->dropped[reply->dropped_count++] = message->tablets[i];
     reply->txn_low_water = state->txn_low_water;
-    reply->closed_us = state->stamp_us;
+    reply->closed_us = state->timestamp_us;
     for (uint32_t i = 0; i < state->coordinators.count; i++)
-        if (state->coordinators.list[i].standing == COORDINATOR_VOTES)
+        if (state->coordinators.list[i].status == COORDINATOR_VOTING)
             memcpy(reply->coordinators[reply->coordinator_count++], state->coordinators.list[i].rpc,
                    ADDRESS_BYTES);
     return 0;

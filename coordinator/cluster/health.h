@@ -24,7 +24,7 @@ enum {
 struct health_node {
     node_id node;
     uint64_t epoch;        /* of the last heartbeat; 0 = none yet under this leader */
-    uint64_t heard_ms;     /* time of the last heartbeat */
+    uint64_t heartbeat_ms; /* time of the last heartbeat */
     uint64_t request_high; /* from that heartbeat */
     uint64_t *live;        /* ascending; owned */
     uint32_t live_count;
@@ -36,8 +36,8 @@ struct health_node {
     uint64_t excluded_until_ms; /* receives no new replicas until then */
     uint64_t exclusion_ms;      /* length of the last exclusion; 0 after a successful repair */
     char exclusion_reason[HEALTH_REASON_BYTES];
-    struct damaged_version *damaged; /* reported corruption, until it is taken; owned */
-    uint32_t damaged_count;
+    struct corrupt_version *corrupt; /* reported corruption, until it is taken; owned */
+    uint32_t corrupt_count;
 };
 
 struct health {
@@ -53,17 +53,17 @@ void health_close(struct health *health);
 void health_reset(struct health *health, uint64_t now_ms);
 /* Records a heartbeat, taking ownership of its live load and corruption lists. Returns TG_LIMIT if
  * the table is full. */
-int health_heard(struct health *health, struct msg_heartbeat *message, uint64_t now_ms);
+int health_record_heartbeat(struct health *health, struct msg_heartbeat *message, uint64_t now_ms);
 /* Evicts nodes that are no longer members. */
-void health_keep_members(struct health *health, const struct members *members);
+void health_evict_non_members(struct health *health, const struct members *members);
 /* Removes and returns the corrupt versions a node reported, or NULL. The caller frees them. */
-struct damaged_version *health_take_damaged(struct health *health, node_id node, uint32_t *count);
+struct corrupt_version *health_take_corrupt(struct health *health, node_id node, uint32_t *count);
 const struct health_node *health_find(const struct health *health, node_id node);
 /* True while the lease is valid. Before the first heartbeat it runs from the start of
  * leadership. */
 bool health_is_alive(const struct health *health, node_id node, uint64_t now_ms);
 /* Records a failed RPC. Clients are not redirected to the node until its next heartbeat. */
-void health_doubt(struct health *health, node_id node);
+void health_mark_suspect(struct health *health, node_id node);
 /* Records the outcome of a probe. Returns true if the node became unreachable or recovered. */
 bool health_probed(struct health *health, node_id node, bool ok, uint64_t now_ms);
 /* Alive and not unreachable. This is the status shown to operators. */
@@ -71,7 +71,7 @@ bool health_is_online(const struct health *health, node_id node, uint64_t now_ms
 /* True if clients may be redirected to the node. */
 bool health_is_reachable(const struct health *health, node_id node, uint64_t now_ms);
 /* Time since the last heartbeat, or since the start of leadership if there was none. */
-uint64_t health_silent_ms(const struct health *health, node_id node, uint64_t now_ms);
+uint64_t health_heartbeat_age_ms(const struct health *health, node_id node, uint64_t now_ms);
 /* True if the load cannot still be running: its node's lease expired, its epoch ended, or a
  * heartbeat sent after the load began does not list it (rule 7 in docs/transactions.md). */
 bool health_load_is_lost(const struct health *health, const struct members *members,
@@ -82,8 +82,8 @@ bool health_has_retired(const struct state *state, const struct msg_heartbeat *m
  * dropped only if after_barrier, meaning that state reflects a Raft barrier passed after the
  * heartbeat arrived: a tablet can move back, so stale state is not safe for this. Returns 0 or
  * TG_NOMEM. */
-int health_answer(const struct state *state, const struct msg_heartbeat *message,
-                  bool after_barrier, struct msg_heartbeat_reply *reply);
+int health_build_response(const struct state *state, const struct msg_heartbeat *message,
+                          bool after_barrier, struct msg_heartbeat_reply *reply);
 
 /* ---- targets for new replicas ---- */
 

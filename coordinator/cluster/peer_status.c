@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-const struct peer_word *peer_words_find(const struct peer_words *peers, uint64_t id)
+const struct peer_status *peer_table_find(const struct peer_table *peers, uint64_t id)
 {
     for (uint32_t i = 0; i < peers->count; i++)
         if (peers->list[i].id == id)
@@ -12,14 +12,14 @@ const struct peer_word *peer_words_find(const struct peer_words *peers, uint64_t
     return NULL;
 }
 
-void peer_words_set(struct peer_words *peers, uint64_t self, const struct coordinator_infos *infos)
+void peer_table_set(struct peer_table *peers, uint64_t self, const struct coordinator_infos *infos)
 {
-    struct peer_words old = *peers;
+    struct peer_table old = *peers;
 
     peers->count = 0;
-    for (uint32_t i = 0; i < infos->count && peers->count < PEER_WORDS_MAX; i++) {
-        const struct peer_word *known = peer_words_find(&old, infos->list[i].id);
-        struct peer_word *peer = &peers->list[peers->count];
+    for (uint32_t i = 0; i < infos->count && peers->count < PEER_TABLE_MAX; i++) {
+        const struct peer_status *known = peer_table_find(&old, infos->list[i].id);
+        struct peer_status *peer = &peers->list[peers->count];
 
         if (infos->list[i].id == self)
             continue;
@@ -27,42 +27,42 @@ void peer_words_set(struct peer_words *peers, uint64_t self, const struct coordi
         if (known != NULL)
             *peer = *known;
         else
-            *peer = (struct peer_word){.id = infos->list[i].id};
+            *peer = (struct peer_status){.id = infos->list[i].id};
         memcpy(peer->rpc, infos->list[i].rpc, sizeof peer->rpc);
     }
 }
 
-void peer_words_heard(struct peer_words *peers, const struct msg_status_reply *status,
-                      uint64_t sent_us)
+void peer_table_update(struct peer_table *peers, const struct msg_status_reply *status,
+                       uint64_t sent_us)
 {
-    struct peer_word *peer = (struct peer_word *)peer_words_find(peers, status->coordinator);
+    struct peer_status *peer = (struct peer_status *)peer_table_find(peers, status->coordinator);
 
-    if (peer == NULL || status->phase != STATUS_SERVES)
+    if (peer == NULL || status->phase != STATUS_SERVING)
         return;
     peer->sent_us = sent_us > 0 ? sent_us : 1;
     peer->wall_us = status->wall_us;
     peer->leader = status->leader;
     peer->applied_index = status->applied_index;
-    peer->room = status->room;
+    peer->disk = status->disk;
     peer->disk_free_bytes = status->disk_free_bytes;
 }
 
-static bool responded_within(const struct peer_word *peer, uint64_t now_us, uint64_t ms)
+static bool responded_within(const struct peer_status *peer, uint64_t now_us, uint64_t ms)
 {
     return peer->sent_us != 0 && now_us - peer->sent_us <= ms * 1000;
 }
 
-bool peer_words_is_alive(const struct peer_words *peers, uint64_t id, uint64_t now_us)
+bool peer_table_is_alive(const struct peer_table *peers, uint64_t id, uint64_t now_us)
 {
-    const struct peer_word *peer = peer_words_find(peers, id);
+    const struct peer_status *peer = peer_table_find(peers, id);
 
     return peer != NULL && responded_within(peer, now_us, PEER_ALIVE_MS);
 }
 
 /* The peer read its clock after the request was sent, so network delay can only make this an
  * underestimate. */
-bool peer_words_ahead(const struct peer_word *peer, uint64_t wall_us, uint64_t now_us,
-                      int64_t *ahead_us)
+bool peer_status_clock_offset(const struct peer_status *peer, uint64_t wall_us, uint64_t now_us,
+                              int64_t *ahead_us)
 {
     if (!responded_within(peer, now_us, PEER_FRESH_MS))
         return false;
@@ -70,16 +70,17 @@ bool peer_words_ahead(const struct peer_word *peer, uint64_t wall_us, uint64_t n
     return true;
 }
 
-enum peer_clock peer_words_clock(const struct peer_words *peers, uint64_t wall_us, uint64_t now_us)
+enum peer_clock peer_table_check_clock(const struct peer_table *peers, uint64_t wall_us,
+                                       uint64_t now_us)
 {
-    int64_t sorted[PEER_WORDS_MAX];
+    int64_t sorted[PEER_TABLE_MAX];
     uint32_t count = 0;
 
     for (uint32_t i = 0; i < peers->count; i++) {
         int64_t ahead;
         uint32_t at = count;
 
-        if (!peer_words_ahead(&peers->list[i], wall_us, now_us, &ahead))
+        if (!peer_status_clock_offset(&peers->list[i], wall_us, now_us, &ahead))
             continue;
         for (; at > 0 && sorted[at - 1] > ahead; at--)
             sorted[at] = sorted[at - 1];
@@ -87,27 +88,27 @@ enum peer_clock peer_words_clock(const struct peer_words *peers, uint64_t wall_u
         count++;
     }
     if (count == 0)
-        return peers->count == 0 ? PEER_CLOCK_GOOD : PEER_CLOCK_UNKNOWN;
-    return sorted[(count - 1) / 2] > PEER_CLOCK_AHEAD_US_MAX ? PEER_CLOCK_AHEAD : PEER_CLOCK_GOOD;
+        return peers->count == 0 ? PEER_CLOCK_OK : PEER_CLOCK_UNKNOWN;
+    return sorted[(count - 1) / 2] > PEER_CLOCK_AHEAD_US_MAX ? PEER_CLOCK_AHEAD : PEER_CLOCK_OK;
 }
 
 /* Offsets are relative to the local clock. A peer is ineligible if it is ahead of most others. */
-bool peer_words_is_fit(const struct peer_words *peers, uint64_t id, uint64_t wall_us,
-                       uint64_t now_us)
+bool peer_table_can_lead(const struct peer_table *peers, uint64_t id, uint64_t wall_us,
+                         uint64_t now_us)
 {
-    const struct peer_word *peer = peer_words_find(peers, id);
+    const struct peer_status *peer = peer_table_find(peers, id);
     uint32_t others = 1; /* this node */
     uint32_t ahead_of = 0;
     int64_t offset;
     int64_t other_offset;
 
-    if (!peer_words_is_alive(peers, id, now_us) || peer->room != STATUS_ROOM_FREE ||
-        !peer_words_ahead(peer, wall_us, now_us, &offset))
+    if (!peer_table_is_alive(peers, id, now_us) || peer->disk != STATUS_DISK_OK ||
+        !peer_status_clock_offset(peer, wall_us, now_us, &offset))
         return false;
     ahead_of += -offset > PEER_CLOCK_AHEAD_US_MAX;
     for (uint32_t i = 0; i < peers->count; i++) {
         if (peers->list[i].id == id ||
-            !peer_words_ahead(&peers->list[i], wall_us, now_us, &other_offset))
+            !peer_status_clock_offset(&peers->list[i], wall_us, now_us, &other_offset))
             continue;
         others++;
         ahead_of += other_offset - offset > PEER_CLOCK_AHEAD_US_MAX;
@@ -115,11 +116,11 @@ bool peer_words_is_fit(const struct peer_words *peers, uint64_t id, uint64_t wal
     return ahead_of * 2 <= others;
 }
 
-const struct peer_word *peer_words_short_of_room(const struct peer_words *peers, uint64_t now_us)
+const struct peer_status *peer_table_find_low_disk(const struct peer_table *peers, uint64_t now_us)
 {
     for (uint32_t i = 0; i < peers->count; i++)
         if (responded_within(&peers->list[i], now_us, PEER_FRESH_MS) &&
-            peers->list[i].room != STATUS_ROOM_FREE)
+            peers->list[i].disk != STATUS_DISK_OK)
             return &peers->list[i];
     return NULL;
 }

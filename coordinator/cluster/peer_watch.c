@@ -23,8 +23,8 @@ struct peer_watch {
     struct rpc_pool pool;
     struct loop_timer *timer;
     bool closing;
-    struct peer_words peers;
-    struct peer_request requests[PEER_WORDS_MAX];
+    struct peer_table peers;
+    struct peer_request requests[PEER_TABLE_MAX];
     void (*on_update)(void *data, const struct msg_status_reply *status);
     void *data;
 };
@@ -37,12 +37,12 @@ static void on_status(void *data, const struct rpc_reply *reply)
     uint64_t expected = request->id;
 
     request->id = 0;
-    if (watch->closing || reply->err != 0 || msg_status_reply_decode(reply->head, &status) != 0)
+    if (watch->closing || reply->err != 0 || msg_status_reply_decode(reply->header, &status) != 0)
         return;
     if (status.coordinator != expected)
         rpc_client_reresolve(request->client);
     else
-        peer_words_heard(&watch->peers, &status, request->sent_us);
+        peer_table_update(&watch->peers, &status, request->sent_us);
     if (watch->on_update != NULL)
         watch->on_update(watch->data, &status);
 }
@@ -51,7 +51,7 @@ static struct peer_request *free_request_slot(struct peer_watch *watch, uint64_t
 {
     struct peer_request *found = NULL;
 
-    for (uint32_t i = 0; i < PEER_WORDS_MAX; i++) {
+    for (uint32_t i = 0; i < PEER_TABLE_MAX; i++) {
         if (watch->requests[i].id == id)
             return NULL;
         if (watch->requests[i].id == 0)
@@ -65,7 +65,7 @@ static void poll_peers(void *data)
     struct peer_watch *watch = data;
 
     for (uint32_t i = 0; i < watch->peers.count; i++) {
-        const struct peer_word *peer = &watch->peers.list[i];
+        const struct peer_status *peer = &watch->peers.list[i];
         struct peer_request *request = free_request_slot(watch, peer->id);
         struct rpc_client *client =
             request != NULL ? rpc_pool_client(&watch->pool, peer->id, peer->rpc, NULL) : NULL;
@@ -118,11 +118,11 @@ void peer_watch_close(struct peer_watch *watch)
 
 void peer_watch_set(struct peer_watch *watch, const struct coordinator_infos *infos)
 {
-    peer_words_set(&watch->peers, watch->self, infos);
+    peer_table_set(&watch->peers, watch->self, infos);
     loop_timer_start(watch->timer, 0, PEER_POLL_MS);
 }
 
-const struct peer_words *peer_watch_words(const struct peer_watch *watch)
+const struct peer_table *peer_watch_table(const struct peer_watch *watch)
 {
     return &watch->peers;
 }

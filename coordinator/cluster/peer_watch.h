@@ -18,6 +18,6 @@ int peer_watch_open(struct loop *loop, const char *secret, struct clock *clock, 
 void peer_watch_close(struct peer_watch *watch);
 /* Replaces the set of peers and polls them immediately. */
 void peer_watch_set(struct peer_watch *watch, const struct coordinator_infos *infos);
-const struct peer_words *peer_watch_words(const struct peer_watch *watch);
+const struct peer_table *peer_watch_table(const struct peer_watch *watch);
 
 #endif

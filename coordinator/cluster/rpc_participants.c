@@ -11,7 +11,7 @@
 #include "common/rpc/rpc_pool.h"
 #include "coordinator/cluster/health.h"
 
-_Static_assert((size_t)PUBLISH_BYTES_MAX <= RPC_HEAD_BYTES_MAX, "a publish fits into a frame");
+_Static_assert((size_t)PUBLISH_BYTES_MAX <= RPC_HEADER_BYTES_MAX, "a publish fits into a frame");
 
 struct rpc_participants {
     struct participants base; /* must be first */
@@ -34,14 +34,14 @@ struct pending {
 static void record_failure(const struct pending *pending, int err)
 {
     if ((err == TG_UNREACHABLE || err == TG_CLOSED) && pending->participants->health != NULL)
-        health_doubt(pending->participants->health, pending->node);
+        health_mark_suspect(pending->participants->health, pending->node);
 }
 
 static void on_published(void *data, const struct rpc_reply *reply)
 {
     struct pending *pending = data;
     struct msg_publish_reply response = {0};
-    int err = reply->err != 0 ? reply->err : msg_publish_reply_decode(reply->head, &response);
+    int err = reply->err != 0 ? reply->err : msg_publish_reply_decode(reply->header, &response);
 
     record_failure(pending, reply->err);
     pending->published(pending->data, err, err == 0 ? &response : NULL);
@@ -54,7 +54,7 @@ static void on_cloned(void *data, const struct rpc_reply *reply)
 {
     struct pending *pending = data;
     struct msg_clone_reply response = {0};
-    int err = reply->err != 0 ? reply->err : msg_clone_reply_decode(reply->head, &response);
+    int err = reply->err != 0 ? reply->err : msg_clone_reply_decode(reply->header, &response);
 
     record_failure(pending, reply->err);
     pending->cloned(pending->data, err, err == 0 ? &response : NULL);

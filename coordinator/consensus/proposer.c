@@ -271,7 +271,7 @@ struct proposer_batch *proposer_next(struct proposer *proposer, struct proposer_
     batch->err = 0;
     batch->state = BATCH_IN_FLIGHT;
 
-    struct batch_header header = {.stamp_us = stamp,
+    struct batch_header header = {.timestamp_us = stamp,
                                   .elapsed_delta_ms = batch->elapsed_delta_ms,
                                   .count = batch->commands.count};
     batch_begin(&header, out);

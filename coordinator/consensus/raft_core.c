@@ -91,7 +91,7 @@ static const struct state *core_state(const struct consensus *consensus)
 static uint64_t core_now_us(const struct consensus *consensus)
 {
     const struct raft_core *core = core_of(consensus);
-    return proposer_now_us(&core->proposer, core->state.stamp_us, core_time(core));
+    return proposer_now_us(&core->proposer, core->state.timestamp_us, core_time(core));
 }
 
 static uint64_t core_elapsed_ms(const struct consensus *consensus)
@@ -248,7 +248,7 @@ static void core_lead(struct raft_core *core)
         return;
     core->role = CORE_LEADS;
     core->times_led++;
-    proposer_lead(&core->proposer, core->state.stamp_us, core_time(core));
+    proposer_lead(&core->proposer, core->state.timestamp_us, core_time(core));
     log_info("raft", "leads id=%lu term=%lu applied=%lu", (unsigned long)core->options.id,
              (unsigned long)core->lead_term, (unsigned long)core->raft.last_applied);
 }
@@ -303,7 +303,7 @@ static void core_on_apply(struct raft_apply *apply, int status, void *result)
     entry->busy = false;
     if (entry->batch != NULL) {
         if (status == 0)
-            proposer_applied(&core->proposer, entry->batch, core->state.stamp_us);
+            proposer_applied(&core->proposer, entry->batch, core->state.timestamp_us);
         else
             proposer_failed(&core->proposer, entry->batch);
         entry->batch = NULL;
@@ -341,7 +341,7 @@ static void core_send(struct raft_core *core, struct raft_core_entry *entry,
     if (rc == 0) {
         FAILPOINT("coord.commit_proposed");
         if (MUTANT(2)) { /* told before anybody else has it */
-            proposer_applied(&core->proposer, batch, core->state.stamp_us);
+            proposer_applied(&core->proposer, batch, core->state.timestamp_us);
             entry->batch = NULL;
         }
         return;

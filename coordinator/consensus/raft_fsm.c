@@ -74,7 +74,7 @@ int raft_fsm_decode_snapshot(struct slice bytes, struct state *state, uint64_t *
     struct state fresh;
     err = state_init(&fresh);
     if (err != 0)
-        return tg_fail(msg, err, "%s", tg_err_sentence(err));
+        return tg_fail(msg, err, "%s", tg_strerror(err));
     err = state_decode(&fresh, body, msg);
     if (err != 0) {
         state_close(&fresh);

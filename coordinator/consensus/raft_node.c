@@ -554,8 +554,8 @@ void raft_node_stats(const struct raft_node *node, struct raft_node_stats *stats
     stats->snapshots_restored = core->shell.snapshots_restored;
     stats->links_accepted = links->accepted;
     stats->links_connected = links->connected;
-    stats->links_refused = links->refused_garbage + links->refused_proof + links->refused_identity +
-                           links->refused_late + links->refused_crowd;
+    stats->links_refused = links->refused_malformed + links->refused_auth +
+                           links->refused_identity + links->refused_timeout + links->refused_limit;
     stats->append_ms = core->closed ? 0 : raft_guard_append_ms(&core->guard);
     stats->room = node->own_room;
     stats->stalls = node->stalls;

@@ -175,19 +175,19 @@ static void raft_transport_record_failure(struct raft_transport *transport,
     case TG_CLOSED:
         return;
     case TG_DENIED:
-        stats->refused_proof++;
+        stats->refused_auth++;
         break;
     case TG_REFUSED:
         stats->refused_identity++;
         break;
     case TG_TIMEOUT:
-        stats->refused_late++;
+        stats->refused_timeout++;
         break;
     case TG_BUSY:
-        stats->refused_crowd++;
+        stats->refused_limit++;
         break;
     default:
-        stats->refused_garbage++;
+        stats->refused_malformed++;
         break;
     }
     if (log_throttle_allow(tg_err_name(link->err), link->peer, now))

@@ -50,7 +50,7 @@ struct raft_transport;
 /* Connection counters since startup. */
 struct raft_transport_stats {
     uint64_t accepted, connected;
-    uint64_t refused_garbage, refused_proof, refused_identity, refused_late, refused_crowd;
+    uint64_t refused_malformed, refused_auth, refused_identity, refused_timeout, refused_limit;
     uint64_t connect_failed;
 };
 

@@ -16,7 +16,7 @@ struct members_calls {
     struct consensus *consensus;
     struct clock *clock;
     uint64_t self;
-    const struct peer_words *words;
+    const struct peer_table *words;
     struct rpc_pool pool; /* to those that are to be added */
 };
 
@@ -29,7 +29,7 @@ struct call {
 };
 
 int members_calls_open(struct loop *loop, struct consensus *consensus, struct clock *clock,
-                       const char *secret, uint64_t self, const struct peer_words *words,
+                       const char *secret, uint64_t self, const struct peer_table *words,
                        struct members_calls **calls, struct tg_errmsg *msg)
 {
     struct members_calls *c = calloc(1, sizeof *c);
@@ -66,7 +66,7 @@ void members_infos(const struct coordinators *coordinators, struct coordinator_i
         struct coordinator_info *info = &infos->list[infos->count++];
 
         info->id = record->id;
-        info->standing = (uint32_t)record->standing;
+        info->status = (uint32_t)record->status;
         memcpy(info->raft, record->raft, sizeof info->raft);
         memcpy(info->rpc, record->rpc, sizeof info->rpc);
         memcpy(info->http, record->http, sizeof info->http);
@@ -83,14 +83,14 @@ static void finish(struct call *call, int err, const char *sentence, struct slic
 
 static void refuse(struct call *call, int err, const struct tg_errmsg *msg)
 {
-    finish(call, err, msg->text[0] != '\0' ? msg->text : tg_err_sentence(err), slice_of(NULL, 0));
+    finish(call, err, msg->text[0] != '\0' ? msg->text : tg_strerror(err), slice_of(NULL, 0));
 }
 
 static void fill_fare(const struct members_calls *calls, const struct consensus_servers *servers,
-                      uint64_t id, struct coordinator_fare *fare)
+                      uint64_t id, struct coordinator_health *fare)
 {
     uint64_t now_us = clock_monotonic_us(calls->clock);
-    const struct peer_word *word = peer_words_find(calls->words, id);
+    const struct peer_status *word = peer_table_find(calls->words, id);
     int64_t behind;
 
     for (uint32_t i = 0; i < servers->count; i++)
@@ -98,13 +98,13 @@ static void fill_fare(const struct members_calls *calls, const struct consensus_
             fare->role = (uint32_t)servers->list[i].role;
             fare->match_index = servers->list[i].match_index;
         }
-    fare->alive = id == calls->self || peer_words_is_alive(calls->words, id, now_us);
+    fare->alive = id == calls->self || peer_table_is_alive(calls->words, id, now_us);
     if (word == NULL)
         return;
-    fare->room = word->room;
+    fare->disk = word->disk;
     fare->disk_free_bytes = word->disk_free_bytes;
-    if (peer_words_ahead(word, clock_wall_us(calls->clock), now_us, &behind))
-        fare->ahead_us = -behind;
+    if (peer_status_clock_offset(word, clock_wall_us(calls->clock), now_us, &behind))
+        fare->clock_offset_us = -behind;
 }
 
 static void answer(struct call *call, bool admitted)
@@ -121,8 +121,8 @@ static void answer(struct call *call, bool admitted)
     memcpy(reply.cluster_uuid, state->cluster_uuid, sizeof reply.cluster_uuid);
     members_infos(&state->coordinators, &reply.coordinators);
     for (uint32_t i = 0; i < reply.coordinators.count; i++)
-        fill_fare(calls, &servers, reply.coordinators.list[i].id, &reply.fares[i]);
-    reply.fare_count = reply.coordinators.count;
+        fill_fare(calls, &servers, reply.coordinators.list[i].id, &reply.health[i]);
+    reply.health_count = reply.coordinators.count;
     msg_coordinator_reply_encode(&reply, &head);
     finish(call, head.err, "", slice_of(head.data, head.len));
     buf_close(&head);
@@ -169,17 +169,16 @@ static void candidate_answered(void *data, const struct rpc_reply *reply)
     int err = reply->err;
 
     if (err == 0)
-        err = msg_status_reply_decode(reply->head, &status);
+        err = msg_status_reply_decode(reply->header, &status);
     if (err != 0)
         err = tg_fail(
             &msg, TG_REFUSED,
             "could not contact coordinator %lu, which must be running with the join option: %s",
-            (unsigned long)call->message.id,
-            reply->err != 0 ? reply->message : tg_err_sentence(err));
+            (unsigned long)call->message.id, reply->err != 0 ? reply->message : tg_strerror(err));
     else if (status.coordinator != call->message.id)
         err = tg_fail(&msg, TG_REFUSED, "at %s is coordinator %lu, not %lu", call->message.rpc,
                       (unsigned long)status.coordinator, (unsigned long)call->message.id);
-    else if (status.phase != STATUS_JOINS || status.nonce == 0)
+    else if (status.phase != STATUS_JOINING || status.nonce == 0)
         err = tg_fail(&msg, TG_REFUSED,
                       "coordinator %lu does not wait to be added: it needs an empty data directory "
                       "and the option join",
@@ -201,7 +200,7 @@ static int ask_candidate(struct call *call, struct tg_errmsg *msg)
     const struct coordinator_record *busy = coordinators_changing(coordinators);
     const struct coordinator_record *known = coordinators_find(coordinators, call->message.id);
 
-    if (known != NULL && known->standing != COORDINATOR_LEAVES &&
+    if (known != NULL && known->status != COORDINATOR_LEAVING &&
         strcmp(known->rpc, call->message.rpc) == 0) {
         answer(call, false); /* asked again, after an answer that was lost */
         return 0;
@@ -209,7 +208,7 @@ static int ask_candidate(struct call *call, struct tg_errmsg *msg)
     if (busy != NULL && busy->id != call->message.id)
         return tg_fail(msg, TG_REFUSED, "coordinator %lu is still %s: one change at a time",
                        (unsigned long)busy->id,
-                       busy->standing == COORDINATOR_JOINS ? "joining" : "leaving");
+                       busy->status == COORDINATOR_JOINING ? "joining" : "leaving");
     if (busy == NULL && call->message.id < coordinators->next_id)
         return tg_fail(
             msg, TG_EXISTS,
@@ -239,7 +238,7 @@ static int check_drop(const struct call *call, struct tg_errmsg *msg)
         return tg_fail(msg, TG_REFUSED, "another change of the coordinators is under way");
     for (uint32_t i = 0; i < servers.count; i++) {
         uint64_t id = servers.list[i].id;
-        if (id == calls->self || peer_words_is_alive(calls->words, id, now_us))
+        if (id == calls->self || peer_table_is_alive(calls->words, id, now_us))
             alive.ids[alive.count++] = id;
     }
     return members_may_drop(&servers, &alive, call->message.id, msg);
@@ -255,7 +254,7 @@ static int transfer(const struct call *call, struct tg_errmsg *msg)
         coordinators_find(&consensus_state(call->calls->consensus)->coordinators, id) == NULL)
         return tg_fail(msg, TG_NOT_FOUND, "the cluster has no coordinator %lu", (unsigned long)id);
     if (id != 0 &&
-        !peer_words_is_alive(call->calls->words, id, clock_monotonic_us(call->calls->clock)))
+        !peer_table_is_alive(call->calls->words, id, clock_monotonic_us(call->calls->clock)))
         return tg_fail(msg, TG_REFUSED, "coordinator %lu does not answer, so it cannot lead",
                        (unsigned long)id);
     int err = call->calls->consensus->ops->transfer(call->calls->consensus, id);
@@ -322,7 +321,7 @@ int members_call(struct members_calls *calls, const struct msg_coordinator *mess
     call->calls = calls;
     call->done = done;
     call->data = data;
-    switch (call->message.order) {
+    switch (call->message.action) {
     case COORDINATOR_ADMIN_SET_ADDRESS:
         err = check_addresses(&call->message, &msg);
         if (err == 0)

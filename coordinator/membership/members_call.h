@@ -19,7 +19,7 @@ typedef void members_done(void *data, int err, const char *sentence, struct slic
 
 /* words: kept up to date by the caller. TG_TOO_LARGE (the secret), TG_NOMEM. */
 int members_calls_open(struct loop *loop, struct consensus *consensus, struct clock *clock,
-                       const char *secret, uint64_t self, const struct peer_words *words,
+                       const char *secret, uint64_t self, const struct peer_table *words,
                        struct members_calls **calls, struct tg_errmsg *msg);
 /* Consensus must be closed. NULL is fine. */
 void members_calls_close(struct members_calls *calls);

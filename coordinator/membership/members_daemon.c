@@ -85,10 +85,10 @@ static void propose(struct members_daemon *daemon, const struct members_plan *pl
     struct command command = {.type = plan->command};
 
     command.coordinator.id = plan->id;
-    if (plan->command == COMMAND_COORDINATOR_FOUND)
+    if (plan->command == COMMAND_COORDINATOR_BOOTSTRAP)
         take_founder(daemon, &command.coordinator);
     log_info("members", "%s id=%lu",
-             plan->command == COMMAND_COORDINATOR_FOUND     ? "found"
+             plan->command == COMMAND_COORDINATOR_BOOTSTRAP ? "found"
              : plan->command == COMMAND_COORDINATOR_PROMOTE ? "caught_up"
                                                             : "gone",
              (unsigned long)plan->id);

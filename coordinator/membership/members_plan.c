@@ -46,10 +46,10 @@ static struct members_plan look_at(const struct coordinator_record *record,
 {
     const struct consensus_server *server = find_server(servers, record->id);
 
-    switch (record->standing) {
-    case COORDINATOR_JOINS:
+    switch (record->status) {
+    case COORDINATOR_JOINING:
         return join(servers, server, record->id);
-    case COORDINATOR_VOTES:
+    case COORDINATOR_VOTING:
         if (server == NULL)
             return propose(COMMAND_COORDINATOR_GONE, record->id);
         if (server->role != CONSENSUS_VOTER)
@@ -57,7 +57,7 @@ static struct members_plan look_at(const struct coordinator_record *record,
                                                         : CONSENSUS_STEP_VOTER,
                         record->id);
         return rest();
-    case COORDINATOR_LEAVES:
+    case COORDINATOR_LEAVING:
         if (server == NULL)
             return propose(COMMAND_COORDINATOR_GONE, record->id);
         if (record->id == self)
@@ -79,7 +79,7 @@ struct members_plan members_plan(const struct coordinators *coordinators,
             (unknown == 0 || servers->list[i].id < unknown))
             unknown = servers->list[i].id;
     if (unknown != 0)
-        return propose(COMMAND_COORDINATOR_FOUND, unknown);
+        return propose(COMMAND_COORDINATOR_BOOTSTRAP, unknown);
     for (uint32_t i = 0; i < coordinators->count; i++) {
         struct members_plan plan = look_at(&coordinators->list[i], servers, self);
         if (plan.act != MEMBERS_REST)
@@ -129,7 +129,7 @@ enum members_entry members_may_start(const struct coordinators *coordinators, ui
     if (record == NULL && id >= coordinators->next_id)
         return MEMBERS_ENTRY_WAIT;
     if (record != NULL && record->nonce == nonce && nonce != 0 &&
-        record->standing == COORDINATOR_JOINS)
+        record->status == COORDINATOR_JOINING)
         return MEMBERS_ENTRY_START;
     tg_fail(msg, TG_REFUSED,
             "coordinator id %lu was given before, and the data directory here is not the one that "

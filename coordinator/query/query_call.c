@@ -24,7 +24,7 @@ static void query_free(struct query_call *call)
 
 void query_fail(struct query_call *call, int err, const char *error)
 {
-    call->done(call->data, err, error[0] != '\0' ? error : tg_err_sentence(err), slice_of(NULL, 0));
+    call->done(call->data, err, error[0] != '\0' ? error : tg_strerror(err), slice_of(NULL, 0));
     query_free(call);
 }
 

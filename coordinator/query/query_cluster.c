@@ -36,7 +36,7 @@ static void print_participant(const struct query_call *call, const struct member
     json_member_uint(out, "epoch", member->epoch);
     json_writer_key(out, "heard_ms_ago");
     if (health != NULL)
-        json_writer_uint(out, query_now_ms(call) - health->heard_ms);
+        json_writer_uint(out, query_now_ms(call) - health->heartbeat_ms);
     else
         json_writer_null(out);
     json_member_uint(out, "live_loads", health != NULL ? health->live_count : 0);
@@ -67,8 +67,8 @@ static void print_table(const struct database *db, const struct table *table,
     json_member_uint(out, "version", table->visible);
     json_member_uint(out, "committed", table->committed);
     json_member_uint(out, "rows", table->row_estimate);
-    json_member_uint(out, "replicas_behind", count_replicas(table, tablet_behind));
-    json_member_uint(out, "replicas_catching", count_replicas(table, tablet_catching));
+    json_member_uint(out, "replicas_behind", count_replicas(table, tablet_lagging));
+    json_member_uint(out, "replicas_catching", count_replicas(table, tablet_catching_up));
     json_writer_object_end(out);
 }
 
@@ -105,13 +105,13 @@ int query_print_cluster(const struct query_call *call, struct json_writer *out,
     json_member_uint(out, "leader", call->context.self);
     json_member_uint(out, "term", consensus->ops->term(consensus));
     json_member_uint(out, "applied_index", consensus->ops->applied_index(consensus));
-    json_member_uint(out, "closed_us", state->stamp_us);
+    json_member_uint(out, "closed_us", state->timestamp_us);
     json_writer_key(out, "participants");
     json_writer_array(out);
     for (uint32_t i = 0; i < state->members.count; i++)
         print_participant(call, &state->members.list[i], out);
     json_writer_array_end(out);
-    json_member_uint(out, "replicas_behind", state->catalog.behind_count);
+    json_member_uint(out, "replicas_behind", state->catalog.lagging_count);
     json_writer_key(out, "transactions");
     json_writer_object(out);
     json_member_uint(out, "open", state->txns.open.count);

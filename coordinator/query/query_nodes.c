@@ -6,7 +6,7 @@
 /* One node's replicas, excluding dropped tables. */
 struct node_counts {
     uint64_t replicas;
-    uint64_t behind;
+    uint64_t lagging;
     uint64_t joining; /* a subset of the lagging ones */
     txn_id blocker;   /* transaction that delays a replica's removal, or 0 */
 };
@@ -28,7 +28,7 @@ static void count_replicas(const struct state *state, struct node_counts *by_nod
         bool surplus = __builtin_popcount(tablet_all(tablet)) > tablet->table->replication;
         counts->moving += surplus || tablet_joining(tablet) != 0;
         counts->under_replicated +=
-            __builtin_popcount(tablet_good(tablet)) < tablet->table->replication;
+            __builtin_popcount(tablet_healthy(tablet)) < tablet->table->replication;
         for (unsigned i = 0; i < tablet->replica_count; i++) {
             const struct replica *replica = &tablet->replicas[i];
             const struct member *member = members_find(&state->members, replica->node);
@@ -37,7 +37,7 @@ static void count_replicas(const struct state *state, struct node_counts *by_nod
                 continue;
             struct node_counts *node_counts = &by_node[member - state->members.list];
             node_counts->replicas++;
-            node_counts->behind += replica->behind;
+            node_counts->lagging += replica->lagging;
             node_counts->joining += replica->joining;
             if (surplus && tablet_joining(tablet) == 0 && node_counts->blocker == 0) {
                 const struct txn *txn = move_blocker(state, tablet, i);
@@ -69,11 +69,12 @@ static void print_node(const struct query_call *call, const struct member *membe
     json_member_str(out, "rpc", member->rpc);
     json_member_bool(out, "alive",
                      health_is_online(call->context.health, member->node, query_now_ms(call)));
-    json_member_uint(out, "silent_ms",
-                     health_silent_ms(call->context.health, member->node, query_now_ms(call)));
+    json_member_uint(
+        out, "silent_ms",
+        health_heartbeat_age_ms(call->context.health, member->node, query_now_ms(call)));
     json_member_str(out, "state", query_node_state(member, node_counts->replicas));
     json_member_uint(out, "tablets", node_counts->replicas);
-    json_member_uint(out, "behind", node_counts->behind);
+    json_member_uint(out, "behind", node_counts->lagging);
     json_member_uint(out, "joining", node_counts->joining);
     json_writer_key(out, "waits_for_txn");
     if (member->draining && node_counts->blocker != 0)
@@ -113,7 +114,7 @@ int query_print_nodes(const struct query_call *call, struct json_writer *out, st
     else
         json_writer_null(out);
     json_member_uint(out, "tablets_low", counts.under_replicated);
-    json_member_uint(out, "replicas_behind", state->catalog.behind_count);
+    json_member_uint(out, "replicas_behind", state->catalog.lagging_count);
     json_writer_object_end(out);
     return 0;
 }

@@ -26,7 +26,7 @@ static void print_tablet(const struct table *table, const struct tablet *tablet,
     json_member_uint(out, "tablet", tablet->id);
     json_member_str(out, "table", table->name);
     json_member_uint(out, "bucket", tablet->bucket);
-    json_member_uint(out, "version", tablet_need(tablet, UINT64_MAX));
+    json_member_uint(out, "version", tablet_required_version(tablet, UINT64_MAX));
     print_digest(tablet, out);
     json_writer_key(out, "replicas");
     json_writer_array(out);
@@ -38,10 +38,10 @@ static void print_tablet(const struct table *table, const struct tablet *tablet,
         json_writer_object(out);
         json_member_uint(out, "participant", replica->node);
         json_member_str(out, "standing",
-                        replica->catching ? "catching"
-                        : replica->behind ? "behind"
-                                          : "good");
-        json_member_uint(out, "lacks_from", replica->behind_version);
+                        replica->catching_up ? "catching"
+                        : replica->lagging   ? "behind"
+                                             : "good");
+        json_member_uint(out, "lacks_from", replica->first_missing);
         json_writer_object_end(out);
     }
     json_writer_array_end(out);

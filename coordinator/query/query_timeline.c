@@ -326,7 +326,7 @@ static void print_summary(const struct state *state, const struct table *table,
         json_member_uint(out, "committed", table->committed);
         print_time(out, "created", table->created_us);
     }
-    print_time(out, "closed", state->stamp_us);
+    print_time(out, "closed", state->timestamp_us);
 }
 
 int query_print_timeline(const struct query_call *call, struct json_writer *out,

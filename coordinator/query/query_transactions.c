@@ -164,7 +164,7 @@ int query_print_transactions(const struct query_call *call, struct json_writer *
         print_txn(query_state(call), txn, out);
     } else if (call->ddl.filter == DDL_FILTER_LABEL) {
         for (txn = txn_table_find_label(txns, db->id, call->ddl.pattern); txn != NULL && err == 0;
-             txn = txn->same_label) {
+             txn = txn->older_label) {
             print_txn(query_state(call), txn, out);
             err = query_check_size(out, msg);
         }

@@ -136,13 +136,13 @@ void move_daemon_run(struct move_daemon *d)
     d->running = true;
     d->members_seen = fingerprint;
     d->moves_seen = state->catalog.moves;
-    health_keep_members(d->health, &state->members);
+    health_evict_non_members(d->health, &state->members);
     uint32_t count = move_plan(state, d->health, &d->options, now, steps);
     for (uint32_t i = 0; i < count; i++)
         if (is_first_of_table(steps, i))
             propose(d, &steps[i]);
     /* A lagging replica may be about to complete a move. */
-    bool busy = count > 0 || state->catalog.behind_count > 0;
+    bool busy = count > 0 || state->catalog.lagging_count > 0;
     d->next_plan_ms = now + (busy ? MOVE_PLAN_MS : MOVE_IDLE_MS);
     d->running = false;
 }

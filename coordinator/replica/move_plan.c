@@ -61,8 +61,9 @@ static void classify_members(struct plan *p)
 
         p->backoff_ms[i] = seen != NULL ? seen->exclusion_ms : 0;
         p->alive[i] = health_is_online(p->health, node, p->now_ms);
-        p->dead[i] = !p->alive[i] && p->options->replace_dead_ms > 0 &&
-                     health_silent_ms(p->health, node, p->now_ms) >= p->options->replace_dead_ms;
+        p->dead[i] =
+            !p->alive[i] && p->options->replace_dead_ms > 0 &&
+            health_heartbeat_age_ms(p->health, node, p->now_ms) >= p->options->replace_dead_ms;
         p->source[i] = p->alive[i] && !members->list[i].draining;
         p->target[i] = p->source[i] && health_target_error(p->health, node, p->now_ms) == NULL;
     }
@@ -92,7 +93,7 @@ static uint64_t removal_priority(const struct plan *p, const struct replica *rep
     uint64_t rank = is_draining(p, index) ? 4
                     : p->dead[index]      ? 3
                     : !p->alive[index]    ? 2
-                    : replica->behind     ? 1
+                    : replica->lagging    ? 1
                                           : 0;
 
     return rank << 56 | (uint64_t)p->has[index] << 28 | (uint64_t)p->has_total[index];
@@ -124,7 +125,7 @@ static unsigned removable(const struct plan *p, const struct tablet *tablet)
     unsigned allowed = 0;
 
     for (unsigned i = 0; i < tablet->replica_count; i++) {
-        unsigned others = tablet_good(tablet) & ~(1u << i);
+        unsigned others = tablet_healthy(tablet) & ~(1u << i);
 
         if (tablet->replicas[i].node != 0 && count_of(others) >= tablet->table->replication &&
             move_blocker(p->state, tablet, i) == NULL)
@@ -153,7 +154,7 @@ static void check_joining(struct plan *p, const struct tablet *tablet)
     int index = member_index(p, node);
 
     if (index < 0 || is_draining(p, index) ||
-        health_silent_ms(p->health, node, p->now_ms) >= MOVE_GIVE_UP_MS)
+        health_heartbeat_age_ms(p->health, node, p->now_ms) >= MOVE_GIVE_UP_MS)
         add_step(p, MOVE_REMOVE, MOVE_GAVE_UP, tablet, node);
 }
 
@@ -199,7 +200,7 @@ static bool has_source(const struct plan *p, const struct tablet *tablet)
 {
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         int index =
-            (tablet_good(tablet) >> i & 1) != 0 ? member_index(p, tablet->replicas[i].node) : -1;
+            (tablet_healthy(tablet) >> i & 1) != 0 ? member_index(p, tablet->replicas[i].node) : -1;
 
         if (index >= 0 && p->alive[index])
             return true;
@@ -221,7 +222,7 @@ static enum move_reason find_reason(const struct plan *p, const struct tablet *t
             return MOVE_DEAD;
         if (index >= 0 && is_draining(p, index))
             reason = MOVE_DRAIN;
-        else if (tablet->replicas[i].behind &&
+        else if (tablet->replicas[i].lagging &&
                  health_is_excluded(p->health, tablet->replicas[i].node, p->now_ms))
             reason = MOVE_UNREPAIRABLE;
     }
@@ -316,8 +317,8 @@ static const struct tablet *find_movable(const struct plan *p, const struct tabl
 
         if (tablet_slot(tablet, members->list[from].node) >= 0 &&
             tablet_slot(tablet, members->list[to].node) < 0 &&
-            count_of(tablet_good(tablet)) == table->replication && !is_moving(tablet) &&
-            tablet_behind(tablet) == 0 && !is_planned(p, tablet))
+            count_of(tablet_healthy(tablet)) == table->replication && !is_moving(tablet) &&
+            tablet_lagging(tablet) == 0 && !is_planned(p, tablet))
             return tablet;
     }
     return NULL;

@@ -174,7 +174,7 @@ static void record_versions(struct repair *repair, const struct msg_clone_reply 
         repair->errors = 0;
     repair->reported = true;
     repair->bound = reply->bound;
-    repair->damaged = reply->damaged;
+    repair->corrupt = reply->corrupt;
 }
 
 static void round_failed(struct repair_daemon *d, struct repair *repair, int err,
@@ -201,7 +201,7 @@ static void round_done(struct repair_daemon *d, struct repair *repair,
     repair->rounds++;
     repair->round_took_ms = clock_monotonic_ms(d->clock) - repair->round_began_ms;
     record_versions(repair, reply);
-    repair->proven = reply->proven;
+    repair->chain_version = reply->verified;
     repair->chain = reply->chain;
     repair->not_before_ms = 0;
     if (progress)
@@ -233,14 +233,14 @@ static void on_response(void *data, int err, const struct msg_clone_reply *reply
         record_versions(repair, reply);
     if (err == TG_BUSY || (err == 0 && reply->state == CLONE_FAILED))
         round_failed(d, repair, err != 0 ? err : reply->err,
-                     err != 0 ? tg_err_sentence(err) : reply->reason);
+                     err != 0 ? tg_strerror(err) : reply->reason);
     else if (err == 0 && reply->state == CLONE_DONE)
         round_done(d, repair, reply);
     else if (err == 0)
         round_running(d, repair);
     else {
         /* The request may have been lost, so resend the same round. */
-        count_error(d, repair, err, tg_err_sentence(err));
+        count_error(d, repair, err, tg_strerror(err));
         wait_longer(d, repair, REPAIR_RETRY_MS_MIN, REPAIR_RETRY_MS_MAX);
     }
     d->next_plan_ms = 0;
@@ -257,7 +257,7 @@ static void send_clone(struct repair_daemon *d, const struct repair_step *step)
         repair->active = true;
         repair->source = step->source;
         repair->trusted = step->trusted;
-        repair->behind_version = replica->behind_version;
+        repair->lagging_version = replica->first_missing;
         repair->round = d->consensus->ops->now_us(d->consensus);
         repair->round_began_ms = clock_monotonic_ms(d->clock);
         repair->wait_ms = 0;
@@ -270,7 +270,7 @@ static void send_clone(struct repair_daemon *d, const struct repair_step *step)
                                        .tablet = step->tablet->id,
                                        .table = step->tablet->table->id,
                                        .round = repair->round,
-                                       .lacks = repair->verified ? 0 : replica->behind_version,
+                                       .check_from = repair->verified ? 0 : replica->first_missing,
                                        .source = repair->source,
                                        .trusted = repair->trusted};
     repair_set_expected(step->tablet, replica, &call->message);
@@ -310,8 +310,8 @@ int repair_daemon_last_readable(const struct repair_daemon *d, const struct tabl
                            "participant %u has not yet reported its versions of tablet %" PRIu64
                            "; retry shortly",
                            node, tablet->id);
-        version_t last =
-            tablet_need(tablet, repair->damaged != 0 ? repair->damaged - 1 : repair->bound);
+        version_t last = tablet_required_version(tablet, repair->corrupt != 0 ? repair->corrupt - 1
+                                                                              : repair->bound);
         if (last > *version)
             *version = last;
     }
@@ -331,17 +331,17 @@ static void on_proposed(struct consensus_request *request, int err,
 
     if (err == 0 && result->err == 0 && !result->repeated && d != NULL)
         log_info("repair", "%s tablet=%lu node=%lu",
-                 type == COMMAND_REPLICA_PROVEN   ? "healed"
-                 : type == COMMAND_REPLICA_CATCH  ? "catching_up"
-                 : type == COMMAND_REPLICA_REMOVE ? "move_abandoned"
-                                                  : "marked_corrupt",
+                 type == COMMAND_REPLICA_VERIFY     ? "healed"
+                 : type == COMMAND_REPLICA_CATCH_UP ? "catching_up"
+                 : type == COMMAND_REPLICA_REMOVE   ? "move_abandoned"
+                                                    : "marked_corrupt",
                  key.tablet, key.node);
     if (err == 0 && result->err == TG_DIGEST)
         log_error("repair", "verification_failed tablet=%lu node=%lu reason=%s", key.tablet,
                   key.node, log_quote(result->msg.text));
     if (repair == NULL)
         return;
-    if (err == 0 && result->err == 0 && type == COMMAND_REPLICA_PROVEN)
+    if (err == 0 && result->err == 0 && type == COMMAND_REPLICA_VERIFY)
         health_target_succeeded(d->health, (node_id)key.node);
     if (err != 0 || result->err != 0) {
         /* The replica has missed more versions, or leadership was lost. Run another round. */
@@ -361,11 +361,11 @@ static void propose(struct repair_daemon *d, struct repair *repair, enum command
     node_id node = (node_id)repair->key.node;
 
     call->command.type = type;
-    if (type == COMMAND_REPLICA_PROVEN)
-        call->command.proven = (struct command_proven){.tablet = tablet,
+    if (type == COMMAND_REPLICA_VERIFY)
+        call->command.verify = (struct command_verify){.tablet = tablet,
                                                        .node = node,
                                                        .bound = repair->bound,
-                                                       .version = repair->proven,
+                                                       .version = repair->chain_version,
                                                        .chain = repair->chain};
     else if (type == COMMAND_REPLICA_REMOVE)
         call->command.move = (struct command_move){
@@ -390,14 +390,14 @@ static void propose_corrupt(struct repair_daemon *d)
     for (uint32_t i = 0; i < state->members.count; i++) {
         node_id node = state->members.list[i].node;
         uint32_t count;
-        struct damaged_version *damaged = health_take_damaged(d->health, node, &count);
+        struct corrupt_version *damaged = health_take_corrupt(d->health, node, &count);
 
         for (uint32_t j = 0; j < count; j++) {
             const struct tablet *tablet = catalog_tablet(&state->catalog, damaged[j].tablet);
             int slot = tablet != NULL ? tablet_slot(tablet, node) : -1;
 
-            if (slot < 0 || (tablet->replicas[slot].behind &&
-                             tablet->replicas[slot].behind_version <= damaged[j].version))
+            if (slot < 0 || (tablet->replicas[slot].lagging &&
+                             tablet->replicas[slot].first_missing <= damaged[j].version))
                 continue;
             struct repair *repair = repair_of(d, damaged[j].tablet, node);
             if (repair->in_flight)
@@ -428,10 +428,10 @@ static void discard_obsolete(struct repair_daemon *d)
 
         if (repair->in_flight)
             continue;
-        if (slot < 0 || !tablet->replicas[slot].behind ||
+        if (slot < 0 || !tablet->replicas[slot].lagging ||
             repair->generation != tablet->generation ||
-            (repair->behind_version != 0 &&
-             repair->behind_version != tablet->replicas[slot].behind_version) ||
+            (repair->lagging_version != 0 &&
+             repair->lagging_version != tablet->replicas[slot].first_missing) ||
             (repair->active && members_find(&state->members, repair->source) == NULL))
             discard(d, repair);
         else if (repair->active && !health_is_alive(d->health, node, now))
@@ -469,7 +469,7 @@ void repair_daemon_run(struct repair_daemon *d)
             propose(d, repair_of(d, step->tablet->id, step->node), COMMAND_REPLICA_REMOVE, 0);
         else
             propose(d, repair_of(d, step->tablet->id, step->node),
-                    step->action == REPAIR_HEAL ? COMMAND_REPLICA_PROVEN : COMMAND_REPLICA_CATCH,
+                    step->action == REPAIR_HEAL ? COMMAND_REPLICA_VERIFY : COMMAND_REPLICA_CATCH_UP,
                     0);
     }
     schedule_plan(d, now);

@@ -52,7 +52,7 @@ static node_id choose_source(const struct state *state, const struct health *hea
         const struct replica *replica = &tablet->replicas[(i + failures) % tablet->replica_count];
         int index = member_index(state, replica->node);
 
-        if (replica->node == 0 || replica->node == node || (healthy_only && replica->behind) ||
+        if (replica->node == 0 || replica->node == node || (healthy_only && replica->lagging) ||
             index < 0 || !health_is_alive(health, replica->node, now_ms))
             continue;
         if (load->out_of[index] < least) {
@@ -69,7 +69,7 @@ static node_id choose_source(const struct state *state, const struct health *hea
 static bool is_nearly_caught_up(const struct tablet *tablet, const struct repair *repair)
 {
     if (repair->source == (node_id)repair->key.node)
-        return repair->bound >= tablet_need(tablet, UINT64_MAX);
+        return repair->bound >= tablet_required_version(tablet, UINT64_MAX);
     return repair->round_took_ms <= REPAIR_SHORT_ROUND_MS || repair->rounds >= REPAIR_ROUNDS_MAX;
 }
 
@@ -90,13 +90,13 @@ void repair_set_expected(const struct tablet *tablet, const struct replica *repl
     version_t upto = tablet->table->committed;
 
     for (uint32_t i = tablet->touched_count;
-         replica->catching && i > 0 && tablet->touched[i - 1] > replica->missed_version; i--)
+         replica->catching_up && i > 0 && tablet->touched[i - 1] > replica->last_missing; i--)
         upto = tablet->touched[i - 1] - 1;
-    message->prove = upto;
-    message->last = tablet_need(tablet, UINT64_MAX);
+    message->verify_to = upto;
+    message->last = tablet_required_version(tablet, UINT64_MAX);
     set_next_version(tablet, message);
-    message->catching = replica->catching;
-    message->missed = replica->missed_version;
+    message->catching_up = replica->catching_up;
+    message->missed = replica->last_missing;
     message->chain_known = replica->missed_known;
     message->chain = replica->missed_chain;
 }
@@ -106,9 +106,9 @@ void repair_set_expected(const struct tablet *tablet, const struct replica *repl
 static bool is_verified(const struct tablet *tablet, const struct replica *replica,
                         const struct repair *repair)
 {
-    return replica->catching && repair->bound >= replica->missed_version &&
-           (repair->proven != 0 || replica->missed_version == 0) &&
-           tablet_need(tablet, repair->proven) == replica->missed_version;
+    return replica->catching_up && repair->bound >= replica->last_missing &&
+           (repair->chain_version != 0 || replica->last_missing == 0) &&
+           tablet_required_version(tablet, repair->chain_version) == replica->last_missing;
 }
 
 /* The repair failed for lack of a source and one is now available, so skip the backoff. */
@@ -124,7 +124,7 @@ static bool next_step(const struct state *state, const struct health *health, st
                       const struct tablet *tablet, const struct replica *replica,
                       const struct repair *repair, uint64_t now_ms, struct repair_step *step)
 {
-    bool trusted = tablet_good(tablet) != 0;
+    bool trusted = tablet_healthy(tablet) != 0;
     node_id source = choose_source(state, health, load, tablet, replica->node,
                                    repair != NULL ? repair->failures : 0, trusted, now_ms);
     *step = (struct repair_step){
@@ -145,7 +145,7 @@ static bool next_step(const struct state *state, const struct health *health, st
         step->action = REPAIR_HEAL;
         return true;
     }
-    if (repair != NULL && repair->done && !replica->catching &&
+    if (repair != NULL && repair->done && !replica->catching_up &&
         is_nearly_caught_up(tablet, repair)) {
         step->action = REPAIR_CATCH_UP;
         return true;
@@ -172,14 +172,14 @@ uint32_t repair_plan(const struct state *state, const struct health *health, str
     for (const struct repair *r = repairs; r != NULL; r = r->hh.next)
         if (r->active)
             add_load(state, &load, (node_id)r->key.node, r->source);
-    for (const struct tablet *tablet = state->catalog.behind;
-         tablet != NULL && count < REPAIR_STEPS_MAX; tablet = tablet->behind_next) {
+    for (const struct tablet *tablet = state->catalog.lagging;
+         tablet != NULL && count < REPAIR_STEPS_MAX; tablet = tablet->lagging_next) {
         if (tablet->table->dropped)
             continue;
         for (unsigned i = 0; i < tablet->replica_count && count < REPAIR_STEPS_MAX; i++) {
             const struct replica *replica = &tablet->replicas[i];
 
-            if (replica->behind && health_is_alive(health, replica->node, now_ms) &&
+            if (replica->lagging && health_is_alive(health, replica->node, now_ms) &&
                 next_step(state, health, &load, tablet, replica,
                           repair_find(repairs, tablet->id, replica->node), now_ms, &steps[count]))
                 count++;

@@ -28,25 +28,25 @@ struct repair {
         tablet_id tablet;
         uint64_t node;
     } key;
-    version_t behind_version; /* the replica's, at the start; a change restarts the repair */
-    uint32_t generation;      /* the tablet's, likewise */
-    bool in_flight;           /* an RPC or a proposal is pending */
-    bool active;              /* a round is running */
-    bool done;                /* a round has succeeded */
-    bool verified;            /* the replica's existing data has been checked */
-    node_id source;           /* of the current round */
+    version_t lagging_version; /* the replica's, at the start; a change restarts the repair */
+    uint32_t generation;       /* the tablet's, likewise */
+    bool in_flight;            /* an RPC or a proposal is pending */
+    bool active;               /* a round is running */
+    bool done;                 /* a round has succeeded */
+    bool verified;             /* the replica's existing data has been checked */
+    node_id source;            /* of the current round */
     bool trusted;
     uint64_t round;
     uint64_t round_began_ms;
     uint64_t round_took_ms;
     unsigned rounds;
-    unsigned failures;   /* consecutive rounds without progress */
-    unsigned errors;     /* failures with a healthy source since the last progress */
-    bool reported;       /* a round has ended and reported the next two fields */
-    version_t bound;     /* the last bound version */
-    version_t damaged;   /* the first corrupt version found, or 0 */
-    version_t proven;    /* the last version covered by `chain` */
-    struct digest chain; /* digest of the replica's versions */
+    unsigned failures;       /* consecutive rounds without progress */
+    unsigned errors;         /* failures with a healthy source since the last progress */
+    bool reported;           /* a round has ended and reported the next two fields */
+    version_t bound;         /* the last bound version */
+    version_t corrupt;       /* the first corrupt version found, or 0 */
+    version_t chain_version; /* the last version covered by `chain` */
+    struct digest chain;     /* digest of the replica's versions */
     uint64_t not_before_ms;
     uint64_t wait_ms;
     UT_hash_handle hh;

@@ -33,10 +33,10 @@ static void handle_status(struct dispatch_request *request)
     memcpy(reply->cluster_uuid, state->cluster_uuid, sizeof reply->cluster_uuid);
     reply->term = ops->term(dispatch->consensus);
     reply->applied_index = ops->applied_index(dispatch->consensus);
-    reply->last_stamp_us = state->stamp_us;
-    reply->of_cluster = dispatch->of_cluster && state->cluster_uuid[0] == '\0';
+    reply->last_timestamp_us = state->timestamp_us;
+    reply->in_cluster = dispatch->in_cluster && state->cluster_uuid[0] == '\0';
     reply->wall_us = clock_wall_us(dispatch->clock);
-    reply->room = dispatch->room;
+    reply->disk = dispatch->disk;
     reply->disk_free_bytes = dispatch->disk_free_bytes;
     members_infos(&state->coordinators, &reply->coordinators);
     dispatch_reply(request);
@@ -126,7 +126,7 @@ void dispatch_call(struct dispatch *dispatch, uint16_t type, struct slice header
         /* Only the leader's rejection is final: it may run a newer version than this node. */
         if (!is_leader)
             err = TG_NOT_LEADER;
-        done(data, err, tg_err_sentence(err), slice_of(NULL, 0));
+        done(data, err, tg_strerror(err), slice_of(NULL, 0));
         return;
     }
     request->dispatch = dispatch;

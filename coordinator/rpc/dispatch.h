@@ -36,8 +36,8 @@ struct dispatch {
     struct publish_daemon *publisher;
     struct repair_daemon *repairs; /* NULL disables MSG_DECLARE_LOST */
     struct members_calls *members; /* NULL disables MSG_COORDINATOR */
-    bool of_cluster;               /* the data directory belongs to a cluster */
-    enum status_room room;         /* free space on the local disk */
+    bool in_cluster;               /* the data directory belongs to a cluster */
+    enum status_disk disk;         /* free space on the local disk */
     uint64_t disk_free_bytes;
     uint64_t self;
     uint32_t peer_count;

@@ -44,7 +44,7 @@ static int check_decommission(const struct dispatch_request *request, node_id no
 /* A live node must be drained first; a dead node's replicas are rebuilt from the others. */
 static int check_drop(const struct dispatch_request *request, node_id node, struct tg_errmsg *msg)
 {
-    uint32_t replicas = move_replicas(request->state, node);
+    uint32_t replicas = move_replica_count(request->state, node);
 
     if (replicas > 0 && is_alive(request->dispatch, node))
         return tg_fail(msg, TG_REFUSED,
@@ -61,7 +61,7 @@ static void on_node_changed(struct dispatch_request *request)
     reply->node = request->result->node;
     snprintf(reply->state, sizeof reply->state, "%s",
              query_node_state(members_find(&request->state->members, reply->node),
-                              move_replicas(request->state, reply->node)));
+                              move_replica_count(request->state, reply->node)));
     dispatch_reply(request);
 }
 
@@ -115,7 +115,7 @@ static int find_lost(struct dispatch_request *request, struct tg_errmsg *msg)
     for (uint32_t i = 0; err == 0 && i < table->bucket_count; i++) {
         const struct tablet *tablet = table->tablets[i];
 
-        if ((message->tablet != 0 && message->tablet != tablet->id) || tablet_good(tablet) != 0)
+        if ((message->tablet != 0 && message->tablet != tablet->id) || tablet_healthy(tablet) != 0)
             continue;
         struct lost_tablet *lost = &reply->tablets[reply->count++];
         lost->tablet = tablet->id;

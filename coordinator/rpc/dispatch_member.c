@@ -15,7 +15,7 @@ static void on_registered(struct dispatch_request *request)
     memcpy(reply->cluster_uuid, request->state->cluster_uuid, sizeof reply->cluster_uuid);
     /* Registration counts as a heartbeat, so the node is usable immediately. */
     struct msg_heartbeat alive = {.node = reply->node, .epoch = reply->epoch};
-    health_heard(dispatch->health, &alive, clock_monotonic_ms(dispatch->clock));
+    health_record_heartbeat(dispatch->health, &alive, clock_monotonic_ms(dispatch->clock));
     log_info("members", "registered node=%u epoch=%lu", reply->node, reply->epoch);
     dispatch_reply(request);
 }
@@ -24,7 +24,7 @@ static void on_registered(struct dispatch_request *request)
 static const struct member *find_replaced(const struct state *state,
                                           const struct msg_register *message)
 {
-    const struct member *member = members_find(&state->members, message->wanted);
+    const struct member *member = members_find(&state->members, message->requested_id);
 
     for (uint32_t i = 0; i < state->members.count; i++)
         if (strcmp(state->members.list[i].uuid, message->node_uuid) == 0)
@@ -62,9 +62,10 @@ static void reply_to_heartbeat(struct dispatch_request *request, bool after_barr
     int err = TG_FENCED;
 
     if (members_is_current(&request->state->members, message->node, message->epoch))
-        err = health_answer(request->state, message, after_barrier, reply);
+        err = health_build_response(request->state, message, after_barrier, reply);
     if (err == 0)
-        err = health_heard(dispatch->health, message, clock_monotonic_ms(dispatch->clock));
+        err =
+            health_record_heartbeat(dispatch->health, message, clock_monotonic_ms(dispatch->clock));
     if (err != 0) {
         dispatch_fail(request, err, "");
         return;

@@ -60,7 +60,7 @@ static bool is_immutable(const struct state *state, const struct table *table,
 {
     switch (bound->at) {
     case READ_TIME:
-        return bound->value <= state->stamp_us || MUTANT(17);
+        return bound->value <= state->timestamp_us || MUTANT(17);
     case READ_VERSION:
         return bound->value <= table->visible;
     case READ_LATEST:

@@ -45,7 +45,7 @@ void dispatch_release(struct dispatch_request *request)
 
 void dispatch_fail(struct dispatch_request *request, int err, const char *error)
 {
-    request->done(request->data, err, error[0] != '\0' ? error : tg_err_sentence(err),
+    request->done(request->data, err, error[0] != '\0' ? error : tg_strerror(err),
                   slice_of(NULL, 0));
     dispatch_release(request);
 }

@@ -6,7 +6,7 @@
 
 static void respond(void *data, int err, const char *error, struct slice header)
 {
-    rpc_request_verdict(data, err, error, header);
+    rpc_request_reply_status(data, err, error, header);
 }
 
 static void respond_startup_status(const struct rpc_handlers *handlers, struct rpc_request *request)
@@ -25,11 +25,11 @@ void rpc_handlers_call(void *ctx, struct rpc_request *request)
     struct rpc_handlers *handlers = ctx;
     bool status = rpc_request_type(request) == MSG_STATUS;
 
-    if (handlers->phase != STATUS_SERVES && (!status || handlers->silent))
+    if (handlers->phase != STATUS_SERVING && (!status || handlers->hide_status))
         rpc_request_fail(request, TG_NOT_LEADER, "this coordinator is starting");
-    else if (handlers->phase != STATUS_SERVES)
+    else if (handlers->phase != STATUS_SERVING)
         respond_startup_status(handlers, request);
     else
-        dispatch_call(handlers->dispatch, rpc_request_type(request), rpc_request_head(request),
+        dispatch_call(handlers->dispatch, rpc_request_type(request), rpc_request_header(request),
                       respond, request);
 }

@@ -13,7 +13,8 @@ struct rpc_handlers {
     struct dispatch *dispatch;
     enum status_phase phase; /* until startup completes, only MSG_STATUS is served */
     uint64_t nonce;          /* identifies the data directory while joining */
-    bool silent; /* member of a cluster: a status during startup would look like "no cluster" */
+    bool
+        hide_status; /* member of a cluster: a status during startup would look like "no cluster" */
 };
 
 /* An rpc_handler; ctx is a struct rpc_handlers that outlives all requests. */

@@ -22,7 +22,7 @@ static bool validate_header(void *record)
     F(CHARS(UUID_BYTES), cluster_uuid)                  \
     F(UINT(uint32_t), feature_level)                    \
     F(UINT(uint64_t), seq)                              \
-    F(UINT(uint64_t), stamp_us)                         \
+    F(UINT(uint64_t), timestamp_us)                     \
     F(UINT(uint64_t), batch_next_us)                    \
     F(UINT(uint64_t), elapsed_ms)                       \
     F(UINT(txn_id), txn_low_water)                      \
@@ -44,9 +44,9 @@ static RECORD_DEFINE_AS(header_record, struct state, HEADER_FIELDS, .validate = 
 /* ---- Participants and coordinators: an array of a few fields, then one record per node ---- */
 
 #define MEMBERS_FIELDS(F)                              \
-    F(UINT(uint64_t), placement_turn)                  \
+    F(UINT(uint64_t), placement_cursor)                \
     F(RANGE(node_id, 0, UINT32_MAX - 1), dropped_high) \
-    F(ARRAY(CHARS(UUID_BYTES), gone_count, MEMBERS_GONE_KEPT), gone)
+    F(ARRAY(CHARS(UUID_BYTES), dropped_count, MEMBERS_DROPPED_KEPT), dropped_uuids)
 static RECORD_DEFINE(members, MEMBERS_FIELDS, .bare = true);
 
 #define MEMBER_FIELDS(F)             \
@@ -59,7 +59,7 @@ static RECORD_DEFINE(members, MEMBERS_FIELDS, .bare = true);
     F(UINT(uint64_t), registered_us) \
     F(UINT(rowset_id), lost_below)   \
     F(BOOL, draining)                \
-    F(ARRAY(UINT(uint64_t), past_count, MEMBER_STARTS_KEPT), past)
+    F(ARRAY(UINT(uint64_t), old_nonce_count, MEMBER_STARTS_KEPT), old_nonces)
 static RECORD_DEFINE(member, MEMBER_FIELDS, );
 
 #define COORDINATORS_FIELDS(F)                 \
@@ -67,12 +67,12 @@ static RECORD_DEFINE(member, MEMBER_FIELDS, );
     F(UINT(uint64_t), changes)
 static RECORD_DEFINE(coordinators, COORDINATORS_FIELDS, .bare = true);
 
-#define COORDINATOR_FIELDS(F)                                                            \
-    F(UINT(uint64_t), id)                                                                \
-    F(RANGE(enum coordinator_standing, COORDINATOR_JOINS, COORDINATOR_LEAVES), standing) \
-    F(UINT(uint64_t), nonce)                                                             \
-    F(CHARS(ADDRESS_BYTES), raft)                                                        \
-    F(CHARS(ADDRESS_BYTES), rpc)                                                         \
+#define COORDINATOR_FIELDS(F)                                                           \
+    F(UINT(uint64_t), id)                                                               \
+    F(RANGE(enum coordinator_status, COORDINATOR_JOINING, COORDINATOR_LEAVING), status) \
+    F(UINT(uint64_t), nonce)                                                            \
+    F(CHARS(ADDRESS_BYTES), raft)                                                       \
+    F(CHARS(ADDRESS_BYTES), rpc)                                                        \
     F(CHARS(ADDRESS_BYTES), http)
 static RECORD_DEFINE_AS(coordinator_record, struct coordinator_record, COORDINATOR_FIELDS, );
 
@@ -132,7 +132,7 @@ static void decode_coordinators(struct cursor *cursor, struct coordinators *coor
 
 static bool validate_statement(void *record)
 {
-    return !request_key_is_zero(&((struct done_statement *)record)->key);
+    return !request_key_is_zero(&((struct applied_statement *)record)->key);
 }
 
 #define STATEMENT_FIELDS(F)     \
@@ -140,9 +140,9 @@ static bool validate_statement(void *record)
     F(UINT(table_id), table)    \
     F(UINT(txn_id), txn)        \
     F(UINT(uint64_t), time_us)
-static RECORD_DEFINE(done_statement, STATEMENT_FIELDS, .validate = validate_statement);
+static RECORD_DEFINE(applied_statement, STATEMENT_FIELDS, .validate = validate_statement);
 
-#define STATEMENTS_FIELDS(F) F(ARRAY(INLINE(done_statement), count, STATEMENTS_KEPT), list)
+#define STATEMENTS_FIELDS(F) F(ARRAY(INLINE(applied_statement), count, STATEMENTS_KEPT), list)
 static RECORD_DEFINE(statements, STATEMENTS_FIELDS, .bare = true);
 
 /* ---- The snapshot ---- */
@@ -189,7 +189,7 @@ int state_decode(struct state *state, struct slice bytes, struct tg_errmsg *msg)
     int err = cursor_finish(&cursor);
     if (err != 0)
         return tg_fail(msg, err, "could not decode the snapshot at byte %zu: %s", cursor.at,
-                       tg_err_sentence(err));
+                       tg_strerror(err));
     return 0;
 }
 

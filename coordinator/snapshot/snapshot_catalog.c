@@ -17,9 +17,9 @@ static void encode_status(const void *record, struct buf *out)
 {
     const struct replica *replica = record;
     if (replica->joining)
-        mp_uint(out, replica->catching ? WIRE_JOINING_CATCHING_UP : WIRE_JOINING);
-    else if (replica->behind)
-        mp_uint(out, replica->catching ? WIRE_CATCHING_UP : WIRE_LAGGING);
+        mp_uint(out, replica->catching_up ? WIRE_JOINING_CATCHING_UP : WIRE_JOINING);
+    else if (replica->lagging)
+        mp_uint(out, replica->catching_up ? WIRE_CATCHING_UP : WIRE_LAGGING);
     else
         mp_uint(out, WIRE_HEALTHY);
 }
@@ -28,8 +28,8 @@ static void decode_status(struct cursor *cursor, void *record)
 {
     struct replica *replica = record;
     uint64_t status = mp_read_uint_max(cursor, WIRE_JOINING_CATCHING_UP);
-    replica->behind = status != WIRE_HEALTHY;
-    replica->catching = status == WIRE_CATCHING_UP || status == WIRE_JOINING_CATCHING_UP;
+    replica->lagging = status != WIRE_HEALTHY;
+    replica->catching_up = status == WIRE_CATCHING_UP || status == WIRE_JOINING_CATCHING_UP;
     replica->joining = status >= WIRE_JOINING;
 }
 
@@ -74,16 +74,16 @@ static const struct record_hooks missed_chain_hooks = {.encode = encode_missed_c
 static bool validate_replica(void *record)
 {
     const struct replica *replica = record;
-    return replica->node != 0 || (!replica->behind && replica->behind_version == 0 &&
-                                  replica->missed_version == 0 && replica->written_from == 0);
+    return replica->node != 0 || (!replica->lagging && replica->first_missing == 0 &&
+                                  replica->last_missing == 0 && replica->written_from == 0);
 }
 
-#define REPLICA_FIELDS(F)                   \
-    F(UINT(node_id), node)                  \
-    F(COMPUTED(bool, status_hooks), behind) \
-    F(UINT(version_t), behind_version)      \
-    F(UINT(version_t), missed_version)      \
-    F(UINT(rowset_id), written_from)        \
+#define REPLICA_FIELDS(F)                    \
+    F(UINT(node_id), node)                   \
+    F(COMPUTED(bool, status_hooks), lagging) \
+    F(UINT(version_t), first_missing)        \
+    F(UINT(version_t), last_missing)         \
+    F(UINT(rowset_id), written_from)         \
     F(COMPUTED(struct digest, missed_chain_hooks), missed_chain)
 static RECORD_DEFINE(replica, REPLICA_FIELDS, .validate = validate_replica);
 

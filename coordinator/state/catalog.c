@@ -85,21 +85,21 @@ void catalog_add_tablet(struct catalog *catalog, struct tablet *tablet)
 {
     TG_CHECK(catalog_tablet(catalog, tablet->id) == NULL);
     HASH_ADD(hh, catalog->tablets, id, sizeof tablet->id, tablet);
-    catalog->behind_count += (uint32_t)__builtin_popcount(tablet_behind(tablet));
+    catalog->lagging_count += (uint32_t)__builtin_popcount(tablet_lagging(tablet));
     catalog_update_lagging(catalog, tablet);
 }
 
 void catalog_update_lagging(struct catalog *catalog, struct tablet *tablet)
 {
-    bool is_listed = tablet->behind_prev != NULL;
-    if (is_listed == (tablet_behind(tablet) != 0))
+    bool is_listed = tablet->lagging_prev != NULL;
+    if (is_listed == (tablet_lagging(tablet) != 0))
         return;
     if (is_listed)
-        DL_DELETE2(catalog->behind, tablet, behind_prev, behind_next);
+        DL_DELETE2(catalog->lagging, tablet, lagging_prev, lagging_next);
     else
-        DL_APPEND2(catalog->behind, tablet, behind_prev, behind_next);
+        DL_APPEND2(catalog->lagging, tablet, lagging_prev, lagging_next);
     if (is_listed)
-        tablet->behind_prev = tablet->behind_next = NULL;
+        tablet->lagging_prev = tablet->lagging_next = NULL;
 }
 
 void table_free(struct table *table)
@@ -121,9 +121,9 @@ static void remove_table(struct catalog *catalog, struct table *table)
 {
     TG_CHECK(table->dropped && table->txn_refs == 0);
     for (uint32_t i = 0; i < table->bucket_count; i++) {
-        catalog->behind_count -= (uint32_t)__builtin_popcount(tablet_behind(table->tablets[i]));
-        if (table->tablets[i]->behind_prev != NULL)
-            DL_DELETE2(catalog->behind, table->tablets[i], behind_prev, behind_next);
+        catalog->lagging_count -= (uint32_t)__builtin_popcount(tablet_lagging(table->tablets[i]));
+        if (table->tablets[i]->lagging_prev != NULL)
+            DL_DELETE2(catalog->lagging, table->tablets[i], lagging_prev, lagging_next);
         HASH_DELETE(hh, catalog->tablets, table->tablets[i]);
     }
     HASH_DELETE(hh, catalog->tables, table);
@@ -166,12 +166,12 @@ void catalog_close(struct catalog *catalog)
     *catalog = (struct catalog){0};
 }
 
-bool catalog_has_behind(const struct catalog *catalog, node_id node)
+bool catalog_has_lagging(const struct catalog *catalog, node_id node)
 {
-    for (const struct tablet *tablet = catalog->behind; tablet != NULL;
-         tablet = tablet->behind_next) {
+    for (const struct tablet *tablet = catalog->lagging; tablet != NULL;
+         tablet = tablet->lagging_next) {
         int slot = tablet_slot(tablet, node);
-        if (slot >= 0 && tablet->replicas[slot].behind)
+        if (slot >= 0 && tablet->replicas[slot].lagging)
             return true;
     }
     return false;
@@ -203,7 +203,7 @@ void tablet_touch(struct tablet *tablet, version_t version)
     tablet->touched[tablet->touched_count++] = version;
 }
 
-version_t tablet_need(const struct tablet *tablet, version_t at)
+version_t tablet_required_version(const struct tablet *tablet, version_t at)
 {
     uint32_t low = 0; /* touched[..low) <= at < touched[high..) */
     uint32_t high = tablet->touched_count;
@@ -241,9 +241,9 @@ uint8_t tablet_all(const struct tablet *tablet)
     return all;
 }
 
-uint8_t tablet_good(const struct tablet *tablet)
+uint8_t tablet_healthy(const struct tablet *tablet)
 {
-    return (uint8_t)(tablet_all(tablet) & (unsigned)~tablet_behind(tablet));
+    return (uint8_t)(tablet_all(tablet) & (unsigned)~tablet_lagging(tablet));
 }
 
 uint8_t tablet_joining(const struct tablet *tablet)
@@ -254,19 +254,19 @@ uint8_t tablet_joining(const struct tablet *tablet)
     return joining;
 }
 
-uint8_t tablet_behind(const struct tablet *tablet)
+uint8_t tablet_lagging(const struct tablet *tablet)
 {
     uint8_t behind = 0;
     for (unsigned i = 0; i < tablet->replica_count && i < REPLICAS_MAX; i++)
-        behind |= (uint8_t)((unsigned)tablet->replicas[i].behind << i);
+        behind |= (uint8_t)((unsigned)tablet->replicas[i].lagging << i);
     return behind;
 }
 
-uint8_t tablet_catching(const struct tablet *tablet)
+uint8_t tablet_catching_up(const struct tablet *tablet)
 {
     uint8_t catching = 0;
     for (unsigned i = 0; i < tablet->replica_count && i < REPLICAS_MAX; i++)
-        catching |= (uint8_t)((unsigned)tablet->replicas[i].catching << i);
+        catching |= (uint8_t)((unsigned)tablet->replicas[i].catching_up << i);
     return catching;
 }
 
@@ -277,16 +277,16 @@ uint8_t tablet_awaited(const struct tablet *tablet, version_t version)
         const struct replica *replica = &tablet->replicas[i];
         bool awaits =
             replica->node != 0 &&
-            (!replica->behind || (replica->catching && version > replica->missed_version));
+            (!replica->lagging || (replica->catching_up && version > replica->last_missing));
         awaited |= (uint8_t)((unsigned)awaits << i);
     }
     return awaited;
 }
 
-uint8_t tablet_published_to(const struct tablet *tablet)
+uint8_t tablet_publish_targets(const struct tablet *tablet)
 {
     uint8_t all = tablet_all(tablet);
-    uint8_t healthy = (uint8_t)(all & ~tablet_behind(tablet));
+    uint8_t healthy = (uint8_t)(all & ~tablet_lagging(tablet));
     return healthy != 0 ? healthy : all;
 }
 
@@ -306,7 +306,7 @@ uint32_t tablet_write_quorum(const struct tablet *tablet)
 
 bool tablet_published(const struct tablet *tablet, uint8_t confirmed, bool one_is_enough)
 {
-    unsigned healthy = confirmed & tablet_good(tablet);
+    unsigned healthy = confirmed & tablet_healthy(tablet);
     uint32_t needed = one_is_enough ? 1 : majority(tablet);
     return (uint32_t)__builtin_popcount(healthy) >= needed;
 }

@@ -25,17 +25,17 @@ enum {
  * joining until it first becomes healthy. replica.h has the state diagram. */
 struct replica {
     node_id node; /* 0: the slot is free and all other fields are zero */
-    bool behind;
-    bool catching;            /* implies lagging */
-    bool joining;             /* implies lagging; was never healthy, so holds no unique data */
-    version_t behind_version; /* first version it lacks; 0 if healthy */
-    version_t missed_version; /* last version it must fetch; 0 unless catching up */
+    bool lagging;
+    bool catching_up;        /* implies lagging */
+    bool joining;            /* implies lagging; was never healthy, so holds no unique data */
+    version_t first_missing; /* first version it lacks; 0 if healthy */
+    version_t last_missing;  /* last version it must fetch; 0 unless catching up */
     /* The tablet's chain up to missed_version, if known; the repaired replica must match it. */
     bool missed_known;
     struct digest missed_chain;
     rowset_id written_from; /* loads with this rowset id or higher have it in their plan */
 };
-enum { REPLICA_CATCHING_VERSIONS_MAX = 4096 /* backlog at which catching up is abandoned */ };
+enum { REPLICA_CATCH_UP_VERSIONS_MAX = 4096 /* backlog at which catching up is abandoned */ };
 
 struct tablet {
     tablet_id id;
@@ -52,8 +52,8 @@ struct tablet {
     /* Incremented by DECLARE_LOST and REPLICA_ADD, to invalidate what the leader has cached about
      * the replicas. Local to this process; not in snapshots. */
     uint32_t generation;
-    struct tablet *behind_prev, *behind_next; /* catalog's list of lagging tablets */
-    UT_hash_handle hh;                        /* catalog.tablets by id */
+    struct tablet *lagging_prev, *lagging_next; /* catalog's list of lagging tablets */
+    UT_hash_handle hh;                          /* catalog.tablets by id */
 };
 
 enum version_action { VERSION_LOAD = 1, VERSION_TRUNCATE = 2 };
@@ -110,8 +110,8 @@ struct catalog {
     struct database *databases_by_id;
     struct table *tables; /* includes dropped tables that are still referenced */
     struct tablet *tablets;
-    uint32_t behind_count; /* lagging replicas in all tablets */
-    struct tablet *behind; /* tablets with a lagging replica */
+    uint32_t lagging_count; /* lagging replicas in all tablets */
+    struct tablet *lagging; /* tablets with a lagging replica */
     uint64_t moves; /* counts placement changes, to invalidate caches by slot; not in snapshots */
 };
 
@@ -129,11 +129,11 @@ int catalog_find_table(const struct database *database, const char *name, struct
                        struct tg_errmsg *msg);
 
 /* True if the node has any lagging replica. */
-bool catalog_has_behind(const struct catalog *catalog, node_id node);
+bool catalog_has_lagging(const struct catalog *catalog, node_id node);
 
 /* The following return a bit mask of replica slots. */
-uint8_t tablet_behind(const struct tablet *tablet);
-uint8_t tablet_catching(const struct tablet *tablet);
+uint8_t tablet_lagging(const struct tablet *tablet);
+uint8_t tablet_catching_up(const struct tablet *tablet);
 /* Replicas that must bind this version through publishing: healthy ones, and those that wrote it
  * while catching up. */
 uint8_t tablet_awaited(const struct tablet *tablet, version_t version);
@@ -141,7 +141,7 @@ uint8_t tablet_awaited(const struct tablet *tablet, version_t version);
 uint8_t tablet_planned(const struct tablet *tablet, rowset_id rowset);
 /* Occupied slots. */
 uint8_t tablet_all(const struct tablet *tablet);
-uint8_t tablet_good(const struct tablet *tablet);
+uint8_t tablet_healthy(const struct tablet *tablet);
 uint8_t tablet_joining(const struct tablet *tablet);
 /* Sealed replicas that a load needs: a majority of replication_num, even while the tablet has more
  * or fewer replicas. With write_quorum = all, every replica that is not joining, up to
@@ -155,9 +155,9 @@ int tablet_slot(const struct tablet *tablet, node_id node);
 
 /* Slots to publish to: the healthy ones, or all if none is healthy, because a version must be bound
  * somewhere before it can be cloned. */
-uint8_t tablet_published_to(const struct tablet *tablet);
+uint8_t tablet_publish_targets(const struct tablet *tablet);
 /* The version required for a read at `at`: the latest one <= at that touched the tablet, or 0. */
-version_t tablet_need(const struct tablet *tablet, version_t at);
+version_t tablet_required_version(const struct tablet *tablet, version_t at);
 /* The latest visible version that completed at or before `us`, or 0. */
 version_t table_version_at(const struct table *table, uint64_t us);
 

@@ -16,12 +16,12 @@ const struct coordinator_record *coordinators_find(const struct coordinators *co
 const struct coordinator_record *coordinators_changing(const struct coordinators *coordinators)
 {
     for (uint32_t i = 0; i < coordinators->count; i++)
-        if (coordinators->list[i].standing != COORDINATOR_VOTES)
+        if (coordinators->list[i].status != COORDINATOR_VOTING)
             return &coordinators->list[i];
     return NULL;
 }
 
-bool coordinators_is_gone(const struct coordinators *coordinators, uint64_t id)
+bool coordinators_was_removed(const struct coordinators *coordinators, uint64_t id)
 {
     return id < coordinators->next_id && coordinators_find(coordinators, id) == NULL;
 }

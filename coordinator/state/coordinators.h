@@ -15,15 +15,15 @@
 #include "common/model/ids.h"
 
 /* These values are stored in snapshots. */
-enum coordinator_standing {
-    COORDINATOR_JOINS = 1, /* receives the log but does not vote yet */
-    COORDINATOR_VOTES = 2,
-    COORDINATOR_LEAVES = 3 /* to be removed from the Raft configuration */
+enum coordinator_status {
+    COORDINATOR_JOINING = 1, /* receives the log but does not vote yet */
+    COORDINATOR_VOTING = 2,
+    COORDINATOR_LEAVING = 3 /* to be removed from the Raft configuration */
 };
 
 struct coordinator_record {
     uint64_t id;
-    enum coordinator_standing standing;
+    enum coordinator_status status;
     uint64_t nonce; /* identifies the directory that joined; 0 for a founding member */
     char raft[ADDRESS_BYTES];
     char rpc[ADDRESS_BYTES];
@@ -42,7 +42,7 @@ const struct coordinator_record *coordinators_find(const struct coordinators *co
 /* The coordinator that is joining or leaving, or NULL. */
 const struct coordinator_record *coordinators_changing(const struct coordinators *coordinators);
 /* True if the id is used up and not in the list. */
-bool coordinators_is_gone(const struct coordinators *coordinators, uint64_t id);
+bool coordinators_was_removed(const struct coordinators *coordinators, uint64_t id);
 /* True if the record has exactly these addresses. */
 bool coordinator_is_at(const struct coordinator_record *record, const char *raft, const char *rpc,
                        const char *http);

@@ -14,12 +14,12 @@ static int count(unsigned slots)
 static bool load_needs(const struct txn_load *load, const struct tablet *tablet, unsigned slot)
 {
     unsigned bit = 1u << slot;
-    unsigned others = tablet_good(tablet) & ~bit;
+    unsigned others = tablet_healthy(tablet) & ~bit;
     if (load->table != tablet->table->id || load->state == LOAD_FAILED)
         return false;
     if (load->state == LOAD_RUNNING) {
         unsigned planned = tablet_planned(tablet, load->rowset);
-        return (planned & tablet_good(tablet) & bit) != 0 &&
+        return (planned & tablet_healthy(tablet) & bit) != 0 &&
                count(planned & others) < tablet->table->replication;
     }
     for (uint32_t i = 0; i < load->tablet_count; i++)
@@ -61,7 +61,7 @@ static int check_loss(const struct state *state, const struct tablet *tablet, un
     node_id node = tablet->replicas[slot].node;
     if (tablet->table->dropped || tablet->replicas[slot].joining)
         return 0;
-    if ((tablet_good(tablet) & ~bit) == 0)
+    if ((tablet_healthy(tablet) & ~bit) == 0)
         return tg_fail(
             msg, TG_REFUSED,
             "tablet %" PRIu64
@@ -94,7 +94,7 @@ int move_check_drop(const struct state *state, node_id node, struct tg_errmsg *m
     return 0;
 }
 
-uint32_t move_replicas(const struct state *state, node_id node)
+uint32_t move_replica_count(const struct state *state, node_id node)
 {
     uint32_t replicas = 0;
     for (const struct tablet *tablet = state->catalog.tablets; tablet != NULL;

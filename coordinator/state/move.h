@@ -15,6 +15,6 @@ int move_check_drain(const struct state *state, node_id node, uint32_t left, str
 /* Checks that dropping the node loses no data. Returns 0 or TG_REFUSED. */
 int move_check_drop(const struct state *state, node_id node, struct tg_errmsg *msg);
 /* Counts the node's replicas, excluding those of dropped tables. */
-uint32_t move_replicas(const struct state *state, node_id node);
+uint32_t move_replica_count(const struct state *state, node_id node);
 
 #endif

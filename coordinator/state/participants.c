@@ -41,9 +41,10 @@ void members_remove(struct members *members, node_id node)
     struct member *member = (struct member *)members_find(members, node);
     TG_CHECK(member != NULL);
     uint32_t position = (uint32_t)(member - members->list);
-    memmove(members->gone[1], members->gone[0], sizeof members->gone - sizeof members->gone[0]);
-    memcpy(members->gone[0], member->uuid, sizeof members->gone[0]);
-    members->gone_count += members->gone_count < MEMBERS_GONE_KEPT;
+    memmove(members->dropped_uuids[1], members->dropped_uuids[0],
+            sizeof members->dropped_uuids - sizeof members->dropped_uuids[0]);
+    memcpy(members->dropped_uuids[0], member->uuid, sizeof members->dropped_uuids[0]);
+    members->dropped_count += members->dropped_count < MEMBERS_DROPPED_KEPT;
     members->count--;
     memmove(member, member + 1, (members->count - position) * sizeof *member);
     memset(&members->list[members->count], 0, sizeof *member);

@@ -9,14 +9,14 @@
 #include "common/model/ids.h"
 #include "common/proto/msg_member.h"
 
-enum { MEMBER_STARTS_KEPT = 8, MEMBERS_GONE_KEPT = 64 };
+enum { MEMBER_STARTS_KEPT = 8, MEMBERS_DROPPED_KEPT = 64 };
 
 struct member {
     node_id node;
     uint64_t epoch; /* of the current registration */
     uint64_t nonce;
-    uint64_t past[MEMBER_STARTS_KEPT]; /* nonces of earlier starts, newest first */
-    uint32_t past_count;
+    uint64_t old_nonces[MEMBER_STARTS_KEPT]; /* nonces of earlier starts, newest first */
+    uint32_t old_nonce_count;
     char uuid[UUID_BYTES];
     char http[ADDRESS_BYTES];
     char rpc[ADDRESS_BYTES];
@@ -29,12 +29,12 @@ struct members {
     uint32_t count;
     struct member list[NODES_MAX]; /* ascending node id */
     uint64_t next_epoch;
-    uint64_t placement_turn; /* round-robin position for the next table's replicas */
-    node_id dropped_high;    /* highest dropped id; automatic ids start above it */
-    uint32_t gone_count;
+    uint64_t placement_cursor; /* round-robin position for the next table's replicas */
+    node_id dropped_high;      /* highest dropped id; automatic ids start above it */
+    uint32_t dropped_count;
     /* UUIDs of recently dropped participants, newest first, so that a delayed registration cannot
      * bring one back. */
-    char gone[MEMBERS_GONE_KEPT][UUID_BYTES];
+    char dropped_uuids[MEMBERS_DROPPED_KEPT][UUID_BYTES];
 };
 
 const struct member *members_find(const struct members *members, node_id node);

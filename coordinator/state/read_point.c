@@ -46,7 +46,7 @@ static int resolve(const struct state *state, const struct table *table, struct 
             return tg_fail(msg, TG_FUTURE,
                            "timestamp %" PRIu64 " us is %" PRIu64 " us in the future", bound.value,
                            bound.value - now_us);
-        if (bound.value > (MUTANT(17) ? now_us : state->stamp_us))
+        if (bound.value > (MUTANT(17) ? now_us : state->timestamp_us))
             return tg_fail(msg, TG_NOT_YET,
                            "timestamp %" PRIu64
                            " us is not closed yet: transactions may still complete at or before it",
@@ -69,11 +69,14 @@ static uint64_t version_time(const struct table *table, version_t version)
 static void fill_tablet(const struct tablet *tablet, version_t version,
                         struct read_point_tablet *out)
 {
-    *out = (struct read_point_tablet){.tablet = tablet->id, .need = tablet_need(tablet, version)};
+    *out = (struct read_point_tablet){.tablet = tablet->id,
+                                      .required_version = tablet_required_version(tablet, version)};
     for (int turn = 0; turn < 3; turn++) {
         for (unsigned i = 0; i < tablet->replica_count && i < REPLICAS_MAX; i++) {
             const struct replica *replica = &tablet->replicas[i];
-            int rank = !replica->behind ? 0 : replica->behind_version > out->need ? 1 : 2;
+            int rank = !replica->lagging                                ? 0
+                       : replica->first_missing > out->required_version ? 1
+                                                                        : 2;
             if (rank == turn && replica->node != 0)
                 out->replicas[out->replica_count++] = replica->node;
         }
@@ -151,5 +154,5 @@ int catalog_read_point(const struct state *state, const struct msg_read_point *m
     }
     if (err == 0)
         err = fill_table(table, reply);
-    return err == 0 ? 0 : tg_fail(msg, err, "%s", tg_err_sentence(err));
+    return err == 0 ? 0 : tg_fail(msg, err, "%s", tg_strerror(err));
 }

@@ -9,12 +9,12 @@ void replica_mark_lagging(struct catalog *catalog, struct tablet *tablet, struct
                           version_t version)
 {
     TG_CHECK(replica->node != 0 && version > 0);
-    catalog->behind_count += !replica->behind;
-    if (!replica->behind || version < replica->behind_version)
-        replica->behind_version = version;
-    replica->behind = true;
-    replica->catching = false;
-    replica->missed_version = 0;
+    catalog->lagging_count += !replica->lagging;
+    if (!replica->lagging || version < replica->first_missing)
+        replica->first_missing = version;
+    replica->lagging = true;
+    replica->catching_up = false;
+    replica->last_missing = 0;
     replica->missed_known = false;
     replica->missed_chain = (struct digest){0};
     replica->written_from = 0;
@@ -23,23 +23,23 @@ void replica_mark_lagging(struct catalog *catalog, struct tablet *tablet, struct
 
 void replica_start_catch_up(const struct tablet *tablet, struct replica *replica)
 {
-    TG_CHECK(replica->behind && !replica->catching);
-    replica->catching = true;
-    replica->missed_version = tablet_last_touched(tablet);
+    TG_CHECK(replica->lagging && !replica->catching_up);
+    replica->catching_up = true;
+    replica->last_missing = tablet_last_touched(tablet);
     replica->missed_known = tablet->chain_known;
     replica->missed_chain = tablet->chain_known ? tablet->chain : (struct digest){0};
 }
 
 void replica_mark_healthy(struct catalog *catalog, struct tablet *tablet, struct replica *replica)
 {
-    TG_CHECK(replica->behind && replica->catching);
-    TG_CHECK(catalog->behind_count > 0);
-    catalog->behind_count--;
-    replica->behind = false;
-    replica->catching = false;
+    TG_CHECK(replica->lagging && replica->catching_up);
+    TG_CHECK(catalog->lagging_count > 0);
+    catalog->lagging_count--;
+    replica->lagging = false;
+    replica->catching_up = false;
     replica->joining = false;
-    replica->behind_version = 0;
-    replica->missed_version = 0;
+    replica->first_missing = 0;
+    replica->last_missing = 0;
     replica->missed_known = false;
     replica->missed_chain = (struct digest){0};
     catalog_update_lagging(catalog, tablet);
@@ -50,7 +50,7 @@ static uint32_t versions_above(const struct tablet *tablet, version_t version)
     uint32_t count = 0;
     while (count < tablet->touched_count &&
            tablet->touched[tablet->touched_count - 1 - count] > version &&
-           count <= REPLICA_CATCHING_VERSIONS_MAX)
+           count <= REPLICA_CATCH_UP_VERSIONS_MAX)
         count++;
     return count;
 }
@@ -63,13 +63,13 @@ bool replica_missed(struct catalog *catalog, struct tablet *tablet, uint8_t seal
     bool changed = false;
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         struct replica *replica = &tablet->replicas[i];
-        if (replica->node == 0 || (replica->behind && !replica->catching))
+        if (replica->node == 0 || (replica->lagging && !replica->catching_up))
             continue;
-        if ((sealed >> i & 1) != 0 && !replica->catching)
+        if ((sealed >> i & 1) != 0 && !replica->catching_up)
             continue;
         if ((sealed >> i & 1) != 0) {
             /* Bound the backlog that the replica has written but cannot bind yet. */
-            if (versions_above(tablet, replica->missed_version) <= REPLICA_CATCHING_VERSIONS_MAX)
+            if (versions_above(tablet, replica->last_missing) <= REPLICA_CATCH_UP_VERSIONS_MAX)
                 continue;
             replica_mark_lagging(catalog, tablet, replica, version);
         } else if ((planned >> i & 1) != 0) {

@@ -4,9 +4,9 @@
  *            misses a planned write or a publish, or loses data
  *   HEALTHY ─────────────────────────────────────────────────▶ LAGGING ◀───┐
  *     ▲ │                                                         │        │ likewise
- *     │ │ misses a load planned without it          REPLICA_CATCH ▼        │
+ *     │ │ misses a load planned without it          REPLICA_CATCH_UP ▼        │
  *     │ └──────────────────────────────────────────────────▶ CATCHING UP ──┘
- *     └─────────────────────── REPLICA_PROVEN ────────────────────┘
+ *     └─────────────────────── REPLICA_VERIFY ────────────────────┘
  *
  * Under steady load a clone never reaches the latest version, because another is always in flight.
  * So loads write to a replica that is catching up, and the clone only has to reach missed_version.

@@ -37,8 +37,8 @@ void state_close(struct state *state)
 uint64_t state_take_time(struct state *state)
 {
     uint64_t time = state->batch_next_us++;
-    if (time > state->stamp_us)
-        state->stamp_us = time;
+    if (time > state->timestamp_us)
+        state->timestamp_us = time;
     return time;
 }
 
@@ -57,7 +57,7 @@ void state_raise_low_water(struct state *state)
 
 /* A clone stages rowsets of long finished transactions until it can bind them. So on a node with a
  * lagging replica only aborted rowsets are garbage; the rest is collected after the repair. */
-bool state_staged_is_dead(const struct state *state, txn_id id, bool may_be_clone)
+bool state_staged_is_garbage(const struct state *state, txn_id id, bool may_be_clone)
 {
     const struct txn *txn = id < state->next_txn ? txn_table_find(&state->txns, id) : NULL;
     if (id >= state->next_txn || (txn != NULL && txn->state == TXN_ABORTED))
@@ -74,7 +74,7 @@ int txn_may_become_visible(const struct state *state, const struct txn *txn,
         return TG_TXN_STATE;
     for (uint32_t i = 0; i < txn->table_count; i++) {
         const struct txn_table_ref *ref = &txn->tables[i];
-        if (ref->gone)
+        if (ref->dropped)
             continue;
         const struct table *table = catalog_table_by_id(&state->catalog, ref->table);
         if (ref->version != table->visible + 1)
@@ -82,7 +82,7 @@ int txn_may_become_visible(const struct state *state, const struct txn *txn,
     }
     for (uint32_t i = 0; i < txn->publish_count; i++) {
         const struct txn_publish_tablet *publish = &txn->publish[i];
-        if (txn->tables[publish->table_index].gone || publish->lost)
+        if (txn->tables[publish->table_index].dropped || publish->lost)
             continue;
         const struct tablet *tablet = catalog_tablet(&state->catalog, publish->tablet);
         uint8_t bits = (uint8_t)(publish->confirmed | (confirmed != NULL ? confirmed[i] : 0));

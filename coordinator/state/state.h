@@ -36,7 +36,7 @@ struct state {
     char cluster_uuid[UUID_BYTES];
     uint32_t feature_level; /* no command or field above it may be proposed */
     uint64_t seq;           /* commands applied so far; the command being applied has this number */
-    uint64_t stamp_us;      /* last timestamp used; also the closed timestamp */
+    uint64_t timestamp_us;  /* last timestamp used; also the closed timestamp */
     uint64_t batch_next_us; /* next timestamp to assign in the current batch */
     uint64_t elapsed_ms;    /* sum of the batches' deltas; measures ages (rule 9) */
     txn_id txn_low_water;   /* all lower transactions are finished and may be evicted */
@@ -55,7 +55,7 @@ void state_close(struct state *state);
 /* True if a participant may delete the rowsets it has staged for this transaction (rule 10): the
  * transaction is ABORTED, or it is finished and the rowsets cannot belong to a clone in progress.
  * Pass may_be_clone if the node has a lagging replica. */
-bool state_staged_is_dead(const struct state *state, txn_id txn, bool may_be_clone);
+bool state_staged_is_garbage(const struct state *state, txn_id txn, bool may_be_clone);
 
 /* The precondition of TXN_VISIBLE. `confirmed` has one slot mask per publish tablet, or is NULL.
  * Dropped tables count as published. Returns 0, TG_TXN_STATE (not COMMITTED), TG_STALE (an earlier

@@ -14,7 +14,7 @@
  * many others are applied in between. */
 enum { STATEMENTS_KEPT = 1024 };
 
-struct done_statement {
+struct applied_statement {
     struct request_key key;
     table_id table; /* this and the following fields are from the apply_result */
     txn_id txn;
@@ -23,14 +23,14 @@ struct done_statement {
 
 struct statements {
     uint32_t count;
-    struct done_statement list[STATEMENTS_KEPT]; /* oldest first */
+    struct applied_statement list[STATEMENTS_KEPT]; /* oldest first */
 };
 
 /* Returns NULL if the key is unknown, evicted or zero. */
-const struct done_statement *statements_find(const struct statements *statements,
-                                             const struct request_key *key);
+const struct applied_statement *statements_find(const struct statements *statements,
+                                                const struct request_key *key);
 
 /* Appends an entry for the caller to fill, evicting the oldest if the list is full. */
-struct done_statement *statements_add(struct statements *statements);
+struct applied_statement *statements_add(struct statements *statements);
 
 #endif

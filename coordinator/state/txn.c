@@ -93,7 +93,7 @@ static RECORD_DEFINE(txn_load, LOAD_FIELDS, .validate = validate_load);
 #define TABLE_REF_FIELDS(F)     \
     F(UINT(table_id), table)    \
     F(UINT(version_t), version) \
-    F(BOOL, gone)               \
+    F(BOOL, dropped)            \
     F(BOOL, truncate)
 static RECORD_DEFINE(txn_table_ref, TABLE_REF_FIELDS, );
 

@@ -37,7 +37,7 @@ struct txn_load {
 struct txn_table_ref {
     table_id table;
     version_t version; /* from COMMITTED on */
-    bool gone;         /* dropped after COMMITTED: counts as published (rule 15) */
+    bool dropped;      /* dropped after COMMITTED: counts as published (rule 15) */
     bool truncate;     /* a version that replaces everything before it */
 };
 
@@ -74,7 +74,7 @@ struct txn {
     uint32_t publish_count;
     struct txn_publish_tablet *publish; /* owned; freed once complete */
     bool confirmed;                     /* VISIBLE and bound by every awaited replica */
-    struct txn *same_label;             /* older transaction with the same (database, label) */
+    struct txn *older_label;            /* older transaction with the same (database, label) */
     struct txn *newer_label;            /* the next newer one, NULL for the newest */
     struct txn *prev, *next;            /* the open, publishing or finished list */
     struct txn_chunk *chunk;            /* set once finished */

@@ -204,27 +204,27 @@ static void add_label(struct txn_table *txns, struct txn *txn)
             txn_index_remove(&txns->by_label, &head->label_link);
             head->newer_label = txn;
         }
-        txn->same_label = head;
+        txn->older_label = head;
         txn_index_add(&txns->by_label, &txn->label_link, label_hash(txn->db, txn->label));
         return;
     }
     struct txn *newer = head;
-    while (newer->same_label != NULL && newer->same_label->id > txn->id)
-        newer = newer->same_label;
-    txn->same_label = newer->same_label;
+    while (newer->older_label != NULL && newer->older_label->id > txn->id)
+        newer = newer->older_label;
+    txn->older_label = newer->older_label;
     txn->newer_label = newer;
-    if (txn->same_label != NULL)
-        txn->same_label->newer_label = txn;
-    newer->same_label = txn;
+    if (txn->older_label != NULL)
+        txn->older_label->newer_label = txn;
+    newer->older_label = txn;
 }
 
 static void remove_label(struct txn_table *txns, struct txn *txn)
 {
-    struct txn *older = txn->same_label;
+    struct txn *older = txn->older_label;
     if (older != NULL)
         older->newer_label = txn->newer_label;
     if (txn->newer_label != NULL) {
-        txn->newer_label->same_label = older;
+        txn->newer_label->older_label = older;
         return;
     }
     txn_index_remove(&txns->by_label, &txn->label_link);

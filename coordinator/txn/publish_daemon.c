@@ -207,8 +207,9 @@ static void record_status(struct publish_daemon *d, node_id node, const struct p
         if (status == PUBLISH_BOUND || MUTANT(11)) {
             progress_of(d, txn)->bound[i] |= (uint8_t)(1u << slot);
         } else if (status == PUBLISH_MISSING || status == PUBLISH_DIGEST ||
-                   (status == PUBLISH_BEHIND && !predecessor_is_pending(d, bind, (unsigned)slot))) {
-            if (!tablet->replicas[slot].behind)
+                   (status == PUBLISH_LAGGING &&
+                    !predecessor_is_pending(d, bind, (unsigned)slot))) {
+            if (!tablet->replicas[slot].lagging)
                 propose_lagging(d, bind->tablet, node, bind->txn);
         }
         return;
@@ -304,7 +305,7 @@ static void on_proposed(struct consensus_request *request, int err,
         while (*at != q)
             at = &(*at)->next;
         *at = q->next;
-        if (q->command.type != COMMAND_REPLICA_BEHIND)
+        if (q->command.type != COMMAND_REPLICA_LAGGING)
             for (uint32_t i = 0; i < q->command.visible.count; i++) {
                 struct progress *p;
 
@@ -342,12 +343,12 @@ static struct proposal *new_proposal(enum command_type type)
 static void propose_lagging(struct publish_daemon *d, tablet_id tablet, node_id node, txn_id txn)
 {
     for (struct proposal *q = d->proposals; q != NULL; q = q->next)
-        if (q->command.type == COMMAND_REPLICA_BEHIND && q->command.behind.tablet == tablet &&
-            q->command.behind.node == node)
+        if (q->command.type == COMMAND_REPLICA_LAGGING && q->command.lagging.tablet == tablet &&
+            q->command.lagging.node == node)
             return;
     log_warn("publish", "replica_lagging tablet=%lu node=%u txn=%lu", tablet, node, txn);
-    struct proposal *q = new_proposal(COMMAND_REPLICA_BEHIND);
-    q->command.behind = (struct command_behind){.tablet = tablet, .node = node, .txn = txn};
+    struct proposal *q = new_proposal(COMMAND_REPLICA_LAGGING);
+    q->command.lagging = (struct command_lagging){.tablet = tablet, .node = node, .txn = txn};
     propose(d, q);
 }
 
@@ -413,7 +414,7 @@ static struct frontier *frontier_of(struct frontier **frontiers, const struct st
 static bool is_next(struct frontier **frontiers, const struct state *state, const struct txn *txn)
 {
     for (uint32_t i = 0; i < txn->table_count; i++)
-        if (!txn->tables[i].gone &&
+        if (!txn->tables[i].dropped &&
             frontier_of(frontiers, state, txn->tables[i].table)->visible + 1 !=
                 txn->tables[i].version)
             return false;
@@ -427,7 +428,7 @@ static bool has_quorum(const struct state *state, const struct txn *txn, const u
 {
     for (uint32_t i = 0; i < txn->publish_count; i++) {
         const struct tablet *tablet =
-            txn->tables[txn->publish[i].table_index].gone || txn->publish[i].lost
+            txn->tables[txn->publish[i].table_index].dropped || txn->publish[i].lost
                 ? NULL
                 : catalog_tablet(&state->catalog, txn->publish[i].tablet);
 
@@ -498,7 +499,7 @@ static void propose_progress(struct publish_daemon *d)
             add_txn(&visible, COMMAND_TXN_VISIBLE, p, one);
         }
         for (uint32_t i = 0; i < txn->table_count; i++)
-            if (!txn->tables[i].gone)
+            if (!txn->tables[i].dropped)
                 frontier_of(&frontiers, state, txn->tables[i].table)->visible++;
     }
     HASH_ITER(hh, frontiers, r, next)

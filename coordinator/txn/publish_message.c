@@ -10,7 +10,7 @@
 static const struct tablet *live_tablet(const struct state *state, const struct txn *txn,
                                         const struct txn_publish_tablet *publish)
 {
-    if (txn->tables[publish->table_index].gone || publish->lost)
+    if (txn->tables[publish->table_index].dropped || publish->lost)
         return NULL;
     return catalog_tablet(&state->catalog, publish->tablet);
 }
@@ -70,7 +70,7 @@ bool publish_message_add(const struct state *state, const struct txn *txn, const
         const struct tablet *tablet = live_tablet(state, txn, &txn->publish[i]);
         int slot = tablet != NULL ? tablet_slot(tablet, message->node) : -1;
 
-        if (slot < 0 || ((tablet_published_to(tablet) & ~bound[i]) >> slot & 1) == 0)
+        if (slot < 0 || ((tablet_publish_targets(tablet) & ~bound[i]) >> slot & 1) == 0)
             continue;
         uint32_t rowsets = count_rowsets(txn, tablet->id);
         if (message->bind_count == PUBLISH_BINDS_MAX || rowsets > *capacity)

@@ -9,7 +9,7 @@
 #include "common/proto/msg_publish.h"
 #include "coordinator/state/state.h"
 
-/* Adds a bind for each tablet of txn that message->node should bind (see tablet_published_to) and
+/* Adds a bind for each tablet of txn that message->node should bind (see tablet_publish_targets) and
  * has not. `bound` has a slot mask per publish tablet. *capacity is the number of rowsets that
  * still fit, initially PUBLISH_ROWSETS_MAX. Returns false when the message is full. */
 bool publish_message_add(const struct state *state, const struct txn *txn, const uint8_t *bound,

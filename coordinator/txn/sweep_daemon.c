@@ -87,9 +87,9 @@ static void begin_round(struct sweep_daemon *d, const struct txn_sweep *sweep)
                  log_quote(sweep->aborts[i].reason));
         propose(d, &command);
     }
-    if (sweep->forget.count > 0) {
-        command = (struct command){.type = COMMAND_FORGET};
-        command.forget = sweep->forget; /* borrowed: propose encodes at once */
+    if (sweep->evict.count > 0) {
+        command = (struct command){.type = COMMAND_TXN_EVICT};
+        command.evict = sweep->evict; /* borrowed: propose encodes at once */
         propose(d, &command);
     }
 }
@@ -104,7 +104,7 @@ void sweep_daemon_run(struct sweep_daemon *d)
                          d->consensus->ops->elapsed_ms(d->consensus), clock_monotonic_ms(d->clock),
                          &sweep) != 0)
         return;
-    if (sweep.abort_count > 0 || sweep.forget.count > 0)
+    if (sweep.abort_count > 0 || sweep.evict.count > 0)
         begin_round(d, &sweep);
     txn_sweep_close(&sweep);
 }

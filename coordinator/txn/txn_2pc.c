@@ -65,7 +65,7 @@ static const struct txn *aborted_by(const struct state *state, const struct txn 
 {
     struct request_key key = {0, message->request_hi, message->request_lo};
 
-    for (; txn != NULL; txn = txn->same_label) {
+    for (; txn != NULL; txn = txn->older_label) {
         if (txn->state != TXN_ABORTED)
             continue;
         if (request_key_equal(&txn->finish_key, &key))
@@ -135,8 +135,9 @@ bool txn_2pc_resolve(const struct state *state, const struct msg_txn_2pc *messag
     return true;
 }
 
-void txn_2pc_answer(const struct msg_txn_2pc *message, const struct txn_2pc_target *target, int err,
-                    const char *error_message, txn_id txn, struct msg_txn_2pc_reply *reply)
+void txn_2pc_format_response(const struct msg_txn_2pc *message, const struct txn_2pc_target *target,
+                             int err, const char *error_message, txn_id txn,
+                             struct msg_txn_2pc_reply *reply)
 {
     const char *operation = operation_names[target->operation];
 

@@ -23,7 +23,8 @@ struct txn_2pc_target {
 bool txn_2pc_resolve(const struct state *state, const struct msg_txn_2pc *message,
                      struct txn_2pc_target *target, struct msg_txn_2pc_reply *reply);
 /* Formats the response to an applied command. err and error_message are 0 and "" on success. */
-void txn_2pc_answer(const struct msg_txn_2pc *message, const struct txn_2pc_target *target, int err,
-                    const char *error_message, txn_id txn, struct msg_txn_2pc_reply *reply);
+void txn_2pc_format_response(const struct msg_txn_2pc *message, const struct txn_2pc_target *target,
+                             int err, const char *error_message, txn_id txn,
+                             struct msg_txn_2pc_reply *reply);
 
 #endif

@@ -69,7 +69,7 @@ static void complete(struct txn_call *call, int err, const char *error_message, 
 
 static void fail_call(struct txn_call *call, int err, const char *error_message)
 {
-    complete(call, err, error_message[0] != 0 ? error_message : tg_err_sentence(err),
+    complete(call, err, error_message[0] != 0 ? error_message : tg_strerror(err),
              slice_of(NULL, 0));
 }
 
@@ -169,7 +169,7 @@ static void begin_applied(struct consensus_request *request, int err,
                 txn != NULL && txn->reason != NULL ? txn->reason : "transaction is aborted";
         } else {
             err = txn_plan_fill(state_of(call), txn, result->rowset, &reply);
-            error_message = tg_err_sentence(err);
+            error_message = tg_strerror(err);
         }
     }
     msg_txn_begin_reply_encode(&reply, &header);
@@ -237,7 +237,8 @@ static void respond_with_state(struct txn_call *call, int err, const char *error
         struct msg_txn_2pc_reply reply;
         const struct txn *txn = txn_table_find(&state_of(call)->txns, call->txn);
 
-        txn_2pc_answer(&call->message, &call->target, err, error_message, call->txn, &reply);
+        txn_2pc_format_response(&call->message, &call->target, err, error_message, call->txn,
+                                &reply);
         reply.state = txn != NULL ? (enum txn_state)txn->state : TXN_UNKNOWN;
         msg_txn_2pc_reply_encode(&reply, &header);
         err = 0;
@@ -280,7 +281,7 @@ void txn_manager_run(struct txn_manager *m)
     }
 }
 
-void txn_manager_lost(struct txn_manager *m)
+void txn_manager_leadership_lost(struct txn_manager *m)
 {
     struct txn_call *next;
 

@@ -41,6 +41,6 @@ void txn_manager_2pc(struct txn_manager *manager, const struct msg_txn_2pc *mess
 void txn_manager_run(struct txn_manager *manager);
 /* Call when leadership is lost. Waiting calls fail with TG_NOT_LEADER and retry at the new
  * leader. */
-void txn_manager_lost(struct txn_manager *manager);
+void txn_manager_leadership_lost(struct txn_manager *manager);
 
 #endif

@@ -40,8 +40,8 @@ int txn_sweeper_plan(const struct state *state, const struct health *health,
 
     memset(sweep, 0, sizeof *sweep);
     sweep->aborts = calloc(SWEEP_ABORTS_MAX, sizeof *sweep->aborts);
-    sweep->forget.txns = calloc(SWEEP_FORGETS_MAX, sizeof *sweep->forget.txns);
-    if (sweep->aborts == NULL || sweep->forget.txns == NULL) {
+    sweep->evict.txns = calloc(SWEEP_EVICTIONS_MAX, sizeof *sweep->evict.txns);
+    if (sweep->aborts == NULL || sweep->evict.txns == NULL) {
         txn_sweep_close(sweep);
         return TG_NOMEM;
     }
@@ -61,16 +61,16 @@ int txn_sweeper_plan(const struct state *state, const struct health *health,
     /* The list may hold a million entries, so stop at the first that has not expired. A transaction
      * that was confirmed late is then kept a little longer, which is harmless. */
     for (const struct txn *txn = state->txns.finished.first;
-         txn != NULL && sweep->forget.count < SWEEP_FORGETS_MAX &&
+         txn != NULL && sweep->evict.count < SWEEP_EVICTIONS_MAX &&
          elapsed_ms - txn->final_elapsed_ms >= keep_ms;
          txn = txn->next)
-        sweep->forget.txns[sweep->forget.count++] = txn->id;
+        sweep->evict.txns[sweep->evict.count++] = txn->id;
     return 0;
 }
 
 void txn_sweep_close(struct txn_sweep *sweep)
 {
     free(sweep->aborts);
-    free(sweep->forget.txns);
+    free(sweep->evict.txns);
     memset(sweep, 0, sizeof *sweep);
 }

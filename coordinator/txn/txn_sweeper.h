@@ -10,12 +10,12 @@
 #include "coordinator/cluster/health.h"
 #include "coordinator/state/state.h"
 
-enum { SWEEP_MS = 250, SWEEP_ABORTS_MAX = 1024, SWEEP_FORGETS_MAX = 4096 };
+enum { SWEEP_MS = 250, SWEEP_ABORTS_MAX = 1024, SWEEP_EVICTIONS_MAX = 4096 };
 
 struct txn_sweep {
     uint32_t abort_count;
     struct command_finish *aborts; /* SWEEP_ABORTS_MAX of them, owned */
-    struct command_forget forget;  /* owned */
+    struct command_evict evict;    /* owned */
 };
 
 /* The leader's local settings. */

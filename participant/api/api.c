@@ -94,13 +94,13 @@ static void on_timeline(void *data, const struct rpc_reply *reply)
 {
     struct timeline_call *call = data;
     struct msg_query_reply response = {0};
-    int err = reply->err != 0 ? reply->err : msg_query_reply_decode(reply->head, &response);
+    int err = reply->err != 0 ? reply->err : msg_query_reply_decode(reply->header, &response);
 
     if (call->exchange != NULL) {
         http_exchange_on_close(call->exchange, NULL, NULL);
         if (err != 0) {
             api_respond_error(call->exchange, err,
-                              reply->message[0] != 0 ? reply->message : tg_err_sentence(err));
+                              reply->message[0] != 0 ? reply->message : tg_strerror(err));
         } else {
             struct buf body = BUF_INIT;
 
@@ -195,7 +195,7 @@ static void get_tablets(void *ctx, struct http_exchange *exchange, const struct 
         return;
     }
     buf_close(&body);
-    api_respond_error(exchange, err, tg_err_sentence(err));
+    api_respond_error(exchange, err, tg_strerror(err));
 }
 
 static void get_scrub(void *ctx, struct http_exchange *exchange, const struct http_params *params)

@@ -99,7 +99,7 @@ static const char *lookup(void *ctx, const char *name)
     struct header_lookup *headers = ctx;
 
     if (headers->contradicted == NULL)
-        headers->contradicted = http_request_contradiction(headers->request, &name, 1);
+        headers->contradicted = http_request_conflicting_header(headers->request, &name, 1);
     return http_request_header(headers->request, name);
 }
 
@@ -370,7 +370,7 @@ static void on_2pc_reply(void *data, const struct rpc_reply *response)
     struct msg_txn_2pc_reply reply = {0};
     int err = response->err;
 
-    if (err == 0 && msg_txn_2pc_reply_decode(response->head, &reply) != 0)
+    if (err == 0 && msg_txn_2pc_reply_decode(response->header, &reply) != 0)
         err = TG_UNKNOWN_OUTCOME;
     if (exchange != NULL) {
         http_exchange_on_close(exchange, NULL, NULL);
@@ -378,9 +378,8 @@ static void on_2pc_reply(void *data, const struct rpc_reply *response)
             http_exchange_abort(exchange);
         } else {
             if (err != 0)
-                txn_2pc_refuse(&reply, "INTERNAL_ERROR",
-                               response->message[0] != 0 ? response->message
-                                                         : tg_err_sentence(err));
+                txn_2pc_set_error(&reply, "INTERNAL_ERROR",
+                                  response->message[0] != 0 ? response->message : tg_strerror(err));
             respond_2pc(exchange, &pending->message, &reply);
         }
     }
@@ -395,7 +394,7 @@ void api_load_2pc(struct api_load *api, struct http_exchange *exchange,
                                       .txn_id = http_request_header(http, "txn_id"),
                                       .label = http_request_header(http, "label"),
                                       .timeout = http_request_header(http, "timeout"),
-                                      .contradicted = http_request_contradiction(
+                                      .conflicting = http_request_conflicting_header(
                                           http, txn_2pc_header_names, TXN_2PC_HEADER_COUNT)};
     struct msg_txn_2pc_reply refusal = {0};
     struct tg_errmsg msg = {{0}};
@@ -410,7 +409,7 @@ void api_load_2pc(struct api_load *api, struct http_exchange *exchange,
     bool valid = txn_2pc_request(params->value[0], user, &headers, &pending->message, &refusal);
     if (authenticate(api, http, user, &msg) != 0) {
         const char *text = strchr(msg.text, ']'); /* skip the [STATUS] prefix */
-        txn_2pc_refuse(&refusal, "ANALYSIS_ERROR", text != NULL ? text + 1 : msg.text);
+        txn_2pc_set_error(&refusal, "ANALYSIS_ERROR", text != NULL ? text + 1 : msg.text);
         valid = false;
     }
     if (!valid) {
@@ -460,7 +459,7 @@ int api_load_open(const struct api_load_options *options, struct api_load **api,
     int err = error_logs_open(options->error_log_dir, options->clock, options->random,
                               &a->context.errors, msg);
     if (err == 0 && (err = load_context_open(&a->context)) != 0)
-        tg_fail(msg, err, "could not create the load thread pool: %s", tg_err_sentence(err));
+        tg_fail(msg, err, "could not create the load thread pool: %s", tg_strerror(err));
     if (err != 0) {
         api_load_close(a);
         return err;

@@ -49,7 +49,7 @@ static int check_parameters(const struct http_request *request, enum read_kind k
     struct buf list = BUF_INIT;
     char unknown[PARAMETER_SHOWN_BYTES];
 
-    if (http_request_stranger(request, known, count, unknown, sizeof unknown) != 0)
+    if (http_request_unknown_parameter(request, known, count, unknown, sizeof unknown) != 0)
         return 0;
     for (size_t i = 0; i < count; i++)
         buf_printf(&list, "%s%s", i > 0 ? ", " : "", known[i]);
@@ -114,7 +114,7 @@ void api_read(struct loop *loop, struct read_service *service, enum read_kind ki
     struct tg_errmsg msg = {{0}};
 
     if (read == NULL) {
-        api_respond_error(exchange, TG_NOMEM, tg_err_sentence(TG_NOMEM));
+        api_respond_error(exchange, TG_NOMEM, tg_strerror(TG_NOMEM));
         return;
     }
     int err = read_request_parse(kind, params->value[0], params->value[1], lookup, (void *)http,
@@ -124,7 +124,7 @@ void api_read(struct loop *loop, struct read_service *service, enum read_kind ki
     if (err == 0 && (read->stream = read_stream_open(loop, exchange)) == NULL)
         err = TG_NOMEM;
     if (err != 0) {
-        api_respond_error(exchange, err, msg.text[0] != 0 ? msg.text : tg_err_sentence(err));
+        api_respond_error(exchange, err, msg.text[0] != 0 ? msg.text : tg_strerror(err));
         free_read(read);
         return;
     }

@@ -89,7 +89,7 @@ static void print(const struct rowset_listed *list, uint32_t count, bool all, st
     struct json_writer json;
 
     for (uint32_t i = 0; i < count; i++)
-        counts[list[i].standing]++;
+        counts[list[i].status]++;
     json_writer_init(&json, out, 0);
     json_writer_object(&json);
     json_writer_key(&json, "msg");
@@ -102,7 +102,7 @@ static void print(const struct rowset_listed *list, uint32_t count, bool all, st
     json_writer_key(&json, "rowsets");
     json_writer_array(&json);
     for (uint32_t i = 0; i < count; i++) {
-        if (!all && list[i].standing == ROWSET_STANDING_BOUND)
+        if (!all && list[i].status == ROWSET_STATUS_BOUND)
             continue;
         if (listed++ == API_ROWSETS_MAX) {
             more = true;
@@ -113,7 +113,7 @@ static void print(const struct rowset_listed *list, uint32_t count, bool all, st
         member(&json, "rowset", list[i].rowset);
         member(&json, "txn", list[i].txn);
         json_writer_key(&json, "standing");
-        json_writer_str(&json, status_names[list[i].standing]);
+        json_writer_str(&json, status_names[list[i].status]);
         json_writer_object_end(&json);
     }
     json_writer_array_end(&json);
@@ -147,7 +147,7 @@ static void respond(struct listing *listing)
 {
     http_exchange_on_close(listing->exchange, NULL, NULL);
     if (listing->err != 0)
-        api_respond_error(listing->exchange, listing->err, tg_err_sentence(listing->err));
+        api_respond_error(listing->exchange, listing->err, tg_strerror(listing->err));
     else
         http_exchange_respond(listing->exchange, 200, JSON_TYPE, NULL, listing->body.data,
                               listing->body.len);
@@ -176,7 +176,7 @@ void api_rowsets_respond(struct api_rowsets *rowsets, struct http_exchange *exch
     char all[8] = "";
 
     if (listing == NULL) {
-        api_respond_error(exchange, TG_NOMEM, tg_err_sentence(TG_NOMEM));
+        api_respond_error(exchange, TG_NOMEM, tg_strerror(TG_NOMEM));
         return;
     }
     http_request_query(http_exchange_request(exchange), "all", 0, all, sizeof all);
@@ -194,7 +194,7 @@ void api_scrub_print(struct scrubber *scrubber, struct buf *out)
     struct scrubber_state state;
     struct json_writer json;
 
-    scrubber_look(scrubber, &state);
+    scrubber_get_state(scrubber, &state);
     json_writer_init(&json, out, 0);
     json_writer_object(&json);
     json_writer_key(&json, "msg");
@@ -203,12 +203,12 @@ void api_scrub_print(struct scrubber *scrubber, struct buf *out)
     json_writer_key(&json, "data");
     json_writer_object(&json);
     json_writer_key(&json, "under_way");
-    json_writer_bool(&json, state.under_way);
+    json_writer_bool(&json, state.running);
     member(&json, "tablet", state.tablet);
     member(&json, "passes", state.passes);
     member(&json, "bytes", state.bytes);
     member(&json, "rowsets", state.rowsets);
-    member(&json, "damaged", state.damaged);
+    member(&json, "damaged", state.corrupt);
     member(&json, "last_pass_ms", state.pass_ms);
     member(&json, "last_pass_bytes", state.pass_bytes);
     json_writer_object_end(&json);

@@ -15,7 +15,7 @@ static int print_tablet(struct tablet_set *tablets, tablet_id tablet, uint64_t *
     struct digest chain;
     char text[2 * sizeof chain.bytes + 1];
 
-    tablet_set_share(tablets, tablet, &map);
+    tablet_set_snapshot(tablets, tablet, &map);
     int err = version_map_chain(&map, UINT64_MAX, &chain);
     for (size_t i = 0; err == 0 && i < sizeof chain.bytes; i++)
         snprintf(text + 2 * i, 3, "%02x", chain.bytes[i]);

@@ -43,7 +43,7 @@ static void send_on_loop(struct loop_call *post)
     if (response->err != 0)
         rpc_request_fail(response->request, response->err,
                          response->message[0] != 0 ? response->message
-                                                   : tg_err_sentence(response->err));
+                                                   : tg_strerror(response->err));
     else
         rpc_request_reply_take(response->request, response->err, &response->head,
                                &response->payload);
@@ -79,7 +79,7 @@ static void published(void *data, int err, struct msg_publish_reply *reply)
 static void handle_publish(struct rpc_handlers *handlers, struct rpc_request *request)
 {
     struct msg_publish message;
-    int err = msg_publish_decode(rpc_request_head(request), &message);
+    int err = msg_publish_decode(rpc_request_header(request), &message);
 
     if (err != 0) {
         rpc_request_fail(request, err, "malformed publish request");
@@ -112,7 +112,7 @@ static void replicated(void *data, int err)
 static void handle_replicate(struct rpc_handlers *handlers, struct rpc_request *request)
 {
     struct msg_replicate message;
-    int err = msg_replicate_decode(rpc_request_head(request), &message);
+    int err = msg_replicate_decode(rpc_request_header(request), &message);
 
     if (err != 0) {
         rpc_request_fail(request, err, "malformed replicate request");
@@ -144,7 +144,7 @@ static void tablet_read(void *data, int err, const char *message,
 static void handle_read_tablet(struct rpc_handlers *handlers, struct rpc_request *request)
 {
     struct msg_read_tablet message;
-    int err = msg_read_tablet_decode(rpc_request_head(request), &message);
+    int err = msg_read_tablet_decode(rpc_request_header(request), &message);
 
     if (err != 0) {
         rpc_request_fail(request, err, "malformed read request");
@@ -164,18 +164,18 @@ static void handle_clone(struct rpc_handlers *handlers, struct rpc_request *requ
     struct msg_clone_reply reply;
     struct buf head = BUF_INIT;
     struct buf payload = BUF_INIT;
-    int err = msg_clone_decode(rpc_request_head(request), &message);
+    int err = msg_clone_decode(rpc_request_header(request), &message);
 
     if (err == 0 && !is_current_identity(handlers, message.node, message.epoch))
         err = TG_FENCED;
     /* A tablet that moves back here must wait until its old copy is deleted. */
-    if (err == 0 && handlers->gc != NULL && gc_drops_tablet(handlers->gc, message.tablet))
+    if (err == 0 && handlers->gc != NULL && gc_is_dropping_tablet(handlers->gc, message.tablet))
         err = TG_BUSY;
     if (err == 0)
-        err =
-            handlers->cloner != NULL ? cloner_order(handlers->cloner, &message, &reply) : TG_CLOSED;
+        err = handlers->cloner != NULL ? cloner_request(handlers->cloner, &message, &reply)
+                                       : TG_CLOSED;
     if (err != 0) {
-        rpc_request_fail(request, err, tg_err_sentence(err));
+        rpc_request_fail(request, err, tg_strerror(err));
         return;
     }
     msg_clone_reply_encode(&reply, &head);
@@ -201,7 +201,7 @@ static void handle_clone_fetch(struct rpc_handlers *handlers, struct rpc_request
         return;
     }
     clone_source_serve(handlers->source, atomic_load(&handlers->identity->node),
-                       rpc_request_type(request), rpc_request_head(request), on_clone_data,
+                       rpc_request_type(request), rpc_request_header(request), on_clone_data,
                        new_response(handlers, request));
 }
 

@@ -117,7 +117,7 @@ static int set_leader_error(struct load *load, int err, const char *text)
     if (tg_err_retry_at_leader(err) && load_run_check(&load->run, msg) != 0)
         return err;
     if (text[0] == 0)
-        text = tg_err_sentence(err);
+        text = tg_strerror(err);
     if (text[0] == '[')
         return tg_fail(msg, err, "%s", text);
     if (err == TG_NOT_FOUND)
@@ -165,7 +165,7 @@ static int decode_txn_reply(const struct rpc_reply *reply, struct msg_txn_reply 
 {
     if (reply->err != 0)
         return reply->err;
-    return msg_txn_reply_decode(reply->head, txn) == 0 ? 0 : TG_UNKNOWN_OUTCOME;
+    return msg_txn_reply_decode(reply->header, txn) == 0 ? 0 : TG_UNKNOWN_OUTCOME;
 }
 
 /* ---- ABORTING: abort the transaction, or learn that it is too late ---- */
@@ -250,7 +250,7 @@ static void on_begin_reply(void *data, const struct rpc_reply *reply)
         return;
     load->result.begin_ms = now_ms(load) - load->started_ms;
     if (err == 0 || err == TG_LABEL_EXISTS) {
-        int decode_err = msg_txn_begin_reply_decode(reply->head, &run->plan);
+        int decode_err = msg_txn_begin_reply_decode(reply->header, &run->plan);
         err = decode_err != 0 ? decode_err : err;
     }
     if (err == 0) {
@@ -328,7 +328,7 @@ static void start_worker(struct load *load)
     int err = thread_pool_submit(load->run.context->workers, &load->job);
     if (err != 0) {
         tg_fail(&load->run.msg, err, "[INTERNAL_ERROR]could not start a load worker: %s",
-                tg_err_sentence(err));
+                tg_strerror(err));
         start_abort(load);
     }
 }
@@ -448,7 +448,7 @@ static const struct {
 
 static void enter(struct load *load, enum load_phase state)
 {
-    TG_CHECK(loop_is_here(load->run.context->loop));
+    TG_CHECK(loop_is_current_thread(load->run.context->loop));
     TG_CHECK(states[load->state].successors & 1u << state);
     if (load->timer != NULL)
         loop_timer_stop(load->timer);

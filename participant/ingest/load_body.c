@@ -93,7 +93,7 @@ int load_run_no_memory(struct load_run *run, size_t want)
 {
     struct load_memory *memory = &run->context->memory;
 
-    atomic_fetch_add(&memory->refused, 1);
+    atomic_fetch_add(&memory->rejected, 1);
     return tg_fail(&run->msg, TG_NOMEM,
                    "[INTERNAL_ERROR]memory limit exceeded: loads on this node use %llu of %" PRIu64
                    " bytes and this load needs %zu more; retry later or raise loads_memory_bytes",
@@ -107,7 +107,7 @@ static int internal_error(struct load_run *run, int err)
         &run->msg, err, "[INTERNAL_ERROR]%s",
         err == TG_TOO_LARGE
             ? "too many rows for one tablet; split the load or use a table with more buckets"
-            : tg_err_sentence(err));
+            : tg_strerror(err));
 }
 
 /* Upper bound on the source's buffers, which do not shrink. */
@@ -345,7 +345,7 @@ int load_body_run(struct load_run *run)
 {
     struct load_result *result = run->result;
 
-    TG_CHECK(!loop_is_here(run->context->loop));
+    TG_CHECK(!loop_is_current_thread(run->context->loop));
     error_log_init(&run->log, run->context->errors);
     int err = write_rows(run);
     if (err == 0)

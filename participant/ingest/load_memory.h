@@ -16,7 +16,7 @@ enum {
 struct load_memory {
     uint64_t limit;
     atomic_ullong used;
-    atomic_ullong refused; /* loads rejected since startup */
+    atomic_ullong rejected; /* loads rejected since startup */
 };
 
 /* Changes a load's charge from *held to want bytes. Returns false, changing nothing, if that would

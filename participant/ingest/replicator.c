@@ -185,7 +185,7 @@ int replicator_open(const struct replicator_options *options, struct replicator 
     for (uint32_t b = 0; b < plan->bucket_count; b++) {
         for (uint32_t i = 0; i < plan->tablets[b].replica_count; i++) {
             uint32_t link = find_link(r->shared, plan->tablets[b].replicas[i]);
-            if (plan->tablets[b].replicas[i] == 0 && (plan->tablets[b].behind >> i & 1) != 0) {
+            if (plan->tablets[b].replicas[i] == 0 && (plan->tablets[b].lagging >> i & 1) != 0) {
                 r->link_of[(size_t)b * REPLICAS_MAX + i] = NO_LINK;
                 continue;
             }
@@ -217,12 +217,12 @@ void replicator_close(struct replicator *replicator)
  * that is catching up receives the rowset but does not count toward the quorum. */
 static bool is_target(const struct load_plan_tablet *tablet, uint32_t replica)
 {
-    return ((tablet->behind & ~tablet->catching) >> replica & 1) == 0;
+    return ((tablet->lagging & ~tablet->catching_up) >> replica & 1) == 0;
 }
 
 static bool counts_for_quorum(const struct load_plan_tablet *tablet, uint32_t replica)
 {
-    return (tablet->behind >> replica & 1) == 0;
+    return (tablet->lagging >> replica & 1) == 0;
 }
 
 static uint32_t quorum_of(const struct replicator *r, uint32_t bucket)
@@ -263,11 +263,11 @@ static int no_quorum(const struct replicator *r, uint32_t bucket, bool sealed_on
     }
     int err = first != NULL ? first->err : 0;
     if (err == TG_NOSPACE)
-        snprintf(reason, sizeof reason, "disk full: %s on participant %u", tg_err_sentence(err),
+        snprintf(reason, sizeof reason, "disk full: %s on participant %u", tg_strerror(err),
                  first->node);
     else
         snprintf(reason, sizeof reason, "%s",
-                 err != 0 ? tg_err_sentence(err) : "its other replicas are lagging");
+                 err != 0 ? tg_strerror(err) : "its other replicas are lagging");
     return tg_fail(msg, TG_QUORUM,
                    "[INTERNAL_ERROR]Failed to commit txn %llu, cause tablet %llu succ replica num "
                    "%u < load required replica num %u. table %llu (%s)",

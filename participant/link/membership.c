@@ -201,7 +201,7 @@ static void on_registered(void *data, const struct rpc_reply *reply)
     int err = reply->err;
 
     if (err == 0)
-        err = msg_register_reply_decode(reply->head, &response);
+        err = msg_register_reply_decode(reply->header, &response);
     if (end_step(m))
         return;
     if (err == TG_CANCELED)
@@ -239,7 +239,7 @@ static void on_registered(void *data, const struct rpc_reply *reply)
 
 static void send_registration(struct membership *m)
 {
-    struct msg_register message = {.wanted = m->options.wanted};
+    struct msg_register message = {.requested_id = m->options.wanted};
     struct buf head = BUF_INIT;
 
     memcpy(message.node_uuid, m->record.node_uuid, sizeof message.node_uuid);
@@ -280,7 +280,7 @@ static void on_heartbeat_reply(void *data, const struct rpc_reply *reply)
     int err = reply->err;
 
     if (err == 0)
-        err = msg_heartbeat_reply_decode(reply->head, &response);
+        err = msg_heartbeat_reply_decode(reply->header, &response);
     if (m->closed != NULL) {
         if (err == 0)
             msg_heartbeat_reply_close(&response);
@@ -295,7 +295,7 @@ static void on_heartbeat_reply(void *data, const struct rpc_reply *reply)
     if (err == 0) {
         if (response.coordinator_count > 0)
             leader_client_learn(m->coordinators, response.coordinators, response.coordinator_count);
-        m->hooks.answered(m->hooks.data, &response); /* may close */
+        m->hooks.on_heartbeat_reply(m->hooks.data, &response); /* may close */
     } else
         log_warn("membership", "heartbeat_failed error=%s reason=%s", tg_err_name(err),
                  log_quote(reply->message));

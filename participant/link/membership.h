@@ -34,7 +34,7 @@ struct membership_hooks {
     /* Fills in a heartbeat, except for node and epoch. Runs on a worker thread. */
     int (*fill)(void *data, struct msg_heartbeat *message);
     /* Handles a heartbeat response and takes ownership of it. Runs on the loop. */
-    void (*answered)(void *data, struct msg_heartbeat_reply *reply);
+    void (*on_heartbeat_reply)(void *data, struct msg_heartbeat_reply *reply);
     /* The leader has fenced or rejected this node, which must exit. Runs once, on the loop. */
     void (*fenced)(void *data, int err, const char *message);
     void *data;

@@ -31,7 +31,7 @@ int peer_clients_open(struct loop *loop, const char *secret, struct peer_clients
         free(p);
         return err;
     }
-    p->pool.patience_ms = PEER_PATIENCE_MS;
+    p->pool.fail_fast_ms = PEER_FAIL_FAST_MS;
     *peers = p;
     return 0;
 }

@@ -39,7 +39,7 @@ void peer_call_start(struct peer_clients *peers, struct peer_call *call);
 
 enum {
     /* Calls fail fast once a node has been unreachable this long; other replicas can serve them. */
-    PEER_PATIENCE_MS = 500
+    PEER_FAIL_FAST_MS = 500
 };
 
 /* Sends a request and blocks for the response; must not be called on the loop. Consumes head and

@@ -167,7 +167,7 @@ static int fetch_all(struct clone_tablet *clone, struct clone_batch *batch, txn_
                           last);
         if (err != 0)
             return tg_fail(msg, err, "could not store rowset %" PRIu64 ": %s", rowset->rowset,
-                           tg_err_sentence(err));
+                           tg_strerror(err));
         offset += payload->len;
         if (last)
             return 0;
@@ -203,13 +203,13 @@ int clone_rowset_replace(struct clone_tablet *clone, txn_id txn,
 
     if (err != 0)
         return tg_fail(msg, err, "could not replace rowset %" PRIu64 ": %s", rowset->rowset,
-                       tg_err_sentence(err));
+                       tg_strerror(err));
     return fetch_rowset(clone, NULL, txn, rowset, msg);
 }
 
 /* Sets *intact if the rowset is already sealed here with the right digest. */
 static int find_local(struct clone_tablet *clone, txn_id txn, const struct publish_rowset *rowset,
-                      enum rowset_here *presence, bool *intact, struct tg_errmsg *msg)
+                      enum rowset_presence *presence, bool *intact, struct tg_errmsg *msg)
 {
     struct digest digest;
     int err = rowset_store_find(clone->store, txn, clone->request.tablet, rowset->rowset, presence,
@@ -219,7 +219,7 @@ static int find_local(struct clone_tablet *clone, txn_id txn, const struct publi
     if (err == 0 && *presence == ROWSET_SEALED && !*intact)
         log_error("clone", "digest_mismatch tablet=%lu rowset=%lu txn=%lu", clone->request.tablet,
                   rowset->rowset, txn);
-    return err == 0 ? 0 : tg_fail(msg, err, "%s", tg_err_sentence(err));
+    return err == 0 ? 0 : tg_fail(msg, err, "%s", tg_strerror(err));
 }
 
 /* Errors that a bad partial copy on this node can cause. */
@@ -231,7 +231,7 @@ static bool is_content_error(int err)
 int clone_rowset_prepare(struct clone_tablet *clone, struct clone_batch *batch, txn_id txn,
                          const struct publish_rowset *rowset, struct tg_errmsg *msg)
 {
-    enum rowset_here presence;
+    enum rowset_presence presence;
     bool intact;
     int err = find_local(clone, txn, rowset, &presence, &intact, msg);
 
@@ -245,7 +245,7 @@ int clone_rowset_prepare(struct clone_tablet *clone, struct clone_batch *batch, 
 int clone_rowset_stage(struct clone_tablet *clone, txn_id txn, const struct publish_rowset *rowset,
                        struct tg_errmsg *msg)
 {
-    enum rowset_here presence;
+    enum rowset_presence presence;
     bool intact;
     int err = find_local(clone, txn, rowset, &presence, &intact, msg);
 

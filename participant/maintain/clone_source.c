@@ -13,7 +13,7 @@
 #include "participant/rowset/rowset_writer.h"
 #include "participant/store/rowset_reader.h"
 
-_Static_assert((size_t)ROWSET_WRITER_META_BYTES_MAX + 1024 * 1024 <= RPC_HEAD_BYTES_MAX,
+_Static_assert((size_t)ROWSET_WRITER_META_BYTES_MAX + 1024 * 1024 <= RPC_HEADER_BYTES_MAX,
                "rowset metadata must fit in an RPC header");
 
 /* ---- handlers ---- */
@@ -46,7 +46,7 @@ int clone_source_list(struct tablet_set *tablets, const struct msg_clone_list *m
     struct version_map map;
 
     memset(reply, 0, sizeof *reply);
-    tablet_set_share(tablets, message->tablet, &map);
+    tablet_set_snapshot(tablets, message->tablet, &map);
     reply->last = version_map_last(&map);
     reply->at = message->after < reply->last ? message->after : reply->last;
     int err = version_map_chain(&map, reply->at, &reply->chain);

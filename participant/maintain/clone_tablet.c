@@ -160,7 +160,7 @@ int clone_tablet_verify(struct clone_tablet *clone, version_t from, version_t *c
     int err;
 
     *corrupt = 0;
-    tablet_set_share(clone->tablets, clone->request.tablet, &map);
+    tablet_set_snapshot(clone->tablets, clone->request.tablet, &map);
     uint32_t end = version_map_count(&map, UINT64_MAX);
     err = version_store_check(clone->store, clone->request.tablet, &first_missing);
     for (uint32_t i = from > 0 ? version_map_count(&map, from - 1) : 0;
@@ -181,7 +181,7 @@ int clone_tablet_verify(struct clone_tablet *clone, version_t from, version_t *c
     version_map_close(&map);
     if (*corrupt == 0 || (first_missing != 0 && first_missing < *corrupt))
         *corrupt = first_missing;
-    return err == 0 ? 0 : tg_fail(msg, err, "%s", tg_err_sentence(err));
+    return err == 0 ? 0 : tg_fail(msg, err, "%s", tg_strerror(err));
 }
 
 /* Replaces the corrupt rowsets of a bound version. Always binds it again, to clear staged records
@@ -199,7 +199,7 @@ static int repair_version(struct clone_tablet *clone, struct publish_bind *bind,
         if (bad == 0)
             continue;
         if (bad != TG_CORRUPT && bad != TG_NOT_FOUND && bad != TG_UNSUPPORTED)
-            return tg_fail(msg, bad, "%s", tg_err_sentence(bad));
+            return tg_fail(msg, bad, "%s", tg_strerror(bad));
         log_error("clone", "replacing_corrupt_rowset tablet=%lu version=%lu rowset=%lu source=%u",
                   clone->request.tablet, bind->version, bind->rowsets[i].rowset,
                   clone->request.source);
@@ -222,7 +222,7 @@ static int repair_versions(struct clone_tablet *clone, version_t from, version_t
     struct version_map map;
     int err = 0;
 
-    tablet_set_share(clone->tablets, clone->request.tablet, &map);
+    tablet_set_snapshot(clone->tablets, clone->request.tablet, &map);
     uint32_t end = version_map_count(&map, until);
     for (uint32_t i = version_map_count(&map, from - 1); i < end && err == 0; i++) {
         struct publish_bind bind;
@@ -244,7 +244,7 @@ static int rebind(struct clone_tablet *clone, version_t from, struct tg_errmsg *
     struct version_map map;
     int err = 0;
 
-    tablet_set_share(clone->tablets, clone->request.tablet, &map);
+    tablet_set_snapshot(clone->tablets, clone->request.tablet, &map);
     uint32_t end = version_map_count(&map, UINT64_MAX);
     for (uint32_t i = version_map_count(&map, from - 1); i < end && err == 0; i++) {
         struct publish_bind bind;
@@ -257,7 +257,7 @@ static int rebind(struct clone_tablet *clone, version_t from, struct tg_errmsg *
         free(bind.rowsets);
     }
     version_map_close(&map);
-    return err == 0 ? 0 : tg_fail(msg, err, "%s", tg_err_sentence(err));
+    return err == 0 ? 0 : tg_fail(msg, err, "%s", tg_strerror(err));
 }
 
 static int drop_chain(struct clone_tablet *clone, const char *reason, struct tg_errmsg *msg)
@@ -267,7 +267,7 @@ static int drop_chain(struct clone_tablet *clone, const char *reason, struct tg_
               clone->request.source, log_quote(reason));
     int err = rowset_drop_tablet(clone->store, clone->request.tablet);
     if (err != 0)
-        return tg_fail(msg, err, "could not drop the tablet's old data: %s", tg_err_sentence(err));
+        return tg_fail(msg, err, "could not drop the tablet's old data: %s", tg_strerror(err));
     tablet_set_remove(clone->tablets, clone->request.tablet);
     return 0;
 }
@@ -278,7 +278,7 @@ static int finish_old_drop(struct clone_tablet *clone, struct tg_errmsg *msg)
     int err = rowset_drop_tablet_unfinished(clone->store, clone->request.tablet, &unfinished);
 
     if (err != 0)
-        return tg_fail(msg, err, "%s", tg_err_sentence(err));
+        return tg_fail(msg, err, "%s", tg_strerror(err));
     return unfinished ? drop_chain(clone, "a drop was interrupted", msg) : 0;
 }
 
@@ -331,7 +331,7 @@ static bool chains_match(struct clone_tablet *clone, const struct msg_clone_list
     struct version_map map;
     struct digest chain;
 
-    tablet_set_share(clone->tablets, clone->request.tablet, &map);
+    tablet_set_snapshot(clone->tablets, clone->request.tablet, &map);
     version_map_chain(&map, reply->at, &chain);
     version_map_close(&map);
     return digest_equal(&chain, &reply->chain);
@@ -356,16 +356,16 @@ static int clone_page(struct clone_tablet *clone, bool *dropped, bool *more, str
         *dropped = true;
         *more = err == 0;
     } else {
-        if (clone->request.lacks != 0 && clone->request.lacks <= reply.at) {
-            err = repair_versions(clone, clone->request.lacks, reply.at, msg);
-            clone->request.lacks = 0;
+        if (clone->request.check_from != 0 && clone->request.check_from <= reply.at) {
+            err = repair_versions(clone, clone->request.check_from, reply.at, msg);
+            clone->request.check_from = 0;
         }
         if (err == 0)
             err = clone_versions(clone, reply.binds, reply.count, msg);
         *more = err == 0 && reply.count > 0;
     }
     /* Freshly fetched versions need no verification. */
-    clone->request.lacks = 0;
+    clone->request.check_from = 0;
     msg_clone_list_reply_close(&reply);
     return err;
 }
@@ -393,7 +393,7 @@ static int clone_from_source(struct clone_tablet *clone, bool *dropped, struct t
     if (bad == 0 && first_missing != 0 && (bad = rebind(clone, first_missing, msg)) == 0)
         bad = version_store_check(clone->store, clone->request.tablet, &first_missing);
     if (bad != 0)
-        return tg_fail(msg, bad, "%s", tg_err_sentence(bad));
+        return tg_fail(msg, bad, "%s", tg_strerror(bad));
     if (first_missing == 0)
         return err;
     *dropped = true;
@@ -407,12 +407,12 @@ static int verify_local(struct clone_tablet *clone, struct clone_result *end, st
     version_t corrupt = 0;
     int err = 0;
 
-    if (clone->request.lacks != 0)
-        err = rebind(clone, clone->request.lacks, msg);
-    if (err == 0 && clone->request.lacks != 0)
-        err = clone_tablet_verify(clone, clone->request.lacks, &corrupt, msg);
+    if (clone->request.check_from != 0)
+        err = rebind(clone, clone->request.check_from, msg);
+    if (err == 0 && clone->request.check_from != 0)
+        err = clone_tablet_verify(clone, clone->request.check_from, &corrupt, msg);
     if (err == 0 && corrupt != 0 && corrupt <= clone->request.last) {
-        end->damaged = corrupt;
+        end->corrupt = corrupt;
         err = tg_fail(msg, TG_CORRUPT,
                       "version %" PRIu64 " is corrupt and no other replica is reachable", corrupt);
     }
@@ -427,15 +427,16 @@ static int truncate_lost(struct clone_tablet *clone, struct tg_errmsg *msg)
     struct version_map map;
     version_t first_missing = 0; /* the store may have more versions than the map */
     version_t keep = request->missed;
-    int err =
-        request->catching ? version_store_check(clone->store, request->tablet, &first_missing) : 0;
+    int err = request->catching_up
+                  ? version_store_check(clone->store, request->tablet, &first_missing)
+                  : 0;
 
-    tablet_set_share(clone->tablets, request->tablet, &map);
+    tablet_set_snapshot(clone->tablets, request->tablet, &map);
     version_t last = version_map_last(&map);
     bool has_more =
-        request->catching &&
-        (version_map_count(&map, request->missed) < version_map_count(&map, request->prove) ||
-         (first_missing > request->missed && first_missing <= request->prove &&
+        request->catching_up &&
+        (version_map_count(&map, request->missed) < version_map_count(&map, request->verify_to) ||
+         (first_missing > request->missed && first_missing <= request->verify_to &&
           last <= request->missed));
     version_map_close(&map);
     if (last > request->prev && last < request->next) {
@@ -448,19 +449,19 @@ static int truncate_lost(struct clone_tablet *clone, struct tg_errmsg *msg)
         err = rowset_drop_above(clone->store, request->tablet, keep);
     if (err == 0)
         err = tablet_set_truncate(clone->tablets, request->tablet, keep);
-    return err == 0 ? 0
-                    : tg_fail(msg, err, "could not remove versions declared lost: %s",
-                              tg_err_sentence(err));
+    return err == 0
+               ? 0
+               : tg_fail(msg, err, "could not remove versions declared lost: %s", tg_strerror(err));
 }
 
 static void fill_result(struct clone_tablet *clone, struct clone_result *end)
 {
     struct version_map map;
 
-    tablet_set_share(clone->tablets, clone->request.tablet, &map);
+    tablet_set_snapshot(clone->tablets, clone->request.tablet, &map);
     end->bound = version_map_last(&map);
-    end->proven = clone->request.prove;
-    version_map_chain(&map, end->proven, &end->chain);
+    end->verified = clone->request.verify_to;
+    version_map_chain(&map, end->verified, &end->chain);
     version_map_close(&map);
 }
 
@@ -507,6 +508,6 @@ int clone_tablet_run(struct clone_tablet *clone, struct clone_result *end, struc
     fill_result(clone, end);
     if (err == 0 && end->bound >= clone->request.missed && contradicts_log(clone, end))
         err = clone_from_scratch(clone, dropped, end, msg);
-    rowset_store_let_go(clone->store, clone->request.tablet);
+    rowset_store_unhold(clone->store, clone->request.tablet);
     return err;
 }

@@ -36,8 +36,8 @@ struct clone_tablet {
 /* The local state after a round. */
 struct clone_result {
     version_t bound;     /* the last bound version */
-    version_t damaged;   /* the first corrupt version found, or 0 */
-    version_t proven;    /* the version requested for verification */
+    version_t corrupt;   /* the first corrupt version found, or 0 */
+    version_t verified;  /* the version requested for verification */
     struct digest chain; /* digest of the versions up to that one */
 };
 

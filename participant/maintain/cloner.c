@@ -92,7 +92,7 @@ static void record_request(struct cloner *cloner, tablet_id tablet)
     *slot = (struct recent){.tablet = tablet, .ms = clock_monotonic_ms(cloner->options.clock)};
 }
 
-bool cloner_ordered_since(struct cloner *cloner, tablet_id tablet, uint64_t since_ms)
+bool cloner_requested_since(struct cloner *cloner, tablet_id tablet, uint64_t since_ms)
 {
     pthread_mutex_lock(&cloner->lock);
     bool requested = cloner->evicted_ms >= since_ms && cloner->evicted_ms > 0;
@@ -102,8 +102,8 @@ bool cloner_ordered_since(struct cloner *cloner, tablet_id tablet, uint64_t sinc
     return requested;
 }
 
-int cloner_order(struct cloner *cloner, const struct msg_clone *message,
-                 struct msg_clone_reply *reply)
+int cloner_request(struct cloner *cloner, const struct msg_clone *message,
+                   struct msg_clone_reply *reply)
 {
     int err = 0;
 
@@ -141,14 +141,14 @@ static void run_round(struct cloner *cloner, struct clone_tablet *clone,
                       struct msg_clone_reply *reply)
 {
     struct tg_errmsg msg = {{0}};
-    version_t first_missing = clone->request.lacks;
+    version_t first_missing = clone->request.check_from;
     struct clone_result end = {0};
     int err = clone_tablet_run(clone, &end, &msg);
 
     *reply = (struct msg_clone_reply){.state = err == 0 ? CLONE_DONE : CLONE_FAILED,
                                       .bound = end.bound,
-                                      .damaged = end.damaged,
-                                      .proven = end.proven,
+                                      .corrupt = end.corrupt,
+                                      .verified = end.verified,
                                       .chain = end.chain,
                                       .bytes = atomic_load(&clone->bytes),
                                       .err = err};
@@ -160,7 +160,7 @@ static void run_round(struct cloner *cloner, struct clone_tablet *clone,
                  log_quote(msg.text));
     } else {
         if (first_missing != 0)
-            damage_list_remove(cloner->options.damage, clone->request.tablet);
+            corruption_list_remove(cloner->options.corruption, clone->request.tablet);
         log_info("clone", "done tablet=%lu source=%u last=%lu bytes=%lu", clone->request.tablet,
                  clone->request.source, end.bound, reply->bytes);
     }
@@ -220,7 +220,7 @@ static bool check_suspect(struct cloner *cloner, tablet_id tablet)
     if (corrupt == 0)
         return true;
     log_error("clone", "corruption_found tablet=%lu version=%lu", tablet, corrupt);
-    if (damage_list_add(cloner->options.damage, tablet, corrupt))
+    if (corruption_list_add(cloner->options.corruption, tablet, corrupt))
         return true;
     tablet_set_suspect(cloner->options.tablets, tablet);
     return false;

@@ -17,7 +17,7 @@ enum {
 struct cloner_options {
     struct store *store;
     struct tablet_set *tablets;
-    struct damage_list *damage;
+    struct corruption_list *corruption;
     struct clock *clock;
     struct clone_calls calls;
     uint64_t bytes_per_s; /* fetched or verified; 0: no limit */
@@ -31,11 +31,11 @@ void cloner_close(struct cloner *cloner);
 
 /* Starts a round, or reports the progress of one already started (see msg_clone.h). Does not block.
  * Errors: TG_BUSY (CLONER_JOBS_MAX unfinished jobs), TG_CLOSED. */
-int cloner_order(struct cloner *cloner, const struct msg_clone *message,
-                 struct msg_clone_reply *reply);
+int cloner_request(struct cloner *cloner, const struct msg_clone *message,
+                   struct msg_clone_reply *reply);
 /* Whether a clone of the tablet was requested at or after since_ms (monotonic). Errs towards true
  * if the history has overflowed. */
-bool cloner_ordered_since(struct cloner *cloner, tablet_id tablet, uint64_t since_ms);
+bool cloner_requested_since(struct cloner *cloner, tablet_id tablet, uint64_t since_ms);
 /* Totals of successful rounds and fetched bytes. */
 uint64_t cloner_rounds(const struct cloner *cloner);
 uint64_t cloner_bytes(const struct cloner *cloner);

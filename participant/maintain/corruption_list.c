@@ -7,18 +7,18 @@
 
 #include "common/base/err.h"
 
-void damage_list_init(struct damage_list *self)
+void corruption_list_init(struct corruption_list *self)
 {
     memset(self, 0, sizeof *self);
     pthread_mutex_init(&self->lock, NULL);
 }
 
-void damage_list_close(struct damage_list *self)
+void corruption_list_close(struct corruption_list *self)
 {
     pthread_mutex_destroy(&self->lock);
 }
 
-static struct damaged_version *find(struct damage_list *self, tablet_id tablet)
+static struct corrupt_version *find(struct corruption_list *self, tablet_id tablet)
 {
     for (uint32_t i = 0; i < self->count; i++)
         if (self->list[i].tablet == tablet)
@@ -26,20 +26,20 @@ static struct damaged_version *find(struct damage_list *self, tablet_id tablet)
     return NULL;
 }
 
-bool damage_list_add(struct damage_list *self, tablet_id tablet, version_t version)
+bool corruption_list_add(struct corruption_list *self, tablet_id tablet, version_t version)
 {
     pthread_mutex_lock(&self->lock);
-    struct damaged_version *found = find(self, tablet);
-    bool added = found != NULL || self->count < HEARTBEAT_DAMAGED_MAX;
+    struct corrupt_version *found = find(self, tablet);
+    bool added = found != NULL || self->count < HEARTBEAT_CORRUPT_MAX;
     if (found != NULL && version < found->version)
         found->version = version;
     else if (found == NULL && added)
-        self->list[self->count++] = (struct damaged_version){tablet, version};
+        self->list[self->count++] = (struct corrupt_version){tablet, version};
     pthread_mutex_unlock(&self->lock);
     return added;
 }
 
-bool damage_list_has(struct damage_list *self, tablet_id tablet)
+bool corruption_list_has(struct corruption_list *self, tablet_id tablet)
 {
     pthread_mutex_lock(&self->lock);
     bool has = find(self, tablet) != NULL;
@@ -47,16 +47,17 @@ bool damage_list_has(struct damage_list *self, tablet_id tablet)
     return has;
 }
 
-void damage_list_remove(struct damage_list *self, tablet_id tablet)
+void corruption_list_remove(struct corruption_list *self, tablet_id tablet)
 {
     pthread_mutex_lock(&self->lock);
-    struct damaged_version *found = find(self, tablet);
+    struct corrupt_version *found = find(self, tablet);
     if (found != NULL)
         *found = self->list[--self->count];
     pthread_mutex_unlock(&self->lock);
 }
 
-int damage_list_copy(struct damage_list *self, struct damaged_version **list, uint32_t *count)
+int corruption_list_copy(struct corruption_list *self, struct corrupt_version **list,
+                         uint32_t *count)
 {
     int err = 0;
 

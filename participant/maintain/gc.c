@@ -124,7 +124,7 @@ bool gc_drop_tablet(struct gc *gc, tablet_id tablet)
     return enqueue(gc, true, tablet);
 }
 
-bool gc_drops_tablet(struct gc *gc, tablet_id tablet)
+bool gc_is_dropping_tablet(struct gc *gc, tablet_id tablet)
 {
     pthread_mutex_lock(&gc->lock);
     bool pending = is_pending(gc, true, tablet);

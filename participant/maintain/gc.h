@@ -23,7 +23,7 @@ void gc_close(struct gc *gc);
 bool gc_drop_txn(struct gc *gc, txn_id txn);
 bool gc_drop_tablet(struct gc *gc, tablet_id tablet);
 /* Whether a drop of the tablet is queued or running. */
-bool gc_drops_tablet(struct gc *gc, tablet_id tablet);
+bool gc_is_dropping_tablet(struct gc *gc, tablet_id tablet);
 /* The number of completed drops. */
 uint64_t gc_dropped(const struct gc *gc);
 

@@ -74,7 +74,7 @@ static bool is_bound(struct scrubber *scrubber, tablet_id tablet, const struct p
     struct version_view view;
     bool bound = false;
 
-    tablet_set_share(scrubber->options.tablets, tablet, &map);
+    tablet_set_snapshot(scrubber->options.tablets, tablet, &map);
     if (version_map_has(&map, bind->version) &&
         version_map_between(&map, bind->version - 1, bind->version, bind->version, &view) == 0)
         for (uint32_t i = 0; i < view.count; i++)
@@ -98,9 +98,9 @@ static void report(struct scrubber *scrubber, tablet_id tablet, version_t versio
 {
     log_error("scrub", "corruption_found tablet=%lu version=%lu", tablet, version);
     pthread_mutex_lock(&scrubber->lock);
-    scrubber->state.damaged++;
+    scrubber->state.corrupt++;
     pthread_mutex_unlock(&scrubber->lock);
-    while (!damage_list_add(scrubber->options.damage, tablet, version) &&
+    while (!corruption_list_add(scrubber->options.corruption, tablet, version) &&
            !atomic_load(&scrubber->stop))
         sleep_ms(scrubber, SCRUB_POLL_MS);
 }
@@ -115,7 +115,7 @@ static void scrub_tablet(struct scrubber *scrubber, tablet_id tablet)
     scrubber->state.tablet = tablet;
     pthread_mutex_unlock(&scrubber->lock);
     int err = version_store_check(scrubber->options.store, tablet, &first_missing);
-    tablet_set_share(scrubber->options.tablets, tablet, &map);
+    tablet_set_snapshot(scrubber->options.tablets, tablet, &map);
     uint32_t end = version_map_count(&map, UINT64_MAX);
     for (uint32_t i = 0; i < end && err == 0 && corrupt == 0 && !atomic_load(&scrubber->stop);
          i++) {
@@ -141,14 +141,15 @@ static void scrub_all(struct scrubber *scrubber)
     tablet_id tablet = 0;
 
     pthread_mutex_lock(&scrubber->lock);
-    scrubber->state.under_way = true;
+    scrubber->state.running = true;
     pthread_mutex_unlock(&scrubber->lock);
     while (!atomic_load(&scrubber->stop) &&
            tablet_set_list(scrubber->options.tablets, tablet, &tablet, 1) == 1)
-        if (!damage_list_has(scrubber->options.damage, tablet)) /* else a repair is pending */
+        if (!corruption_list_has(scrubber->options.corruption,
+                                 tablet)) /* else a repair is pending */
             scrub_tablet(scrubber, tablet);
     pthread_mutex_lock(&scrubber->lock);
-    scrubber->state.under_way = false;
+    scrubber->state.running = false;
     scrubber->state.tablet = 0;
     if (!atomic_load(&scrubber->stop)) {
         scrubber->state.passes++;
@@ -215,7 +216,7 @@ void scrubber_close(struct scrubber *scrubber)
     free(scrubber);
 }
 
-void scrubber_look(struct scrubber *scrubber, struct scrubber_state *state)
+void scrubber_get_state(struct scrubber *scrubber, struct scrubber_state *state)
 {
     pthread_mutex_lock(&scrubber->lock);
     *state = scrubber->state;

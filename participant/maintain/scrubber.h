@@ -17,19 +17,19 @@ enum {
 struct scrubber_options {
     struct store *store;
     struct tablet_set *tablets;
-    struct damage_list *damage;
+    struct corruption_list *corruption;
     struct clock *clock;
     uint64_t bytes_per_s; /* 0: no limit */
     uint64_t interval_ms; /* between the starts of two passes; 0 disables scrubbing */
 };
 
 struct scrubber_state {
-    bool under_way;      /* a pass is running */
+    bool running;        /* a pass is running */
     tablet_id tablet;    /* being read */
     uint64_t passes;     /* completed */
     uint64_t bytes;      /* read in total */
     uint64_t rowsets;    /* read in total */
-    uint64_t damaged;    /* tablets found corrupt */
+    uint64_t corrupt;    /* tablets found corrupt */
     uint64_t pass_ms;    /* duration of the last complete pass */
     uint64_t pass_bytes; /* bytes read by that pass */
 };
@@ -40,6 +40,6 @@ int scrubber_open(const struct scrubber_options *options, struct scrubber **scru
 /* Interrupts the current pass and joins the thread. Accepts NULL. */
 void scrubber_close(struct scrubber *scrubber);
 /* Copies the statistics. Thread-safe; does no I/O. */
-void scrubber_look(struct scrubber *scrubber, struct scrubber_state *state);
+void scrubber_get_state(struct scrubber *scrubber, struct scrubber_state *state);
 
 #endif

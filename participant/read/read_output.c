@@ -208,9 +208,9 @@ int read_output_run(const struct table_reader_context *context, const struct rea
                                           .to_skip = request->skip,
                                           .overflow = overflow};
 
-    int err = read_terms_make(request, point, &terms, msg);
+    int err = read_terms_resolve(request, point, &terms, msg);
     if (err == 0)
-        err = result_writer_open(&out->writer, request->format, terms.shown, terms.shown_count);
+        err = result_writer_open(&out->writer, request->format, terms.output, terms.output_count);
     if (err == 0) {
         describe(out);
         err = run_rows(out, context, msg);

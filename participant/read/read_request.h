@@ -59,16 +59,16 @@ void read_request_point(const struct read_request *request, struct msg_read_poin
 struct read_terms {
     uint32_t column_count;
     uint32_t *ids; /* ids of the output columns, then the delete sign if needed; owned */
-    uint32_t shown_count;
-    struct result_column *shown; /* names point into the schema: owned */
-    int delete_sign;             /* index in ids, -1 if not read */
-    struct buf from, to;         /* encoded keys: owned */
-    int64_t bucket;              /* the only tablet that can hold the key, -1 if unknown */
+    uint32_t output_count;
+    struct result_column *output; /* names point into the schema: owned */
+    int delete_sign;              /* index in ids, -1 if not read */
+    struct buf from, to;          /* encoded keys: owned */
+    int64_t bucket;               /* the only tablet that can hold the key, -1 if unknown */
 };
 /* Fails with TG_INVALID (unknown column, invalid or too many key values) or TG_NOMEM. Close terms
  * even on failure. */
-int read_terms_make(const struct read_request *request, const struct msg_read_point_reply *point,
-                    struct read_terms *terms, struct tg_errmsg *msg);
+int read_terms_resolve(const struct read_request *request, const struct msg_read_point_reply *point,
+                       struct read_terms *terms, struct tg_errmsg *msg);
 void read_terms_close(struct read_terms *terms);
 
 /* Formats a change feed position: all rows through `version`, plus `skip` rows of the next. */

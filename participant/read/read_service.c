@@ -38,7 +38,7 @@ struct read_job {
 static void finish(struct read_job *job, int err, const char *message)
 {
     TG_CHECK(job->poll_timer == NULL && !job->blocked);
-    job->done(job->sink.data, err, message[0] != 0 ? message : tg_err_sentence(err), &job->rest);
+    job->done(job->sink.data, err, message[0] != 0 ? message : tg_strerror(err), &job->rest);
     buf_close(&job->rest);
     msg_read_point_reply_close(&job->point);
     free(job);
@@ -71,7 +71,7 @@ static void execute(void *data)
 
 bool read_job_set_blocked(struct read_job *job, bool blocked)
 {
-    TG_CHECK(!job->express && !loop_is_here(job->service->loop));
+    TG_CHECK(!job->express && !loop_is_current_thread(job->service->loop));
     if (blocked != job->blocked)
         thread_pool_set_blocked(job->service->main_pool, blocked);
     job->blocked = blocked;
@@ -117,7 +117,8 @@ static void on_resolved(void *data, const struct rpc_reply *reply)
     struct read_job *job = data;
     /* A token from a dropped table would skip the first versions of one recreated under its name. */
     table_id token_table = job->request->token_table;
-    int err = reply->err != 0 ? reply->err : msg_read_point_reply_decode(reply->head, &job->point);
+    int err =
+        reply->err != 0 ? reply->err : msg_read_point_reply_decode(reply->header, &job->point);
 
     if (atomic_load(job->sink.stop))
         finish(job, TG_CANCELED, "");
@@ -141,7 +142,7 @@ static void resolve(struct read_job *job)
     struct msg_read_point message;
     struct buf head = BUF_INIT;
 
-    TG_CHECK(loop_is_here(job->service->loop));
+    TG_CHECK(loop_is_current_thread(job->service->loop));
     read_request_point(job->request, &message);
     msg_read_point_encode(&message, &head);
     /* Followers can resolve historical and local reads, which therefore survive an election. */

@@ -11,15 +11,15 @@ static int select_column(const struct schema *schema, const char *name, size_t l
                          struct read_terms *terms, struct tg_errmsg *msg)
 {
     int at = schema_find(schema, name, len);
-    struct result_column *shown = &terms->shown[terms->shown_count];
+    struct result_column *shown = &terms->output[terms->output_count];
 
-    for (uint32_t i = 0; at >= 0 && i < terms->shown_count; i++)
+    for (uint32_t i = 0; at >= 0 && i < terms->output_count; i++)
         if (terms->ids[i] == schema->columns[at].id)
             return tg_fail(msg, TG_INVALID, "the column '%.*s' is named twice", (int)len, name);
     if (at >= 0) {
         shown->name = schema->columns[at].name;
         shown->type = schema->columns[at].type;
-        terms->ids[terms->shown_count++] = schema->columns[at].id;
+        terms->ids[terms->output_count++] = schema->columns[at].id;
         return 0;
     }
     return tg_fail(msg, TG_INVALID, "the table has no column '%.*s'", (int)len, name);
@@ -34,8 +34,8 @@ static int select_columns(const struct read_request *request, const struct schem
     for (const char *p = at; *p != 0; p++)
         capacity += *p == ',';
     terms->ids = calloc(capacity + 2, sizeof *terms->ids);
-    terms->shown = calloc(capacity + 2, sizeof *terms->shown);
-    if (terms->ids == NULL || terms->shown == NULL)
+    terms->output = calloc(capacity + 2, sizeof *terms->output);
+    if (terms->ids == NULL || terms->output == NULL)
         return TG_NOMEM;
     for (uint32_t i = 0; *at == 0 && i < schema->column_count; i++)
         select_column(schema, schema->columns[i].name, strlen(schema->columns[i].name), terms, msg);
@@ -53,7 +53,7 @@ static int select_columns(const struct read_request *request, const struct schem
         int err = select_column(schema, begin, (size_t)(stop - begin), terms, msg);
         if (err != 0)
             return err;
-        if (terms->shown_count > COLUMNS_MAX)
+        if (terms->output_count > COLUMNS_MAX)
             return tg_fail(msg, TG_INVALID, "more than %d columns", COLUMNS_MAX);
         at = *end == 0 ? end : end + 1;
     }
@@ -183,8 +183,8 @@ static bool is_metadata_field(const struct read_request *request, const struct r
     return terms->delete_sign >= 0 && strcasecmp(name, "_deleted") == 0;
 }
 
-int read_terms_make(const struct read_request *request, const struct msg_read_point_reply *point,
-                    struct read_terms *terms, struct tg_errmsg *msg)
+int read_terms_resolve(const struct read_request *request, const struct msg_read_point_reply *point,
+                       struct read_terms *terms, struct tg_errmsg *msg)
 {
     const struct schema *schema = &point->schema;
     int err;
@@ -195,18 +195,18 @@ int read_terms_make(const struct read_request *request, const struct msg_read_po
     err = select_columns(request, schema, terms, msg);
     if (err != 0)
         return err;
-    terms->column_count = terms->shown_count;
+    terms->column_count = terms->output_count;
     if (schema->key_model == KEY_UNIQUE &&
         (request->kind == READ_CHANGES || request->include_deleted)) {
         terms->delete_sign = (int)terms->column_count;
         terms->ids[terms->column_count++] = COLUMN_ID_DELETE_SIGN;
     }
-    for (uint32_t i = 0; request->format == RESULT_JSON && i < terms->shown_count; i++)
-        if (is_metadata_field(request, terms, terms->shown[i].name))
+    for (uint32_t i = 0; request->format == RESULT_JSON && i < terms->output_count; i++)
+        if (is_metadata_field(request, terms, terms->output[i].name))
             return tg_fail(msg, TG_INVALID,
                            "column '%s' conflicts with a metadata field of this response; "
                            "use format=csv, or omit the column with columns=",
-                           terms->shown[i].name);
+                           terms->output[i].name);
     if (request->kind == READ_GET)
         return make_get(request, point, terms, msg);
     if (request->from_count > 0)
@@ -219,7 +219,7 @@ int read_terms_make(const struct read_request *request, const struct msg_read_po
 void read_terms_close(struct read_terms *terms)
 {
     free(terms->ids);
-    free(terms->shown);
+    free(terms->output);
     buf_close(&terms->from);
     buf_close(&terms->to);
 }

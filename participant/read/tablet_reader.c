@@ -26,14 +26,15 @@ int tablet_reader_open(struct store *store, struct tablet_set *tablets,
     bool changes = message->mode == READ_TABLET_CHANGES;
     int err;
 
-    tablet_set_share(tablets, message->tablet, &share);
+    tablet_set_snapshot(tablets, message->tablet, &share);
     if (changes)
-        err = version_map_between(&share, message->after, message->version, message->need, &view);
+        err = version_map_between(&share, message->after, message->version,
+                                  message->required_version, &view);
     else
-        err = version_map_at(&share, message->version, message->need, &view);
+        err = version_map_at(&share, message->version, message->required_version, &view);
     if (err != 0)
         tg_fail(msg, err, "local replica of tablet %lu does not have version %lu", message->tablet,
-                message->need);
+                message->required_version);
     if (err == 0) {
         inputs = calloc((size_t)view.count + 1, sizeof *inputs);
         err = inputs == NULL ? TG_NOMEM : 0;
@@ -292,7 +293,7 @@ static void run_job(void *data)
         if (err != TG_BEHIND && err != TG_CLOSED)
             log_warn("read", "could not serve peer tablet=%lu error=%s reason=%s", tablet,
                      tg_err_name(err), log_quote(msg.text));
-        job->done(job->data, err, msg.text[0] != 0 ? msg.text : tg_err_sentence(err), NULL, NULL);
+        job->done(job->data, err, msg.text[0] != 0 ? msg.text : tg_strerror(err), NULL, NULL);
     } else {
         job->done(job->data, 0, "", &reply, &payload);
     }

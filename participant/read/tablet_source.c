@@ -56,11 +56,12 @@ int tablet_source_open(struct tablet_source *source, const struct table_reader_c
     source->stop = read->stop;
     source->unresponsive = unresponsive;
     /* No replica is needed if the tablet has no writes in the range being read. */
-    source->done = tablet->need == 0 ||
-                   (read->mode == READ_TABLET_CHANGES && tablet->need <= read->point->after);
+    source->done =
+        tablet->required_version == 0 ||
+        (read->mode == READ_TABLET_CHANGES && tablet->required_version <= read->point->after);
     message->tablet = tablet->tablet;
     message->version = read->point->version;
-    message->need = tablet->need;
+    message->required_version = tablet->required_version;
     message->after = read->point->after;
     message->mode = read->mode;
     message->schema = read->point->schema;
@@ -239,5 +240,5 @@ int tablet_source_next(struct tablet_source *source, uint32_t max, struct vector
     if (err != TG_CORRUPT && err != TG_CANCELED && !is_final(err))
         err = TG_UNREACHABLE;
     return tg_fail(msg, err, "tablet %lu: %s", source->tablet->tablet,
-                   reason.text[0] != 0 ? reason.text : tg_err_sentence(err));
+                   reason.text[0] != 0 ? reason.text : tg_strerror(err));
 }

@@ -136,7 +136,7 @@ static int open_reader(struct merge_cursor *c, uint32_t input, struct rowset_rea
 
     return err == 0 ? 0
                     : tg_fail(msg, err, "could not read tablet %lu, rowset %lu: %s", c->tablet,
-                              c->inputs[input].rowset, tg_err_sentence(err));
+                              c->inputs[input].rowset, tg_strerror(err));
 }
 
 static int open_readers(struct merge_cursor *c, uint32_t *runs, struct tg_errmsg *msg)

@@ -242,7 +242,7 @@ int run_cursor_load(struct run_cursor *run, struct block_decoder *decoder, struc
     if (err == 0) {
         err = rowset_reader_block(run->reader, run->block, &run->scratch, &bytes);
         if (err != 0)
-            tg_fail(msg, err, "could not read block: %s", tg_err_sentence(err));
+            tg_fail(msg, err, "could not read block: %s", tg_strerror(err));
     }
     if (err == 0)
         err = block_open(&run->bytes, bytes.data, bytes.len, msg);

@@ -593,7 +593,7 @@ static int drop_leaked(struct store *store, tablet_id tablet)
     int err = rowset_list(store, &list, &count);
 
     for (uint32_t i = 0; err == 0 && i < count; i++)
-        if (list[i].tablet == tablet && list[i].standing == ROWSET_STANDING_LEAKED)
+        if (list[i].tablet == tablet && list[i].status == ROWSET_STATUS_LEAKED)
             err = rowset_drop_one(store, list[i].txn, tablet, list[i].rowset);
     free(list);
     return err;

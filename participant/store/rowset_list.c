@@ -174,15 +174,15 @@ static int by_rowset(const void *a, const void *b)
     return x->rowset < y->rowset ? -1 : x->rowset > y->rowset;
 }
 
-static enum rowset_standing status_of(unsigned known, unsigned staged)
+static enum rowset_status status_of(unsigned known, unsigned staged)
 {
     if ((known & KNOWN_STAGED) != 0 && staged == STAGED_DROPPING)
-        return ROWSET_STANDING_DROPPING;
+        return ROWSET_STATUS_DROPPING;
     if ((known & KNOWN_BOUND) != 0 && (known & KNOWN_RECORD) == 0)
-        return ROWSET_STANDING_MISSING;
+        return ROWSET_STATUS_MISSING;
     if ((known & KNOWN_STAGED) != 0)
-        return staged == STAGED_SEALED ? ROWSET_STANDING_SEALED : ROWSET_STANDING_OPEN;
-    return (known & KNOWN_BOUND) != 0 ? ROWSET_STANDING_BOUND : ROWSET_STANDING_LEAKED;
+        return staged == STAGED_SEALED ? ROWSET_STATUS_SEALED : ROWSET_STATUS_OPEN;
+    return (known & KNOWN_BOUND) != 0 ? ROWSET_STATUS_BOUND : ROWSET_STATUS_LEAKED;
 }
 
 static int join(const struct facts *facts, struct rowset_listed **list, uint32_t *count)
@@ -207,7 +207,7 @@ static int join(const struct facts *facts, struct rowset_listed **list, uint32_t
             if (facts->facts[i].txn != 0)
                 one->txn = facts->facts[i].txn;
         }
-        one->standing = status_of(known, staged);
+        one->status = status_of(known, staged);
     }
     *list = joined;
     return *count > ROWSET_LIST_MAX ? TG_LIMIT : 0;

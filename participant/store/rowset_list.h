@@ -8,21 +8,21 @@
 
 enum { ROWSET_LIST_MAX = 1 << 20 };
 
-enum rowset_standing {
-    ROWSET_STANDING_BOUND = 1,    /* present and bound by a version */
-    ROWSET_STANDING_SEALED = 2,   /* staged, complete */
-    ROWSET_STANDING_OPEN = 3,     /* staged, being written or left by a crash */
-    ROWSET_STANDING_DROPPING = 4, /* staged, being dropped */
+enum rowset_status {
+    ROWSET_STATUS_BOUND = 1,    /* present and bound by a version */
+    ROWSET_STATUS_SEALED = 2,   /* staged, complete */
+    ROWSET_STATUS_OPEN = 3,     /* staged, being written or left by a crash */
+    ROWSET_STATUS_DROPPING = 4, /* staged, being dropped */
     /* Inconsistencies, unless the store changed during the scan: */
-    ROWSET_STANDING_MISSING = 5, /* bound by a version but absent */
-    ROWSET_STANDING_LEAKED = 6   /* present, at least in part, but unreferenced */
+    ROWSET_STATUS_MISSING = 5, /* bound by a version but absent */
+    ROWSET_STATUS_LEAKED = 6   /* present, at least in part, but unreferenced */
 };
 
 struct rowset_listed {
     tablet_id tablet;
     rowset_id rowset;
     txn_id txn; /* 0 if unknown */
-    enum rowset_standing standing;
+    enum rowset_status status;
 };
 
 /* Sorted by tablet and rowset; the caller frees *list. Errors: TG_LIMIT (more than

@@ -166,7 +166,7 @@ int rowset_store_replicate_wait(struct store *store, const struct msg_replicate 
 }
 
 int rowset_store_find(struct store *store, txn_id txn_number, tablet_id tablet, rowset_id rowset,
-                      enum rowset_here *here, struct digest *digest)
+                      enum rowset_presence *here, struct digest *digest)
 {
     struct lmdb_txn txn;
     *here = ROWSET_ABSENT;
@@ -191,7 +191,7 @@ int rowset_store_hold(struct store *store, tablet_id tablet)
     return err;
 }
 
-void rowset_store_let_go(struct store *store, tablet_id tablet)
+void rowset_store_unhold(struct store *store, tablet_id tablet)
 {
     open_table_unhold(store->open, tablet);
 }

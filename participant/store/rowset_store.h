@@ -51,13 +51,13 @@ int rowset_store_replicate_wait(struct store *store, const struct msg_replicate 
                                 struct slice payload);
 
 /* The local state of a rowset, bound or not. */
-enum rowset_here {
+enum rowset_presence {
     ROWSET_ABSENT,
     ROWSET_LEFTOVER, /* incomplete or being dropped; resume or drop it before writing */
     ROWSET_SEALED    /* complete; *digest is set */
 };
 int rowset_store_find(struct store *store, txn_id txn, tablet_id tablet, rowset_id rowset,
-                      enum rowset_here *presence, struct digest *digest);
+                      enum rowset_presence *presence, struct digest *digest);
 
 /* Reopens an interrupted rowset for a repair and sets *offset to where the next piece must start,
  * or to 0 if nothing can be reused. The seal's digest verifies the reused bytes. */
@@ -68,7 +68,7 @@ int rowset_store_resume(struct store *store, txn_id txn, table_id table, tablet_
  * exempt from garbage collection (rule 10 in docs/transactions.md). Waits for a running drop.
  * Returns TG_BUSY if this tablet, or too many tablets, are already held. */
 int rowset_store_hold(struct store *store, tablet_id tablet);
-void rowset_store_let_go(struct store *store, tablet_id tablet);
+void rowset_store_unhold(struct store *store, tablet_id tablet);
 
 /* Rejects pieces of transactions below `low_water`, which have all finished. The mark never
  * decreases. */

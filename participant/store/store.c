@@ -159,7 +159,7 @@ static int check_format(struct store *store, bool *is_new, struct tg_errmsg *msg
     lmdb_txn_abort(&txn);
     *is_new = err == TG_NOT_FOUND;
     if (err != 0 && !*is_new)
-        return tg_fail(msg, err, "could not read the store format: %s", tg_err_sentence(err));
+        return tg_fail(msg, err, "could not read the store format: %s", tg_strerror(err));
     if (format == STORE_FORMAT)
         return 0;
     return tg_fail(
@@ -267,7 +267,7 @@ static int open_parts(struct store *store, struct tg_errmsg *msg)
         err = resume_drops(store);
     return err == 0 ? 0
                     : tg_fail(msg, err, "could not open the store in \"%s\": %s", store->dir,
-                              tg_err_sentence(err));
+                              tg_strerror(err));
 }
 
 int store_open(const char *dir, const struct store_options *options, struct store **store,

@@ -166,7 +166,7 @@ static void commit_batch(struct store_writer *writer, struct store_job *batch)
     if (err == 0)
         return;
     log_warn("store", "batch_failed environment=%s reason=%s", writer->env->name,
-             log_quote(tg_err_sentence(err)));
+             log_quote(tg_strerror(err)));
     for (struct store_job *job = batch; job != NULL; job = job->next) {
         struct store_job *next = job->next;
         job->next = NULL;

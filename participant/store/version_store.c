@@ -164,7 +164,7 @@ static int apply_bind(struct bind_job *self, struct lmdb_txn *txn, const struct 
     bool rebuilt;
     int err = read_tablet(self, txn, bind, &tablet, &rebuilt);
     if (err == 0 && tablet.state == TABLET_DROPPING) {
-        *status = PUBLISH_BEHIND;
+        *status = PUBLISH_LAGGING;
         return 0;
     }
     facts.last = tablet.last;

@@ -24,9 +24,9 @@ enum publish_status publish_decide(const struct publish_bind *bind, const struct
 {
     /* Either a retry, or this replica has diverged from the Raft log and needs a repair. */
     if (facts->bound)
-        return facts->bound_same ? PUBLISH_BOUND : PUBLISH_BEHIND;
+        return facts->bound_same ? PUBLISH_BOUND : PUBLISH_LAGGING;
     if ((bind->prev != facts->last && !facts->corrupt) || bind->version <= bind->prev)
-        return PUBLISH_BEHIND;
+        return PUBLISH_LAGGING;
     for (uint32_t i = 0; i < bind->rowset_count; i++) {
         if (!facts->staged[i].sealed)
             return PUBLISH_MISSING;
@@ -49,7 +49,7 @@ static void expose(struct publish_call *call, const struct publish_bind *bind, u
 {
     struct version_map snapshot;
     bool already;
-    tablet_set_share(call->set, bind->tablet, &snapshot);
+    tablet_set_snapshot(call->set, bind->tablet, &snapshot);
     enum publish_status check = version_map_bind_check(&snapshot, bind, &already);
     version_map_close(&snapshot);
     if (check == PUBLISH_BOUND && already)
@@ -60,7 +60,7 @@ static void expose(struct publish_call *call, const struct publish_bind *bind, u
     /* Bound on disk but not in memory. This is safe, because reads fail with TG_BEHIND. A restart
      * fixes an allocation failure; a repair fixes earlier versions that were corrupt at startup. */
     log_error("tablet", "bound but not readable tablet=%lu version=%lu reason=%s", bind->tablet,
-              bind->version, log_quote(tg_err_sentence(err)));
+              bind->version, log_quote(tg_strerror(err)));
     *status = err == TG_INVALID ? PUBLISH_MISSING : PUBLISH_FAILED;
 }
 

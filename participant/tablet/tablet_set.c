@@ -135,7 +135,7 @@ void tablet_set_close(struct tablet_set *set)
     free(set);
 }
 
-void tablet_set_share(struct tablet_set *set, tablet_id tablet, struct version_map *snapshot)
+void tablet_set_snapshot(struct tablet_set *set, tablet_id tablet, struct version_map *snapshot)
 {
     version_map_init(snapshot);
     pthread_rwlock_rdlock(&set->lock);

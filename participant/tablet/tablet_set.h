@@ -16,7 +16,7 @@ void tablet_set_close(struct tablet_set *set);
 
 /* Takes a snapshot of a tablet's map; close it with version_map_close. An unknown tablet yields an
  * empty map. */
-void tablet_set_share(struct tablet_set *set, tablet_id tablet, struct version_map *snapshot);
+void tablet_set_snapshot(struct tablet_set *set, tablet_id tablet, struct version_map *snapshot);
 
 /* Appends a durably bound version. Errors as for version_map_append. */
 int tablet_set_append(struct tablet_set *set, const struct publish_bind *bind);

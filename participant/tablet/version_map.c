@@ -115,7 +115,7 @@ enum publish_status version_map_bind_check(const struct version_map *map,
     if (*already)
         return PUBLISH_BOUND;
     if (entry != NULL || bind->prev != version_map_last(map) || bind->version <= bind->prev)
-        return PUBLISH_BEHIND;
+        return PUBLISH_LAGGING;
     return PUBLISH_BOUND;
 }
 

@@ -38,7 +38,7 @@ version_t version_map_last(const struct version_map *map); /* 0 if none */
 bool version_map_has(const struct version_map *map, version_t version);
 
 /* Returns PUBLISH_BOUND if the bind extends the chain, or is identical to a bound version (which
- * sets *already). Otherwise returns PUBLISH_BEHIND. */
+ * sets *already). Otherwise returns PUBLISH_LAGGING. */
 enum publish_status version_map_bind_check(const struct version_map *map,
                                            const struct publish_bind *bind, bool *already);
 

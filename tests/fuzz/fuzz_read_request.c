@@ -55,7 +55,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     http.query = query;
     for (int kind = READ_SCAN; kind <= READ_CHANGES; kind++) {
         const char *const *known = read_request_parameters((enum read_kind)kind, &count);
-        (void)http_request_stranger(&http, known, count, stranger, sizeof stranger);
+        (void)http_request_unknown_parameter(&http, known, count, stranger, sizeof stranger);
         msg.text[0] = '\0';
         int err = read_request_parse((enum read_kind)kind, "d", "t", lookup, &http, &request, &msg);
         TG_CHECK(err == 0 || msg.text[0] != '\0');

@@ -22,9 +22,9 @@ struct seen {
 static bool seen_frame(void *data, const struct rpc_frame *frame, uint8_t *body)
 {
     struct seen *seen = data;
-    size_t len = frame->text.len + frame->head.len + frame->payload.len;
+    size_t len = frame->text.len + frame->header.len + frame->payload.len;
     TG_CHECK(frame->text.len <= RPC_FRAME_TEXT_BYTES_MAX);
-    TG_CHECK(frame->head.len <= RPC_HEAD_BYTES_MAX);
+    TG_CHECK(frame->header.len <= RPC_HEADER_BYTES_MAX);
     TG_CHECK(frame->payload.len <= RPC_PAYLOAD_BYTES_MAX);
     TG_CHECK((len == 0) == (body == NULL));
     seen->frames++;
@@ -89,7 +89,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                               .id = load_u64le(fixed + 8),
                               .err = (int)load_u32le(fixed + 16),
                               .text = slice_of(at, text),
-                              .head = slice_of(at + text, head),
+                              .header = slice_of(at + text, head),
                               .payload = slice_of(at + text + head, rest)};
     rpc_frame_encode(&frame, fixed);
     check_stream(fixed, size);

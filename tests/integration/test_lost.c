@@ -183,7 +183,7 @@ static void what_can_be_read_is_kept(void **state)
     test_replicas_load_big(&cluster, "half", BIG_ROWS);
     test_replicas_row(&cluster, "half", 3);
     snprintf(node, sizeof node, "%s", holder("half"));
-    assert_true(test_replicas_spoil(&cluster, node) > 0);
+    assert_true(test_replicas_corrupt(&cluster, node) > 0);
     test_replicas_wait(&cluster, true);
     lose("half", "data after version 2 is lost");
     wait_loadable("half", "5,e\n");

@@ -191,7 +191,7 @@ static void test_corrupt_blocks_replaced(void **state)
     test_replicas_load_big(&cluster, "spoilt", BIG_ROWS);
     test_replicas_agree(&cluster);
     test_cluster_stop(&cluster, "participant-2");
-    assert_true(test_replicas_spoil(&cluster, "participant-2") > 0);
+    assert_true(test_replicas_corrupt(&cluster, "participant-2") > 0);
     test_cluster_restart(&cluster, "participant-2");
     assert_int_equal(test_row_count(cluster.participants[1].http, "d", "spoilt", "_scan"),
                      BIG_ROWS);

@@ -87,7 +87,7 @@ static void test_corruption_found_while_running(void **state)
     test_replicas_table(&cluster, "running", "DUPLICATE", 2, 0);
     test_replicas_load_big(&cluster, "running", BIG_ROWS);
     test_replicas_agree(&cluster);
-    assert_true(test_replicas_spoil(&cluster, "participant-2") > 0);
+    assert_true(test_replicas_corrupt(&cluster, "participant-2") > 0);
     test_replicas_logged(&cluster, "participant-2", "scrub corruption_found");
     test_replicas_logged(&cluster, "participant-2", "replacing_corrupt_rowset");
     wait_clean_pass();
@@ -100,7 +100,7 @@ static void test_corruption_found_after_restart(void **state)
     test_cluster_stop(&cluster, "participant-2");
     /* Discard earlier log lines. */
     test_replicas_shell(&cluster, "participant-2", ": > log");
-    assert_true(test_replicas_spoil(&cluster, "participant-2") > 0);
+    assert_true(test_replicas_corrupt(&cluster, "participant-2") > 0);
     test_cluster_restart(&cluster, "participant-2");
     test_replicas_logged(&cluster, "participant-2", "scrub corruption_found");
     test_replicas_logged(&cluster, "participant-2", "replacing_corrupt_rowset");

@@ -20,7 +20,7 @@ static void handle(void *data, struct rpc_request *request)
     } else if (f->errors_given < f->error_count) {
         rpc_request_fail(request, f->errors[f->errors_given++], "injected error");
     } else {
-        rpc_request_reply(request, 0, rpc_request_head(request), slice_of(NULL, 0));
+        rpc_request_reply(request, 0, rpc_request_header(request), slice_of(NULL, 0));
     }
 }
 
@@ -46,7 +46,7 @@ static void close_client(void *data)
 
 void coordinator_trio_close_client(struct coordinator_trio *f)
 {
-    loop_thread_do(&f->thread, close_client, f);
+    loop_thread_call(&f->thread, close_client, f);
 }
 
 int coordinator_trio_setup(void **state)
@@ -58,7 +58,7 @@ int coordinator_trio_setup(void **state)
         fake_coordinator_open(&f->coordinators[i], &f->thread, i + 1);
         fake_coordinator_handle(&f->coordinators[i], handle, f);
     }
-    loop_thread_do(&f->thread, open_client, f);
+    loop_thread_call(&f->thread, open_client, f);
     *state = f;
     return 0;
 }
@@ -76,7 +76,7 @@ int coordinator_trio_teardown(void **state)
     struct coordinator_trio *f = *state;
 
     coordinator_trio_close_client(f);
-    loop_thread_do(&f->thread, drop_held, f);
+    loop_thread_call(&f->thread, drop_held, f);
     for (unsigned i = 0; i < COORDINATOR_TRIO; i++)
         fake_coordinator_close(&f->coordinators[i]);
     loop_thread_close(&f->thread);

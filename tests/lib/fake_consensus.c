@@ -76,7 +76,7 @@ static const struct state *fake_state(const struct consensus *consensus)
 static uint64_t fake_now_us(const struct consensus *consensus)
 {
     const struct fake_consensus *fake = fake_of(consensus);
-    return proposer_now_us(&fake->proposer, fake->state.stamp_us, fake_time(fake));
+    return proposer_now_us(&fake->proposer, fake->state.timestamp_us, fake_time(fake));
 }
 
 static uint64_t fake_elapsed_ms(const struct consensus *consensus)
@@ -106,7 +106,7 @@ struct fake_consensus *fake_consensus_open(struct clock *clock)
     TG_CHECK(state_init(&fake->state) == 0);
     proposer_init(&fake->proposer, 1);
     fake->term = 1;
-    proposer_lead(&fake->proposer, fake->state.stamp_us, fake_time(fake));
+    proposer_lead(&fake->proposer, fake->state.timestamp_us, fake_time(fake));
     return fake;
 }
 
@@ -169,7 +169,7 @@ unsigned fake_consensus_step(struct fake_consensus *fake)
     struct proposer_batch *batch = proposer_next(&fake->proposer, fake_time(fake), &bytes);
     if (batch != NULL) {
         fake_apply(fake, batch, &bytes);
-        proposer_applied(&fake->proposer, batch, fake->state.stamp_us);
+        proposer_applied(&fake->proposer, batch, fake->state.timestamp_us);
     }
     buf_close(&bytes);
     unsigned ended = fake_ended(fake);
@@ -225,7 +225,7 @@ void fake_consensus_set_leader(struct fake_consensus *fake, bool leads)
         return;
     }
     fake->term++;
-    proposer_lead(&fake->proposer, fake->state.stamp_us, fake_time(fake));
+    proposer_lead(&fake->proposer, fake->state.timestamp_us, fake_time(fake));
     fake_tell_leadership(fake, true);
 }
 

@@ -15,7 +15,7 @@ static void handle_status(struct fake_coordinator *c, struct rpc_request *reques
     struct msg_status_reply reply = {.coordinator = c->id, .term = 1};
     struct buf head = BUF_INIT;
 
-    atomic_fetch_add(&c->asked, 1);
+    atomic_fetch_add(&c->probes, 1);
     pthread_mutex_lock(&c->lock);
     reply.leader = c->leader;
     snprintf(reply.leader_rpc, sizeof reply.leader_rpc, "%s", c->leader_address);
@@ -99,12 +99,12 @@ void fake_coordinator_handle(struct fake_coordinator *coordinator,
 
 void fake_coordinator_down(struct fake_coordinator *coordinator)
 {
-    loop_thread_do(coordinator->thread, close_on_loop, coordinator);
+    loop_thread_call(coordinator->thread, close_on_loop, coordinator);
 }
 
 void fake_coordinator_up(struct fake_coordinator *coordinator)
 {
-    loop_thread_do(coordinator->thread, listen_on_loop, coordinator);
+    loop_thread_call(coordinator->thread, listen_on_loop, coordinator);
 }
 
 void fake_coordinator_close(struct fake_coordinator *coordinator)

@@ -17,8 +17,8 @@ struct fake_coordinator {
     uint16_t port;
     char address[32];
     uint64_t id;
-    atomic_uint asked; /* MSG_STATUS requests received */
-    atomic_uint calls; /* other requests received */
+    atomic_uint probes; /* MSG_STATUS requests received */
+    atomic_uint calls;  /* other requests received */
     pthread_mutex_t lock;
     uint64_t leader; /* id of the leader it reports, or 0 */
     char leader_address[32];

@@ -115,7 +115,7 @@ static void deliver(struct loop_call *post)
     struct response *r = post->data;
 
     r->done(r->data, &(struct rpc_reply){.err = r->err,
-                                         .head = slice_of(r->head.data, r->head.len),
+                                         .header = slice_of(r->head.data, r->head.len),
                                          .message = ""});
     buf_close(&r->head);
     free(r);

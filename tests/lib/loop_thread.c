@@ -47,7 +47,7 @@ static void run_posted(struct loop_call *call)
     pthread_mutex_unlock(&doing->lock);
 }
 
-void loop_thread_do(struct loop_thread *thread, void (*what)(void *data), void *data)
+void loop_thread_call(struct loop_thread *thread, void (*what)(void *data), void *data)
 {
     struct doing doing = {.run = what, .data = data};
 
@@ -67,7 +67,7 @@ void loop_thread_do(struct loop_thread *thread, void (*what)(void *data), void *
     pthread_mutex_destroy(&doing.lock);
 }
 
-void loop_thread_end(struct loop_thread *thread)
+void loop_thread_stop(struct loop_thread *thread)
 {
     if (!thread->runs)
         return;
@@ -78,40 +78,40 @@ void loop_thread_end(struct loop_thread *thread)
 
 void loop_thread_close(struct loop_thread *thread)
 {
-    loop_thread_end(thread);
+    loop_thread_stop(thread);
     loop_close(thread->loop);
     thread->loop = NULL;
 }
 
-void rpc_answer_init(struct rpc_answer *answer)
+void rpc_result_init(struct rpc_result *answer)
 {
     memset(answer, 0, sizeof *answer);
     pthread_mutex_init(&answer->lock, NULL);
     pthread_cond_init(&answer->came, NULL);
 }
 
-void rpc_answer_close(struct rpc_answer *answer)
+void rpc_result_close(struct rpc_result *answer)
 {
     buf_close(&answer->head);
     pthread_cond_destroy(&answer->came);
     pthread_mutex_destroy(&answer->lock);
 }
 
-void rpc_answer_done(void *data, const struct rpc_reply *reply)
+void rpc_result_done(void *data, const struct rpc_reply *reply)
 {
-    struct rpc_answer *answer = data;
+    struct rpc_result *answer = data;
 
     pthread_mutex_lock(&answer->lock);
     answer->times++;
     answer->err = reply->err;
     snprintf(answer->message, sizeof answer->message, "%s", reply->message);
     buf_clear(&answer->head);
-    buf_append(&answer->head, reply->head.data, reply->head.len);
+    buf_append(&answer->head, reply->header.data, reply->header.len);
     pthread_cond_signal(&answer->came);
     pthread_mutex_unlock(&answer->lock);
 }
 
-int rpc_answer_wait(struct rpc_answer *answer)
+int rpc_result_wait(struct rpc_result *answer)
 {
     struct timespec until;
 
@@ -126,7 +126,7 @@ int rpc_answer_wait(struct rpc_answer *answer)
     return err;
 }
 
-bool rpc_answer_is_there(struct rpc_answer *answer)
+bool rpc_result_is_ready(struct rpc_result *answer)
 {
     pthread_mutex_lock(&answer->lock);
     bool there = answer->times > 0;

@@ -20,14 +20,14 @@ struct loop_thread {
 /* These functions abort the test on error. */
 void loop_thread_open(struct loop_thread *thread);
 /* Runs a function on the loop and waits for it to return. */
-void loop_thread_do(struct loop_thread *thread, void (*run)(void *data), void *data);
+void loop_thread_call(struct loop_thread *thread, void (*run)(void *data), void *data);
 /* Stops the loop. Its remaining handles may then be closed from the calling thread. */
-void loop_thread_end(struct loop_thread *thread);
+void loop_thread_stop(struct loop_thread *thread);
 /* Stops and closes the loop. */
 void loop_thread_close(struct loop_thread *thread);
 
 /* The result of an RPC. */
-struct rpc_answer {
+struct rpc_result {
     pthread_mutex_t lock;
     pthread_cond_t came;
     unsigned times;
@@ -35,12 +35,12 @@ struct rpc_answer {
     char message[TG_ERRMSG_MAX];
     struct buf head;
 };
-void rpc_answer_init(struct rpc_answer *answer);
-void rpc_answer_close(struct rpc_answer *answer);
+void rpc_result_init(struct rpc_result *answer);
+void rpc_result_close(struct rpc_result *answer);
 /* An rpc_done callback; data points to the result struct. */
-void rpc_answer_done(void *data, const struct rpc_reply *reply);
+void rpc_result_done(void *data, const struct rpc_reply *reply);
 /* Waits for the response, asserts that it arrived once, and returns its status. */
-int rpc_answer_wait(struct rpc_answer *answer);
-bool rpc_answer_is_there(struct rpc_answer *answer);
+int rpc_result_wait(struct rpc_result *answer);
+bool rpc_result_is_ready(struct rpc_result *answer);
 
 #endif

@@ -55,7 +55,7 @@ static void on_call(void *data, struct rpc_request *request)
     struct buf head = BUF_INIT;
 
     TG_CHECK(rpc_request_type(request) == MSG_READ_POINT);
-    TG_CHECK(msg_read_point_decode(rpc_request_head(request), &message) == 0);
+    TG_CHECK(msg_read_point_decode(rpc_request_header(request), &message) == 0);
     pthread_mutex_lock(&api->lock);
     api->points++;
     if (api->hold && api->held_count < READ_API_HELD_MAX) {
@@ -139,7 +139,7 @@ void read_api_open(struct read_api *api, bool unique, uint32_t tablets, unsigned
     fake_coordinator_open(&api->coordinator, &api->thread, 1);
     fake_coordinator_handle(&api->coordinator, on_call, api);
     fake_coordinator_follow(&api->coordinator, &api->coordinator);
-    loop_thread_do(&api->thread, open_on_loop, api);
+    loop_thread_call(&api->thread, open_on_loop, api);
     TG_CHECK(read_service_open(api->thread.loop, api->client, &api->nodes[0].context, threads,
                                &api->api) == 0);
 }
@@ -168,7 +168,7 @@ void read_api_close_http(struct read_api *api, uint64_t grace_ms)
 
     if (api->server == NULL)
         return;
-    loop_thread_do(&api->thread, close_http, &closing);
+    loop_thread_call(&api->thread, close_http, &closing);
     for (unsigned ms = 0; !atomic_load(&api->server_closed); ms++) {
         TG_CHECK(ms < CLOSE_WAIT_MS);
         usleep(1000);
@@ -191,7 +191,7 @@ static void close_client(void *data)
 
 void read_api_close_client(struct read_api *api)
 {
-    loop_thread_do(&api->thread, close_client, api);
+    loop_thread_call(&api->thread, close_client, api);
 }
 
 static void drop_held(void *data)
@@ -207,7 +207,7 @@ void read_api_close(struct read_api *api)
     read_api_close_http(api, 1000);
     read_api_close_api(api);
     read_api_close_client(api);
-    loop_thread_do(&api->thread, drop_held, api);
+    loop_thread_call(&api->thread, drop_held, api);
     fake_coordinator_close(&api->coordinator);
     read_table_close(&api->table);
     for (unsigned i = 0; i < 2; i++)

@@ -81,7 +81,7 @@ void read_node_close(struct read_node *node)
 {
     read_node_down(node);
     tablet_reader_pool_close(node->handlers.readers);
-    loop_thread_do(node->thread, close_peers, node);
+    loop_thread_call(node->thread, close_peers, node);
     tablet_set_close(node->tablets);
     store_close(node->store);
     test_dir_remove(&node->dir);
@@ -89,12 +89,12 @@ void read_node_close(struct read_node *node)
 
 void read_node_down(struct read_node *node)
 {
-    loop_thread_do(node->thread, close_on_loop, node);
+    loop_thread_call(node->thread, close_on_loop, node);
 }
 
 void read_node_up(struct read_node *node)
 {
-    loop_thread_do(node->thread, listen_on_loop, node);
+    loop_thread_call(node->thread, listen_on_loop, node);
 }
 
 /* ---- corruption ---- */
@@ -123,7 +123,7 @@ static unsigned corrupt_file(const char *path, const char *bytes)
     return places;
 }
 
-unsigned read_node_damage(struct read_node *node, const char *bytes)
+unsigned read_node_corrupt(struct read_node *node, const char *bytes)
 {
     static const char *const parts[] = {"meta", "blocks-64k", "blocks-256k"};
     unsigned places = 0;
@@ -221,7 +221,7 @@ static void bind(struct read_node *node, struct publish_bind bind_one)
     pthread_mutex_destroy(&bound.lock);
     TG_CHECK(bound.err == 0);
     /* A node that missed an earlier version is expected to report that it is lagging. */
-    TG_CHECK(bound.status == PUBLISH_BOUND || bound.status == PUBLISH_BEHIND);
+    TG_CHECK(bound.status == PUBLISH_BOUND || bound.status == PUBLISH_LAGGING);
 }
 
 static version_t last_touch(const struct read_table *table, uint32_t tablet, version_t at)
@@ -307,7 +307,7 @@ static void fill_tablets(const struct read_table *table, struct msg_read_point_r
         struct read_point_tablet *tablet = &reply->tablets[i];
 
         tablet->tablet = TABLET_FIRST + i;
-        tablet->need = last_touch(table, i, reply->version);
+        tablet->required_version = last_touch(table, i, reply->version);
         tablet->ready = tablet->replica_count = (uint8_t)table->node_count;
         for (uint32_t n = 0; n < table->node_count; n++)
             tablet->replicas[n] = atomic_load(&table->nodes[n]->identity.node);

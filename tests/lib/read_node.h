@@ -34,7 +34,7 @@ void read_node_down(struct read_node *node);
 void read_node_up(struct read_node *node);
 /* Flips a bit in every occurrence of bytes in the store's files and returns the count. Corruption
  * of data that was already read may go unnoticed. */
-unsigned read_node_damage(struct read_node *node, const char *bytes);
+unsigned read_node_corrupt(struct read_node *node, const char *bytes);
 
 struct read_table {
     struct schema schema;

@@ -41,9 +41,9 @@ static void run_batch(struct state_builder *builder, const struct command *comma
                       uint64_t elapsed_ms)
 {
     builder->now_us += 1000 + elapsed_ms * 1000;
-    if (builder->now_us <= builder->state.stamp_us)
-        builder->now_us = builder->state.stamp_us + 1;
-    struct batch_header header = {.stamp_us = builder->now_us,
+    if (builder->now_us <= builder->state.timestamp_us)
+        builder->now_us = builder->state.timestamp_us + 1;
+    struct batch_header header = {.timestamp_us = builder->now_us,
                                   .elapsed_delta_ms = elapsed_ms,
                                   .count = command != NULL ? 1 : 0};
     struct buf batch = BUF_INIT;
@@ -119,11 +119,11 @@ void state_builder_members(struct state_builder *builder, node_id first, node_id
     for (node_id node = first; node <= last; node++) {
         struct command command = {.type = COMMAND_MEMBER_REGISTER};
         struct msg_register *message = &command.member.message;
-        message->wanted = node;
+        message->requested_id = node;
         message->new_nonce = builder->next_nonce++;
         /* A dropped participant returns with a new directory. */
         snprintf(message->node_uuid, sizeof message->node_uuid, "%08u-0000-4000-8000-%012u",
-                 builder->state.members.gone_count, node);
+                 builder->state.members.dropped_count, node);
         snprintf(message->http, sizeof message->http, "127.0.0.1:%u", 8039 + node);
         snprintf(message->rpc, sizeof message->rpc, "127.0.0.1:%u", 8059 + node);
         TG_CHECK(state_builder_apply(builder, &command) == 0);
@@ -296,22 +296,22 @@ int state_builder_publish(struct state_builder *builder, enum command_type type,
 struct command state_builder_replica_command(enum command_type type, const struct tablet *tablet,
                                              node_id node, version_t version)
 {
-    if (type != COMMAND_REPLICA_PROVEN)
+    if (type != COMMAND_REPLICA_VERIFY)
         return (struct command){.type = type, .replica = {tablet->id, node, version}};
     struct command command = {.type = type,
-                              .proven = {.tablet = tablet->id, .node = node, .bound = version}};
+                              .verify = {.tablet = tablet->id, .node = node, .bound = version}};
     int slot = tablet_slot(tablet, node);
     if (slot >= 0) {
-        command.proven.version = tablet->replicas[slot].missed_version;
-        command.proven.chain = tablet->replicas[slot].missed_chain;
+        command.verify.version = tablet->replicas[slot].last_missing;
+        command.verify.chain = tablet->replicas[slot].missed_chain;
     }
     return command;
 }
 
-int state_builder_forget(struct state_builder *builder, txn_id txn)
+int state_builder_evict(struct state_builder *builder, txn_id txn)
 {
-    struct command command = {.type = COMMAND_FORGET};
-    command.forget = (struct command_forget){.count = 1, .txns = &txn};
+    struct command command = {.type = COMMAND_TXN_EVICT};
+    command.evict = (struct command_evict){.count = 1, .txns = &txn};
     return state_builder_apply(builder, &command);
 }
 
@@ -336,7 +336,7 @@ static void check_table(const struct state *state, const struct table *table)
     for (version_t v = 1; v <= table->committed; v++) {
         const struct version_record *record = &table->versions[v - 1];
         if (v <= table->visible) {
-            TG_CHECK(record->time_us > last_us && record->time_us <= state->stamp_us);
+            TG_CHECK(record->time_us > last_us && record->time_us <= state->timestamp_us);
             last_us = record->time_us;
         } else {
             /* A committed version that is not visible has a matching COMMITTED transaction. */
@@ -359,17 +359,17 @@ static void check_table(const struct state *state, const struct table *table)
         TG_CHECK(__builtin_popcount(tablet_joining(tablet)) <= 1);
         for (uint32_t j = 0; j < tablet->replica_count; j++) {
             const struct replica *replica = &tablet->replicas[j];
-            TG_CHECK(replica->node != 0 || (!replica->behind && !replica->catching));
+            TG_CHECK(replica->node != 0 || (!replica->lagging && !replica->catching_up));
             if (replica->node == 0)
                 continue;
             TG_CHECK(members_find(&state->members, replica->node) != NULL);
             TG_CHECK(tablet_slot(tablet, replica->node) == (int)j);
-            TG_CHECK(replica->behind || !replica->joining);
-            TG_CHECK(replica->behind == (replica->behind_version != 0));
-            TG_CHECK(replica->behind || !replica->catching);
-            TG_CHECK((replica->missed_version != 0) <= replica->catching);
-            TG_CHECK(!replica->catching || replica->joining || tablet->touched_count == 0 ||
-                     replica->behind_version <= replica->missed_version);
+            TG_CHECK(replica->lagging || !replica->joining);
+            TG_CHECK(replica->lagging == (replica->first_missing != 0));
+            TG_CHECK(replica->lagging || !replica->catching_up);
+            TG_CHECK((replica->last_missing != 0) <= replica->catching_up);
+            TG_CHECK(!replica->catching_up || replica->joining || tablet->touched_count == 0 ||
+                     replica->first_missing <= replica->last_missing);
         }
     }
 }
@@ -404,9 +404,9 @@ static void check_txn(const struct state *state, const struct txn *txn)
     uint32_t live = 0;
     const struct txn *same = txn_table_find_label(&state->txns, txn->db, txn->label);
     bool found = false;
-    for (; same != NULL; same = same->same_label) {
+    for (; same != NULL; same = same->older_label) {
         TG_CHECK(same->db == txn->db && strcmp(same->label, txn->label) == 0);
-        TG_CHECK(same->same_label == NULL || same->same_label->id < same->id);
+        TG_CHECK(same->older_label == NULL || same->older_label->id < same->id);
         live += same->state != TXN_ABORTED;
         found = found || same == txn;
     }
@@ -443,11 +443,11 @@ void state_builder_check(const struct state *state)
     TG_CHECK(state->txn_low_water <= state->next_txn);
 }
 
-void state_builder_prove(struct state_builder *builder)
+void state_builder_verify(struct state_builder *builder)
 {
     struct state copy;
     uint64_t hash = state_hash(&builder->state);
-    uint32_t behind = builder->state.catalog.behind_count;
+    uint32_t behind = builder->state.catalog.lagging_count;
 
     state_builder_check(&builder->state);
     TG_CHECK(state_init(&copy) == 0);
@@ -456,5 +456,5 @@ void state_builder_prove(struct state_builder *builder)
     state_close(&copy);
     state_builder_restore(builder);
     TG_CHECK(state_hash(&builder->state) == hash);
-    TG_CHECK(builder->state.catalog.behind_count == behind);
+    TG_CHECK(builder->state.catalog.lagging_count == behind);
 }

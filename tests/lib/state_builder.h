@@ -72,11 +72,11 @@ int state_builder_finish(struct state_builder *builder, enum command_type type, 
 /* TXN_VISIBLE or TXN_CONFIRM: these slots have bound every tablet. */
 int state_builder_publish(struct state_builder *builder, enum command_type type, txn_id txn,
                           uint8_t confirmed);
-/* Returns a REPLICA_LACKS, REPLICA_CATCH or REPLICA_PROVEN command. For the last, `version` is the
+/* Returns a REPLICA_LACKS, REPLICA_CATCH_UP or REPLICA_VERIFY command. For the last, `version` is the
  * replica's last bound version, and the digest is the one that the state expects. */
 struct command state_builder_replica_command(enum command_type type, const struct tablet *tablet,
                                              node_id node, version_t version);
-int state_builder_forget(struct state_builder *builder, txn_id txn);
+int state_builder_evict(struct state_builder *builder, txn_id txn);
 /* A whole plain load into all buckets, on all replicas, VISIBLE and confirmed everywhere. */
 txn_id state_builder_load(struct state_builder *builder, const char *db, const char *table,
                           const char *label);
@@ -85,6 +85,6 @@ txn_id state_builder_load(struct state_builder *builder, const char *db, const c
 void state_builder_check(const struct state *state);
 /* Also checks that replaying the log and restoring a snapshot give the same state. The builder
  * continues with the restored state. */
-void state_builder_prove(struct state_builder *builder);
+void state_builder_verify(struct state_builder *builder);
 
 #endif

@@ -102,7 +102,7 @@ void test_replicas_load_big(const struct test_cluster *cluster, const char *tabl
     assert_load_ok(table, &result);
 }
 
-long test_replicas_behind(const struct test_cluster *cluster)
+long test_replicas_lagging(const struct test_cluster *cluster)
 {
     struct test_call call = {.port = test_cluster_coordinator(cluster), .target = "/api/cluster"};
     struct test_answer answer;
@@ -122,7 +122,7 @@ void test_replicas_wait(const struct test_cluster *cluster, bool behind)
     uint64_t until = test_now_ms() + TEST_HEAL_MS;
 
     for (;;) {
-        long count = test_replicas_behind(cluster);
+        long count = test_replicas_lagging(cluster);
 
         if (count >= 0 && (count > 0) == behind)
             return;
@@ -293,7 +293,7 @@ static unsigned corrupt_file(const char *path)
     return corrupted;
 }
 
-unsigned test_replicas_spoil(const struct test_cluster *cluster, const char *node)
+unsigned test_replicas_corrupt(const struct test_cluster *cluster, const char *node)
 {
     char path[PATH_BYTES];
     unsigned corrupted;

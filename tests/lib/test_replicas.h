@@ -33,7 +33,7 @@ void test_replicas_load(const struct test_cluster *cluster, const char *table, c
 void test_replicas_load_big(const struct test_cluster *cluster, const char *table, unsigned rows);
 
 /* The number of lagging replicas, or -1 if no coordinator responded. */
-long test_replicas_behind(const struct test_cluster *cluster);
+long test_replicas_lagging(const struct test_cluster *cluster);
 /* Waits until some replicas are lagging, or until none is. */
 void test_replicas_wait(const struct test_cluster *cluster, bool behind);
 /* Waits until all participants have identical versions and rowsets. */
@@ -58,6 +58,6 @@ void test_replicas_path(const struct test_cluster *cluster, const char *node, co
                         char *out, size_t cap);
 /* Corrupts one byte in each run of overflow pages in both block files, leaving the B-trees intact.
  * Returns how many. */
-unsigned test_replicas_spoil(const struct test_cluster *cluster, const char *node);
+unsigned test_replicas_corrupt(const struct test_cluster *cluster, const char *node);
 
 #endif

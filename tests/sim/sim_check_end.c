@@ -41,7 +41,7 @@ static bool have_moved_all(const struct state *state)
 {
     const struct members *members = &state->members;
     for (uint32_t i = 0; i < members->count; i++)
-        if (members->list[i].draining && move_replicas(state, members->list[i].node) > 0)
+        if (members->list[i].draining && move_replica_count(state, members->list[i].node) > 0)
             return false;
     for (const struct tablet *tablet = state->catalog.tablets; tablet != NULL;
          tablet = tablet->hh.next)
@@ -61,7 +61,7 @@ bool sim_check_is_at_rest(const struct sim_check *check)
 {
     const struct state *state = newest_state(check);
     return state != NULL && state->txns.open.first == NULL &&
-           state->txns.publishing.first == NULL && state->catalog.behind_count == 0 &&
+           state->txns.publishing.first == NULL && state->catalog.lagging_count == 0 &&
            coordinators_changing(&state->coordinators) == NULL && have_applied_all(check, state) &&
            have_moved_all(state);
 }
@@ -71,7 +71,7 @@ static void trace_behind(struct sim_check *check, const struct state *state)
 {
     for (const struct tablet *tablet = state->catalog.tablets; tablet != NULL;
          tablet = tablet->hh.next)
-        for (unsigned i = 0; tablet_behind(tablet) != 0 && i < tablet->replica_count; i++) {
+        for (unsigned i = 0; tablet_lagging(tablet) != 0 && i < tablet->replica_count; i++) {
             const struct replica *replica = &tablet->replicas[i];
             if (replica->node == 0)
                 continue;
@@ -79,8 +79,8 @@ static void trace_behind(struct sim_check *check, const struct state *state)
                 &check->net->world,
                 "tablet=%lu node=%u behind=%d catching=%d behind_version=%lu missed=%lu "
                 "written_from=%lu bound=%lu touched=%lu",
-                (unsigned long)tablet->id, replica->node, replica->behind, replica->catching,
-                (unsigned long)replica->behind_version, (unsigned long)replica->missed_version,
+                (unsigned long)tablet->id, replica->node, replica->lagging, replica->catching_up,
+                (unsigned long)replica->first_missing, (unsigned long)replica->last_missing,
                 (unsigned long)replica->written_from,
                 (unsigned long)tablet_set_last(check->participants[replica->node - 1].tablets,
                                                tablet->id),
@@ -117,21 +117,21 @@ static void check_unrest(struct sim_check *check)
     }
     for (const struct tablet *tablet = state->catalog.tablets;
          tablet != NULL && at + 64 < sizeof text; tablet = tablet->hh.next)
-        if (tablet_behind(tablet) != 0 ||
+        if (tablet_lagging(tablet) != 0 ||
             __builtin_popcount(tablet_all(tablet)) > tablet->table->replication)
             at += (size_t)snprintf(text + at, sizeof text - at, " %lu behind=%x catching=%x",
-                                   (unsigned long)tablet->id, tablet_behind(tablet),
-                                   tablet_catching(tablet));
+                                   (unsigned long)tablet->id, tablet_lagging(tablet),
+                                   tablet_catching_up(tablet));
     trace_behind(check, state);
     for (uint32_t i = 0; i < state->members.count && at + 64 < sizeof text; i++)
         if (state->members.list[i].draining)
             at += (size_t)snprintf(text + at, sizeof text - at, "; participant %u drains, has %u",
                                    state->members.list[i].node,
-                                   move_replicas(state, state->members.list[i].node));
+                                   move_replica_count(state, state->members.list[i].node));
     const struct coordinator_record *changing = coordinators_changing(&state->coordinators);
     if (changing != NULL)
         at += (size_t)snprintf(text + at, sizeof text - at, "; coordinator %lu is %d",
-                               (unsigned long)changing->id, changing->standing);
+                               (unsigned long)changing->id, changing->status);
     sim_net_fail(
         check->net,
         "the cluster does not come to rest: %u open, %u publishing, first txn %lu; "
@@ -153,8 +153,8 @@ static void check_replicas(struct sim_check *check, const struct table *table)
             struct digest chain;
             if (tablet->replicas[i].node == 0)
                 continue;
-            tablet_set_share(check->participants[tablet->replicas[i].node - 1].tablets, tablet->id,
-                             &map);
+            tablet_set_snapshot(check->participants[tablet->replicas[i].node - 1].tablets,
+                                tablet->id, &map);
             TG_CHECK(version_map_chain(&map, UINT64_MAX, &chain) == 0);
             version_map_close(&map);
             if (node == 0) {
@@ -287,7 +287,7 @@ static bool is_bound(const struct sim_check *check, struct sim_participant *part
     bool found = false;
     if (final_tablet(check, participant->node, tablet) == NULL)
         return false;
-    tablet_set_share(participant->tablets, tablet, &map);
+    tablet_set_snapshot(participant->tablets, tablet, &map);
     version_t last = version_map_last(&map);
     if (last > 0 && version_map_between(&map, 0, last, 0, &view) == 0)
         for (uint32_t i = 0; i < view.count && !found; i++)

@@ -29,7 +29,7 @@ void sim_check_struck(struct sim_check *check, unsigned wiped, bool forced)
             if (participant == NULL || (wiped >> participant->node & 1) != 0 ||
                 check->spared_count == CHECK_SPARED_MAX)
                 continue;
-            tablet_set_share(participant->tablets, tablet->id, &map);
+            tablet_set_snapshot(participant->tablets, tablet->id, &map);
             check->spared[check->spared_count++] = (struct check_spared){
                 .tablet = tablet->id, .node = participant->node, .last = version_map_last(&map)};
             version_map_close(&map);
@@ -78,7 +78,7 @@ static void judge(struct sim_check *check, const struct state *state,
         const struct sim_participant *participant = holder(check, &lost->tablet->replicas[i]);
         if (participant == NULL)
             continue;
-        tablet_set_share(participant->tablets, lost->tablet->id, &map);
+        tablet_set_snapshot(participant->tablets, lost->tablet->id, &map);
         if (version_map_has(&map, lost->version))
             sim_net_fail(check->net,
                          "version %lu of tablet %lu was declared lost, and participant %u has it",
@@ -91,7 +91,7 @@ static void judge(struct sim_check *check, const struct state *state,
 static void forget_moved(struct sim_check *check, const struct tablet *tablet)
 {
     for (uint32_t i = 0; i < check->spared_count; i++)
-        if (check->spared[i].tablet == tablet->id && tablet_good(tablet) != 0 &&
+        if (check->spared[i].tablet == tablet->id && tablet_healthy(tablet) != 0 &&
             tablet_slot(tablet, check->spared[i].node) < 0)
             check->spared[i].last = 0;
 }
@@ -106,7 +106,7 @@ void sim_check_take_lost(struct sim_check *check, const struct state *state,
         forget_moved(check, lost.tablet);
         for (lost.version = table->committed; lost.version > 0; lost.version--) {
             const struct version_record *record = &table->versions[lost.version - 1];
-            if (!record->lost || tablet_need(lost.tablet, lost.version) == lost.version)
+            if (!record->lost || tablet_required_version(lost.tablet, lost.version) == lost.version)
                 continue;
             if ((kept->lost[lost.version - 1] & bit) == 0) {
                 kept->lost[lost.version - 1] |= bit;

@@ -309,7 +309,7 @@ static void load_stage(struct sim_load *load)
         load->sealed[bucket] = 0;
         const struct load_plan_tablet *tablet = &load->plan.tablets[bucket];
         for (unsigned slot = 0; slot < tablet->replica_count; slot++) {
-            if (((tablet->behind & ~tablet->catching) >> slot & 1) != 0)
+            if (((tablet->lagging & ~tablet->catching_up) >> slot & 1) != 0)
                 continue; /* behind: not sent to */
             struct sim_write *write = calloc(1, sizeof *write);
             TG_CHECK(write != NULL);

@@ -156,7 +156,7 @@ static void on_leadership(void *data, bool leads)
     repair_daemon_reset(coordinator->repairer);
     move_daemon_reset(coordinator->mover);
     if (!leads) {
-        txn_manager_lost(coordinator->manager);
+        txn_manager_leadership_lost(coordinator->manager);
         query_waits_end(&coordinator->waits);
         return;
     }

@@ -95,7 +95,8 @@ static void declare_all(struct sim_loss *loss, const struct table *table)
         for (uint32_t k = 0; k < table->bucket_count; k++) {
             struct command command = {.type = COMMAND_DECLARE_LOST,
                                       .lost = {.tablet = table->tablets[k]->id}};
-            if (sim_coordinator_leads(loss->coordinators[i]) && tablet_good(table->tablets[k]) == 0)
+            if (sim_coordinator_leads(loss->coordinators[i]) &&
+                tablet_healthy(table->tablets[k]) == 0)
                 sim_coordinator_admin(loss->coordinators[i], &command);
         }
 }
@@ -103,7 +104,7 @@ static void declare_all(struct sim_loss *loss, const struct table *table)
 static bool has_lost(const struct table *table)
 {
     for (uint32_t i = 0; i < table->bucket_count; i++)
-        if (tablet_good(table->tablets[i]) == 0)
+        if (tablet_healthy(table->tablets[i]) == 0)
             return true;
     return false;
 }

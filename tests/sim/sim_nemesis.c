@@ -282,7 +282,7 @@ static void wipe(struct sim_nemesis *nemesis)
             return;
     for (unsigned i = 0; i < SIM_COORDINATORS; i++) {
         const struct state *state = sim_coordinator_state(nemesis->coordinators[i]);
-        if (state != NULL && state->catalog.behind_count > 0)
+        if (state != NULL && state->catalog.lagging_count > 0)
             return;
     }
     unsigned i = below(nemesis, SIM_PARTICIPANTS);
@@ -346,7 +346,7 @@ static void order_drop(struct sim_nemesis *nemesis, struct sim_coordinator *lead
     struct command command = {.type = COMMAND_COORDINATOR_DROP};
     unsigned voters = 0;
     for (uint32_t i = 0; i < list->count; i++)
-        voters += list->list[i].standing == COORDINATOR_VOTES;
+        voters += list->list[i].status == COORDINATOR_VOTING;
     if (list->count < 3 || voters < 3)
         return;
     unsigned id = (unsigned)list->list[below(nemesis, list->count)].id;
@@ -384,7 +384,7 @@ static void on_members(struct sim_nemesis *nemesis)
         return;
     const struct coordinator_record *record = coordinators_find(list, nemesis->leaving);
     struct sim_coordinator *leader = leading(nemesis);
-    if (record != NULL && record->standing != COORDINATOR_LEAVES && leader != NULL) {
+    if (record != NULL && record->status != COORDINATOR_LEAVING && leader != NULL) {
         struct command command = {.type = COMMAND_COORDINATOR_DROP};
         command.coordinator.id = nemesis->leaving;
         sim_coordinator_admin(leader, &command);

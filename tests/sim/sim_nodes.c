@@ -107,7 +107,7 @@ static void look(struct sim_nodes *nodes)
     const struct member *leaving = draining(state);
     if (quiet) {
         if (leaving != NULL && is_dropped_in_the_end(nodes) &&
-            move_replicas(state, leaving->node) == 0)
+            move_replica_count(state, leaving->node) == 0)
             drop(nodes, leaving->node);
         return;
     }
@@ -119,7 +119,7 @@ static void look(struct sim_nodes *nodes)
         uint64_t at = sim_world_below(&nodes->net->world, state->members.count);
         nodes->net->result->decommissions++;
         order(nodes, NODE_DECOMMISSION, state->members.list[at].node);
-    } else if (leaving != NULL && move_replicas(state, leaving->node) == 0) {
+    } else if (leaving != NULL && move_replica_count(state, leaving->node) == 0) {
         if (chance(nodes, 600))
             drop(nodes, leaving->node);
     } else if (leaving != NULL && chance(nodes, 40)) {

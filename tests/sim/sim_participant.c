@@ -74,7 +74,7 @@ static int clone_call(void *ctx, node_id node, const char *address, uint16_t typ
                  type, head, &none, CLONE_CALL_US, on_clone_answer, &wait);
     while (!wait.over)
         fiber_wait(&wait, UINT64_MAX);
-    return wait.err == 0 ? 0 : tg_fail(msg, wait.err, "%s", tg_err_sentence(wait.err));
+    return wait.err == 0 ? 0 : tg_fail(msg, wait.err, "%s", tg_strerror(wait.err));
 }
 
 /* ---- life ---- */
@@ -96,17 +96,17 @@ static int open_parts(struct sim_participant *participant)
         err = gc_open(participant->store, participant->tablets, &participant->gc);
     struct cloner_options clone = {.store = participant->store,
                                    .tablets = participant->tablets,
-                                   .damage = &participant->damage,
+                                   .corruption = &participant->damage,
                                    .clock = &participant->clock.clock,
                                    .calls = {.ctx = participant, .call = clone_call}};
-    damage_list_init(&participant->damage);
+    corruption_list_init(&participant->damage);
     if (err == 0)
         err = cloner_open(&clone, &participant->cloner);
     if (err == 0)
         err = clone_source_open(participant->store, participant->tablets, &participant->source);
     struct scrubber_options scrub = {.store = participant->store,
                                      .tablets = participant->tablets,
-                                     .damage = &participant->damage,
+                                     .corruption = &participant->damage,
                                      .clock = &participant->clock.clock,
                                      .interval_ms = SCRUB_INTERVAL_MS};
     if (err == 0 && participant->net->options->seed % 4 == 3 &&
@@ -293,7 +293,7 @@ void sim_participant_fill_register(const struct sim_participant *participant,
 {
     const struct store_identity *identity = &participant->identity;
     memset(message, 0, sizeof *message);
-    message->wanted = participant->node;
+    message->requested_id = participant->node;
     message->rejoin = participant->rejoins;
     message->previous_nonce = identity->nonce;
     message->new_nonce = identity->pending_nonce;
@@ -325,8 +325,8 @@ void sim_participant_fill_heartbeat(struct sim_participant *participant,
                                     : 0;
     message->tablet_count = tablet_set_list(participant->tablets, participant->tablets_after,
                                             message->tablets, HEARTBEAT_TABLETS_MAX);
-    TG_CHECK(damage_list_copy(&participant->damage, &message->damaged, &message->damaged_count) ==
-             0);
+    TG_CHECK(corruption_list_copy(&participant->damage, &message->corrupt,
+                                  &message->corrupt_count) == 0);
     TG_CHECK(
         store_disk(participant->store, &message->disk_free_bytes, &message->disk_total_bytes) == 0);
 }

@@ -43,7 +43,7 @@ struct sim_participant {
     bool clearing; /* a pending registration of an earlier life is made first */
     struct store *store;
     struct tablet_set *tablets;
-    struct damage_list damage;
+    struct corruption_list damage;
     struct gc *gc;
     struct cloner *cloner;
     struct clone_source *source;

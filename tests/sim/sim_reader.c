@@ -127,7 +127,7 @@ static void tablet_ask(struct tablet_read *part)
     const struct read_point_tablet *tablet = &read->point.tablets[part->bucket];
     struct sim_read_question ask = {.tablet = tablet->tablet,
                                     .version = read->point.version,
-                                    .need = tablet->need,
+                                    .need = tablet->required_version,
                                     .after = read->point.after,
                                     .changes = read->kind == READ_FOLLOW};
     struct buf head = BUF_INIT;
@@ -353,7 +353,7 @@ static void finish_tablet(struct sim_readers *readers, const struct table *table
         struct last_read *last = malloc(sizeof *last);
         struct sim_read_question ask = {.tablet = tablet->id,
                                         .version = table->visible,
-                                        .need = tablet_need(tablet, table->visible),
+                                        .need = tablet_required_version(tablet, table->visible),
                                         .changes = true};
         struct buf head = BUF_INIT;
         struct buf none = BUF_INIT;

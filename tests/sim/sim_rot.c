@@ -27,7 +27,7 @@ static unsigned rot_content(struct sim_participant *participant, tablet_id table
     struct version_map map;
     struct version_view view;
     unsigned places = 0;
-    tablet_set_share(participant->tablets, tablet, &map);
+    tablet_set_snapshot(participant->tablets, tablet, &map);
     version_t last = version_map_last(&map);
     if (last > 0 && version_map_between(&map, 0, last, 0, &view) == 0 && view.count > 0) {
         rowset_id rowset = view.rowsets[below(participant, view.count)].rowset;

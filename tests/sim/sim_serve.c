@@ -121,10 +121,10 @@ static struct msg_clone_reply sim_lie(const struct sim_participant *source,
                                       const struct msg_clone *message)
 {
     struct version_map map;
-    struct msg_clone_reply reply = {.state = CLONE_DONE, .proven = message->prove};
-    tablet_set_share(source->tablets, message->tablet, &map);
+    struct msg_clone_reply reply = {.state = CLONE_DONE, .verified = message->verify_to};
+    tablet_set_snapshot(source->tablets, message->tablet, &map);
     reply.bound = version_map_last(&map);
-    TG_CHECK(version_map_chain(&map, message->prove, &reply.chain) == 0);
+    TG_CHECK(version_map_chain(&map, message->verify_to, &reply.chain) == 0);
     version_map_close(&map);
     return reply;
 }
@@ -140,7 +140,7 @@ static void serve_clone(struct sim_participant *participant, struct sim_question
     if (err == 0 && source->up && planted(question, MUTANT_CLONES_A_PART, 500))
         reply = sim_lie(source, &message);
     else if (err == 0)
-        err = cloner_order(participant->cloner, &message, &reply);
+        err = cloner_request(participant->cloner, &message, &reply);
     if (err == 0) {
         sim_world_trace(&participant->net->world, "clone participant=%u tablet=%lu state=%d",
                         participant->node, (unsigned long)message.tablet, reply.state);
@@ -194,7 +194,7 @@ static void serve_read(struct sim_participant *participant, struct sim_question 
     memcpy(&ask, question->head.data, sizeof ask);
     if (participant->net->options->mutant == MUTANT_READS_OLD)
         ask.need = 0;
-    tablet_set_share(participant->tablets, ask.tablet, &map);
+    tablet_set_snapshot(participant->tablets, ask.tablet, &map);
     int err = ask.changes ? version_map_between(&map, ask.after, ask.version, ask.need, &view)
                           : version_map_at(&map, ask.version, ask.need, &view);
     for (uint32_t i = 0; i < view.count && err == 0; i++) {

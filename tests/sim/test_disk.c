@@ -82,7 +82,7 @@ static int put_rowset(struct rig *rig, uint64_t rowset)
 static void check_rowsets(struct rig *rig)
 {
     for (uint64_t rowset = 1; rowset < rig->next; rowset++) {
-        enum rowset_here here;
+        enum rowset_presence here;
         struct digest digest;
         TG_CHECK(rowset_store_find(rig->store, rowset, 1 + rowset % TABLETS, rowset, &here,
                                    &digest) == 0);
@@ -210,7 +210,7 @@ static void *look_once(void *data)
     struct rig *rig = data;
     struct store_options options;
     struct tg_errmsg msg;
-    enum rowset_here here;
+    enum rowset_presence here;
     struct digest digest;
     store_options_init(&options);
     options.meta_map_bytes = MAP_BYTES;

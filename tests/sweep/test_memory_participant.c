@@ -192,7 +192,7 @@ static int clean_up(struct store_sweep *s, rowset_id rowset, struct slice conten
         if (err == 0)
             err = fixture_send(&s->fixture, rowset, rowset, STORE_TABLET, 0, content, meta);
     }
-    rowset_store_let_go(store, STORE_TABLET);
+    rowset_store_unhold(store, STORE_TABLET);
     return err;
 }
 
@@ -303,7 +303,7 @@ static void after_store(void *data)
         if (s->shared->sealed[i])
             assert_int_equal(fixture_check(&s->fixture, STORE_TABLET, i, STORE_BYTES), 0);
     assert_int_equal(tablet_set_open(s->fixture.store, &set), 0);
-    tablet_set_share(set, STORE_TABLET, &map);
+    tablet_set_snapshot(set, STORE_TABLET, &map);
     assert_true(version_map_last(&map) >= s->shared->bound);
     version_map_close(&map);
     fixture_close(&s->fixture);

@@ -67,7 +67,7 @@ static int setup(void **state)
         struct node *node = &f->nodes[i];
 
         node->fixture = f;
-        node->handlers.phase = STATUS_LOOKS;
+        node->handlers.phase = STATUS_DISCOVERING;
         open_server(node, 0);
         f->ports[i] = rpc_server_port(node->server);
     }
@@ -110,7 +110,7 @@ static void on_done(void *data, int err, const char *reason)
     node->err = err;
     snprintf(node->reason, sizeof node->reason, "%s", reason);
     if (err == 0)
-        node->handlers.phase = STATUS_SERVES;
+        node->handlers.phase = STATUS_SERVING;
     loop_stop(node->fixture->loop);
 }
 
@@ -162,8 +162,8 @@ static void test_empty_directory_rejected_if_cluster_exists(void **state)
 {
     struct fixture *f = *state;
 
-    f->nodes[1].handlers.phase = STATUS_SERVES;
-    f->nodes[2].handlers.phase = STATUS_SERVES;
+    f->nodes[1].handlers.phase = STATUS_SERVING;
+    f->nodes[2].handlers.phase = STATUS_SERVING;
     start(&f->nodes[0]);
     run_until_ended(f, &f->nodes[0]);
     assert_int_equal(f->nodes[0].err, TG_REFUSED);
@@ -181,8 +181,8 @@ static void test_waits_for_log_replay(void **state)
     memcpy(uuid, applied->cluster_uuid, sizeof uuid);
     applied->cluster_uuid[0] = '\0';
     for (unsigned i = 1; i < NODES; i++) {
-        f->nodes[i].handlers.phase = STATUS_SERVES;
-        f->nodes[i].dispatch.of_cluster = true;
+        f->nodes[i].handlers.phase = STATUS_SERVING;
+        f->nodes[i].dispatch.in_cluster = true;
     }
     start(&f->nodes[0]);
     run_for(f, 300);

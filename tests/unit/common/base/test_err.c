@@ -16,7 +16,7 @@ static void test_table_lookup(void **state)
     (void)state;
 #define CHECK_ONE(name, value, text, http, retry, applied)         \
     assert_string_equal(tg_err_name(TG_##name), #name);            \
-    assert_string_equal(tg_err_sentence(TG_##name), text);         \
+    assert_string_equal(tg_strerror(TG_##name), text);             \
     assert_int_equal(tg_err_http_status(TG_##name), http);         \
     assert_int_equal(tg_err_retry_at_leader(TG_##name), retry);    \
     assert_int_equal(tg_err_may_have_applied(TG_##name), applied); \

@@ -36,7 +36,7 @@ static void test_counters_and_gauges(void **state)
     metric_add(first, 3);
     metric_add(second, 1);
     metric_set(gauge, -4);
-    metric_shift(gauge, 1);
+    metric_gauge_add(gauge, 1);
     assert_int_equal(metric_value(first), 5);
     assert_int_equal(metric_value(gauge), -3);
     printed_has("# HELP loads_total Loads\\nso far \\\\.\n"

@@ -45,8 +45,8 @@ static void test_conflicting_headers(void **state)
     static const char *const names[] = {"label", "format", "timeout", "columns"};
     struct http_request request = {.headers = headers,
                                    .header_count = sizeof headers / sizeof headers[0]};
-    assert_null(http_request_contradiction(&request, names, 3));
-    assert_string_equal(http_request_contradiction(&request, names, 4), "columns");
+    assert_null(http_request_conflicting_header(&request, names, 3));
+    assert_string_equal(http_request_conflicting_header(&request, names, 4), "columns");
 }
 
 static void test_unknown_parameter(void **state)
@@ -55,16 +55,18 @@ static void test_unknown_parameter(void **state)
     static const char *const known[] = {"key", "as_of"};
     struct http_request request = {.query = "key=a&as_of=b&&%6Bey=d"};
     char out[8];
-    assert_int_equal(http_request_stranger(&request, known, 2, out, sizeof out), TG_NOT_FOUND);
-    assert_int_equal(http_request_stranger(&request, known, 1, out, sizeof out), 0);
+    assert_int_equal(http_request_unknown_parameter(&request, known, 2, out, sizeof out),
+                     TG_NOT_FOUND);
+    assert_int_equal(http_request_unknown_parameter(&request, known, 1, out, sizeof out), 0);
     assert_string_equal(out, "as_of");
     request.query = "key=a&a_rather_long_name=b&x";
-    assert_int_equal(http_request_stranger(&request, known, 2, out, sizeof out), 0);
+    assert_int_equal(http_request_unknown_parameter(&request, known, 2, out, sizeof out), 0);
     assert_string_equal(out, "a_rathe");
     request.query = "%4=1";
-    assert_int_equal(http_request_stranger(&request, known, 2, out, sizeof out), 0);
+    assert_int_equal(http_request_unknown_parameter(&request, known, 2, out, sizeof out), 0);
     request.query = "";
-    assert_int_equal(http_request_stranger(&request, known, 2, out, sizeof out), TG_NOT_FOUND);
+    assert_int_equal(http_request_unknown_parameter(&request, known, 2, out, sizeof out),
+                     TG_NOT_FOUND);
 }
 
 static int decode(const char *text, char *out, size_t cap)

@@ -18,7 +18,7 @@ enum { CALL_MS = 600000 }; /* never expires during a test */
 
 struct request {
     struct coordinator_trio *fixture;
-    struct rpc_answer response;
+    struct rpc_result response;
     const char *text;
     uint64_t timeout_ms, attempt_ms;
 };
@@ -30,15 +30,15 @@ static void start_call(void *data)
 
     buf_append_str(&head, request->text != NULL ? request->text : "");
     leader_client_call(request->fixture->client, MSG_QUERY, &head, request->timeout_ms,
-                       request->attempt_ms, rpc_answer_done, &request->response);
+                       request->attempt_ms, rpc_result_done, &request->response);
     assert_int_equal(request->response.times, 0); /* never completes synchronously */
 }
 
 static void begin(struct coordinator_trio *f, struct request *request)
 {
     request->fixture = f;
-    rpc_answer_init(&request->response);
-    loop_thread_do(&f->thread, start_call, request);
+    rpc_result_init(&request->response);
+    loop_thread_call(&f->thread, start_call, request);
 }
 
 static int call(struct coordinator_trio *f, uint64_t timeout_ms, uint64_t attempt_ms)
@@ -46,17 +46,17 @@ static int call(struct coordinator_trio *f, uint64_t timeout_ms, uint64_t attemp
     struct request request = {.text = "ping", .timeout_ms = timeout_ms, .attempt_ms = attempt_ms};
 
     begin(f, &request);
-    int err = rpc_answer_wait(&request.response);
+    int err = rpc_result_wait(&request.response);
     if (err == 0)
         assert_true(slice_equal_str(slice_of(request.response.head.data, request.response.head.len),
                                     request.text));
-    rpc_answer_close(&request.response);
+    rpc_result_close(&request.response);
     return err;
 }
 
 static void wait_for_probes(struct fake_coordinator *coordinator, unsigned count)
 {
-    for (unsigned before = coordinator->asked; coordinator->asked < before + count;)
+    for (unsigned before = coordinator->probes; coordinator->probes < before + count;)
         usleep(1000);
 }
 
@@ -72,7 +72,7 @@ static void test_discovers_leader(void **state)
     }
     /* Requests go only to current or former leaders. */
     assert_int_equal(atomic_load(&f->coordinators[2].calls), 1);
-    assert_true(atomic_load(&f->coordinators[0].asked) >= 1);
+    assert_true(atomic_load(&f->coordinators[0].probes) >= 1);
 }
 
 static void open_with_two(void *data)
@@ -93,7 +93,7 @@ static void test_discovers_unlisted_leader(void **state)
 {
     struct coordinator_trio *f = *state;
 
-    loop_thread_do(&f->thread, open_with_two, f);
+    loop_thread_call(&f->thread, open_with_two, f);
     coordinator_trio_follow(f, 2);
     assert_int_equal(call(f, CALL_MS, 0), 0);
     assert_int_equal(atomic_load(&f->coordinators[2].calls), 1);
@@ -110,12 +110,12 @@ static void test_calls_share_discovery(void **state)
         begin(f, &calls[i]);
     }
     for (unsigned i = 0; i < 100; i++) {
-        assert_int_equal(rpc_answer_wait(&calls[i].response), 0);
-        rpc_answer_close(&calls[i].response);
+        assert_int_equal(rpc_result_wait(&calls[i].response), 0);
+        rpc_result_close(&calls[i].response);
     }
     assert_int_equal(atomic_load(&f->coordinators[2].calls), 100);
     assert_int_equal(atomic_load(&f->coordinators[0].calls), 0);
-    assert_true(atomic_load(&f->coordinators[0].asked) < 5);
+    assert_true(atomic_load(&f->coordinators[0].probes) < 5);
 }
 
 static void test_follows_leader_change(void **state)
@@ -162,10 +162,10 @@ static void test_stale_leader_hint(void **state)
     fake_coordinator_down(&f->coordinators[0]); /* the others still report it as leader */
     begin(f, &request);
     wait_for_probes(&f->coordinators[1], 2);
-    assert_false(rpc_answer_is_there(&request.response));
+    assert_false(rpc_result_is_ready(&request.response));
     coordinator_trio_follow(f, 1);
-    assert_int_equal(rpc_answer_wait(&request.response), 0);
-    rpc_answer_close(&request.response);
+    assert_int_equal(rpc_result_wait(&request.response), 0);
+    rpc_result_close(&request.response);
 }
 
 static void test_survives_total_outage(void **state)
@@ -180,8 +180,8 @@ static void test_survives_total_outage(void **state)
     coordinator_trio_follow(f, 2);
     for (unsigned i = 0; i < COORDINATOR_TRIO; i++)
         fake_coordinator_up(&f->coordinators[i]);
-    assert_int_equal(rpc_answer_wait(&request.response), 0);
-    rpc_answer_close(&request.response);
+    assert_int_equal(rpc_result_wait(&request.response), 0);
+    rpc_result_close(&request.response);
 }
 
 /* ---- Errors ---- */
@@ -224,10 +224,10 @@ static void test_final_error_keeps_message(void **state)
     f->errors[0] = TG_LABEL_EXISTS;
     f->error_count = 1;
     begin(f, &request);
-    assert_int_equal(rpc_answer_wait(&request.response), TG_LABEL_EXISTS);
+    assert_int_equal(rpc_result_wait(&request.response), TG_LABEL_EXISTS);
     assert_string_equal(request.response.message, "injected error");
     assert_int_equal(atomic_load(&f->coordinators[0].calls), 1);
-    rpc_answer_close(&request.response);
+    rpc_result_close(&request.response);
 }
 
 /* ---- Timeouts and limits ---- */
@@ -246,8 +246,8 @@ static void test_attempt_timeout(void **state)
     while (f->held_count < 3)
         usleep(1000);
     f->hold = false;
-    assert_int_equal(rpc_answer_wait(&request.response), 0);
-    rpc_answer_close(&request.response);
+    assert_int_equal(rpc_result_wait(&request.response), 0);
+    rpc_result_close(&request.response);
 }
 
 static void test_deadline_without_coordinators(void **state)
@@ -277,9 +277,9 @@ static void test_hung_leader_is_abandoned(void **state)
     f->errors[0] = TG_TIMEOUT; /* as if an attempt had timed out */
     f->error_count = 1;
     assert_int_equal(call(f, CALL_MS, 0), 0);
-    assert_int_equal(rpc_answer_wait(&long_call.response), 0);
+    assert_int_equal(rpc_result_wait(&long_call.response), 0);
     assert_true(atomic_load(&f->coordinators[1].calls) >= 2);
-    rpc_answer_close(&long_call.response);
+    rpc_result_close(&long_call.response);
 }
 
 static unsigned canceled;
@@ -302,7 +302,7 @@ static void test_call_limit(void **state)
 {
     struct coordinator_trio *f = *state;
 
-    loop_thread_do(&f->thread, fill_client, f->client);
+    loop_thread_call(&f->thread, fill_client, f->client);
     assert_int_equal(call(f, CALL_MS, 0), TG_BUSY);
     coordinator_trio_close_client(f);
     assert_int_equal(canceled, LEADER_CALLS_MAX);
@@ -333,17 +333,17 @@ static void test_close_cancels_all_calls(void **state)
     wait_for_probes(&f->coordinators[1], 1);
     begin(f, &parked);
     coordinator_trio_close_client(f);
-    assert_int_equal(rpc_answer_wait(&sent.response), TG_CANCELED);
-    assert_int_equal(rpc_answer_wait(&paused.response), TG_CANCELED);
-    assert_int_equal(rpc_answer_wait(&parked.response), TG_CANCELED);
-    rpc_answer_close(&sent.response);
-    rpc_answer_close(&paused.response);
-    rpc_answer_close(&parked.response);
+    assert_int_equal(rpc_result_wait(&sent.response), TG_CANCELED);
+    assert_int_equal(rpc_result_wait(&paused.response), TG_CANCELED);
+    assert_int_equal(rpc_result_wait(&parked.response), TG_CANCELED);
+    rpc_result_close(&sent.response);
+    rpc_result_close(&paused.response);
+    rpc_result_close(&parked.response);
 }
 
 struct again {
     struct coordinator_trio *fixture;
-    struct rpc_answer second;
+    struct rpc_result second;
 };
 
 static void call_again(void *data, const struct rpc_reply *reply)
@@ -352,7 +352,7 @@ static void call_again(void *data, const struct rpc_reply *reply)
     struct buf head = BUF_INIT;
 
     assert_int_equal(reply->err, TG_CANCELED);
-    leader_client_call(again->fixture->client, MSG_QUERY, &head, CALL_MS, 0, rpc_answer_done,
+    leader_client_call(again->fixture->client, MSG_QUERY, &head, CALL_MS, 0, rpc_result_done,
                        &again->second);
 }
 
@@ -369,11 +369,11 @@ static void test_call_during_close(void **state)
     struct coordinator_trio *f = *state;
     struct again again = {.fixture = f};
 
-    rpc_answer_init(&again.second);
-    loop_thread_do(&f->thread, start_again, &again);
+    rpc_result_init(&again.second);
+    loop_thread_call(&f->thread, start_again, &again);
     coordinator_trio_close_client(f);
-    assert_int_equal(rpc_answer_wait(&again.second), TG_CANCELED);
-    rpc_answer_close(&again.second);
+    assert_int_equal(rpc_result_wait(&again.second), TG_CANCELED);
+    rpc_result_close(&again.second);
 }
 
 static void test_invalid_addresses(void **state)
@@ -382,7 +382,7 @@ static void test_invalid_addresses(void **state)
     struct leader_client *client;
     struct tg_errmsg msg;
 
-    loop_thread_end(&f->thread);
+    loop_thread_stop(&f->thread);
     assert_int_equal(leader_client_open(f->thread.loop, "", "s", &client, &msg), TG_INVALID);
     assert_int_equal(leader_client_open(f->thread.loop, "127.0.0.1:1,what", "s", &client, &msg),
                      TG_INVALID);
@@ -405,9 +405,9 @@ static void test_shutdown_cancels_pending_and_future_calls(void **state)
     struct request request = {.timeout_ms = CALL_MS};
 
     begin(f, &request);
-    loop_thread_do(&f->thread, shut_down, f->client);
-    assert_int_equal(rpc_answer_wait(&request.response), TG_CANCELED);
-    rpc_answer_close(&request.response);
+    loop_thread_call(&f->thread, shut_down, f->client);
+    assert_int_equal(rpc_result_wait(&request.response), TG_CANCELED);
+    rpc_result_close(&request.response);
     assert_int_equal(call(f, CALL_MS, 0), TG_CANCELED);
 }
 

@@ -17,7 +17,7 @@ enum { CALL_MS = 10000 };
 
 struct request {
     struct coordinator_trio *fixture;
-    struct rpc_answer response;
+    struct rpc_result response;
 };
 
 static void start_call(void *data)
@@ -26,7 +26,7 @@ static void start_call(void *data)
     struct buf head = BUF_INIT;
 
     buf_append_str(&head, "x");
-    leader_client_call(request->fixture->client, MSG_QUERY, &head, CALL_MS, 0, rpc_answer_done,
+    leader_client_call(request->fixture->client, MSG_QUERY, &head, CALL_MS, 0, rpc_result_done,
                        &request->response);
 }
 
@@ -34,10 +34,10 @@ static int run_call(struct coordinator_trio *f, void (*start)(void *data))
 {
     struct request request = {.fixture = f};
 
-    rpc_answer_init(&request.response);
-    loop_thread_do(&f->thread, start, &request);
-    int err = rpc_answer_wait(&request.response);
-    rpc_answer_close(&request.response);
+    rpc_result_init(&request.response);
+    loop_thread_call(&f->thread, start, &request);
+    int err = rpc_result_wait(&request.response);
+    rpc_result_close(&request.response);
     return err;
 }
 
@@ -57,7 +57,7 @@ static void test_follows_hint_to_unknown_peer(void **state)
 {
     struct coordinator_trio *f = *state;
 
-    loop_thread_do(&f->thread, open_client_of_one, f);
+    loop_thread_call(&f->thread, open_client_of_one, f);
     coordinator_trio_follow(f, 2);
     assert_int_equal(run_call(f, start_call), 0);
     assert_int_equal(atomic_load(&f->coordinators[2].calls), 1);
@@ -78,8 +78,8 @@ static void test_uses_learned_peers(void **state)
 {
     struct coordinator_trio *f = *state;
 
-    loop_thread_do(&f->thread, open_client_of_one, f);
-    loop_thread_do(&f->thread, learn_two, f);
+    loop_thread_call(&f->thread, open_client_of_one, f);
+    loop_thread_call(&f->thread, learn_two, f);
     coordinator_trio_follow(f, 1);
     fake_coordinator_close(&f->coordinators[0]);
     assert_int_equal(run_call(f, start_call), 0);
@@ -104,8 +104,8 @@ static void test_peer_eviction(void **state)
 {
     struct coordinator_trio *f = *state;
 
-    loop_thread_do(&f->thread, open_client_of_one, f);
-    loop_thread_do(&f->thread, learn_many, f);
+    loop_thread_call(&f->thread, open_client_of_one, f);
+    loop_thread_call(&f->thread, learn_many, f);
     coordinator_trio_follow(f, 2);
     assert_int_equal(run_call(f, start_call), 0);
 }
@@ -118,7 +118,7 @@ static void start_call_any(void *data)
     struct buf head = BUF_INIT;
 
     buf_append_str(&head, "x");
-    leader_client_call_any(request->fixture->client, MSG_READ_POINT, &head, 50, rpc_answer_done,
+    leader_client_call_any(request->fixture->client, MSG_READ_POINT, &head, 50, rpc_result_done,
                            &request->response);
     assert_int_equal(request->response.times, 0);
 }

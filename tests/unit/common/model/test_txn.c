@@ -22,10 +22,10 @@ static void test_allowed_transitions(void **state)
     };
     for (int from = 0; from < STATES; from++) {
         for (int to = 0; to < STATES; to++)
-            assert_int_equal(txn_state_may_move((enum txn_state)from, (enum txn_state)to),
+            assert_int_equal(txn_state_can_transition((enum txn_state)from, (enum txn_state)to),
                              MAY[from][to]);
     }
-    assert_false(txn_state_may_move((enum txn_state)77, TXN_ABORTED));
+    assert_false(txn_state_can_transition((enum txn_state)77, TXN_ABORTED));
 }
 
 static void test_final_states(void **state)
@@ -34,7 +34,7 @@ static void test_final_states(void **state)
     for (int from = 0; from < STATES; from++) {
         bool any = false;
         for (int to = 0; to < STATES; to++)
-            any = any || txn_state_may_move((enum txn_state)from, (enum txn_state)to);
+            any = any || txn_state_can_transition((enum txn_state)from, (enum txn_state)to);
         assert_int_equal(txn_state_is_final((enum txn_state)from), !any);
     }
 }

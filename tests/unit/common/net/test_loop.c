@@ -148,7 +148,7 @@ static void job_work(struct loop_work *work)
 static void job_done(struct loop_work *work)
 {
     struct job *job = work->data;
-    job->done_here = loop_is_here(job->loop);
+    job->done_here = loop_is_current_thread(job->loop);
     loop_stop(job->loop);
 }
 

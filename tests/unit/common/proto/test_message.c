@@ -192,9 +192,9 @@ static int transmit(record_type *type, const void *message)
 static void test_invalid_placement(void **state)
 {
     (void)state;
-    struct load_plan_tablet planned = {.replica_count = 3, .behind = 5, .catching = 4};
-    ASSERT_REJECTS(load_plan_tablet_record, planned, planned.behind, 12);
-    ASSERT_REJECTS(load_plan_tablet_record, planned, planned.catching, 2);
+    struct load_plan_tablet planned = {.replica_count = 3, .lagging = 5, .catching_up = 4};
+    ASSERT_REJECTS(load_plan_tablet_record, planned, planned.lagging, 12);
+    ASSERT_REJECTS(load_plan_tablet_record, planned, planned.catching_up, 2);
     struct load_report_tablet report = {.sealed = 7};
     ASSERT_REJECTS(load_report_tablet_record, report, report.sealed, 1 << REPLICAS_MAX);
     struct read_point_tablet read = {.replica_count = 1, .ready = 1};

@@ -31,7 +31,7 @@ static void test_parse_headers(void **state)
 static void test_conflicting_headers(void **state)
 {
     struct txn_2pc_headers headers = {
-        .operation = "commit", .txn_id = "12", .contradicted = "txn_id"};
+        .operation = "commit", .txn_id = "12", .conflicting = "txn_id"};
     struct msg_txn_2pc message;
     struct msg_txn_2pc_reply reply;
 

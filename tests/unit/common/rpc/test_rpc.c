@@ -42,7 +42,7 @@ static void fixture_handle(void *ctx, struct rpc_request *request)
     struct fixture *fixture = ctx;
     switch (rpc_request_type(request)) {
     case ECHO:
-        rpc_request_reply(request, 0, rpc_request_head(request), rpc_request_payload(request));
+        rpc_request_reply(request, 0, rpc_request_header(request), rpc_request_payload(request));
         return;
     case HOLD:
         assert_true(fixture->held_count < HELD_MAX);
@@ -260,7 +260,7 @@ static void many_done(void *data, const struct rpc_reply *reply)
         many->inside++;
     if (reply->err == TG_BUSY)
         many->busy++;
-    else if (reply->err != 0 || reply->head.len != 5)
+    else if (reply->err != 0 || reply->header.len != 5)
         many->wrong++;
     if (++many->done == many->want)
         pthread_cond_signal(&many->changed);
@@ -367,7 +367,7 @@ static void test_reconnect_after_connection_loss(void **state)
 static void enable_fail_fast(struct fixture *fixture, void *data)
 {
     (void)data;
-    rpc_client_set_patience(fixture->client, 60);
+    rpc_client_set_fail_fast(fixture->client, 60);
 }
 
 static uint64_t call_ms(struct fixture *fixture, int expected)
@@ -503,7 +503,7 @@ static void test_corrupt_frame(void **state)
 {
     struct fixture *fixture = *state;
     int fd = dial_with_hello(fixture);
-    struct rpc_frame frame = {.type = ECHO, .id = 1, .head = slice_str("good head")};
+    struct rpc_frame frame = {.type = ECHO, .id = 1, .header = slice_str("good head")};
     uint8_t preamble[RPC_FRAME_PREAMBLE_BYTES];
     rpc_frame_encode(&frame, preamble);
     assert_int_equal(write(fd, preamble, sizeof preamble), (ssize_t)sizeof preamble);

@@ -36,7 +36,7 @@ static void append_frame(struct buf *out, const struct rpc_frame *frame)
     rpc_frame_encode(frame, preamble);
     buf_append(out, preamble, sizeof preamble);
     buf_append(out, frame->text.data, frame->text.len);
-    buf_append(out, frame->head.data, frame->head.len);
+    buf_append(out, frame->header.data, frame->header.len);
     buf_append(out, frame->payload.data, frame->payload.len);
 }
 
@@ -45,7 +45,7 @@ static const struct rpc_frame sample = {.flags = RPC_FRAME_REPLY,
                                         .id = 0x0123456789abcdef,
                                         .err = TG_NOT_LEADER,
                                         .text = {(const uint8_t *)"try node 2", 10},
-                                        .head = {(const uint8_t *)"\x93\x01\x02\x03", 4},
+                                        .header = {(const uint8_t *)"\x93\x01\x02\x03", 4},
                                         .payload = {(const uint8_t *)"payload bytes", 13}};
 
 static void assert_sample(const struct rpc_frame *frame)
@@ -55,7 +55,7 @@ static void assert_sample(const struct rpc_frame *frame)
     assert_true(frame->id == sample.id);
     assert_int_equal(frame->err, sample.err);
     assert_true(slice_equal(frame->text, sample.text));
-    assert_true(slice_equal(frame->head, sample.head));
+    assert_true(slice_equal(frame->header, sample.header));
     assert_true(slice_equal(frame->payload, sample.payload));
 }
 
@@ -145,8 +145,8 @@ static void test_limits_checked_before_allocation(void **state)
     (void)state;
     assert_int_equal(decode_with(20, RPC_FRAME_TEXT_BYTES_MAX), 0);
     assert_int_equal(decode_with(20, RPC_FRAME_TEXT_BYTES_MAX + 1), TG_TOO_LARGE);
-    assert_int_equal(decode_with(24, RPC_HEAD_BYTES_MAX), 0);
-    assert_int_equal(decode_with(24, RPC_HEAD_BYTES_MAX + 1), TG_TOO_LARGE);
+    assert_int_equal(decode_with(24, RPC_HEADER_BYTES_MAX), 0);
+    assert_int_equal(decode_with(24, RPC_HEADER_BYTES_MAX + 1), TG_TOO_LARGE);
     assert_int_equal(decode_with(28, RPC_PAYLOAD_BYTES_MAX), 0);
     assert_int_equal(decode_with(28, RPC_PAYLOAD_BYTES_MAX + 1), TG_TOO_LARGE);
     assert_int_equal(decode_with(28, UINT32_MAX), TG_TOO_LARGE);

@@ -283,7 +283,7 @@ static void test_redirect_skips_dead_nodes(void **state)
 
     struct msg_heartbeat message = {.node = 3};
     fake_clock_advance_ms(&f->scene.clock, 5001);
-    health_heard(&f->health, &message, clock_monotonic_ms(&f->scene.clock.clock));
+    health_record_heartbeat(&f->health, &message, clock_monotonic_ms(&f->scene.clock.clock));
     expect(
         f, "GET", "/api/backends?is_alive=TRUE", NULL,
         ENVELOPE("{\"backends\":[{\"ip\":\"127.0.0.1\",\"http_port\":8042,\"is_alive\":true}]}"));

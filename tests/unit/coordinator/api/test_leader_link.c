@@ -55,8 +55,8 @@ static void on_request(void *ctx, struct rpc_request *request)
         other->held = request;
         return;
     }
-    rpc_request_verdict(request, other->err, other->err == 0 ? "" : "injected error",
-                        slice_str("hello"));
+    rpc_request_reply_status(request, other->err, other->err == 0 ? "" : "injected error",
+                             slice_str("hello"));
 }
 
 static void step(void *data)
@@ -140,8 +140,8 @@ static void on_done(void *data, const struct rpc_reply *response)
 
     f->responses++;
     f->err = response->err;
-    snprintf(f->head, sizeof f->head, "%.*s", (int)response->head.len,
-             response->head.len > 0 ? (const char *)response->head.data : "");
+    snprintf(f->head, sizeof f->head, "%.*s", (int)response->header.len,
+             response->header.len > 0 ? (const char *)response->header.data : "");
     loop_stop(f->loop);
 }
 

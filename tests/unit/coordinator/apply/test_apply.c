@@ -17,18 +17,18 @@ static void test_timestamp_must_increase(void **unused)
     (void)unused;
     struct state_builder b;
     state_builder_init(&b);
-    uint64_t stamp = b.state.stamp_us;
+    uint64_t stamp = b.state.timestamp_us;
     uint64_t elapsed = b.state.elapsed_ms;
     const uint64_t bad[] = {stamp, stamp - 1, 0, UINT64_MAX};
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
-        struct batch_header header = {.stamp_us = bad[i], .elapsed_delta_ms = 5};
+        struct batch_header header = {.timestamp_us = bad[i], .elapsed_delta_ms = 5};
         assert_int_equal(state_begin_batch(&b.state, &header), TG_INVALID);
-        assert_int_equal(b.state.stamp_us, stamp);
+        assert_int_equal(b.state.timestamp_us, stamp);
         assert_int_equal(b.state.elapsed_ms, elapsed);
     }
-    struct batch_header header = {.stamp_us = stamp + 1, .elapsed_delta_ms = 5};
+    struct batch_header header = {.timestamp_us = stamp + 1, .elapsed_delta_ms = 5};
     assert_int_equal(state_begin_batch(&b.state, &header), 0);
-    assert_int_equal(b.state.stamp_us, stamp + 1);
+    assert_int_equal(b.state.timestamp_us, stamp + 1);
     assert_int_equal(b.state.elapsed_ms, elapsed + 5);
     state_builder_close(&b);
 }
@@ -38,17 +38,17 @@ static void test_timestamps_in_batch_are_unique(void **unused)
     (void)unused;
     struct state_builder b;
     state_builder_init(&b);
-    struct batch_header header = {.stamp_us = b.state.stamp_us + 10, .count = 3};
+    struct batch_header header = {.timestamp_us = b.state.timestamp_us + 10, .count = 3};
     assert_int_equal(state_begin_batch(&b.state, &header), 0);
     for (unsigned i = 0; i < 3; i++) {
         struct command command = {.type = COMMAND_CREATE_DB};
         snprintf(command.name.db, NAME_BYTES, "d%u", i);
         struct apply_result result;
         state_apply(&b.state, &command, &result);
-        assert_int_equal(result.time_us, header.stamp_us + i);
+        assert_int_equal(result.time_us, header.timestamp_us + i);
     }
-    assert_int_equal(b.state.stamp_us, header.stamp_us + 2);
-    header.stamp_us += 2;
+    assert_int_equal(b.state.timestamp_us, header.timestamp_us + 2);
+    header.timestamp_us += 2;
     assert_int_equal(state_begin_batch(&b.state, &header), TG_INVALID);
     state_builder_close(&b);
 }
@@ -163,18 +163,18 @@ static void register_again(struct history *history)
 static void mark_lagging(struct history *history)
 {
     struct state_builder *b = &history->builder;
-    struct command command = {.type = COMMAND_REPLICA_BEHIND};
-    command.behind.tablet = pick(history, b->state.next_tablet + 1);
-    command.behind.node = 1 + (node_id)pick(history, NODES);
-    command.behind.txn = pick_txn(history);
+    struct command command = {.type = COMMAND_REPLICA_LAGGING};
+    command.lagging.tablet = pick(history, b->state.next_tablet + 1);
+    command.lagging.node = 1 + (node_id)pick(history, NODES);
+    command.lagging.txn = pick_txn(history);
     state_builder_apply(b, &command);
 }
 
 static void repair_one(struct history *history)
 {
     struct state_builder *b = &history->builder;
-    const enum command_type types[] = {COMMAND_REPLICA_LACKS, COMMAND_REPLICA_CATCH,
-                                       COMMAND_REPLICA_PROVEN};
+    const enum command_type types[] = {COMMAND_REPLICA_LACKS, COMMAND_REPLICA_CATCH_UP,
+                                       COMMAND_REPLICA_VERIFY};
     enum command_type type = types[pick(history, 3)];
     struct tablet missing = {.id = pick(history, b->state.next_tablet + 1)};
     node_id node = 1 + (node_id)pick(history, NODES);
@@ -276,7 +276,7 @@ static void step(struct history *history)
         state_builder_elapse(b, pick(history, 2000));
         break;
     case 5:
-        state_builder_forget(b, pick(history, b->state.next_txn + 1));
+        state_builder_evict(b, pick(history, b->state.next_txn + 1));
         break;
     case 6:
     case 7:

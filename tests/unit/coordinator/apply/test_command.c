@@ -59,7 +59,7 @@ static void test_simple_commands_round_trip(void **state)
     limits.limits.limits = (struct limits){1, UINT32_MAX, UINT64_MAX};
     check_round_trip(&limits);
     struct command member = {.type = COMMAND_MEMBER_REGISTER};
-    member.member.message = (struct msg_register){.wanted = 2,
+    member.member.message = (struct msg_register){.requested_id = 2,
                                                   .previous_nonce = UINT64_MAX,
                                                   .new_nonce = 9,
                                                   .http = "127.0.0.1:8040",
@@ -89,11 +89,11 @@ static void test_simple_commands_round_trip(void **state)
     failed.load_failed =
         (struct command_load_failed){.key = KEY, .txn = 1, .rowset = 2, .reason = "sender is gone"};
     check_round_trip(&failed);
-    struct command behind = {.type = COMMAND_REPLICA_BEHIND, .behind = {1, 2, 3}};
+    struct command behind = {.type = COMMAND_REPLICA_LAGGING, .lagging = {1, 2, 3}};
     check_round_trip(&behind);
-    const enum command_type coordinators[] = {COMMAND_COORDINATOR_FOUND, COMMAND_COORDINATOR_ADD,
-                                              COMMAND_COORDINATOR_PROMOTE, COMMAND_COORDINATOR_DROP,
-                                              COMMAND_COORDINATOR_GONE};
+    const enum command_type coordinators[] = {COMMAND_COORDINATOR_BOOTSTRAP,
+                                              COMMAND_COORDINATOR_ADD, COMMAND_COORDINATOR_PROMOTE,
+                                              COMMAND_COORDINATOR_DROP, COMMAND_COORDINATOR_GONE};
     for (size_t i = 0; i < sizeof coordinators / sizeof coordinators[0]; i++) {
         struct command coordinator = {.type = coordinators[i],
                                       .coordinator = {.id = 4,
@@ -103,12 +103,12 @@ static void test_simple_commands_round_trip(void **state)
                                                       .http = "10.0.0.4:8030"}};
         check_round_trip(&coordinator);
     }
-    const enum command_type replicas[] = {COMMAND_REPLICA_LACKS, COMMAND_REPLICA_CATCH};
+    const enum command_type replicas[] = {COMMAND_REPLICA_LACKS, COMMAND_REPLICA_CATCH_UP};
     for (size_t i = 0; i < sizeof replicas / sizeof replicas[0]; i++) {
         struct command replica = {.type = replicas[i], .replica = {1, 2, UINT64_MAX}};
         check_round_trip(&replica);
     }
-    struct command proven = {.type = COMMAND_REPLICA_PROVEN, .proven = {1, 2, 3, 4, {{5, 6}}}};
+    struct command proven = {.type = COMMAND_REPLICA_VERIFY, .verify = {1, 2, 3, 4, {{5, 6}}}};
     check_round_trip(&proven);
     struct command lost = {.type = COMMAND_DECLARE_LOST, .lost = {1, UINT64_MAX}};
     check_round_trip(&lost);
@@ -172,9 +172,9 @@ static void test_list_commands_round_trip(void **state)
     check_round_trip(&visible);
 
     txn_id ids[] = {1, 2, UINT64_MAX};
-    struct command forget = {.type = COMMAND_FORGET, .forget = {.count = 3, .txns = ids}};
+    struct command forget = {.type = COMMAND_TXN_EVICT, .evict = {.count = 3, .txns = ids}};
     check_round_trip(&forget);
-    forget.forget.count = 0;
+    forget.evict.count = 0;
     check_round_trip(&forget);
 }
 
@@ -213,7 +213,7 @@ static void test_unknown_type_or_format_is_unsupported(void **state)
     assert_int_equal(command_decode(&cursor, &command), TG_UNSUPPORTED);
 
     buf_clear(&bytes);
-    struct batch_header header = {.stamp_us = 5, .elapsed_delta_ms = 6, .count = 0};
+    struct batch_header header = {.timestamp_us = 5, .elapsed_delta_ms = 6, .count = 0};
     batch_begin(&header, &bytes);
     bytes.data[0] = COMMAND_FORMAT + 1;
     cursor_init(&cursor, bytes.data, bytes.len);
@@ -226,8 +226,8 @@ static void test_batch_padding(void **state)
     (void)state;
     struct buf bytes = BUF_INIT;
     struct batch_header header = {
-        .stamp_us = UINT64_C(1) << 50, .elapsed_delta_ms = 17, .count = 1};
-    struct command behind = {.type = COMMAND_REPLICA_BEHIND, .behind = {1, 2, 3}};
+        .timestamp_us = UINT64_C(1) << 50, .elapsed_delta_ms = 17, .count = 1};
+    struct command behind = {.type = COMMAND_REPLICA_LAGGING, .lagging = {1, 2, 3}};
     batch_begin(&header, &bytes);
     assert_int_equal(bytes.len, BATCH_HEADER_BYTES);
     command_encode(&behind, &bytes);
@@ -242,7 +242,7 @@ static void test_batch_padding(void **state)
         struct batch_header got;
         cursor_init(&cursor, bytes.data, bytes.len);
         assert_int_equal(batch_decode_header(&cursor, &got), 0);
-        assert_int_equal(got.stamp_us, header.stamp_us);
+        assert_int_equal(got.timestamp_us, header.timestamp_us);
         assert_int_equal(got.elapsed_delta_ms, 17);
         assert_int_equal(got.count, 1);
         assert_int_equal(command_decode(&cursor, &command), 0);
@@ -284,7 +284,7 @@ static void test_undecodable_entry_stops_apply(void **unused)
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct buf bytes = BUF_INIT;
-        batch_begin(&(struct batch_header){.stamp_us = 1, .count = 1}, &bytes);
+        batch_begin(&(struct batch_header){.timestamp_us = 1, .count = 1}, &bytes);
         buf_append(&bytes, cases[i].bytes, strlen(cases[i].bytes));
         batch_end(&bytes);
         struct state state;

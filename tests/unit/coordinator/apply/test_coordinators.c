@@ -19,7 +19,7 @@ static int apply(enum command_type type, uint64_t id, uint64_t nonce)
 
     command.coordinator.id = id;
     command.coordinator.nonce = nonce;
-    if (type == COMMAND_COORDINATOR_FOUND || type == COMMAND_COORDINATOR_ADD) {
+    if (type == COMMAND_COORDINATOR_BOOTSTRAP || type == COMMAND_COORDINATOR_ADD) {
         snprintf(command.coordinator.raft, ADDRESS_BYTES, "h%u:1", (unsigned)id);
         snprintf(command.coordinator.rpc, ADDRESS_BYTES, "h%u:2", (unsigned)id);
         snprintf(command.coordinator.http, ADDRESS_BYTES, "h%u:3", (unsigned)id);
@@ -27,11 +27,11 @@ static int apply(enum command_type type, uint64_t id, uint64_t nonce)
     return state_builder_apply(&b, &command);
 }
 
-static enum coordinator_standing standing(uint64_t id)
+static enum coordinator_status standing(uint64_t id)
 {
     const struct coordinator_record *record = coordinators_find(&b.state.coordinators, id);
 
-    return record != NULL ? record->standing : 0;
+    return record != NULL ? record->status : 0;
 }
 
 static int begin(void **state)
@@ -39,7 +39,7 @@ static int begin(void **state)
     (void)state;
     state_builder_init(&b);
     for (uint64_t id = 1; id <= 3; id++)
-        assert_int_equal(apply(COMMAND_COORDINATOR_FOUND, id, 0), 0);
+        assert_int_equal(apply(COMMAND_COORDINATOR_BOOTSTRAP, id, 0), 0);
     return 0;
 }
 
@@ -54,9 +54,9 @@ static void test_add_then_promote(void **state)
 {
     (void)state;
     assert_int_equal(apply(COMMAND_COORDINATOR_ADD, 4, 77), 0);
-    assert_int_equal(standing(4), COORDINATOR_JOINS);
+    assert_int_equal(standing(4), COORDINATOR_JOINING);
     assert_int_equal(apply(COMMAND_COORDINATOR_PROMOTE, 4, 0), 0);
-    assert_int_equal(standing(4), COORDINATOR_VOTES);
+    assert_int_equal(standing(4), COORDINATOR_VOTING);
     assert_null(coordinators_changing(&b.state.coordinators));
 }
 
@@ -67,7 +67,7 @@ static void test_commands_are_idempotent(void **state)
     uint64_t changes = b.state.coordinators.changes;
     assert_int_equal(apply(COMMAND_COORDINATOR_ADD, 4, 77), 0);
     assert_true(b.last.repeated);
-    assert_int_equal(apply(COMMAND_COORDINATOR_FOUND, 1, 0), 0);
+    assert_int_equal(apply(COMMAND_COORDINATOR_BOOTSTRAP, 1, 0), 0);
     assert_true(b.last.repeated);
     assert_int_equal(b.state.coordinators.changes, changes);
 }
@@ -80,7 +80,7 @@ static void test_ids_are_not_reused(void **state)
     assert_int_equal(apply(COMMAND_COORDINATOR_GONE, 2, 0), 0);
     assert_int_equal(apply(COMMAND_COORDINATOR_ADD, 2, 77), TG_EXISTS);
     assert_non_null(strstr(b.last.msg.text, "the next free id is 4"));
-    assert_true(coordinators_is_gone(&b.state.coordinators, 2));
+    assert_true(coordinators_was_removed(&b.state.coordinators, 2));
     assert_int_equal(apply(COMMAND_COORDINATOR_ADD, 9, 77), 0); /* ids may be skipped */
     assert_int_equal(apply(COMMAND_COORDINATOR_PROMOTE, 9, 0), 0);
     assert_int_equal(apply(COMMAND_COORDINATOR_ADD, 4, 77),
@@ -95,7 +95,7 @@ static void test_concurrent_changes_fail(void **state)
     assert_int_equal(apply(COMMAND_COORDINATOR_DROP, 1, 0), TG_REFUSED);
     assert_int_equal(apply(COMMAND_COORDINATOR_DROP, 4, 0),
                      0); /* a pending join can be cancelled */
-    assert_int_equal(standing(4), COORDINATOR_LEAVES);
+    assert_int_equal(standing(4), COORDINATOR_LEAVING);
     assert_int_equal(apply(COMMAND_COORDINATOR_ADD, 5, 78), TG_REFUSED);
     assert_int_equal(apply(COMMAND_COORDINATOR_PROMOTE, 4, 0), TG_STALE);
     assert_int_equal(apply(COMMAND_COORDINATOR_GONE, 4, 0), 0);
@@ -160,9 +160,9 @@ static void test_set_address(void **state)
         assert_int_equal(b.last.repeated, retry);
         assert_int_equal(list->changes, changes + 1);
     }
-    state_builder_prove(&b);
+    state_builder_verify(&b);
     assert_true(coordinator_is_at(coordinators_find(list, 2), "h3:1", "h3:2", "h3:3"));
-    assert_int_equal(standing(2), COORDINATOR_VOTES);
+    assert_int_equal(standing(2), COORDINATOR_VOTING);
     command.coordinator.id = 9;
     assert_int_equal(state_builder_apply(&b, &command), TG_NOT_FOUND);
 }

@@ -36,7 +36,7 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     struct state_builder *b = *state;
-    state_builder_prove(b);
+    state_builder_verify(b);
     state_builder_close(b);
     free(b);
     return 0;
@@ -74,9 +74,9 @@ static void join(struct state_builder *b, node_id node)
 {
     const struct tablet *tablet = tablet_of(b);
     assert_int_equal(move(b, COMMAND_REPLICA_ADD, node), 0);
-    assert_int_equal(replica(b, COMMAND_REPLICA_CATCH, node, 0), 0);
+    assert_int_equal(replica(b, COMMAND_REPLICA_CATCH_UP, node, 0), 0);
     version_t last = tablet->touched_count > 0 ? tablet->touched[tablet->touched_count - 1] : 0;
-    assert_int_equal(replica(b, COMMAND_REPLICA_PROVEN, node, last), 0);
+    assert_int_equal(replica(b, COMMAND_REPLICA_VERIFY, node, last), 0);
 }
 
 static txn_id begin(struct state_builder *b, const char *label, rowset_id *rowset)
@@ -95,7 +95,7 @@ static void test_joining_replica_is_not_in_quorum(void **state)
     assert_int_equal(move(b, COMMAND_REPLICA_ADD, 4), 0);
     assert_int_equal(tablet_of(b)->table->placement_epoch, epoch + 1);
     assert_int_equal(tablet_joining(tablet_of(b)), 8);
-    assert_int_equal(tablet_behind(tablet_of(b)), 8);
+    assert_int_equal(tablet_lagging(tablet_of(b)), 8);
     assert_int_equal(tablet_write_quorum(tablet_of(b)), 2); /* majority of three, not four */
 
     txn_id txn = begin(b, "too few", &rowset);
@@ -104,12 +104,12 @@ static void test_joining_replica_is_not_in_quorum(void **state)
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, txn), 0);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, txn, 8 | 1), TG_QUORUM);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, txn, 2 | 1), 0);
-    assert_int_equal(replica(b, COMMAND_REPLICA_PROVEN, 4, 2), TG_STALE);
-    assert_int_equal(replica(b, COMMAND_REPLICA_CATCH, 4, 0), 0);
-    assert_int_equal(replica(b, COMMAND_REPLICA_PROVEN, 4, 1), TG_STALE);
-    assert_int_equal(replica(b, COMMAND_REPLICA_PROVEN, 4, 2), 0);
+    assert_int_equal(replica(b, COMMAND_REPLICA_VERIFY, 4, 2), TG_STALE);
+    assert_int_equal(replica(b, COMMAND_REPLICA_CATCH_UP, 4, 0), 0);
+    assert_int_equal(replica(b, COMMAND_REPLICA_VERIFY, 4, 1), TG_STALE);
+    assert_int_equal(replica(b, COMMAND_REPLICA_VERIFY, 4, 2), 0);
     assert_int_equal(tablet_joining(tablet_of(b)), 0);
-    assert_int_equal(tablet_good(tablet_of(b)), 8 | 2 | 1); /* node 3 missed a write */
+    assert_int_equal(tablet_healthy(tablet_of(b)), 8 | 2 | 1); /* node 3 missed a write */
 }
 
 static void test_invalid_add_fails(void **state)
@@ -129,7 +129,7 @@ static void test_invalid_add_fails(void **state)
     /* A joining replica can be removed at any time. */
     assert_int_equal(move(b, COMMAND_REPLICA_REMOVE, 4), 0);
     assert_int_equal(tablet_of(b)->replica_count, 3);
-    assert_int_equal(b->state.catalog.behind_count, 0);
+    assert_int_equal(b->state.catalog.lagging_count, 0);
     assert_int_equal(move(b, COMMAND_REPLICA_REMOVE, 4), 0);
     assert_true(b->last.repeated);
 }
@@ -141,13 +141,13 @@ static void test_remove_needs_healthy_replicas(void **state)
     assert_int_equal(move(b, COMMAND_REPLICA_REMOVE, 1), TG_REFUSED);
     assert_int_equal(move(b, COMMAND_REPLICA_ADD, 4), 0);
     assert_int_equal(move(b, COMMAND_REPLICA_REMOVE, 1), TG_REFUSED);
-    assert_int_equal(replica(b, COMMAND_REPLICA_CATCH, 4, 0), 0);
-    assert_int_equal(replica(b, COMMAND_REPLICA_PROVEN, 4, 1), 0);
+    assert_int_equal(replica(b, COMMAND_REPLICA_CATCH_UP, 4, 0), 0);
+    assert_int_equal(replica(b, COMMAND_REPLICA_VERIFY, 4, 1), 0);
     assert_int_equal(replica(b, COMMAND_REPLICA_LACKS, 3, 1), 0);
     assert_int_equal(move(b, COMMAND_REPLICA_REMOVE, 1), TG_REFUSED);
     assert_int_equal(move(b, COMMAND_REPLICA_REMOVE, 3), 0); /* the lagging one */
     assert_int_equal(tablet_all(tablet_of(b)), 8 | 2 | 1);
-    assert_int_equal(tablet_good(tablet_of(b)), 8 | 2 | 1);
+    assert_int_equal(tablet_healthy(tablet_of(b)), 8 | 2 | 1);
     assert_int_equal(tablet_slot(tablet_of(b), 4), 3);
 }
 
@@ -172,8 +172,8 @@ static void test_older_transaction_blocks_remove(void **state)
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, running), 0);
     /* That load did not write to node 4, which now lags. */
     assert_int_equal(move(b, COMMAND_REPLICA_REMOVE, 1), TG_REFUSED);
-    assert_true(tablet_of(b)->replicas[3].catching);
-    assert_int_equal(replica(b, COMMAND_REPLICA_PROVEN, 4, 1), 0);
+    assert_true(tablet_of(b)->replicas[3].catching_up);
+    assert_int_equal(replica(b, COMMAND_REPLICA_VERIFY, 4, 1), 0);
     assert_int_equal(move(b, COMMAND_REPLICA_REMOVE, 1), 0);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, running, 2), TG_QUORUM);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, running, 8 | 2), 0);
@@ -196,7 +196,7 @@ static void test_newer_transaction_allows_remove(void **state)
     assert_int_equal(state_builder_done(b, running, running_rowset, 1, 8 | 1), TG_QUORUM);
     assert_int_equal(state_builder_done(b, running, running_rowset, 1, 15), 0);
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, running), 0);
-    assert_int_equal(tablet_behind(tablet_of(b)), 0);
+    assert_int_equal(tablet_lagging(tablet_of(b)), 0);
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, done), 0);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, running, 14), 0);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, done, 14), 0);
@@ -214,13 +214,13 @@ static void test_reused_slot_ignores_old_report(void **state)
     assert_int_equal(move(b, COMMAND_REPLICA_REMOVE, 1), 0);
     assert_int_equal(move(b, COMMAND_REPLICA_ADD, 5), 0);
     assert_int_equal(tablet_slot(tablet_of(b), 5), 0);
-    assert_int_equal(replica(b, COMMAND_REPLICA_CATCH, 5, 0), 0);
+    assert_int_equal(replica(b, COMMAND_REPLICA_CATCH_UP, 5, 0), 0);
     assert_int_equal(state_builder_done(b, txn, rowset, 1, 15), 0);
     assert_int_equal(txn_table_find(&b->state.txns, txn)->loads[0].tablets[0].sealed, 14);
-    assert_int_equal(replica(b, COMMAND_REPLICA_PROVEN, 5, 1), 0);
+    assert_int_equal(replica(b, COMMAND_REPLICA_VERIFY, 5, 1), 0);
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, txn), 0);
-    assert_int_equal(tablet_behind(tablet_of(b)), 1); /* node 5 lacks the version */
-    assert_int_equal(replica(b, COMMAND_REPLICA_PROVEN, 5, 2), 0);
+    assert_int_equal(tablet_lagging(tablet_of(b)), 1); /* node 5 lacks the version */
+    assert_int_equal(replica(b, COMMAND_REPLICA_VERIFY, 5, 2), 0);
 }
 
 static void test_remove_clears_confirmations(void **state)
@@ -249,8 +249,8 @@ static void test_write_quorum_all_during_move(void **state)
     assert_int_equal(tablet_write_quorum(tablet_of(b)), 3);
     assert_int_equal(move(b, COMMAND_REPLICA_ADD, 4), 0);
     assert_int_equal(tablet_write_quorum(tablet_of(b)), 3);
-    assert_int_equal(replica(b, COMMAND_REPLICA_CATCH, 4, 0), 0);
-    assert_int_equal(replica(b, COMMAND_REPLICA_PROVEN, 4, 0), 0);
+    assert_int_equal(replica(b, COMMAND_REPLICA_CATCH_UP, 4, 0), 0);
+    assert_int_equal(replica(b, COMMAND_REPLICA_VERIFY, 4, 0), 0);
     assert_int_equal(tablet_write_quorum(tablet_of(b)), 3);
     table->write_all = false; /* restore the replicated value */
 }
@@ -295,7 +295,7 @@ static void test_drop_node_removes_replicas(void **state)
     struct command stale = {.type = COMMAND_NODE_DROP, .node = {3, 1, false}};
     assert_int_equal(state_builder_apply(b, &stale), TG_STALE); /* it has registered again */
     assert_int_equal(drop(b, 9), TG_NOT_FOUND);
-    assert_int_equal(move_replicas(&b->state, 3), 1);
+    assert_int_equal(move_replica_count(&b->state, 3), 1);
     assert_int_equal(drop(b, 3), 0);
     assert_null(members_find(&b->state.members, 3));
     assert_int_equal(tablet_all(tablet_of(b)), 3);
@@ -313,10 +313,10 @@ static void test_drop_node_removes_replicas(void **state)
     /* A delayed duplicate of its first registration is refused. */
     again.member.message.cluster_uuid[0] = '\0';
     again.member.message.previous_nonce = 0;
-    again.member.message.wanted = 3;
+    again.member.message.requested_id = 3;
     assert_int_equal(state_builder_apply(b, &again), TG_REFUSED);
     assert_null(members_find(&b->state.members, 3));
-    again.member.message.wanted = 0;
+    again.member.message.requested_id = 0;
     again.member.message.node_uuid[UUID_BYTES - 2] = 'f';
     assert_int_equal(state_builder_apply(b, &again), 0);
     assert_int_equal(b->last.node, 6);

@@ -30,7 +30,7 @@ static int register_node(struct state_builder *b, node_id wanted, const char *uu
 {
     struct command command = {.type = COMMAND_MEMBER_REGISTER};
     struct msg_register *message = &command.member.message;
-    message->wanted = wanted;
+    message->requested_id = wanted;
     snprintf(message->node_uuid, sizeof message->node_uuid, "%s", uuid);
     message->previous_nonce = previous;
     message->new_nonce = nonce;
@@ -87,7 +87,7 @@ static int rejoin_node(struct state_builder *b, node_id wanted, const char *uuid
 {
     struct command command = {.type = COMMAND_MEMBER_REJOIN};
     struct msg_register *message = &command.member.message;
-    message->wanted = wanted;
+    message->requested_id = wanted;
     message->new_nonce = nonce;
     snprintf(message->node_uuid, sizeof message->node_uuid, "%s", uuid);
     return state_builder_apply(b, &command);
@@ -114,7 +114,7 @@ static void test_delayed_registration_is_fenced(void **state)
     assert_int_equal(rejoin_node(b, 1, "a", 13), 0);
     for (uint64_t nonce = 100; nonce < 120; nonce++)
         assert_int_equal(rejoin_node(b, 1, "a", nonce), 0);
-    assert_int_equal(members_find(&b->state.members, 1)->past_count, MEMBER_STARTS_KEPT);
+    assert_int_equal(members_find(&b->state.members, 1)->old_nonce_count, MEMBER_STARTS_KEPT);
     for (uint64_t nonce = 119 - MEMBER_STARTS_KEPT; nonce < 119; nonce++)
         assert_int_equal(rejoin_node(b, 1, "a", nonce), TG_FENCED);
 }
@@ -123,19 +123,19 @@ static void test_dropped_nodes_are_remembered(void **state)
 {
     struct state_builder *b = *state;
     char uuid[UUID_BYTES];
-    for (unsigned i = 0; i <= MEMBERS_GONE_KEPT; i++) {
+    for (unsigned i = 0; i <= MEMBERS_DROPPED_KEPT; i++) {
         snprintf(uuid, sizeof uuid, "dropped-%u", i);
         assert_int_equal(register_node(b, 0, uuid, 0, 10 + i), 0);
         members_remove(&b->state.members, b->last.node);
         assert_int_equal(register_node(b, 0, uuid, 0, 10 + i), TG_REFUSED);
     }
-    assert_int_equal(b->state.members.gone_count, MEMBERS_GONE_KEPT);
+    assert_int_equal(b->state.members.dropped_count, MEMBERS_DROPPED_KEPT);
     assert_int_equal(register_node(b, 0, "dropped-1", 0, 11), TG_REFUSED);
     assert_int_equal(rejoin_node(b, 0, "dropped-1", 2000), TG_REFUSED);
     /* A dropped participant cannot rejoin either. */
     assert_int_equal(rejoin_node(b, 1, "another", 2001), TG_REFUSED);
     assert_non_null(strstr(b->last.msg.text, "was dropped"));
-    assert_int_equal(rejoin_node(b, MEMBERS_GONE_KEPT + 2, "new", 2002), 0);
+    assert_int_equal(rejoin_node(b, MEMBERS_DROPPED_KEPT + 2, "new", 2002), 0);
     assert_int_equal(register_node(b, 0, "dropped-0", 0, 10), 0); /* the oldest was evicted */
 }
 

@@ -30,7 +30,7 @@ static int setup(void **state)
 static int teardown(void **state)
 {
     struct state_builder *b = *state;
-    state_builder_prove(b);
+    state_builder_verify(b);
     state_builder_close(b);
     free(b);
     return 0;
@@ -62,9 +62,9 @@ static struct txn *visible(struct state_builder *b, const char *label, uint8_t s
 
 static void assert_status(struct state_builder *b, unsigned slot, bool behind, bool catching)
 {
-    assert_int_equal(tablet_of(b)->replicas[slot].behind, behind);
-    assert_int_equal(tablet_of(b)->replicas[slot].catching, catching);
-    assert_int_equal(b->state.catalog.behind_count, behind);
+    assert_int_equal(tablet_of(b)->replicas[slot].lagging, behind);
+    assert_int_equal(tablet_of(b)->replicas[slot].catching_up, catching);
+    assert_int_equal(b->state.catalog.lagging_count, behind);
 }
 
 static void test_lag_catch_up_and_verify(void **state)
@@ -72,16 +72,16 @@ static void test_lag_catch_up_and_verify(void **state)
     struct state_builder *b = *state;
     visible(b, "a", 3);
     assert_status(b, 2, true, false);
-    assert_int_equal(tablet_of(b)->replicas[2].behind_version, 1);
-    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 1), TG_STALE);
-    assert_int_equal(apply(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
+    assert_int_equal(tablet_of(b)->replicas[2].first_missing, 1);
+    assert_int_equal(apply(b, COMMAND_REPLICA_VERIFY, 2, 1), TG_STALE);
+    assert_int_equal(apply(b, COMMAND_REPLICA_CATCH_UP, 2, 0), 0);
     assert_status(b, 2, true, true);
-    assert_int_equal(apply(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_CATCH_UP, 2, 0), 0);
     assert_true(b->last.repeated);
-    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 1), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_VERIFY, 2, 1), 0);
     assert_status(b, 2, false, false);
-    assert_int_equal(tablet_of(b)->replicas[2].behind_version, 0);
-    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 1), 0);
+    assert_int_equal(tablet_of(b)->replicas[2].first_missing, 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_VERIFY, 2, 1), 0);
     assert_true(b->last.repeated);
 }
 
@@ -90,15 +90,15 @@ static void test_verify_fails_after_another_miss(void **state)
 {
     struct state_builder *b = *state;
     visible(b, "a", 3);
-    /* Begun before REPLICA_CATCH, so the replica is not in its plan. */
+    /* Begun before REPLICA_CATCH_UP, so the replica is not in its plan. */
     assert_int_equal(state_builder_begin(b, 1, "d", "t", "old", false), 0);
     txn_id old = b->last.txn;
     rowset_id rowset = b->last.rowset;
-    assert_int_equal(apply(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_CATCH_UP, 2, 0), 0);
     assert_int_equal(state_builder_done(b, old, rowset, 1, 3), 0);
     assert_status(b, 2, true, true); /* still catching up: no write failed */
-    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 1), TG_STALE);
-    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 2), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_VERIFY, 2, 1), TG_STALE);
+    assert_int_equal(apply(b, COMMAND_REPLICA_VERIFY, 2, 2), 0);
     assert_status(b, 2, false, false);
 }
 
@@ -107,14 +107,14 @@ static void test_verify_with_versions_in_flight(void **state)
 {
     struct state_builder *b = *state;
     visible(b, "a", 3);
-    assert_int_equal(apply(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_CATCH_UP, 2, 0), 0);
     struct txn *second = visible(b, "b", 7);
     struct txn *third = committed(b, "c", 7);
     assert_int_equal(second->loads[0].tablets[0].sealed, 7);
     assert_status(b, 2, true, true);
     /* The transactions wait for the replica, which keeps their staged rowsets and publish lists. */
     assert_false(second->confirmed);
-    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 1), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_VERIFY, 2, 1), 0);
     assert_status(b, 2, false, false);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_CONFIRM, second->id, 4), 0);
     assert_true(second->confirmed);
@@ -127,7 +127,7 @@ static void test_catching_up_is_not_in_quorum(void **state)
 {
     struct state_builder *b = *state;
     visible(b, "a", 3);
-    assert_int_equal(apply(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_CATCH_UP, 2, 0), 0);
     assert_int_equal(state_builder_begin(b, 1, "d", "t", "b", false), 0);
     assert_int_equal(state_builder_done(b, b->last.txn, b->last.rowset, 1, 5), TG_QUORUM);
     struct txn *txn = committed(b, "c", 7);
@@ -139,13 +139,13 @@ static void test_failed_write_ends_catch_up(void **state)
 {
     struct state_builder *b = *state;
     visible(b, "a", 3);
-    assert_int_equal(apply(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_CATCH_UP, 2, 0), 0);
     struct txn *second = visible(b, "b", 7);
     visible(b, "c", 3); /* the replica fails a planned write */
     assert_status(b, 2, true, false);
-    assert_int_equal(tablet_of(b)->replicas[2].behind_version, 1);
+    assert_int_equal(tablet_of(b)->replicas[2].first_missing, 1);
     assert_true(second->confirmed); /* the replica is no longer awaited */
-    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 3), TG_STALE);
+    assert_int_equal(apply(b, COMMAND_REPLICA_VERIFY, 2, 3), TG_STALE);
 }
 
 /* An old load that commits after verification puts the replica straight back to catching up, so
@@ -157,15 +157,15 @@ static void test_old_load_resumes_catch_up(void **state)
     assert_int_equal(state_builder_begin(b, 1, "d", "t", "old", false), 0);
     txn_id old = b->last.txn;
     rowset_id rowset = b->last.rowset;
-    assert_int_equal(apply(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
-    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 1), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_CATCH_UP, 2, 0), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_VERIFY, 2, 1), 0);
     assert_status(b, 2, false, false);
     assert_int_equal(state_builder_done(b, old, rowset, 1, 3), 0);
     assert_status(b, 2, true, true);
-    assert_int_equal(tablet_of(b)->replicas[2].behind_version, 2);
+    assert_int_equal(tablet_of(b)->replicas[2].first_missing, 2);
     struct txn *next = committed(b, "next", 7);
     assert_status(b, 2, true, true);
-    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 2), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_VERIFY, 2, 2), 0);
     assert_int_equal(next->loads[0].tablets[0].sealed, 7);
     assert_status(b, 2, false, false);
 }
@@ -179,15 +179,15 @@ static void test_corrupt_version_marks_lagging(void **state)
     assert_int_equal(apply(b, COMMAND_REPLICA_LACKS, 1, 0), TG_NOT_FOUND);
     assert_int_equal(apply(b, COMMAND_REPLICA_LACKS, 1, 2), 0);
     assert_status(b, 1, true, false);
-    assert_int_equal(apply(b, COMMAND_REPLICA_CATCH, 1, 0), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_CATCH_UP, 1, 0), 0);
     /* More corruption found during the repair restarts it. */
     assert_int_equal(apply(b, COMMAND_REPLICA_LACKS, 1, 1), 0);
     assert_status(b, 1, true, false);
-    assert_int_equal(tablet_of(b)->replicas[1].behind_version, 1);
-    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 1, 2), TG_STALE);
-    assert_int_equal(apply(b, COMMAND_REPLICA_CATCH, 1, 0), 0);
-    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 1, 2), 0);
-    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 1, 77), 0);
+    assert_int_equal(tablet_of(b)->replicas[1].first_missing, 1);
+    assert_int_equal(apply(b, COMMAND_REPLICA_VERIFY, 1, 2), TG_STALE);
+    assert_int_equal(apply(b, COMMAND_REPLICA_CATCH_UP, 1, 0), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_VERIFY, 1, 2), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_VERIFY, 1, 77), 0);
     assert_true(b->last.repeated);
 }
 
@@ -195,19 +195,19 @@ static void test_truncate_during_catch_up(void **state)
 {
     struct state_builder *b = *state;
     visible(b, "a", 3);
-    assert_int_equal(apply(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_CATCH_UP, 2, 0), 0);
     assert_int_equal(state_builder_name(b, COMMAND_TRUNCATE_TABLE, "d", "t", false, false), 0);
     struct txn *txn = txn_table_find(&b->state.txns, b->last.txn);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, txn->id, 3), 0);
     assert_false(txn->confirmed);
-    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 1), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_VERIFY, 2, 1), 0);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_CONFIRM, txn->id, 4), 0);
     assert_true(txn->confirmed);
 }
 
 static bool is_dead(struct state_builder *b, txn_id txn, node_id node)
 {
-    return state_staged_is_dead(&b->state, txn, catalog_has_behind(&b->state.catalog, node));
+    return state_staged_is_garbage(&b->state, txn, catalog_has_lagging(&b->state.catalog, node));
 }
 
 /* Rule 10: a clone stages rowsets of long finished transactions. */
@@ -229,11 +229,11 @@ static void test_clone_in_progress_is_not_garbage(void **state)
     /* The same holds after the transaction is evicted. */
     txn_id id = old->id;
     state_builder_elapse(b, UINT64_C(13) * 3600 * 1000);
-    assert_int_equal(state_builder_forget(b, id), 0);
+    assert_int_equal(state_builder_evict(b, id), 0);
     assert_false(is_dead(b, id, node));
-    assert_int_equal(apply(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_CATCH_UP, 2, 0), 0);
     assert_false(is_dead(b, id, node));
-    assert_int_equal(apply(b, COMMAND_REPLICA_PROVEN, 2, 1), 0);
+    assert_int_equal(apply(b, COMMAND_REPLICA_VERIFY, 2, 1), 0);
     assert_true(is_dead(b, id, node));
 }
 
@@ -245,17 +245,17 @@ static void test_drop_table_updates_lagging_count(void **state)
     assert_int_equal(state_builder_begin(b, 1, "d", "u", "u", false), 0);
     txn_id txn = b->last.txn;
     assert_int_equal(state_builder_done(b, txn, b->last.rowset, 3, 3), 0);
-    assert_int_equal(b->state.catalog.behind_count, 2);
+    assert_int_equal(b->state.catalog.lagging_count, 2);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, txn, 3), 0);
     assert_int_equal(state_builder_name(b, COMMAND_DROP_TABLE, "d", "u", false, false), 0);
-    assert_int_equal(b->state.catalog.behind_count, 0);
+    assert_int_equal(b->state.catalog.lagging_count, 0);
 }
 
 static void test_unknown_replica_fails(void **state)
 {
     struct state_builder *b = *state;
-    const enum command_type types[] = {COMMAND_REPLICA_LACKS, COMMAND_REPLICA_CATCH,
-                                       COMMAND_REPLICA_PROVEN};
+    const enum command_type types[] = {COMMAND_REPLICA_LACKS, COMMAND_REPLICA_CATCH_UP,
+                                       COMMAND_REPLICA_VERIFY};
     for (size_t i = 0; i < 3; i++) {
         struct command command = state_builder_replica_command(types[i], tablet_of(b), 77, 1);
         assert_int_equal(state_builder_apply(b, &command), TG_NOT_FOUND);

@@ -43,7 +43,7 @@ static int setup_single(void **state)
 static int teardown(void **state)
 {
     struct state_builder *b = *state;
-    state_builder_prove(b);
+    state_builder_verify(b);
     state_builder_close(b);
     free(b);
     return 0;
@@ -53,7 +53,7 @@ static int rejoin(struct state_builder *b, node_id node, const char *uuid, uint6
 {
     struct command command = {.type = COMMAND_MEMBER_REJOIN};
     struct msg_register *message = &command.member.message;
-    message->wanted = node;
+    message->requested_id = node;
     message->new_nonce = nonce;
     snprintf(message->node_uuid, sizeof message->node_uuid, "%s", uuid);
     snprintf(message->http, sizeof message->http, "127.0.0.1:1");
@@ -73,9 +73,9 @@ static int on_replica(struct state_builder *b, enum command_type type, unsigned 
 static int verify(struct state_builder *b, unsigned slot, version_t bound, version_t version,
                   const struct digest *chain)
 {
-    struct command command = {.type = COMMAND_REPLICA_PROVEN};
+    struct command command = {.type = COMMAND_REPLICA_VERIFY};
     const struct tablet *tablet = tablet_of(b);
-    command.proven = (struct command_proven){.tablet = tablet->id,
+    command.verify = (struct command_verify){.tablet = tablet->id,
                                              .node = tablet->replicas[slot].node,
                                              .bound = bound,
                                              .version = version,
@@ -127,10 +127,10 @@ static void test_rejoin_marks_replicas_lagging(void **state)
     assert_int_equal(b->last.node, node);
     assert_true(b->last.epoch > epoch);
     assert_int_equal(b->state.members.count, 3);
-    assert_int_equal(tablet_behind(tablet_of(b)), 2);
-    assert_int_equal(tablet_of(b)->replicas[1].behind_version, 1);
+    assert_int_equal(tablet_lagging(tablet_of(b)), 2);
+    assert_int_equal(tablet_of(b)->replicas[1].first_missing, 1);
     /* A replica of an empty tablet stays healthy. */
-    assert_int_equal(tablet_behind(state_builder_find(b, "d", "u")->tablets[0]), 0);
+    assert_int_equal(tablet_lagging(state_builder_find(b, "d", "u")->tablets[0]), 0);
     /* Repeating the registration changes nothing. */
     epoch = b->last.epoch;
     assert_int_equal(rejoin(b, node, "new", 900), 0);
@@ -139,7 +139,7 @@ static void test_rejoin_marks_replicas_lagging(void **state)
     /* The replaced directory is refused from now on. */
     struct command old = {.type = COMMAND_MEMBER_REGISTER};
     snprintf(old.member.message.node_uuid, UUID_BYTES, "00000000-0000-4000-8000-%012u", node);
-    old.member.message.wanted = node;
+    old.member.message.requested_id = node;
     old.member.message.previous_nonce = 1;
     old.member.message.new_nonce = 901;
     assert_int_equal(state_builder_apply(b, &old), TG_REFUSED);
@@ -167,7 +167,7 @@ static void test_rejoin_from_old_copy(void **state)
     assert_int_equal(rejoin(b, 2, uuid, 950), 0);
     assert_int_equal(b->last.node, 2);
     int slot = tablet_slot(tablet_of(b), 2);
-    assert_int_equal(tablet_behind(tablet_of(b)), 1 << slot);
+    assert_int_equal(tablet_lagging(tablet_of(b)), 1 << slot);
     assert_int_equal(rejoin(b, 3, uuid, 951), TG_REFUSED); /* belongs to node 2 */
 }
 
@@ -181,14 +181,14 @@ static void test_rejoin_voids_seals(void **state)
     txn_id pending = loaded(b, "pending", true, 3);
     unsigned lost = node_of(b, 1) == 1 ? 0 : 1; /* not the ingest node of either load */
     assert_int_equal(rejoin(b, node_of(b, lost), "new", 900), 0);
-    assert_int_equal(tablet_behind(tablet_of(b)), 0); /* nothing is committed yet */
+    assert_int_equal(tablet_lagging(tablet_of(b)), 0); /* nothing is committed yet */
     const struct txn *txn = txn_table_find(&b->state.txns, pending);
     assert_int_equal(txn->loads[0].tablets[0].sealed, 3 & ~(1 << lost));
     assert_int_equal(state_builder_done(b, running, rowset, 1, 3), TG_QUORUM);
     assert_int_equal(state_builder_done(b, running, rowset, 1, 7), 0);
     /* A precommitted transaction can commit as long as one copy exists. */
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, pending), 0);
-    assert_int_equal(tablet_behind(tablet_of(b)) & (1 << lost), 1 << lost);
+    assert_int_equal(tablet_lagging(tablet_of(b)) & (1 << lost), 1 << lost);
 }
 
 static void test_commit_without_any_copy_fails(void **state)
@@ -213,14 +213,14 @@ static void test_verify_needs_matching_chain(void **state)
     struct digest chain = tablet_of(b)->chain;
     assert_int_equal(rejoin(b, node_of(b, 2), "new", 900), 0);
     assert_int_equal(verify(b, 2, 2, 2, &chain), TG_STALE); /* not catching up yet */
-    assert_int_equal(on_replica(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
+    assert_int_equal(on_replica(b, COMMAND_REPLICA_CATCH_UP, 2, 0), 0);
     assert_int_equal(verify(b, 2, 1, 2, &chain), TG_STALE);
     assert_int_equal(verify(b, 2, 2, 1, &chain), TG_STALE);
     assert_int_equal(verify(b, 2, 2, 2, &other), TG_DIGEST);
     assert_int_equal(verify(b, 2, 3, 2, &chain), TG_DIGEST); /* there is no third version */
-    assert_int_equal(tablet_behind(tablet_of(b)), 4);
+    assert_int_equal(tablet_lagging(tablet_of(b)), 4);
     assert_int_equal(verify(b, 2, 2, 2, &chain), 0);
-    assert_int_equal(tablet_behind(tablet_of(b)), 0);
+    assert_int_equal(tablet_lagging(tablet_of(b)), 0);
     assert_int_equal(verify(b, 2, 2, 2, &other), 0);
     assert_true(b->last.repeated);
 }
@@ -231,10 +231,10 @@ static void test_verify_ignores_versions_in_flight(void **state)
     struct state_builder *b = *state;
     visible(b, "a", 3);
     struct digest chain = tablet_of(b)->chain;
-    assert_int_equal(on_replica(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
+    assert_int_equal(on_replica(b, COMMAND_REPLICA_CATCH_UP, 2, 0), 0);
     visible(b, "b", 7);
     assert_int_equal(verify(b, 2, 1, 1, &chain), 0);
-    assert_int_equal(tablet_behind(tablet_of(b)), 0);
+    assert_int_equal(tablet_lagging(tablet_of(b)), 0);
 }
 
 /* ---- DECLARE_LOST ---- */
@@ -268,9 +268,9 @@ static void test_declare_lost_unblocks_later_transactions(void **state)
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, stuck, 0), 0);
     assert_int_equal(table->visible, 2);
     /* The empty replica passes verification. */
-    assert_int_equal(on_replica(b, COMMAND_REPLICA_CATCH, 0, 0), 0);
+    assert_int_equal(on_replica(b, COMMAND_REPLICA_CATCH_UP, 0, 0), 0);
     assert_int_equal(verify(b, 0, 0, 2, &empty), 0);
-    assert_int_equal(tablet_behind(tablet_of(b)), 0);
+    assert_int_equal(tablet_lagging(tablet_of(b)), 0);
     visible(b, "c", 1);
     assert_int_equal(table->visible, 3);
     assert_int_equal(txn_table_find_label(&b->state.txns, table->db, "c")->state, TXN_VISIBLE);
@@ -281,11 +281,11 @@ static void test_declare_lost_keeps_sealed_versions(void **state)
     struct state_builder *b = *state;
     visible(b, "a", 7);
     txn_id lost = loaded(b, "b", false, 3); /* the third replica misses it */
-    assert_int_equal(on_replica(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
+    assert_int_equal(on_replica(b, COMMAND_REPLICA_CATCH_UP, 2, 0), 0);
     txn_id kept = loaded(b, "c", false, 7);
     assert_int_equal(rejoin(b, node_of(b, 0), "new-0", 900), 0);
     assert_int_equal(rejoin(b, node_of(b, 1), "new-1", 901), 0);
-    assert_int_equal(tablet_behind(tablet_of(b)), 7);
+    assert_int_equal(tablet_lagging(tablet_of(b)), 7);
     assert_int_equal(declare_lost(b, 1), 0);
     const struct tablet *tablet = tablet_of(b);
     assert_int_equal(tablet->touched_count, 2);
@@ -296,13 +296,13 @@ static void test_declare_lost_keeps_sealed_versions(void **state)
     assert_false(tablet->chain_known); /* the chain at version 1 is not stored */
     const struct txn *txn = txn_table_find(&b->state.txns, kept);
     assert_int_equal(txn->publish[0].prev, 1);
-    assert_int_equal(tablet_published_to(tablet), 7);
+    assert_int_equal(tablet_publish_targets(tablet), 7);
     /* The first verified replica defines the chain. */
     static const struct digest chain = {{9}};
-    assert_int_equal(on_replica(b, COMMAND_REPLICA_CATCH, 2, 0), 0);
+    assert_int_equal(on_replica(b, COMMAND_REPLICA_CATCH_UP, 2, 0), 0);
     assert_int_equal(verify(b, 2, 3, 3, &chain), 0);
     assert_true(tablet->chain_known);
-    assert_int_equal(on_replica(b, COMMAND_REPLICA_CATCH, 1, 0), 0);
+    assert_int_equal(on_replica(b, COMMAND_REPLICA_CATCH_UP, 1, 0), 0);
     static const struct digest other = {{8}};
     assert_int_equal(verify(b, 1, 3, 3, &other), TG_DIGEST);
     assert_int_equal(verify(b, 1, 3, 3, &chain), 0);

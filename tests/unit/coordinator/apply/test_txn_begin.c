@@ -139,18 +139,18 @@ static void test_aborted_label_is_reusable(void **state)
             assert_int_equal(state_builder_finish(b, COMMAND_TXN_ABORT, ids[i]), 0);
     }
     const struct txn *txn = txn_table_find_label(&b->state.txns, db, "L");
-    for (int i = 3; i >= 0; i--, txn = txn->same_label)
+    for (int i = 3; i >= 0; i--, txn = txn->older_label)
         assert_int_equal(txn->id, ids[i]);
     assert_null(txn);
     /* Evict the middle one first. */
     b->state.limits.label_keep_ms = 0;
-    assert_int_equal(state_builder_forget(b, ids[1]), 0);
+    assert_int_equal(state_builder_evict(b, ids[1]), 0);
     txn = txn_table_find_label(&b->state.txns, db, "L");
-    assert_int_equal(txn->same_label->id, ids[2]);
-    assert_int_equal(txn->same_label->same_label->id, ids[0]);
-    assert_int_equal(state_builder_forget(b, ids[0]), 0);
-    assert_int_equal(state_builder_forget(b, ids[2]), 0);
-    assert_null(txn->same_label);
+    assert_int_equal(txn->older_label->id, ids[2]);
+    assert_int_equal(txn->older_label->older_label->id, ids[0]);
+    assert_int_equal(state_builder_evict(b, ids[0]), 0);
+    assert_int_equal(state_builder_evict(b, ids[2]), 0);
+    assert_null(txn->older_label);
 }
 
 static void test_labels_are_per_database(void **state)
@@ -350,21 +350,21 @@ static void test_eviction_waits_for_expiry(void **state)
     assert_int_equal(state_builder_begin(b, 1, "d", "t", "b", false), 0);
     txn_id running = b->last.txn;
     state_builder_elapse(b, 999);
-    assert_int_equal(state_builder_forget(b, done), 0);
+    assert_int_equal(state_builder_evict(b, done), 0);
     assert_non_null(find(b, done));
     state_builder_elapse(b, 1);
-    assert_int_equal(state_builder_forget(b, done), 0);
+    assert_int_equal(state_builder_evict(b, done), 0);
     assert_null(find(b, done));
     assert_int_equal(b->state.txns.finished_bytes, 0);
     assert_int_equal(b->state.txns.finished.count, 0);
     assert_int_equal(state_builder_begin(b, 1, "d", "t", "a", false), 0);
     state_builder_elapse(b, 100000);
-    assert_int_equal(state_builder_forget(b, running), 0);
+    assert_int_equal(state_builder_evict(b, running), 0);
     assert_non_null(find(b, running));
     /* Rowsets staged for an evicted transaction are garbage. */
-    assert_true(state_staged_is_dead(&b->state, done, false));
-    assert_false(state_staged_is_dead(&b->state, running, false));
-    assert_false(state_staged_is_dead(&b->state, b->state.next_txn, false));
+    assert_true(state_staged_is_garbage(&b->state, done, false));
+    assert_false(state_staged_is_garbage(&b->state, running, false));
+    assert_false(state_staged_is_garbage(&b->state, b->state.next_txn, false));
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)

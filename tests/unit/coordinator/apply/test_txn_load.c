@@ -111,7 +111,7 @@ static void test_every_tablet_needs_quorum(void **state)
     struct state_builder *b = *state;
     struct txn *txn = begin(b, "t", "l", false);
     const struct state *now = &b->state;
-    uint64_t before[] = {now->seq, now->stamp_us, now->batch_next_us, state_hash(now)};
+    uint64_t before[] = {now->seq, now->timestamp_us, now->batch_next_us, state_hash(now)};
     assert_int_equal(state_builder_done(b, txn->id, txn->loads[0].rowset, 3, 4), TG_QUORUM);
     tablet_id tablet = state_builder_find(b, "d", "t")->tablets[0]->id;
     char text[200];
@@ -121,13 +121,13 @@ static void test_every_tablet_needs_quorum(void **state)
              (unsigned long long)txn->id, (unsigned long long)tablet);
     assert_memory_equal(b->last.msg.text, text, strlen(text));
     /* Only the timestamp and the command count changed. */
-    uint64_t after[] = {now->seq, now->stamp_us, now->batch_next_us};
+    uint64_t after[] = {now->seq, now->timestamp_us, now->batch_next_us};
     b->state.seq = before[0];
-    b->state.stamp_us = before[1];
+    b->state.timestamp_us = before[1];
     b->state.batch_next_us = before[2];
     assert_int_equal(state_hash(now), before[3]);
     b->state.seq = after[0];
-    b->state.stamp_us = after[1];
+    b->state.timestamp_us = after[1];
     b->state.batch_next_us = after[2];
     assert_int_equal(txn->state, TXN_PREPARE);
     assert_int_equal(txn->loads[0].state, LOAD_RUNNING);
@@ -151,9 +151,9 @@ static void test_lagging_replica_is_not_in_quorum(void **state)
     struct txn *first = begin(b, "t", "a", false);
     assert_int_equal(state_builder_done(b, first->id, first->loads[0].rowset, 1, 3), 0);
     const struct tablet *tablet = state_builder_find(b, "d", "t")->tablets[0];
-    assert_true(tablet->replicas[2].behind);
-    assert_int_equal(tablet->replicas[2].behind_version, 1);
-    assert_int_equal(tablet_behind(tablet), 4);
+    assert_true(tablet->replicas[2].lagging);
+    assert_int_equal(tablet->replicas[2].first_missing, 1);
+    assert_int_equal(tablet_lagging(tablet), 4);
 
     struct txn *second = begin(b, "t", "b", false);
     assert_int_equal(state_builder_done(b, second->id, second->loads[0].rowset, 1, 5), TG_QUORUM);

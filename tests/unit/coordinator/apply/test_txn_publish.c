@@ -62,9 +62,9 @@ static void test_prev_links_tablet_versions(void **state)
     assert_int_equal(three->publish[1].prev, 0);
     assert_int_equal(table->committed, 3);
     assert_int_equal(table->visible, 0);
-    assert_int_equal(tablet_need(table->tablets[0], 2), 1);
-    assert_int_equal(tablet_need(table->tablets[0], 3), 3);
-    assert_int_equal(tablet_need(table->tablets[2], 3), 0);
+    assert_int_equal(tablet_required_version(table->tablets[0], 2), 1);
+    assert_int_equal(tablet_required_version(table->tablets[0], 3), 3);
+    assert_int_equal(tablet_required_version(table->tablets[2], 3), 0);
 }
 
 static void test_one_version_per_table(void **state)
@@ -151,7 +151,7 @@ static void test_completion_times_are_consecutive(void **state)
     const struct table *table = state_builder_find(b, "d", "t");
     for (int i = 0; i < 3; i++)
         assert_int_equal(table->versions[i].time_us, b->now_us + (uint64_t)i);
-    assert_int_equal(b->state.stamp_us, b->now_us + 2);
+    assert_int_equal(b->state.timestamp_us, b->now_us + 2);
     assert_int_equal(table->row_estimate, 30);
 }
 
@@ -184,9 +184,9 @@ static void test_missed_write_marks_lagging(void **state)
     struct state_builder *b = *state;
     struct txn *txn = committed(b, "t", "a", 3, 6);
     const struct table *table = state_builder_find(b, "d", "t");
-    assert_int_equal(tablet_behind(table->tablets[0]), 1);
-    assert_int_equal(tablet_behind(table->tablets[1]), 1);
-    assert_int_equal(tablet_behind(table->tablets[2]), 0);
+    assert_int_equal(tablet_lagging(table->tablets[0]), 1);
+    assert_int_equal(tablet_lagging(table->tablets[1]), 1);
+    assert_int_equal(tablet_lagging(table->tablets[2]), 0);
     /* The lagging replica does not count. */
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, txn->id, 3), TG_QUORUM);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, txn->id, 6), 0);
@@ -204,7 +204,7 @@ static void test_one_missed_load_marks_lagging(void **state)
         assert_int_equal(state_builder_done(b, txn, b->last.rowset, 1, sealed[i]), 0);
     }
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, txn), 0);
-    assert_int_equal(tablet_behind(state_builder_find(b, "d", "t")->tablets[0]), 2);
+    assert_int_equal(tablet_lagging(state_builder_find(b, "d", "t")->tablets[0]), 2);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, txn, 3), TG_QUORUM);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, txn, 5), 0);
 }
@@ -218,27 +218,27 @@ static void test_failed_publish_marks_lagging(void **state)
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, two->id, 3), 0);
     assert_false(one->confirmed);
     const struct tablet *tablet = state_builder_find(b, "d", "t")->tablets[0];
-    struct command command = {.type = COMMAND_REPLICA_BEHIND};
-    command.behind = (struct command_behind){tablet->id, tablet->replicas[2].node, two->id};
+    struct command command = {.type = COMMAND_REPLICA_LAGGING};
+    command.lagging = (struct command_lagging){tablet->id, tablet->replicas[2].node, two->id};
     assert_int_equal(state_builder_apply(b, &command), 0);
-    assert_int_equal(tablet->replicas[2].behind_version, 2);
+    assert_int_equal(tablet->replicas[2].first_missing, 2);
     /* The transaction is finished, so its leftovers can be collected. */
     assert_true(one->confirmed);
     assert_true(two->confirmed);
     assert_int_equal(b->state.txn_low_water, b->state.next_txn);
     assert_int_equal(state_builder_apply(b, &command), 0);
     assert_true(b->last.repeated);
-    command.behind.txn = one->id;
+    command.lagging.txn = one->id;
     assert_int_equal(state_builder_apply(b, &command), 0);
-    assert_int_equal(tablet->replicas[2].behind_version, 1);
+    assert_int_equal(tablet->replicas[2].first_missing, 1);
 
-    command.behind.node = 77;
+    command.lagging.node = 77;
     assert_int_equal(state_builder_apply(b, &command), TG_NOT_FOUND);
-    command.behind.node = tablet->replicas[1].node;
-    command.behind.txn = 77;
+    command.lagging.node = tablet->replicas[1].node;
+    command.lagging.txn = 77;
     assert_int_equal(state_builder_apply(b, &command), TG_TXN_NOT_FOUND);
     /* A replica cannot lack a version that did not touch its tablet. */
-    command.behind.txn = committed(b, "t", "c", 2, 7)->id;
+    command.lagging.txn = committed(b, "t", "c", 2, 7)->id;
     assert_int_equal(state_builder_apply(b, &command), TG_TXN_STATE);
 }
 
@@ -285,8 +285,8 @@ static void test_dropped_table_does_not_block(void **state)
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, txn->id), 0);
     table_id t = state_builder_find(b, "d", "t")->id;
     assert_int_equal(state_builder_name(b, COMMAND_DROP_TABLE, "d", "t", false, false), 0);
-    assert_true(txn->tables[0].gone);
-    assert_false(txn->tables[1].gone);
+    assert_true(txn->tables[0].dropped);
+    assert_false(txn->tables[1].dropped);
     assert_non_null(catalog_table_by_id(&b->state.catalog, t));
     uint8_t bits[2] = {0, 3};
     struct visible_txn named = {.txn = txn->id, .tablet_count = 2, .confirmed = bits};
@@ -317,13 +317,13 @@ static void test_low_water_stops_at_unfinished(void **state)
     txn_id dead = b->last.txn;
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_ABORT, dead), 0);
     assert_int_equal(b->state.txn_low_water, slow);
-    assert_false(state_staged_is_dead(&b->state, slow, false));
-    assert_true(state_staged_is_dead(&b->state, dead, false));
+    assert_false(state_staged_is_garbage(&b->state, slow, false));
+    assert_true(state_staged_is_garbage(&b->state, dead, false));
     assert_int_equal(state_builder_done(b, slow, rowset, 1, 7), 0);
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, slow), 0);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, slow, 7), 0);
     assert_int_equal(b->state.txn_low_water, b->state.next_txn);
-    assert_true(state_staged_is_dead(&b->state, slow, false));
+    assert_true(state_staged_is_garbage(&b->state, slow, false));
 }
 
 static void test_publishing_list_is_in_commit_order(void **state)

@@ -23,7 +23,7 @@ static void test_lease_starts_with_leadership(void **state)
     assert_true(health_is_alive(&health, 1, 5100));
     assert_false(health_is_alive(&health, 1, 5101));
     struct msg_heartbeat message = {.node = 1, .epoch = 3};
-    assert_int_equal(health_heard(&health, &message, 6000), 0);
+    assert_int_equal(health_record_heartbeat(&health, &message, 6000), 0);
     assert_true(health_is_alive(&health, 1, 11000));
     assert_false(health_is_alive(&health, 1, 11001));
     health_reset(&health, 20000);
@@ -38,9 +38,11 @@ static void test_node_limit(void **state)
     (void)state;
     health_init(&health, 5000, 0);
     for (node_id node = 1; node <= NODES_MAX; node++)
-        assert_int_equal(health_heard(&health, &(struct msg_heartbeat){.node = node}, 1), 0);
-    assert_int_equal(health_heard(&health, &(struct msg_heartbeat){.node = NODES_MAX + 1}, 1),
-                     TG_LIMIT);
+        assert_int_equal(health_record_heartbeat(&health, &(struct msg_heartbeat){.node = node}, 1),
+                         0);
+    assert_int_equal(
+        health_record_heartbeat(&health, &(struct msg_heartbeat){.node = NODES_MAX + 1}, 1),
+        TG_LIMIT);
     health_close(&health);
 }
 
@@ -73,7 +75,7 @@ static void test_heartbeat_reports_dead_transactions(void **state)
     message.live_count = 3;
     message.tablets = (tablet_id[]){tablet, 99999};
     message.tablet_count = 2;
-    assert_int_equal(health_answer(&b.state, &message, false, &reply), 0);
+    assert_int_equal(health_build_response(&b.state, &message, false, &reply), 0);
     /* Staged data below the low-water mark is garbage. An id that was never assigned (99999) is
      * unknown and must be kept. */
     assert_int_equal(reply.dead_count, 2);
@@ -83,12 +85,12 @@ static void test_heartbeat_reports_dead_transactions(void **state)
     assert_int_equal(reply.stopped[0], aborted_request);
     assert_int_equal(reply.dropped_count, 0); /* never assigned */
     assert_int_equal(reply.txn_low_water, running);
-    assert_int_equal(reply.closed_us, b.state.stamp_us);
+    assert_int_equal(reply.closed_us, b.state.timestamp_us);
     msg_heartbeat_reply_close(&reply);
 
     assert_int_equal(state_builder_finish(&b, COMMAND_TXN_ABORT, running), 0);
     assert_int_equal(state_builder_name(&b, COMMAND_DROP_TABLE, "d", "t", false, false), 0);
-    assert_int_equal(health_answer(&b.state, &message, false, &reply), 0);
+    assert_int_equal(health_build_response(&b.state, &message, false, &reply), 0);
     assert_int_equal(reply.dropped_count, 1);
     assert_int_equal(reply.dropped[0], tablet);
     msg_heartbeat_reply_close(&reply);
@@ -117,10 +119,10 @@ static void test_moved_tablet_dropped_only_after_barrier(void **state)
     message.tablets = (tablet_id[]){table->tablets[0]->id, table->tablets[1]->id};
     message.tablet_count = 2;
     assert_true(health_has_retired(&b.state, &message));
-    assert_int_equal(health_answer(&b.state, &message, false, &reply), 0);
+    assert_int_equal(health_build_response(&b.state, &message, false, &reply), 0);
     assert_int_equal(reply.dropped_count, 0);
     msg_heartbeat_reply_close(&reply);
-    assert_int_equal(health_answer(&b.state, &message, true, &reply), 0);
+    assert_int_equal(health_build_response(&b.state, &message, true, &reply), 0);
     assert_int_equal(reply.dropped_count, 1);
     assert_int_equal(reply.dropped[0], table->tablets[away]->id);
     msg_heartbeat_reply_close(&reply);
@@ -134,14 +136,14 @@ static void test_suspect_until_next_heartbeat(void **state)
 
     (void)state;
     health_init(&health, 5000, 1000);
-    health_doubt(&health, 1); /* no effect before the first heartbeat */
+    health_mark_suspect(&health, 1); /* no effect before the first heartbeat */
     assert_true(health_is_reachable(&health, 1, 2000));
-    assert_int_equal(health_heard(&health, &message, 2000), 0);
-    health_doubt(&health, 1);
+    assert_int_equal(health_record_heartbeat(&health, &message, 2000), 0);
+    health_mark_suspect(&health, 1);
     assert_true(health_is_alive(&health, 1, 2100));
     assert_false(health_is_reachable(&health, 1, 2100));
-    assert_int_equal(health_silent_ms(&health, 1, 2100), 100);
-    assert_int_equal(health_heard(&health, &message, 2200), 0);
+    assert_int_equal(health_heartbeat_age_ms(&health, 1, 2100), 100);
+    assert_int_equal(health_record_heartbeat(&health, &message, 2200), 0);
     assert_true(health_is_reachable(&health, 1, 2200));
     assert_false(health_is_reachable(&health, 1, 9000));
     health_close(&health);
@@ -154,11 +156,11 @@ static void test_failed_probes_outweigh_heartbeats(void **state)
 
     (void)state;
     health_init(&health, 5000, 0);
-    health_heard(&health, &heartbeat, 1000);
+    health_record_heartbeat(&health, &heartbeat, 1000);
     assert_false(health_probed(&health, 1, false, 4500)); /* it may simply be down */
-    health_heard(&health, &heartbeat, 4600);
+    health_record_heartbeat(&health, &heartbeat, 4600);
     assert_true(health_probed(&health, 1, false, 4700));
-    health_heard(&health, &heartbeat, 4800);
+    health_record_heartbeat(&health, &heartbeat, 4800);
     assert_true(health_is_alive(&health, 1, 4800));
     assert_false(health_is_online(&health, 1, 4800));
     assert_false(health_is_reachable(&health, 1, 4800));
@@ -166,7 +168,7 @@ static void test_failed_probes_outweigh_heartbeats(void **state)
     assert_true(health_is_online(&health, 1, 4900));
 
     heartbeat.epoch++; /* failures during a restart do not count */
-    health_heard(&health, &heartbeat, 9000);
+    health_record_heartbeat(&health, &heartbeat, 9000);
     assert_false(health_probed(&health, 1, false, 9001));
     health_close(&health);
 }

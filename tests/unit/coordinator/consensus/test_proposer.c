@@ -75,7 +75,7 @@ static void fixture_close(struct fixture *fixture)
 
 static void lead(struct fixture *fixture)
 {
-    proposer_lead(&fixture->proposer, fixture->state.stamp_us, fixture->now);
+    proposer_lead(&fixture->proposer, fixture->state.timestamp_us, fixture->now);
 }
 
 static struct proposer_batch *next(struct fixture *fixture)
@@ -92,7 +92,7 @@ static void apply(struct fixture *fixture, struct proposer_batch *batch)
                                  batch->results, batch->commands.count, &count, &msg),
                      0);
     assert_int_equal(count, batch->commands.count);
-    proposer_applied(&fixture->proposer, batch, fixture->state.stamp_us);
+    proposer_applied(&fixture->proposer, batch, fixture->state.timestamp_us);
 }
 
 static void create_db(struct fixture *fixture, const char *name, struct outcome *outcome)
@@ -164,8 +164,8 @@ static void test_stamps_grow_when_the_clock_jumps_back_and_across_leaders(void *
         assert_true(batch->stamp_us > last);
         last = batch->stamp_us;
         apply(f, batch);
-        assert_true(f->state.stamp_us >= last);
-        last = f->state.stamp_us;
+        assert_true(f->state.timestamp_us >= last);
+        last = f->state.timestamp_us;
         proposer_deliver(&f->proposer);
         assert_int_equal(a.result.err, 0);
         f->now.wall_us -= 300000; /* an operator sets the clock back */
@@ -175,10 +175,10 @@ static void test_stamps_grow_when_the_clock_jumps_back_and_across_leaders(void *
     proposer_lose(&f->proposer);
     struct fixture *other = fixture_open(1);
     other->now.wall_us = 10;
-    proposer_lead(&other->proposer, f->state.stamp_us, other->now);
+    proposer_lead(&other->proposer, f->state.timestamp_us, other->now);
     create_db(other, "x", &a);
     struct proposer_batch *batch = next(other);
-    assert_true(batch->stamp_us > f->state.stamp_us);
+    assert_true(batch->stamp_us > f->state.timestamp_us);
     proposer_failed(&other->proposer, batch);
     fixture_close(other);
     fixture_close(f);
@@ -348,7 +348,7 @@ static void test_a_barrier_that_closes_time_waits_for_it(void **state)
     apply(f, batch);
     proposer_deliver(&f->proposer);
     assert_true(soon.done && soon.err == 0);
-    assert_true(f->state.stamp_us >= closes);
+    assert_true(f->state.timestamp_us >= closes);
 
     outcome_init(&far);
     proposer_add_barrier(&f->proposer, f->now.wall_us + 3600ULL * 1000000, f->now, &far.request);
@@ -381,8 +381,8 @@ static void test_a_window_of_two_sends_a_second_batch_and_tells_in_order(void **
     assert_int_equal(
         batch_apply(&f->state, slice_of(second.data, second.len), two->results, 1, &count, NULL),
         0);
-    proposer_applied(&f->proposer, two, f->state.stamp_us);
-    proposer_applied(&f->proposer, one, f->state.stamp_us);
+    proposer_applied(&f->proposer, two, f->state.timestamp_us);
+    proposer_applied(&f->proposer, one, f->state.timestamp_us);
     proposer_deliver(&f->proposer);
     assert_true(a.turn < b.turn);
     assert_int_equal(a.result.err, 0);

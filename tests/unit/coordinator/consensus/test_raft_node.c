@@ -120,7 +120,7 @@ static void test_a_barrier_closes_time_and_a_follower_refuses(void **state)
     struct consensus_request request = {.done = on_barrier, .data = &cluster};
     consensus_barrier(consensus, closes, &request);
     assert_true(raft_cluster_wait(&cluster, raft_cluster_are_done, 1));
-    assert_true(consensus_state(consensus)->stamp_us >= closes);
+    assert_true(consensus_state(consensus)->timestamp_us >= closes);
 
     for (unsigned i = 0; i < RAFT_CLUSTER_NODES; i++)
         if (&cluster.nodes[i] != raft_cluster_leader(&cluster)) {

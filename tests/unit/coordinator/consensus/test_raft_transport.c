@@ -213,10 +213,10 @@ static void test_wrong_secret(void **state)
     assert_int_equal(fixture.b.status, RAFT_NOCONNECTION);
     assert_null(fixture.b.stream);
     assert_false(fixture.a.done);
-    for (int i = 0; i < TURNS_MAX && raft_transport_stats(fixture.a.transport)->refused_proof == 0;
+    for (int i = 0; i < TURNS_MAX && raft_transport_stats(fixture.a.transport)->refused_auth == 0;
          i++)
         turn(&fixture);
-    assert_int_equal(raft_transport_stats(fixture.a.transport)->refused_proof, 1);
+    assert_int_equal(raft_transport_stats(fixture.a.transport)->refused_auth, 1);
     assert_int_equal(raft_transport_stats(fixture.b.transport)->connect_failed, 1);
     close_both(&fixture);
 }
@@ -289,9 +289,9 @@ static void test_invalid_handshake(void **state)
     const char *garbage = "GET / HTTP/1.1\r\nHost: somewhere\r\n\r\n";
     assert_true(send(fd, garbage, strlen(garbage), MSG_NOSIGNAL) > 0);
     for (int i = 0;
-         i < TURNS_MAX && raft_transport_stats(fixture.a.transport)->refused_garbage == 0; i++)
+         i < TURNS_MAX && raft_transport_stats(fixture.a.transport)->refused_malformed == 0; i++)
         turn(&fixture);
-    assert_int_equal(raft_transport_stats(fixture.a.transport)->refused_garbage, 1);
+    assert_int_equal(raft_transport_stats(fixture.a.transport)->refused_malformed, 1);
     /* The server closes the connection. */
     char bytes[256];
     ssize_t n;
@@ -379,10 +379,10 @@ static void test_pending_connection_limit(void **state)
     open_both(&fixture, "secret", "secret");
     for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++)
         fds[i] = dial(raft_transport_port(fixture.a.transport));
-    for (int i = 0; i < TURNS_MAX && raft_transport_stats(fixture.a.transport)->refused_crowd < 5;
+    for (int i = 0; i < TURNS_MAX && raft_transport_stats(fixture.a.transport)->refused_limit < 5;
          i++)
         turn(&fixture);
-    assert_int_equal(raft_transport_stats(fixture.a.transport)->refused_crowd, 5);
+    assert_int_equal(raft_transport_stats(fixture.a.transport)->refused_limit, 5);
     for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++)
         close(fds[i]);
     close_both(&fixture);

@@ -17,7 +17,7 @@ static struct coordinators list_of(uint32_t count)
 
     for (uint32_t i = 0; i < count; i++) {
         list.list[i].id = i + 1;
-        list.list[i].standing = COORDINATOR_VOTES;
+        list.list[i].status = COORDINATOR_VOTING;
     }
     return list;
 }
@@ -60,7 +60,7 @@ static void test_founders_are_written_down_in_the_order_of_ids(void **state)
     servers.list[0].id = 3;
     servers.list[2].id = 1;
     expect(&list, &servers,
-           (struct members_plan){MEMBERS_PROPOSE, 1, COMMAND_COORDINATOR_FOUND, 0});
+           (struct members_plan){MEMBERS_PROPOSE, 1, COMMAND_COORDINATOR_BOOTSTRAP, 0});
 }
 
 static void test_one_that_joins_goes_through_its_roles(void **state)
@@ -70,7 +70,7 @@ static void test_one_that_joins_goes_through_its_roles(void **state)
     struct consensus_server *fourth = &servers.list[3];
 
     (void)state;
-    list.list[3].standing = COORDINATOR_JOINS;
+    list.list[3].status = COORDINATOR_JOINING;
     expect(&list, &servers, (struct members_plan){MEMBERS_STEP, 4, 0, CONSENSUS_STEP_ADD});
     servers.count = 4;
     *fourth = (struct consensus_server){4, CONSENSUS_SPARE, 0};
@@ -82,7 +82,7 @@ static void test_one_that_joins_goes_through_its_roles(void **state)
     fourth->match_index++;
     expect(&list, &servers,
            (struct members_plan){MEMBERS_PROPOSE, 4, COMMAND_COORDINATOR_PROMOTE, 0});
-    list.list[3].standing = COORDINATOR_VOTES;
+    list.list[3].status = COORDINATOR_VOTING;
     expect(&list, &servers, (struct members_plan){MEMBERS_STEP, 4, 0, CONSENSUS_STEP_VOTER});
     fourth->role = CONSENSUS_VOTER;
     expect(&list, &servers, (struct members_plan){.act = MEMBERS_REST});
@@ -94,7 +94,7 @@ static void test_one_that_leaves_is_removed_and_then_forgotten(void **state)
     struct consensus_servers servers = voters_of(3);
 
     (void)state;
-    list.list[2].standing = COORDINATOR_LEAVES;
+    list.list[2].status = COORDINATOR_LEAVING;
     expect(&list, &servers, (struct members_plan){MEMBERS_STEP, 3, 0, CONSENSUS_STEP_REMOVE});
     servers.count = 2;
     expect(&list, &servers, (struct members_plan){MEMBERS_PROPOSE, 3, COMMAND_COORDINATOR_GONE, 0});
@@ -106,7 +106,7 @@ static void test_a_leader_that_leaves_lets_another_lead_first(void **state)
     struct consensus_servers servers = voters_of(3);
 
     (void)state;
-    list.list[0].standing = COORDINATOR_LEAVES;
+    list.list[0].status = COORDINATOR_LEAVING;
     expect(&list, &servers, (struct members_plan){.act = MEMBERS_TRANSFER, .id = 1});
 }
 
@@ -116,7 +116,7 @@ static void test_nothing_is_begun_while_a_change_is_under_way(void **state)
     struct consensus_servers servers = voters_of(3);
 
     (void)state;
-    list.list[2].standing = COORDINATOR_LEAVES;
+    list.list[2].status = COORDINATOR_LEAVING;
     servers.changing = true;
     expect(&list, &servers, (struct members_plan){.act = MEMBERS_REST});
 }
@@ -156,11 +156,11 @@ static void test_an_empty_directory_starts_only_if_the_log_admitted_it(void **st
     assert_int_equal(members_may_start(&list, 3, 7, &msg), MEMBERS_ENTRY_REFUSED);
     assert_non_null(strstr(msg.text, "the next free one is 4"));
     list = list_of(4);
-    list.list[3].standing = COORDINATOR_JOINS;
+    list.list[3].status = COORDINATOR_JOINING;
     list.list[3].nonce = 7;
     assert_int_equal(members_may_start(&list, 4, 7, &msg), MEMBERS_ENTRY_START);
     assert_int_equal(members_may_start(&list, 4, 8, &msg), MEMBERS_ENTRY_REFUSED);
-    list.list[3].standing = COORDINATOR_VOTES; /* its log was lost: it may have voted with it */
+    list.list[3].status = COORDINATOR_VOTING; /* its log was lost: it may have voted with it */
     assert_int_equal(members_may_start(&list, 4, 7, &msg), MEMBERS_ENTRY_REFUSED);
     list.count = 3; /* dropped */
     assert_int_equal(members_may_start(&list, 4, 7, &msg), MEMBERS_ENTRY_REFUSED);

@@ -199,7 +199,7 @@ static void test_placement_on_live_nodes(void **state)
     struct msg_heartbeat message = {.node = 2};
 
     fake_clock_advance_ms(&f->scene.clock, 6000);
-    health_heard(&f->health, &message, clock_monotonic_ms(&f->scene.clock.clock));
+    health_record_heartbeat(&f->health, &message, clock_monotonic_ms(&f->scene.clock.clock));
     statement(f, "CREATE TABLE x (k INT) DISTRIBUTED BY HASH(k) BUCKETS 4 "
                  "PROPERTIES(\"replication_num\" = \"1\")");
     const struct table *table = coordinator_scene_table(&f->scene, "x");
@@ -353,7 +353,7 @@ static void test_health_and_cluster(void **state)
     struct msg_heartbeat message = {.node = 3};
 
     fake_clock_advance_ms(&f->scene.clock, 5001);
-    health_heard(&f->health, &message, clock_monotonic_ms(&f->scene.clock.clock));
+    health_record_heartbeat(&f->health, &message, clock_monotonic_ms(&f->scene.clock.clock));
     expect(f, QUERY_HEALTH, "", "", "", "{\"online_backend_num\":1,\"total_backend_num\":3}");
     expect_part(f, QUERY_CLUSTER, "", "", "\"db\":\"d\",\"table\":\"t\"");
     expect_part(f, QUERY_CLUSTER, "", "", "\"leader\":1");
@@ -390,7 +390,7 @@ static void test_timeline_filters(void **state)
     struct fixture *f = *state;
 
     make_visible(f, coordinator_scene_load(&f->scene, 1, "first", LOAD_FINISH_COMMIT));
-    uint64_t middle = fake_consensus_state(f->scene.fake)->stamp_us;
+    uint64_t middle = fake_consensus_state(f->scene.fake)->timestamp_us;
     fake_clock_advance_ms(&f->scene.clock, 1000);
     make_visible(f, coordinator_scene_load(&f->scene, 2, "second", LOAD_FINISH_COMMIT));
     char text[128];

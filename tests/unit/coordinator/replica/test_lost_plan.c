@@ -90,7 +90,7 @@ static void reply_cloned(struct fixture *f, node_id node, version_t bound)
 {
     struct clone_wait wait = f->participants.cloned[node];
     struct msg_clone_reply reply = {
-        .state = CLONE_DONE, .bound = bound, .proven = wait.message.prove};
+        .state = CLONE_DONE, .bound = bound, .verified = wait.message.verify_to};
 
     assert_non_null(wait.done);
     f->participants.cloned[node].done = NULL;
@@ -122,7 +122,7 @@ static void rejoin(struct fixture *f, node_id node)
     struct command command = {.type = COMMAND_MEMBER_REJOIN};
     struct msg_register *message = &command.member.message;
 
-    message->wanted = node;
+    message->requested_id = node;
     message->new_nonce = ++f->nonce;
     snprintf(message->node_uuid, sizeof message->node_uuid, "uuid-%lu", (unsigned long)f->nonce);
     snprintf(message->http, sizeof message->http, "127.0.0.1:1");
@@ -214,7 +214,7 @@ static void test_unbound_version_lost_after_all_report(void **state)
     is_refused(&f, "whether it has version 2");
     reply_published(&f, 1, PUBLISH_MISSING);
     reply_published(&f, 2, PUBLISH_MISSING);
-    reply_published(&f, 3, PUBLISH_BEHIND); /* it cannot know yet */
+    reply_published(&f, 3, PUBLISH_LAGGING); /* it cannot know yet */
     is_refused(&f, "participant 3");
     tick(&f);
     reply_published(&f, 3, PUBLISH_MISSING);
@@ -281,14 +281,14 @@ static void test_loss_invalidates_verification(void **state)
         reply_cloned(&f, node, 2);
     for (unsigned i = 0; i < 100 && f.participants.cloned[1].done == NULL; i++)
         tick(&f);
-    assert_int_equal(tablet_behind(tablet_of(&f)), 7);
+    assert_int_equal(tablet_lagging(tablet_of(&f)), 7);
     for (node_id node = 1; node <= NODES; node++) {
-        assert_true(f.participants.cloned[node].message.catching);
+        assert_true(f.participants.cloned[node].message.catching_up);
         assert_int_equal(f.participants.cloned[node].message.missed, 1);
         reply_cloned(&f, node, 1);
     }
     tick(&f);
-    assert_int_equal(tablet_behind(tablet_of(&f)), 0);
+    assert_int_equal(tablet_lagging(tablet_of(&f)), 0);
     close_all(&f);
 }
 

@@ -73,10 +73,10 @@ static void heal(struct fixture *f, node_id node)
     for (uint32_t i = 0; i < table->bucket_count; i++) {
         if (tablet_joining(table->tablets[i]) == 0)
             continue;
-        struct command command = {.type = COMMAND_REPLICA_CATCH,
+        struct command command = {.type = COMMAND_REPLICA_CATCH_UP,
                                   .replica = {table->tablets[i]->id, node, 0}};
         assert_int_equal(fake_consensus_do(f->scene.fake, &command).err, 0);
-        command = state_builder_replica_command(COMMAND_REPLICA_PROVEN, table->tablets[i], node, 0);
+        command = state_builder_replica_command(COMMAND_REPLICA_VERIFY, table->tablets[i], node, 0);
         assert_int_equal(fake_consensus_do(f->scene.fake, &command).err, 0);
     }
 }
@@ -101,15 +101,16 @@ static void test_new_participant_balanced(void **state)
     for (int i = 0; i < 40; i++) {
         struct msg_heartbeat message = {.epoch = 1};
         for (message.node = 1; message.node <= 4; message.node++)
-            assert_int_equal(
-                health_heard(&f->health, &message, clock_monotonic_ms(&f->scene.clock.clock)), 0);
+            assert_int_equal(health_record_heartbeat(&f->health, &message,
+                                                     clock_monotonic_ms(&f->scene.clock.clock)),
+                             0);
         move_daemon_run(f->daemon);
         fake_consensus_run(f->scene.fake);
         heal(f, 4);
         fake_clock_advance_ms(&f->scene.clock, MOVE_PLAN_MS);
     }
-    assert_in_range(move_replicas(coordinator_scene_state(&f->scene), 4), 4, 5);
-    assert_int_equal(coordinator_scene_state(&f->scene)->catalog.behind_count, 0);
+    assert_in_range(move_replica_count(coordinator_scene_state(&f->scene), 4), 4, 5);
+    assert_int_equal(coordinator_scene_state(&f->scene)->catalog.lagging_count, 0);
 }
 
 static void test_follower_idle(void **state)
@@ -140,7 +141,7 @@ static void test_dropped_node_evicted_from_health(void **state)
     struct fixture *f = *state;
     struct msg_heartbeat message = {.node = 77, .epoch = 1};
 
-    assert_int_equal(health_heard(&f->health, &message, 0), 0);
+    assert_int_equal(health_record_heartbeat(&f->health, &message, 0), 0);
     move_daemon_run(f->daemon);
     assert_null(health_find(&f->health, 77));
 }

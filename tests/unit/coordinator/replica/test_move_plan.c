@@ -71,7 +71,7 @@ static void advance(struct fixture *f, uint64_t ms, node_id silent)
         struct msg_heartbeat message = {.node = f->b.state.members.list[i].node, .epoch = 1};
 
         if (message.node != silent)
-            assert_int_equal(health_heard(&f->health, &message, f->now_ms), 0);
+            assert_int_equal(health_record_heartbeat(&f->health, &message, f->now_ms), 0);
     }
 }
 
@@ -93,8 +93,8 @@ static int apply_step(struct fixture *f, const struct move_step *step)
     int err = state_builder_apply(&f->b, &command);
 
     if (err == 0 && step->action == MOVE_ADD) {
-        apply_replica(f, COMMAND_REPLICA_CATCH, tablet, step->node);
-        apply_replica(f, COMMAND_REPLICA_PROVEN, tablet, step->node);
+        apply_replica(f, COMMAND_REPLICA_CATCH_UP, tablet, step->node);
+        apply_replica(f, COMMAND_REPLICA_VERIFY, tablet, step->node);
     }
     return err;
 }
@@ -122,7 +122,7 @@ static unsigned settle(struct fixture *f, node_id silent)
             steps++;
             const struct tablet *tablet = f->steps[i].tablet;
             assert_true(f->steps[i].reason == MOVE_MISSING ||
-                        __builtin_popcount(tablet_good(tablet)) >= tablet->table->replication);
+                        __builtin_popcount(tablet_healthy(tablet)) >= tablet->table->replication);
         }
     }
     fail_msg("the plan does not converge");
@@ -163,7 +163,7 @@ static void test_new_participants_balanced(void **state)
     for (node_id node = 1; node <= 5; node++) {
         assert_int_equal(replicas(f, "t", node), 12);
         assert_in_range(replicas(f, "u", node), 1, 2);
-        uint32_t all = move_replicas(&f->b.state, node);
+        uint32_t all = move_replica_count(&f->b.state, node);
         least = all < least ? all : least;
         most = all > most ? all : most;
     }
@@ -215,7 +215,7 @@ static void test_drain(void **state)
     state_builder_members(&f->b, 4, 4);
     drain(f, 2, true);
     assert_true(settle(f, 0) > 0);
-    assert_int_equal(move_replicas(&f->b.state, 2), 0);
+    assert_int_equal(move_replica_count(&f->b.state, 2), 0);
     for (node_id node = 1; node <= 4; node++)
         assert_int_equal(replicas(f, "t", node), node == 2 ? 0 : 12);
     assert_int_equal(settle(f, 0), 0);
@@ -232,7 +232,7 @@ static void test_no_target_no_move(void **state)
     table(f, "t", 4, 2);
     drain(f, 3, true);
     settle(f, 0);
-    assert_int_equal(move_replicas(&f->b.state, 3), 0);
+    assert_int_equal(move_replica_count(&f->b.state, 3), 0);
     struct member *member = (struct member *)members_find(&f->b.state.members, 2);
     member->draining = true; /* the command would be refused */
     advance(f, 100, 0);
@@ -258,7 +258,7 @@ static void test_dead_node_replaced(void **state)
     assert_int_equal(f->count, 0); /* never */
     f->options.replace_dead_ms = REPLACE_MS;
     assert_int_equal(settle(f, 1), 12);
-    assert_int_equal(move_replicas(&f->b.state, 1), 0);
+    assert_int_equal(move_replica_count(&f->b.state, 1), 0);
     assert_int_equal(replicas(f, "t", 4), 6);
 }
 
@@ -319,7 +319,7 @@ static void test_open_txn_blocks_removal(void **state)
     assert_int_equal(replicas(f, "u", 2), 0);
     assert_int_equal(state_builder_finish(&f->b, COMMAND_TXN_ABORT, txn), 0);
     assert_int_equal(settle(f, 0), 1);
-    assert_int_equal(move_replicas(&f->b.state, 2), 0);
+    assert_int_equal(move_replica_count(&f->b.state, 2), 0);
 }
 
 static void test_full_node_not_target(void **state)
@@ -332,7 +332,7 @@ static void test_full_node_not_target(void **state)
     advance(f, 100, 0);
     struct msg_heartbeat full = {
         .node = 4, .epoch = 1, .disk_free_bytes = 5, .disk_total_bytes = 100};
-    assert_int_equal(health_heard(&f->health, &full, f->now_ms), 0);
+    assert_int_equal(health_record_heartbeat(&f->health, &full, f->now_ms), 0);
     plan(f);
     assert_int_equal(f->count, 0);
 }
@@ -373,7 +373,7 @@ static void test_excluded_target_backs_off(void **state)
     }
     health_exclude_target(&f->health, 4, "test", f->now_ms);
     struct msg_heartbeat restarted = {.node = 4, .epoch = 2};
-    assert_int_equal(health_heard(&f->health, &restarted, f->now_ms), 0);
+    assert_int_equal(health_record_heartbeat(&f->health, &restarted, f->now_ms), 0);
     assert_null(health_target_error(&f->health, 4, f->now_ms));
 }
 

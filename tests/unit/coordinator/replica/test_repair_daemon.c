@@ -65,7 +65,7 @@ static void respond(struct fixture *f, int err, enum clone_state state, version_
     struct call call = take(f);
     struct msg_clone_reply reply = {.state = state,
                                     .bound = bound,
-                                    .proven = call.message.prove,
+                                    .verified = call.message.verify_to,
                                     .err = state == CLONE_FAILED ? TG_IO : 0};
     const struct tablet *tablet =
         catalog_tablet(&consensus_state(f->scene.consensus)->catalog, call.message.tablet);
@@ -89,8 +89,9 @@ static void heartbeat(struct fixture *f, node_id first, node_id last)
     for (node_id node = first; node <= last; node++) {
         struct msg_heartbeat message = {.node = node, .epoch = 1};
 
-        assert_int_equal(
-            health_heard(&f->health, &message, clock_monotonic_ms(&f->scene.clock.clock)), 0);
+        assert_int_equal(health_record_heartbeat(&f->health, &message,
+                                                 clock_monotonic_ms(&f->scene.clock.clock)),
+                         0);
     }
 }
 
@@ -116,7 +117,7 @@ static int teardown(void **state)
 
     repair_daemon_close(f->daemon);
     while (f->participants.count > 0) /* late responses are ignored */
-        respond(f, TG_CANCELED, CLONE_UNDER_WAY, 0);
+        respond(f, TG_CANCELED, CLONE_RUNNING, 0);
     health_close(&f->health);
     coordinator_scene_close(&f->scene);
     free(f);
@@ -154,20 +155,20 @@ static void test_repair_sequence(void **state)
     const struct msg_clone *order = &f->participants.calls[0].message;
     assert_int_equal(order->node, 2);
     assert_int_equal(order->tablet, tablet_of(f, 0)->id);
-    assert_int_equal(order->lacks, 2);
+    assert_int_equal(order->check_from, 2);
     uint64_t round = order->round;
     assert_int_equal(repair_daemon_active(f->daemon), 1);
     /* Still running: polled again later with the same round number. */
-    respond(f, 0, CLONE_UNDER_WAY, 0);
+    respond(f, 0, CLONE_RUNNING, 0);
     tick(f, 1);
     assert_int_equal(f->participants.count, 0);
     tick(f, REPAIR_POLL_MS_MIN);
     assert_int_equal(f->participants.calls[0].message.round, round);
     respond(f, 0, CLONE_DONE, 2);
     tick(f, 1);
-    assert_true(replica_of(f, 0, 2)->catching);
+    assert_true(replica_of(f, 0, 2)->catching_up);
     tick(f, 1);
-    assert_false(replica_of(f, 0, 2)->behind);
+    assert_false(replica_of(f, 0, 2)->lagging);
     assert_int_equal(repair_daemon_active(f->daemon), 0);
     tick(f, REPAIR_PLAN_MS);
     assert_int_equal(f->participants.count, 0);
@@ -182,14 +183,14 @@ static void test_gap_needs_another_round(void **state)
     tick(f, REPAIR_PLAN_MS);
     respond(f, 0, CLONE_DONE, 1);
     tick(f, 1); /* CATCH; version 2 is still missing */
-    assert_true(replica_of(f, 0, 2)->catching);
-    assert_int_equal(replica_of(f, 0, 2)->missed_version, 2);
+    assert_true(replica_of(f, 0, 2)->catching_up);
+    assert_int_equal(replica_of(f, 0, 2)->last_missing, 2);
     tick(f, 1);
     assert_int_equal(f->participants.count, 1);
-    assert_int_equal(f->participants.calls[0].message.lacks, 0); /* already verified */
+    assert_int_equal(f->participants.calls[0].message.check_from, 0); /* already verified */
     respond(f, 0, CLONE_DONE, 2);
     tick(f, 1);
-    assert_false(replica_of(f, 0, 2)->behind);
+    assert_false(replica_of(f, 0, 2)->lagging);
 }
 
 static void test_failure_retried_with_other_source(void **state)
@@ -233,7 +234,7 @@ static void test_dead_node_skipped(void **state)
     assert_int_equal(f->participants.count, 1);
     assert_int_equal(f->participants.calls[0].message.source, 1);
     /* The node dies during a round, which must free its clone slot. */
-    respond(f, 0, CLONE_UNDER_WAY, 0);
+    respond(f, 0, CLONE_RUNNING, 0);
     fake_clock_advance_ms(&f->scene.clock, LEASE_MS + 1);
     heartbeat(f, 1, 1);
     tick(f, 1);
@@ -278,22 +279,23 @@ static void test_no_healthy_replica(void **state)
 static void test_reported_corruption_repaired(void **state)
 {
     struct fixture *f = *state;
-    struct msg_heartbeat message = {.node = 3, .epoch = 1, .damaged_count = 3};
+    struct msg_heartbeat message = {.node = 3, .epoch = 1, .corrupt_count = 3};
 
-    message.damaged = calloc(3, sizeof *message.damaged);
-    message.damaged[0] = (struct damaged_version){tablet_of(f, 1)->id, 1};
-    message.damaged[1] = (struct damaged_version){4711, 1};                 /* unknown tablet */
-    message.damaged[2] = (struct damaged_version){tablet_of(f, 0)->id, 77}; /* unknown version */
-    assert_int_equal(health_heard(&f->health, &message, clock_monotonic_ms(&f->scene.clock.clock)),
-                     0);
+    message.corrupt = calloc(3, sizeof *message.corrupt);
+    message.corrupt[0] = (struct corrupt_version){tablet_of(f, 1)->id, 1};
+    message.corrupt[1] = (struct corrupt_version){4711, 1};                 /* unknown tablet */
+    message.corrupt[2] = (struct corrupt_version){tablet_of(f, 0)->id, 77}; /* unknown version */
+    assert_int_equal(
+        health_record_heartbeat(&f->health, &message, clock_monotonic_ms(&f->scene.clock.clock)),
+        0);
     tick(f, REPAIR_PLAN_MS);
-    assert_true(replica_of(f, 1, 3)->behind);
-    assert_false(replica_of(f, 0, 3)->behind);
-    assert_int_equal(replica_of(f, 1, 3)->behind_version, 1);
+    assert_true(replica_of(f, 1, 3)->lagging);
+    assert_false(replica_of(f, 0, 3)->lagging);
+    assert_int_equal(replica_of(f, 1, 3)->first_missing, 1);
     tick(f, REPAIR_PLAN_MS);
     assert_int_equal(f->participants.count, 1);
     assert_int_equal(f->participants.calls[0].message.node, 3);
-    assert_int_equal(f->participants.calls[0].message.lacks, 1);
+    assert_int_equal(f->participants.calls[0].message.check_from, 1);
 }
 
 /* A follower does nothing, and a new leader picks up the work. */
@@ -383,7 +385,7 @@ static void test_empty_table_replica_heals(void **state)
     tick(&f, 1);
     tick(&f, 1);
     assert_int_equal(f.participants.count, 0);
-    assert_false(replica_of(&f, 0, node)->behind);
+    assert_false(replica_of(&f, 0, node)->lagging);
     assert_int_equal(tablet_joining(tablet_of(&f, 0)), 0);
     repair_daemon_close(f.daemon);
     health_close(&f.health);
@@ -400,7 +402,7 @@ static void test_readded_replica_restarts_round(void **state)
     tablet_of(f, 0)->generation++; /* as COMMAND_REPLICA_ADD does */
     respond(f, 0, CLONE_DONE, 2);
     tick(f, 1);
-    assert_false(replica_of(f, 0, 2)->catching);
+    assert_false(replica_of(f, 0, 2)->catching_up);
     assert_int_equal(f->participants.count, 1); /* another round */
 }
 

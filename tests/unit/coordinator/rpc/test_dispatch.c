@@ -108,7 +108,7 @@ static void test_follower_serves_status(void **state)
     assert_int_equal(reply.leader, 2);
     assert_string_equal(reply.leader_rpc, "127.0.0.1:9021");
     assert_string_equal(reply.leader_http, "127.0.0.1:8031");
-    assert_int_equal(reply.phase, STATUS_SERVES);
+    assert_int_equal(reply.phase, STATUS_SERVING);
     assert_string_equal(reply.cluster_uuid, coordinator_scene_state(&f->scene)->cluster_uuid);
 }
 
@@ -178,7 +178,7 @@ static void test_heartbeat_epoch(void **state)
     call(f, MSG_HEARTBEAT, &header);
     assert_int_equal(f->err, 0);
     assert_int_equal(msg_heartbeat_reply_decode(reply_header(f), &reply), 0);
-    assert_int_equal(reply.closed_us, coordinator_scene_state(&f->scene)->stamp_us);
+    assert_int_equal(reply.closed_us, coordinator_scene_state(&f->scene)->timestamp_us);
     msg_heartbeat_reply_close(&reply);
     assert_non_null(health_find(&f->health, 2));
     message.epoch += 100;
@@ -278,7 +278,7 @@ static void test_local_read_skips_barrier(void **state)
 static void test_historical_read_skips_barrier(void **state)
 {
     struct fixture *f = *state;
-    uint64_t closed = coordinator_scene_state(&f->scene)->stamp_us;
+    uint64_t closed = coordinator_scene_state(&f->scene)->timestamp_us;
 
     read_at(f, (struct read_bound){READ_VERSION, 0}, false);
     assert_int_equal(f->responses, 1);
@@ -306,7 +306,7 @@ static void test_read_closes_timestamp(void **state)
     fake_consensus_run(f->scene.fake);
     assert_int_equal(f->responses, 1);
     assert_int_equal(f->err, 0);
-    assert_true(coordinator_scene_state(&f->scene)->stamp_us >= now + 3000);
+    assert_true(coordinator_scene_state(&f->scene)->timestamp_us >= now + 3000);
 }
 
 static void test_near_future_read_waits(void **state)

@@ -117,8 +117,9 @@ static void expire_lease(struct fixture *f, node_id silent)
         struct msg_heartbeat message = {.node = node, .epoch = 1};
 
         if (node != silent)
-            assert_int_equal(
-                health_heard(&f->health, &message, clock_monotonic_ms(&f->scene.clock.clock)), 0);
+            assert_int_equal(health_record_heartbeat(&f->health, &message,
+                                                     clock_monotonic_ms(&f->scene.clock.clock)),
+                             0);
     }
 }
 

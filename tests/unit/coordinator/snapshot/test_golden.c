@@ -63,9 +63,9 @@ static void run_transactions(struct state_builder *b)
     assert_int_equal(state_builder_failed(b, b->last.txn, b->last.rowset, "sender is gone"), 0);
     assert_int_equal(state_builder_begin(b, 3, "d", "t", "stopped", false), 0);
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_ABORT, b->last.txn), 0);
-    struct command behind = {.type = COMMAND_REPLICA_BEHIND};
+    struct command behind = {.type = COMMAND_REPLICA_LAGGING};
     const struct tablet *tablet = state_builder_find(b, "d", "t")->tablets[1];
-    behind.behind = (struct command_behind){tablet->id, tablet->replicas[2].node, second};
+    behind.lagging = (struct command_lagging){tablet->id, tablet->replicas[2].node, second};
     assert_int_equal(state_builder_apply(b, &behind), 0);
     struct command fence = {.type = COMMAND_LOAD_FAILED};
     fence.load_failed.key = (struct request_key){1, state_builder_epoch(b, 1), 4711};
@@ -74,25 +74,25 @@ static void run_transactions(struct state_builder *b)
     assert_int_equal(state_builder_name(b, COMMAND_DROP_TABLE, "d", "u", false, false), 0);
     assert_int_equal(state_builder_name(b, COMMAND_DROP_DB, "e", NULL, false, false), 0);
     state_builder_elapse(b, UINT64_C(13) * 3600 * 1000);
-    assert_int_equal(state_builder_forget(b, first), 0);
+    assert_int_equal(state_builder_evict(b, first), 0);
 }
 
 static void run_repair(struct state_builder *b)
 {
-    const enum command_type types[] = {COMMAND_REPLICA_LACKS, COMMAND_REPLICA_CATCH,
-                                       COMMAND_REPLICA_PROVEN, COMMAND_REPLICA_LACKS,
-                                       COMMAND_REPLICA_CATCH};
+    const enum command_type types[] = {COMMAND_REPLICA_LACKS, COMMAND_REPLICA_CATCH_UP,
+                                       COMMAND_REPLICA_VERIFY, COMMAND_REPLICA_LACKS,
+                                       COMMAND_REPLICA_CATCH_UP};
     const struct tablet *tablet = state_builder_find(b, "d", "t")->tablets[0];
     for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
         version_t version = types[i] == COMMAND_REPLICA_LACKS    ? 1
-                            : types[i] == COMMAND_REPLICA_PROVEN ? 3
+                            : types[i] == COMMAND_REPLICA_VERIFY ? 3
                                                                  : 0;
         struct command command =
             state_builder_replica_command(types[i], tablet, tablet->replicas[1].node, version);
         assert_int_equal(state_builder_apply(b, &command), 0);
     }
-    assert_int_equal(tablet_catching(tablet), 2);
-    assert_int_equal(tablet_behind(state_builder_find(b, "d", "t")->tablets[1]), 4);
+    assert_int_equal(tablet_catching_up(tablet), 2);
+    assert_int_equal(tablet_lagging(state_builder_find(b, "d", "t")->tablets[1]), 4);
 }
 
 static void run_statements(struct state_builder *b)
@@ -111,9 +111,9 @@ static void run_coordinators(struct state_builder *b)
     const struct {
         enum command_type type;
         uint64_t id;
-    } steps[] = {{COMMAND_COORDINATOR_FOUND, 1}, {COMMAND_COORDINATOR_FOUND, 2},
-                 {COMMAND_COORDINATOR_ADD, 3},   {COMMAND_COORDINATOR_PROMOTE, 3},
-                 {COMMAND_COORDINATOR_DROP, 2},  {COMMAND_COORDINATOR_GONE, 2},
+    } steps[] = {{COMMAND_COORDINATOR_BOOTSTRAP, 1}, {COMMAND_COORDINATOR_BOOTSTRAP, 2},
+                 {COMMAND_COORDINATOR_ADD, 3},       {COMMAND_COORDINATOR_PROMOTE, 3},
+                 {COMMAND_COORDINATOR_DROP, 2},      {COMMAND_COORDINATOR_GONE, 2},
                  {COMMAND_COORDINATOR_ADD, 5}};
     for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
         struct command command = {.type = steps[i].type};
@@ -121,7 +121,7 @@ static void run_coordinators(struct state_builder *b)
         coordinator->id = steps[i].id;
         if (steps[i].type == COMMAND_COORDINATOR_ADD)
             coordinator->nonce = 4711;
-        if (steps[i].type == COMMAND_COORDINATOR_FOUND ||
+        if (steps[i].type == COMMAND_COORDINATOR_BOOTSTRAP ||
             steps[i].type == COMMAND_COORDINATOR_ADD) {
             snprintf(coordinator->raft, ADDRESS_BYTES, "10.0.0.%u:9010", (unsigned)steps[i].id);
             snprintf(coordinator->rpc, ADDRESS_BYTES, "10.0.0.%u:9020", (unsigned)steps[i].id);
@@ -135,31 +135,31 @@ static void run_coordinators(struct state_builder *b)
 static void run_data_loss(struct state_builder *b)
 {
     struct tablet *tablet = state_builder_find(b, "d", "t")->tablets[0];
-    struct command command = {.type = COMMAND_REPLICA_PROVEN};
-    command.proven = (struct command_proven){.tablet = tablet->id,
+    struct command command = {.type = COMMAND_REPLICA_VERIFY};
+    command.verify = (struct command_verify){.tablet = tablet->id,
                                              .node = tablet->replicas[1].node,
                                              .bound = 4,
                                              .version = 3,
                                              .chain = tablet->replicas[1].missed_chain};
     assert_int_equal(state_builder_apply(b, &command), 0);
-    assert_int_equal(tablet_behind(tablet), 0);
+    assert_int_equal(tablet_lagging(tablet), 0);
     assert_int_equal(state_builder_begin(b, 2, "d", "t", "half lost", false), 0);
     assert_int_equal(state_builder_done(b, b->last.txn, b->last.rowset, 3, 7), 0);
     for (unsigned i = 0; i < 3; i++) {
         command = (struct command){.type = COMMAND_MEMBER_REJOIN};
         struct msg_register *message = &command.member.message;
-        message->wanted = tablet->replicas[i].node;
+        message->requested_id = tablet->replicas[i].node;
         message->new_nonce = 900 + i;
         snprintf(message->node_uuid, UUID_BYTES, "new-%u", i);
         snprintf(message->rpc, ADDRESS_BYTES, "127.0.0.1:%u", 9000 + i);
         assert_int_equal(state_builder_apply(b, &command), 0);
     }
-    assert_int_equal(tablet_behind(tablet), 7);
+    assert_int_equal(tablet_lagging(tablet), 7);
     command = (struct command){.type = COMMAND_DECLARE_LOST};
     command.lost = (struct command_lost){.tablet = tablet->id, .kept = 4};
     assert_int_equal(state_builder_apply(b, &command), 0);
     assert_true(tablet->table->versions[4].lost);
-    command = (struct command){.type = COMMAND_REPLICA_CATCH};
+    command = (struct command){.type = COMMAND_REPLICA_CATCH_UP};
     command.replica = (struct command_replica){.tablet = tablet->id, .node = 1};
     assert_int_equal(state_builder_apply(b, &command), 0);
 }
@@ -182,10 +182,10 @@ static void run_moves(struct state_builder *b)
     node_id old = tablet->replicas[1].node;
     node_id next = tablet_slot(tablet, 6) < 0 ? 6 : 5;
     move(b, COMMAND_REPLICA_ADD, tablet, next);
-    struct command command = {.type = COMMAND_REPLICA_CATCH};
+    struct command command = {.type = COMMAND_REPLICA_CATCH_UP};
     command.replica = (struct command_replica){tablet->id, next, 0};
     assert_int_equal(state_builder_apply(b, &command), 0);
-    command = state_builder_replica_command(COMMAND_REPLICA_PROVEN, tablet, next, 1);
+    command = state_builder_replica_command(COMMAND_REPLICA_VERIFY, tablet, next, 1);
     assert_int_equal(state_builder_apply(b, &command), 0);
     move(b, COMMAND_REPLICA_REMOVE, tablet, old);
     assert_int_equal(tablet->replicas[1].node, 0);

@@ -66,7 +66,7 @@ static void test_round_trip(void **unused)
     assert_int_equal(state_hash(&b.state), hash);
     assert_int_equal(b.state.limits.label_keep_ms, 99);
     assert_int_equal(b.state.elapsed_ms, before.elapsed_ms);
-    assert_int_equal(b.state.stamp_us, before.stamp_us);
+    assert_int_equal(b.state.timestamp_us, before.timestamp_us);
     assert_int_equal(b.state.txn_low_water, before.txn_low_water);
     assert_int_equal(b.state.txns.finished_bytes, before.txns.finished_bytes);
     assert_int_equal(b.state.txns.fence_count, 1);

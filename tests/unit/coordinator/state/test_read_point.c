@@ -55,7 +55,7 @@ static struct answer resolve(struct state_builder *b, struct read_bound bound,
     struct tg_errmsg msg = {""};
     msg_read_point_reply_init(&reply);
     struct answer answer = {0};
-    answer.err = catalog_read_point(&b->state, &message, b->state.stamp_us, &reply, &msg);
+    answer.err = catalog_read_point(&b->state, &message, b->state.timestamp_us, &reply, &msg);
     answer.version = reply.version;
     answer.after = reply.after;
     answer.time_us = reply.time_us;
@@ -63,7 +63,7 @@ static struct answer resolve(struct state_builder *b, struct read_bound bound,
     for (uint32_t i = 0; i < reply.version_count && i < 2; i++)
         answer.first_txns[i] = reply.versions[i].txn;
     for (uint32_t i = 0; i < reply.tablet_count; i++)
-        answer.needs[i] = reply.tablets[i].need;
+        answer.needs[i] = reply.tablets[i].required_version;
     memcpy(answer.text, msg.text, sizeof msg.text);
     msg_read_point_reply_close(&reply);
     return answer;
@@ -128,7 +128,7 @@ static void test_changes_are_in_completion_order(void **state)
     struct answer first = resolve(b, (struct read_bound){READ_LATEST, 0}, &from);
     assert_int_equal(first.version, 1);
     assert_int_equal(first.version_count, 1);
-    uint64_t checkpoint = b->state.stamp_us;
+    uint64_t checkpoint = b->state.timestamp_us;
     publish(b, slow);
     from.value = first.version;
     struct answer second = resolve(b, (struct read_bound){READ_LATEST, 0}, &from);
@@ -155,7 +155,7 @@ static void test_future_bounds_fail(void **state)
     assert_int_equal(resolve(b, (struct read_bound){READ_VERSION, 1}, NULL).version, 1);
     assert_int_equal(resolve(b, (struct read_bound){READ_VERSION, 0}, NULL).version, 0);
     assert_int_equal(resolve(b, (struct read_bound){READ_LATEST, 0}, NULL).version, 1);
-    uint64_t now = b->state.stamp_us;
+    uint64_t now = b->state.timestamp_us;
     assert_int_equal(resolve_time(b, now).err, 0);
     assert_int_equal(resolve_time(b, now + 1).err, TG_NOT_YET);
     assert_int_equal(resolve_time(b, now + 500000).err, TG_NOT_YET);
@@ -252,7 +252,7 @@ static void test_long_change_range_is_truncated(void **state)
         versions[i].time_us = table->created_us + 1 + i;
     table->versions = versions;
     table->version_capacity = table->committed = table->visible = count;
-    b->state.stamp_us = table->created_us + count + 1;
+    b->state.timestamp_us = table->created_us + count + 1;
     struct read_bound after = {READ_VERSION, 5};
     struct answer answer = resolve(b, (struct read_bound){READ_LATEST, 0}, &after);
     assert_int_equal(answer.version_count, READ_VERSIONS_MAX);

@@ -53,7 +53,7 @@ static void check_bytes(const struct state *state)
 
 static void evict(struct state_builder *b, txn_id txn)
 {
-    assert_int_equal(state_builder_forget(b, txn), 0);
+    assert_int_equal(state_builder_evict(b, txn), 0);
     assert_null(txn_table_find(&b->state.txns, txn));
 }
 

@@ -271,7 +271,7 @@ static void test_missing_rowset_marks_lagging(void **state)
 
     respond(f, 2, 0, PUBLISH_MISSING);
     for (uint32_t i = 0; i < 2; i++)
-        assert_true(table->tablets[i]->replicas[tablet_slot(table->tablets[i], 2)].behind);
+        assert_true(table->tablets[i]->replicas[tablet_slot(table->tablets[i], 2)].lagging);
     respond(f, 1, 0, PUBLISH_BOUND);
     assert_int_equal(state_of(f, txn), TXN_COMMITTED); /* one of three is not a majority */
     respond(f, 3, 0, PUBLISH_BOUND);
@@ -314,13 +314,13 @@ static void test_pending_predecessor_is_not_lagging(void **state)
     fake_clock_advance_ms(&f->scene.clock, PUBLISH_RETRY_MS_MAX);
     publish_daemon_run(f->daemon);
     struct call call = take(f, 2);
-    uint8_t status[] = {PUBLISH_FAILED, PUBLISH_FAILED, PUBLISH_BEHIND, PUBLISH_BEHIND};
+    uint8_t status[] = {PUBLISH_FAILED, PUBLISH_FAILED, PUBLISH_LAGGING, PUBLISH_LAGGING};
     struct msg_publish_reply reply = {.count = 4, .status = status};
     assert_int_equal(call.message.bind_count, 4);
     call.done(call.data, 0, &reply);
     msg_publish_close(&call.message);
     fake_consensus_run(f->scene.fake);
-    assert_false(table->tablets[0]->replicas[tablet_slot(table->tablets[0], 2)].behind);
+    assert_false(table->tablets[0]->replicas[tablet_slot(table->tablets[0], 2)].lagging);
 }
 
 static void test_one_replica_suffices_after_wait(void **state)
@@ -383,7 +383,7 @@ static void register_node(struct fixture *f, node_id node)
     struct command command = {.type = COMMAND_MEMBER_REGISTER};
     struct msg_register *message = &command.member.message;
 
-    message->wanted = node;
+    message->requested_id = node;
     message->new_nonce = 100 + node;
     snprintf(message->node_uuid, UUID_BYTES, "new-%u", node);
     snprintf(message->rpc, ADDRESS_BYTES, "127.0.0.1:%u", 9000 + node);
@@ -401,10 +401,10 @@ static void move(struct fixture *f, enum command_type type, const struct tablet 
 
 static void heal(struct fixture *f, const struct tablet *tablet, node_id node, version_t version)
 {
-    struct command command = {.type = COMMAND_REPLICA_CATCH, .replica = {tablet->id, node, 0}};
+    struct command command = {.type = COMMAND_REPLICA_CATCH_UP, .replica = {tablet->id, node, 0}};
 
     assert_int_equal(fake_consensus_do(f->scene.fake, &command).err, 0);
-    command = state_builder_replica_command(COMMAND_REPLICA_PROVEN, tablet, node, version);
+    command = state_builder_replica_command(COMMAND_REPLICA_VERIFY, tablet, node, version);
     assert_int_equal(fake_consensus_do(f->scene.fake, &command).err, 0);
 }
 

@@ -149,16 +149,16 @@ static void test_success_messages(void **state)
     struct msg_txn_2pc_reply reply;
 
     (void)state;
-    txn_2pc_answer(&by_id, &target, 0, "", 7, &reply);
+    txn_2pc_format_response(&by_id, &target, 0, "", 7, &reply);
     assert_string_equal(reply.status, "Success");
     assert_string_equal(reply.msg, "transaction [7] commit successfully.");
     target = (struct txn_2pc_target){.operation = TXN_2PC_ABORT};
-    txn_2pc_answer(&by_label, &target, 0, "", 7, &reply);
+    txn_2pc_format_response(&by_label, &target, 0, "", 7, &reply);
     assert_string_equal(reply.msg, "label [l] abort successfully.");
     target = (struct txn_2pc_target){.operation = TXN_2PC_PRECOMMIT, .by_id = true};
-    txn_2pc_answer(&by_both, &target, 0, "", 7, &reply);
+    txn_2pc_format_response(&by_both, &target, 0, "", 7, &reply);
     assert_string_equal(reply.msg, "label [l] transaction [7] precommit successfully.");
-    txn_2pc_answer(&by_id, &target, TG_TXN_STATE, "it is so.", 7, &reply);
+    txn_2pc_format_response(&by_id, &target, TG_TXN_STATE, "it is so.", 7, &reply);
     assert_string_equal(reply.status, "ANALYSIS_ERROR");
     assert_string_equal(reply.msg, FE "it is so.");
 }

@@ -55,7 +55,7 @@ static void on_leadership(void *data, bool leads)
     struct fixture *f = data;
 
     if (!leads)
-        txn_manager_lost(f->txns);
+        txn_manager_leadership_lost(f->txns);
 }
 
 static int setup(void **state)

@@ -69,7 +69,7 @@ static void send_heartbeat(struct fixture *f, node_id node, uint64_t high, const
     message.live = calloc(count + 1, sizeof *message.live);
     for (uint32_t i = 0; i < count; i++)
         message.live[i] = live[i];
-    assert_int_equal(health_heard(&f->health, &message, now_ms), 0);
+    assert_int_equal(health_record_heartbeat(&f->health, &message, now_ms), 0);
     msg_heartbeat_close(&message);
 }
 
@@ -86,7 +86,7 @@ static void test_recent_transactions_are_kept(void **state)
     begin(f, 0, NULL, "a");
     begin(f, 1, "t", "b");
     assert_int_equal(plan(f, NOW_MS)->abort_count, 0);
-    assert_int_equal(f->sweep.forget.count, 0);
+    assert_int_equal(f->sweep.evict.count, 0);
 }
 
 /* Otherwise an explicit transaction would pin the dropped data for three days. */
@@ -195,10 +195,10 @@ static void test_expired_transactions_are_evicted(void **state)
     txn_id txn = state_builder_load(&f->b, "d", "t", "a");
 
     state_builder_elapse(&f->b, f->b.state.limits.label_keep_ms - 1);
-    assert_int_equal(plan(f, NOW_MS)->forget.count, 0);
+    assert_int_equal(plan(f, NOW_MS)->evict.count, 0);
     state_builder_elapse(&f->b, 1);
-    assert_int_equal(plan(f, NOW_MS)->forget.count, 1);
-    assert_int_equal(f->sweep.forget.txns[0], txn);
+    assert_int_equal(plan(f, NOW_MS)->evict.count, 1);
+    assert_int_equal(f->sweep.evict.txns[0], txn);
 }
 
 int main(void)

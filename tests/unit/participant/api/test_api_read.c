@@ -150,7 +150,7 @@ static void test_corrupt_table_fails(void **state)
 
     read_api_load(f, rows, 2, 1);
     for (unsigned i = 0; i < 2; i++)
-        assert_int_not_equal(read_node_damage(&f->nodes[i], "needle-small"), 0);
+        assert_int_not_equal(read_node_corrupt(&f->nodes[i], "needle-small"), 0);
     get(f, "/api/db/t/_scan", &response);
     assert_int_equal(response.status, 500);
     assert_non_null(strstr(response.body, "rowset 1, block"));
@@ -187,7 +187,7 @@ static void test_midstream_error_aborts(void **state)
 
     read_api_load_large(f, 200000);
     for (unsigned i = 0; i < 2; i++)
-        assert_int_not_equal(read_node_damage(&f->nodes[i], "needle-at-end"), 0);
+        assert_int_not_equal(read_node_corrupt(&f->nodes[i], "needle-at-end"), 0);
     enum test_http_end end = test_http_try(&call, &response);
     assert_true(end == TEST_HTTP_CLOSED || end == TEST_HTTP_RESET);
     test_answer_close(&response);
@@ -203,7 +203,7 @@ static void test_midstream_failover(void **state)
     struct test_answer response;
 
     read_api_load_large(f, 200000);
-    assert_int_not_equal(read_node_damage(&f->nodes[0], "needle-at-end"), 0);
+    assert_int_not_equal(read_node_corrupt(&f->nodes[0], "needle-at-end"), 0);
     get(f, "/api/db/t/_scan?order=key&format=csv", &response);
     assert_int_equal(response.status, 200);
     assert_non_null(strstr(response.body + response.body_len - 40, "199999,needle-at-end\n"));

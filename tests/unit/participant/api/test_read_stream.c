@@ -86,7 +86,7 @@ static int setup(void **state)
     struct fixture *f = calloc(1, sizeof *f);
 
     loop_thread_open(&f->thread);
-    loop_thread_do(&f->thread, open_server, f);
+    loop_thread_call(&f->thread, open_server, f);
     f->stall_ms = 60000;
     *state = f;
     return 0;
@@ -108,7 +108,7 @@ static int teardown(void **state)
 {
     struct fixture *f = *state;
 
-    loop_thread_do(&f->thread, close_server, f);
+    loop_thread_call(&f->thread, close_server, f);
     while (!f->server_closed)
         usleep(1000);
     if (f->has_writer)

@@ -95,7 +95,7 @@ static void test_publish_in_order(void **state)
     assert_int_equal(publish(f, NODE, EPOCH, 1, 0, &status), 0);
     assert_int_equal(status, PUBLISH_BOUND);
     assert_int_equal(publish(f, NODE, EPOCH, 3, 2, &status), 0);
-    assert_int_equal(status, PUBLISH_BEHIND);
+    assert_int_equal(status, PUBLISH_LAGGING);
     assert_int_equal(tablet_set_last(f->node.tablets, TABLET), 1);
 }
 
@@ -142,13 +142,13 @@ static void test_read_error_message(void **state)
     struct fixture *f = *state;
     static const struct made_row row = {1, "needle-rpc", 0};
     struct msg_read_point_reply point;
-    struct msg_read_tablet message = {.tablet = TABLET, .version = 1, .need = 1};
+    struct msg_read_tablet message = {.tablet = TABLET, .version = 1, .required_version = 1};
     struct buf head = BUF_INIT;
     struct buf answer = BUF_INIT;
     struct tg_errmsg msg = {{0}};
 
     read_table_load(&f->table, &row, 1, 1, 1);
-    assert_int_not_equal(read_node_damage(&f->node, "needle-rpc"), 0);
+    assert_int_not_equal(read_node_corrupt(&f->node, "needle-rpc"), 0);
     read_table_point(&f->table, 1, 0, &point);
     message.schema = point.schema;
     message.columns = &point.schema.columns[0].id;
@@ -177,7 +177,7 @@ static void test_read_during_shutdown(void **state)
     struct buf answer = BUF_INIT;
     struct tg_errmsg msg;
 
-    loop_thread_do(&f->thread, stop_readers, f);
+    loop_thread_call(&f->thread, stop_readers, f);
     message.schema = f->table.schema;
     message.columns = &column;
     message.column_count = 1;

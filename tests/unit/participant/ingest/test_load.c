@@ -290,7 +290,7 @@ static void test_memory_limit(void **state)
     atomic_store(&f.context.memory.used, f.context.memory.limit);
     assert_int_equal(load(&f, "", buf_cstr(&body)), LOAD_FAIL);
     assert_non_null(strstr(f.result.message, "[INTERNAL_ERROR]memory limit exceeded"));
-    assert_int_equal(atomic_load(&f.context.memory.refused), 1);
+    assert_int_equal(atomic_load(&f.context.memory.rejected), 1);
     assert_int_equal(atomic_load(&f.context.memory.used), f.context.memory.limit);
     assert_int_equal(atomic_load(&f.context.active), 0);
     /* With free memory the load succeeds and releases its charge. */

@@ -218,7 +218,7 @@ static void test_lagging_replica_is_skipped(void **state)
     (void)state; /* rule 3 */
     setup(&f, false);
     for (uint32_t b = 0; b < BUCKETS; b++)
-        f.plan.tablets[b].behind = 2;
+        f.plan.tablets[b].lagging = 2;
     f.world.silent[2] = true;
     for (uint32_t b = 0; b < BUCKETS; b++)
         assert_int_equal(put(&f, b, PIECE, &msg), 0);
@@ -229,7 +229,7 @@ static void test_lagging_replica_is_skipped(void **state)
 
     setup(&f, false);
     for (uint32_t b = 0; b < BUCKETS; b++)
-        f.plan.tablets[b].behind = 2;
+        f.plan.tablets[b].lagging = 2;
     f.world.replicate_err[3] = TG_UNREACHABLE;
     for (uint32_t b = 0; b < BUCKETS; b++)
         assert_int_equal(put(&f, b, PIECE, &msg), 0);
@@ -245,7 +245,7 @@ static void test_catching_up_replica_is_not_in_quorum(void **state)
     (void)state;
     setup(&f, false);
     for (uint32_t b = 0; b < BUCKETS; b++)
-        f.plan.tablets[b].behind = f.plan.tablets[b].catching = 2;
+        f.plan.tablets[b].lagging = f.plan.tablets[b].catching_up = 2;
     for (uint32_t b = 0; b < BUCKETS; b++)
         assert_int_equal(put(&f, b, PIECE, &msg), 0);
     assert_int_equal(seal(&f, &msg), 0);
@@ -255,7 +255,7 @@ static void test_catching_up_replica_is_not_in_quorum(void **state)
 
     setup(&f, false);
     for (uint32_t b = 0; b < BUCKETS; b++)
-        f.plan.tablets[b].behind = f.plan.tablets[b].catching = 2;
+        f.plan.tablets[b].lagging = f.plan.tablets[b].catching_up = 2;
     f.world.replicate_err[3] = TG_UNREACHABLE;
     for (uint32_t b = 0; b < BUCKETS; b++)
         assert_int_equal(put(&f, b, PIECE, &msg), 0);
@@ -265,7 +265,7 @@ static void test_catching_up_replica_is_not_in_quorum(void **state)
     /* Its failure does not affect the quorum. */
     setup(&f, false);
     for (uint32_t b = 0; b < BUCKETS; b++)
-        f.plan.tablets[b].behind = f.plan.tablets[b].catching = 2;
+        f.plan.tablets[b].lagging = f.plan.tablets[b].catching_up = 2;
     f.world.replicate_err[2] = TG_UNREACHABLE;
     for (uint32_t b = 0; b < BUCKETS; b++)
         assert_int_equal(put(&f, b, PIECE, &msg), 0);

@@ -65,7 +65,7 @@ static inline void handle_register(struct fixture *f, struct rpc_request *reques
     struct msg_register_reply reply = {.node = 4};
     struct buf head = BUF_INIT;
 
-    assert_int_equal(msg_register_decode(rpc_request_head(request), &message), 0);
+    assert_int_equal(msg_register_decode(rpc_request_header(request), &message), 0);
     unsigned n = f->registrations++;
     if (n < REGISTERED_MAX)
         f->registered[n] = message;
@@ -87,7 +87,7 @@ static inline void handle_heartbeat(struct fixture *f, struct rpc_request *reque
     struct buf head = BUF_INIT;
 
     msg_heartbeat_close(&f->beat);
-    assert_int_equal(msg_heartbeat_decode(rpc_request_head(request), &f->beat), 0);
+    assert_int_equal(msg_heartbeat_decode(rpc_request_header(request), &f->beat), 0);
     f->beats++;
     if (f->beat_err != 0) {
         rpc_request_fail(request, f->beat_err, "so the test says");
@@ -211,7 +211,7 @@ static inline void open_all(void *data)
 
 static inline void start(struct fixture *f)
 {
-    loop_thread_do(&f->thread, open_all, f);
+    loop_thread_call(&f->thread, open_all, f);
 }
 
 static inline void begin_close(void *data)
@@ -287,7 +287,7 @@ static inline void start_ticker(void *data)
 /* Waits for several timer rounds on the loop, so that a pending heartbeat would have fired. */
 static inline void let_timers_run(struct fixture *f)
 {
-    loop_thread_do(&f->thread, start_ticker, f);
+    loop_thread_call(&f->thread, start_ticker, f);
     expect(f, &f->ticks, TICKS);
 }
 
@@ -296,10 +296,10 @@ static inline int teardown(void **state)
     struct fixture *f = *state;
 
     if (f->closed == 0)
-        loop_thread_do(&f->thread, begin_close, f);
-    loop_thread_do(&f->thread, close_client, f);
+        loop_thread_call(&f->thread, begin_close, f);
+    loop_thread_call(&f->thread, close_client, f);
     expect(f, &f->closed, 1);
-    loop_thread_do(&f->thread, drop_held, f);
+    loop_thread_call(&f->thread, drop_held, f);
     fake_coordinator_close(&f->coordinator);
     loop_thread_close(&f->thread);
     assert_int_equal(f->closed, 1);

@@ -19,7 +19,7 @@ static void test_first_registration(void **state)
     expect(f, &f->joined, 1);
     pthread_mutex_lock(&f->lock);
     const struct msg_register *message = &f->registered[0];
-    assert_int_equal(message->wanted, 4);
+    assert_int_equal(message->requested_id, 4);
     assert_int_equal(message->previous_nonce, 0);
     assert_int_not_equal(message->new_nonce, 0);
     assert_int_equal(strlen(message->node_uuid), UUID_BYTES - 1);

@@ -18,9 +18,9 @@ static void test_close_during_registration(void **state)
     f->hold = true;
     start(f);
     expect(f, &f->held_count, 1);
-    loop_thread_do(&f->thread, begin_close, f);
+    loop_thread_call(&f->thread, begin_close, f);
     assert_int_equal(f->closed, 0); /* pending until the leader client closes */
-    loop_thread_do(&f->thread, close_client, f);
+    loop_thread_call(&f->thread, close_client, f);
     expect(f, &f->closed, 1);
     assert_int_equal(f->joined, 0);
 }
@@ -35,8 +35,8 @@ static void test_close_during_heartbeat(void **state)
     f->hold = true;
     pthread_mutex_unlock(&f->lock);
     expect(f, &f->held_count, 1);
-    loop_thread_do(&f->thread, begin_close, f);
-    loop_thread_do(&f->thread, close_client, f);
+    loop_thread_call(&f->thread, begin_close, f);
+    loop_thread_call(&f->thread, close_client, f);
     expect(f, &f->closed, 1);
 }
 
@@ -45,7 +45,7 @@ static void test_close_during_startup(void **state)
     struct fixture *f = *state;
 
     start(f);
-    loop_thread_do(&f->thread, begin_close, f); /* the first save may still be running */
+    loop_thread_call(&f->thread, begin_close, f); /* the first save may still be running */
     expect(f, &f->closed, 1);
 }
 
@@ -60,7 +60,7 @@ static void test_close_between_retries(void **state)
     start(f);
     expect(f, &f->registrations, 1);
     let_timers_run(f);
-    loop_thread_do(&f->thread, begin_close, f);
+    loop_thread_call(&f->thread, begin_close, f);
     expect(f, &f->closed, 1);
 }
 
@@ -91,7 +91,7 @@ static void test_close_after_fencing(void **state)
     f->beat_err = TG_FENCED;
     start(f);
     expect(f, &f->fenced, 1);
-    loop_thread_do(&f->thread, begin_close, f);
+    loop_thread_call(&f->thread, begin_close, f);
     expect(f, &f->closed, 1);
 }
 

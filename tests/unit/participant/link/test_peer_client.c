@@ -34,7 +34,7 @@ static void handle(void *data, struct rpc_request *request)
     if (f->hold)
         f->held[f->held_count++] = request;
     else
-        rpc_request_reply(request, 0, rpc_request_head(request), rpc_request_payload(request));
+        rpc_request_reply(request, 0, rpc_request_header(request), rpc_request_payload(request));
 }
 
 static void respond_to_held(void *data)
@@ -73,8 +73,8 @@ static int teardown(void **state)
 {
     struct fixture *f = *state;
 
-    loop_thread_do(&f->thread, close_peers, f);
-    loop_thread_do(&f->thread, respond_to_held, f);
+    loop_thread_call(&f->thread, close_peers, f);
+    loop_thread_call(&f->thread, respond_to_held, f);
     for (unsigned i = 0; i < PEERS; i++)
         fake_coordinator_close(&f->servers[i]);
     loop_thread_close(&f->thread);
@@ -179,7 +179,7 @@ static void test_stop_cancels_call(void **state)
     atomic_store(&w.stop, true);
     pthread_join(w.thread, NULL);
     assert_int_equal(w.err, TG_CANCELED);
-    loop_thread_do(&f->thread, respond_to_held, f);
+    loop_thread_call(&f->thread, respond_to_held, f);
     f->hold = false;
     struct tg_errmsg msg;
     assert_int_equal(wait_call(f, f->servers[0].address, CALL_MS, NULL, &msg), 0);
@@ -191,7 +191,7 @@ static void test_close_wakes_caller(void **state)
     struct waiter w;
 
     start(f, &w, false);
-    loop_thread_do(&f->thread, close_peers, f);
+    loop_thread_call(&f->thread, close_peers, f);
     pthread_join(w.thread, NULL);
     assert_int_equal(w.err, TG_CANCELED);
 }
@@ -203,7 +203,7 @@ static void test_loop_end_wakes_caller(void **state)
     struct tg_errmsg msg;
 
     start(f, &w, false);
-    loop_thread_end(&f->thread);
+    loop_thread_stop(&f->thread);
     pthread_join(w.thread, NULL);
     assert_int_equal(w.err, TG_CANCELED);
     assert_int_equal(wait_call(f, f->servers[0].address, CALL_MS, NULL, &msg), TG_CANCELED);
@@ -212,14 +212,14 @@ static void test_loop_end_wakes_caller(void **state)
 static void test_posted_calls_are_canceled(void **state)
 {
     struct fixture *f = *state;
-    struct rpc_answer answer;
+    struct rpc_result answer;
     struct peer_call call = {
-        .node = 7, .type = MSG_REPLICATE, .timeout_ms = CALL_MS, .done = rpc_answer_done};
+        .node = 7, .type = MSG_REPLICATE, .timeout_ms = CALL_MS, .done = rpc_result_done};
 
-    rpc_answer_init(&answer);
+    rpc_result_init(&answer);
     call.data = &answer;
     snprintf(call.address, sizeof call.address, "%s", f->servers[0].address);
-    loop_thread_end(&f->thread);
+    loop_thread_stop(&f->thread);
     buf_append_str(&call.head, "head");
     peer_call_start(f->peers, &call); /* runs only when the loop is closed */
     close_peers(f);
@@ -227,8 +227,8 @@ static void test_posted_calls_are_canceled(void **state)
         fake_coordinator_down(&f->servers[i]);
     loop_close(f->thread.loop);
     f->thread.loop = NULL;
-    assert_int_equal(rpc_answer_wait(&answer), TG_CANCELED);
-    rpc_answer_close(&answer);
+    assert_int_equal(rpc_result_wait(&answer), TG_CANCELED);
+    rpc_result_close(&answer);
 }
 
 static void *call_often(void *data)

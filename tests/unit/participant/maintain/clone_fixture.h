@@ -19,7 +19,7 @@ struct pair {
     struct fixture *there; /* the source */
     struct tablet_set *here_set;
     struct tablet_set *there_set;
-    struct damage_list damage;
+    struct corruption_list damage;
     struct clone_calls calls;
     struct throttle throttle;
     atomic_bool stop;
@@ -69,7 +69,7 @@ static inline int call_source(void *ctx, node_id node, const char *address, uint
                   : clone_source_read(pair->there->store, &message, reply_head, reply_payload);
     }
     buf_close(head);
-    return err == 0 ? 0 : tg_fail(msg, err, "%s", tg_err_sentence(err));
+    return err == 0 ? 0 : tg_fail(msg, err, "%s", tg_strerror(err));
 }
 
 static inline int setup(void **state)
@@ -83,7 +83,7 @@ static inline int setup(void **state)
     pair->there = fixture;
     assert_int_equal(tablet_set_open(pair->here->store, &pair->here_set), 0);
     assert_int_equal(tablet_set_open(pair->there->store, &pair->there_set), 0);
-    damage_list_init(&pair->damage);
+    corruption_list_init(&pair->damage);
     throttle_init(&pair->throttle, clock_system(), 0);
     pair->calls = (struct clone_calls){.ctx = pair, .call = call_source};
     *state = pair;
@@ -98,7 +98,7 @@ static inline int teardown(void **state)
     tablet_set_close(pair->here_set);
     tablet_set_close(pair->there_set);
     throttle_close(&pair->throttle);
-    damage_list_close(&pair->damage);
+    corruption_list_close(&pair->damage);
     fixture_teardown(&fixture);
     fixture = pair->there;
     fixture_teardown(&fixture);
@@ -140,15 +140,15 @@ static inline int run(struct pair *pair, version_t lacks, version_t *bound)
         .stop = &pair->stop,
         .request = {.tablet = TABLET,
                     .table = FIXTURE_TABLE,
-                    .lacks = lacks,
+                    .check_from = lacks,
                     .node = 2,
                     .source = pair->self ? 2 : 1,
                     .trusted = !pair->untrusted,
                     .last = last + pair->lag,
                     .next = pair->next,
-                    .catching = pair->chain_known,
+                    .catching_up = pair->chain_known,
                     .missed = pair->missed,
-                    .prove = pair->prove,
+                    .verify_to = pair->prove,
                     .chain_known = pair->chain_known,
                     .chain = pair->chain,
                     .address = "there"},
@@ -168,7 +168,7 @@ static inline struct digest chain_of(struct tablet_set *set)
     struct version_map map;
     struct digest chain;
 
-    tablet_set_share(set, TABLET, &map);
+    tablet_set_snapshot(set, TABLET, &map);
     assert_int_equal(version_map_chain(&map, UINT64_MAX, &chain), 0);
     version_map_close(&map);
     return chain;

@@ -143,7 +143,7 @@ static void test_one_round_per_tablet(void **state)
     add_version(pair->there, pair->there_set, 1, SMALL);
     assert_int_equal(rowset_store_hold(pair->here->store, TABLET), 0);
     assert_int_equal(run(pair, 0, &bound), TG_BUSY);
-    rowset_store_let_go(pair->here->store, TABLET);
+    rowset_store_unhold(pair->here->store, TABLET);
     assert_int_equal(run(pair, 0, &bound), 0);
 }
 static void test_corrupt_rowsets_replaced(void **state)
@@ -219,7 +219,7 @@ static void test_start_and_poll(void **state)
     struct pair *pair = *state;
     struct cloner_options options = {.store = pair->here->store,
                                      .tablets = pair->here_set,
-                                     .damage = &pair->damage,
+                                     .corruption = &pair->damage,
                                      .clock = clock_system(),
                                      .calls = pair->calls};
     struct msg_clone order = {
@@ -230,27 +230,27 @@ static void test_start_and_poll(void **state)
     add_version(pair->there, pair->there_set, 1, SMALL);
     assert_int_equal(cloner_open(&options, &cloner), 0);
     do
-        assert_int_equal(cloner_order(cloner, &order, &reply), 0);
-    while (reply.state == CLONE_UNDER_WAY);
+        assert_int_equal(cloner_request(cloner, &order, &reply), 0);
+    while (reply.state == CLONE_RUNNING);
     assert_int_equal(reply.state, CLONE_DONE);
     assert_int_equal(reply.bound, 1);
     assert_true(reply.bytes > 0);
     /* The same round number polls; a new one starts another round. */
     add_version(pair->there, pair->there_set, 2, SMALL);
-    assert_int_equal(cloner_order(cloner, &order, &reply), 0);
+    assert_int_equal(cloner_request(cloner, &order, &reply), 0);
     assert_int_equal(reply.state, CLONE_DONE);
     assert_int_equal(reply.bound, 1);
     order.round = 2;
     do
-        assert_int_equal(cloner_order(cloner, &order, &reply), 0);
-    while (reply.state == CLONE_UNDER_WAY);
+        assert_int_equal(cloner_request(cloner, &order, &reply), 0);
+    while (reply.state == CLONE_RUNNING);
     assert_int_equal(reply.bound, 2);
     assert_int_equal(cloner_rounds(cloner), 2);
     /* The request time is recorded, so that an older drop request can be ignored. */
     uint64_t now = clock_monotonic_ms(clock_system());
-    assert_true(cloner_ordered_since(cloner, TABLET, now > 60000 ? now - 60000 : 1));
-    assert_false(cloner_ordered_since(cloner, TABLET, now + 1000));
-    assert_false(cloner_ordered_since(cloner, TABLET + 1, now > 60000 ? now - 60000 : 1));
+    assert_true(cloner_requested_since(cloner, TABLET, now > 60000 ? now - 60000 : 1));
+    assert_false(cloner_requested_since(cloner, TABLET, now + 1000));
+    assert_false(cloner_requested_since(cloner, TABLET + 1, now > 60000 ? now - 60000 : 1));
     /* A tablet on which a read failed. */
     tablet_set_suspect(pair->here_set, TABLET);
     while (tablet_set_take_suspect(pair->here_set) != 0)
@@ -281,24 +281,24 @@ static void test_throttle(void **state)
 static void test_first_corrupt_version_reported(void **state)
 {
     struct pair *pair = *state;
-    struct damaged_version *list;
+    struct corrupt_version *list;
     uint32_t count;
 
-    assert_true(damage_list_add(&pair->damage, 1, 9));
-    assert_true(damage_list_add(&pair->damage, 1, 4));
-    assert_true(damage_list_add(&pair->damage, 2, 7));
-    assert_int_equal(damage_list_copy(&pair->damage, &list, &count), 0);
+    assert_true(corruption_list_add(&pair->damage, 1, 9));
+    assert_true(corruption_list_add(&pair->damage, 1, 4));
+    assert_true(corruption_list_add(&pair->damage, 2, 7));
+    assert_int_equal(corruption_list_copy(&pair->damage, &list, &count), 0);
     assert_int_equal(count, 2);
     assert_int_equal(list[0].version, 4);
     free(list);
-    damage_list_remove(&pair->damage, 1);
-    damage_list_remove(&pair->damage, 2);
-    damage_list_remove(&pair->damage, 3);
-    assert_int_equal(damage_list_copy(&pair->damage, &list, &count), 0);
+    corruption_list_remove(&pair->damage, 1);
+    corruption_list_remove(&pair->damage, 2);
+    corruption_list_remove(&pair->damage, 3);
+    assert_int_equal(corruption_list_copy(&pair->damage, &list, &count), 0);
     assert_int_equal(count, 0);
-    for (tablet_id t = 1; t <= HEARTBEAT_DAMAGED_MAX; t++)
-        assert_true(damage_list_add(&pair->damage, t, 1));
-    assert_false(damage_list_add(&pair->damage, 1000, 1));
+    for (tablet_id t = 1; t <= HEARTBEAT_CORRUPT_MAX; t++)
+        assert_true(corruption_list_add(&pair->damage, t, 1));
+    assert_false(corruption_list_add(&pair->damage, 1000, 1));
 }
 
 int main(void)

@@ -96,8 +96,8 @@ static version_t check_visible(struct pair *pair)
     struct digest one;
     struct digest other;
 
-    tablet_set_share(pair->here_set, TABLET, &here);
-    tablet_set_share(pair->there_set, TABLET, &there);
+    tablet_set_snapshot(pair->here_set, TABLET, &here);
+    tablet_set_snapshot(pair->there_set, TABLET, &there);
     version_t last = version_map_last(&here);
     assert_int_equal(version_map_chain(&here, last, &one), 0);
     assert_int_equal(version_map_chain(&there, last, &other), 0);
@@ -137,21 +137,21 @@ static void test_bit_flips_never_return_wrong_data(void **state)
 /* Returns the corrupt version that would be reported to the leader. */
 static version_t damage(struct pair *pair)
 {
-    struct damaged_version *list;
+    struct corrupt_version *list;
     uint32_t count = 0;
     uint64_t until = clock_monotonic_ms(clock_system()) + WAIT_MS;
 
     while (count == 0) {
         assert_true(clock_monotonic_ms(clock_system()) < until);
         usleep(1000);
-        assert_int_equal(damage_list_copy(&pair->damage, &list, &count), 0);
+        assert_int_equal(corruption_list_copy(&pair->damage, &list, &count), 0);
         if (count == 0)
             free(list);
     }
     version_t version = list[0].version;
     assert_int_equal(list[0].tablet, TABLET);
     free(list);
-    damage_list_remove(&pair->damage, TABLET);
+    corruption_list_remove(&pair->damage, TABLET);
     return version;
 }
 
@@ -159,7 +159,7 @@ static version_t scrub(struct pair *pair)
 {
     struct scrubber_options options = {.store = pair->here->store,
                                        .tablets = pair->here_set,
-                                       .damage = &pair->damage,
+                                       .corruption = &pair->damage,
                                        .clock = clock_system(),
                                        .interval_ms = 1};
     struct scrubber *scrubber;
@@ -175,7 +175,7 @@ static version_t start(struct pair *pair)
 {
     struct cloner_options options = {.store = pair->here->store,
                                      .tablets = pair->here_set,
-                                     .damage = &pair->damage,
+                                     .corruption = &pair->damage,
                                      .clock = clock_system(),
                                      .calls = pair->calls};
     struct cloner *cloner;
@@ -278,7 +278,7 @@ static void test_single_replica_repairs_itself(void **state)
         assert_int_equal(fixture_check(pair->here, TABLET, v, SMALL), 0);
     /* The version is declared lost, and new versions follow the remaining ones. */
     struct version_map map;
-    tablet_set_share(pair->here_set, TABLET, &map);
+    tablet_set_snapshot(pair->here_set, TABLET, &map);
     assert_int_equal(version_map_chain(&map, UINT64_MAX, &pair->chain), 0);
     version_map_close(&map);
     pair->chain_known = true;

@@ -130,12 +130,12 @@ static void test_pending_tablet_drop_visible(void **state)
 
     for (txn_id txn = 1; txn <= txns; txn++)
         assert_true(gc_drop_txn(f->gc, txn));
-    assert_false(gc_drops_tablet(f->gc, TABLET));
+    assert_false(gc_is_dropping_tablet(f->gc, TABLET));
     assert_true(gc_drop_tablet(f->gc, TABLET));
-    assert_true(gc_drops_tablet(f->gc, TABLET)); /* queued after the others */
-    assert_false(gc_drops_tablet(f->gc, OTHER));
+    assert_true(gc_is_dropping_tablet(f->gc, TABLET)); /* queued after the others */
+    assert_false(gc_is_dropping_tablet(f->gc, OTHER));
     wait_for(f, (unsigned)txns + 1);
-    while (gc_drops_tablet(f->gc, TABLET)) /* until the worker has finished */
+    while (gc_is_dropping_tablet(f->gc, TABLET)) /* until the worker has finished */
         ;
 }
 

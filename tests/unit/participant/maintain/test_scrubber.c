@@ -13,7 +13,7 @@ static struct scrubber *begin(struct pair *pair, uint64_t bytes_per_s, uint64_t 
 {
     struct scrubber_options options = {.store = pair->here->store,
                                        .tablets = pair->here_set,
-                                       .damage = &pair->damage,
+                                       .corruption = &pair->damage,
                                        .clock = clock_system(),
                                        .bytes_per_s = bytes_per_s,
                                        .interval_ms = interval_ms};
@@ -29,7 +29,7 @@ static struct scrubber_state wait_passes(struct scrubber *scrubber, uint64_t pas
     uint64_t until = clock_monotonic_ms(clock_system()) + WAIT_MS;
 
     for (;;) {
-        scrubber_look(scrubber, &state);
+        scrubber_get_state(scrubber, &state);
         if (state.passes >= passes)
             return state;
         if (clock_monotonic_ms(clock_system()) > until)
@@ -40,10 +40,10 @@ static struct scrubber_state wait_passes(struct scrubber *scrubber, uint64_t pas
 
 static uint32_t corruption_count(struct pair *pair, version_t *version)
 {
-    struct damaged_version *list;
+    struct corrupt_version *list;
     uint32_t count;
 
-    assert_int_equal(damage_list_copy(&pair->damage, &list, &count), 0);
+    assert_int_equal(corruption_list_copy(&pair->damage, &list, &count), 0);
     *version = count > 0 ? list[0].version : 0;
     free(list);
     return count;
@@ -62,7 +62,7 @@ static void test_clean_pass(void **state)
     assert_int_equal(seen.bytes, LARGE + 2 * SMALL);
     assert_int_equal(seen.pass_bytes, LARGE + 2 * SMALL);
     assert_int_equal(seen.rowsets, 3);
-    assert_int_equal(seen.damaged, 0);
+    assert_int_equal(seen.corrupt, 0);
     assert_int_equal(corruption_count(pair, &version), 0);
 }
 
@@ -79,7 +79,7 @@ static void test_corruption_reported_once(void **state)
     struct scrubber *scrubber = begin(pair, 0, 1);
     struct scrubber_state seen = wait_passes(scrubber, 3);
     scrubber_close(scrubber);
-    assert_int_equal(seen.damaged, 1);
+    assert_int_equal(seen.corrupt, 1);
     assert_int_equal(corruption_count(pair, &version), 1);
     assert_int_equal(version, 2);
 }
@@ -128,7 +128,7 @@ static void test_throttled_pass_interruptible(void **state)
     struct scrubber *scrubber = begin(pair, 1000, 1);
     usleep(50000);
     struct scrubber_state seen;
-    scrubber_look(scrubber, &seen);
+    scrubber_get_state(scrubber, &seen);
     uint64_t began = clock_monotonic_ms(clock_system());
     scrubber_close(scrubber);
     assert_true(clock_monotonic_ms(clock_system()) - began < WAIT_MS);
@@ -144,7 +144,7 @@ static void test_zero_interval_disables(void **state)
     add_version(pair->here, pair->here_set, 1, SMALL);
     struct scrubber *scrubber = begin(pair, 0, 0);
     usleep(50000);
-    scrubber_look(scrubber, &seen);
+    scrubber_get_state(scrubber, &seen);
     scrubber_close(scrubber);
     assert_int_equal(seen.bytes, 0);
 }

@@ -57,7 +57,7 @@ static int make(struct msg_read_point_reply *point, struct read_request *request
                 struct read_terms *terms, struct tg_errmsg *msg)
 {
     msg->text[0] = 0;
-    int err = read_terms_make(request, point, terms, msg);
+    int err = read_terms_resolve(request, point, terms, msg);
     read_request_close(request);
     return err;
 }
@@ -70,10 +70,10 @@ static void test_default_columns(void **state)
     struct tg_errmsg msg;
 
     assert_int_equal(make(point, &request, &terms, &msg), 0);
-    assert_int_equal(terms.shown_count, 4);
+    assert_int_equal(terms.output_count, 4);
     assert_int_equal(terms.column_count, 4);
     assert_int_equal(terms.delete_sign, -1);
-    assert_string_equal(terms.shown[3].name, "amount");
+    assert_string_equal(terms.output[3].name, "amount");
     assert_int_equal(terms.ids[3], point->schema.columns[3].id);
     assert_int_equal(terms.bucket, -1);
     assert_int_equal(terms.from.len + terms.to.len, 0);
@@ -88,9 +88,9 @@ static void test_column_selection(void **state)
     struct tg_errmsg msg;
 
     assert_int_equal(make(point, &request, &terms, &msg), 0);
-    assert_int_equal(terms.shown_count, 2);
-    assert_string_equal(terms.shown[0].name, "amount");
-    assert_string_equal(terms.shown[1].name, "day");
+    assert_int_equal(terms.output_count, 2);
+    assert_string_equal(terms.output[0].name, "amount");
+    assert_string_equal(terms.output[1].name, "day");
     read_terms_close(&terms);
     strcpy(request.columns, "day,nothing");
     assert_int_equal(make(point, &request, &terms, &msg), TG_INVALID);
@@ -116,7 +116,7 @@ static void test_delete_sign(void **state)
     assert_int_equal(make(point, &scan, &terms, &msg), 0);
     assert_int_equal(terms.delete_sign, 4);
     assert_int_equal(terms.ids[4], COLUMN_ID_DELETE_SIGN);
-    assert_int_equal(terms.shown_count, 4);
+    assert_int_equal(terms.output_count, 4);
     read_terms_close(&terms);
     assert_int_equal(make(point, &changes, &terms, &msg), 0);
     assert_int_equal(terms.delete_sign, 4);

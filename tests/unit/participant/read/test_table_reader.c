@@ -362,7 +362,7 @@ static void test_local_corruption_failover(void **state)
         {1, "a", 0}, {2, "b", 0}, {3, "needle-here", 0}, {4, "d", 0}, {5, "e", 0}};
 
     read_table_load(&f->table, rows, 5, 1, 3);
-    assert_int_not_equal(read_node_damage(&f->nodes[0], "needle-here"), 0);
+    assert_int_not_equal(read_node_corrupt(&f->nodes[0], "needle-here"), 0);
     expect(f, 0, 1, 0, ORDERED, "1=a;2=b;3=needle-here;4=d;5=e;");
     expect(f, 1, 1, 0, ORDERED, "1=a;2=b;3=needle-here;4=d;5=e;");
 }
@@ -376,7 +376,7 @@ static void test_all_replicas_corrupt(void **state)
 
     read_table_load(&f->table, rows, 1, 1, 3);
     for (unsigned i = 0; i < 2; i++)
-        assert_int_not_equal(read_node_damage(&f->nodes[i], "needle-here"), 0);
+        assert_int_not_equal(read_node_corrupt(&f->nodes[i], "needle-here"), 0);
     assert_int_equal(run(f, 0, 1, 0, ORDERED, &t, &msg), TG_CORRUPT);
     assert_int_equal(t.rows, 0);
     assert_non_null(strstr(msg.text, "block 0"));
@@ -398,7 +398,7 @@ static void test_failover_mid_read(void **state)
         buf_printf(&expected, "%d=%s;", i, rows[i].v);
     }
     read_table_load(&f->table, rows, 30000, 4096, 3);
-    assert_int_not_equal(read_node_damage(&f->nodes[1], "needle-25000"), 0);
+    assert_int_not_equal(read_node_corrupt(&f->nodes[1], "needle-25000"), 0);
     for (unsigned round = 0; round < 3; round++) {
         struct taking t = {.rows = 0};
         struct tg_errmsg msg = {{0}};

@@ -115,7 +115,7 @@ static struct msg_read_tablet message_of(struct fixture *f, version_t version, v
     msg_read_point_reply_close(&f->point);
     read_table_point(&f->table, version, after, &f->point);
     message.tablet = f->point.tablets[0].tablet;
-    message.need = f->point.tablets[0].need;
+    message.required_version = f->point.tablets[0].required_version;
     assert_int_equal(schema_copy(&f->table.schema, &message.schema), 0);
     message.column_count = 2;
     message.columns = malloc(2 * sizeof *message.columns);
@@ -289,7 +289,7 @@ static void test_corrupt_block_is_reported(void **state)
     static const struct made_row rows[] = {{1, "first", 0}, {9, "needle-1234", 0}};
 
     read_table_load(&f->table, rows, 2, 1, 1);
-    assert_int_not_equal(read_node_damage(&f->node, "needle-1234"), 0);
+    assert_int_not_equal(read_node_corrupt(&f->node, "needle-1234"), 0);
     struct msg_read_tablet message = message_of(f, 1, 0, READ_TABLET_ROWS);
     serve(f, &message, &served);
     assert_int_equal(served.err, TG_CORRUPT);
@@ -317,7 +317,7 @@ static void test_block_pruning(void **state)
 
     read_table_load(&f->table, one, 3, 1, 1);
     read_table_load(&f->table, two, 2, 1, 1);
-    assert_int_not_equal(read_node_damage(&f->node, "needle-7"), 0);
+    assert_int_not_equal(read_node_corrupt(&f->node, "needle-7"), 0);
     /* The corrupt block is not loaded ahead of time. */
     struct msg_read_tablet message = message_of(f, 2, 0, READ_TABLET_ROWS);
     message.row_limit = 3;

@@ -293,7 +293,7 @@ static void test_held_tablet_keeps_staged_rowsets(void **state)
     assert_int_equal(rowset_drop_txn(fixture->store, 10), 0);
     assert_int_equal(fixture_check(fixture, 1, 1, LARGE), 0);
     assert_int_equal(rowset_reader_open(fixture->store, 2, 1, &reader), TG_NOT_FOUND);
-    rowset_store_let_go(fixture->store, 1);
+    rowset_store_unhold(fixture->store, 1);
     assert_int_equal(rowset_drop_txn(fixture->store, 10), 0);
     assert_int_equal(rowset_reader_open(fixture->store, 1, 1, &reader), TG_NOT_FOUND);
 }
@@ -314,12 +314,12 @@ static void test_bind_after_scan_is_kept(void **state)
         fprintf(file, "gc.after_scan hold:%u 1\n", 3000 + i);
         fclose(file);
         assert_int_equal(fixture_put(fixture, 10 + i, 1 + i, 1, len, len), 0);
-        unsigned before = failpoint_done("gc.after_scan");
+        unsigned before = failpoint_fired("gc.after_scan");
         setenv("TIDEGATE_FAILPOINTS", path, 1);
         atomic_store(&collector.stop, false);
         atomic_store(&collector.target, 10 + i);
         assert_int_equal(pthread_create(&thread, NULL, collect, &collector), 0);
-        while (failpoint_done("gc.after_scan") == before)
+        while (failpoint_fired("gc.after_scan") == before)
             usleep(1000);
         assert_int_equal(bind_one(fixture, 10 + i, 1 + i, 1, 1 + i, len), PUBLISH_BOUND);
         atomic_store(&collector.stop, true);

@@ -9,17 +9,17 @@
 
 enum { TABLET = 5, LARGE = 300000, SMALL = 1000 };
 
-static enum rowset_standing status_of(struct fixture *fixture, rowset_id rowset, uint32_t *all)
+static enum rowset_status status_of(struct fixture *fixture, rowset_id rowset, uint32_t *all)
 {
     struct rowset_listed *list;
-    enum rowset_standing standing = 0;
+    enum rowset_status standing = 0;
 
     assert_int_equal(rowset_list(fixture->store, &list, all), 0);
     for (uint32_t i = 0; i < *all; i++) {
         assert_true(i == 0 || list[i - 1].tablet < list[i].tablet ||
                     list[i - 1].rowset < list[i].rowset);
         if (list[i].rowset == rowset)
-            standing = list[i].standing;
+            standing = list[i].status;
     }
     free(list);
     return standing;
@@ -40,9 +40,9 @@ static void test_staged_rowsets_listed(void **state)
         fixture_send(fixture, 101, 3, TABLET, 0, slice_of(content.data, content.len), NULL), 0);
     buf_close(&content);
     fixture_reopen(fixture); /* leave the third incomplete */
-    assert_int_equal(status_of(fixture, 1, &count), ROWSET_STANDING_SEALED);
-    assert_int_equal(status_of(fixture, 2, &count), ROWSET_STANDING_SEALED);
-    assert_int_equal(status_of(fixture, 3, &count), ROWSET_STANDING_OPEN);
+    assert_int_equal(status_of(fixture, 1, &count), ROWSET_STATUS_SEALED);
+    assert_int_equal(status_of(fixture, 2, &count), ROWSET_STATUS_SEALED);
+    assert_int_equal(status_of(fixture, 3, &count), ROWSET_STATUS_OPEN);
     assert_int_equal(count, 3);
     assert_int_equal(rowset_drop_txn(fixture->store, 100), 0);
     assert_int_equal(rowset_drop_txn(fixture->store, 101), 0);
@@ -78,10 +78,10 @@ static void test_leaks_detected(void **state)
 
     assert_int_equal(
         store_writer_run(store->block_writer[BLOCKS_64K], false, 10, plant_extent, store), 0);
-    assert_int_equal(status_of(fixture, 77, &count), ROWSET_STANDING_LEAKED);
+    assert_int_equal(status_of(fixture, 77, &count), ROWSET_STATUS_LEAKED);
     assert_int_equal(fixture_put(fixture, 100, 1, TABLET, SMALL, SMALL), 0);
     assert_int_equal(store_writer_run(store->meta_writer, false, 10, delete_staged, store), 0);
-    assert_int_equal(status_of(fixture, 1, &count), ROWSET_STANDING_LEAKED);
+    assert_int_equal(status_of(fixture, 1, &count), ROWSET_STATUS_LEAKED);
 }
 
 int main(void)

@@ -48,7 +48,7 @@ static void test_chain_survives_restart(void **state)
     assert_int_equal(tablet_set_last(set, 1), 9);
     struct version_map share;
     struct version_view view;
-    tablet_set_share(set, 1, &share);
+    tablet_set_snapshot(set, 1, &share);
     assert_int_equal(version_map_at(&share, 5, 4, &view), 0);
     assert_int_equal(view.count, 2);
     assert_int_equal(view.rowsets[1].rowset, 2);
@@ -95,7 +95,7 @@ static void test_status_per_bind(void **state)
         publish_bind_of(4, 5, 0, 10, &missing), publish_bind_of(1, 5, 0, 10, &good)};
     publish_and_wait(fixture, set, binds, 4, &wait);
     assert_int_equal(wait.err, 0);
-    assert_int_equal(wait.status[0], PUBLISH_BEHIND);
+    assert_int_equal(wait.status[0], PUBLISH_LAGGING);
     assert_int_equal(wait.status[1], PUBLISH_DIGEST);
     assert_int_equal(wait.status[2], PUBLISH_MISSING);
     assert_int_equal(wait.status[3], PUBLISH_BOUND);
@@ -151,7 +151,7 @@ static void test_truncate_replaces_versions(void **state)
     set = open_set(fixture);
     struct version_map share;
     struct version_view view;
-    tablet_set_share(set, 1, &share);
+    tablet_set_snapshot(set, 1, &share);
     assert_int_equal(version_map_at(&share, 2, 2, &view), 0);
     assert_int_equal(view.count, 0);
     assert_int_equal(version_map_at(&share, 1, 1, &view), 0);
@@ -176,7 +176,7 @@ static void test_dropped_tablet_rejects_binds(void **state)
     struct publish_rowset later = put(fixture, 11, 2, 1);
     bind = publish_bind_of(1, 2, 1, 11, &later);
     publish_and_wait(fixture, set, &bind, 1, &wait);
-    assert_int_equal(wait.status[0], PUBLISH_BEHIND);
+    assert_int_equal(wait.status[0], PUBLISH_LAGGING);
     tablet_set_close(set);
 }
 
@@ -206,7 +206,7 @@ static void *reader_main(void *data)
     while (!atomic_load(&readers->stop)) {
         struct version_map share;
         struct version_view view;
-        tablet_set_share(readers->set, 1, &share);
+        tablet_set_snapshot(readers->set, 1, &share);
         version_t last = version_map_last(&share);
         assert_int_equal(version_map_at(&share, last, last, &view), 0);
         assert_int_equal(view.count, last);

@@ -26,11 +26,11 @@ static void test_gap_rejected(void **state)
     (void)state;
     struct bind_staged staged[] = {{true, {{1}}}, {true, {{2}}}};
     struct bind_facts facts = {.last = 4, .staged = staged};
-    assert_int_equal(publish_decide(&sample, &facts), PUBLISH_BEHIND);
+    assert_int_equal(publish_decide(&sample, &facts), PUBLISH_LAGGING);
     facts.last = 6;
-    assert_int_equal(publish_decide(&sample, &facts), PUBLISH_BEHIND);
+    assert_int_equal(publish_decide(&sample, &facts), PUBLISH_LAGGING);
     facts.last = 0;
-    assert_int_equal(publish_decide(&sample, &facts), PUBLISH_BEHIND);
+    assert_int_equal(publish_decide(&sample, &facts), PUBLISH_LAGGING);
 }
 
 static void test_non_increasing_version_rejected(void **state)
@@ -38,9 +38,9 @@ static void test_non_increasing_version_rejected(void **state)
     (void)state;
     struct publish_bind bind = {.tablet = 1, .version = 5, .prev = 5, .txn = 3};
     struct bind_facts facts = {.last = 5};
-    assert_int_equal(publish_decide(&bind, &facts), PUBLISH_BEHIND);
+    assert_int_equal(publish_decide(&bind, &facts), PUBLISH_LAGGING);
     bind.version = 4;
-    assert_int_equal(publish_decide(&bind, &facts), PUBLISH_BEHIND);
+    assert_int_equal(publish_decide(&bind, &facts), PUBLISH_LAGGING);
 }
 
 static void test_missing_rowset_and_wrong_digest(void **state)
@@ -73,7 +73,7 @@ static void test_repeated_bind_succeeds(void **state)
     struct bind_facts facts = {.last = 12, .bound = true, .bound_same = true, .staged = staged};
     assert_int_equal(publish_decide(&sample, &facts), PUBLISH_BOUND);
     facts.bound_same = false;
-    assert_int_equal(publish_decide(&sample, &facts), PUBLISH_BEHIND);
+    assert_int_equal(publish_decide(&sample, &facts), PUBLISH_LAGGING);
 }
 
 static void test_version_without_rowsets(void **state)

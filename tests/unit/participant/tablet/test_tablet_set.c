@@ -43,12 +43,12 @@ static void test_snapshot_outlives_tablet(void **state)
     assert_int_equal(append(set, 5, 1, 0), 0);
     assert_int_equal(append(set, 5, 3, 1), 0);
     assert_int_equal(append(set, 5, 9, 4), TG_INVALID);
-    tablet_set_share(set, 5, &share);
+    tablet_set_snapshot(set, 5, &share);
     tablet_set_remove(set, 5);
     tablet_set_remove(set, 5);
     assert_int_equal(tablet_set_last(set, 5), 0);
     assert_int_equal(version_map_last(&share), 3);
-    tablet_set_share(set, 5, &none);
+    tablet_set_snapshot(set, 5, &none);
     assert_int_equal(version_map_last(&none), 0);
     version_map_close(&none);
     tablet_set_close(set);

@@ -138,11 +138,11 @@ static void test_bind_must_extend_chain(void **state)
     assert_true(already);
 
     struct publish_bind gap = bind_of(5, 4, &rowset, 1);
-    assert_int_equal(version_map_bind_check(*state, &gap, &already), PUBLISH_BEHIND);
+    assert_int_equal(version_map_bind_check(*state, &gap, &already), PUBLISH_LAGGING);
     assert_int_equal(version_map_append(*state, &gap), TG_INVALID);
 
     rowset.digest.bytes[0] = 1;
-    assert_int_equal(version_map_bind_check(*state, &bind, &already), PUBLISH_BEHIND);
+    assert_int_equal(version_map_bind_check(*state, &bind, &already), PUBLISH_LAGGING);
     assert_false(already);
 }
 
@@ -182,7 +182,7 @@ static void test_conflicting_bind_rejected(void **state)
     struct publish_rowset swapped[] = {two[1], two[0]};
     wrong[5].rowsets = swapped;
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++) {
-        assert_int_equal(version_map_bind_check(*state, &wrong[i], &already), PUBLISH_BEHIND);
+        assert_int_equal(version_map_bind_check(*state, &wrong[i], &already), PUBLISH_LAGGING);
         assert_false(already);
     }
 }
@@ -195,7 +195,7 @@ static void test_non_increasing_version_rejected(void **state)
     assert_int_equal(version_map_append(*state, &bind), TG_INVALID);
     bind.version = 3;
     assert_int_equal(version_map_append(*state, &bind), TG_INVALID);
-    assert_int_equal(version_map_bind_check(*state, &bind, &already), PUBLISH_BEHIND);
+    assert_int_equal(version_map_bind_check(*state, &bind, &already), PUBLISH_LAGGING);
     assert_false(already);
 }
 
