@@ -145,7 +145,7 @@ static void on_join_response(void *data, const struct rpc_reply *reply)
         finish(join, TG_REFUSED, reply->message, NULL);
         return;
     }
-    if (reply->err != 0 || msg_coordinator_reply_decode(reply->head, &response) != 0)
+    if (reply->err != 0 || msg_coordinator_reply_decode(reply->header, &response) != 0)
         return;
     if (response.admitted) {
         finish(join, 0, "", &response.coordinators);
@@ -166,24 +166,24 @@ static void on_status(void *data, const struct rpc_reply *reply)
     struct join *join = peer->join;
     struct msg_status_reply status;
     struct msg_coordinator message = {
-        .order = COORDINATOR_ADMIN_JOIN, .id = join->self, .nonce = join->nonce};
-    struct buf head = BUF_INIT;
+        .action = COORDINATOR_ADMIN_JOIN, .id = join->self, .nonce = join->nonce};
+    struct buf header = BUF_INIT;
     struct rpc_client *client;
 
     peer->in_flight = false;
     if (join->closing || join->finished || reply->err != 0 ||
-        msg_status_reply_decode(reply->head, &status) != 0)
+        msg_status_reply_decode(reply->header, &status) != 0)
         return;
     for (uint32_t i = 0; i < status.coordinators.count; i++)
         add_peer(join, status.coordinators.list[i].id, status.coordinators.list[i].rpc);
     if (status.leader == 0 || status.leader != status.coordinator ||
         (client = rpc_pool_client(&join->pool, peer->id, peer->rpc, NULL)) == NULL)
         return;
-    msg_coordinator_encode(&message, &head);
+    msg_coordinator_encode(&message, &header);
     peer->in_flight = true;
-    rpc_client_call(client, MSG_COORDINATOR, slice_of(head.data, head.len), slice_of(NULL, 0),
+    rpc_client_call(client, MSG_COORDINATOR, slice_of(header.data, header.len), slice_of(NULL, 0),
                     JOIN_TIMEOUT_MS, on_join_response, peer);
-    buf_close(&head);
+    buf_close(&header);
 }
 
 static void poll_peers(void *data)

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests of connections: heads at every cut, keep-alive, early answers, clients that go away, time.
- */
+/* Tests of connections: split input, keep-alive, early responses, disconnects and timeouts. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -17,34 +16,34 @@
 
 #define H "HTTP/1.1\r\nHost: h\r\n"
 
-static void test_keep_alive_serves_one_request_after_the_other(void **state)
+static void test_keep_alive(void **state)
 {
     int fd = http_fixture_dial(*state);
     for (int i = 0; i < 5; i++) {
         http_fixture_put_text(fd, "PUT /echo " H "Content-Length: 5\r\n\r\nhello");
-        http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "hello");
+        http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "hello");
         http_fixture_put_text(fd, "GET /echo " H "\r\n");
-        http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "");
+        http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "");
     }
     http_fixture_put_text(fd, "PUT /echo " H "Connection: close\r\nContent-Length: 1\r\n\r\nx");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "x");
+    http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "x");
     assert_true(http_fixture_is_closed(fd));
     close(fd);
 }
 
-static void test_http_1_0_is_kept_only_if_asked(void **state)
+static void test_http_1_0_keep_alive_is_opt_in(void **state)
 {
     int fd = http_fixture_dial(*state);
     http_fixture_put_text(
         fd, "POST /echo HTTP/1.0\r\nConnection: keep-alive\r\nContent-Length: 1\r\n\r\na");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "a");
+    http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "a");
     http_fixture_put_text(fd, "POST /echo HTTP/1.0\r\nContent-Length: 1\r\n\r\nb");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "b");
+    http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "b");
     assert_true(http_fixture_is_closed(fd));
     close(fd);
 }
 
-static void test_a_request_comes_whole_however_it_is_cut(void **state)
+static void test_split_request(void **state)
 {
     struct http_fixture *fixture = *state;
     static const char request[] = "PUT /echo " H "Transfer-Encoding: chunked\r\n\r\n"
@@ -55,15 +54,15 @@ static void test_a_request_comes_whole_however_it_is_cut(void **state)
         assert_true(http_fixture_put(fd, request, cut));
         usleep(cut % 8 == 0 ? 300 : 0);
         assert_true(http_fixture_put(fd, request + cut, len - cut));
-        http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "abcde");
+        http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "abcde");
     }
     for (size_t i = 0; i < len; i++)
         assert_true(http_fixture_put(fd, request + i, 1));
-    http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "abcde");
+    http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "abcde");
     close(fd);
 }
 
-static void test_pipelined_requests_are_answered_in_order(void **state)
+static void test_pipelining(void **state)
 {
     int fd = http_fixture_dial(*state);
     http_fixture_put_text(fd, "PUT /late " H "Content-Length: 0\r\n\r\n"
@@ -80,7 +79,7 @@ static void test_pipelined_requests_are_answered_in_order(void **state)
     close(fd);
 }
 
-static void test_an_early_answer_is_readable_while_4_mib_are_sent(void **state)
+static void test_early_response_during_upload(void **state)
 {
     char *body = malloc(4 * MIB);
     for (size_t i = 0; i < 4 * MIB; i += 2)
@@ -104,24 +103,24 @@ static void test_an_early_answer_is_readable_while_4_mib_are_sent(void **state)
     free(body);
 }
 
-static void test_an_early_answer_keeps_the_connection_if_the_body_is_all_there(void **state)
+static void test_early_response_after_full_body_keeps_alive(void **state)
 {
     int fd = http_fixture_dial(*state);
     for (int i = 0; i < 3; i++) {
         http_fixture_put_text(fd, "PUT /redirect " H "Content-Length: 4\r\n\r\nbody");
-        http_fixture_expect_answer(fd, "HTTP/1.1 307", "");
+        http_fixture_expect_response(fd, "HTTP/1.1 307", "");
         http_fixture_put_text(fd, "PUT /redirect " H "Content-Length: 0\r\n\r\n");
-        http_fixture_expect_answer(fd, "HTTP/1.1 307", "");
+        http_fixture_expect_response(fd, "HTTP/1.1 307", "");
         http_fixture_put_text(fd, "PUT /redirect " H "\r\n"); /* no framing at all */
-        http_fixture_expect_answer(fd, "HTTP/1.1 307", "");
+        http_fixture_expect_response(fd, "HTTP/1.1 307", "");
         http_fixture_put_text(fd, "PUT /redirect " H
                                   "Transfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n");
-        http_fixture_expect_answer(fd, "HTTP/1.1 307", "");
+        http_fixture_expect_response(fd, "HTTP/1.1 307", "");
     }
     close(fd);
 }
 
-static void test_more_than_the_drain_limit_is_cut(void **state)
+static void test_drain_limit(void **state)
 {
     char *body = calloc(1, MIB);
     int fd = http_fixture_dial(*state);
@@ -135,7 +134,7 @@ static void test_more_than_the_drain_limit_is_cut(void **state)
     free(body);
 }
 
-static void test_a_client_that_goes_inside_the_body_aborts_it(void **state)
+static void test_disconnect_aborts_body(void **state)
 {
     struct http_fixture *fixture = *state;
     int fd = http_fixture_dial(fixture);
@@ -148,7 +147,7 @@ static void test_a_client_that_goes_inside_the_body_aborts_it(void **state)
     assert_int_equal(fixture->ends, 0);
 }
 
-static void test_a_client_that_resets_while_nobody_reads_is_noticed(void **state)
+static void test_reset_detected_while_not_reading(void **state)
 {
     struct http_fixture *fixture = *state;
     int fd = http_fixture_dial(fixture);
@@ -159,22 +158,22 @@ static void test_a_client_that_resets_while_nobody_reads_is_noticed(void **state
     http_fixture_expect(&fixture->closes, 1);
 }
 
-static void test_a_half_closed_client_gets_its_answer(void **state)
+static void test_half_closed_client_gets_response(void **state)
 {
     int fd = http_fixture_dial(*state);
     http_fixture_put_text(fd, "PUT /late " H "Content-Length: 4\r\n\r\nbody");
     shutdown(fd, SHUT_WR);
-    http_fixture_expect_answer(fd, "HTTP/1.1 200", "late");
+    http_fixture_expect_response(fd, "HTTP/1.1 200", "late");
     assert_true(http_fixture_is_closed(fd));
     close(fd);
     fd = http_fixture_dial(*state);
     http_fixture_put_text(fd, "PUT /slow " H "Content-Length: 4\r\n\r\nbody");
     shutdown(fd, SHUT_WR);
-    http_fixture_expect_answer(fd, "HTTP/1.1 200", "body");
+    http_fixture_expect_response(fd, "HTTP/1.1 200", "body");
     close(fd);
 }
 
-static void test_a_half_closed_client_with_half_a_body_is_aborted(void **state)
+static void test_half_close_aborts_partial_body(void **state)
 {
     struct http_fixture *fixture = *state;
     int fd = http_fixture_dial(fixture);
@@ -185,7 +184,7 @@ static void test_a_half_closed_client_with_half_a_body_is_aborted(void **state)
     close(fd);
 }
 
-static void test_slow_heads_and_idle_connections_end_but_slow_bodies_do_not(void **state)
+static void test_header_and_idle_timeouts(void **state)
 {
     struct http_fixture *fixture = *state;
     int upload = http_fixture_dial(fixture);
@@ -195,20 +194,20 @@ static void test_slow_heads_and_idle_connections_end_but_slow_bodies_do_not(void
     int silent = http_fixture_dial(fixture);
     int idle = http_fixture_dial(fixture);
     http_fixture_put_text(idle, "GET /echo " H "\r\n");
-    http_fixture_expect_answer(idle, "HTTP/1.1 200", "");
-    http_fixture_expect_answer(head, "HTTP/1.1 408", "timed out reading the request headers\n");
+    http_fixture_expect_response(idle, "HTTP/1.1 200", "");
+    http_fixture_expect_response(head, "HTTP/1.1 408", "timed out reading the request headers\n");
     assert_true(http_fixture_is_closed(head));
     assert_true(http_fixture_is_closed(silent));
     assert_true(http_fixture_is_closed(idle));
     http_fixture_put_text(upload, "b");
-    http_fixture_expect_answer(upload, "HTTP/1.1 200", "ab");
+    http_fixture_expect_response(upload, "HTTP/1.1 200", "ab");
     close(upload);
     close(head);
     close(silent);
     close(idle);
 }
 
-static void test_a_chunked_body_without_its_last_chunk_is_aborted(void **state)
+static void test_missing_last_chunk_aborts_body(void **state)
 {
     struct http_fixture *fixture = *state;
     int fd = http_fixture_dial(fixture);
@@ -225,19 +224,19 @@ int main(void)
 #define HTTP_TEST(name) \
     cmocka_unit_test_setup_teardown(name, http_fixture_setup, http_fixture_teardown)
     const struct CMUnitTest tests[] = {
-        HTTP_TEST(test_keep_alive_serves_one_request_after_the_other),
-        HTTP_TEST(test_http_1_0_is_kept_only_if_asked),
-        HTTP_TEST(test_a_request_comes_whole_however_it_is_cut),
-        HTTP_TEST(test_pipelined_requests_are_answered_in_order),
-        HTTP_TEST(test_an_early_answer_is_readable_while_4_mib_are_sent),
-        HTTP_TEST(test_an_early_answer_keeps_the_connection_if_the_body_is_all_there),
-        HTTP_TEST(test_more_than_the_drain_limit_is_cut),
-        HTTP_TEST(test_a_client_that_goes_inside_the_body_aborts_it),
-        HTTP_TEST(test_a_client_that_resets_while_nobody_reads_is_noticed),
-        HTTP_TEST(test_a_half_closed_client_gets_its_answer),
-        HTTP_TEST(test_a_half_closed_client_with_half_a_body_is_aborted),
-        HTTP_TEST(test_slow_heads_and_idle_connections_end_but_slow_bodies_do_not),
-        HTTP_TEST(test_a_chunked_body_without_its_last_chunk_is_aborted),
+        HTTP_TEST(test_keep_alive),
+        HTTP_TEST(test_http_1_0_keep_alive_is_opt_in),
+        HTTP_TEST(test_split_request),
+        HTTP_TEST(test_pipelining),
+        HTTP_TEST(test_early_response_during_upload),
+        HTTP_TEST(test_early_response_after_full_body_keeps_alive),
+        HTTP_TEST(test_drain_limit),
+        HTTP_TEST(test_disconnect_aborts_body),
+        HTTP_TEST(test_reset_detected_while_not_reading),
+        HTTP_TEST(test_half_closed_client_gets_response),
+        HTTP_TEST(test_half_close_aborts_partial_body),
+        HTTP_TEST(test_header_and_idle_timeouts),
+        HTTP_TEST(test_missing_last_chunk_aborts_body),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

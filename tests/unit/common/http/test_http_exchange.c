@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests of exchanges over loopback: bodies in, answers out, whole and streamed. */
+/* Tests of request bodies and of complete and streamed responses, over loopback. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -15,7 +15,7 @@
 
 #define H "HTTP/1.1\r\nHost: h\r\n"
 
-static void test_100_continue_is_sent_when_the_body_is_wanted(void **state)
+static void test_100_continue(void **state)
 {
     int fd = http_fixture_dial(*state);
     struct buf in = BUF_INIT;
@@ -23,22 +23,22 @@ static void test_100_continue_is_sent_when_the_body_is_wanted(void **state)
     assert_string_equal(http_fixture_get_until(fd, &in, "\r\n\r\n"),
                         "HTTP/1.1 100 Continue\r\n\r\n");
     http_fixture_put_text(fd, "hi");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "hi");
-    /* not if the body is there already, and not for an empty one */
+    http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "hi");
+    /* No 100 if the body is empty or has already arrived. */
     http_fixture_put_text(fd, "PUT /echo " H "Expect: 100-continue\r\nContent-Length: 2\r\n\r\nhi");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "hi");
+    http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "hi");
     http_fixture_put_text(fd, "PUT /echo " H "Expect: 100-continue\r\nContent-Length: 0\r\n\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "");
-    /* nor if the answer is another one */
+    http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "");
+    /* No 100 before an early response. */
     http_fixture_put_text(fd,
                           "PUT /redirect " H "Expect: 100-continue\r\nContent-Length: 2\r\n\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 307", "");
+    http_fixture_expect_response(fd, "HTTP/1.1 307", "");
     assert_true(http_fixture_is_closed(fd));
     buf_close(&in);
     close(fd);
 }
 
-static void test_a_late_reader_still_sends_the_100(void **state)
+static void test_100_continue_with_delayed_read(void **state)
 {
     int fd = http_fixture_dial(*state);
     struct buf in = BUF_INIT;
@@ -47,67 +47,67 @@ static void test_a_late_reader_still_sends_the_100(void **state)
     assert_string_equal(http_fixture_get_until(fd, &in, "\r\n\r\n"),
                         "HTTP/1.1 100 Continue\r\n\r\n");
     http_fixture_put_text(fd, "hi");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "hi");
+    http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "hi");
     http_fixture_put_text(fd, "PUT /late_read " H "Content-Length: 3\r\n\r\nyes");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "yes");
+    http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "yes");
     http_fixture_put_text(fd, "PUT /late_read " H "\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200 OK", "");
+    http_fixture_expect_response(fd, "HTTP/1.1 200 OK", "");
     buf_close(&in);
     close(fd);
 }
 
-static void test_an_answer_in_the_middle_of_the_body_ends_it(void **state)
+static void test_response_stops_body(void **state)
 {
     struct http_fixture *fixture = *state;
     int fd = http_fixture_dial(fixture);
     http_fixture_put_text(fd, "PUT /first_piece " H "Content-Length: 1000000\r\n\r\nsome");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200", "enough");
+    http_fixture_expect_response(fd, "HTTP/1.1 200", "enough");
     assert_true(http_fixture_is_closed(fd));
     close(fd);
     assert_int_equal(fixture->aborts, 0);
 }
 
-static void test_a_dropped_body_is_read_and_forgotten(void **state)
+static void test_dropped_body_is_drained(void **state)
 {
     struct http_fixture *fixture = *state;
     char *body = calloc(1, MIB);
     int fd = http_fixture_dial(fixture);
     http_fixture_put_text(fd, "PUT /drop " H "Content-Length: 1048576\r\n\r\n");
     assert_true(http_fixture_put(fd, body, MIB));
-    http_fixture_expect_answer(fd, "HTTP/1.1 200", "late");
+    http_fixture_expect_response(fd, "HTTP/1.1 200", "late");
     http_fixture_put_text(fd, "PUT /echo " H "Content-Length: 1\r\n\r\nx");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200", "x");
+    http_fixture_expect_response(fd, "HTTP/1.1 200", "x");
     assert_int_equal(fixture->body_bytes, 1);
     close(fd);
     free(body);
 }
 
-static void test_both_framings_are_answered_and_closed(void **state)
+static void test_both_framings_close_connection(void **state)
 {
     int fd = http_fixture_dial(*state);
     http_fixture_put_text(fd, "PUT /redirect " H
                               "Content-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n"
                               "0\r\n\r\nGET /echo " H "\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 307", "");
+    http_fixture_expect_response(fd, "HTTP/1.1 307", "");
     assert_true(http_fixture_is_closed(fd));
     close(fd);
     fd = http_fixture_dial(*state);
     http_fixture_put_text(fd,
                           "PUT /echo " H "Content-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n"
                           "1\r\nx\r\n0\r\n\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200", "x");
+    http_fixture_expect_response(fd, "HTTP/1.1 200", "x");
     assert_true(http_fixture_is_closed(fd));
     close(fd);
     fd = http_fixture_dial(*state);
     http_fixture_put_text(fd, "POST /echo " H
                               "Content-Length: 3\r\nTransfer-Encoding: chunked\r\n\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 400",
-                               "request has both Content-Length and Transfer-Encoding\n");
+    http_fixture_expect_response(fd, "HTTP/1.1 400",
+                                 "request has both Content-Length and Transfer-Encoding\n");
     assert_true(http_fixture_is_closed(fd));
     close(fd);
 }
 
-static void test_a_slow_reader_slows_the_client_and_loses_nothing(void **state)
+static void test_request_backpressure(void **state)
 {
     struct http_fixture *fixture = *state;
     size_t len = 2 * MIB;
@@ -127,12 +127,12 @@ static void test_a_slow_reader_slows_the_client_and_loses_nothing(void **state)
     close(fd);
 }
 
-static void test_a_stream_waits_for_its_reader(void **state)
+static void test_response_backpressure(void **state)
 {
     struct http_fixture *fixture = *state;
     int fd = http_fixture_dial(fixture);
     http_fixture_put_text(fd, "GET /stream " H "\r\n");
-    usleep(50000); /* nobody reads: the producer must have stopped */
+    usleep(50000); /* the client is not reading, so the producer must pause */
     struct buf in = BUF_INIT;
     http_fixture_get_until(fd, &in, "\r\n0\r\n\r\n");
     assert_true(atomic_load(&fixture->drains) > 0);
@@ -151,7 +151,7 @@ static void test_a_stream_waits_for_its_reader(void **state)
     }
     assert_int_equal(seen, STREAM_BYTES);
     http_fixture_put_text(fd, "PUT /echo " H "Content-Length: 1\r\n\r\nx");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200", "x");
+    http_fixture_expect_response(fd, "HTTP/1.1 200", "x");
     buf_close(&in);
     close(fd);
 }
@@ -174,7 +174,7 @@ static void test_http_1_0_stream_is_never_truncated(void **state)
     }
 }
 
-static void test_a_broken_stream_never_looks_whole(void **state)
+static void test_aborted_stream_has_no_last_chunk(void **state)
 {
     int fd = http_fixture_dial(*state);
     http_fixture_put_text(fd, "GET /broken_stream " H "\r\n");
@@ -186,7 +186,7 @@ static void test_a_broken_stream_never_looks_whole(void **state)
     close(fd);
 }
 
-static void test_head_answers_have_no_body(void **state)
+static void test_head_response_has_no_body(void **state)
 {
     int fd = http_fixture_dial(*state);
     struct buf in = BUF_INIT;
@@ -202,19 +202,19 @@ static void test_head_answers_have_no_body(void **state)
     close(fd);
 }
 
-static void test_broken_chunks_abort_the_body_with_400(void **state)
+static void test_malformed_chunks_return_400(void **state)
 {
     struct http_fixture *fixture = *state;
     int fd = http_fixture_dial(fixture);
     http_fixture_put_text(fd,
                           "PUT /echo " H "Transfer-Encoding: chunked\r\n\r\n3\r\nabcXX0\r\n\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 400", "chunk longer than its size");
+    http_fixture_expect_response(fd, "HTTP/1.1 400", "chunk longer than its size");
     assert_true(http_fixture_is_closed(fd));
     assert_int_equal(fixture->aborts, 1);
     close(fd);
 }
 
-static void test_an_aborted_exchange_gets_no_answer(void **state)
+static void test_abort_sends_no_response(void **state)
 {
     int fd = http_fixture_dial(*state);
     http_fixture_put_text(fd, "GET /abort " H "\r\n");
@@ -227,18 +227,18 @@ int main(void)
 #define HTTP_TEST(name) \
     cmocka_unit_test_setup_teardown(name, http_fixture_setup, http_fixture_teardown)
     const struct CMUnitTest tests[] = {
-        HTTP_TEST(test_100_continue_is_sent_when_the_body_is_wanted),
-        HTTP_TEST(test_a_late_reader_still_sends_the_100),
-        HTTP_TEST(test_an_answer_in_the_middle_of_the_body_ends_it),
-        HTTP_TEST(test_a_dropped_body_is_read_and_forgotten),
-        HTTP_TEST(test_both_framings_are_answered_and_closed),
-        HTTP_TEST(test_a_slow_reader_slows_the_client_and_loses_nothing),
-        HTTP_TEST(test_a_stream_waits_for_its_reader),
+        HTTP_TEST(test_100_continue),
+        HTTP_TEST(test_100_continue_with_delayed_read),
+        HTTP_TEST(test_response_stops_body),
+        HTTP_TEST(test_dropped_body_is_drained),
+        HTTP_TEST(test_both_framings_close_connection),
+        HTTP_TEST(test_request_backpressure),
+        HTTP_TEST(test_response_backpressure),
         HTTP_TEST(test_http_1_0_stream_is_never_truncated),
-        HTTP_TEST(test_a_broken_stream_never_looks_whole),
-        HTTP_TEST(test_head_answers_have_no_body),
-        HTTP_TEST(test_broken_chunks_abort_the_body_with_400),
-        HTTP_TEST(test_an_aborted_exchange_gets_no_answer),
+        HTTP_TEST(test_aborted_stream_has_no_last_chunk),
+        HTTP_TEST(test_head_response_has_no_body),
+        HTTP_TEST(test_malformed_chunks_return_400),
+        HTTP_TEST(test_abort_sends_no_response),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests of the server as a whole: refusals, limits of connections and descriptors, its end. */
+/* Tests of the server: invalid requests, connection and descriptor limits, and shutdown. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -22,7 +22,7 @@
 
 #define H "HTTP/1.1\r\nHost: h\r\n"
 
-static void test_bad_and_oversize_heads_are_told_so(void **state)
+static void test_invalid_and_oversized_requests(void **state)
 {
     static const struct {
         const char *head;
@@ -66,7 +66,7 @@ static void test_bad_and_oversize_heads_are_told_so(void **state)
     buf_close(&in);
 }
 
-static void test_hundreds_of_stalled_uploads_do_not_hinder_others(void **state)
+static void test_stalled_uploads_do_not_block_others(void **state)
 {
     struct http_fixture *fixture = *state;
     enum { STALLED = 300 };
@@ -79,7 +79,7 @@ static void test_hundreds_of_stalled_uploads_do_not_hinder_others(void **state)
     int fd = http_fixture_dial(fixture);
     for (int i = 0; i < 100; i++) {
         http_fixture_put_text(fd, "PUT /echo " H "Content-Length: 5\r\n\r\nhello");
-        http_fixture_expect_answer(fd, "HTTP/1.1 200", "hello");
+        http_fixture_expect_response(fd, "HTTP/1.1 200", "hello");
     }
     close(fd);
     for (size_t i = 0; i < STALLED; i++)
@@ -87,7 +87,7 @@ static void test_hundreds_of_stalled_uploads_do_not_hinder_others(void **state)
     http_fixture_expect(&fixture->aborts, STALLED);
 }
 
-static void test_connections_over_the_limit_get_503(void **state)
+static void test_connection_limit_returns_503(void **state)
 {
     struct http_fixture *fixture = *state;
     int fds[CONNECTIONS_MAX];
@@ -98,20 +98,20 @@ static void test_connections_over_the_limit_get_503(void **state)
     http_fixture_expect(&fixture->requests, CONNECTIONS_MAX);
     int fd = http_fixture_dial(fixture);
     http_fixture_put_text(fd, "GET /echo " H "\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 503", "too many connections\n");
+    http_fixture_expect_response(fd, "HTTP/1.1 503", "too many connections\n");
     close(fd);
     http_fixture_put_text(fds[7], "b");
-    http_fixture_expect_answer(fds[7], "HTTP/1.1 200", "ab");
+    http_fixture_expect_response(fds[7], "HTTP/1.1 200", "ab");
     for (size_t i = 0; i < CONNECTIONS_MAX; i++)
         close(fds[i]);
 }
 
-static void test_no_descriptors_left_is_survived(void **state)
+static void test_descriptor_exhaustion(void **state)
 {
     struct http_fixture *fixture = *state;
     int fd = http_fixture_dial(fixture);
     http_fixture_put_text(fd, "GET /echo " H "\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200", "");
+    http_fixture_expect_response(fd, "HTTP/1.1 200", "");
     int spare = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     struct rlimit before;
     getrlimit(RLIMIT_NOFILE, &before);
@@ -127,22 +127,22 @@ static void test_no_descriptors_left_is_survived(void **state)
     assert_int_equal(connect(spare, (struct sockaddr *)&address, sizeof address), 0);
     assert_true(http_fixture_is_closed(spare));
     http_fixture_put_text(fd, "GET /echo " H "\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200", "");
+    http_fixture_expect_response(fd, "HTTP/1.1 200", "");
     setrlimit(RLIMIT_NOFILE, &before);
     close(spare);
     close(fd);
     fd = http_fixture_dial(fixture);
     http_fixture_put_text(fd, "GET /echo " H "\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200", "");
+    http_fixture_expect_response(fd, "HTTP/1.1 200", "");
     close(fd);
 }
 
-static void test_every_socket_of_the_server_has_nodelay(void **state)
+static void test_sockets_have_nodelay(void **state)
 {
     struct http_fixture *fixture = *state;
     int fd = http_fixture_dial(fixture);
     http_fixture_put_text(fd, "GET /echo " H "\r\n");
-    http_fixture_expect_answer(fd, "HTTP/1.1 200", "");
+    http_fixture_expect_response(fd, "HTTP/1.1 200", "");
     unsigned found = 0;
     DIR *dir = opendir("/proc/self/fd");
     for (struct dirent *entry = readdir(dir); entry != NULL; entry = readdir(dir)) {
@@ -166,12 +166,12 @@ static void test_every_socket_of_the_server_has_nodelay(void **state)
     close(fd);
 }
 
-static void test_closing_lets_requests_finish_and_cuts_the_rest(void **state)
+static void test_graceful_shutdown(void **state)
 {
     struct http_fixture *fixture = *state;
     int idle = http_fixture_dial(fixture);
     http_fixture_put_text(idle, "GET /echo " H "\r\n");
-    http_fixture_expect_answer(idle, "HTTP/1.1 200", "");
+    http_fixture_expect_response(idle, "HTTP/1.1 200", "");
     int late = http_fixture_dial(fixture);
     http_fixture_put_text(late, "PUT /late " H "Content-Length: 0\r\n\r\n");
     int stuck = http_fixture_dial(fixture);
@@ -180,7 +180,7 @@ static void test_closing_lets_requests_finish_and_cuts_the_rest(void **state)
     struct loop_call call;
     http_fixture_stop(fixture, &call);
     assert_true(http_fixture_is_closed(idle));
-    http_fixture_expect_answer(late, "HTTP/1.1 200", "late");
+    http_fixture_expect_response(late, "HTTP/1.1 200", "late");
     assert_true(http_fixture_is_closed(late));
     close(late);
     assert_true(http_fixture_is_closed(stuck));
@@ -199,12 +199,12 @@ int main(void)
 #define HTTP_TEST(name) \
     cmocka_unit_test_setup_teardown(name, http_fixture_setup, http_fixture_teardown)
     const struct CMUnitTest tests[] = {
-        HTTP_TEST(test_bad_and_oversize_heads_are_told_so),
-        HTTP_TEST(test_hundreds_of_stalled_uploads_do_not_hinder_others),
-        HTTP_TEST(test_connections_over_the_limit_get_503),
-        HTTP_TEST(test_no_descriptors_left_is_survived),
-        HTTP_TEST(test_every_socket_of_the_server_has_nodelay),
-        HTTP_TEST(test_closing_lets_requests_finish_and_cuts_the_rest),
+        HTTP_TEST(test_invalid_and_oversized_requests),
+        HTTP_TEST(test_stalled_uploads_do_not_block_others),
+        HTTP_TEST(test_connection_limit_returns_503),
+        HTTP_TEST(test_descriptor_exhaustion),
+        HTTP_TEST(test_sockets_have_nodelay),
+        HTTP_TEST(test_graceful_shutdown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
