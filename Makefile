@@ -13,6 +13,7 @@
 #
 # Longer runs (ARGS=--help lists the options of chaos, failover, powercut and mutants):
 #
+#   make bench-aging   reads and loads as a table ages: LOADS=100000 SETTLE=30 (seconds)
 #   make tsan          tests under ThreadSanitizer
 #   make simulate      deterministic cluster simulation: SEEDS=1000, or SEEDS=7-7 for one seed
 #   make chaos         random faults under load (root): MINUTES=10 SEED=1
@@ -39,7 +40,7 @@ VENV = build/venv/bin
 PYTHON = $(VENV)/python
 
 .PHONY: all setup setup-test setup-ci rigs demo check test ci test-engines format bench clean \
-	distclean tsan simulate chaos failover powercut failpoints sweep fuzz mutants test-bare
+	bench-aging distclean tsan simulate chaos failover powercut failpoints sweep fuzz mutants test-bare
 .NOTPARALLEL:
 .SILENT:
 
@@ -82,11 +83,12 @@ format: setup-test
 	$(VENV)/ruff check --quiet --select I --fix
 	$(VENV)/ruff format --quiet
 
-bench:
+bench-aging: BENCH_ARGS = aging "$(LOADS)" "$(SETTLE)"
+bench bench-aging:
 	scripts/setup build demo
 	$(CONFIGURE) -DBENCH=ON
 	$(NINJA) programs bench
-	TIDEGATE_BIN=$${TIDEGATE_BIN:-$(CURDIR)/build/bin} bench/run
+	TIDEGATE_BIN=$${TIDEGATE_BIN:-$(CURDIR)/build/bin} bench/run $(BENCH_ARGS)
 
 tsan failpoints: setup-ci
 	$(PYTHON) tests/run.py $@
