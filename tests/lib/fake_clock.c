@@ -2,7 +2,7 @@
 /* A clock that moves only when a test moves it. */
 #include "tests/lib/fake_clock.h"
 
-/* The clock is the struct's first member. Atomic, as a test may move it under a running loop. */
+/* Atomic, because a test may advance the clock while another thread reads it. */
 static uint64_t fake_wall(struct clock *clock)
 {
     return __atomic_load_n(&((struct fake_clock *)clock)->wall, __ATOMIC_RELAXED);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* An event queue on fake time. */
+/* A discrete-event scheduler. */
 #include "tests/lib/sim_world.h"
 
 #include <stdarg.h>
@@ -62,7 +62,7 @@ void sim_world_after(struct sim_world *world, uint64_t delay_us, void (*run)(voi
     }
 }
 
-static struct sim_event sim_world_take(struct sim_world *world)
+static struct sim_event sim_world_pop(struct sim_world *world)
 {
     struct sim_event first = world->heap[0];
     world->heap[0] = world->heap[--world->count];
@@ -83,7 +83,7 @@ bool sim_world_step(struct sim_world *world)
 {
     if (world->count == 0)
         return false;
-    struct sim_event event = sim_world_take(world);
+    struct sim_event event = sim_world_pop(world);
     world->now_us = event.at_us;
     world->events++;
     event.run(event.data);
@@ -98,7 +98,7 @@ void sim_world_run(struct sim_world *world, uint64_t span_us)
     world->now_us = until_us;
 }
 
-/* ---- chance ---- */
+/* ---- randomness ---- */
 
 uint64_t sim_world_below(struct sim_world *world, uint64_t bound)
 {

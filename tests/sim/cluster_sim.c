@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The whole: three coordinators, three participants, clients, trouble, and the checks. */
+/* Runs one simulation: setup, workload with faults, recovery, final checks. */
 #include "tests/sim/cluster_sim.h"
 
 #include <stdlib.h>
@@ -27,10 +27,10 @@ enum {
     LOAD_US_MAX = 120 * 1000,
     READ_US_MAX = 120 * 1000,
     STATEMENT_US_MAX = 5 * 1000 * 1000,
-    REST_US_MAX = 60 * 1000 * 1000,
-    REST_STEP_US = 200 * 1000,
-    COLLECT_US = 5 * 1000 * 1000, /* after which nothing may be left over */
-    STILL_US = 4 * 1000 * 1000,   /* without a move: longer than MOVE_IDLE_MS */
+    SETTLE_US_MAX = 60 * 1000 * 1000,
+    SETTLE_STEP_US = 200 * 1000,
+    COLLECT_US = 5 * 1000 * 1000,  /* time allowed for garbage collection */
+    BALANCED_US = 4 * 1000 * 1000, /* time without a move; exceeds MOVE_IDLE_MS */
     WORK_STEP_US = 50 * 1000
 };
 
@@ -48,35 +48,6 @@ struct cluster {
     struct sim_check *check;
 };
 
-const char *cluster_sim_mutant_name(unsigned mutant)
-{
-    static const char *const names[MUTANTS] = {"none",
-                                               "forgets a tablet",
-                                               "tells too early",
-                                               "loses an abort",
-                                               "clones a part",
-                                               "lies about sync",
-                                               "acknowledges before the sync",
-                                               "leaks",
-                                               "reads old",
-                                               "rots",
-                                               "reads early",
-                                               "pull skips",
-                                               "pull repeats",
-                                               "as of now",
-                                               "labels twice",
-                                               "wipes silently",
-                                               "keeps moved",
-                                               "never moves",
-                                               "never scrubs",
-                                               "drops replicas",
-                                               "reads what was told",
-                                               "states old",
-                                               "declares all lost",
-                                               "loses more"};
-    return mutant < MUTANTS ? names[mutant] : "?";
-}
-
 static void on_raft_event(void *data, unsigned i)
 {
     struct cluster *cluster = data;
@@ -89,12 +60,12 @@ static void on_applied(void *data, unsigned i)
     sim_check_applied(cluster->check, i);
 }
 
-/* ---- what goes on ---- */
+/* ---- workload ---- */
 
 static void on_load_timer(void *data)
 {
     struct cluster *cluster = data;
-    if (cluster->net.quiet)
+    if (cluster->net.settling)
         return;
     cluster->net.result->operations++;
     sim_clients_load(cluster->clients);
@@ -105,11 +76,11 @@ static void on_load_timer(void *data)
 static void on_read_timer(void *data)
 {
     struct cluster *cluster = data;
-    if (cluster->net.quiet)
+    if (cluster->net.settling)
         return;
     cluster->net.result->operations++;
     sim_readers_read(cluster->readers);
-    sim_labels_ask(cluster->labels);
+    sim_labels_query(cluster->labels);
     sim_world_after(&cluster->net.world, sim_world_between(&cluster->net.world, 1000, READ_US_MAX),
                     on_read_timer, cluster, NULL);
 }
@@ -117,7 +88,7 @@ static void on_read_timer(void *data)
 static void on_statement_timer(void *data)
 {
     struct cluster *cluster = data;
-    if (cluster->net.quiet)
+    if (cluster->net.settling)
         return;
     cluster->net.result->operations++;
     sim_readers_statement(cluster->readers);
@@ -126,7 +97,7 @@ static void on_statement_timer(void *data)
                     on_statement_timer, cluster, NULL);
 }
 
-/* ---- the whole ---- */
+/* ---- phases ---- */
 
 static void cluster_open(struct cluster *cluster, const struct cluster_sim_options *options,
                          struct cluster_sim_result *result)
@@ -144,8 +115,8 @@ static void cluster_open(struct cluster *cluster, const struct cluster_sim_optio
     for (unsigned i = 0; i < SIM_PARTICIPANTS; i++) {
         sim_participant_init(&cluster->participants[i], &cluster->net, i + 1,
                              cluster->participants);
-        sim_disk_set_lying(cluster->participants[i].disk,
-                           options->mutant == MUTANT_LIES_ABOUT_SYNC);
+        sim_disk_set_ignore_sync(cluster->participants[i].disk,
+                                 options->mutant == MUTANT_IGNORES_SYNC);
     }
     for (unsigned i = 0; i < SIM_COORDINATORS; i++) {
         cluster->coordinators[i] = sim_coordinator_open(&cluster->net, i, cluster->participants);
@@ -163,10 +134,10 @@ static void cluster_open(struct cluster *cluster, const struct cluster_sim_optio
     sim_nodes_init(&cluster->nodes, &cluster->net, cluster->coordinators, cluster->participants);
     sim_loss_init(&cluster->loss, &cluster->net, cluster->coordinators, cluster->participants,
                   cluster->check);
-    for (unsigned i = 0; i < SIM_STARTERS; i++)
-        cluster->net.here[i] = true;
-    for (unsigned i = 0; i < SIM_FOUNDERS; i++) {
-        cluster->net.present[i] = true;
+    for (unsigned i = 0; i < SIM_INITIAL_PARTICIPANTS; i++)
+        cluster->net.participant_present[i] = true;
+    for (unsigned i = 0; i < SIM_INITIAL_COORDINATORS; i++) {
+        cluster->net.coordinator_present[i] = true;
         sim_coordinator_boot(cluster->coordinators[i]);
     }
 }
@@ -178,7 +149,7 @@ static void cluster_work(struct cluster *cluster)
     sim_world_after(world, 1, on_load_timer, cluster, NULL);
     sim_world_after(world, 1, on_read_timer, cluster, NULL);
     sim_world_after(world, STATEMENT_US_MAX / 4, on_statement_timer, cluster, NULL);
-    if (options->trouble) {
+    if (options->inject_faults) {
         sim_nemesis_start(&cluster->nemesis);
         sim_nodes_start(&cluster->nodes);
         sim_loss_start(&cluster->loss);
@@ -192,7 +163,7 @@ static void cluster_work(struct cluster *cluster)
 static bool cluster_has_joined(const struct cluster *cluster)
 {
     for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
-        if (cluster->net.here[i] &&
+        if (cluster->net.participant_present[i] &&
             (!cluster->participants[i].up || cluster->participants[i].epoch == 0))
             return false;
     return true;
@@ -201,23 +172,23 @@ static bool cluster_has_joined(const struct cluster *cluster)
 static void cluster_settle(struct cluster *cluster)
 {
     struct sim_world *world = &cluster->net.world;
-    cluster->net.quiet = true;
+    cluster->net.settling = true;
     sim_nemesis_end(&cluster->nemesis);
-    uint64_t until = world->now_us + REST_US_MAX;
+    uint64_t until = world->now_us + SETTLE_US_MAX;
     while (world->now_us < until) {
-        sim_world_run(world, REST_STEP_US);
+        sim_world_run(world, SETTLE_STEP_US);
         sim_nemesis_settle(&cluster->nemesis);
         sim_nodes_settle(&cluster->nodes);
         sim_loss_settle(&cluster->loss);
-        if (sim_clients_under_way(cluster->clients) == 0 &&
-            sim_readers_under_way(cluster->readers) == 0 &&
-            sim_labels_under_way(cluster->labels) == 0 && cluster_has_joined(cluster) &&
-            sim_nodes_are_settled(&cluster->nodes) && sim_check_is_at_rest(cluster->check))
+        if (sim_clients_in_flight(cluster->clients) == 0 &&
+            sim_readers_in_flight(cluster->readers) == 0 &&
+            sim_labels_in_flight(cluster->labels) == 0 && cluster_has_joined(cluster) &&
+            sim_nodes_are_settled(&cluster->nodes) && sim_check_is_settled(cluster->check))
             break;
     }
 }
 
-static bool cluster_is_damaged(const struct cluster *cluster)
+static bool cluster_has_corruption(const struct cluster *cluster)
 {
     for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
         if (cluster->participants[i].damage.count > 0)
@@ -225,16 +196,16 @@ static bool cluster_is_damaged(const struct cluster *cluster)
     return false;
 }
 
-/* Reads all there is, and waits. */
+/* Reads every replica and waits for the results. */
 static void cluster_read_all(struct cluster *cluster, bool strict)
 {
     struct sim_world *world = &cluster->net.world;
     sim_readers_finish(cluster->readers, strict);
-    uint64_t until = world->now_us + REST_US_MAX;
-    while (world->now_us < until && sim_readers_under_way(cluster->readers) > 0)
-        sim_world_run(world, REST_STEP_US);
-    if (sim_readers_under_way(cluster->readers) > 0)
-        sim_net_fail(&cluster->net, "the last reads do not end");
+    uint64_t until = world->now_us + SETTLE_US_MAX;
+    while (world->now_us < until && sim_readers_in_flight(cluster->readers) > 0)
+        sim_world_run(world, SETTLE_STEP_US);
+    if (sim_readers_in_flight(cluster->readers) > 0)
+        sim_net_fail(&cluster->net, "the final reads did not complete");
 }
 
 static void cluster_finish(struct cluster *cluster)
@@ -244,19 +215,20 @@ static void cluster_finish(struct cluster *cluster)
         sim_check_end(cluster->check, cluster->clients);
     if (cluster->net.result->failure[0] != '\0')
         return;
-    /* Damage is noticed, told and repaired; in some runs without anybody who reads it. */
+    /* Wait until corruption is repaired. One seed in four skips the reads, so that only the
+     * scrubber can detect it. */
     if (cluster->net.options->seed % 4 != 3)
         cluster_read_all(cluster, false);
-    uint64_t until = world->now_us + REST_US_MAX;
+    uint64_t until = world->now_us + SETTLE_US_MAX;
     sim_world_run(world, COLLECT_US);
     uint64_t moves = sim_check_moves(cluster->check);
-    uint64_t still_us = world->now_us;
+    uint64_t last_move_us = world->now_us;
     while (world->now_us < until &&
-           (cluster_is_damaged(cluster) || !sim_check_is_at_rest(cluster->check) ||
-            world->now_us < still_us + STILL_US)) {
-        sim_world_run(world, REST_STEP_US);
+           (cluster_has_corruption(cluster) || !sim_check_is_settled(cluster->check) ||
+            world->now_us < last_move_us + BALANCED_US)) {
+        sim_world_run(world, SETTLE_STEP_US);
         if (sim_check_moves(cluster->check) != moves)
-            still_us = world->now_us;
+            last_move_us = world->now_us;
         moves = sim_check_moves(cluster->check);
     }
     cluster->net.result->moves = moves;
@@ -278,7 +250,7 @@ static void cluster_close(struct cluster *cluster)
     result->crashes = crashes;
     result->trace = cluster->net.world.trace;
     result->events = cluster->net.world.events;
-    fiber_forget_all();
+    fiber_kill_all();
     sim_world_close(&cluster->net.world);
     sim_rpc_clear();
     sim_clients_close(cluster->clients);
@@ -304,7 +276,7 @@ void cluster_sim_run(const struct cluster_sim_options *options, struct cluster_s
     sim_disk_calls_use();
     cluster_open(cluster, options, result);
     if (!sim_setup_prepare(&cluster->setup)) {
-        sim_net_fail(&cluster->net, "the cluster does not form");
+        sim_net_fail(&cluster->net, "the cluster did not start");
     } else {
         cluster_work(cluster);
         cluster_settle(cluster);

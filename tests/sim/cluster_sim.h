@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A whole cluster in one process on fake time: three coordinators (the raft library on disks in
- * memory, the replicated state and everything around it), four participants (the real store, binds,
- * collection and clones on disks that lose what was not synced), clients that load, read, follow
- * changes and alter tables, and trouble from a seed. What of a participant is not the product's
- * code: its sockets, the parsing of rows, and how a read merges them. */
+/* Deterministic simulation of a whole cluster in one process, in virtual time.
+ *
+ * Coordinators run the real Raft library, state machine and daemons on in-memory disks.
+ * Participants run the real store, publishing, garbage collection and cloning on disks that lose
+ * unsynced writes. Clients load, read, follow changes and run DDL while faults are injected.
+ * Sockets, row parsing and the merging of rows on reads are not covered. */
 #ifndef TG_TESTS_SIM_CLUSTER_SIM_H
 #define TG_TESTS_SIM_CLUSTER_SIM_H
 
@@ -12,37 +13,37 @@
 
 struct cluster_sim_options {
     uint64_t seed;
-    uint64_t span_us;    /* of work at most; then everything heals and must come to rest */
-    unsigned operations; /* of clients: so many are begun, then the same */
-    bool trouble;        /* false: a quiet run */
-    unsigned mutant;     /* 0, or a planted fault that the checks must find */
+    uint64_t span_us;    /* maximum duration of the workload */
+    unsigned operations; /* maximum number of client operations */
+    bool inject_faults;
+    unsigned mutant; /* 0, or a deliberate bug that the checks must detect */
 };
 
 enum cluster_sim_mutant {
     MUTANT_NONE = 0,
-    MUTANT_FORGETS_A_TABLET, /* a participant says BOUND for a bind that it did not do */
-    MUTANT_TELLS_TOO_EARLY,  /* a commit is acknowledged before the log has it */
-    MUTANT_LOSES_AN_ABORT,   /* an abort is acknowledged without being proposed */
-    MUTANT_CLONES_A_PART,    /* a participant says that a clone is done and left its end out */
-    MUTANT_LIES_ABOUT_SYNC,  /* disks say that they synced and did not */
-    MUTANT_ACKS_BEFORE_SYNC, /* a participant says of a piece that it took it, and did not */
-    MUTANT_LEAKS,            /* a participant does not collect what it is told to */
-    MUTANT_READS_OLD,        /* a replica that lacks a version answers with what it has */
-    MUTANT_ROTS,             /* now and then a bit of what is read is wrong */
-    MUTANT_READS_EARLY,      /* the newest version is asked of a coordinator that may not know it */
-    MUTANT_PULL_SKIPS,       /* a follower's cursor goes too far */
-    MUTANT_PULL_REPEATS,     /* a follower's cursor goes not far enough */
-    MUTANT_AS_OF_NOW,        /* a read as of a time is answered with the newest version */
-    MUTANT_LABELS_TWICE,     /* two transactions of one label become visible: each has its own */
-    MUTANT_WIPES_SILENTLY, /* all participants lose their data, keep who they are and do not say so */
-    MUTANT_KEEPS_MOVED,    /* participants keep what moved away */
-    MUTANT_NEVER_MOVES,    /* nobody moves replicas: a decommission never ends */
-    MUTANT_NEVER_SCRUBS,   /* nobody looks for damage that no read meets */
-    MUTANT_DROPS_REPLICAS, /* an operator drops a participant that still has replicas */
-    MUTANT_READS_TOLD,     /* now and then the newest version that a client was told of is read */
-    MUTANT_STATES_OLD,     /* now and then a label's state is the one that was told before */
-    MUTANT_DECLARES_ALL,   /* an operator declares lost what a participant still has */
-    MUTANT_LOSES_MORE,     /* once something was declared lost, now and then more is missing */
+    MUTANT_SKIPS_BIND,       /* a participant reports BOUND without binding */
+    MUTANT_EARLY_COMMIT_ACK, /* a commit is acknowledged without being proposed */
+    MUTANT_DROPS_ABORT,      /* an abort is acknowledged without being proposed */
+    MUTANT_FAKES_CLONE,      /* a clone is reported done without copying */
+    MUTANT_IGNORES_SYNC,     /* fsync does nothing */
+    MUTANT_ACKS_BEFORE_SYNC, /* a write is acknowledged but not stored */
+    MUTANT_LEAKS,            /* a participant skips garbage collection */
+    MUTANT_STALE_REPLICA,    /* a lagging replica serves reads */
+    MUTANT_CORRUPT_READ,     /* reads occasionally return a flipped bit */
+    MUTANT_STALE_READ_POINT, /* the latest version is resolved from possibly stale state */
+    MUTANT_PULL_SKIPS,       /* a change cursor skips a version */
+    MUTANT_PULL_REPEATS,     /* a change cursor repeats a version */
+    MUTANT_AS_OF_NOW,        /* an as-of read returns the latest version */
+    MUTANT_DUPLICATE_LABEL,  /* two transactions with the same label commit */
+    MUTANT_WIPES_SILENTLY,   /* participants lose their data but keep their identity */
+    MUTANT_KEEPS_MOVED,      /* moved replicas are not deleted */
+    MUTANT_NEVER_MOVES,      /* the move daemon never runs */
+    MUTANT_NEVER_SCRUBS,     /* the scrubber never runs */
+    MUTANT_DROPS_REPLICAS,   /* a participant is dropped while it has replicas */
+    MUTANT_READS_LAST_ACKED, /* reads may return only the last acknowledged version */
+    MUTANT_STALE_LABEL,      /* a label's state is occasionally stale */
+    MUTANT_DECLARES_ALL,     /* surviving data is declared lost */
+    MUTANT_LOSES_MORE,       /* more is missing than was declared lost */
     MUTANTS
 };
 
@@ -50,23 +51,22 @@ struct cluster_sim_result {
     uint64_t trace;
     uint64_t events;
     uint64_t operations;
-    uint64_t loads, committed, aborted, refused, unknown; /* as clients were told */
-    uint64_t left;                                        /* by clients that never came back */
-    uint64_t visible, versions;                           /* in the end */
-    uint64_t leaders, crashes, restarts; /* leaderships, of coordinators, of participants */
-    uint64_t exits;                      /* of restarts: it ended itself */
-    uint64_t partitions, clock_jumps, disk_faults, fulls, rotten, rotten_records, wipes;
+    uint64_t loads, committed, aborted, refused, unknown; /* as seen by clients */
+    uint64_t abandoned;                                   /* precommitted, never finished */
+    uint64_t visible, versions;                           /* at the end of the run */
+    uint64_t leaders, crashes, restarts; /* elections; coordinator and participant crashes */
+    uint64_t exits;                      /* restarts caused by the process exiting */
+    uint64_t partitions, clock_jumps, disk_faults, disks_full, corruptions, corrupt_records, wipes;
     uint64_t snapshots, installs, transfers, joins, leaves;
     uint64_t reads, refused_reads, as_of, pulls, statements, states;
-    uint64_t clones; /* that took all their source had */
+    uint64_t clones; /* completed */
     uint64_t nodes_added, decommissions, recommissions, nodes_dropped, moves;
     uint64_t lost_sectors, syncs;
-    /* Last copies lost, tables declared lost, refusals of that, versions that a tablet lost. */
-    uint64_t disasters, declared, not_lost, lost_versions;
-    char failure[512]; /* "" if all was well */
+    /* Total losses injected; declare-lost accepted and refused; tablet versions lost. */
+    uint64_t data_losses, declared, declare_refused, lost_versions;
+    char failure[512]; /* the first violation, or "" */
 };
 
 void cluster_sim_run(const struct cluster_sim_options *options, struct cluster_sim_result *result);
-const char *cluster_sim_mutant_name(unsigned mutant);
 
 #endif

@@ -24,18 +24,18 @@ enum { FIBER_STACK_BYTES = 512 * 1024, FIBER_POOL_MAX = 64 };
 
 struct fiber {
     struct fiber_process *process;
-    struct fiber *prev, *next; /* of its process */
+    struct fiber *prev, *next; /* in the process's list */
     ucontext_t context;
     char *stack;
     void *(*run)(void *data);
     void *data;
     void *result;
-    const void *key; /* it waits for; NULL: none */
-    uint64_t order;  /* of beginning to wait */
-    uint64_t turn;   /* only the event of the present turn resumes it */
+    const void *key; /* what it is waiting on, or NULL */
+    uint64_t order;  /* position among the waiters */
+    uint64_t turn;   /* wakeups with another id are stale */
     bool timed_out;
     bool ended;
-    bool detached; /* freed when it ends; else by who joins it */
+    bool detached; /* freed on exit instead of by fiber_join */
     int saved_errno;
 };
 
@@ -67,7 +67,7 @@ struct fiber_process *fiber_current_process(void)
 
 /* ---- memory ---- */
 
-static char *stack_take(void)
+static char *stack_acquire(void)
 {
     if (fibers.pooled > 0)
         return fibers.pool[--fibers.pooled];
@@ -77,7 +77,7 @@ static char *stack_take(void)
     return stack;
 }
 
-static void stack_give(char *stack)
+static void stack_release(char *stack)
 {
     if (fibers.pooled < FIBER_POOL_MAX)
         fibers.pool[fibers.pooled++] = stack;
@@ -98,22 +98,22 @@ static void fiber_unlink(struct fiber *fiber)
 static void fiber_free(struct fiber *fiber)
 {
     if (fiber->stack != NULL)
-        stack_give(fiber->stack);
+        stack_release(fiber->stack);
     free(fiber);
 }
 
 /* ---- switching ---- */
 
-static void fiber_to_scheduler(struct fiber *fiber, bool for_ever)
+static void fiber_to_scheduler(struct fiber *fiber, bool exiting)
 {
     fiber->saved_errno = errno;
     fibers.current = NULL;
 #ifdef FIBER_ASAN
     void *fake = NULL;
-    __sanitizer_start_switch_fiber(for_ever ? NULL : &fake, fibers.scheduler_stack,
+    __sanitizer_start_switch_fiber(exiting ? NULL : &fake, fibers.scheduler_stack,
                                    fibers.scheduler_bytes);
 #endif
-    (void)for_ever;
+    (void)exiting;
     swapcontext(&fiber->context, &fibers.scheduler);
 #ifdef FIBER_ASAN
     __sanitizer_finish_switch_fiber(fake, &fibers.scheduler_stack, &fibers.scheduler_bytes);
@@ -140,7 +140,7 @@ static void fiber_after_run(struct fiber *fiber)
         fiber_unlink(fiber);
         fiber_free(fiber);
     } else if (fiber->ended) {
-        stack_give(fiber->stack);
+        stack_release(fiber->stack);
         fiber->stack = NULL;
     }
     struct fiber_process *process = fibers.exiting;
@@ -168,41 +168,42 @@ static void fiber_resume(struct fiber *fiber)
     fiber_after_run(fiber);
 }
 
-/* ---- turns ---- */
+/* ---- scheduling ---- */
 
-struct fiber_turn {
+struct fiber_wakeup {
     struct fiber *fiber;
     struct fiber_process *process;
-    uint64_t life;
+    uint64_t incarnation;
     uint64_t turn;
-    bool is_end; /* of its patience */
+    bool is_timeout;
 };
 
-static void on_turn(void *data)
+static void on_wakeup(void *data)
 {
-    struct fiber_turn turn = *(struct fiber_turn *)data;
+    struct fiber_wakeup turn = *(struct fiber_wakeup *)data;
     free(data);
-    /* Of a killed process the fiber may be gone. */
-    if (!turn.process->alive || turn.process->life != turn.life)
+    /* If the process was killed, the fiber has been freed. */
+    if (!turn.process->alive || turn.process->incarnation != turn.incarnation)
         return;
     for (struct fiber *fiber = turn.process->fibers; fiber != NULL; fiber = fiber->next) {
         if (fiber != turn.fiber || fiber->turn != turn.turn)
             continue;
-        fiber->timed_out = turn.is_end;
+        fiber->timed_out = turn.is_timeout;
         fiber_resume(fiber);
         return;
     }
 }
 
-static void fiber_schedule(struct fiber *fiber, uint64_t us, bool is_end)
+static void fiber_schedule(struct fiber *fiber, uint64_t us, bool is_timeout)
 {
-    struct fiber_turn *turn = malloc(sizeof *turn);
+    struct fiber_wakeup *turn = malloc(sizeof *turn);
     TG_CHECK(turn != NULL);
-    *turn = (struct fiber_turn){fiber, fiber->process, fiber->process->life, fiber->turn, is_end};
-    sim_world_after(fiber->process->world, us, on_turn, turn, free);
+    *turn = (struct fiber_wakeup){fiber, fiber->process, fiber->process->incarnation, fiber->turn,
+                                  is_timeout};
+    sim_world_after(fiber->process->world, us, on_wakeup, turn, free);
 }
 
-static void fiber_begin_turn(struct fiber *fiber)
+static void fiber_reset_wakeup(struct fiber *fiber)
 {
     fiber->turn = ++fibers.turns;
     fiber->timed_out = false;
@@ -212,7 +213,7 @@ void fiber_sleep(uint64_t us)
 {
     struct fiber *fiber = fibers.current;
     TG_CHECK(fiber != NULL);
-    fiber_begin_turn(fiber);
+    fiber_reset_wakeup(fiber);
     fiber_schedule(fiber, us, false);
     fiber_to_scheduler(fiber, false);
 }
@@ -221,7 +222,7 @@ bool fiber_wait(const void *key, uint64_t us)
 {
     struct fiber *fiber = fibers.current;
     TG_CHECK(fiber != NULL);
-    fiber_begin_turn(fiber);
+    fiber_reset_wakeup(fiber);
     fiber->key = key;
     fiber->order = ++fibers.orders;
     if (us != UINT64_MAX)
@@ -234,11 +235,11 @@ static void fiber_wake(struct fiber *fiber)
 {
     struct sim_world *world = fiber->process->world;
     fiber->key = NULL;
-    fiber_begin_turn(fiber); /* an end of patience that is under way comes too late */
+    fiber_reset_wakeup(fiber); /* cancels a pending timeout */
     fiber_schedule(fiber, sim_world_between(world, 0, FIBER_JITTER_US), false);
 }
 
-static struct fiber *fiber_first(const void *key)
+static struct fiber *fiber_first_waiter(const void *key)
 {
     struct fiber *first = NULL;
     for (unsigned i = 0; i < FIBER_PROCESSES_MAX; i++) {
@@ -254,18 +255,19 @@ static struct fiber *fiber_first(const void *key)
 
 void fiber_wake_one(const void *key)
 {
-    struct fiber *fiber = fiber_first(key);
+    struct fiber *fiber = fiber_first_waiter(key);
     if (fiber != NULL)
         fiber_wake(fiber);
 }
 
 void fiber_wake_all(const void *key)
 {
-    for (struct fiber *fiber = fiber_first(key); fiber != NULL; fiber = fiber_first(key))
+    for (struct fiber *fiber = fiber_first_waiter(key); fiber != NULL;
+         fiber = fiber_first_waiter(key))
         fiber_wake(fiber);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct fiber *fiber_spawn(struct fiber_process *process, bool detached, void *(*run)(void *data),
                           void *data)
@@ -276,7 +278,7 @@ struct fiber *fiber_spawn(struct fiber_process *process, bool detached, void *(*
     fiber->detached = detached;
     fiber->run = run;
     fiber->data = data;
-    fiber->stack = stack_take();
+    fiber->stack = stack_acquire();
     TG_CHECK(getcontext(&fiber->context) == 0);
     fiber->context.uc_stack.ss_sp = fiber->stack;
     fiber->context.uc_stack.ss_size = FIBER_STACK_BYTES;
@@ -286,7 +288,7 @@ struct fiber *fiber_spawn(struct fiber_process *process, bool detached, void *(*
     if (fiber->next != NULL)
         fiber->next->prev = fiber;
     process->fibers = fiber;
-    fiber_begin_turn(fiber);
+    fiber_reset_wakeup(fiber);
     fiber_schedule(fiber, sim_world_between(process->world, 0, FIBER_JITTER_US), false);
     return fiber;
 }
@@ -314,7 +316,7 @@ void fiber_process_start(struct fiber_process *process)
 {
     TG_CHECK(!process->alive && process->fibers == NULL);
     process->alive = true;
-    process->life++;
+    process->incarnation++;
 }
 
 void fiber_process_kill(struct fiber_process *process)
@@ -334,12 +336,12 @@ _Noreturn void fiber_exit_process(int code)
     TG_CHECK(fiber != NULL && fibers.exiting == NULL);
     fibers.exiting = fiber->process;
     fibers.exit_code = code;
-    fiber_begin_turn(fiber);
+    fiber_reset_wakeup(fiber);
     fiber_to_scheduler(fiber, true);
     TG_UNREACHABLE();
 }
 
-void fiber_forget_all(void)
+void fiber_kill_all(void)
 {
     for (unsigned i = 0; i < FIBER_PROCESSES_MAX; i++) {
         if (fibers.processes[i] != NULL)

@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The product's threads on the fake time of a sim_world: each is a coroutine of one real thread, so
- * that a seed decides who runs when. A process is a group of them that can be killed at any moment.
+/* Cooperative threads scheduled by a sim_world, so that the seed determines their interleaving. A
+ * process is a group of fibers that can be killed at any scheduling point.
  *
- * fiber_pthread.c puts itself before libc's threads, locks, conditions and sleeps: code that uses
- * those runs here as it is. */
+ * fiber_pthread.c interposes on pthreads, so threaded code runs on fibers unmodified. */
 #ifndef TG_TESTS_SIM_FIBER_H
 #define TG_TESTS_SIM_FIBER_H
 
@@ -20,9 +19,9 @@ struct fiber_process {
     struct sim_world *world;
     unsigned number; /* from 0 */
     bool alive;
-    uint64_t life;
-    int64_t wall_offset_us; /* of its CLOCK_REALTIME */
-    /* Its code called _exit: the process is dead when this is called, on no fiber of it. */
+    uint64_t incarnation;
+    int64_t wall_offset_us; /* added to CLOCK_REALTIME */
+    /* Called from the scheduler after the process has called _exit and been killed. */
     void (*on_exit)(void *data, int code);
     void *data;
     struct fiber *fibers;
@@ -30,31 +29,28 @@ struct fiber_process {
 
 void fiber_process_init(struct fiber_process *process, struct sim_world *world, unsigned number);
 void fiber_process_start(struct fiber_process *process);
-/* None of its fibers runs any further. What they had allocated stays allocated. Not from one of its
- * own fibers. */
+/* Discards all its fibers, leaking their allocations. Must not be called from one of them. */
 void fiber_process_kill(struct fiber_process *process);
 
-/* run(data) on a new fiber of a living process, a little later. One that is not detached must be
- * joined. */
+/* Schedules run(data) on a new fiber. It must be joined unless it is detached. */
 struct fiber *fiber_spawn(struct fiber_process *process, bool detached, void *(*run)(void *data),
                           void *data);
-/* The one that runs, NULL outside of all. */
+/* NULL when called from the scheduler. */
 struct fiber *fiber_current(void);
 struct fiber_process *fiber_current_process(void);
 
-/* ---- for those who stand in for the system, on a fiber ---- */
+/* ---- primitives for the libc replacements; call from a fiber ---- */
 void fiber_sleep(uint64_t us);
-/* Until somebody calls fiber_wake_one or fiber_wake_all with the same key, or until us have passed
- * (UINT64_MAX: for ever). False: time is over. */
+/* Blocks until `key` is woken or `us` elapse (UINT64_MAX: no timeout). Returns false on timeout. */
 bool fiber_wait(const void *key, uint64_t us);
-/* From anywhere. */
+/* These may also be called from the scheduler. */
 void fiber_wake_one(const void *key);
 void fiber_wake_all(const void *key);
-/* Waits until it has ended, which frees it. */
+/* Waits for the fiber to finish, then frees it. */
 void *fiber_join(struct fiber *fiber);
-/* Ends the current fiber's process. */
+/* Terminates the current process. */
 _Noreturn void fiber_exit_process(int code);
-/* Fibers of all processes that wait, for the end of a run: frees what is left. */
-void fiber_forget_all(void);
+/* Kills and unregisters all processes at the end of a run. */
+void fiber_kill_all(void);
 
 #endif

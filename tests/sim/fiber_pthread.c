@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What product code and LMDB call of libc's threads, on fibers. The functions here have libc's
- * names, so the program's own come first, also for shared libraries. */
+/* The subset of pthreads that Tidegate and LMDB use, implemented on fibers. These definitions
+ * override libc's, including for shared libraries. */
 #include "tests/sim/fiber_pthread.h"
 
 #include <errno.h>
@@ -45,7 +45,7 @@ int pthread_detach(pthread_t thread)
     TG_UNREACHABLE();
 }
 
-/* ---- locks: one word says whether it is held ---- */
+/* ---- mutexes: the first word is the locked flag ---- */
 
 static int *lock_word(pthread_mutex_t *mutex)
 {
@@ -96,7 +96,7 @@ int pthread_mutex_consistent(pthread_mutex_t *mutex)
     return 0;
 }
 
-/* ---- conditions ---- */
+/* ---- condition variables ---- */
 
 int pthread_cond_init(pthread_cond_t *condition, const pthread_condattr_t *attributes)
 {
@@ -166,7 +166,7 @@ int nanosleep(const struct timespec *span, struct timespec *left)
     return 0;
 }
 
-/* ---- the end ---- */
+/* ---- exit ---- */
 
 void _exit(int code)
 {

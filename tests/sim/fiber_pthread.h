@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A program that links this has libc's threads, locks, conditions, clocks and sleeps replaced by
- * those of fiber.h. Nothing of it is a real thread any more. */
+/* Linking this file replaces libc's threads, mutexes, condition variables, clocks and sleeps with
+ * fiber-based versions. The program can no longer create real threads. */
 #ifndef TG_TESTS_SIM_FIBER_PTHREAD_H
 #define TG_TESTS_SIM_FIBER_PTHREAD_H
 
-/* Draws the replacements into the program; does nothing. */
+/* A no-op that forces the linker to include the replacements. */
 void fiber_pthread_use(void);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A repeated question. */
+/* Coordinator requests with retries. */
 #include "tests/sim/sim_call.h"
 
 #include <stdlib.h>
@@ -19,10 +19,10 @@ struct sim_call {
     sim_call_done *done;
     void *data;
     uint64_t until_us;
-    unsigned target; /* coordinator asked last */
+    unsigned target; /* coordinator of the latest attempt */
     unsigned attempt;
     bool ended;
-    unsigned references; /* events and attempts that hold it */
+    unsigned references; /* held by events and attempts */
 };
 
 struct sim_attempt {
@@ -30,7 +30,7 @@ struct sim_attempt {
     unsigned number;
     unsigned target;
     int err;
-    struct buf head;
+    struct buf header;
 };
 
 static void sim_call_release(struct sim_call *call)
@@ -45,22 +45,22 @@ static void sim_attempt_drop(void *data)
 {
     struct sim_attempt *attempt = data;
     struct sim_call *call = attempt->call;
-    buf_close(&attempt->head);
+    buf_close(&attempt->header);
     free(attempt);
     sim_call_release(call);
 }
 
-static void sim_call_end(struct sim_call *call, int err, struct slice head)
+static void sim_call_end(struct sim_call *call, int err, struct slice header)
 {
     if (call->ended)
         return;
     call->ended = true;
-    call->done(call->data, err, head);
+    call->done(call->data, err, header);
 }
 
 static void sim_call_try(struct sim_call *call);
 
-static bool sim_is_answer(int err)
+static bool is_final(int err)
 {
     return err != TG_NOT_LEADER && err != TG_UNKNOWN_OUTCOME && err != TG_BUSY &&
            err != TG_NOSPACE && err != TG_TIMEOUT && err != TG_CLOSED;
@@ -79,7 +79,7 @@ static void sim_call_drop(void *data)
     sim_call_release(data);
 }
 
-/* The next coordinator, a little later. */
+/* Tries the next coordinator after a delay. */
 static void sim_call_retry(struct sim_call *call)
 {
     call->target = sim_net_next_coordinator(call->net, call->target);
@@ -88,7 +88,7 @@ static void sim_call_retry(struct sim_call *call)
     sim_world_after(&call->net->world, SIM_RETRY_US, sim_call_on_retry, call, sim_call_drop);
 }
 
-static void sim_attempt_on_answer(void *data)
+static void sim_attempt_on_response(void *data)
 {
     struct sim_attempt *attempt = data;
     struct sim_call *call = attempt->call;
@@ -96,24 +96,24 @@ static void sim_attempt_on_answer(void *data)
         sim_attempt_drop(attempt);
         return;
     }
-    if (sim_is_answer(attempt->err))
-        sim_call_end(call, attempt->err, slice_of(attempt->head.data, attempt->head.len));
+    if (is_final(attempt->err))
+        sim_call_end(call, attempt->err, slice_of(attempt->header.data, attempt->header.len));
     else if (attempt->number == call->attempt)
         sim_call_retry(call);
     sim_attempt_drop(attempt);
 }
 
-static void sim_attempt_on_done(void *data, int err, struct slice head)
+static void sim_attempt_on_done(void *data, int err, struct slice header)
 {
     struct sim_attempt *attempt = data;
     struct sim_call *call = attempt->call;
     attempt->err = err;
-    buf_append(&attempt->head, head.data, head.len);
-    /* A coordinator that has crashed says nothing. */
+    buf_append(&attempt->header, header.data, header.len);
+    /* A crashed coordinator sends no response. */
     if (!sim_coordinator_is_up(call->coordinators[attempt->target]))
         sim_attempt_drop(attempt);
     else
-        sim_net_send(call->net, (int)attempt->target, call->from, sim_attempt_on_answer, attempt,
+        sim_net_send(call->net, (int)attempt->target, call->from, sim_attempt_on_response, attempt,
                      sim_attempt_drop);
 }
 
@@ -130,26 +130,25 @@ static void sim_attempt_on_arrival(void *data)
                              attempt);
 }
 
-struct sim_patience {
+struct sim_timeout {
     struct sim_call *call;
     unsigned attempt;
 };
 
-static void sim_patience_drop(void *data)
+static void sim_timeout_drop(void *data)
 {
-    struct sim_patience *patience = data;
-    sim_call_release(patience->call);
-    free(patience);
+    struct sim_timeout *timeout = data;
+    sim_call_release(timeout->call);
+    free(timeout);
 }
 
-/* No answer to this attempt in time. */
-static void sim_patience_on_end(void *data)
+static void sim_timeout_on_expiry(void *data)
 {
-    struct sim_patience *patience = data;
-    struct sim_call *call = patience->call;
-    if (!call->ended && patience->attempt == call->attempt)
+    struct sim_timeout *timeout = data;
+    struct sim_call *call = timeout->call;
+    if (!call->ended && timeout->attempt == call->attempt)
         sim_call_retry(call);
-    sim_patience_drop(patience);
+    sim_timeout_drop(timeout);
 }
 
 static void sim_call_try(struct sim_call *call)
@@ -160,31 +159,31 @@ static void sim_call_try(struct sim_call *call)
         return;
     }
     struct sim_attempt *attempt = calloc(1, sizeof *attempt);
-    struct sim_patience *patience = calloc(1, sizeof *patience);
-    TG_CHECK(attempt != NULL && patience != NULL);
+    struct sim_timeout *timeout = calloc(1, sizeof *timeout);
+    TG_CHECK(attempt != NULL && timeout != NULL);
     *attempt = (struct sim_attempt){.call = call, .number = call->attempt, .target = call->target};
-    *patience = (struct sim_patience){call, call->attempt};
+    *timeout = (struct sim_timeout){call, call->attempt};
     call->references += 2;
-    /* Waits for VISIBLE take their time. */
+    /* These requests may wait for a transaction to become visible. */
     uint64_t us = sim_world_between(world, SIM_ATTEMPT_US_MIN, SIM_ATTEMPT_US_MAX);
     if (call->type == MSG_LOAD_DONE || call->type == MSG_TXN_2PC || call->type == MSG_QUERY)
         us += 1000 * 1000;
-    sim_world_after(world, us, sim_patience_on_end, patience, sim_patience_drop);
+    sim_world_after(world, us, sim_timeout_on_expiry, timeout, sim_timeout_drop);
     sim_net_send(call->net, call->from, (int)call->target, sim_attempt_on_arrival, attempt,
                  sim_attempt_drop);
 }
 
 void sim_call_start(struct sim_net *net, struct sim_coordinator **coordinators, int from,
-                    uint16_t type, struct buf *head, sim_call_done *done, void *data)
+                    uint16_t type, struct buf *header, sim_call_done *done, void *data)
 {
     struct sim_call *call = calloc(1, sizeof *call);
-    TG_CHECK(call != NULL && head->err == 0);
+    TG_CHECK(call != NULL && header->err == 0);
     call->net = net;
     call->coordinators = coordinators;
     call->from = from;
     call->type = type;
-    call->message = *head;
-    buf_init(head);
+    call->message = *header;
+    buf_init(header);
     call->done = done;
     call->data = data;
     call->until_us = net->world.now_us + SIM_CALL_US_MAX;

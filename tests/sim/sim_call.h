@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One question to whoever leads, repeated until it is answered or its time is over, as participants
- * and coordinators do it for their clients. */
+/* Sends a request to the coordinator leader, retrying until it gets a final response or times
+ * out. */
 #ifndef TG_TESTS_SIM_SIM_CALL_H
 #define TG_TESTS_SIM_SIM_CALL_H
 
@@ -10,13 +10,14 @@
 #include "tests/sim/sim_coordinator.h"
 #include "tests/sim/sim_net.h"
 
-enum { SIM_CALL_US_MAX = 6 * 1000 * 1000 }; /* then the outcome stays unknown */
+enum { SIM_CALL_US_MAX = 6 * 1000 * 1000 }; /* across all attempts */
 
-/* err TG_TIMEOUT: the outcome is unknown. head is valid during the call. Called once. */
-typedef void sim_call_done(void *data, int err, struct slice head);
+/* Called once. TG_TIMEOUT means that the outcome is unknown. `header` is valid only during the
+ * call. */
+typedef void sim_call_done(void *data, int err, struct slice header);
 
-/* type and head: the message, taken over. from: the node that asks, or SIM_CLIENT. */
+/* Takes ownership of `header`. `from` is the sending node, or SIM_CLIENT. */
 void sim_call_start(struct sim_net *net, struct sim_coordinator **coordinators, int from,
-                    uint16_t type, struct buf *head, sim_call_done *done, void *data);
+                    uint16_t type, struct buf *header, sim_call_done *done, void *data);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The checks that go on while the cluster lives. */
+/* Invariants checked while the simulation runs. */
 #include "tests/sim/sim_check.h"
 
 #include <stdio.h>
@@ -8,8 +8,8 @@
 
 #include "common/base/check.h"
 #include "coordinator/snapshot/snapshot.h"
-#include "tests/sim/sim_check_log.h"
 #include "tests/sim/sim_check_lost.h"
+#include "tests/sim/sim_check_model.h"
 
 struct sim_check *sim_check_open(struct sim_net *net, struct sim_coordinator **coordinators,
                                  struct sim_participant *participants)
@@ -49,10 +49,10 @@ version_t sim_check_visible(const struct sim_check *check, table_id table)
     return found == NULL ? 0 : found->count;
 }
 
-/* ---- the log's word ---- */
+/* ---- building the model from applied state ---- */
 
-static void take_rowsets(struct sim_check *check, const struct txn *txn, table_id table,
-                         struct check_version *version)
+static void record_rowsets(struct sim_check *check, const struct txn *txn, table_id table,
+                           struct check_version *version)
 {
     for (uint32_t i = 0; i < txn->load_count; i++)
         if (txn->loads[i].table == table) {
@@ -63,11 +63,11 @@ static void take_rowsets(struct sim_check *check, const struct txn *txn, table_i
         }
 }
 
-static void take_version(struct sim_check *check, const struct state *state,
-                         const struct table *table, struct check_table *kept, version_t number)
+static void record_version(struct sim_check *check, const struct state *state,
+                           const struct table *table, struct check_table *model, version_t number)
 {
     const struct version_record *record = &table->versions[number - 1];
-    struct check_version *version = &kept->versions[kept->count];
+    struct check_version *version = &model->versions[model->count];
     const struct txn *txn = txn_table_find(&state->txns, record->txn);
     *version = (struct check_version){
         .time_us = record->time_us,
@@ -75,47 +75,47 @@ static void take_version(struct sim_check *check, const struct state *state,
         .truncate = record->action == VERSION_TRUNCATE,
     };
     if (record->time_us == 0 || record->txn == 0 ||
-        (kept->count > 0 && record->time_us <= kept->versions[kept->count - 1].time_us))
-        sim_net_fail(check->net, "%s: version %lu does not follow in time", table->name,
+        (model->count > 0 && record->time_us <= model->versions[model->count - 1].time_us))
+        sim_net_fail(check->net, "%s: the timestamp of version %lu is out of order", table->name,
                      (unsigned long)number);
-    for (version_t v = 0; v < kept->count; v++)
-        if (kept->versions[v].txn == record->txn)
+    for (version_t v = 0; v < model->count; v++)
+        if (model->versions[v].txn == record->txn)
             sim_net_fail(check->net, "%s: transaction %lu has two versions", table->name,
                          (unsigned long)record->txn);
     if (txn == NULL)
-        sim_net_fail(check->net, "%s: version %lu is of no transaction", table->name,
+        sim_net_fail(check->net, "%s: version %lu has no transaction", table->name,
                      (unsigned long)number);
     else if (!version->truncate)
-        take_rowsets(check, txn, table->id, version);
-    kept->count++;
+        record_rowsets(check, txn, table->id, version);
+    model->count++;
 }
 
-static void take_table(struct sim_check *check, const struct state *state,
-                       const struct table *table)
+static void record_table(struct sim_check *check, const struct state *state,
+                         const struct table *table)
 {
-    struct check_table *kept = sim_check_table(check, table->id);
-    if (kept == NULL) {
+    struct check_table *model = sim_check_table(check, table->id);
+    if (model == NULL) {
         TG_CHECK(check->table_count < CHECK_TABLES_MAX);
-        kept = &check->tables[check->table_count++];
-        kept->id = table->id;
-        kept->versions = calloc(CHECK_VERSIONS_MAX, sizeof *kept->versions);
-        kept->lost = calloc(CHECK_VERSIONS_MAX, sizeof *kept->lost);
-        TG_CHECK(kept->versions != NULL && kept->lost != NULL);
+        model = &check->tables[check->table_count++];
+        model->id = table->id;
+        model->versions = calloc(CHECK_VERSIONS_MAX, sizeof *model->versions);
+        model->lost = calloc(CHECK_VERSIONS_MAX, sizeof *model->lost);
+        TG_CHECK(model->versions != NULL && model->lost != NULL);
     }
     TG_CHECK(table->committed < CHECK_VERSIONS_MAX);
-    while (kept->count < table->visible)
-        take_version(check, state, table, kept, kept->count + 1);
+    while (model->count < table->visible)
+        record_version(check, state, table, model, model->count + 1);
     if (!table->dropped)
-        sim_check_take_lost(check, state, table, kept);
+        sim_check_record_lost(check, state, table, model);
 }
 
-/* No move and no orderly farewell leaves a tablet with fewer replicas than its table asks for. */
+/* Moves and decommissions must never leave a tablet under-replicated. */
 static void check_redundancy(struct sim_check *check, const struct table *table)
 {
     for (uint32_t i = 0; i < table->bucket_count; i++)
         if (__builtin_popcount(tablet_all(table->tablets[i])) < table->replication)
-            sim_net_fail(check->net, "%s: tablet %lu has %d replicas and should have %u",
-                         table->name, (unsigned long)table->tablets[i]->id,
+            sim_net_fail(check->net, "%s: tablet %lu has %d replicas, expected %u", table->name,
+                         (unsigned long)table->tablets[i]->id,
                          __builtin_popcount(tablet_all(table->tablets[i])), table->replication);
 }
 
@@ -130,12 +130,12 @@ void sim_check_applied(struct sim_check *check, unsigned coordinator)
     if (check->hashes[index] == 0)
         check->hashes[index] = hash;
     else if (check->hashes[index] != hash)
-        sim_net_fail(check->net, "coordinator %u has another state at index %lu", coordinator + 1,
+        sim_net_fail(check->net, "coordinator %u diverged at index %lu", coordinator + 1,
                      (unsigned long)index);
     if (check->next_rowset < state->next_rowset)
         check->next_rowset = state->next_rowset;
     for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next) {
-        take_table(check, state, table);
+        record_table(check, state, table);
         if (!table->dropped)
             check_redundancy(check, table);
     }
@@ -164,7 +164,7 @@ version_t sim_floor_of(const struct sim_floors *floors, table_id table)
     return 0;
 }
 
-/* True if it has a version in any table. */
+/* Returns whether the transaction has a version in any table. */
 static bool raise_floors(const struct sim_check *check, struct sim_floors *floors, txn_id txn)
 {
     bool known = false;
@@ -179,22 +179,22 @@ static bool raise_floors(const struct sim_check *check, struct sim_floors *floor
 
 void sim_check_seen(struct sim_check *check, table_id table, version_t version)
 {
-    const struct check_table *kept = sim_check_table(check, table);
-    for (version_t v = sim_floor_of(&check->floors, table); kept != NULL && v < version; v++)
-        if (v < kept->count)
-            raise_floors(check, &check->floors, kept->versions[v].txn);
+    const struct check_table *model = sim_check_table(check, table);
+    for (version_t v = sim_floor_of(&check->floors, table); model != NULL && v < version; v++)
+        if (v < model->count)
+            raise_floors(check, &check->floors, model->versions[v].txn);
 }
 
-version_t sim_check_told(const struct sim_check *check, table_id table)
+version_t sim_check_last_acknowledged(const struct sim_check *check, table_id table)
 {
-    return sim_floor_of(&check->told, table);
+    return sim_floor_of(&check->reported, table);
 }
 
 void sim_check_acknowledged(struct sim_check *check, txn_id txn)
 {
     bool known = raise_floors(check, &check->floors, txn);
-    raise_floors(check, &check->told, txn);
-    /* A table that was dropped in between is as good as visible. */
+    raise_floors(check, &check->reported, txn);
+    /* Not a violation: the table may have been dropped in the meantime. */
     if (!known)
         sim_world_trace(&check->net->world, "acknowledged without version txn=%lu",
                         (unsigned long)txn);
@@ -212,7 +212,7 @@ void sim_check_newest(struct sim_check *check, const struct sim_floors *begun, t
         if (begun->list[i].table == table && begun->list[i].version > version)
             sim_net_fail(
                 check->net,
-                "a read of table %lu sees version %lu; %lu was acknowledged or read before it",
+                "stale read of table %lu: got version %lu after %lu was acknowledged or read",
                 (unsigned long)table, (unsigned long)version,
                 (unsigned long)begun->list[i].version);
 }
@@ -227,56 +227,55 @@ void sim_check_as_of(struct sim_check *check, table_id table, uint64_t us, versi
     check->as_of[check->as_of_count++] = (struct check_as_of){table, us, version};
 }
 
-/* ---- what was read ---- */
+/* ---- read results ---- */
 
 void sim_check_rowsets(struct sim_check *check, const char *who, table_id table, tablet_id tablet,
                        bool changes, version_t after, version_t version,
                        const struct version_rowset *rowsets, uint32_t count)
 {
-    const struct check_table *kept = sim_check_table(check, table);
+    const struct check_table *model = sim_check_table(check, table);
     version_t first = changes ? after : 0;
     uint32_t at = 0;
-    if (kept == NULL || version > kept->count) {
-        sim_net_fail(check->net, "%s: version %lu of table %lu is shown and was never visible", who,
+    if (model == NULL || version > model->count) {
+        sim_net_fail(check->net, "%s: read version %lu of table %lu, which was never visible", who,
                      (unsigned long)version, (unsigned long)table);
         return;
     }
     for (version_t v = version; v > 0 && !changes; v--)
-        if (kept->versions[v - 1].truncate) {
+        if (model->versions[v - 1].truncate) {
             first = v;
             break;
         }
     for (version_t v = first + 1; v <= version; v++) {
-        const struct check_version *expected = &kept->versions[v - 1];
+        const struct check_version *expected = &model->versions[v - 1];
         if (expected->rowset == 0)
             continue;
-        /* Until all replicas have heard of it, one or the other may still show what was lost. */
-        if (sim_check_is_lost(kept, tablet, v) &&
+        /* A replica may return a lost version until it learns of the declaration. */
+        if (sim_check_is_lost(model, tablet, v) &&
             (check->ended || at == count || rowsets[at].version != v))
             continue;
         if (at == count || rowsets[at].version != v || rowsets[at].rowset != expected->rowset) {
-            sim_net_fail(
-                check->net,
-                "%s: tablet %lu of table %lu at version %lu (after %lu) should show rowset "
-                "%lu of version %lu and shows %lu of %lu",
-                who, (unsigned long)tablet, (unsigned long)table, (unsigned long)version,
-                (unsigned long)after, (unsigned long)expected->rowset, (unsigned long)v,
-                at < count ? (unsigned long)rowsets[at].rowset : 0,
-                at < count ? (unsigned long)rowsets[at].version : 0);
+            sim_net_fail(check->net,
+                         "%s: tablet %lu of table %lu at version %lu (after %lu): expected rowset "
+                         "%lu of version %lu, got %lu of %lu",
+                         who, (unsigned long)tablet, (unsigned long)table, (unsigned long)version,
+                         (unsigned long)after, (unsigned long)expected->rowset, (unsigned long)v,
+                         at < count ? (unsigned long)rowsets[at].rowset : 0,
+                         at < count ? (unsigned long)rowsets[at].version : 0);
             return;
         }
         at++;
     }
     if (at < count)
-        sim_net_fail(check->net, "%s: tablet %lu of table %lu at version %lu shows rowset %lu too",
+        sim_net_fail(check->net, "%s: tablet %lu of table %lu at version %lu has extra rowset %lu",
                      who, (unsigned long)tablet, (unsigned long)table, (unsigned long)version,
                      (unsigned long)rowsets[at].rowset);
 }
 
 void sim_check_versions(struct sim_check *check, const struct msg_read_point_reply *reply)
 {
-    const struct check_table *kept = sim_check_table(check, reply->table);
-    if (kept == NULL || reply->version > kept->count ||
+    const struct check_table *model = sim_check_table(check, reply->table);
+    if (model == NULL || reply->version > model->count ||
         reply->version_count != reply->version - reply->after) {
         sim_net_fail(check->net, "changes of table %lu after %lu: %u versions up to %lu",
                      (unsigned long)reply->table, (unsigned long)reply->after, reply->version_count,
@@ -284,11 +283,11 @@ void sim_check_versions(struct sim_check *check, const struct msg_read_point_rep
         return;
     }
     for (uint32_t i = 0; i < reply->version_count; i++) {
-        const struct read_point_version *told = &reply->versions[i];
-        const struct check_version *expected = &kept->versions[reply->after + i];
-        if (told->version != reply->after + i + 1 || told->txn != expected->txn ||
-            told->time_us != expected->time_us || told->replace != expected->truncate)
-            sim_net_fail(check->net, "changes of table %lu: version %lu is told otherwise",
-                         (unsigned long)reply->table, (unsigned long)told->version);
+        const struct read_point_version *reported = &reply->versions[i];
+        const struct check_version *expected = &model->versions[reply->after + i];
+        if (reported->version != reply->after + i + 1 || reported->txn != expected->txn ||
+            reported->time_us != expected->time_us || reported->replace != expected->truncate)
+            sim_net_fail(check->net, "changes of table %lu: version %lu does not match the log",
+                         (unsigned long)reply->table, (unsigned long)reported->version);
     }
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The checks of a cluster at rest. */
+/* Final checks, run after faults have stopped and the cluster has settled. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,7 +12,7 @@
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
 #include "tests/sim/sim_check_end.h"
-#include "tests/sim/sim_check_log.h"
+#include "tests/sim/sim_check_model.h"
 #include "tests/sim/sim_client.h"
 #include "tests/sim/sim_rot.h"
 
@@ -22,7 +22,7 @@ static const struct state *newest_state(const struct sim_check *check)
     return newest == NULL ? NULL : sim_coordinator_state(newest);
 }
 
-/* Those of the list have applied as much as the newest. */
+/* Whether all member coordinators have the same applied index. */
 static bool have_applied_all(const struct sim_check *check, const struct state *state)
 {
     struct sim_coordinator *newest = sim_coordinator_newest(check->coordinators);
@@ -36,7 +36,7 @@ static bool have_applied_all(const struct sim_check *check, const struct state *
     return list->count > 0;
 }
 
-/* Who is on its way out has nothing left, and no tablet has more than it should. */
+/* Whether draining participants are empty and every tablet has its target replica count. */
 static bool have_moved_all(const struct state *state)
 {
     const struct members *members = &state->members;
@@ -57,7 +57,7 @@ uint64_t sim_check_moves(const struct sim_check *check)
     return state == NULL ? 0 : state->catalog.moves;
 }
 
-bool sim_check_is_at_rest(const struct sim_check *check)
+bool sim_check_is_settled(const struct sim_check *check)
 {
     const struct state *state = newest_state(check);
     return state != NULL && state->txns.open.first == NULL &&
@@ -66,8 +66,8 @@ bool sim_check_is_at_rest(const struct sim_check *check)
            have_moved_all(state);
 }
 
-/* The tablets whose replicas are behind, into the trace. */
-static void trace_behind(struct sim_check *check, const struct state *state)
+/* Traces lagging replicas and unpublished transactions. */
+static void trace_lagging(struct sim_check *check, const struct state *state)
 {
     for (const struct tablet *tablet = state->catalog.tablets; tablet != NULL;
          tablet = tablet->hh.next)
@@ -105,14 +105,13 @@ static void trace_behind(struct sim_check *check, const struct state *state)
     }
 }
 
-/* Why a cluster does not come to rest. */
-static void check_unrest(struct sim_check *check)
+static void report_unsettled(struct sim_check *check)
 {
     const struct state *state = newest_state(check);
     char text[256] = "";
     size_t at = 0;
     if (state == NULL) {
-        sim_net_fail(check->net, "no coordinator comes up");
+        sim_net_fail(check->net, "no coordinator is running");
         return;
     }
     for (const struct tablet *tablet = state->catalog.tablets;
@@ -122,32 +121,31 @@ static void check_unrest(struct sim_check *check)
             at += (size_t)snprintf(text + at, sizeof text - at, " %lu behind=%x catching=%x",
                                    (unsigned long)tablet->id, tablet_lagging(tablet),
                                    tablet_catching_up(tablet));
-    trace_behind(check, state);
+    trace_lagging(check, state);
     for (uint32_t i = 0; i < state->members.count && at + 64 < sizeof text; i++)
         if (state->members.list[i].draining)
-            at += (size_t)snprintf(text + at, sizeof text - at, "; participant %u drains, has %u",
+            at += (size_t)snprintf(text + at, sizeof text - at,
+                                   "; draining participant %u has %u replicas",
                                    state->members.list[i].node,
                                    move_replica_count(state, state->members.list[i].node));
     const struct coordinator_record *changing = coordinators_changing(&state->coordinators);
     if (changing != NULL)
-        at += (size_t)snprintf(text + at, sizeof text - at, "; coordinator %lu is %d",
+        at += (size_t)snprintf(text + at, sizeof text - at, "; coordinator %lu has status %d",
                                (unsigned long)changing->id, changing->status);
     sim_net_fail(
-        check->net,
-        "the cluster does not come to rest: %u open, %u publishing, first txn %lu; "
-        "tablets:%s",
+        check->net, "the cluster did not settle: %u open, %u publishing, first txn %lu; tablets:%s",
         state->txns.open.count, state->txns.publishing.count,
         state->txns.publishing.first == NULL ? 0 : (unsigned long)state->txns.publishing.first->id,
         text);
 }
 
-/* Every replica holds the same, version for version. */
+/* All replicas of a tablet must have the same digest chain. */
 static void check_replicas(struct sim_check *check, const struct table *table)
 {
     for (uint32_t bucket = 0; bucket < table->bucket_count; bucket++) {
         const struct tablet *tablet = table->tablets[bucket];
         struct digest first = {{0}};
-        node_id node = 0; /* whose that is */
+        node_id node = 0; /* the source of `first` */
         for (unsigned i = 0; i < tablet->replica_count; i++) {
             struct version_map map;
             struct digest chain;
@@ -177,7 +175,7 @@ static void check_as_of(struct sim_check *check)
             if (table->versions[v - 1].time_us <= read->us)
                 expected = v;
         if (expected != read->version)
-            sim_net_fail(check->net, "table %lu as of %lu was version %lu and should be %lu",
+            sim_net_fail(check->net, "table %lu as of %lu returned version %lu, expected %lu",
                          (unsigned long)read->table, (unsigned long)read->us,
                          (unsigned long)read->version, (unsigned long)expected);
     }
@@ -185,7 +183,7 @@ static void check_as_of(struct sim_check *check)
 
 /* ---- clients ---- */
 
-/* What was acknowledged before somebody asked to commit lies before it. */
+/* A commit must be ordered after everything acknowledged before it was requested. */
 static void check_order(struct sim_check *check, const struct sim_history *history)
 {
     for (uint32_t i = 0; i < check->table_count && history->txn != 0; i++)
@@ -193,7 +191,7 @@ static void check_order(struct sim_check *check, const struct sim_history *histo
             if (check->tables[i].versions[v - 1].txn == history->txn &&
                 v <= sim_floor_of(&history->floors, check->tables[i].id))
                 sim_net_fail(check->net,
-                             "%s became version %lu, and a later one had been acknowledged before",
+                             "%s got version %lu, but a later version was already acknowledged",
                              history->label, (unsigned long)v);
 }
 
@@ -202,16 +200,16 @@ static void check_history(struct sim_check *check, const struct state *state,
 {
     const struct txn *txn = history->txn != 0 ? txn_table_find(&state->txns, history->txn) : NULL;
     enum txn_state outcome = txn == NULL ? TXN_UNKNOWN : (enum txn_state)txn->state;
-    if ((history->told & TOLD_COMMITTED) != 0 && outcome != TXN_VISIBLE)
-        sim_net_fail(check->net, "%s was told committed and is %s", history->label,
+    if ((history->reported & OUTCOME_COMMITTED) != 0 && outcome != TXN_VISIBLE)
+        sim_net_fail(check->net, "%s was reported committed but is %s", history->label,
                      txn_state_name(outcome));
-    if ((history->told & TOLD_ABORTED) != 0 && history->txn != 0 && outcome != TXN_ABORTED &&
+    if ((history->reported & OUTCOME_ABORTED) != 0 && history->txn != 0 && outcome != TXN_ABORTED &&
         outcome != TXN_UNKNOWN)
-        sim_net_fail(check->net, "%s was told aborted and is %s", history->label,
+        sim_net_fail(check->net, "%s was reported aborted but is %s", history->label,
                      txn_state_name(outcome));
-    if (history->commit_us == 0 && !history->borrowed && outcome == TXN_VISIBLE)
-        sim_net_fail(check->net, "%s was never committed and is visible", history->label);
-    if (!history->borrowed)
+    if (history->commit_us == 0 && !history->deduplicated && outcome == TXN_VISIBLE)
+        sim_net_fail(check->net, "%s is visible but no commit was requested", history->label);
+    if (!history->deduplicated)
         check_order(check, history);
 }
 
@@ -236,15 +234,16 @@ void sim_check_end(struct sim_check *check, const struct sim_clients *clients)
     uint32_t count;
     const struct sim_history *history = sim_clients_history(clients, &count);
     struct cluster_sim_result *result = check->net->result;
-    if (!sim_check_is_at_rest(check)) {
-        check_unrest(check);
+    if (!sim_check_is_settled(check)) {
+        report_unsettled(check);
         return;
     }
     const struct state *state = newest_state(check);
     for (uint32_t i = 0; i < state->coordinators.count; i++) {
         uint64_t id = state->coordinators.list[i].id;
         if (state_hash(sim_coordinator_state(check->coordinators[id - 1])) != state_hash(state))
-            sim_net_fail(check->net, "coordinator %lu differs in the end", (unsigned long)id);
+            sim_net_fail(check->net, "the final state of coordinator %lu differs",
+                         (unsigned long)id);
     }
     for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next) {
         if (table->committed != table->visible)
@@ -260,16 +259,18 @@ void sim_check_end(struct sim_check *check, const struct sim_clients *clients)
         check_history(check, state, &history[i]);
         const struct txn *txn = txn_table_find(&state->txns, history[i].txn);
         result->visible += txn != NULL && txn->state == TXN_VISIBLE;
-        result->committed += (history[i].told & TOLD_COMMITTED) != 0;
-        result->aborted += (history[i].told & TOLD_ABORTED) != 0;
-        result->refused += history[i].told == TOLD_REFUSED;
-        result->left += history[i].kind == SIM_SILENT && history[i].told == TOLD_NOTHING;
-        result->unknown += history[i].kind != SIM_SILENT && history[i].told == TOLD_NOTHING;
+        result->committed += (history[i].reported & OUTCOME_COMMITTED) != 0;
+        result->aborted += (history[i].reported & OUTCOME_ABORTED) != 0;
+        result->refused += history[i].reported == OUTCOME_REFUSED;
+        result->abandoned +=
+            history[i].kind == SIM_ABANDONED && history[i].reported == OUTCOME_UNKNOWN;
+        result->unknown +=
+            history[i].kind != SIM_ABANDONED && history[i].reported == OUTCOME_UNKNOWN;
     }
     result->loads = count;
 }
 
-/* ---- nothing is left over ---- */
+/* ---- leaks ---- */
 
 static const struct tablet *final_tablet(const struct sim_check *check, node_id node, tablet_id id)
 {
@@ -296,7 +297,7 @@ static bool is_bound(const struct sim_check *check, struct sim_participant *part
     return found;
 }
 
-/* Keys begin with tablet and rowset. */
+/* Every key, prefixed by (tablet, rowset), must belong to a bound rowset. */
 static void check_keys(struct sim_check *check, struct sim_participant *participant,
                        struct lmdb_env *env, MDB_dbi database, const char *what)
 {
@@ -308,24 +309,23 @@ static void check_keys(struct sim_check *check, struct sim_participant *particip
             uint64_t key[2];
             TG_CHECK(store_key_parse(slice_of(cursor.key.data, sizeof key), 2, key) == 0);
             if (!is_bound(check, participant, key[0], key[1]))
-                sim_net_fail(
-                    check->net,
-                    "participant %u keeps a %s of rowset %lu tablet %lu that nothing binds",
-                    participant->node, what, (unsigned long)key[1], (unsigned long)key[0]);
+                sim_net_fail(check->net, "participant %u leaked a %s of rowset %lu tablet %lu",
+                             participant->node, what, (unsigned long)key[1], (unsigned long)key[0]);
         }
         lmdb_cursor_close(&cursor);
     }
     lmdb_txn_abort(&txn);
 }
 
-/* Records are read at a start only, and by those who look for damage: in runs that have them. */
+/* Metadata is read only at startup and by the scrubber, so repair is required only for seeds that
+ * enable scrubbing. */
 static void check_records(struct sim_check *check, struct sim_participant *participant,
                           tablet_id tablet)
 {
-    version_t lacks = sim_rot_left(participant, tablet);
-    if (lacks != 0 && check->net->options->seed % 4 == 3)
-        sim_net_fail(check->net, "participant %u has damaged records of tablet %lu, version %lu",
-                     participant->node, (unsigned long)tablet, (unsigned long)lacks);
+    version_t missing = sim_rot_first_corrupt(participant, tablet);
+    if (missing != 0 && check->net->options->seed % 4 == 3)
+        sim_net_fail(check->net, "participant %u has corrupt metadata for tablet %lu, version %lu",
+                     participant->node, (unsigned long)tablet, (unsigned long)missing);
 }
 
 static void check_leaks_of(struct sim_check *check, struct sim_participant *participant)
@@ -354,6 +354,6 @@ static void check_leaks_of(struct sim_check *check, struct sim_participant *part
 void sim_check_leaks(struct sim_check *check)
 {
     for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
-        if (check->net->here[i])
+        if (check->net->participant_present[i])
             check_leaks_of(check, &check->participants[i]);
 }

@@ -1,8 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The checks of a cluster at rest: declared in sim_check.h, in a file of their own. */
+/* Final checks, run after faults have stopped. */
 #ifndef TG_TESTS_SIM_SIM_CHECK_END_H
 #define TG_TESTS_SIM_SIM_CHECK_END_H
 
 #include "tests/sim/sim_check.h"
+
+/* Whether all coordinators are caught up, with no open transaction and nothing to publish, repair
+ * or move. */
+bool sim_check_is_settled(const struct sim_check *check);
+/* Checks that the cluster has converged and that every outcome reported to a client was correct. */
+void sim_check_end(struct sim_check *check, const struct sim_clients *clients);
+/* Checks that participants store nothing but bound rowsets of their current tablets. */
+void sim_check_leaks(struct sim_check *check);
+/* The number of replica move steps so far. */
+uint64_t sim_check_moves(const struct sim_check *check);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What was declared lost. */
+/* Validates declare-lost decisions. */
 #include "tests/sim/sim_check_lost.h"
 
 static const struct state *newest_state(const struct sim_check *check)
@@ -15,28 +15,28 @@ static struct sim_participant *holder(const struct sim_check *check, const struc
     return participant != NULL && participant->up ? participant : NULL;
 }
 
-void sim_check_struck(struct sim_check *check, unsigned wiped, bool forced)
+void sim_check_expect_loss(struct sim_check *check, unsigned wiped, bool forced)
 {
     const struct state *state = newest_state(check);
-    check->struck = true;
+    check->loss_injected = true;
     check->forced = forced;
     check->lost_below = check->next_rowset;
     for (const struct tablet *tablet = state == NULL ? NULL : state->catalog.tablets;
-         tablet != NULL && check->spared_count < CHECK_SPARED_MAX; tablet = tablet->hh.next)
+         tablet != NULL && check->survivor_count < CHECK_SURVIVORS_MAX; tablet = tablet->hh.next)
         for (unsigned i = 0; i < tablet->replica_count; i++) {
             struct version_map map;
             const struct sim_participant *participant = holder(check, &tablet->replicas[i]);
             if (participant == NULL || (wiped >> participant->node & 1) != 0 ||
-                check->spared_count == CHECK_SPARED_MAX)
+                check->survivor_count == CHECK_SURVIVORS_MAX)
                 continue;
             tablet_set_snapshot(participant->tablets, tablet->id, &map);
-            check->spared[check->spared_count++] = (struct check_spared){
+            check->survivors[check->survivor_count++] = (struct check_survivor){
                 .tablet = tablet->id, .node = participant->node, .last = version_map_last(&map)};
             version_map_close(&map);
         }
 }
 
-/* Of a tablet; versions that a TRUNCATE replaced go with it. */
+/* `replaced` is set if a later TRUNCATE was lost too, which takes this version with it. */
 struct lost_version {
     const struct table *table;
     const struct tablet *tablet;
@@ -54,25 +54,27 @@ static rowset_id rowset_of(const struct state *state, const struct lost_version 
     return 0;
 }
 
-static void judge(struct sim_check *check, const struct state *state,
-                  const struct lost_version *lost)
+static void check_lost_version(struct sim_check *check, const struct state *state,
+                               const struct lost_version *lost)
 {
     unsigned long tablet = (unsigned long)lost->tablet->id;
     unsigned long version = (unsigned long)lost->version;
-    if (!check->struck)
-        sim_net_fail(check->net, "version %lu of tablet %lu was declared lost, and nothing was",
+    if (!check->loss_injected)
+        sim_net_fail(check->net, "version %lu of tablet %lu was declared lost without a data loss",
                      version, tablet);
     else if (rowset_of(state, lost) >= check->lost_below)
-        sim_net_fail(check->net, "version %lu of tablet %lu came after all losses and is lost",
+        sim_net_fail(check->net,
+                     "version %lu of tablet %lu is lost but was written after the data loss",
                      version, tablet);
     if (check->forced || lost->replaced)
         return;
-    for (uint32_t i = 0; i < check->spared_count; i++)
-        if (check->spared[i].tablet == lost->tablet->id && check->spared[i].last >= lost->version)
-            sim_net_fail(check->net,
-                         "version %lu of tablet %lu was declared lost; participant %u had been "
-                         "spared and had it",
-                         version, tablet, check->spared[i].node);
+    for (uint32_t i = 0; i < check->survivor_count; i++)
+        if (check->survivors[i].tablet == lost->tablet->id &&
+            check->survivors[i].last >= lost->version)
+            sim_net_fail(
+                check->net,
+                "version %lu of tablet %lu was declared lost but survived on participant %u",
+                version, tablet, check->survivors[i].node);
     for (unsigned i = 0; i < lost->tablet->replica_count; i++) {
         struct version_map map;
         const struct sim_participant *participant = holder(check, &lost->tablet->replicas[i]);
@@ -81,47 +83,47 @@ static void judge(struct sim_check *check, const struct state *state,
         tablet_set_snapshot(participant->tablets, lost->tablet->id, &map);
         if (version_map_has(&map, lost->version))
             sim_net_fail(check->net,
-                         "version %lu of tablet %lu was declared lost, and participant %u has it",
+                         "version %lu of tablet %lu was declared lost but participant %u has it",
                          version, tablet, participant->node);
         version_map_close(&map);
     }
 }
 
-/* A move that ends takes a copy away while others are good, as far as anybody knows. */
-static void forget_moved(struct sim_check *check, const struct tablet *tablet)
+/* A move may legitimately remove a survivor while the other replicas still appear healthy. */
+static void drop_moved_survivors(struct sim_check *check, const struct tablet *tablet)
 {
-    for (uint32_t i = 0; i < check->spared_count; i++)
-        if (check->spared[i].tablet == tablet->id && tablet_healthy(tablet) != 0 &&
-            tablet_slot(tablet, check->spared[i].node) < 0)
-            check->spared[i].last = 0;
+    for (uint32_t i = 0; i < check->survivor_count; i++)
+        if (check->survivors[i].tablet == tablet->id && tablet_healthy(tablet) != 0 &&
+            tablet_slot(tablet, check->survivors[i].node) < 0)
+            check->survivors[i].last = 0;
 }
 
-void sim_check_take_lost(struct sim_check *check, const struct state *state,
-                         const struct table *table, struct check_table *kept)
+void sim_check_record_lost(struct sim_check *check, const struct state *state,
+                           const struct table *table, struct check_table *model)
 {
     for (uint32_t bucket = 0; bucket < table->bucket_count; bucket++) {
         struct lost_version lost = {.table = table, .tablet = table->tablets[bucket]};
         uint8_t bit = (uint8_t)(1u << bucket);
-        kept->tablets[bucket] = lost.tablet->id;
-        forget_moved(check, lost.tablet);
+        model->tablets[bucket] = lost.tablet->id;
+        drop_moved_survivors(check, lost.tablet);
         for (lost.version = table->committed; lost.version > 0; lost.version--) {
             const struct version_record *record = &table->versions[lost.version - 1];
             if (!record->lost || tablet_required_version(lost.tablet, lost.version) == lost.version)
                 continue;
-            if ((kept->lost[lost.version - 1] & bit) == 0) {
-                kept->lost[lost.version - 1] |= bit;
+            if ((model->lost[lost.version - 1] & bit) == 0) {
+                model->lost[lost.version - 1] |= bit;
                 check->net->result->lost_versions++;
-                judge(check, state, &lost);
+                check_lost_version(check, state, &lost);
             }
             lost.replaced = lost.replaced || record->action == VERSION_TRUNCATE;
         }
     }
 }
 
-bool sim_check_is_lost(const struct check_table *kept, tablet_id tablet, version_t version)
+bool sim_check_is_lost(const struct check_table *model, tablet_id tablet, version_t version)
 {
     for (unsigned bucket = 0; bucket < SIM_BUCKETS; bucket++)
-        if (kept->tablets[bucket] == tablet)
-            return (kept->lost[version - 1] >> bucket & 1) != 0;
+        if (model->tablets[bucket] == tablet)
+            return (model->lost[version - 1] >> bucket & 1) != 0;
     return false;
 }

@@ -1,20 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What an operator declared lost: only what no participant has bound, and only what a disaster
- * took. Not looked for: versions that were bound nowhere and lie sealed behind a lost one. */
+/* Checks that a version is declared lost only if the injected data loss destroyed it and no
+ * participant has it bound. Sealed but unbound rowsets after a lost version are not checked. */
 #ifndef TG_TESTS_SIM_SIM_CHECK_LOST_H
 #define TG_TESTS_SIM_SIM_CHECK_LOST_H
 
 #include "tests/sim/sim_check.h"
-#include "tests/sim/sim_check_log.h"
+#include "tests/sim/sim_check_model.h"
 
-/* Participants are about to lose all their data (wiped: bits of their ids), more than others can
- * replace: what nobody has any more may be declared lost from now on. forced: also without having
- * heard everybody. */
-void sim_check_struck(struct sim_check *check, unsigned wiped, bool forced);
-/* Looks for versions that were declared lost since the last time, and whether they were. */
-void sim_check_take_lost(struct sim_check *check, const struct state *state,
-                         const struct table *table, struct check_table *kept);
-/* Whether the log says that the tablet is without that version. */
-bool sim_check_is_lost(const struct check_table *kept, tablet_id tablet, version_t version);
+/* Call before injecting unrecoverable data loss. `wiped` is a bitmask of node ids; `forced` is set
+ * if the operator will use --force. */
+void sim_check_expect_loss(struct sim_check *check, unsigned wiped, bool forced);
+/* Records and validates newly declared losses. */
+void sim_check_record_lost(struct sim_check *check, const struct state *state,
+                           const struct table *table, struct check_table *model);
+/* Whether this version of the tablet was declared lost. */
+bool sim_check_is_lost(const struct check_table *model, tablet_id tablet, version_t version);
 
 #endif

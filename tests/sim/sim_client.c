@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Loads as small programs of calls. */
+/* The state machine of a simulated load. */
 #include "tests/sim/sim_client.h"
 
 #include <stdio.h>
@@ -20,18 +20,18 @@ enum {
     SIM_THINK_US_MAX = 500 * 1000,
     SIM_SPREAD_US_MAX = 4 * 1000,
     SIM_WRITE_US_MAX = 600 * 1000,
-    SIM_MISSED_PERMILLE = 10, /* of the writes */
+    SIM_MISSED_PERMILLE = 10, /* replica writes that are skipped */
     SIM_RETRY_PERMILLE = 600
 };
 
 static void load_begin(struct sim_load *load);
 static void load_finish(struct sim_load *load);
 
-/* ---- life of a load ---- */
+/* ---- lifecycle ---- */
 
 static bool load_is_plain(const struct sim_load *load)
 {
-    return load->history->kind == SIM_PLAIN || load->history->kind == SIM_TWIN;
+    return load->history->kind == SIM_PLAIN || load->history->kind == SIM_DUPLICATE;
 }
 
 static struct sim_participant *load_participant(const struct sim_load *load)
@@ -39,7 +39,7 @@ static struct sim_participant *load_participant(const struct sim_load *load)
     return &load->clients->participants[load->ingest];
 }
 
-/* The ingest process is the one that began. */
+/* False once the ingesting participant has crashed or restarted. */
 static bool load_is_alive(const struct sim_load *load)
 {
     const struct sim_participant *participant = load_participant(load);
@@ -60,7 +60,7 @@ static void load_leave_participant(struct sim_load *load)
     load->request = 0;
 }
 
-/* A client that does not know how its load ended sends it again, under the same label. */
+/* A load with an unknown outcome is retried under the same label. */
 struct sim_retry {
     struct sim_clients *clients;
     uint32_t label;
@@ -76,15 +76,15 @@ static void load_retry(struct sim_load *load)
     struct sim_retry *retry = malloc(sizeof *retry);
     TG_CHECK(retry != NULL);
     *retry = (struct sim_retry){clients, load->history->label_number, load->table};
-    clients->under_way++;
+    clients->in_flight++;
     sim_world_after(world, sim_world_below(world, SIM_THINK_US_MAX), on_retry, retry, free);
 }
 
 static void load_end(struct sim_load *load)
 {
     struct sim_clients *clients = load->clients;
-    if (load->history->kind == SIM_PLAIN && load->history->told == TOLD_NOTHING &&
-        !clients->net->quiet && sim_world_chance(&clients->net->world, SIM_RETRY_PERMILLE))
+    if (load->history->kind == SIM_PLAIN && load->history->reported == OUTCOME_UNKNOWN &&
+        !clients->net->settling && sim_world_chance(&clients->net->world, SIM_RETRY_PERMILLE))
         load_retry(load);
     load_leave_participant(load);
     load_drop_plan(load);
@@ -94,24 +94,24 @@ static void load_end(struct sim_load *load)
         clients->loads = load->next;
     if (load->next != NULL)
         load->next->prev = load->prev;
-    clients->under_way--;
+    clients->in_flight--;
     free(load);
 }
 
-static void load_tell(struct sim_load *load, enum sim_told told)
+static void load_record_outcome(struct sim_load *load, enum sim_outcome reported)
 {
-    load->history->told |= (unsigned)told;
-    sim_world_trace(&load->clients->net->world, "told label=%s txn=%lu told=%d",
-                    load->history->label, (unsigned long)load->history->txn, told);
+    load->history->reported |= (unsigned)reported;
+    sim_world_trace(&load->clients->net->world, "outcome label=%s txn=%lu outcome=%d",
+                    load->history->label, (unsigned long)load->history->txn, reported);
 }
 
-static void load_call(struct sim_load *load, int from, uint16_t type, struct buf *head,
+static void load_call(struct sim_load *load, int from, uint16_t type, struct buf *header,
                       sim_call_done *done)
 {
-    sim_call_start(load->clients->net, load->clients->coordinators, from, type, head, done, load);
+    sim_call_start(load->clients->net, load->clients->coordinators, from, type, header, done, load);
 }
 
-/* A commit is about to be asked for. */
+/* Call before requesting a commit. */
 static void load_note_commit(struct sim_load *load)
 {
     if (load->history->commit_us != 0)
@@ -120,22 +120,22 @@ static void load_note_commit(struct sim_load *load)
     sim_check_floors(load->clients->check, &load->history->floors);
 }
 
-static void load_tell_committed(struct sim_load *load, enum txn_state state)
+static void load_record_commit(struct sim_load *load, enum txn_state state)
 {
-    load_tell(load, TOLD_COMMITTED);
+    load_record_outcome(load, OUTCOME_COMMITTED);
     if (state == TXN_VISIBLE)
         sim_check_acknowledged(load->clients->check, load->history->txn);
 }
 
-/* ---- giving up ---- */
+/* ---- failure ---- */
 
-static void on_failed(void *data, int err, struct slice head)
+static void on_failed(void *data, int err, struct slice header)
 {
     struct sim_load *load = data;
     struct msg_txn_reply reply;
-    /* Fail is said only after ABORTED was read from the log (rule 11). */
-    if (err == 0 && msg_txn_reply_decode(head, &reply) == 0 && reply.state == TXN_ABORTED)
-        load_tell(load, TOLD_ABORTED);
+    /* Report failure only once the abort is in the log (rule 11 in docs/transactions.md). */
+    if (err == 0 && msg_txn_reply_decode(header, &reply) == 0 && reply.state == TXN_ABORTED)
+        load_record_outcome(load, OUTCOME_ABORTED);
     load_end(load);
 }
 
@@ -146,15 +146,15 @@ static void load_fail(struct sim_load *load)
                                       .request_id = load->request,
                                       .txn = load->history->txn,
                                       .rowset = load->planned ? load->plan.rowset : 0,
-                                      .reason = "the simulation wants it"};
-    struct buf head = BUF_INIT;
-    msg_load_failed_encode(&message, &head);
-    load_call(load, sim_node(load->ingest), MSG_LOAD_FAILED, &head, on_failed);
+                                      .reason = "simulated failure"};
+    struct buf header = BUF_INIT;
+    msg_load_failed_encode(&message, &header);
+    load_call(load, sim_node(load->ingest), MSG_LOAD_FAILED, &header, on_failed);
 }
 
 /* ---- begin, stage, done ---- */
 
-static void on_load_done(void *data, int err, struct slice head)
+static void on_load_done(void *data, int err, struct slice header)
 {
     struct sim_load *load = data;
     struct msg_txn_reply reply;
@@ -171,17 +171,17 @@ static void on_load_done(void *data, int err, struct slice head)
             load_fail(load);
             return;
         }
-        load_tell(load, TOLD_ABORTED);
+        load_record_outcome(load, OUTCOME_ABORTED);
         load_end(load);
         return;
     }
-    TG_CHECK(msg_txn_reply_decode(head, &reply) == 0);
+    TG_CHECK(msg_txn_reply_decode(header, &reply) == 0);
     load_leave_participant(load);
     if (load_is_plain(load)) {
         if (reply.state == TXN_COMMITTED || reply.state == TXN_VISIBLE)
-            load_tell_committed(load, reply.state);
+            load_record_commit(load, reply.state);
         else
-            sim_net_fail(load->clients->net, "load %s ended well in state %s", load->history->label,
+            sim_net_fail(load->clients->net, "load %s succeeded in state %s", load->history->label,
                          txn_state_name(reply.state));
         load_end(load);
     } else if (load->history->kind == SIM_MULTI && load->table + 1 < SIM_TABLES) {
@@ -217,14 +217,14 @@ static void load_report(struct sim_load *load)
             .rows = 1,
             .bytes = sim_content_bytes(load->plan.rowset),
             .digest = sim_content_digest(load->plan.tablets[i].tablet, load->plan.rowset)};
-    struct buf head = BUF_INIT;
-    msg_load_done_encode(&message, &head);
+    struct buf header = BUF_INIT;
+    msg_load_done_encode(&message, &header);
     if (load_is_plain(load))
         load_note_commit(load);
-    load_call(load, sim_node(load->ingest), MSG_LOAD_DONE, &head, on_load_done);
+    load_call(load, sim_node(load->ingest), MSG_LOAD_DONE, &header, on_load_done);
 }
 
-/* One replica's copy of one tablet: pieces one after the other, the seal with the last. */
+/* A write to one replica. Pieces are sent in order; the last carries the seal. */
 struct sim_write {
     struct sim_load *load;
     unsigned bucket, slot;
@@ -257,10 +257,10 @@ static void write_end(struct sim_write *write, bool sealed)
         load_on_staged(load);
 }
 
-static void on_written(void *data, int err, struct slice head, struct slice payload)
+static void on_written(void *data, int err, struct slice header, struct slice payload)
 {
     struct sim_write *write = data;
-    (void)head;
+    (void)header;
     (void)payload;
     if (err != 0 || !load_is_alive(write->load))
         write_end(write, false);
@@ -282,11 +282,11 @@ static void write_next(struct sim_write *write)
                                     .txn = load->plan.txn,
                                     .rowset = load->plan.rowset,
                                     .table = load->plan.table};
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
     struct buf payload = BUF_INIT;
-    write->sent +=
-        sim_content_piece(&message, tablet->tablet, &write->content, write->sent, &head, &payload);
-    sim_rpc_call(clients->net, sim_node(load->ingest), target, MSG_REPLICATE, &head, &payload,
+    write->sent += sim_content_piece(&message, tablet->tablet, &write->content, write->sent,
+                                     &header, &payload);
+    sim_rpc_call(clients->net, sim_node(load->ingest), target, MSG_REPLICATE, &header, &payload,
                  SIM_WRITE_US_MAX, on_written, write);
 }
 
@@ -295,7 +295,7 @@ static void on_write(void *data)
     struct sim_write *write = data;
     struct sim_net *net = write->load->clients->net;
     if (!load_is_alive(write->load) ||
-        (!net->quiet && sim_world_chance(&net->world, SIM_MISSED_PERMILLE)))
+        (!net->settling && sim_world_chance(&net->world, SIM_MISSED_PERMILLE)))
         write_end(write, false);
     else
         write_next(write);
@@ -310,7 +310,7 @@ static void load_stage(struct sim_load *load)
         const struct load_plan_tablet *tablet = &load->plan.tablets[bucket];
         for (unsigned slot = 0; slot < tablet->replica_count; slot++) {
             if (((tablet->lagging & ~tablet->catching_up) >> slot & 1) != 0)
-                continue; /* behind: not sent to */
+                continue; /* skip lagging replicas */
             struct sim_write *write = calloc(1, sizeof *write);
             TG_CHECK(write != NULL);
             write->load = load;
@@ -325,21 +325,21 @@ static void load_stage(struct sim_load *load)
     }
 }
 
-/* "Label already exists": if that one is finished, this client has what it wants. */
-static void load_take_label(struct sim_load *load, struct slice head)
+/* "Label Already Exists" counts as success if the existing transaction committed. */
+static void load_on_label_exists(struct sim_load *load, struct slice header)
 {
     struct msg_txn_begin_reply reply;
     msg_txn_begin_reply_init(&reply);
-    if (msg_txn_begin_reply_decode(head, &reply) == 0 &&
+    if (msg_txn_begin_reply_decode(header, &reply) == 0 &&
         (reply.state == TXN_COMMITTED || reply.state == TXN_VISIBLE)) {
         load->history->txn = reply.txn;
-        load->history->borrowed = true;
-        load_tell_committed(load, reply.state);
+        load->history->deduplicated = true;
+        load_record_commit(load, reply.state);
     }
     msg_txn_begin_reply_close(&reply);
 }
 
-static void on_begun(void *data, int err, struct slice head)
+static void on_begun(void *data, int err, struct slice header)
 {
     struct sim_load *load = data;
     if (!load_is_alive(load)) {
@@ -351,14 +351,14 @@ static void on_begun(void *data, int err, struct slice head)
         return;
     }
     if (err == TG_LABEL_EXISTS)
-        load_take_label(load, head);
+        load_on_label_exists(load, header);
     if (err != 0) {
-        load_tell(load, TOLD_REFUSED);
+        load_record_outcome(load, OUTCOME_REFUSED);
         load_end(load);
         return;
     }
     msg_txn_begin_reply_init(&load->plan);
-    TG_CHECK(msg_txn_begin_reply_decode(head, &load->plan) == 0);
+    TG_CHECK(msg_txn_begin_reply_decode(header, &load->plan) == 0);
     load->planned = true;
     load->history->txn = load->plan.txn;
     load_stage(load);
@@ -384,12 +384,12 @@ static void load_begin(struct sim_load *load)
     if (message.join == 0)
         snprintf(message.label, sizeof message.label, "%s%s", load->history->label,
                  load->renamed ? "_twin" : "");
-    struct buf head = BUF_INIT;
-    msg_txn_begin_encode(&message, &head);
-    load_call(load, sim_node(load->ingest), MSG_TXN_BEGIN, &head, on_begun);
+    struct buf header = BUF_INIT;
+    msg_txn_begin_encode(&message, &header);
+    load_call(load, sim_node(load->ingest), MSG_TXN_BEGIN, &header, on_begun);
 }
 
-/* ---- the client's own requests ---- */
+/* ---- two-phase commit ---- */
 
 static void load_2pc(struct sim_load *load, const char *operation, sim_call_done *done)
 {
@@ -405,38 +405,39 @@ static void load_2pc(struct sim_load *load, const char *operation, sim_call_done
     else
         snprintf(message.txn_text, sizeof message.txn_text, "%lu",
                  (unsigned long)load->history->txn);
-    struct buf head = BUF_INIT;
-    msg_txn_2pc_encode(&message, &head);
+    struct buf header = BUF_INIT;
+    msg_txn_2pc_encode(&message, &header);
     if (strcmp(operation, "commit") == 0)
         load_note_commit(load);
-    load_call(load, SIM_CLIENT, MSG_TXN_2PC, &head, done);
+    load_call(load, SIM_CLIENT, MSG_TXN_2PC, &header, done);
 }
 
-static void load_on_finished(struct sim_load *load, int err, struct slice head, enum sim_told told)
+static void load_on_finished(struct sim_load *load, int err, struct slice header,
+                             enum sim_outcome reported)
 {
     struct msg_txn_2pc_reply reply;
-    if (err == 0 && msg_txn_2pc_reply_decode(head, &reply) == 0 &&
+    if (err == 0 && msg_txn_2pc_reply_decode(header, &reply) == 0 &&
         strcmp(reply.status, "Success") == 0) {
-        if (told == TOLD_COMMITTED)
-            load_tell_committed(load, reply.state);
+        if (reported == OUTCOME_COMMITTED)
+            load_record_commit(load, reply.state);
         else
-            load_tell(load, told);
+            load_record_outcome(load, reported);
     }
     if (--load->finishing == 0)
         load_end(load);
 }
 
-static void on_commit(void *data, int err, struct slice head)
+static void on_commit(void *data, int err, struct slice header)
 {
-    load_on_finished(data, err, head, TOLD_COMMITTED);
+    load_on_finished(data, err, header, OUTCOME_COMMITTED);
 }
 
-static void on_abort(void *data, int err, struct slice head)
+static void on_abort(void *data, int err, struct slice header)
 {
-    load_on_finished(data, err, head, TOLD_ABORTED);
+    load_on_finished(data, err, header, OUTCOME_ABORTED);
 }
 
-static void on_thought(void *data)
+static void on_think_time_elapsed(void *data)
 {
     struct sim_load *load = data;
     enum sim_load_kind kind = load->history->kind;
@@ -449,20 +450,20 @@ static void on_thought(void *data)
 
 static void load_finish(struct sim_load *load)
 {
-    if (load->history->kind == SIM_SILENT) {
+    if (load->history->kind == SIM_ABANDONED) {
         load_end(load);
         return;
     }
     sim_world_after(&load->clients->net->world,
-                    sim_world_below(&load->clients->net->world, SIM_THINK_US_MAX), on_thought, load,
-                    NULL);
+                    sim_world_below(&load->clients->net->world, SIM_THINK_US_MAX),
+                    on_think_time_elapsed, load, NULL);
 }
 
-static void on_begun_2pc(void *data, int err, struct slice head)
+static void on_begun_2pc(void *data, int err, struct slice header)
 {
     struct sim_load *load = data;
     struct msg_txn_2pc_reply reply;
-    if (err != 0 || msg_txn_2pc_reply_decode(head, &reply) != 0 ||
+    if (err != 0 || msg_txn_2pc_reply_decode(header, &reply) != 0 ||
         strcmp(reply.status, "Success") != 0) {
         load_end(load);
         return;
@@ -490,7 +491,7 @@ static struct sim_load *load_open(struct sim_clients *clients, enum sim_load_kin
     if (load->next != NULL)
         load->next->prev = load;
     clients->loads = load;
-    clients->under_way++;
+    clients->in_flight++;
     load->table = kind == SIM_MULTI ? 0 : (unsigned)sim_world_below(world, SIM_TABLES);
     return load;
 }
@@ -501,8 +502,8 @@ static void on_retry(void *data)
     struct sim_clients *clients = retry.clients;
     unsigned ingest = (unsigned)sim_world_below(&clients->net->world, SIM_PARTICIPANTS);
     free(data);
-    clients->under_way--;
-    if (clients->net->quiet || clients->count + 2 > SIM_LOADS_MAX ||
+    clients->in_flight--;
+    if (clients->net->settling || clients->count + 2 > SIM_LOADS_MAX ||
         clients->participants[ingest].epoch == 0)
         return;
     struct sim_load *load = load_open(clients, SIM_PLAIN, ingest, retry.label);
@@ -516,7 +517,7 @@ void sim_clients_load(struct sim_clients *clients)
     unsigned ingest = (unsigned)sim_world_below(world, SIM_PARTICIPANTS);
     enum sim_load_kind kind = (enum sim_load_kind)sim_world_below(world, SIM_KINDS);
     uint32_t label = clients->count;
-    if (clients->net->quiet || clients->count + 2 > SIM_LOADS_MAX ||
+    if (clients->net->settling || clients->count + 2 > SIM_LOADS_MAX ||
         clients->participants[ingest].epoch == 0)
         return;
     struct sim_load *load = load_open(clients, kind, ingest, label);
@@ -526,15 +527,15 @@ void sim_clients_load(struct sim_clients *clients)
     else
         load_begin(load);
     unsigned other = (unsigned)sim_world_below(world, SIM_PARTICIPANTS);
-    if (kind != SIM_TWIN || clients->participants[other].epoch == 0)
+    if (kind != SIM_DUPLICATE || clients->participants[other].epoch == 0)
         return;
     load = load_open(clients, kind, other, label);
     load->table = table;
-    load->renamed = clients->net->options->mutant == MUTANT_LABELS_TWICE;
+    load->renamed = clients->net->options->mutant == MUTANT_DUPLICATE_LABEL;
     load_begin(load);
 }
 
-/* ---- all of them ---- */
+/* ---- client set ---- */
 
 struct sim_clients *sim_clients_open(struct sim_net *net, struct sim_coordinator **coordinators,
                                      struct sim_participant *participants, struct sim_check *check)
@@ -561,9 +562,9 @@ void sim_clients_close(struct sim_clients *clients)
     free(clients);
 }
 
-uint32_t sim_clients_under_way(const struct sim_clients *clients)
+uint32_t sim_clients_in_flight(const struct sim_clients *clients)
 {
-    return clients->under_way;
+    return clients->in_flight;
 }
 
 const struct sim_history *sim_clients_history(const struct sim_clients *clients, uint32_t *count)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Bytes of rowsets. */
+/* Deterministic rowset contents. */
 #include "tests/sim/sim_content.h"
 
 #include <string.h>
@@ -14,7 +14,7 @@ enum {
     MIDDLE_SPREAD = 40 * 1000,
     LARGE_BYTES = 66 * 1000,
     LARGE_SPREAD = 210 * 1000,
-    MIDDLE_FROM = 920, /* of a thousand */
+    MIDDLE_FROM = 920, /* per mille */
     LARGE_FROM = 980
 };
 
@@ -90,7 +90,7 @@ void sim_content_meta(tablet_id tablet, rowset_id rowset, table_id table, txn_id
 }
 
 uint32_t sim_content_piece(struct msg_replicate *message, tablet_id tablet,
-                           const struct buf *content, uint32_t sent, struct buf *head,
+                           const struct buf *content, uint32_t sent, struct buf *header,
                            struct buf *payload)
 {
     uint32_t left = (uint32_t)content->len - sent;
@@ -102,7 +102,7 @@ uint32_t sim_content_piece(struct msg_replicate *message, tablet_id tablet,
     message->pieces = &piece;
     message->seal_count = len == left;
     message->seals = &meta;
-    msg_replicate_encode(message, head);
+    msg_replicate_encode(message, header);
     rowset_meta_close(&meta);
     buf_append(payload, content->data + sent, len);
     return len;

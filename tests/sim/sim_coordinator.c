@@ -24,20 +24,20 @@
 enum {
     PUBLISH_US = 50 * 1000,
     LEASE_MS = 2000,
-    REPLACE_DEAD_MS = 2500, /* in some runs; in the others nobody is replaced */
+    REPLACE_DEAD_MS = 2500, /* enabled for some seeds only */
     PUBLISH_TIMEOUT_US = 400 * 1000,
     SNAPSHOT_BYTES = 6 * 1024,
     SNAPSHOT_TRAILING = 12
 };
 
 struct sim_coordinator {
-    struct participants seam; /* first: what the publisher calls */
+    struct participants transport; /* must be first; the daemons' RPC interface */
     struct sim_net *net;
     unsigned i;
     struct sim_participant *participants;
     struct sim_clock clock;
     bool up, down;
-    uint64_t life;
+    uint64_t incarnation;
     bool wake;
     bool dying; /* its disk has failed */
     struct raft_core core;
@@ -56,85 +56,87 @@ struct sim_coordinator {
 
 /* ---- the daemons' calls to participants ---- */
 
-struct sim_order {
+struct sim_outgoing {
     struct sim_coordinator *coordinator;
     participants_publish_done *published;
     participants_clone_done *cloned;
     void *data;
 };
 
-static void on_order_answered(void *data, int err, struct slice head, struct slice payload)
+static void on_participant_response(void *data, int err, struct slice header, struct slice payload)
 {
-    struct sim_order order = *(struct sim_order *)data;
+    struct sim_outgoing call = *(struct sim_outgoing *)data;
     (void)payload;
     free(data);
-    if (order.published != NULL) {
+    if (call.published != NULL) {
         struct msg_publish_reply reply = {0};
         if (err == 0)
-            err = msg_publish_reply_decode(head, &reply);
-        order.published(order.data, err, err == 0 ? &reply : NULL);
+            err = msg_publish_reply_decode(header, &reply);
+        call.published(call.data, err, err == 0 ? &reply : NULL);
         msg_publish_reply_close(&reply);
     } else {
         struct msg_clone_reply reply;
         if (err == 0)
-            err = msg_clone_reply_decode(head, &reply);
-        order.cloned(order.data, err, err == 0 ? &reply : NULL);
+            err = msg_clone_reply_decode(header, &reply);
+        call.cloned(call.data, err, err == 0 ? &reply : NULL);
     }
-    sim_coordinator_turn(order.coordinator);
+    sim_coordinator_turn(call.coordinator);
 }
 
-static void sim_order_send(struct sim_order order, node_id node, uint16_t type, struct buf *head,
-                           uint64_t timeout_us)
+static void sim_outgoing_send(struct sim_outgoing call, node_id node, uint16_t type,
+                              struct buf *header, uint64_t timeout_us)
 {
-    struct sim_coordinator *coordinator = order.coordinator;
-    struct sim_order *kept = malloc(sizeof *kept);
+    struct sim_coordinator *coordinator = call.coordinator;
+    struct sim_outgoing *copy = malloc(sizeof *copy);
     struct buf none = BUF_INIT;
-    TG_CHECK(kept != NULL && node >= 1 && node <= SIM_PARTICIPANTS);
-    *kept = order;
+    TG_CHECK(copy != NULL && node >= 1 && node <= SIM_PARTICIPANTS);
+    *copy = call;
     sim_rpc_call(coordinator->net, (int)coordinator->i, &coordinator->participants[node - 1], type,
-                 head, &none, timeout_us, on_order_answered, kept);
+                 header, &none, timeout_us, on_participant_response, copy);
 }
 
 static void sim_publish_start(struct participants *participants, node_id node, const char *address,
                               const struct msg_publish *message, uint64_t timeout_ms,
                               participants_publish_done *done, void *data)
 {
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
     (void)timeout_ms;
     TG_CHECK(address[0] != '\0');
-    msg_publish_encode(message, &head);
-    sim_order_send((struct sim_order){(struct sim_coordinator *)participants, done, NULL, data},
-                   node, MSG_PUBLISH, &head, PUBLISH_TIMEOUT_US);
+    msg_publish_encode(message, &header);
+    sim_outgoing_send(
+        (struct sim_outgoing){(struct sim_coordinator *)participants, done, NULL, data}, node,
+        MSG_PUBLISH, &header, PUBLISH_TIMEOUT_US);
 }
 
-static void sim_order_clone(struct participants *participants, node_id node, const char *address,
+static void sim_clone_start(struct participants *participants, node_id node, const char *address,
                             const struct msg_clone *message, uint64_t timeout_ms,
                             participants_clone_done *done, void *data)
 {
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
     (void)timeout_ms;
     TG_CHECK(node == message->node && address[0] != '\0' && message->address[0] != '\0');
-    msg_clone_encode(message, &head);
-    sim_order_send((struct sim_order){(struct sim_coordinator *)participants, NULL, done, data},
-                   node, MSG_CLONE, &head, PUBLISH_TIMEOUT_US);
+    msg_clone_encode(message, &header);
+    sim_outgoing_send(
+        (struct sim_outgoing){(struct sim_coordinator *)participants, NULL, done, data}, node,
+        MSG_CLONE, &header, PUBLISH_TIMEOUT_US);
 }
 
 static const struct participants_ops sim_participants_ops = {.publish = sim_publish_start,
-                                                             .clone = sim_order_clone};
+                                                             .clone = sim_clone_start};
 
-/* ---- consensus' callbacks ---- */
+/* ---- consensus callbacks ---- */
 
 static void on_wake(void *data)
 {
     ((struct sim_coordinator *)data)->wake = true;
 }
 
-static void on_fatal(void *data, const char *why)
+static void on_fatal(void *data, const char *reason)
 {
     struct sim_coordinator *coordinator = data;
-    /* After a disk fault its process ends, with the next look at it; nothing else may do that. */
+    /* Only an injected disk fault may be fatal; sim_coordinator_turn() then crashes the node. */
     if (!mem_raft_failed(coordinator->net->mem, coordinator->i))
-        sim_net_fail(coordinator->net, "coordinator %u: %s", coordinator->i + 1, why);
+        sim_net_fail(coordinator->net, "coordinator %u: %s", coordinator->i + 1, reason);
 }
 
 static void on_init_done(struct consensus_request *request, int err,
@@ -194,7 +196,7 @@ static void on_applied(void *data)
 
 struct sim_timer {
     struct sim_coordinator *coordinator;
-    uint64_t life;
+    uint64_t incarnation;
 };
 
 static void sim_start_timer(struct sim_coordinator *coordinator, uint64_t us,
@@ -202,7 +204,7 @@ static void sim_start_timer(struct sim_coordinator *coordinator, uint64_t us,
 {
     struct sim_timer *timer = malloc(sizeof *timer);
     TG_CHECK(timer != NULL);
-    *timer = (struct sim_timer){coordinator, coordinator->life};
+    *timer = (struct sim_timer){coordinator, coordinator->incarnation};
     sim_world_after(&coordinator->net->world, us, run, timer, free);
 }
 
@@ -210,7 +212,7 @@ static struct sim_coordinator *sim_timer_take(void *data)
 {
     struct sim_timer *timer = data;
     struct sim_coordinator *coordinator = timer->coordinator;
-    bool current = coordinator->up && coordinator->life == timer->life;
+    bool current = coordinator->up && coordinator->incarnation == timer->incarnation;
     free(timer);
     return current ? coordinator : NULL;
 }
@@ -265,14 +267,14 @@ static void on_sweep_timer(void *data)
     sim_coordinator_turn(coordinator);
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct sim_coordinator *sim_coordinator_open(struct sim_net *net, unsigned i,
                                              struct sim_participant *participants)
 {
     struct sim_coordinator *coordinator = calloc(1, sizeof *coordinator);
     TG_CHECK(coordinator != NULL);
-    coordinator->seam.ops = &sim_participants_ops;
+    coordinator->transport.ops = &sim_participants_ops;
     coordinator->net = net;
     coordinator->i = i;
     coordinator->participants = participants;
@@ -287,14 +289,14 @@ void sim_coordinator_close(struct sim_coordinator *coordinator)
     free(coordinator);
 }
 
-/* With little of the log kept behind a snapshot, who falls back is sent the snapshot. */
-static int (*snapshot_of_core)(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *n_bufs);
+/* Keep few trailing entries, so that lagging followers need a snapshot. */
+static int (*real_snapshot)(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *n_bufs);
 
-static int snapshot_with_little_log(struct raft_fsm *fsm, struct raft_buffer *bufs[],
-                                    unsigned *n_bufs)
+static int snapshot_with_short_log(struct raft_fsm *fsm, struct raft_buffer *bufs[],
+                                   unsigned *n_bufs)
 {
     struct raft_fsm_shell *shell = fsm->data;
-    int rc = snapshot_of_core(fsm, bufs, n_bufs);
+    int rc = real_snapshot(fsm, bufs, n_bufs);
     if (rc == 0)
         raft_set_snapshot_trailing(shell->raft, SNAPSHOT_TRAILING);
     return rc;
@@ -313,7 +315,7 @@ static void sim_bootstrap(struct sim_coordinator *coordinator)
 {
     struct raft_configuration configuration;
     raft_configuration_init(&configuration);
-    for (unsigned k = 1; k <= SIM_FOUNDERS; k++) {
+    for (unsigned k = 1; k <= SIM_INITIAL_COORDINATORS; k++) {
         char address[8];
         snprintf(address, sizeof address, "%u", k);
         TG_CHECK(raft_configuration_add(&configuration, k, address, RAFT_VOTER) == 0);
@@ -345,21 +347,21 @@ void sim_coordinator_boot(struct sim_coordinator *coordinator)
     };
     coordinator->down = false;
     coordinator->dying = false;
-    coordinator->life++;
+    coordinator->incarnation++;
     TG_CHECK(raft_core_init(&coordinator->core, &options) == 0);
     if (net->options->seed % 2 == 0) {
-        snapshot_of_core = coordinator->core.shell.fsm.snapshot;
-        coordinator->core.shell.fsm.snapshot = snapshot_with_little_log;
+        real_snapshot = coordinator->core.shell.fsm.snapshot;
+        coordinator->core.shell.fsm.snapshot = snapshot_with_short_log;
     }
     health_init(&coordinator->health, LEASE_MS, clock_monotonic_ms(clock));
     struct consensus *consensus = &coordinator->core.consensus;
     struct publish_daemon_options publish = {.publish_wait_ms = 300000, .rpc_timeout_ms = 400};
     struct txn_sweeper_options sweep = {.precommit_timeout_ms = 3000, .label_keep_ms = 43200000};
-    TG_CHECK(publish_daemon_open(consensus, &coordinator->seam, clock, &publish,
+    TG_CHECK(publish_daemon_open(consensus, &coordinator->transport, clock, &publish,
                                  &coordinator->publisher) == 0);
     TG_CHECK(sweep_daemon_open(consensus, &coordinator->health, clock, &sweep,
                                &coordinator->sweeper) == 0);
-    TG_CHECK(repair_daemon_open(consensus, &coordinator->seam, &coordinator->health, clock,
+    TG_CHECK(repair_daemon_open(consensus, &coordinator->transport, &coordinator->health, clock,
                                 &coordinator->repairer) == 0);
     struct move_options move = {
         .replace_dead_ms = net->options->seed % 5 == 1 ? REPLACE_DEAD_MS : 0, .balance = true};
@@ -367,7 +369,7 @@ void sim_coordinator_boot(struct sim_coordinator *coordinator)
              0);
     TG_CHECK(txn_manager_open(consensus, clock, &coordinator->manager) == 0);
     struct coordinator_infos founders = {0};
-    for (unsigned k = 0; k < SIM_FOUNDERS; k++)
+    for (unsigned k = 0; k < SIM_INITIAL_COORDINATORS; k++)
         sim_coordinator_info(k, &founders.list[founders.count++]);
     TG_CHECK(members_daemon_open(consensus, clock, coordinator->i + 1, &founders,
                                  &coordinator->members) == 0);
@@ -382,7 +384,8 @@ void sim_coordinator_boot(struct sim_coordinator *coordinator)
                                               .self = coordinator->i + 1};
     TG_CHECK(raft_core_attach(&coordinator->core, mem_raft_boot(net->mem, coordinator->i), NULL) ==
              0);
-    if (coordinator->i < SIM_FOUNDERS && mem_raft_last_index(net->mem, coordinator->i) == 0)
+    if (coordinator->i < SIM_INITIAL_COORDINATORS &&
+        mem_raft_last_index(net->mem, coordinator->i) == 0)
         sim_bootstrap(coordinator);
     coordinator->up = true;
     TG_CHECK(raft_core_start(&coordinator->core, NULL) == 0);
@@ -419,11 +422,11 @@ void sim_coordinator_crash(struct sim_coordinator *coordinator)
     raft_core_shut(&coordinator->core, on_raft_closed);
 }
 
-static void on_ordered(struct consensus_request *request, int err,
-                       const struct apply_result *result)
+static void on_admin_done(struct consensus_request *request, int err,
+                          const struct apply_result *result)
 {
     struct sim_coordinator *coordinator = request->data;
-    sim_world_trace(&coordinator->net->world, "ordered err=%d result=%d", err,
+    sim_world_trace(&coordinator->net->world, "admin command done err=%d result=%d", err,
                     err == 0 ? result->err : 0);
     free(request);
 }
@@ -432,7 +435,7 @@ void sim_coordinator_admin(struct sim_coordinator *coordinator, const struct com
 {
     struct consensus_request *request = calloc(1, sizeof *request);
     TG_CHECK(request != NULL);
-    request->done = on_ordered;
+    request->done = on_admin_done;
     request->data = coordinator;
     consensus_propose(&coordinator->core.consensus, command, request);
     sim_coordinator_turn(coordinator);
@@ -470,7 +473,7 @@ bool sim_coordinator_is_down(const struct sim_coordinator *coordinator)
     return coordinator->down;
 }
 
-bool sim_coordinator_leads(const struct sim_coordinator *coordinator)
+bool sim_coordinator_is_leader(const struct sim_coordinator *coordinator)
 {
     return coordinator->up && consensus_is_leader(&coordinator->core.consensus);
 }
@@ -497,63 +500,64 @@ void sim_coordinator_on_applied(struct sim_coordinator *coordinator,
     coordinator->applied_data = data;
 }
 
-/* ---- what comes in ---- */
+/* ---- incoming requests ---- */
 
-struct sim_answer {
+struct sim_response {
     struct sim_coordinator *coordinator;
-    uint64_t life;
+    uint64_t incarnation;
     sim_coordinator_done *done;
     void *data;
 };
 
-static void sim_answer_end(void *data, int err, const char *sentence, struct slice head)
+static void sim_response_end(void *data, int err, const char *message, struct slice header)
 {
-    struct sim_answer answer = *(struct sim_answer *)data;
-    (void)sentence;
+    struct sim_response response = *(struct sim_response *)data;
+    (void)message;
     free(data);
-    /* A crash has ended the conversation. */
-    if (!answer.coordinator->up || answer.coordinator->life != answer.life)
-        answer.done(answer.data, TG_UNKNOWN_OUTCOME, slice_of(NULL, 0));
+    /* The coordinator crashed while handling the request. */
+    if (!response.coordinator->up || response.coordinator->incarnation != response.incarnation)
+        response.done(response.data, TG_UNKNOWN_OUTCOME, slice_of(NULL, 0));
     else
-        answer.done(answer.data, err, head);
+        response.done(response.data, err, header);
 }
 
-/* Planted faults: answers without the log. True if it was answered. */
-static bool planted_answer(struct sim_coordinator *coordinator, uint16_t type, struct slice message,
+/* Mutants that respond without going through the log. Returns true if it responded. */
+static bool mutant_respond(struct sim_coordinator *coordinator, uint16_t type, struct slice message,
                            sim_coordinator_done *done, void *data)
 {
     unsigned mutant = coordinator->net->options->mutant;
-    struct buf head = BUF_INIT;
-    bool answers = false;
-    if (mutant == MUTANT_TELLS_TOO_EARLY && type == MSG_LOAD_DONE &&
+    struct buf header = BUF_INIT;
+    bool responds = false;
+    if (mutant == MUTANT_EARLY_COMMIT_ACK && type == MSG_LOAD_DONE &&
         sim_world_chance(&coordinator->net->world, 50)) {
         struct msg_load_done load;
         TG_CHECK(msg_load_done_decode(message, &load) == 0);
         struct msg_txn_reply reply = {.txn = load.txn, .state = TXN_COMMITTED};
-        answers = load.finish == LOAD_FINISH_COMMIT;
-        msg_txn_reply_encode(&reply, &head);
+        responds = load.finish == LOAD_FINISH_COMMIT;
+        msg_txn_reply_encode(&reply, &header);
         msg_load_done_close(&load);
-    } else if (mutant == MUTANT_LOSES_AN_ABORT && type == MSG_TXN_2PC) {
+    } else if (mutant == MUTANT_DROPS_ABORT && type == MSG_TXN_2PC) {
         struct msg_txn_2pc request;
         struct msg_txn_2pc_reply reply = {.status = "Success", .state = TXN_ABORTED};
         TG_CHECK(msg_txn_2pc_decode(message, &request) == 0);
-        answers = strcmp(request.operation, "abort") == 0;
-        msg_txn_2pc_reply_encode(&reply, &head);
+        responds = strcmp(request.operation, "abort") == 0;
+        msg_txn_2pc_reply_encode(&reply, &header);
     }
-    if (answers)
-        done(data, 0, slice_of(head.data, head.len));
-    buf_close(&head);
-    return answers;
+    if (responds)
+        done(data, 0, slice_of(header.data, header.len));
+    buf_close(&header);
+    return responds;
 }
 
-void sim_coordinator_call(struct sim_coordinator *coordinator, uint16_t type, struct slice head,
+void sim_coordinator_call(struct sim_coordinator *coordinator, uint16_t type, struct slice header,
                           sim_coordinator_done *done, void *data)
 {
-    if (sim_coordinator_leads(coordinator) && planted_answer(coordinator, type, head, done, data))
+    if (sim_coordinator_is_leader(coordinator) &&
+        mutant_respond(coordinator, type, header, done, data))
         return;
-    struct sim_answer *answer = malloc(sizeof *answer);
-    TG_CHECK(answer != NULL);
-    *answer = (struct sim_answer){coordinator, coordinator->life, done, data};
-    dispatch_call(&coordinator->dispatch, type, head, sim_answer_end, answer);
+    struct sim_response *response = malloc(sizeof *response);
+    TG_CHECK(response != NULL);
+    *response = (struct sim_response){coordinator, coordinator->incarnation, done, data};
+    dispatch_call(&coordinator->dispatch, type, header, sim_response_end, response);
     sim_coordinator_turn(coordinator);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What of a file is synced, and what a crash leaves of the rest. */
+/* Tracks unsynced writes and undoes them on a crash. */
 #include "tests/sim/sim_disk.h"
 
 #include <errno.h>
@@ -21,7 +21,7 @@ enum {
     FDS_MAX = 4096,
     PATH_BYTES = 256,
     DISKS_MAX = 16,
-    READ_SECTORS = 128 /* at once, of what is to be written over */
+    READ_SECTORS = 128 /* batch size for reading old contents */
 };
 
 /* A sector that was written since the last sync. */
@@ -33,14 +33,14 @@ struct sector {
 struct sim_file {
     struct sim_disk *disk;
     char path[PATH_BYTES];
-    int fd; /* the simulation's own, since the file was opened last; -1: none yet */
-    bool is_folder;
-    bool named; /* its name is durable */
+    int fd; /* private descriptor, opened lazily; -1 if closed */
+    bool is_dir;
+    bool entry_synced; /* its directory entry is synced */
     off_t synced_bytes;
     struct sector *sectors;
     uint32_t count, capacity;
-    uint32_t *places; /* by sector number: place in sectors + 1, 0 if clean */
-    uint64_t places_capacity;
+    uint32_t *positions; /* per sector number: 1 + index in `sectors`, or 0 if clean */
+    uint64_t positions_capacity;
 };
 
 struct sim_disk {
@@ -57,7 +57,7 @@ struct sim_disk {
     enum sim_disk_fault fault;
     unsigned fault_after;
     bool full;
-    bool lying;
+    bool ignore_sync;
     struct sim_disk_stats stats;
 };
 
@@ -67,7 +67,7 @@ static struct {
     bool sync;
 } descriptors[FDS_MAX];
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 struct sim_disk *sim_disk_open(struct sim_world *world, unsigned number, const char *root)
 {
@@ -80,8 +80,8 @@ struct sim_disk *sim_disk_open(struct sim_world *world, unsigned number, const c
     return disk;
 }
 
-/* It may be another file of that name from now on. */
-static void forget_fd(struct sim_file *file)
+/* Also called on reopen, since the path may now refer to another file. */
+static void close_private_fd(struct sim_file *file)
 {
     if (file->fd >= 0)
         syscall(SYS_close, file->fd);
@@ -90,18 +90,18 @@ static void forget_fd(struct sim_file *file)
 
 static void file_free(struct sim_file *file)
 {
-    forget_fd(file);
+    close_private_fd(file);
     free(file->sectors);
-    free(file->places);
+    free(file->positions);
     free(file);
 }
 
 void sim_disk_wipe(struct sim_disk *disk)
 {
-    /* The newest first: a folder is empty when its turn comes. */
+    /* Newest first, so that directories are empty when removed. */
     for (unsigned i = disk->file_count; i-- > 0;) {
         struct sim_file *file = disk->files[i];
-        if (file->is_folder)
+        if (file->is_dir)
             rmdir(file->path);
         else
             unlink(file->path);
@@ -146,9 +146,9 @@ void sim_disk_set_full(struct sim_disk *disk, bool full)
     disk->full = full;
 }
 
-void sim_disk_set_lying(struct sim_disk *disk, bool lying)
+void sim_disk_set_ignore_sync(struct sim_disk *disk, bool ignore_sync)
 {
-    disk->lying = lying;
+    disk->ignore_sync = ignore_sync;
 }
 
 static int raw_open(const struct sim_file *file)
@@ -158,7 +158,7 @@ static int raw_open(const struct sim_file *file)
     return fd;
 }
 
-static int own_fd(struct sim_file *file)
+static int private_fd(struct sim_file *file)
 {
     if (file->fd < 0)
         file->fd = raw_open(file);
@@ -167,7 +167,7 @@ static int own_fd(struct sim_file *file)
 
 static unsigned file_rot(struct sim_file *file, const void *bytes, size_t len, size_t bit)
 {
-    unsigned places = 0;
+    unsigned positions = 0;
     struct stat stat_;
     int fd = raw_open(file);
     TG_CHECK(fstat(fd, &stat_) == 0);
@@ -178,27 +178,26 @@ static unsigned file_rot(struct sim_file *file, const void *bytes, size_t len, s
     for (unsigned char *at = map; (at = memmem(at, (size_t)(end - at), bytes, len)) != NULL;
          at += len) {
         uint64_t sector = (uint64_t)(at + bit / 8 - map) / SIM_DISK_SECTOR_BYTES;
-        if (sector < file->places_capacity && file->places[sector] != 0)
+        if (sector < file->positions_capacity && file->positions[sector] != 0)
             continue;
         at[bit / 8] ^= (unsigned char)(1u << bit % 8);
-        places++;
+        positions++;
     }
     syscall(SYS_munmap, map, stat_.st_size + 1);
     syscall(SYS_close, fd);
-    return places;
+    return positions;
 }
 
 unsigned sim_disk_rot(struct sim_disk *disk, const void *bytes, size_t len, size_t bit)
 {
-    unsigned places = 0;
+    unsigned positions = 0;
     for (unsigned i = 0; i < disk->file_count; i++) {
         struct stat stat_;
-        if (!disk->files[i]->is_folder && stat(disk->files[i]->path, &stat_) == 0 &&
-            stat_.st_size > 0)
-            places += file_rot(disk->files[i], bytes, len, bit);
+        if (!disk->files[i]->is_dir && stat(disk->files[i]->path, &stat_) == 0 && stat_.st_size > 0)
+            positions += file_rot(disk->files[i], bytes, len, bit);
     }
-    disk->stats.rotten += places;
-    return places;
+    disk->stats.corruptions += positions;
+    return positions;
 }
 
 bool sim_disk_is_full(const struct sim_disk *disk)
@@ -243,27 +242,27 @@ static struct sim_file *add_file(struct sim_disk *disk, const char *path)
     return file;
 }
 
-void sim_disk_opened(struct sim_disk *disk, const char *path, int fd, bool made, bool sync)
+void sim_disk_opened(struct sim_disk *disk, const char *path, int fd, bool created, bool sync)
 {
     struct sim_file *file = find_file(disk, path);
     if (file == NULL) {
         struct stat stat;
         file = add_file(disk, path);
         TG_CHECK(fstat(fd, &stat) == 0);
-        file->is_folder = S_ISDIR(stat.st_mode);
-        file->named = !made;
-        file->synced_bytes = file->is_folder ? 0 : stat.st_size;
+        file->is_dir = S_ISDIR(stat.st_mode);
+        file->entry_synced = !created;
+        file->synced_bytes = file->is_dir ? 0 : stat.st_size;
     }
-    forget_fd(file);
+    close_private_fd(file);
     TG_CHECK(fd >= 0 && fd < FDS_MAX);
     descriptors[fd].file = file;
     descriptors[fd].sync = sync;
 }
 
-void sim_disk_made_folder(struct sim_disk *disk, const char *path)
+void sim_disk_created_dir(struct sim_disk *disk, const char *path)
 {
     if (find_file(disk, path) == NULL)
-        add_file(disk, path)->is_folder = true;
+        add_file(disk, path)->is_dir = true;
 }
 
 void sim_disk_closed(int fd)
@@ -292,19 +291,19 @@ void sim_disk_unmapped(void *address)
                 disks[k]->maps[i].address = NULL;
 }
 
-/* ---- what was written and not synced ---- */
+/* ---- dirty sectors ---- */
 
-static struct sector *note_sector(struct sim_file *file, uint64_t number)
+static struct sector *mark_sector_dirty(struct sim_file *file, uint64_t number)
 {
-    if (number >= file->places_capacity) {
+    if (number >= file->positions_capacity) {
         uint64_t capacity = 2 * number + 256;
-        file->places = realloc(file->places, capacity * sizeof *file->places);
-        TG_CHECK(file->places != NULL);
-        memset(file->places + file->places_capacity, 0,
-               (capacity - file->places_capacity) * sizeof *file->places);
-        file->places_capacity = capacity;
+        file->positions = realloc(file->positions, capacity * sizeof *file->positions);
+        TG_CHECK(file->positions != NULL);
+        memset(file->positions + file->positions_capacity, 0,
+               (capacity - file->positions_capacity) * sizeof *file->positions);
+        file->positions_capacity = capacity;
     }
-    if (file->places[number] != 0)
+    if (file->positions[number] != 0)
         return NULL;
     if (file->count == file->capacity) {
         file->capacity = file->capacity == 0 ? 64 : 2 * file->capacity;
@@ -312,25 +311,26 @@ static struct sector *note_sector(struct sim_file *file, uint64_t number)
         TG_CHECK(file->sectors != NULL);
     }
     struct sector *sector = &file->sectors[file->count++];
-    file->places[number] = file->count;
+    file->positions[number] = file->count;
     sector->number = number;
     return sector;
 }
 
-static void note_range(struct sim_file *file, off_t from, off_t to)
+static void mark_range_dirty(struct sim_file *file, off_t from, off_t to)
 {
     static unsigned char read[READ_SECTORS][SIM_DISK_SECTOR_BYTES];
     uint64_t end = ((uint64_t)to + SIM_DISK_SECTOR_BYTES - 1) / SIM_DISK_SECTOR_BYTES;
-    uint64_t first = 0, behind = 0; /* what was read */
+    uint64_t first = 0, limit = 0; /* the buffered range */
     for (uint64_t number = (uint64_t)from / SIM_DISK_SECTOR_BYTES; number < end; number++) {
-        struct sector *sector = note_sector(file, number);
+        struct sector *sector = mark_sector_dirty(file, number);
         if (sector == NULL)
             continue;
-        if (number >= behind) {
+        if (number >= limit) {
             first = number;
-            behind = number + READ_SECTORS < end ? number + READ_SECTORS : end;
-            size_t bytes = (behind - first) * SIM_DISK_SECTOR_BYTES;
-            ssize_t got = pread(own_fd(file), read, bytes, (off_t)(first * SIM_DISK_SECTOR_BYTES));
+            limit = number + READ_SECTORS < end ? number + READ_SECTORS : end;
+            size_t bytes = (limit - first) * SIM_DISK_SECTOR_BYTES;
+            ssize_t got =
+                pread(private_fd(file), read, bytes, (off_t)(first * SIM_DISK_SECTOR_BYTES));
             TG_CHECK(got >= 0);
             memset((unsigned char *)read + got, 0, bytes - (size_t)got);
         }
@@ -338,20 +338,20 @@ static void note_range(struct sim_file *file, off_t from, off_t to)
     }
 }
 
-/* All of the file is as on the disk. */
+/* Marks the whole file as synced. */
 static void file_clean(struct sim_file *file)
 {
     struct stat stat_;
     for (uint32_t i = 0; i < file->count; i++)
-        file->places[file->sectors[i].number] = 0;
+        file->positions[file->sectors[i].number] = 0;
     file->count = 0;
-    if (!file->is_folder && stat(file->path, &stat_) == 0)
+    if (!file->is_dir && stat(file->path, &stat_) == 0)
         file->synced_bytes = stat_.st_size;
 }
 
 /* ---- calls ---- */
 
-static bool fault_comes(struct sim_disk *disk, enum sim_disk_fault fault)
+static bool should_inject(struct sim_disk *disk, enum sim_disk_fault fault)
 {
     if (disk->fault != fault || disk->fault_after-- > 0)
         return false;
@@ -364,13 +364,13 @@ ssize_t sim_disk_before_write(struct sim_file *file, size_t bytes, off_t offset)
 {
     struct sim_disk *disk = file->disk;
     struct stat stat_;
-    if (fault_comes(disk, SIM_FAULT_WRITE_EIO)) {
+    if (should_inject(disk, SIM_FAULT_WRITE_EIO)) {
         errno = EIO;
         return -1;
     }
-    if (bytes > 1 && fault_comes(disk, SIM_FAULT_WRITE_SHORT))
+    if (bytes > 1 && should_inject(disk, SIM_FAULT_WRITE_SHORT))
         bytes /= 2;
-    TG_CHECK(fstat(own_fd(file), &stat_) == 0);
+    TG_CHECK(fstat(private_fd(file), &stat_) == 0);
     if (disk->full && offset + (off_t)bytes > stat_.st_size) {
         disk->stats.full++;
         if (offset >= stat_.st_size) {
@@ -379,7 +379,7 @@ ssize_t sim_disk_before_write(struct sim_file *file, size_t bytes, off_t offset)
         }
         bytes = (size_t)(stat_.st_size - offset);
     }
-    note_range(file, offset, offset + (off_t)bytes);
+    mark_range_dirty(file, offset, offset + (off_t)bytes);
     return (ssize_t)bytes;
 }
 
@@ -388,23 +388,23 @@ static int wait_for_sync(struct sim_disk *disk)
     disk->stats.syncs++;
     if (fiber_current() != NULL && disk->sync_us_max > 0)
         fiber_sleep(sim_world_between(disk->world, disk->sync_us_min, disk->sync_us_max));
-    if (!fault_comes(disk, SIM_FAULT_SYNC_EIO))
+    if (!should_inject(disk, SIM_FAULT_SYNC_EIO))
         return 0;
     errno = EIO;
     return -1;
 }
 
-/* Of a range only: the file's other sectors stay as they are. */
+/* Marks a range as synced. */
 static void range_clean(struct sim_file *file, off_t from, off_t to)
 {
     for (uint32_t i = file->count; i-- > 0;) {
         off_t at = (off_t)(file->sectors[i].number * SIM_DISK_SECTOR_BYTES);
         if (at + SIM_DISK_SECTOR_BYTES <= from || at >= to)
             continue;
-        file->places[file->sectors[i].number] = 0;
+        file->positions[file->sectors[i].number] = 0;
         file->sectors[i] = file->sectors[--file->count];
         if (i < file->count)
-            file->places[file->sectors[i].number] = i + 1;
+            file->positions[file->sectors[i].number] = i + 1;
     }
     if (to > file->synced_bytes)
         file->synced_bytes = to;
@@ -419,33 +419,33 @@ int sim_disk_after_write(struct sim_file *file, int fd, size_t bytes, off_t offs
         return 0;
     if (wait_for_sync(disk) != 0)
         return -1;
-    if (!disk->lying)
+    if (!disk->ignore_sync)
         range_clean(file, offset, offset + (off_t)bytes);
     return 0;
 }
 
-bool sim_disk_has_room(struct sim_file *file)
+bool sim_disk_has_space(struct sim_file *file)
 {
     file->disk->stats.full += file->disk->full;
     return !file->disk->full;
 }
 
-void sim_disk_before_size(struct sim_file *file, off_t size)
+void sim_disk_before_resize(struct sim_file *file, off_t size)
 {
     struct stat stat_;
     TG_CHECK(stat(file->path, &stat_) == 0);
     if (size < stat_.st_size)
-        note_range(file, size, stat_.st_size);
+        mark_range_dirty(file, size, stat_.st_size);
 }
 
-static void sync_folder(struct sim_file *folder)
+static void sync_dir(struct sim_file *dir)
 {
-    size_t len = strlen(folder->path);
-    for (unsigned i = 0; i < folder->disk->file_count; i++) {
-        struct sim_file *file = folder->disk->files[i];
-        if (strncmp(file->path, folder->path, len) == 0 && file->path[len] == '/' &&
+    size_t len = strlen(dir->path);
+    for (unsigned i = 0; i < dir->disk->file_count; i++) {
+        struct sim_file *file = dir->disk->files[i];
+        if (strncmp(file->path, dir->path, len) == 0 && file->path[len] == '/' &&
             strchr(file->path + len + 1, '/') == NULL)
-            file->named = true;
+            file->entry_synced = true;
     }
 }
 
@@ -454,18 +454,18 @@ int sim_disk_sync(struct sim_file *file)
     struct sim_disk *disk = file->disk;
     if (wait_for_sync(disk) != 0)
         return -1;
-    if (disk->lying)
+    if (disk->ignore_sync)
         return 0;
-    if (file->is_folder)
-        sync_folder(file);
+    if (file->is_dir)
+        sync_dir(file);
     else
         file_clean(file);
     return 0;
 }
 
-/* ---- the crash ---- */
+/* ---- crashes ---- */
 
-static void end_life(struct sim_disk *disk)
+static void release_process_resources(struct sim_disk *disk)
 {
     for (int fd = 0; fd < FDS_MAX; fd++)
         if (descriptors[fd].file != NULL && descriptors[fd].file->disk == disk) {
@@ -490,7 +490,7 @@ static bool page_is_kept(enum sim_disk_loss loss, uint64_t page, uint64_t salt)
     return (mix >> 40 & 1) != 0;
 }
 
-static void lose(struct sim_file *file, enum sim_disk_loss loss)
+static void lose_unsynced_writes(struct sim_file *file, enum sim_disk_loss loss)
 {
     struct sim_disk *disk = file->disk;
     uint64_t salt = sim_world_below(disk->world, UINT64_MAX);
@@ -517,15 +517,15 @@ static void lose(struct sim_file *file, enum sim_disk_loss loss)
     syscall(SYS_close, fd);
 }
 
-static void lose_name(struct sim_disk *disk, unsigned i)
+static void lose_entry(struct sim_disk *disk, unsigned i)
 {
     struct sim_file *file = disk->files[i];
     size_t len = strlen(file->path);
-    /* A folder goes with all that is in it: those are younger. */
+    /* Remove a directory's children too; they come later in the list. */
     for (unsigned k = disk->file_count; k-- > i + 1;)
         if (strncmp(disk->files[k]->path, file->path, len) == 0 && disk->files[k]->path[len] == '/')
-            lose_name(disk, k);
-    if (file->is_folder)
+            lose_entry(disk, k);
+    if (file->is_dir)
         syscall(SYS_rmdir, file->path);
     else
         syscall(SYS_unlink, file->path);
@@ -538,20 +538,20 @@ static void lose_name(struct sim_disk *disk, unsigned i)
 
 void sim_disk_crash(struct sim_disk *disk, enum sim_disk_loss loss)
 {
-    end_life(disk);
+    release_process_resources(disk);
     for (unsigned i = disk->file_count; i-- > 0;) {
         struct sim_file *file = disk->files[i];
-        if (loss != SIM_LOSS_NONE && !file->named &&
+        if (loss != SIM_LOSS_NONE && !file->entry_synced &&
             (loss == SIM_LOSS_ALL || sim_world_chance(disk->world, 500))) {
-            lose_name(disk, i);
+            lose_entry(disk, i);
             continue;
         }
-        /* What the system keeps is still not on the disk. */
+        /* Data that survives in the page cache is still dirty. */
         if (loss == SIM_LOSS_NONE)
             continue;
-        if (!file->is_folder && (file->count > 0))
-            lose(file, loss);
-        file->named = true;
+        if (!file->is_dir && (file->count > 0))
+            lose_unsynced_writes(file, loss);
+        file->entry_synced = true;
         file_clean(file);
     }
 }

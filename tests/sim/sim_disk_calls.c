@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The calls on files that LMDB and the store make. The functions here have libc's names, so the
- * program's own come first, also for shared libraries. */
+/* The file calls that LMDB and the store use. These definitions override libc's, including for
+ * shared libraries. */
 #include "tests/sim/sim_disk_calls.h"
 
 #include <errno.h>
@@ -23,7 +23,7 @@ void sim_disk_calls_use(void)
 {
 }
 
-/* ---- names ---- */
+/* ---- open and close ---- */
 
 int open(const char *path, int flags, ...)
 {
@@ -35,15 +35,15 @@ int open(const char *path, int flags, ...)
         va_end(args);
     }
     struct sim_disk *disk = sim_disk_of(path);
-    bool made = disk != NULL && (flags & O_CREAT) != 0 && syscall(SYS_access, path, F_OK) != 0 &&
-                errno == ENOENT;
-    if (made && sim_disk_is_full(disk)) {
+    bool created = disk != NULL && (flags & O_CREAT) != 0 && syscall(SYS_access, path, F_OK) != 0 &&
+                   errno == ENOENT;
+    if (created && sim_disk_is_full(disk)) {
         errno = ENOSPC;
         return -1;
     }
     int fd = (int)syscall(SYS_openat, AT_FDCWD, path, flags, mode);
     if (fd >= 0 && disk != NULL)
-        sim_disk_opened(disk, path, fd, made, (flags & O_DSYNC) != 0);
+        sim_disk_opened(disk, path, fd, created, (flags & O_DSYNC) != 0);
     return fd;
 }
 
@@ -54,7 +54,7 @@ int mkdir(const char *path, mode_t mode)
     struct sim_disk *disk = sim_disk_of(path);
     int rc = (int)syscall(SYS_mkdir, path, mode);
     if (rc == 0 && disk != NULL)
-        sim_disk_made_folder(disk, path);
+        sim_disk_created_dir(disk, path);
     return rc;
 }
 
@@ -64,7 +64,7 @@ int close(int fd)
     return (int)syscall(SYS_close, fd);
 }
 
-/* ---- bytes ---- */
+/* ---- writes ---- */
 
 ssize_t pwrite(int fd, const void *bytes, size_t len, off_t offset)
 {
@@ -124,13 +124,13 @@ int ftruncate(int fd, off_t size)
 {
     struct sim_file *file = sim_disk_file(fd);
     if (file != NULL)
-        sim_disk_before_size(file, size);
+        sim_disk_before_resize(file, size);
     return (int)syscall(SYS_ftruncate, fd, size);
 }
 
 int ftruncate64(int fd, off_t size) __attribute__((alias("ftruncate")));
 
-/* Room is a number here (below): no memory is filled for it. */
+/* Free space is simulated, so a sparse file suffices. */
 int posix_fallocate(int fd, off_t offset, off_t len)
 {
     struct sim_file *file = sim_disk_file(fd);
@@ -140,7 +140,7 @@ int posix_fallocate(int fd, off_t offset, off_t len)
     TG_CHECK(fstat(fd, &stat_) == 0);
     if (offset + len <= stat_.st_size)
         return 0;
-    if (!sim_disk_has_room(file))
+    if (!sim_disk_has_space(file))
         return ENOSPC;
     return syscall(SYS_ftruncate, fd, offset + len) == 0 ? 0 : errno;
 }
@@ -161,7 +161,7 @@ int fsync(int fd)
     return file == NULL ? (int)syscall(SYS_fsync, fd) : sim_disk_sync(file);
 }
 
-/* ---- maps ---- */
+/* ---- mappings ---- */
 
 void *mmap(void *address, size_t bytes, int protection, int flags, int fd, off_t offset)
 {
@@ -181,7 +181,7 @@ int munmap(void *address, size_t bytes)
     return (int)syscall(SYS_munmap, address, bytes);
 }
 
-/* ---- room ---- */
+/* ---- free space ---- */
 
 int statvfs(const char *path, struct statvfs *stat)
 {

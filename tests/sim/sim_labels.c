@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* States of labels. */
+/* Label state queries. */
 #include "tests/sim/sim_labels.h"
 
 #include <stdlib.h>
@@ -14,21 +14,21 @@ struct sim_labels {
     struct sim_net *net;
     struct sim_coordinator **coordinators;
     const struct sim_clients *clients;
-    uint32_t under_way;
-    uint8_t heard[SIM_LOADS_MAX]; /* by the label's number: enum txn_state, the last one told */
+    uint32_t in_flight;
+    uint8_t observed[SIM_LOADS_MAX]; /* last enum txn_state seen, per label number */
 };
 
-struct label_question {
+struct label_request {
     struct sim_labels *labels;
     uint32_t number;
-    uint8_t before; /* what was known when it was asked */
+    uint8_t before; /* the state known when the request was sent */
 };
 
-static uint8_t state_of(struct slice head)
+static uint8_t state_of(struct slice header)
 {
     struct msg_query_reply reply = {.data = BUF_INIT};
     uint8_t found = TXN_UNKNOWN;
-    TG_CHECK(msg_query_reply_decode(head, &reply) == 0);
+    TG_CHECK(msg_query_reply_decode(header, &reply) == 0);
     for (unsigned state = 0; state <= TXN_PRECOMMITTED; state++) {
         const char *name = txn_state_name((enum txn_state)state);
         size_t len = strlen(name);
@@ -39,7 +39,7 @@ static uint8_t state_of(struct slice head)
     return found;
 }
 
-/* An aborted label may be used again, so only what is committed is for ever. */
+/* An aborted label may be reused, so only a commit is final. */
 static bool may_follow(uint8_t before, uint8_t now)
 {
     if (before == TXN_VISIBLE)
@@ -49,49 +49,49 @@ static bool may_follow(uint8_t before, uint8_t now)
     return before == TXN_UNKNOWN || now != TXN_UNKNOWN;
 }
 
-static void on_state(void *data, int err, struct slice head)
+static void on_state(void *data, int err, struct slice header)
 {
-    struct label_question question = *(struct label_question *)data;
-    struct sim_labels *labels = question.labels;
+    struct label_request request = *(struct label_request *)data;
+    struct sim_labels *labels = request.labels;
     struct sim_net *net = labels->net;
     free(data);
-    labels->under_way--;
+    labels->in_flight--;
     if (err != 0)
         return;
-    uint8_t state = state_of(head);
-    uint8_t *heard = &labels->heard[question.number];
-    if (net->options->mutant == MUTANT_STATES_OLD && *heard != TXN_UNKNOWN &&
+    uint8_t state = state_of(header);
+    uint8_t *observed = &labels->observed[request.number];
+    if (net->options->mutant == MUTANT_STALE_LABEL && *observed != TXN_UNKNOWN &&
         sim_world_chance(&net->world, 500))
-        state = *heard;
+        state = *observed;
     net->result->states++;
-    if (!may_follow(question.before, state))
-        sim_net_fail(net, "label_%u was %s, and is %s later", question.number,
-                     txn_state_name((enum txn_state)question.before),
+    if (!may_follow(request.before, state))
+        sim_net_fail(net, "label_%u regressed from %s to %s", request.number,
+                     txn_state_name((enum txn_state)request.before),
                      txn_state_name((enum txn_state)state));
-    if (may_follow(*heard, state))
-        *heard = state;
+    if (may_follow(*observed, state))
+        *observed = state;
 }
 
-void sim_labels_ask(struct sim_labels *labels)
+void sim_labels_query(struct sim_labels *labels)
 {
     uint32_t count;
     const struct sim_history *history = sim_clients_history(labels->clients, &count);
     if (count == 0)
         return;
     const struct sim_history *one = &history[sim_world_below(&labels->net->world, count)];
-    struct label_question *question = malloc(sizeof *question);
-    TG_CHECK(question != NULL);
-    *question =
-        (struct label_question){labels, one->label_number, labels->heard[one->label_number]};
-    if ((one->told & TOLD_COMMITTED) != 0 && question->before != TXN_VISIBLE)
-        question->before = TXN_COMMITTED;
-    labels->under_way++;
-    sim_setup_load_state(labels->net, labels->coordinators, one->label, on_state, question);
+    struct label_request *request = malloc(sizeof *request);
+    TG_CHECK(request != NULL);
+    *request =
+        (struct label_request){labels, one->label_number, labels->observed[one->label_number]};
+    if ((one->reported & OUTCOME_COMMITTED) != 0 && request->before != TXN_VISIBLE)
+        request->before = TXN_COMMITTED;
+    labels->in_flight++;
+    sim_setup_load_state(labels->net, labels->coordinators, one->label, on_state, request);
 }
 
-uint32_t sim_labels_under_way(const struct sim_labels *labels)
+uint32_t sim_labels_in_flight(const struct sim_labels *labels)
 {
-    return labels->under_way;
+    return labels->in_flight;
 }
 
 struct sim_labels *sim_labels_open(struct sim_net *net, struct sim_coordinator **coordinators,

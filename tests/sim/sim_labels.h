@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Somebody asks for the states of labels. They only go on: who has heard that a load is committed,
- * as its client or by asking, hears nothing else afterwards; a label that was known stays known. */
+/* Checks that label states are monotonic: a committed label stays committed, and a known label
+ * never becomes unknown. */
 #ifndef TG_TESTS_SIM_SIM_LABELS_H
 #define TG_TESTS_SIM_SIM_LABELS_H
 
@@ -13,8 +13,8 @@ struct sim_labels;
 struct sim_labels *sim_labels_open(struct sim_net *net, struct sim_coordinator **coordinators,
                                    const struct sim_clients *clients);
 void sim_labels_close(struct sim_labels *labels);
-/* For the state of one of the labels that were used. */
-void sim_labels_ask(struct sim_labels *labels);
-uint32_t sim_labels_under_way(const struct sim_labels *labels);
+/* Queries a random label that has been used. */
+void sim_labels_query(struct sim_labels *labels);
+uint32_t sim_labels_in_flight(const struct sim_labels *labels);
 
 #endif

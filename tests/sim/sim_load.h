@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A client's load under way, and all of them: what sim_client.c keeps. */
+/* Private types of sim_client.c. */
 #ifndef TG_TESTS_SIM_SIM_LOAD_H
 #define TG_TESTS_SIM_SIM_LOAD_H
 
@@ -17,9 +17,9 @@ struct sim_load {
     bool planned;
     uint8_t sealed[BUCKETS_MAX > 64 ? 64 : BUCKETS_MAX];
     unsigned staging;
-    uint64_t request_hi, request_lo; /* of the client */
-    bool renamed;                    /* planted: the cluster sees another label */
-    unsigned finishing;              /* calls under way */
+    uint64_t request_hi, request_lo; /* the client's request key */
+    bool renamed;                    /* MUTANT_DUPLICATE_LABEL: sends a different label */
+    unsigned finishing;              /* commits and aborts in flight */
     struct sim_load *prev, *next;
 };
 
@@ -30,7 +30,7 @@ struct sim_clients {
     struct sim_check *check;
     struct sim_history *history;
     uint32_t count;
-    uint32_t under_way;
+    uint32_t in_flight;
     struct sim_load *loads;
 };
 

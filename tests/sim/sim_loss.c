@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Copies go, and an operator lets go of them. */
+/* Unrecoverable data loss and declare-lost. */
 #include "tests/sim/sim_loss.h"
 
 #include <stdio.h>
@@ -8,15 +8,15 @@
 #include "tests/sim/sim_check_lost.h"
 #include "tests/sim/sim_setup.h"
 
-enum { LOOK_US_MAX = 500 * 1000, PATIENCE_US_MAX = 3 * 1000 * 1000, SETTLE_US = 500 * 1000 };
+enum { STEP_US_MAX = 500 * 1000, DECLARE_DELAY_US_MAX = 3 * 1000 * 1000, SETTLE_US = 500 * 1000 };
 
-/* He speaks of whatever comes to his mind, lost or not. */
-static bool is_hasty(const struct sim_loss *loss)
+/* Whether the operator also runs declare-lost on healthy tables. */
+static bool is_careless(const struct sim_loss *loss)
 {
     return loss->net->options->seed % 16 == 4 || loss->net->options->seed % 32 == 10;
 }
 
-/* Also of those that are silent: they count as having nothing. */
+/* Whether the operator uses --force, which treats unreachable participants as empty. */
 static bool forces(const struct sim_loss *loss)
 {
     return sim_net_loses_copies(loss->net) && loss->net->options->seed / 32 % 3 == 1;
@@ -41,11 +41,11 @@ static const struct table *table_of(const struct state *state, unsigned number)
     return database == NULL ? NULL : catalog_table(database, name);
 }
 
-/* ---- the loss ---- */
+/* ---- injection ---- */
 
-/* Every participant that has a replica of one tablet loses all its data, or all of them but one:
- * that one may be behind. Some keep theirs, but nobody may rely on it any more. */
-static void strike(struct sim_loss *loss)
+/* Hits all replicas of one tablet, or all but one (which may be lagging). Each participant is
+ * either wiped or made to rejoin with unverified data. */
+static void inject_loss(struct sim_loss *loss)
 {
     struct sim_world *world = &loss->net->world;
     bool single = sim_net_has_single_copies(loss->net);
@@ -59,43 +59,43 @@ static void strike(struct sim_loss *loss)
     unsigned spared = REPLICAS_MAX;
     if (!single && chance(loss, 400))
         spared = (unsigned)sim_world_below(world, tablet->replica_count);
-    unsigned wiped = 0, doubted = 0; /* bits of node ids */
+    unsigned wiped = 0, unverified = 0; /* bitmasks of node ids */
     for (unsigned i = 0; i < tablet->replica_count; i++)
         if (i != spared && tablet->replicas[i].node != 0 &&
-            loss->net->here[tablet->replicas[i].node - 1])
-            *(chance(loss, 700) ? &wiped : &doubted) |= 1u << tablet->replicas[i].node;
-    sim_check_struck(loss->check, wiped, forces(loss));
+            loss->net->participant_present[tablet->replicas[i].node - 1])
+            *(chance(loss, 700) ? &wiped : &unverified) |= 1u << tablet->replicas[i].node;
+    sim_check_expect_loss(loss->check, wiped, forces(loss));
     for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
         if ((wiped >> loss->participants[i].node & 1) != 0)
             sim_participant_wipe(&loss->participants[i]);
-        else if ((doubted >> loss->participants[i].node & 1) != 0)
-            sim_participant_doubt(&loss->participants[i]);
-    loss->struck = true;
-    loss->ask_us = world->now_us + sim_world_between(world, 1000, PATIENCE_US_MAX);
-    loss->net->result->disasters++;
+        else if ((unverified >> loss->participants[i].node & 1) != 0)
+            sim_participant_force_rejoin(&loss->participants[i]);
+    loss->loss_injected = true;
+    loss->declare_us = world->now_us + sim_world_between(world, 1000, DECLARE_DELAY_US_MAX);
+    loss->net->result->data_losses++;
     loss->net->result->wipes += (unsigned)__builtin_popcount(wiped);
 }
 
-/* ---- his word ---- */
+/* ---- declare-lost ---- */
 
-static void on_declared(void *data, int err, struct slice head)
+static void on_declared(void *data, int err, struct slice header)
 {
     struct sim_loss *loss = data;
-    (void)head;
-    loss->asking = false;
+    (void)header;
+    loss->declaring = false;
     loss->net->result->declared += err == 0;
-    loss->net->result->not_lost += err != 0;
+    loss->net->result->declare_refused += err != 0;
     sim_world_trace(&loss->net->world, "declare lost t%u ended err=%d", loss->number, err);
 }
 
-/* Planted: he says that nothing was kept, without a look at what participants have. */
+/* MUTANT_DECLARES_ALL: declares everything lost without consulting the participants. */
 static void declare_all(struct sim_loss *loss, const struct table *table)
 {
     for (unsigned i = 0; i < SIM_COORDINATORS; i++)
         for (uint32_t k = 0; k < table->bucket_count; k++) {
             struct command command = {.type = COMMAND_DECLARE_LOST,
                                       .lost = {.tablet = table->tablets[k]->id}};
-            if (sim_coordinator_leads(loss->coordinators[i]) &&
+            if (sim_coordinator_is_leader(loss->coordinators[i]) &&
                 tablet_healthy(table->tablets[k]) == 0)
                 sim_coordinator_admin(loss->coordinators[i], &command);
         }
@@ -109,39 +109,39 @@ static bool has_lost(const struct table *table)
     return false;
 }
 
-/* The next table that has no good copy of something; a hasty one does not look. */
-static void declare(struct sim_loss *loss, bool hasty)
+/* Runs declare-lost on the next table that lacks a healthy replica, or on any if `careless`. */
+static void declare(struct sim_loss *loss, bool careless)
 {
     const struct state *state = newest(loss);
-    for (unsigned i = 0; state != NULL && !loss->asking && i < SIM_TABLES; i++) {
+    for (unsigned i = 0; state != NULL && !loss->declaring && i < SIM_TABLES; i++) {
         loss->number = (loss->number + 1) % SIM_TABLES;
         const struct table *table = table_of(state, loss->number);
-        if (table == NULL || (!hasty && !has_lost(table)))
+        if (table == NULL || (!careless && !has_lost(table)))
             continue;
         if (loss->net->options->mutant == MUTANT_DECLARES_ALL) {
             declare_all(loss, table);
             return;
         }
-        loss->asking = true;
+        loss->declaring = true;
         sim_world_trace(&loss->net->world, "declare lost t%u", loss->number);
         sim_setup_declare_lost(loss->net, loss->coordinators, loss->number, forces(loss),
                                on_declared, loss);
     }
 }
 
-static void on_look(void *data)
+static void on_timer(void *data)
 {
     struct sim_loss *loss = data;
     struct sim_world *world = &loss->net->world;
-    if (loss->net->quiet)
+    if (loss->net->settling)
         return;
-    if (is_hasty(loss) && chance(loss, 500))
+    if (is_careless(loss) && chance(loss, 500))
         declare(loss, true);
-    else if (loss->struck && world->now_us >= loss->ask_us)
+    else if (loss->loss_injected && world->now_us >= loss->declare_us)
         declare(loss, false);
-    else if (!loss->struck && sim_net_loses_copies(loss->net) && chance(loss, 250))
-        strike(loss);
-    sim_world_after(world, sim_world_between(world, 20 * 1000, LOOK_US_MAX), on_look, loss, NULL);
+    else if (!loss->loss_injected && sim_net_loses_copies(loss->net) && chance(loss, 250))
+        inject_loss(loss);
+    sim_world_after(world, sim_world_between(world, 20 * 1000, STEP_US_MAX), on_timer, loss, NULL);
 }
 
 void sim_loss_init(struct sim_loss *loss, struct sim_net *net,
@@ -157,15 +157,15 @@ void sim_loss_init(struct sim_loss *loss, struct sim_net *net,
 
 void sim_loss_start(struct sim_loss *loss)
 {
-    if (sim_net_loses_copies(loss->net) || is_hasty(loss))
-        sim_world_after(&loss->net->world, LOOK_US_MAX, on_look, loss, NULL);
+    if (sim_net_loses_copies(loss->net) || is_careless(loss))
+        sim_world_after(&loss->net->world, STEP_US_MAX, on_timer, loss, NULL);
 }
 
 void sim_loss_settle(struct sim_loss *loss)
 {
     uint64_t now = loss->net->world.now_us;
-    if (!loss->struck || now < loss->ask_us)
+    if (!loss->loss_injected || now < loss->declare_us)
         return;
-    loss->ask_us = now + SETTLE_US;
+    loss->declare_us = now + SETTLE_US;
     declare(loss, false);
 }

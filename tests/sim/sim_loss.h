@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The last copies of a tablet are gone for good, and an operator says so: in some runs participants
- * lose their data without a look at what the others have, and after a while `tidegate declare-lost`
- * lets the rest go on. In a few others he says so although nothing is lost. */
+/* For some seeds, destroys the last copies of a tablet and later runs `tidegate declare-lost`. For
+ * a few others, runs the command although nothing is lost. */
 #ifndef TG_TESTS_SIM_SIM_LOSS_H
 #define TG_TESTS_SIM_SIM_LOSS_H
 
@@ -15,17 +14,17 @@ struct sim_loss {
     struct sim_coordinator **coordinators;
     struct sim_participant *participants;
     struct sim_check *check;
-    bool struck;
-    bool asking;     /* an order is under way: the next one waits for it */
-    unsigned number; /* of the table that was asked for last */
-    uint64_t ask_us; /* his patience ends */
+    bool loss_injected;
+    bool declaring;      /* a command is in flight */
+    unsigned number;     /* the table of the last command */
+    uint64_t declare_us; /* earliest time of the next command */
 };
 
 void sim_loss_init(struct sim_loss *loss, struct sim_net *net,
                    struct sim_coordinator **coordinators, struct sim_participant *participants,
                    struct sim_check *check);
 void sim_loss_start(struct sim_loss *loss);
-/* After trouble: what is lost is declared, or nothing would come to rest. */
+/* Call repeatedly after faults stop: the cluster cannot settle until all losses are declared. */
 void sim_loss_settle(struct sim_loss *loss);
 
 #endif

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Trouble. */
+/* Random fault injection. */
 #include "tests/sim/sim_nemesis.h"
 
 #include <string.h>
 
 #include "tests/sim/sim_rot.h"
 
-enum { TROUBLE_US_MAX = 500 * 1000, SWIZZLE_US_MAX = 150 * 1000, HOUR_MS = 3600 * 1000 };
+enum { FAULT_INTERVAL_US_MAX = 500 * 1000, SWIZZLE_US_MAX = 150 * 1000, HOUR_MS = 3600 * 1000 };
 
 static struct sim_world *world_of(struct sim_nemesis *nemesis)
 {
@@ -28,7 +28,7 @@ static unsigned below(struct sim_nemesis *nemesis, unsigned bound)
 static int leader_node(struct sim_nemesis *nemesis)
 {
     for (unsigned i = 0; i < SIM_COORDINATORS; i++)
-        if (sim_coordinator_leads(nemesis->coordinators[i]))
+        if (sim_coordinator_is_leader(nemesis->coordinators[i]))
             return (int)i;
     return (int)sim_net_any_coordinator(nemesis->net);
 }
@@ -39,7 +39,7 @@ static void cut_pair(struct sim_nemesis *nemesis, int a, int b)
     sim_net_cut(nemesis->net, b, a, true);
 }
 
-static void cut_alone(struct sim_nemesis *nemesis, int node)
+static void isolate(struct sim_nemesis *nemesis, int node)
 {
     for (int i = 0; i < SIM_NODES; i++)
         cut_pair(nemesis, node, i);
@@ -55,14 +55,14 @@ static void cut_halves(struct sim_nemesis *nemesis)
             sim_net_cut(nemesis->net, a, b, side[a] != side[b]);
 }
 
-/* Everybody sees a majority, and no two see the same one. */
+/* Every node sees a different majority. */
 static void cut_ring(struct sim_nemesis *nemesis)
 {
     int ring[SIM_NODES];
     int count = 0;
     for (int i = 0; i < SIM_NODES; i++)
-        if (i >= SIM_COORDINATORS ? nemesis->net->here[i - SIM_COORDINATORS]
-                                  : nemesis->net->present[i])
+        if (i >= SIM_COORDINATORS ? nemesis->net->participant_present[i - SIM_COORDINATORS]
+                                  : nemesis->net->coordinator_present[i])
             ring[count++] = i;
     for (unsigned i = (unsigned)count; i-- > 1;) {
         unsigned k = below(nemesis, i + 1);
@@ -107,7 +107,7 @@ static void partition(struct sim_nemesis *nemesis)
     unsigned shape = below(nemesis, 7);
     switch (shape) {
     case 0:
-        cut_alone(nemesis, (int)below(nemesis, SIM_NODES));
+        isolate(nemesis, (int)below(nemesis, SIM_NODES));
         break;
     case 1:
         cut_halves(nemesis);
@@ -116,7 +116,7 @@ static void partition(struct sim_nemesis *nemesis)
         cut_ring(nemesis);
         break;
     case 3:
-        cut_alone(nemesis, leader_node(nemesis));
+        isolate(nemesis, leader_node(nemesis));
         break;
     case 4:
         cut_one_way(nemesis);
@@ -135,14 +135,14 @@ static void partition(struct sim_nemesis *nemesis)
 static void on_swizzle(void *data)
 {
     struct sim_nemesis *nemesis = data;
-    if (nemesis->net->quiet)
+    if (nemesis->net->settling)
         return;
     unsigned count = nemesis->swizzle_count;
     if (nemesis->swizzle_at == 2 * count) {
         nemesis->swizzling = false;
         return;
     }
-    if (nemesis->swizzle_at == count) /* another order back */
+    if (nemesis->swizzle_at == count) /* reconnect in a different order */
         for (unsigned i = count; i-- > 1;) {
             unsigned k = below(nemesis, i + 1);
             int other = nemesis->swizzled[k];
@@ -177,7 +177,7 @@ static void swizzle(struct sim_nemesis *nemesis)
     on_swizzle(nemesis);
 }
 
-static void weather(struct sim_nemesis *nemesis)
+static void randomize_latency_and_loss(struct sim_nemesis *nemesis)
 {
     struct sim_world *world = world_of(nemesis);
     struct sim_net *net = nemesis->net;
@@ -200,7 +200,7 @@ static void weather(struct sim_nemesis *nemesis)
 static void crash_coordinator(struct sim_nemesis *nemesis, unsigned i)
 {
     struct sim_coordinator *coordinator = nemesis->coordinators[i];
-    if (sim_coordinator_is_down(coordinator) && nemesis->net->present[i])
+    if (sim_coordinator_is_down(coordinator) && nemesis->net->coordinator_present[i])
         sim_coordinator_boot(coordinator);
     else if (sim_coordinator_is_up(coordinator))
         sim_coordinator_crash(coordinator);
@@ -210,15 +210,15 @@ static void crash_participant(struct sim_nemesis *nemesis, unsigned i)
 {
     struct sim_participant *participant = &nemesis->participants[i];
     if (participant->process.alive) {
-        participant->wanted = false;
+        participant->auto_restart = false;
         sim_participant_crash(participant,
                               (enum sim_disk_loss)sim_world_below(world_of(nemesis), SIM_LOSSES));
-    } else if (nemesis->net->here[i]) {
+    } else if (nemesis->net->participant_present[i]) {
         sim_participant_start(participant);
     }
 }
 
-/* One power supply: all participants, all coordinators, or everybody. */
+/* A correlated failure of all participants, all coordinators, or both. */
 static void crash_all(struct sim_nemesis *nemesis)
 {
     unsigned who = below(nemesis, 3);
@@ -232,16 +232,16 @@ static void crash_all(struct sim_nemesis *nemesis)
             sim_participant_crash(&nemesis->participants[i], loss);
 }
 
-static void revive(struct sim_nemesis *nemesis)
+static void restart_some(struct sim_nemesis *nemesis)
 {
-    /* In some runs long enough to fall far back. */
+    /* For some seeds, nodes stay down long enough to lag far behind. */
     unsigned permille = nemesis->net->options->seed % 3 == 0 ? 70 : 350;
     for (unsigned i = 0; i < SIM_COORDINATORS; i++)
-        if (nemesis->net->present[i] && sim_coordinator_is_down(nemesis->coordinators[i]) &&
-            chance(nemesis, permille))
+        if (nemesis->net->coordinator_present[i] &&
+            sim_coordinator_is_down(nemesis->coordinators[i]) && chance(nemesis, permille))
             sim_coordinator_boot(nemesis->coordinators[i]);
     for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
-        if (nemesis->net->here[i] && !nemesis->participants[i].process.alive &&
+        if (nemesis->net->participant_present[i] && !nemesis->participants[i].process.alive &&
             chance(nemesis, permille))
             sim_participant_start(&nemesis->participants[i]);
 }
@@ -253,7 +253,7 @@ static void disk(struct sim_nemesis *nemesis)
     struct sim_participant *participant = &nemesis->participants[below(nemesis, SIM_PARTICIPANTS)];
     if (chance(nemesis, 400)) {
         bool full = chance(nemesis, 500);
-        nemesis->net->result->fulls += full;
+        nemesis->net->result->disks_full += full;
         sim_disk_set_full(participant->disk, full);
         sim_world_trace(world_of(nemesis), "disk participant=%u full=%d", participant->node, full);
         return;
@@ -264,20 +264,20 @@ static void disk(struct sim_nemesis *nemesis)
     sim_world_trace(world_of(nemesis), "disk participant=%u fault=%d", participant->node, fault);
 }
 
-/* Always at the same participant of a run: the others have what is damaged. */
+/* Corrupts only one participant per run, so that a healthy copy always exists. */
 static void rot(struct sim_nemesis *nemesis)
 {
-    sim_rot(&nemesis->participants[nemesis->net->options->seed % SIM_STARTERS]);
+    sim_rot(&nemesis->participants[nemesis->net->options->seed % SIM_INITIAL_PARTICIPANTS]);
 }
 
-/* A participant loses all, once in some runs, and not where bits rot; only while nothing else is
- * missing, as far as anybody knows. */
+/* Wipes one participant, at most once per run and only while no replica is known to lag. Seeds that
+ * wipe do not inject corruption. */
 static void wipe(struct sim_nemesis *nemesis)
 {
     if (nemesis->wiped)
         return;
     for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
-        if (nemesis->net->here[i] &&
+        if (nemesis->net->participant_present[i] &&
             (!nemesis->participants[i].up || nemesis->participants[i].epoch == 0))
             return;
     for (unsigned i = 0; i < SIM_COORDINATORS; i++) {
@@ -286,7 +286,7 @@ static void wipe(struct sim_nemesis *nemesis)
             return;
     }
     unsigned i = below(nemesis, SIM_PARTICIPANTS);
-    if (!nemesis->net->here[i])
+    if (!nemesis->net->participant_present[i])
         return;
     nemesis->wiped = true;
     nemesis->net->result->wipes++;
@@ -296,7 +296,7 @@ static void wipe(struct sim_nemesis *nemesis)
             sim_participant_wipe(&nemesis->participants[i]);
 }
 
-/* Of minutes either way, most of them small. */
+/* Up to an hour in either direction; usually under a second. */
 static void jump_clock(struct sim_nemesis *nemesis)
 {
     int64_t us = ((int64_t)below(nemesis, 2 * HOUR_MS) - HOUR_MS) * 1000;
@@ -311,18 +311,18 @@ static void jump_clock(struct sim_nemesis *nemesis)
     sim_world_trace(world_of(nemesis), "clock node=%u us=%ld", node, (long)us);
 }
 
-/* ---- coordinators come and go ---- */
+/* ---- coordinator membership ---- */
 
-static struct sim_coordinator *leading(struct sim_nemesis *nemesis)
+static struct sim_coordinator *find_leader(struct sim_nemesis *nemesis)
 {
     for (unsigned i = 0; i < SIM_COORDINATORS; i++)
-        if (sim_coordinator_leads(nemesis->coordinators[i]))
+        if (sim_coordinator_is_leader(nemesis->coordinators[i]))
             return nemesis->coordinators[i];
     return NULL;
 }
 
-/* Somebody new, with an empty disk and an id that nobody had. */
-static void order_add(struct sim_nemesis *nemesis, struct sim_coordinator *leader)
+/* Adds a coordinator with an empty disk and a new id. */
+static void add_coordinator(struct sim_nemesis *nemesis, struct sim_coordinator *leader)
 {
     const struct coordinators *list = &sim_coordinator_state(leader)->coordinators;
     struct command command = {.type = COMMAND_COORDINATOR_ADD};
@@ -335,12 +335,12 @@ static void order_add(struct sim_nemesis *nemesis, struct sim_coordinator *leade
     memcpy(command.coordinator.raft, info.raft, sizeof command.coordinator.raft);
     memcpy(command.coordinator.rpc, info.rpc, sizeof command.coordinator.rpc);
     memcpy(command.coordinator.http, info.http, sizeof command.coordinator.http);
-    sim_world_trace(world_of(nemesis), "order add coordinator=%lu", (unsigned long)info.id);
+    sim_world_trace(world_of(nemesis), "add coordinator=%lu", (unsigned long)info.id);
     sim_coordinator_admin(leader, &command);
 }
 
-/* One of the list leaves; it may be dead already. */
-static void order_drop(struct sim_nemesis *nemesis, struct sim_coordinator *leader)
+/* Drops a random member, sometimes killing it at the same time. */
+static void drop_coordinator(struct sim_nemesis *nemesis, struct sim_coordinator *leader)
 {
     const struct coordinators *list = &sim_coordinator_state(leader)->coordinators;
     struct command command = {.type = COMMAND_COORDINATOR_DROP};
@@ -353,18 +353,17 @@ static void order_drop(struct sim_nemesis *nemesis, struct sim_coordinator *lead
     command.coordinator.id = id;
     nemesis->leaving = id;
     nemesis->dead = chance(nemesis, 400);
-    sim_world_trace(world_of(nemesis), "order drop coordinator=%u dead=%d", id, nemesis->dead);
+    sim_world_trace(world_of(nemesis), "drop coordinator=%u dead=%d", id, nemesis->dead);
     sim_coordinator_admin(leader, &command);
     if (!nemesis->dead)
         return;
-    nemesis->net->present[id - 1] = false;
+    nemesis->net->coordinator_present[id - 1] = false;
     if (sim_coordinator_is_up(nemesis->coordinators[id - 1]))
         sim_coordinator_crash(nemesis->coordinators[id - 1]);
 }
 
-/* What the list says is done: who is new starts, who is gone is stopped after a while. An order that
- * did not come about is given again. */
-static void on_members(struct sim_nemesis *nemesis)
+/* Starts added coordinators, eventually stops dropped ones, and retries a drop that was lost. */
+static void reconcile_members(struct sim_nemesis *nemesis)
 {
     struct sim_coordinator *newest = sim_coordinator_newest(nemesis->coordinators);
     if (newest == NULL)
@@ -372,9 +371,9 @@ static void on_members(struct sim_nemesis *nemesis)
     const struct coordinators *list = &sim_coordinator_state(newest)->coordinators;
     for (uint32_t i = 0; i < list->count; i++) {
         unsigned k = (unsigned)list->list[i].id - 1;
-        if (!nemesis->net->present[k] && nemesis->leaving != k + 1 &&
+        if (!nemesis->net->coordinator_present[k] && nemesis->leaving != k + 1 &&
             sim_coordinator_is_down(nemesis->coordinators[k])) {
-            nemesis->net->present[k] = true;
+            nemesis->net->coordinator_present[k] = true;
             nemesis->net->result->joins++;
             sim_world_trace(world_of(nemesis), "joins coordinator=%u", k + 1);
             sim_coordinator_boot(nemesis->coordinators[k]);
@@ -383,17 +382,17 @@ static void on_members(struct sim_nemesis *nemesis)
     if (nemesis->leaving == 0)
         return;
     const struct coordinator_record *record = coordinators_find(list, nemesis->leaving);
-    struct sim_coordinator *leader = leading(nemesis);
+    struct sim_coordinator *leader = find_leader(nemesis);
     if (record != NULL && record->status != COORDINATOR_LEAVING && leader != NULL) {
         struct command command = {.type = COMMAND_COORDINATOR_DROP};
         command.coordinator.id = nemesis->leaving;
         sim_coordinator_admin(leader, &command);
     }
-    if (record != NULL || (!nemesis->net->quiet && !chance(nemesis, 300)))
+    if (record != NULL || (!nemesis->net->settling && !chance(nemesis, 300)))
         return;
     unsigned k = nemesis->leaving - 1;
     sim_world_trace(world_of(nemesis), "gone coordinator=%u", k + 1);
-    nemesis->net->present[k] = false;
+    nemesis->net->coordinator_present[k] = false;
     nemesis->net->result->leaves++;
     if (sim_coordinator_is_up(nemesis->coordinators[k]))
         sim_coordinator_crash(nemesis->coordinators[k]);
@@ -402,7 +401,7 @@ static void on_members(struct sim_nemesis *nemesis)
 
 static void change_members(struct sim_nemesis *nemesis)
 {
-    struct sim_coordinator *leader = leading(nemesis);
+    struct sim_coordinator *leader = find_leader(nemesis);
     if (leader == NULL)
         return;
     if (nemesis->net->options->seed % 3 != 1 || chance(nemesis, 300)) {
@@ -411,20 +410,20 @@ static void change_members(struct sim_nemesis *nemesis)
         sim_coordinator_transfer(leader);
     } else if (nemesis->leaving == 0) {
         if (chance(nemesis, 500))
-            order_add(nemesis, leader);
+            add_coordinator(nemesis, leader);
         else
-            order_drop(nemesis, leader);
+            drop_coordinator(nemesis, leader);
     }
 }
 
-/* ---- in turn ---- */
+/* ---- scheduling ---- */
 
-static void on_trouble(void *data)
+static void on_fault_timer(void *data)
 {
     struct sim_nemesis *nemesis = data;
-    if (nemesis->net->quiet)
+    if (nemesis->net->settling)
         return;
-    on_members(nemesis);
+    reconcile_members(nemesis);
     if (nemesis->net->options->seed % 4 == 2 && !sim_net_loses_copies(nemesis->net) &&
         chance(nemesis, 150))
         wipe(nemesis);
@@ -443,7 +442,7 @@ static void on_trouble(void *data)
         swizzle(nemesis);
         break;
     case 7:
-        weather(nemesis);
+        randomize_latency_and_loss(nemesis);
         break;
     case 8:
     case 9:
@@ -461,7 +460,7 @@ static void on_trouble(void *data)
             crash_all(nemesis);
         break;
     case 14:
-        /* Mostly where nobody reads everything: the scrubber has to find it. */
+        /* Favour corruption for the seeds that rely on the scrubber. */
         if (nemesis->net->options->seed % 4 == 2 ||
             chance(nemesis, nemesis->net->options->seed % 4 == 3 ? 250 : 700))
             disk(nemesis);
@@ -476,10 +475,10 @@ static void on_trouble(void *data)
         jump_clock(nemesis);
         break;
     }
-    revive(nemesis);
+    restart_some(nemesis);
     sim_world_after(world_of(nemesis),
-                    sim_world_between(world_of(nemesis), 20 * 1000, TROUBLE_US_MAX), on_trouble,
-                    nemesis, NULL);
+                    sim_world_between(world_of(nemesis), 20 * 1000, FAULT_INTERVAL_US_MAX),
+                    on_fault_timer, nemesis, NULL);
 }
 
 void sim_nemesis_init(struct sim_nemesis *nemesis, struct sim_net *net,
@@ -493,7 +492,7 @@ void sim_nemesis_init(struct sim_nemesis *nemesis, struct sim_net *net,
 
 void sim_nemesis_start(struct sim_nemesis *nemesis)
 {
-    sim_world_after(world_of(nemesis), TROUBLE_US_MAX, on_trouble, nemesis, NULL);
+    sim_world_after(world_of(nemesis), FAULT_INTERVAL_US_MAX, on_fault_timer, nemesis, NULL);
 }
 
 void sim_nemesis_end(struct sim_nemesis *nemesis)
@@ -509,18 +508,18 @@ void sim_nemesis_end(struct sim_nemesis *nemesis)
         sim_disk_set_full(participant->disk, false);
         sim_disk_set_fault(participant->disk, SIM_FAULT_NONE, 0);
         sim_disk_set_speed(participant->disk, 50, 1000);
-        if (net->here[i] && !participant->process.alive)
+        if (net->participant_present[i] && !participant->process.alive)
             sim_participant_start(participant);
     }
-    /* What crashed just now has to close first. */
+    /* Let a coordinator that has just crashed finish closing. */
     sim_world_run(&net->world, 10);
     for (unsigned i = 0; i < SIM_COORDINATORS; i++)
-        if (net->present[i] && sim_coordinator_is_down(nemesis->coordinators[i]))
+        if (net->coordinator_present[i] && sim_coordinator_is_down(nemesis->coordinators[i]))
             sim_coordinator_boot(nemesis->coordinators[i]);
-    on_members(nemesis);
+    reconcile_members(nemesis);
 }
 
 void sim_nemesis_settle(struct sim_nemesis *nemesis)
 {
-    on_members(nemesis);
+    reconcile_members(nemesis);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Trouble for a simulated cluster: partitions of many shapes, weather, crashes of one or all, disks
- * that fail or are full, clocks that jump. */
+/* Injects faults: partitions, message delay and loss, crashes, failing or full disks, corruption,
+ * clock jumps and coordinator membership changes. */
 #ifndef TG_TESTS_SIM_SIM_NEMESIS_H
 #define TG_TESTS_SIM_SIM_NEMESIS_H
 
@@ -12,22 +12,22 @@ struct sim_nemesis {
     struct sim_net *net;
     struct sim_coordinator **coordinators;
     struct sim_participant *participants;
-    /* Swizzle: nodes whose links stop one by one and come back in another order. */
+    /* Swizzling, as in FoundationDB: disconnect nodes one by one, reconnect in random order. */
     int swizzled[SIM_NODES];
     unsigned swizzle_count, swizzle_at;
     bool swizzling;
-    bool wiped;       /* once a run: the others still have everything */
+    bool wiped;       /* at most one wipe per run */
     unsigned leaving; /* id of the coordinator that is being dropped, 0 if none */
-    bool dead;        /* … and is not there any more */
+    bool dead;        /* that coordinator was also killed */
 };
 
 void sim_nemesis_init(struct sim_nemesis *nemesis, struct sim_net *net,
                       struct sim_coordinator **coordinators, struct sim_participant *participants);
-/* Something happens now, and again and again until all is quiet. */
+/* Injects faults at random intervals until the workload stops. */
 void sim_nemesis_start(struct sim_nemesis *nemesis);
-/* All is well again: everything runs, every link works, every disk has room. */
+/* Clears all faults and restarts all nodes. */
 void sim_nemesis_end(struct sim_nemesis *nemesis);
-/* Now and then after that: who joins is started, who is gone is stopped. */
+/* Call repeatedly afterwards to complete membership changes. */
 void sim_nemesis_settle(struct sim_nemesis *nemesis);
 
 #endif

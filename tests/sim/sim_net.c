@@ -11,7 +11,7 @@
 
 enum { SIM_NET_DELAY_US_MIN = 100 };
 
-struct letter {
+struct packet {
     struct sim_net *net;
     int from, to;
     void (*run)(void *data);
@@ -22,7 +22,7 @@ struct letter {
 bool sim_net_loses_copies(const struct sim_net *net)
 {
     const struct cluster_sim_options *options = net->options;
-    return options->trouble && (options->seed % 16 == 10 || options->seed % 16 == 14);
+    return options->inject_faults && (options->seed % 16 == 10 || options->seed % 16 == 14);
 }
 
 bool sim_net_has_single_copies(const struct sim_net *net)
@@ -44,40 +44,40 @@ void sim_net_fail(struct sim_net *net, const char *format, ...)
     sim_world_trace(&net->world, "FAILURE %s", failure);
 }
 
-static void letter_drop(void *data)
+static void packet_drop(void *data)
 {
-    struct letter letter = *(struct letter *)data;
+    struct packet packet = *(struct packet *)data;
     free(data);
-    letter.drop(letter.data);
+    packet.drop(packet.data);
 }
 
-static void letter_arrive(void *data)
+static void packet_arrive(void *data)
 {
-    struct letter letter = *(struct letter *)data;
+    struct packet packet = *(struct packet *)data;
     free(data);
-    if (sim_net_is_cut(letter.net, letter.from, letter.to))
-        letter.drop(letter.data);
+    if (sim_net_is_cut(packet.net, packet.from, packet.to))
+        packet.drop(packet.data);
     else
-        letter.run(letter.data);
+        packet.run(packet.data);
 }
 
 void sim_net_send(struct sim_net *net, int from, int to, void (*run)(void *data), void *data,
                   void (*drop)(void *data))
 {
-    bool at_home = from == to && from != SIM_CLIENT;
+    bool loopback = from == to && from != SIM_CLIENT;
     uint64_t max = net->delay_us_max > SIM_NET_DELAY_US_MIN ? net->delay_us_max : 1000;
     if (sim_net_is_cut(net, from, to) ||
-        (!at_home && sim_world_chance(&net->world, net->loss_permille))) {
+        (!loopback && sim_world_chance(&net->world, net->loss_permille))) {
         drop(data);
         return;
     }
-    struct letter *letter = malloc(sizeof *letter);
-    TG_CHECK(letter != NULL);
-    *letter = (struct letter){net, from, to, run, drop, data};
+    struct packet *packet = malloc(sizeof *packet);
+    TG_CHECK(packet != NULL);
+    *packet = (struct packet){net, from, to, run, drop, data};
     sim_world_after(&net->world,
-                    sim_world_between(&net->world, at_home ? 1 : SIM_NET_DELAY_US_MIN,
-                                      at_home ? SIM_NET_DELAY_US_MIN : max),
-                    letter_arrive, letter, letter_drop);
+                    sim_world_between(&net->world, loopback ? 1 : SIM_NET_DELAY_US_MIN,
+                                      loopback ? SIM_NET_DELAY_US_MIN : max),
+                    packet_arrive, packet, packet_drop);
 }
 
 void sim_net_cut(struct sim_net *net, int from, int to, bool cut)
@@ -103,7 +103,7 @@ bool sim_net_is_cut(const struct sim_net *net, int from, int to)
 unsigned sim_net_next_coordinator(const struct sim_net *net, unsigned i)
 {
     for (unsigned k = 1; k <= SIM_COORDINATORS; k++)
-        if (net->present[(i + k) % SIM_COORDINATORS])
+        if (net->coordinator_present[(i + k) % SIM_COORDINATORS])
             return (i + k) % SIM_COORDINATORS;
     TG_UNREACHABLE();
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Participants come and go. */
+/* Participant membership changes. */
 #include "tests/sim/sim_nodes.h"
 
 #include <string.h>
@@ -8,7 +8,7 @@
 #include "coordinator/state/move.h"
 #include "tests/sim/sim_setup.h"
 
-enum { LOOK_US_MAX = 600 * 1000 };
+enum { STEP_US_MAX = 600 * 1000 };
 
 static bool chance(struct sim_nodes *nodes, unsigned permille)
 {
@@ -21,30 +21,31 @@ static const struct state *newest(const struct sim_nodes *nodes)
     return coordinator == NULL ? NULL : sim_coordinator_state(coordinator);
 }
 
-static void on_ordered(void *data, int err, struct slice head)
+static void on_admin_done(void *data, int err, struct slice header)
 {
     struct sim_nodes *nodes = data;
-    (void)head;
-    nodes->ordering = false;
-    sim_world_trace(&nodes->net->world, "node order ended err=%d", err);
+    (void)header;
+    nodes->busy = false;
+    sim_world_trace(&nodes->net->world, "node admin done err=%d", err);
 }
 
-static void order(struct sim_nodes *nodes, enum node_action action, node_id node)
+static void send_admin(struct sim_nodes *nodes, enum node_action action, node_id node)
 {
     struct msg_node_admin message = {.action = action, .node = node};
     struct buf header = BUF_INIT;
     msg_node_admin_encode(&message, &header);
-    nodes->ordering = true;
+    nodes->busy = true;
     sim_world_trace(&nodes->net->world, "node admin action=%d node=%u", action, node);
-    sim_call_start(nodes->net, nodes->coordinators, SIM_CLIENT, MSG_NODE_ADMIN, &header, on_ordered,
-                   nodes);
+    sim_call_start(nodes->net, nodes->coordinators, SIM_CLIENT, MSG_NODE_ADMIN, &header,
+                   on_admin_done, nodes);
 }
 
 static void add(struct sim_nodes *nodes)
 {
-    for (unsigned i = SIM_STARTERS; i < SIM_PARTICIPANTS; i++)
-        if (!nodes->net->here[i] && nodes->participants[i].process.life == 0) {
-            nodes->net->here[i] = true;
+    for (unsigned i = SIM_INITIAL_PARTICIPANTS; i < SIM_PARTICIPANTS; i++)
+        if (!nodes->net->participant_present[i] &&
+            nodes->participants[i].process.incarnation == 0) {
+            nodes->net->participant_present[i] = true;
             nodes->net->result->nodes_added++;
             sim_world_trace(&nodes->net->world, "adds participant=%u", i + 1);
             sim_participant_start(&nodes->participants[i]);
@@ -52,31 +53,31 @@ static void add(struct sim_nodes *nodes)
         }
 }
 
-/* Stopped for good: its directory is gone. */
+/* Stops a participant permanently and drops it. */
 static void drop(struct sim_nodes *nodes, node_id node)
 {
     struct sim_participant *participant = &nodes->participants[node - 1];
     nodes->dropping = node;
-    nodes->net->here[node - 1] = false;
+    nodes->net->participant_present[node - 1] = false;
     nodes->net->result->nodes_dropped++;
-    participant->wanted = false;
+    participant->auto_restart = false;
     sim_participant_crash(participant, SIM_LOSS_NONE);
-    order(nodes, NODE_DROP, node);
+    send_admin(nodes, NODE_DROP, node);
 }
 
-/* Planted: without a look at who is alive and what it has. */
-static void strike_off(struct sim_nodes *nodes, const struct member *member)
+/* MUTANT_DROPS_REPLICAS: bypasses the safety checks. */
+static void drop_unchecked(struct sim_nodes *nodes, const struct member *member)
 {
     struct command command = {.type = COMMAND_NODE_DROP,
                               .node = {.node = member->node, .epoch = member->epoch}};
     for (unsigned i = 0; i < SIM_COORDINATORS; i++)
-        if (sim_coordinator_leads(nodes->coordinators[i])) {
+        if (sim_coordinator_is_leader(nodes->coordinators[i])) {
             sim_coordinator_admin(nodes->coordinators[i], &command);
             return;
         }
 }
 
-/* The one on its way out, if there is one. */
+/* The draining participant, or NULL. */
 static const struct member *draining(const struct state *state)
 {
     for (uint32_t i = 0; i < state->members.count; i++)
@@ -85,57 +86,57 @@ static const struct member *draining(const struct state *state)
     return NULL;
 }
 
-/* In some runs who is on its way out goes for good; in the others it stays, with nothing. */
-static bool is_dropped_in_the_end(const struct sim_nodes *nodes)
+/* Whether a drained participant is finally dropped or stays as an empty member. */
+static bool drops_drained_nodes(const struct sim_nodes *nodes)
 {
     return nodes->net->options->seed % 2 == 1;
 }
 
-static void look(struct sim_nodes *nodes)
+static void step(struct sim_nodes *nodes)
 {
     const struct state *state = newest(nodes);
-    bool quiet = nodes->net->quiet;
-    if (state == NULL || nodes->ordering)
+    bool settling = nodes->net->settling;
+    if (state == NULL || nodes->busy)
         return;
     if (nodes->dropping != 0) {
         if (members_find(&state->members, nodes->dropping) != NULL)
-            order(nodes, NODE_DROP, nodes->dropping);
+            send_admin(nodes, NODE_DROP, nodes->dropping);
         else
             nodes->dropping = 0;
         return;
     }
     const struct member *leaving = draining(state);
-    if (quiet) {
-        if (leaving != NULL && is_dropped_in_the_end(nodes) &&
+    if (settling) {
+        if (leaving != NULL && drops_drained_nodes(nodes) &&
             move_replica_count(state, leaving->node) == 0)
             drop(nodes, leaving->node);
         return;
     }
     if (nodes->net->options->mutant == MUTANT_DROPS_REPLICAS && chance(nodes, 200))
-        strike_off(nodes, &state->members.list[0]);
+        drop_unchecked(nodes, &state->members.list[0]);
     if (leaving == NULL && chance(nodes, 150)) {
         add(nodes);
     } else if (leaving == NULL && chance(nodes, 400) && state->members.count > 0) {
         uint64_t at = sim_world_below(&nodes->net->world, state->members.count);
         nodes->net->result->decommissions++;
-        order(nodes, NODE_DECOMMISSION, state->members.list[at].node);
+        send_admin(nodes, NODE_DECOMMISSION, state->members.list[at].node);
     } else if (leaving != NULL && move_replica_count(state, leaving->node) == 0) {
         if (chance(nodes, 600))
             drop(nodes, leaving->node);
     } else if (leaving != NULL && chance(nodes, 40)) {
         nodes->net->result->recommissions++;
-        order(nodes, NODE_RECOMMISSION, leaving->node);
+        send_admin(nodes, NODE_RECOMMISSION, leaving->node);
     }
 }
 
-static void on_look(void *data)
+static void on_timer(void *data)
 {
     struct sim_nodes *nodes = data;
     struct sim_world *world = &nodes->net->world;
-    if (nodes->net->quiet)
+    if (nodes->net->settling)
         return;
-    look(nodes);
-    sim_world_after(world, sim_world_between(world, 20 * 1000, LOOK_US_MAX), on_look, nodes, NULL);
+    step(nodes);
+    sim_world_after(world, sim_world_between(world, 20 * 1000, STEP_US_MAX), on_timer, nodes, NULL);
 }
 
 void sim_nodes_init(struct sim_nodes *nodes, struct sim_net *net,
@@ -149,19 +150,20 @@ void sim_nodes_init(struct sim_nodes *nodes, struct sim_net *net,
 
 void sim_nodes_start(struct sim_nodes *nodes)
 {
-    /* Not where one loses its data while all others stay: moves leave little room for that. */
+    /* Skip some seeds that wipe a participant: a wipe requires that no replica lags, which is rare
+     * during moves. */
     if (nodes->net->options->seed % 8 != 2)
-        sim_world_after(&nodes->net->world, LOOK_US_MAX, on_look, nodes, NULL);
+        sim_world_after(&nodes->net->world, STEP_US_MAX, on_timer, nodes, NULL);
 }
 
 void sim_nodes_settle(struct sim_nodes *nodes)
 {
-    look(nodes);
+    step(nodes);
 }
 
 bool sim_nodes_are_settled(const struct sim_nodes *nodes)
 {
     const struct state *state = newest(nodes);
-    return !nodes->ordering && nodes->dropping == 0 && state != NULL &&
-           !(is_dropped_in_the_end(nodes) && draining(state) != NULL);
+    return !nodes->busy && nodes->dropping == 0 && state != NULL &&
+           !(drops_drained_nodes(nodes) && draining(state) != NULL);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lives of a participant. */
+/* The lifecycle of a simulated participant. */
 #include "tests/sim/sim_participant.h"
 
 #include <stdio.h>
@@ -43,43 +43,43 @@ void sim_participant_close(struct sim_participant *participant)
     sim_disk_close(participant->disk);
 }
 
-/* ---- questions of its cloners to other participants ---- */
+/* ---- outgoing clone requests ---- */
 
 struct clone_wait {
-    bool over;
+    bool done;
     int err;
-    struct buf *head, *payload;
+    struct buf *header, *payload;
 };
 
-static void on_clone_answer(void *data, int err, struct slice head, struct slice payload)
+static void on_clone_response(void *data, int err, struct slice header, struct slice payload)
 {
     struct clone_wait *wait = data;
     wait->err = err;
-    wait->over = true;
-    buf_append(wait->head, head.data, head.len);
+    wait->done = true;
+    buf_append(wait->header, header.data, header.len);
     buf_append(wait->payload, payload.data, payload.len);
     fiber_wake_all(wait);
 }
 
-static int clone_call(void *ctx, node_id node, const char *address, uint16_t type, struct buf *head,
-                      const atomic_bool *stop, struct buf *reply_head, struct buf *reply_payload,
-                      struct tg_errmsg *msg)
+static int clone_call(void *ctx, node_id node, const char *address, uint16_t type,
+                      struct buf *header, const atomic_bool *stop, struct buf *reply_header,
+                      struct buf *reply_payload, struct tg_errmsg *msg)
 {
     struct sim_participant *participant = ctx;
-    struct clone_wait wait = {.head = reply_head, .payload = reply_payload};
+    struct clone_wait wait = {.header = reply_header, .payload = reply_payload};
     struct buf none = BUF_INIT;
     (void)stop;
     TG_CHECK(node >= 1 && node <= SIM_PARTICIPANTS && address[0] != '\0');
     sim_rpc_call(participant->net, sim_node(participant->node - 1), &participant->all[node - 1],
-                 type, head, &none, CLONE_CALL_US, on_clone_answer, &wait);
-    while (!wait.over)
+                 type, header, &none, CLONE_CALL_US, on_clone_response, &wait);
+    while (!wait.done)
         fiber_wait(&wait, UINT64_MAX);
     return wait.err == 0 ? 0 : tg_fail(msg, wait.err, "%s", tg_strerror(wait.err));
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
-static int open_parts(struct sim_participant *participant)
+static int open_modules(struct sim_participant *participant)
 {
     struct tg_errmsg msg = {{0}};
     struct store_options options;
@@ -118,25 +118,25 @@ static int open_parts(struct sim_participant *participant)
     return err;
 }
 
-static void *live(void *data)
+static void *process_main(void *data)
 {
     struct sim_participant *participant = data;
-    int err = open_parts(participant);
+    int err = open_modules(participant);
     if (err != 0) {
-        sim_world_trace(&participant->net->world, "not opened participant=%u err=%s",
+        sim_world_trace(&participant->net->world, "open failed participant=%u err=%s",
                         participant->node, tg_err_name(err));
         fiber_exit_process(1);
     }
     if (participant->net->options->mutant == MUTANT_WIPES_SILENTLY && participant->rejoins) {
-        participant->identity = participant->kept;
+        participant->identity = participant->old_identity;
         participant->rejoins = false;
     }
-    participant->clearing = participant->identity.pending_nonce != 0;
+    participant->replaying = participant->identity.pending_nonce != 0;
     if (participant->identity.node_uuid[0] == '\0')
         snprintf(participant->identity.node_uuid, sizeof participant->identity.node_uuid,
-                 "00000000-0000-4000-%04u-%012u", 8000 + participant->lives_uuid,
+                 "00000000-0000-4000-%04u-%012u", 8000 + participant->uuid_generation,
                  participant->node);
-    if (!participant->clearing)
+    if (!participant->replaying)
         sim_participant_make_nonce(participant);
     participant->up = true;
     sim_world_trace(&participant->net->world, "up participant=%u", participant->node);
@@ -147,7 +147,7 @@ static void *live(void *data)
 void sim_participant_start(struct sim_participant *participant)
 {
     TG_CHECK(!participant->process.alive);
-    participant->wanted = true;
+    participant->auto_restart = true;
     participant->up = false;
     participant->epoch = 0;
     participant->store = NULL;
@@ -161,18 +161,18 @@ void sim_participant_start(struct sim_participant *participant)
     participant->live_count = 0;
     fiber_process_start(&participant->process);
     sim_world_trace(&participant->net->world, "start participant=%u", participant->node);
-    fiber_spawn(&participant->process, true, live, participant);
+    fiber_spawn(&participant->process, true, process_main, participant);
 }
 
-/* The process is dead already. */
-static void end_life(struct sim_participant *participant, enum sim_disk_loss loss)
+/* Cleans up after the process has died. */
+static void handle_death(struct sim_participant *participant, enum sim_disk_loss loss)
 {
     participant->up = false;
     participant->epoch = 0;
     sim_rpc_end_from(sim_node(participant->node - 1));
     sim_disk_crash(participant->disk, loss);
-    while (participant->questions != NULL)
-        sim_question_lost(participant->questions);
+    while (participant->requests != NULL)
+        sim_request_lost(participant->requests);
     participant->net->result->restarts++;
 }
 
@@ -183,13 +183,13 @@ void sim_participant_crash(struct sim_participant *participant, enum sim_disk_lo
     sim_world_trace(&participant->net->world, "crash participant=%u loss=%d", participant->node,
                     loss);
     fiber_process_kill(&participant->process);
-    end_life(participant, loss);
+    handle_death(participant, loss);
 }
 
-static void on_start_again(void *data)
+static void on_restart(void *data)
 {
     struct sim_participant *participant = data;
-    if (participant->wanted && !participant->process.alive)
+    if (participant->auto_restart && !participant->process.alive)
         sim_participant_start(participant);
 }
 
@@ -199,31 +199,31 @@ void sim_participant_wipe(struct sim_participant *participant)
         return;
     sim_participant_crash(participant, SIM_LOSS_ALL);
     sim_world_trace(&participant->net->world, "wipe participant=%u", participant->node);
-    participant->kept = participant->identity;
+    participant->old_identity = participant->identity;
     sim_disk_wipe(participant->disk);
     participant->rejoins = true;
-    participant->lives_uuid++;
+    participant->uuid_generation++;
 }
 
-void sim_participant_doubt(struct sim_participant *participant)
+void sim_participant_force_rejoin(struct sim_participant *participant)
 {
     if (!participant->process.alive)
         return;
     sim_participant_crash(participant, SIM_LOSS_ALL);
-    sim_world_trace(&participant->net->world, "doubt participant=%u", participant->node);
+    sim_world_trace(&participant->net->world, "force rejoin participant=%u", participant->node);
     participant->rejoins = true;
 }
 
-/* It ended itself: what the kernel had is in doubt after an I/O error. */
+/* The process exited by itself. After an I/O error, any unsynced write may be lost. */
 static void on_exit_code(void *data, int code)
 {
     struct sim_participant *participant = data;
     struct sim_world *world = &participant->net->world;
     sim_world_trace(world, "exit participant=%u code=%d", participant->node, code);
     participant->net->result->exits++;
-    end_life(participant, (enum sim_disk_loss)sim_world_below(world, SIM_LOSSES));
-    sim_world_after(world, sim_world_between(world, 1000, RESTART_US_MAX), on_start_again,
-                    participant, NULL);
+    handle_death(participant, (enum sim_disk_loss)sim_world_below(world, SIM_LOSSES));
+    sim_world_after(world, sim_world_between(world, 1000, RESTART_US_MAX), on_restart, participant,
+                    NULL);
 }
 
 struct sim_work {
@@ -240,13 +240,14 @@ static void *run_work(void *data)
     return NULL;
 }
 
-void sim_participant_do(struct sim_participant *participant,
-                        void (*work)(struct sim_participant *participant, void *data), void *data)
+void sim_participant_spawn(struct sim_participant *participant,
+                           void (*work)(struct sim_participant *participant, void *data),
+                           void *data)
 {
-    struct sim_work *made = malloc(sizeof *made);
-    TG_CHECK(made != NULL);
-    *made = (struct sim_work){participant, work, data};
-    fiber_spawn(&participant->process, true, run_work, made);
+    struct sim_work *job = malloc(sizeof *job);
+    TG_CHECK(job != NULL);
+    *job = (struct sim_work){participant, work, data};
+    fiber_spawn(&participant->process, true, run_work, job);
 }
 
 /* ---- registration ---- */
@@ -268,8 +269,8 @@ bool sim_participant_accept(struct sim_participant *participant,
                             const struct msg_register_reply *reply)
 {
     struct store_identity *identity = &participant->identity;
-    bool earlier = participant->clearing;
-    participant->clearing = false;
+    bool earlier = participant->replaying;
+    participant->replaying = false;
     participant->rejoins = false;
     identity->nonce = identity->pending_nonce;
     identity->pending_nonce = 0;
@@ -303,7 +304,7 @@ void sim_participant_fill_register(const struct sim_participant *participant,
     snprintf(message->rpc, sizeof message->rpc, "127.0.0.1:%u", 9039 + participant->node);
 }
 
-/* ---- heartbeats: as participant/participant.c fills and answers them ---- */
+/* ---- heartbeats; mirrors participant/participant.c ---- */
 
 void sim_participant_fill_heartbeat(struct sim_participant *participant,
                                     struct msg_heartbeat *message)
@@ -331,8 +332,8 @@ void sim_participant_fill_heartbeat(struct sim_participant *participant,
         store_disk(participant->store, &message->disk_free_bytes, &message->disk_total_bytes) == 0);
 }
 
-void sim_participant_heartbeat_answer(struct sim_participant *participant,
-                                      struct msg_heartbeat_reply *reply)
+void sim_participant_heartbeat_response(struct sim_participant *participant,
+                                        struct msg_heartbeat_reply *reply)
 {
     bool leaks = participant->net->options->mutant == MUTANT_LEAKS && participant->node == 1;
     for (uint32_t i = 0; i < reply->stopped_count; i++)

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A participant without sockets: the real store on a simulated disk, with its writers, the
- * collector, the cloners and the source of clones on their own threads, which are fibers. What its
- * loop would do (questions, registration, heartbeats) the simulation does. */
+/* A participant's real store, garbage collector, cloner and scrubber, running on fibers over a
+ * simulated disk. The simulation replaces the event loop: RPCs, registration and heartbeats. */
 #ifndef TG_TESTS_SIM_SIM_PARTICIPANT_H
 #define TG_TESTS_SIM_SIM_PARTICIPANT_H
 
@@ -25,22 +24,22 @@ enum { SIM_LIVE_MAX = 256 };
 struct sim_participant {
     struct sim_net *net;
     node_id node;
-    struct sim_participant *all; /* of the cluster, in order */
+    struct sim_participant *all; /* indexed by node id - 1 */
     struct sim_disk *disk;
     struct fiber_process process;
     struct sim_clock clock;
-    unsigned lives_uuid;        /* how often its identity was made up anew */
-    struct store_identity kept; /* planted: of before its data was lost */
-    bool rejoins;               /* its data was lost: it must say so when it registers */
-    bool wanted;                /* whenever it ended it is to start again */
+    unsigned uuid_generation;           /* number of identities generated after wipes */
+    struct store_identity old_identity; /* for MUTANT_WIPES_SILENTLY */
+    bool rejoins;                       /* register with --rejoin */
+    bool auto_restart;                  /* restart automatically after an exit */
     void (*joined)(void *data, unsigned i);
     void (*opened)(void *data, unsigned i);
     void *data;
-    /* ---- of this life ---- */
+    /* ---- per incarnation ---- */
     bool up;        /* the store is open and the threads run */
     uint64_t epoch; /* 0: not registered yet */
     struct store_identity identity;
-    bool clearing; /* a pending registration of an earlier life is made first */
+    bool replaying; /* completing the previous incarnation's registration */
     struct store *store;
     struct tablet_set *tablets;
     struct corruption_list damage;
@@ -51,41 +50,42 @@ struct sim_participant {
     struct clone_calls calls;
     txn_id staged_after;
     tablet_id tablets_after;
-    struct sim_question *questions; /* not answered yet */
+    struct sim_request *requests; /* awaiting a response */
     uint64_t next_request;
-    uint64_t live[SIM_LIVE_MAX]; /* requests whose load is under way */
+    uint64_t live[SIM_LIVE_MAX]; /* request ids of loads in flight */
     uint32_t live_count;
 };
 
 void sim_participant_init(struct sim_participant *participant, struct sim_net *net, node_id node,
                           struct sim_participant *all);
 void sim_participant_close(struct sim_participant *participant);
-/* A new life: opens the store; `opened` is called when that is done. */
+/* Starts a new incarnation and calls `opened` once the store is open. */
 void sim_participant_start(struct sim_participant *participant);
-/* Ends at this moment, and what was not synced is lost as said. */
+/* Kills the process and applies `loss` to its unsynced writes. */
 void sim_participant_crash(struct sim_participant *participant, enum sim_disk_loss loss);
-/* The same, and all its data is gone. */
+/* Kills the process and deletes its data. */
 void sim_participant_wipe(struct sim_participant *participant);
-/* The same with its data still there: it is started with --rejoin, and has to prove what it has. */
-void sim_participant_doubt(struct sim_participant *participant);
-/* work(participant, data) on a fiber of its own, which may wait. Not called if it dies before. */
-void sim_participant_do(struct sim_participant *participant,
-                        void (*work)(struct sim_participant *participant, void *data), void *data);
+/* Kills the process. It keeps its data but restarts with --rejoin, so the data must be verified. */
+void sim_participant_force_rejoin(struct sim_participant *participant);
+/* Runs `work` on a new fiber, unless the process dies first. */
+void sim_participant_spawn(struct sim_participant *participant,
+                           void (*work)(struct sim_participant *participant, void *data),
+                           void *data);
 
-/* ---- registration, as participant/link/membership.c does it; on a fiber ---- */
+/* ---- registration; mirrors participant/link/membership.c; call from a fiber ---- */
 void sim_participant_make_nonce(struct sim_participant *participant);
-/* True if the node has joined; false: another registration must follow. */
+/* Returns true if the node has joined, false if it must register again. */
 bool sim_participant_accept(struct sim_participant *participant,
                             const struct msg_register_reply *reply);
 void sim_participant_fill_register(const struct sim_participant *participant,
                                    struct msg_register *message);
 void sim_participant_fill_heartbeat(struct sim_participant *participant,
                                     struct msg_heartbeat *message);
-/* Takes the reply over. */
-void sim_participant_heartbeat_answer(struct sim_participant *participant,
-                                      struct msg_heartbeat_reply *reply);
+/* Takes ownership of the reply. */
+void sim_participant_heartbeat_response(struct sim_participant *participant,
+                                        struct msg_heartbeat_reply *reply);
 
-/* A load begins or ends here; the request id of a new one. 0 if there is no room. */
+/* Registers a load and returns its request id, or 0 if the participant cannot accept one. */
 uint64_t sim_participant_begin_load(struct sim_participant *participant);
 void sim_participant_end_load(struct sim_participant *participant, uint64_t request);
 

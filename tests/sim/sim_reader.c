@@ -17,11 +17,11 @@ enum { READ_US_MAX = 500 * 1000, TIME_SPREAD_US = 3 * 1000 * 1000 };
 
 enum read_kind { READ_NEWEST, READ_OLD, READ_AS_OF, READ_FOLLOW, READ_KINDS };
 
-/* Follows one table by name: where it stands. */
-struct follower {
+/* A change feed consumer for one table name. */
+struct consumer {
     table_id table;
     version_t cursor;
-    int skew; /* planted */
+    int skew; /* cursor error introduced by mutants */
     bool busy;
 };
 
@@ -30,17 +30,17 @@ struct sim_readers {
     struct sim_coordinator **coordinators;
     struct sim_participant *participants;
     struct sim_check *check;
-    struct follower followers[SIM_TABLES];
-    uint32_t under_way;
-    bool strict; /* the last reads are */
+    struct consumer consumers[SIM_TABLES];
+    uint32_t in_flight;
+    bool strict; /* final reads must succeed */
 };
 
 struct read {
     struct sim_readers *readers;
     enum read_kind kind;
-    unsigned number; /* of the table */
+    unsigned number; /* table number */
     struct sim_floors floors;
-    uint64_t asked; /* version or time */
+    uint64_t requested; /* version or time */
     int from;
     struct msg_read_point_reply point;
     uint32_t left; /* tablets */
@@ -56,8 +56,8 @@ struct tablet_read {
 static void read_free(struct read *read)
 {
     if (read->kind == READ_FOLLOW)
-        read->readers->followers[read->number].busy = false;
-    read->readers->under_way--;
+        read->readers->consumers[read->number].busy = false;
+    read->readers->in_flight--;
     msg_read_point_reply_close(&read->point);
     free(read);
 }
@@ -74,32 +74,32 @@ static void read_end(struct read *read)
         result->pulls += read->kind == READ_FOLLOW;
     }
     if (read->kind == READ_FOLLOW && !read->refused) {
-        struct follower *follower = &readers->followers[read->number];
+        struct consumer *consumer = &readers->consumers[read->number];
         unsigned mutant = readers->net->options->mutant;
         if (mutant == MUTANT_PULL_SKIPS && sim_world_chance(&readers->net->world, 200))
-            follower->skew = 1;
+            consumer->skew = 1;
         if (mutant == MUTANT_PULL_REPEATS && read->point.version > 0 &&
             sim_world_chance(&readers->net->world, 200))
-            follower->skew = -1;
-        if (read->point.after != follower->cursor)
+            consumer->skew = -1;
+        if (read->point.after != consumer->cursor)
             sim_net_fail(
-                readers->net, "a follower of t%u stood at %lu and got what comes after %lu",
-                read->number, (unsigned long)follower->cursor, (unsigned long)read->point.after);
-        follower->cursor = read->point.version;
+                readers->net, "the consumer of t%u was at version %lu but got changes after %lu",
+                read->number, (unsigned long)consumer->cursor, (unsigned long)read->point.after);
+        consumer->cursor = read->point.version;
     }
     read_free(read);
 }
 
-static void tablet_ask(struct tablet_read *part);
+static void tablet_read_send(struct tablet_read *part);
 
-static void on_tablet(void *data, int err, struct slice head, struct slice payload)
+static void on_tablet(void *data, int err, struct slice header, struct slice payload)
 {
     struct tablet_read *part = data;
     struct read *read = part->read;
     const struct read_point_tablet *tablet = &read->point.tablets[part->bucket];
-    (void)head;
+    (void)header;
     if (err != 0 && ++part->attempt < tablet->replica_count) {
-        tablet_ask(part);
+        tablet_read_send(part);
         return;
     }
     if (err == 0) {
@@ -120,25 +120,25 @@ static void on_tablet(void *data, int err, struct slice head, struct slice paylo
         read_end(read);
 }
 
-static void tablet_ask(struct tablet_read *part)
+static void tablet_read_send(struct tablet_read *part)
 {
     struct read *read = part->read;
     struct sim_readers *readers = read->readers;
     const struct read_point_tablet *tablet = &read->point.tablets[part->bucket];
-    struct sim_read_question ask = {.tablet = tablet->tablet,
-                                    .version = read->point.version,
-                                    .need = tablet->required_version,
-                                    .after = read->point.after,
-                                    .changes = read->kind == READ_FOLLOW};
-    struct buf head = BUF_INIT;
+    struct sim_read_request request = {.tablet = tablet->tablet,
+                                       .version = read->point.version,
+                                       .need = tablet->required_version,
+                                       .after = read->point.after,
+                                       .changes = read->kind == READ_FOLLOW};
+    struct buf header = BUF_INIT;
     struct buf none = BUF_INIT;
-    buf_append(&head, &ask, sizeof ask);
+    buf_append(&header, &request, sizeof request);
     sim_rpc_call(readers->net, read->from,
-                 &readers->participants[tablet->replicas[part->attempt] - 1], SIM_MSG_READ, &head,
+                 &readers->participants[tablet->replicas[part->attempt] - 1], SIM_MSG_READ, &header,
                  &none, READ_US_MAX, on_tablet, part);
 }
 
-/* ---- the version ---- */
+/* ---- read points ---- */
 
 static void check_point(struct read *read)
 {
@@ -150,12 +150,12 @@ static void check_point(struct read *read)
         sim_check_seen(readers->check, point->table, point->version);
         break;
     case READ_OLD:
-        if (point->version != read->asked)
-            sim_net_fail(readers->net, "version %lu was asked for and %lu given",
-                         (unsigned long)read->asked, (unsigned long)point->version);
+        if (point->version != read->requested)
+            sim_net_fail(readers->net, "requested version %lu, got %lu",
+                         (unsigned long)read->requested, (unsigned long)point->version);
         break;
     case READ_AS_OF:
-        sim_check_as_of(readers->check, point->table, read->asked, point->version);
+        sim_check_as_of(readers->check, point->table, read->requested, point->version);
         break;
     case READ_FOLLOW:
         sim_check_versions(readers->check, point);
@@ -165,7 +165,7 @@ static void check_point(struct read *read)
     }
 }
 
-static void on_point(void *data, int err, struct slice head)
+static void on_point(void *data, int err, struct slice header)
 {
     struct read *read = data;
     struct sim_readers *readers = read->readers;
@@ -174,11 +174,11 @@ static void on_point(void *data, int err, struct slice head)
         read_end(read);
         return;
     }
-    TG_CHECK(msg_read_point_reply_decode(head, &read->point) == 0);
-    if (read->kind == READ_FOLLOW && readers->followers[read->number].table != read->point.table) {
-        /* The table was made anew: from its beginning, with the next read. */
-        readers->followers[read->number] =
-            (struct follower){.table = read->point.table, .busy = true};
+    TG_CHECK(msg_read_point_reply_decode(header, &read->point) == 0);
+    if (read->kind == READ_FOLLOW && readers->consumers[read->number].table != read->point.table) {
+        /* The table was recreated; the next read starts from version 0. */
+        readers->consumers[read->number] =
+            (struct consumer){.table = read->point.table, .busy = true};
         read_free(read);
         return;
     }
@@ -189,7 +189,7 @@ static void on_point(void *data, int err, struct slice head)
         TG_CHECK(part != NULL);
         part->read = read;
         part->bucket = i;
-        tablet_ask(part);
+        tablet_read_send(part);
     }
 }
 
@@ -197,38 +197,38 @@ static bool fill_message(struct read *read, struct msg_read_point *message)
 {
     struct sim_readers *readers = read->readers;
     struct sim_world *world = &readers->net->world;
-    struct follower *follower = &readers->followers[read->number];
+    struct consumer *consumer = &readers->consumers[read->number];
     memset(message, 0, sizeof *message);
     snprintf(message->db, sizeof message->db, "db");
     snprintf(message->table, sizeof message->table, "t%u", read->number);
     switch (read->kind) {
     case READ_OLD: {
-        version_t visible = sim_check_visible(readers->check, follower->table);
-        read->asked = visible == 0 ? 0 : sim_world_between(world, 0, visible);
-        message->bound = (struct read_bound){READ_VERSION, read->asked};
+        version_t visible = sim_check_visible(readers->check, consumer->table);
+        read->requested = visible == 0 ? 0 : sim_world_between(world, 0, visible);
+        message->bound = (struct read_bound){READ_VERSION, read->requested};
         break;
     }
     case READ_AS_OF:
-        read->asked = (uint64_t)SIM_CLOCK_EPOCH_S * 1000000 + world->now_us + TIME_SPREAD_US / 8 -
-                      sim_world_below(world, TIME_SPREAD_US);
-        message->bound = (struct read_bound){READ_TIME, read->asked};
+        read->requested = (uint64_t)SIM_CLOCK_EPOCH_S * 1000000 + world->now_us +
+                          TIME_SPREAD_US / 8 - sim_world_below(world, TIME_SPREAD_US);
+        message->bound = (struct read_bound){READ_TIME, read->requested};
         if (readers->net->options->mutant == MUTANT_AS_OF_NOW)
             message->bound.at = READ_LATEST;
         break;
     case READ_FOLLOW:
-        if (follower->busy)
+        if (consumer->busy)
             return false;
-        follower->busy = true;
+        consumer->busy = true;
         message->with_changes = true;
         message->after = (struct read_bound){
-            READ_VERSION, (uint64_t)((int64_t)follower->cursor + follower->skew)};
+            READ_VERSION, (uint64_t)((int64_t)consumer->cursor + consumer->skew)};
         break;
     default:
-        if (readers->net->options->mutant == MUTANT_READS_TOLD && follower->table != 0 &&
+        if (readers->net->options->mutant == MUTANT_READS_LAST_ACKED && consumer->table != 0 &&
             sim_world_chance(world, 300))
-            message->bound =
-                (struct read_bound){READ_VERSION, sim_check_told(readers->check, follower->table)};
-        message->local = readers->net->options->mutant == MUTANT_READS_EARLY;
+            message->bound = (struct read_bound){
+                READ_VERSION, sim_check_last_acknowledged(readers->check, consumer->table)};
+        message->local = readers->net->options->mutant == MUTANT_STALE_READ_POINT;
         break;
     }
     return true;
@@ -239,7 +239,7 @@ static void read_begin(struct sim_readers *readers, enum read_kind kind, unsigne
     struct sim_world *world = &readers->net->world;
     struct read *read = calloc(1, sizeof *read);
     struct msg_read_point message;
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
     TG_CHECK(read != NULL);
     read->readers = readers;
     read->kind = kind;
@@ -250,11 +250,11 @@ static void read_begin(struct sim_readers *readers, enum read_kind kind, unsigne
         free(read);
         return;
     }
-    readers->under_way++;
+    readers->in_flight++;
     sim_check_floors(readers->check, &read->floors);
-    msg_read_point_encode(&message, &head);
-    sim_call_start(readers->net, readers->coordinators, read->from, MSG_READ_POINT, &head, on_point,
-                   read);
+    msg_read_point_encode(&message, &header);
+    sim_call_start(readers->net, readers->coordinators, read->from, MSG_READ_POINT, &header,
+                   on_point, read);
 }
 
 void sim_readers_read(struct sim_readers *readers)
@@ -271,7 +271,7 @@ struct statement {
     bool create; /* follows a DROP */
 };
 
-static void on_statement(void *data, int err, struct slice head);
+static void on_statement(void *data, int err, struct slice header);
 
 static void create_again(struct statement *statement)
 {
@@ -282,16 +282,16 @@ static void create_again(struct statement *statement)
     sim_setup_statement(readers->net, readers->coordinators, &text, on_statement, statement);
 }
 
-static void on_statement(void *data, int err, struct slice head)
+static void on_statement(void *data, int err, struct slice header)
 {
     struct statement *statement = data;
-    (void)head;
+    (void)header;
     sim_world_trace(&statement->readers->net->world, "statement ended err=%d", err);
     if (statement->create) {
         create_again(statement);
         return;
     }
-    statement->readers->under_way--;
+    statement->readers->in_flight--;
     free(statement);
 }
 
@@ -307,14 +307,14 @@ void sim_readers_statement(struct sim_readers *readers)
         buf_printf(&text, "DROP TABLE IF EXISTS t%d", SIM_TABLES - 1);
     else
         buf_printf(&text, "TRUNCATE TABLE t%u", (unsigned)sim_world_below(world, SIM_TABLES));
-    readers->under_way++;
+    readers->in_flight++;
     readers->net->result->statements++;
     sim_setup_statement(readers->net, readers->coordinators, &text, on_statement, statement);
 }
 
-/* ---- the end ---- */
+/* ---- final reads ---- */
 
-struct last_read {
+struct final_read {
     struct sim_readers *readers;
     table_id table;
     tablet_id tablet;
@@ -322,16 +322,16 @@ struct last_read {
     node_id node;
 };
 
-static void on_last(void *data, int err, struct slice head, struct slice payload)
+static void on_final_read(void *data, int err, struct slice header, struct slice payload)
 {
-    struct last_read *last = data;
+    struct final_read *last = data;
     struct sim_readers *readers = last->readers;
     char who[64];
-    (void)head;
-    snprintf(who, sizeof who, "in the end participant %u", last->node);
+    (void)header;
+    snprintf(who, sizeof who, "final read on participant %u", last->node);
     if (err != 0 && readers->strict)
-        sim_net_fail(readers->net, "%s does not show tablet %lu: %s", who,
-                     (unsigned long)last->tablet, tg_err_name(err));
+        sim_net_fail(readers->net, "%s failed for tablet %lu: %s", who, (unsigned long)last->tablet,
+                     tg_err_name(err));
     struct version_rowset *rowsets = malloc(payload.len + 1);
     TG_CHECK(rowsets != NULL);
     if (payload.len > 0)
@@ -340,7 +340,7 @@ static void on_last(void *data, int err, struct slice head, struct slice payload
         sim_check_rowsets(readers->check, who, last->table, last->tablet, true, 0, last->version,
                           rowsets, (uint32_t)(payload.len / sizeof *rowsets));
     free(rowsets);
-    readers->under_way--;
+    readers->in_flight--;
     free(last);
 }
 
@@ -350,20 +350,20 @@ static void finish_tablet(struct sim_readers *readers, const struct table *table
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         if (tablet->replicas[i].node == 0)
             continue;
-        struct last_read *last = malloc(sizeof *last);
-        struct sim_read_question ask = {.tablet = tablet->id,
-                                        .version = table->visible,
-                                        .need = tablet_required_version(tablet, table->visible),
-                                        .changes = true};
-        struct buf head = BUF_INIT;
+        struct final_read *last = malloc(sizeof *last);
+        struct sim_read_request request = {.tablet = tablet->id,
+                                           .version = table->visible,
+                                           .need = tablet_required_version(tablet, table->visible),
+                                           .changes = true};
+        struct buf header = BUF_INIT;
         struct buf none = BUF_INIT;
         TG_CHECK(last != NULL);
-        *last = (struct last_read){readers, table->id, tablet->id, table->visible,
-                                   tablet->replicas[i].node};
-        buf_append(&head, &ask, sizeof ask);
-        readers->under_way++;
+        *last = (struct final_read){readers, table->id, tablet->id, table->visible,
+                                    tablet->replicas[i].node};
+        buf_append(&header, &request, sizeof request);
+        readers->in_flight++;
         sim_rpc_call(readers->net, SIM_CLIENT, &readers->participants[last->node - 1], SIM_MSG_READ,
-                     &head, &none, 10 * READ_US_MAX, on_last, last);
+                     &header, &none, 10 * READ_US_MAX, on_final_read, last);
     }
 }
 
@@ -381,9 +381,9 @@ void sim_readers_finish(struct sim_readers *readers, bool strict)
     }
 }
 
-uint32_t sim_readers_under_way(const struct sim_readers *readers)
+uint32_t sim_readers_in_flight(const struct sim_readers *readers)
 {
-    return readers->under_way;
+    return readers->in_flight;
 }
 
 struct sim_readers *sim_readers_open(struct sim_net *net, struct sim_coordinator **coordinators,

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Those who read: the newest version, one of the past by number or by time, and followers that ask
- * again and again for what has changed. A read asks the leader which version it sees, then a replica
- * of each tablet for it, the next one where one refuses. Also whoever alters tables. */
+/* Simulated reads (latest, by version, as of a time, change feed) and DDL. A read gets its read
+ * point from the leader, then tries each tablet's replicas in turn. */
 #ifndef TG_TESTS_SIM_SIM_READER_H
 #define TG_TESTS_SIM_SIM_READER_H
 
@@ -15,13 +14,13 @@ struct sim_readers;
 struct sim_readers *sim_readers_open(struct sim_net *net, struct sim_coordinator **coordinators,
                                      struct sim_participant *participants, struct sim_check *check);
 void sim_readers_close(struct sim_readers *readers);
-/* One more read, of any kind. */
+/* Starts a random read. */
 void sim_readers_read(struct sim_readers *readers);
-/* A statement: TRUNCATE of any table, or DROP and CREATE of the last one. */
+/* Truncates a random table, or drops and recreates the last one. */
 void sim_readers_statement(struct sim_readers *readers);
-/* Every replica of every tablet is read. strict: each must show all, and followers are brought to the
- * end; else that is how damage is noticed. */
+/* Reads every replica. If `strict`, every read must succeed and the change feeds are drained;
+ * otherwise the reads only serve to detect corruption. */
 void sim_readers_finish(struct sim_readers *readers, bool strict);
-uint32_t sim_readers_under_way(const struct sim_readers *readers);
+uint32_t sim_readers_in_flight(const struct sim_readers *readers);
 
 #endif

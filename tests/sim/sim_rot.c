@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What rots is looked for by its own bytes, all of them: what lies beside may be LMDB's own, which
- * nothing checks. */
+/* Targets are located by searching for their exact bytes, to avoid corrupting LMDB's own
+ * structures, which have no checksums. */
 #include "tests/sim/sim_rot.h"
 
 #include "common/base/check.h"
@@ -11,10 +11,10 @@
 
 enum {
     CONTENT_BYTES = 64,
-    RECORD_HEAD_BYTES = 40,  /* format, checksum, and no more than each kind has */
-    RECORD_FLAG_BIT = 9 * 8, /* state or flags: without a checksum nothing would tell */
+    RECORD_PREFIX_BYTES = 40, /* no larger than the smallest record */
+    RECORD_FLAG_BIT = 9 * 8,  /* state or flags; only the checksum detects this */
     RECORDS_PERMILLE = 400,
-    RECORDS = 10 /* at once */
+    RECORDS = 10 /* per injection */
 };
 
 static unsigned below(struct sim_participant *participant, unsigned bound)
@@ -26,7 +26,7 @@ static unsigned rot_content(struct sim_participant *participant, tablet_id table
 {
     struct version_map map;
     struct version_view view;
-    unsigned places = 0;
+    unsigned flipped = 0;
     tablet_set_snapshot(participant->tablets, tablet, &map);
     version_t last = version_map_last(&map);
     if (last > 0 && version_map_between(&map, 0, last, 0, &view) == 0 && view.count > 0) {
@@ -34,17 +34,17 @@ static unsigned rot_content(struct sim_participant *participant, tablet_id table
         struct buf content = BUF_INIT;
         sim_content_make(tablet, rowset, &content);
         size_t len = content.len < CONTENT_BYTES ? content.len : CONTENT_BYTES;
-        places = sim_disk_rot(participant->disk, content.data, len, len * 8 - 4);
+        flipped = sim_disk_rot(participant->disk, content.data, len, len * 8 - 4);
         buf_close(&content);
         sim_world_trace(&participant->net->world, "rot participant=%u tablet=%lu rowset=%lu",
                         participant->node, (unsigned long)tablet, (unsigned long)rowset);
     }
     version_map_close(&map);
-    return places;
+    return flipped;
 }
 
-/* Not one that is damaged already: the same bit again would make it well. */
-static bool is_good(const struct store *store, MDB_dbi database, const struct lmdb_cursor *at)
+/* Corrupt records are skipped: flipping the same bit again would repair them. */
+static bool is_intact(const struct store *store, MDB_dbi database, const struct lmdb_cursor *at)
 {
     struct tablet_value tablet;
     struct staged_value staged;
@@ -59,7 +59,7 @@ static bool is_good(const struct store *store, MDB_dbi database, const struct lm
     return rowset_value_decode(at->key, at->value, &rowset) == 0;
 }
 
-/* A record of the tablet, or the next one there is. LMDB has the value behind its key. */
+/* Corrupts a record at or after the tablet's key. LMDB stores a value right after its key. */
 static unsigned rot_record(struct sim_participant *participant, tablet_id tablet)
 {
     struct store *store = participant->store;
@@ -69,7 +69,7 @@ static unsigned rot_record(struct sim_participant *participant, tablet_id tablet
     unsigned skip = below(participant, 8);
     unsigned bit = sim_world_chance(&participant->net->world, 500)
                        ? RECORD_FLAG_BIT
-                       : below(participant, RECORD_HEAD_BYTES * 8);
+                       : below(participant, RECORD_PREFIX_BYTES * 8);
     struct lmdb_txn txn;
     struct lmdb_cursor cursor;
     struct store_key key;
@@ -79,10 +79,10 @@ static unsigned rot_record(struct sim_participant *participant, tablet_id tablet
     if (lmdb_txn_read(&store->meta, &txn) != 0)
         return 0;
     if (lmdb_cursor_open(&cursor, &txn, databases[kind])) {
-        bool there = lmdb_cursor_seek(&cursor, store_key_slice(&key));
-        while (there && skip-- > 0)
-            there = lmdb_cursor_next(&cursor);
-        if (there && is_good(store, databases[kind], &cursor)) {
+        bool found = lmdb_cursor_seek(&cursor, store_key_slice(&key));
+        while (found && skip-- > 0)
+            found = lmdb_cursor_next(&cursor);
+        if (found && is_intact(store, databases[kind], &cursor)) {
             buf_append(&bytes, cursor.key.data, cursor.key.len);
             value_at = bytes.len;
             buf_append(&bytes, cursor.value.data, cursor.value.len);
@@ -90,13 +90,13 @@ static unsigned rot_record(struct sim_participant *participant, tablet_id tablet
         lmdb_cursor_close(&cursor);
     }
     lmdb_txn_abort(&txn);
-    unsigned places = 0;
+    unsigned flipped = 0;
     if (bytes.len > 0)
-        places = sim_disk_rot(participant->disk, bytes.data, bytes.len, value_at * 8 + bit);
+        flipped = sim_disk_rot(participant->disk, bytes.data, bytes.len, value_at * 8 + bit);
     buf_close(&bytes);
     sim_world_trace(&participant->net->world, "rot participant=%u tablet=%lu record=%u bit=%u",
                     participant->node, (unsigned long)tablet, kind, bit);
-    return places;
+    return flipped;
 }
 
 void sim_rot(struct sim_participant *participant)
@@ -110,17 +110,17 @@ void sim_rot(struct sim_participant *participant)
     tablet_id tablet = tablets[below(participant, count)];
     struct cluster_sim_result *result = participant->net->result;
     if (!sim_world_chance(&participant->net->world, RECORDS_PERMILLE)) {
-        result->rotten += rot_content(participant, tablet);
+        result->corruptions += rot_content(participant, tablet);
         return;
     }
-    /* Most say nothing that anybody asks for again. */
+    /* Corrupt several, because most records are never read again. */
     for (unsigned i = 0; i < RECORDS; i++)
-        result->rotten_records += rot_record(participant, tablet);
+        result->corrupt_records += rot_record(participant, tablet);
 }
 
-version_t sim_rot_left(struct sim_participant *participant, tablet_id tablet)
+version_t sim_rot_first_corrupt(struct sim_participant *participant, tablet_id tablet)
 {
-    version_t lacks;
-    TG_CHECK(version_store_check(participant->store, tablet, &lacks) == 0);
-    return lacks;
+    version_t missing;
+    TG_CHECK(version_store_check(participant->store, tablet, &missing) == 0);
+    return missing;
 }

@@ -17,17 +17,17 @@ struct sim_rpc {
     struct sim_rpc *prev, *next;
     int from;
     struct sim_participant *to;
-    unsigned references; /* timer, letters, questions */
-    bool open;           /* done is still to be called */
+    unsigned references; /* held by the timer, packets and requests */
+    bool open;           /* `done` has not been called yet */
     sim_rpc_done *done;
     void *data;
     uint16_t type;
-    struct buf head, payload;
+    struct buf header, payload;
 };
 
 static struct sim_rpc *calls;
 
-static void rpc_end(struct sim_rpc *rpc, int err, struct slice head, struct slice payload)
+static void rpc_end(struct sim_rpc *rpc, int err, struct slice header, struct slice payload)
 {
     if (!rpc->open)
         return;
@@ -39,7 +39,7 @@ static void rpc_end(struct sim_rpc *rpc, int err, struct slice head, struct slic
     if (rpc->next != NULL)
         rpc->next->prev = rpc->prev;
     if (rpc->done != NULL)
-        rpc->done(rpc->data, err, head, payload);
+        rpc->done(rpc->data, err, header, payload);
 }
 
 static void rpc_release(struct sim_rpc *rpc)
@@ -48,7 +48,7 @@ static void rpc_release(struct sim_rpc *rpc)
         return;
     if (rpc->open)
         rpc_end(rpc, TG_CLOSED, slice_of(NULL, 0), slice_of(NULL, 0));
-    buf_close(&rpc->head);
+    buf_close(&rpc->header);
     buf_close(&rpc->payload);
     free(rpc);
 }
@@ -58,23 +58,23 @@ static void rpc_drop(void *data)
     rpc_release(data);
 }
 
-static void on_late(void *data)
+static void on_timeout(void *data)
 {
     struct sim_rpc *rpc = data;
     rpc_end(rpc, TG_TIMEOUT, slice_of(NULL, 0), slice_of(NULL, 0));
     rpc_release(rpc);
 }
 
-/* ---- at the participant ---- */
+/* ---- server side ---- */
 
-static void question_free(struct sim_question *question)
+static void request_free(struct sim_request *request)
 {
-    buf_close(&question->head);
-    buf_close(&question->payload);
-    buf_close(&question->answer_head);
-    buf_close(&question->answer_payload);
-    rpc_release(question->rpc);
-    free(question);
+    buf_close(&request->header);
+    buf_close(&request->payload);
+    buf_close(&request->response_header);
+    buf_close(&request->response_payload);
+    rpc_release(request->rpc);
+    free(request);
 }
 
 static void on_arrival(void *data)
@@ -84,71 +84,71 @@ static void on_arrival(void *data)
         rpc_release(rpc);
         return;
     }
-    struct sim_question *question = calloc(1, sizeof *question);
-    TG_CHECK(question != NULL);
-    question->rpc = rpc; /* with the letter's reference */
-    question->to = rpc->to;
-    question->type = rpc->type;
-    buf_append(&question->head, rpc->head.data, rpc->head.len);
-    buf_append(&question->payload, rpc->payload.data, rpc->payload.len);
-    question->next = rpc->to->questions;
-    if (question->next != NULL)
-        question->next->prev = question;
-    rpc->to->questions = question;
-    sim_serve(question);
+    struct sim_request *request = calloc(1, sizeof *request);
+    TG_CHECK(request != NULL);
+    request->rpc = rpc; /* inherits the packet's reference */
+    request->to = rpc->to;
+    request->type = rpc->type;
+    buf_append(&request->header, rpc->header.data, rpc->header.len);
+    buf_append(&request->payload, rpc->payload.data, rpc->payload.len);
+    request->next = rpc->to->requests;
+    if (request->next != NULL)
+        request->next->prev = request;
+    rpc->to->requests = request;
+    sim_serve(request);
 }
 
-static void on_answer(void *data)
+static void on_response(void *data)
 {
-    struct sim_question *question = data;
-    bool good = question->err == 0;
-    const struct buf *head = &question->answer_head;
-    const struct buf *payload = &question->answer_payload;
-    rpc_end(question->rpc, question->err,
-            good ? slice_of(head->data, head->len) : slice_of(NULL, 0),
-            good ? slice_of(payload->data, payload->len) : slice_of(NULL, 0));
-    question_free(question);
+    struct sim_request *request = data;
+    bool ok = request->err == 0;
+    const struct buf *header = &request->response_header;
+    const struct buf *payload = &request->response_payload;
+    rpc_end(request->rpc, request->err,
+            ok ? slice_of(header->data, header->len) : slice_of(NULL, 0),
+            ok ? slice_of(payload->data, payload->len) : slice_of(NULL, 0));
+    request_free(request);
 }
 
-static void answer_drop(void *data)
+static void response_drop(void *data)
 {
-    question_free(data);
+    request_free(data);
 }
 
-static void question_unlink(struct sim_question *question)
+static void request_unlink(struct sim_request *request)
 {
-    if (question->prev != NULL)
-        question->prev->next = question->next;
+    if (request->prev != NULL)
+        request->prev->next = request->next;
     else
-        question->to->questions = question->next;
-    if (question->next != NULL)
-        question->next->prev = question->prev;
+        request->to->requests = request->next;
+    if (request->next != NULL)
+        request->next->prev = request->prev;
 }
 
-void sim_question_answer(struct sim_question *question)
+void sim_request_respond(struct sim_request *request)
 {
-    struct sim_rpc *rpc = question->rpc;
-    question_unlink(question);
-    sim_net_send(rpc->net, sim_node(question->to->node - 1), rpc->from, on_answer, question,
-                 answer_drop);
+    struct sim_rpc *rpc = request->rpc;
+    request_unlink(request);
+    sim_net_send(rpc->net, sim_node(request->to->node - 1), rpc->from, on_response, request,
+                 response_drop);
 }
 
-void sim_question_lost(struct sim_question *question)
+void sim_request_lost(struct sim_request *request)
 {
-    struct sim_net *net = question->rpc->net;
-    question_unlink(question);
-    question->err = TG_CLOSED;
+    struct sim_net *net = request->rpc->net;
+    request_unlink(request);
+    request->err = TG_CLOSED;
     if (sim_world_chance(&net->world, RPC_RESET_PERMILLE))
-        sim_net_send(net, sim_node(question->to->node - 1), question->rpc->from, on_answer,
-                     question, answer_drop);
+        sim_net_send(net, sim_node(request->to->node - 1), request->rpc->from, on_response, request,
+                     response_drop);
     else
-        question_free(question);
+        request_free(request);
 }
 
-/* ---- the caller's side ---- */
+/* ---- client side ---- */
 
 void sim_rpc_call(struct sim_net *net, int from, struct sim_participant *to, uint16_t type,
-                  struct buf *head, struct buf *payload, uint64_t timeout_us, sim_rpc_done *done,
+                  struct buf *header, struct buf *payload, uint64_t timeout_us, sim_rpc_done *done,
                   void *data)
 {
     struct sim_rpc *rpc = calloc(1, sizeof *rpc);
@@ -161,16 +161,16 @@ void sim_rpc_call(struct sim_net *net, int from, struct sim_participant *to, uin
                             .done = done,
                             .data = data,
                             .type = type,
-                            .head = *head,
+                            .header = *header,
                             .payload = *payload,
                             .next = calls,
                             .references = 2};
-    buf_init(head);
+    buf_init(header);
     buf_init(payload);
     if (rpc->next != NULL)
         rpc->next->prev = rpc;
     calls = rpc;
-    sim_world_after(&net->world, timeout_us, on_late, rpc, rpc_drop);
+    sim_world_after(&net->world, timeout_us, on_timeout, rpc, rpc_drop);
     bool twice = from != target && sim_world_chance(&net->world, net->repeat_permille);
     if (twice)
         rpc->references++;
@@ -185,11 +185,11 @@ void sim_rpc_end_from(int from)
         next = rpc->next;
         if (rpc->from != from)
             continue;
-        /* Its cloners are dead; loads and reads are clients' as well. */
+        /* Cloner fibers died with the node. Loads and reads also model clients, which survive. */
         if (rpc->type == MSG_CLONE_LIST || rpc->type == MSG_CLONE_READ)
             rpc->done = NULL;
         rpc_end(rpc, TG_CLOSED, slice_of(NULL, 0), slice_of(NULL, 0));
-        next = calls; /* the callee may have made or ended others */
+        next = calls; /* the callback may have changed the list */
     }
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Scratch folders: one for the process, one in it for each disk. */
+/* One scratch directory per process, with a subdirectory per disk. */
 #include "tests/sim/sim_scratch.h"
 
 #include <ftw.h>
@@ -13,7 +13,7 @@
 
 #include "common/base/check.h"
 
-#define ROOM_BYTES (UINT64_C(1) << 30)
+#define FREE_BYTES_MIN (UINT64_C(1) << 30)
 
 static char base[SIM_SCRATCH_BYTES - 32];
 static pid_t owner;
@@ -22,14 +22,14 @@ static unsigned count;
 static const char *parent(void)
 {
     struct statvfs stat;
-    if (statvfs("/dev/shm", &stat) == 0 && (uint64_t)stat.f_bavail * stat.f_frsize > ROOM_BYTES &&
-        access("/dev/shm", W_OK) == 0)
+    if (statvfs("/dev/shm", &stat) == 0 &&
+        (uint64_t)stat.f_bavail * stat.f_frsize > FREE_BYTES_MIN && access("/dev/shm", W_OK) == 0)
         return "/dev/shm";
     const char *tmp = getenv("TMPDIR");
     return tmp == NULL ? "/tmp" : tmp;
 }
 
-static void name_of(pid_t pid)
+static void set_base_path(pid_t pid)
 {
     TG_CHECK((size_t)snprintf(base, sizeof base, "%s/tidegate-sim-%d", parent(), (int)pid) <
              sizeof base);
@@ -45,7 +45,7 @@ static int remove_one(const char *path, const struct stat *stat, int type, struc
 
 void sim_scratch_clear_of(pid_t pid)
 {
-    name_of(pid);
+    set_base_path(pid);
     nftw(base, remove_one, 8, FTW_DEPTH | FTW_PHYS);
 }
 
@@ -53,9 +53,9 @@ void sim_scratch_make(char path[SIM_SCRATCH_BYTES])
 {
     if (owner != getpid()) {
         owner = getpid();
-        name_of(owner);
-        sim_scratch_clear_of(owner); /* of an earlier process with that number */
-        name_of(owner);
+        set_base_path(owner);
+        sim_scratch_clear_of(owner); /* left by an earlier process with this pid */
+        set_base_path(owner);
         TG_CHECK(mkdir(base, S_IRWXU) == 0);
         atexit(sim_scratch_clear);
     }

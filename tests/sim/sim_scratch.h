@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A new folder for a simulated disk: in memory where there is room, else below TMPDIR. */
+/* Directories for simulated disks: in /dev/shm if it has enough space, otherwise in TMPDIR. */
 #ifndef TG_TESTS_SIM_SIM_SCRATCH_H
 #define TG_TESTS_SIM_SIM_SCRATCH_H
 
@@ -7,11 +7,11 @@
 
 enum { SIM_SCRATCH_BYTES = 256 };
 
-/* Made; removed by sim_disk_close, and at the latest by sim_scratch_clear. */
+/* Creates a directory. sim_disk_close or sim_scratch_clear removes it. */
 void sim_scratch_make(char path[SIM_SCRATCH_BYTES]);
-/* Removes what this process has left. */
+/* Removes this process's directories. */
 void sim_scratch_clear(void);
-/* Removes what a process that is gone has left. */
+/* Removes the directories of a process that has exited. */
 void sim_scratch_clear_of(pid_t pid);
 
 #endif

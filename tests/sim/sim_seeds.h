@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which seeds a simulation test runs: SEEDS=first-last or SEEDS=one in the environment, else the
- * default. */
+/* Seed selection and log setup for simulation tests. */
 #ifndef TG_TESTS_SIM_SIM_SEEDS_H
 #define TG_TESTS_SIM_SIM_SEEDS_H
 
@@ -13,7 +12,7 @@ struct sim_seeds {
     uint64_t first, last;
 };
 
-/* SEEDS=20 means 1-20; SEEDS=7-7 only the seventh. */
+/* SEEDS=20 selects 1-20, SEEDS=7-7 only seed 7. The default is 1 to `count`. */
 static inline struct sim_seeds sim_seeds_of(uint64_t count)
 {
     const char *text = getenv("SEEDS");
@@ -31,7 +30,7 @@ static inline struct sim_seeds sim_seeds_of(uint64_t count)
     return seeds;
 }
 
-/* A simulated process that dies, or thousands of elections, are no news; SIM_LOG=1 shows them. */
+/* Errors are expected under fault injection, so logs are discarded unless SIM_LOG is set. */
 static inline void sim_drop_line(void *data, enum log_level level, const char *line)
 {
     (void)data;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a participant does with a question: as participant/api/rpc_handlers.c does. Reads are a
- * question of the simulation's own: which rowsets a tablet shows, their bytes read and compared. */
+/* Mirrors participant/api/rpc_handlers.c. Reads use a simulation-only message that lists a tablet's
+ * rowsets and verifies their contents. */
 #ifndef TG_TESTS_SIM_SIM_SERVE_H
 #define TG_TESTS_SIM_SIM_SERVE_H
 
@@ -9,8 +9,8 @@
 
 enum { SIM_MSG_READ = 1000 };
 
-/* The question's head; the answer's payload is an array of struct version_rowset. */
-struct sim_read_question {
+/* The request header. The response payload is an array of struct version_rowset. */
+struct sim_read_request {
     tablet_id tablet;
     version_t version;
     version_t need;
@@ -18,7 +18,7 @@ struct sim_read_question {
     bool changes; /* versions in (after, version], else what is visible at version */
 };
 
-/* Of a participant that is up. Answers at once or later, or never if it dies. */
-void sim_serve(struct sim_question *question);
+/* The participant must be up. It responds asynchronously, unless it dies first. */
+void sim_serve(struct sim_request *request);
 
 #endif

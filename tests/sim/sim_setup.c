@@ -23,7 +23,7 @@ enum {
 struct sim_heartbeat {
     struct sim_setup *setup;
     unsigned participant, coordinator;
-    uint64_t life;
+    uint64_t incarnation;
     struct buf message;
     struct msg_heartbeat_reply reply;
     int err;
@@ -37,37 +37,38 @@ static void heartbeat_drop(void *data)
     free(heartbeat);
 }
 
-static void take_answer(struct sim_participant *participant, void *data)
+static void apply_heartbeat_response(struct sim_participant *participant, void *data)
 {
     struct sim_heartbeat *heartbeat = data;
     struct msg_heartbeat_reply reply = heartbeat->reply;
     memset(&heartbeat->reply, 0, sizeof heartbeat->reply);
     heartbeat_drop(heartbeat);
-    sim_participant_heartbeat_answer(participant, &reply);
+    sim_participant_heartbeat_response(participant, &reply);
 }
 
-static void on_heartbeat_answer(void *data)
+static void on_heartbeat_response(void *data)
 {
     struct sim_heartbeat *heartbeat = data;
     struct sim_participant *participant = &heartbeat->setup->participants[heartbeat->participant];
-    bool current = participant->up && participant->process.life == heartbeat->life;
+    bool current = participant->up && participant->process.incarnation == heartbeat->incarnation;
     if (current && heartbeat->err == TG_FENCED)
-        sim_net_fail(participant->net, "participant %u is fenced although there is only one",
+        sim_net_fail(participant->net, "participant %u was fenced although it has no duplicate",
                      participant->node);
     if (current && heartbeat->err == 0)
-        sim_participant_do(participant, take_answer, heartbeat);
+        sim_participant_spawn(participant, apply_heartbeat_response, heartbeat);
     else
         heartbeat_drop(heartbeat);
 }
 
-static void on_heartbeat_answered(void *data, int err, struct slice head)
+static void on_heartbeat_handled(void *data, int err, struct slice header)
 {
     struct sim_heartbeat *heartbeat = data;
     heartbeat->err = err;
     if (err == 0)
-        TG_CHECK(msg_heartbeat_reply_decode(head, &heartbeat->reply) == 0);
+        TG_CHECK(msg_heartbeat_reply_decode(header, &heartbeat->reply) == 0);
     sim_net_send(heartbeat->setup->net, (int)heartbeat->coordinator,
-                 sim_node(heartbeat->participant), on_heartbeat_answer, heartbeat, heartbeat_drop);
+                 sim_node(heartbeat->participant), on_heartbeat_response, heartbeat,
+                 heartbeat_drop);
 }
 
 static void on_heartbeat(void *data)
@@ -79,7 +80,7 @@ static void on_heartbeat(void *data)
     else
         sim_coordinator_call(coordinator, MSG_HEARTBEAT,
                              slice_of(heartbeat->message.data, heartbeat->message.len),
-                             on_heartbeat_answered, heartbeat);
+                             on_heartbeat_handled, heartbeat);
 }
 
 static void send_heartbeats(struct sim_participant *participant, void *data)
@@ -90,14 +91,14 @@ static void send_heartbeats(struct sim_participant *participant, void *data)
         return;
     sim_participant_fill_heartbeat(participant, &message);
     for (unsigned k = 0; k < SIM_COORDINATORS; k++) {
-        if (!setup->net->present[k])
+        if (!setup->net->coordinator_present[k])
             continue;
         struct sim_heartbeat *heartbeat = calloc(1, sizeof *heartbeat);
         TG_CHECK(heartbeat != NULL);
         heartbeat->setup = setup;
         heartbeat->participant = participant->node - 1;
         heartbeat->coordinator = k;
-        heartbeat->life = participant->process.life;
+        heartbeat->incarnation = participant->process.incarnation;
         msg_heartbeat_encode(&message, &heartbeat->message);
         sim_net_send(setup->net, sim_node(participant->node - 1), (int)k, on_heartbeat, heartbeat,
                      heartbeat_drop);
@@ -105,22 +106,22 @@ static void send_heartbeats(struct sim_participant *participant, void *data)
     msg_heartbeat_close(&message);
 }
 
-struct sim_pulse {
+struct heartbeat_timer {
     struct sim_setup *setup;
     unsigned participant;
-    uint64_t life;
+    uint64_t incarnation;
 };
 
-static void on_pulse(void *data)
+static void on_heartbeat_timer(void *data)
 {
-    struct sim_pulse *pulse = data;
-    struct sim_participant *participant = &pulse->setup->participants[pulse->participant];
-    if (!participant->up || participant->process.life != pulse->life) {
-        free(pulse);
+    struct heartbeat_timer *timer = data;
+    struct sim_participant *participant = &timer->setup->participants[timer->participant];
+    if (!participant->up || participant->process.incarnation != timer->incarnation) {
+        free(timer);
         return;
     }
-    sim_participant_do(participant, send_heartbeats, pulse->setup);
-    sim_world_after(&pulse->setup->net->world, HEARTBEAT_US, on_pulse, pulse, free);
+    sim_participant_spawn(participant, send_heartbeats, timer->setup);
+    sim_world_after(&timer->setup->net->world, HEARTBEAT_US, on_heartbeat_timer, timer, free);
 }
 
 /* ---- registration ---- */
@@ -128,55 +129,55 @@ static void on_pulse(void *data)
 struct sim_registration {
     struct sim_setup *setup;
     unsigned participant;
-    uint64_t life;
+    uint64_t incarnation;
     struct msg_register_reply reply;
 };
 
-static void register_soon(struct sim_setup *setup, unsigned i);
+static void schedule_registration(struct sim_setup *setup, unsigned i);
 
-static void take_registration(struct sim_participant *participant, void *data)
+static void apply_registration(struct sim_participant *participant, void *data)
 {
     struct sim_registration registration = *(struct sim_registration *)data;
     struct sim_setup *setup = registration.setup;
     free(data);
     if (!sim_participant_accept(participant, &registration.reply)) {
-        register_soon(setup, registration.participant);
+        schedule_registration(setup, registration.participant);
         return;
     }
     sim_world_trace(&setup->net->world, "joined participant=%u epoch=%lu", participant->node,
                     (unsigned long)participant->epoch);
-    struct sim_pulse *pulse = malloc(sizeof *pulse);
-    TG_CHECK(pulse != NULL);
-    *pulse = (struct sim_pulse){setup, registration.participant, registration.life};
-    sim_world_after(&setup->net->world, 1000, on_pulse, pulse, free);
+    struct heartbeat_timer *timer = malloc(sizeof *timer);
+    TG_CHECK(timer != NULL);
+    *timer = (struct heartbeat_timer){setup, registration.participant, registration.incarnation};
+    sim_world_after(&setup->net->world, 1000, on_heartbeat_timer, timer, free);
 }
 
-static bool registration_is_over(const struct sim_registration *registration)
+static bool registration_is_stale(const struct sim_registration *registration)
 {
     const struct sim_participant *participant =
         &registration->setup->participants[registration->participant];
-    return !participant->up || participant->process.life != registration->life ||
+    return !participant->up || participant->process.incarnation != registration->incarnation ||
            participant->epoch != 0;
 }
 
-static void on_registered(void *data, int err, struct slice head)
+static void on_registered(void *data, int err, struct slice header)
 {
     struct sim_registration *registration = data;
     struct sim_setup *setup = registration->setup;
     unsigned i = registration->participant;
-    if (registration_is_over(registration)) {
+    if (registration_is_stale(registration)) {
         free(registration);
         return;
     }
     if (err == TG_FENCED)
-        sim_net_fail(setup->net, "participant %u is fenced although there is only one", i + 1);
+        sim_net_fail(setup->net, "participant %u was fenced although it has no duplicate", i + 1);
     if (err != 0) {
         free(registration);
-        register_soon(setup, i);
+        schedule_registration(setup, i);
         return;
     }
-    TG_CHECK(msg_register_reply_decode(head, &registration->reply) == 0);
-    sim_participant_do(&setup->participants[i], take_registration, registration);
+    TG_CHECK(msg_register_reply_decode(header, &registration->reply) == 0);
+    sim_participant_spawn(&setup->participants[i], apply_registration, registration);
 }
 
 static void on_register(void *data)
@@ -184,30 +185,30 @@ static void on_register(void *data)
     struct sim_registration *registration = data;
     struct sim_setup *setup = registration->setup;
     struct msg_register message;
-    struct buf head = BUF_INIT;
-    if (registration_is_over(registration)) {
+    struct buf header = BUF_INIT;
+    if (registration_is_stale(registration)) {
         free(registration);
         return;
     }
     sim_participant_fill_register(&setup->participants[registration->participant], &message);
-    msg_register_encode(&message, &head);
+    msg_register_encode(&message, &header);
     sim_call_start(setup->net, setup->coordinators, sim_node(registration->participant),
-                   MSG_REGISTER, &head, on_registered, registration);
+                   MSG_REGISTER, &header, on_registered, registration);
 }
 
-static void register_soon(struct sim_setup *setup, unsigned i)
+static void schedule_registration(struct sim_setup *setup, unsigned i)
 {
     struct sim_registration *registration = calloc(1, sizeof *registration);
     TG_CHECK(registration != NULL);
     registration->setup = setup;
     registration->participant = i;
-    registration->life = setup->participants[i].process.life;
+    registration->incarnation = setup->participants[i].process.incarnation;
     sim_world_after(&setup->net->world, REGISTER_US, on_register, registration, free);
 }
 
 static void on_opened(void *data, unsigned i)
 {
-    register_soon(data, i);
+    schedule_registration(data, i);
 }
 
 void sim_setup_init(struct sim_setup *setup, struct sim_net *net,
@@ -225,16 +226,16 @@ void sim_setup_init(struct sim_setup *setup, struct sim_net *net,
 
 /* ---- tables ---- */
 
-/* Takes the message's text over. */
-static void ask(struct sim_net *net, struct sim_coordinator **coordinators,
-                struct msg_query *message, sim_call_done *done, void *data)
+/* Takes ownership of the message's text. */
+static void send_query(struct sim_net *net, struct sim_coordinator **coordinators,
+                       struct msg_query *message, sim_call_done *done, void *data)
 {
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
     snprintf(message->db, sizeof message->db, "db");
     snprintf(message->user, sizeof message->user, "root");
-    msg_query_encode(message, &head);
+    msg_query_encode(message, &header);
     msg_query_close(message);
-    sim_call_start(net, coordinators, SIM_CLIENT, MSG_QUERY, &head, done, data);
+    sim_call_start(net, coordinators, SIM_CLIENT, MSG_QUERY, &header, done, data);
 }
 
 void sim_setup_statement(struct sim_net *net, struct sim_coordinator **coordinators,
@@ -242,7 +243,7 @@ void sim_setup_statement(struct sim_net *net, struct sim_coordinator **coordinat
 {
     struct msg_query message = {.kind = QUERY_STATEMENT, .text = *text};
     buf_init(text);
-    ask(net, coordinators, &message, done, data);
+    send_query(net, coordinators, &message, done, data);
 }
 
 void sim_setup_declare_lost(struct sim_net *net, struct sim_coordinator **coordinators,
@@ -260,7 +261,7 @@ void sim_setup_load_state(struct sim_net *net, struct sim_coordinator **coordina
 {
     struct msg_query message = {.kind = QUERY_LOAD_STATE, .text = BUF_INIT};
     snprintf(message.label, sizeof message.label, "%s", label);
-    ask(net, coordinators, &message, done, data);
+    send_query(net, coordinators, &message, done, data);
 }
 
 void sim_setup_create_text(const struct sim_net *net, unsigned number, struct buf *text)
@@ -273,15 +274,15 @@ void sim_setup_create_text(const struct sim_net *net, unsigned number, struct bu
                number, SIM_BUCKETS, single ? 1 : 3, all ? ", \"write_quorum\" = \"all\"" : "");
 }
 
-static void on_statement(void *data, int err, struct slice head)
+static void on_statement(void *data, int err, struct slice header)
 {
     struct sim_setup *setup = data;
-    (void)head;
+    (void)header;
     setup->done = true;
     setup->err = err;
 }
 
-static bool sim_setup_do(struct sim_setup *setup, struct buf *text)
+static bool run_statement(struct sim_setup *setup, struct buf *text)
 {
     uint64_t until = setup->net->world.now_us + SETUP_US_MAX;
     while (setup->net->world.now_us < until) {
@@ -302,20 +303,20 @@ bool sim_setup_prepare(struct sim_setup *setup)
 {
     struct buf text = BUF_INIT;
     uint64_t until = setup->net->world.now_us + SETUP_US_MAX;
-    for (unsigned i = 0; i < SIM_STARTERS; i++)
+    for (unsigned i = 0; i < SIM_INITIAL_PARTICIPANTS; i++)
         sim_participant_start(&setup->participants[i]);
-    for (unsigned i = 0; i < SIM_STARTERS; i++)
+    for (unsigned i = 0; i < SIM_INITIAL_PARTICIPANTS; i++)
         while (setup->participants[i].epoch == 0) {
             if (setup->net->world.now_us >= until)
                 return false;
             sim_world_run(&setup->net->world, SETUP_STEP_US);
         }
     buf_append_str(&text, "CREATE DATABASE IF NOT EXISTS db");
-    if (!sim_setup_do(setup, &text))
+    if (!run_statement(setup, &text))
         return false;
     for (unsigned table = 0; table < SIM_TABLES; table++) {
         sim_setup_create_text(setup->net, table, &text);
-        if (!sim_setup_do(setup, &text))
+        if (!run_statement(setup, &text))
             return false;
     }
     return true;

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What happens around the loads of a simulated cluster: participants register and send heartbeats,
- * somebody creates the tables. */
+/* Control traffic of a simulated cluster: registration, heartbeats, DDL and admin commands. */
 #ifndef TG_TESTS_SIM_SIM_SETUP_H
 #define TG_TESTS_SIM_SIM_SETUP_H
 
@@ -15,24 +14,24 @@ struct sim_setup {
     struct sim_net *net;
     struct sim_coordinator **coordinators;
     struct sim_participant *participants;
-    bool done; /* the call under way has ended */
+    bool done; /* the current statement has completed */
     int err;
 };
 
-/* From now on participants that open register and send heartbeats. */
+/* Makes participants register and send heartbeats whenever they start. */
 void sim_setup_init(struct sim_setup *setup, struct sim_net *net,
                     struct sim_coordinator **coordinators, struct sim_participant *participants);
 /* Starts the participants and runs the world until they are registered and the tables exist. */
 bool sim_setup_prepare(struct sim_setup *setup);
-/* The statement that makes table `number`. */
+/* Appends the CREATE TABLE statement for table `number`. */
 void sim_setup_create_text(const struct sim_net *net, unsigned number, struct buf *text);
-/* Sends a statement to whoever leads. */
+/* Sends a statement to the leader. Takes ownership of `text`. */
 void sim_setup_statement(struct sim_net *net, struct sim_coordinator **coordinators,
                          struct buf *text, sim_call_done *done, void *data);
 /* `tidegate declare-lost db t<number>`. */
 void sim_setup_declare_lost(struct sim_net *net, struct sim_coordinator **coordinators,
                             unsigned number, bool force, sim_call_done *done, void *data);
-/* `get_load_state` of a label; the answer is a msg_query_reply. */
+/* Queries a label's state. The response is a msg_query_reply. */
 void sim_setup_load_state(struct sim_net *net, struct sim_coordinator **coordinators,
                           const char *label, sim_call_done *done, void *data);
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A cluster on fake time: no acknowledged commit lost, no aborted row visible, all tablets and
- * tables of a transaction together, versions contiguous, coordinators equal. SEEDS=1-1000 runs
- * more; SIM_TRACE=1 prints what happens. */
+/* Cluster simulation: acknowledged commits are durable, aborted rows stay invisible, transactions
+ * are atomic, versions are contiguous and coordinators agree. SEEDS=1-1000 runs more seeds;
+ * SIM_TRACE=1 prints the trace. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -17,7 +17,7 @@
 
 enum { SEEDS_DEFAULT = 10, SPAN_US = 60 * 1000 * 1000, OPERATIONS = 200 };
 
-static void test_a_quiet_cluster_commits_everything_that_is_asked(void **state)
+static void test_without_faults(void **state)
 {
     (void)state;
     struct cluster_sim_options options = {.seed = 1, .span_us = SPAN_US, .operations = OPERATIONS};
@@ -30,14 +30,14 @@ static void test_a_quiet_cluster_commits_everything_that_is_asked(void **state)
     assert_int_equal(result.leaders, 1);
 }
 
-static void test_nothing_acknowledged_is_lost_in_trouble(void **state)
+static void test_with_faults(void **state)
 {
     (void)state;
     struct sim_seeds seeds = sim_seeds_of(SEEDS_DEFAULT);
     struct cluster_sim_result sum = {0};
     for (uint64_t seed = seeds.first; seed <= seeds.last; seed++) {
         struct cluster_sim_options options = {
-            .seed = seed, .span_us = SPAN_US, .operations = OPERATIONS, .trouble = true};
+            .seed = seed, .span_us = SPAN_US, .operations = OPERATIONS, .inject_faults = true};
         struct cluster_sim_result result;
         cluster_sim_run(&options, &result);
         if (result.failure[0] != '\0')
@@ -57,8 +57,8 @@ static void test_nothing_acknowledged_is_lost_in_trouble(void **state)
         sum.clones += result.clones;
     }
     print_message(
-        "seeds %lu-%lu: %lu loads, told %lu committed %lu aborted %lu nothing, %lu "
-        "visible; %lu leaderships, %lu + %lu crashes, %lu snapshots, %lu installed, %lu "
+        "seeds %lu-%lu: %lu loads, %lu committed, %lu aborted, %lu unknown, %lu "
+        "visible; %lu elections, %lu + %lu crashes, %lu snapshots, %lu installed, %lu "
         "reads, %lu refused, %lu clones\n",
         (unsigned long)seeds.first, (unsigned long)seeds.last, (unsigned long)sum.loads,
         (unsigned long)sum.committed, (unsigned long)sum.aborted, (unsigned long)sum.unknown,
@@ -70,11 +70,11 @@ static void test_nothing_acknowledged_is_lost_in_trouble(void **state)
     assert_true(sum.leaders > seeds.last - seeds.first + 1);
 }
 
-static void test_the_same_seed_gives_the_same_run(void **state)
+static void test_deterministic(void **state)
 {
     (void)state;
     struct cluster_sim_options options = {
-        .seed = 5, .span_us = SPAN_US, .operations = 60, .trouble = true};
+        .seed = 5, .span_us = SPAN_US, .operations = 60, .inject_faults = true};
     struct cluster_sim_result first, second, other;
     cluster_sim_run(&options, &first);
     cluster_sim_run(&options, &second);
@@ -84,8 +84,8 @@ static void test_the_same_seed_gives_the_same_run(void **state)
     assert_true(first.trace != other.trace);
 }
 
-/* The n-th seed that can show it: damage that nobody reads is left to the scrubber in one of four
- * (cluster_sim.c), last copies are lost in two of sixteen (sim_net.h). */
+/* The n-th seed that can expose the mutant. One seed in four relies on the scrubber
+ * (cluster_sim.c), and two in sixteen inject data loss (sim_net.c). */
 static uint64_t seed_for(unsigned mutant, unsigned n)
 {
     if (mutant == MUTANT_NEVER_SCRUBS)
@@ -93,9 +93,8 @@ static uint64_t seed_for(unsigned mutant, unsigned n)
     return mutant < MUTANT_DECLARES_ALL ? n + 1 : n / 2 * 16 + (n % 2 == 0 ? 10 : 14);
 }
 
-/* A check that finds nothing proves nothing: each planted fault must be found within a few seeds.
- * FAULT=15 tries only that one. */
-static void test_planted_faults_are_found(void **state)
+/* Tests the checker: each mutant must be detected within 30 seeds. FAULT=15 runs only mutant 15. */
+static void test_mutants_detected(void **state)
 {
     (void)state;
     const char *only = getenv("FAULT");
@@ -108,28 +107,28 @@ static void test_planted_faults_are_found(void **state)
             struct cluster_sim_options options = {.seed = seed,
                                                   .span_us = SPAN_US,
                                                   .operations = OPERATIONS,
-                                                  .trouble = true,
+                                                  .inject_faults = true,
                                                   .mutant = mutant};
             struct cluster_sim_result result;
             cluster_sim_run(&options, &result);
-            /* Coordinators whose group hangs are no consequence of what is planted. */
+            /* A stuck membership change is unrelated to the mutant and does not count. */
             found = result.failure[0] != '\0' && strstr(result.failure, "; coordinator ") == NULL;
             if (found)
-                print_message("fault %u, seed %lu: %s\n", mutant, (unsigned long)seed,
+                print_message("mutant %u, seed %lu: %s\n", mutant, (unsigned long)seed,
                               result.failure);
         }
         if (!found)
-            fail_msg("fault %u was not found", mutant);
+            fail_msg("mutant %u was not detected", mutant);
     }
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_quiet_cluster_commits_everything_that_is_asked),
-        cmocka_unit_test(test_nothing_acknowledged_is_lost_in_trouble),
-        cmocka_unit_test(test_the_same_seed_gives_the_same_run),
-        cmocka_unit_test(test_planted_faults_are_found),
+        cmocka_unit_test(test_without_faults),
+        cmocka_unit_test(test_with_faults),
+        cmocka_unit_test(test_deterministic),
+        cmocka_unit_test(test_mutants_detected),
     };
     sim_log_init();
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The simulated disk below the real store: what the store says is durable survives every crash, and
- * a disk that lies is found out. The store's own threads run, on fibers. */
+/* Crash tests of the real store on a simulated disk: acknowledged writes survive, and a disk that
+ * ignores syncs is detected. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -21,7 +21,13 @@
 #include "tests/sim/sim_scratch.h"
 #include "tests/sim/sim_seeds.h"
 
-enum { LIVES = 24, LIFE_US = 60 * 1000, TABLETS = 3, ROWSETS_MAX = 4096, MAP_BYTES = 64 << 20 };
+enum {
+    RESTARTS = 24,
+    UPTIME_US_MAX = 60 * 1000,
+    TABLETS = 3,
+    ROWSETS_MAX = 4096,
+    MAP_BYTES = 64 << 20
+};
 
 struct rig {
     struct sim_world world;
@@ -31,7 +37,7 @@ struct rig {
     uint64_t next; /* rowset */
     bool acknowledged[ROWSETS_MAX];
     uint64_t acknowledged_count, lost, exits, opened;
-    bool may_not_open;
+    bool open_may_fail;
     bool found;
 };
 
@@ -82,14 +88,14 @@ static int put_rowset(struct rig *rig, uint64_t rowset)
 static void check_rowsets(struct rig *rig)
 {
     for (uint64_t rowset = 1; rowset < rig->next; rowset++) {
-        enum rowset_presence here;
+        enum rowset_presence presence;
         struct digest digest;
-        TG_CHECK(rowset_store_find(rig->store, rowset, 1 + rowset % TABLETS, rowset, &here,
+        TG_CHECK(rowset_store_find(rig->store, rowset, 1 + rowset % TABLETS, rowset, &presence,
                                    &digest) == 0);
-        if (rig->acknowledged[rowset] && here != ROWSET_SEALED)
+        if (rig->acknowledged[rowset] && presence != ROWSET_SEALED)
             rig->lost++;
-        /* From now on it would be said to be here: no further write is needed for that. */
-        rig->acknowledged[rowset] = here == ROWSET_SEALED;
+        /* A rowset found after a restart would be acknowledged without another write. */
+        rig->acknowledged[rowset] = presence == ROWSET_SEALED;
     }
 }
 
@@ -106,7 +112,7 @@ static void *put_rowsets(void *data)
     }
 }
 
-static void *live(void *data)
+static void *process_main(void *data)
 {
     struct rig *rig = data;
     struct store_options options;
@@ -116,8 +122,8 @@ static void *live(void *data)
     options.blocks_map_bytes = MAP_BYTES;
     int err = store_open(sim_disk_root(rig->disk), &options, &rig->store, &msg);
     if (err != 0) {
-        if (!rig->may_not_open)
-            fail_msg("the store does not open again: %s", msg.text);
+        if (!rig->open_may_fail)
+            fail_msg("could not reopen the store: %s", msg.text);
         rig->lost++;
         return NULL;
     }
@@ -136,68 +142,68 @@ static void on_exit_(void *data, int code)
     sim_disk_crash(rig->disk, SIM_LOSS_PAGES);
 }
 
-static uint64_t run_lives(uint64_t seed, bool lying, bool faults, struct rig *rig)
+static uint64_t run_crash_loop(uint64_t seed, bool ignore_sync, bool faults, struct rig *rig)
 {
     char root[SIM_SCRATCH_BYTES];
     memset(rig, 0, sizeof *rig);
     rig->next = 1;
-    rig->may_not_open = lying;
+    rig->open_may_fail = ignore_sync;
     sim_world_init(&rig->world, seed);
     sim_scratch_make(root);
     rig->disk = sim_disk_open(&rig->world, 0, root);
     sim_disk_set_speed(rig->disk, 50, 2000);
-    sim_disk_set_lying(rig->disk, lying);
+    sim_disk_set_ignore_sync(rig->disk, ignore_sync);
     fiber_process_init(&rig->process, &rig->world, 0);
     rig->process.on_exit = on_exit_;
     rig->process.data = rig;
-    for (int i = 0; i < LIVES && rig->lost == 0; i++) {
+    for (int i = 0; i < RESTARTS && rig->lost == 0; i++) {
         fiber_process_start(&rig->process);
-        fiber_spawn(&rig->process, true, live, rig);
+        fiber_spawn(&rig->process, true, process_main, rig);
         sim_world_run(&rig->world, 20 * 1000);
         if (faults)
             sim_disk_set_fault(
                 rig->disk, (enum sim_disk_fault)sim_world_between(&rig->world, 1, SIM_FAULTS - 1),
                 (unsigned)sim_world_below(&rig->world, 40));
-        sim_world_run(&rig->world, sim_world_between(&rig->world, 1, LIFE_US));
+        sim_world_run(&rig->world, sim_world_between(&rig->world, 1, UPTIME_US_MAX));
         if (!rig->process.alive)
             continue;
         fiber_process_kill(&rig->process);
         sim_disk_crash(rig->disk,
-                       lying ? SIM_LOSS_ALL
-                             : (enum sim_disk_loss)sim_world_below(&rig->world, SIM_LOSSES));
+                       ignore_sync ? SIM_LOSS_ALL
+                                   : (enum sim_disk_loss)sim_world_below(&rig->world, SIM_LOSSES));
     }
     sim_world_trace(&rig->world, "end rowsets=%lu acknowledged=%lu", rig->next,
                     rig->acknowledged_count);
     uint64_t trace = rig->world.trace;
-    fiber_forget_all();
+    fiber_kill_all();
     sim_world_close(&rig->world);
     sim_disk_close(rig->disk);
     return trace;
 }
 
-static void test_what_the_store_acknowledged_survives_crashes(void **state)
+static void test_acknowledged_writes_survive_crashes(void **state)
 {
     (void)state;
     struct rig rig;
     uint64_t acknowledged = 0;
     for (uint64_t seed = 1; seed <= 4; seed++) {
-        run_lives(seed, false, false, &rig);
+        run_crash_loop(seed, false, false, &rig);
         if (rig.lost > 0)
             fail_msg("seed %lu: %lu acknowledged rowsets are lost", seed, rig.lost);
         assert_int_equal(rig.exits, 0);
-        assert_int_equal(rig.opened, LIVES);
+        assert_int_equal(rig.opened, RESTARTS);
         acknowledged += rig.acknowledged_count;
     }
     assert_true(acknowledged > 100);
 }
 
-static void test_an_io_error_ends_the_process_and_loses_nothing(void **state)
+static void test_io_error_exits_without_data_loss(void **state)
 {
     (void)state;
     struct rig rig;
     uint64_t exits = 0;
     for (uint64_t seed = 1; seed <= 4; seed++) {
-        run_lives(seed, false, true, &rig);
+        run_crash_loop(seed, false, true, &rig);
         if (rig.lost > 0)
             fail_msg("seed %lu: %lu acknowledged rowsets are lost", seed, rig.lost);
         exits += rig.exits;
@@ -205,19 +211,19 @@ static void test_an_io_error_ends_the_process_and_loses_nothing(void **state)
     assert_true(exits > 5);
 }
 
-static void *look_once(void *data)
+static void *probe_main(void *data)
 {
     struct rig *rig = data;
     struct store_options options;
     struct tg_errmsg msg;
-    enum rowset_presence here;
+    enum rowset_presence presence;
     struct digest digest;
     store_options_init(&options);
     options.meta_map_bytes = MAP_BYTES;
     options.blocks_map_bytes = MAP_BYTES;
     TG_CHECK(store_open(sim_disk_root(rig->disk), &options, &rig->store, &msg) == 0);
-    TG_CHECK(rowset_store_find(rig->store, 1, 1 + 1 % TABLETS, 1, &here, &digest) == 0);
-    rig->found = here == ROWSET_SEALED;
+    TG_CHECK(rowset_store_find(rig->store, 1, 1 + 1 % TABLETS, 1, &presence, &digest) == 0);
+    rig->found = presence == ROWSET_SEALED;
     rig->opened++;
     if (rig->next == 1) {
         rig->next++;
@@ -227,10 +233,10 @@ static void *look_once(void *data)
     return NULL;
 }
 
-static void look_after(struct rig *rig, uint64_t us, enum sim_disk_loss loss)
+static void probe_then_crash(struct rig *rig, uint64_t us, enum sim_disk_loss loss)
 {
     fiber_process_start(&rig->process);
-    fiber_spawn(&rig->process, true, look_once, rig);
+    fiber_spawn(&rig->process, true, probe_main, rig);
     uint64_t opened = rig->opened;
     while (rig->opened == opened)
         sim_world_run(&rig->world, 10);
@@ -239,9 +245,9 @@ static void look_after(struct rig *rig, uint64_t us, enum sim_disk_loss loss)
     sim_disk_crash(rig->disk, loss);
 }
 
-/* A process that is killed between a write and its sync leaves the write with the system. The next
- * one finds it, and says so to others: then it must be on the disk. */
-static void test_what_a_restart_finds_survives_a_power_cut(void **state)
+/* A kill between a write and its sync leaves the data in the page cache. The restarted process
+ * reports that data as stored, so it must sync it first. */
+static void test_recovered_writes_survive_power_loss(void **state)
 {
     (void)state;
     struct rig *rig = calloc(1, sizeof *rig);
@@ -257,17 +263,17 @@ static void test_what_a_restart_finds_survives_a_power_cut(void **state)
         rig->disk = sim_disk_open(&rig->world, 0, root);
         sim_disk_set_speed(rig->disk, 500, 1000);
         fiber_process_init(&rig->process, &rig->world, 0);
-        look_after(rig, us, SIM_LOSS_NONE);
+        probe_then_crash(rig, us, SIM_LOSS_NONE);
         bool acknowledged = rig->acknowledged_count > 0;
-        look_after(rig, 0, SIM_LOSS_ALL);
+        probe_then_crash(rig, 0, SIM_LOSS_ALL);
         bool before = rig->found;
-        look_after(rig, 0, SIM_LOSS_NONE);
+        probe_then_crash(rig, 0, SIM_LOSS_NONE);
         if (before && !rig->found)
-            fail_msg("killed %lu us after the open, a rowset was found and is lost", us);
+            fail_msg("killed %lu us after opening: a recovered rowset was lost", us);
         assert_true(!acknowledged || rig->found);
         found += before;
         early += before && !acknowledged;
-        fiber_forget_all();
+        fiber_kill_all();
         sim_world_close(&rig->world);
         sim_disk_close(rig->disk);
     }
@@ -275,31 +281,31 @@ static void test_what_a_restart_finds_survives_a_power_cut(void **state)
     assert_true(found > 10 && early > 0);
 }
 
-static void test_a_disk_that_lies_is_found_out(void **state)
+static void test_ignored_sync_detected(void **state)
 {
     (void)state;
     struct rig rig;
-    run_lives(1, true, false, &rig);
+    run_crash_loop(1, true, false, &rig);
     assert_true(rig.lost > 0);
 }
 
-static void test_the_same_seed_gives_the_same_lives(void **state)
+static void test_deterministic(void **state)
 {
     (void)state;
     struct rig rig;
-    uint64_t first = run_lives(3, false, true, &rig);
-    assert_true(run_lives(3, false, true, &rig) == first);
-    assert_true(run_lives(4, false, true, &rig) != first);
+    uint64_t first = run_crash_loop(3, false, true, &rig);
+    assert_true(run_crash_loop(3, false, true, &rig) == first);
+    assert_true(run_crash_loop(4, false, true, &rig) != first);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_what_the_store_acknowledged_survives_crashes),
-        cmocka_unit_test(test_an_io_error_ends_the_process_and_loses_nothing),
-        cmocka_unit_test(test_what_a_restart_finds_survives_a_power_cut),
-        cmocka_unit_test(test_a_disk_that_lies_is_found_out),
-        cmocka_unit_test(test_the_same_seed_gives_the_same_lives),
+        cmocka_unit_test(test_acknowledged_writes_survive_crashes),
+        cmocka_unit_test(test_io_error_exits_without_data_loss),
+        cmocka_unit_test(test_recovered_writes_survive_power_loss),
+        cmocka_unit_test(test_ignored_sync_detected),
+        cmocka_unit_test(test_deterministic),
     };
     fiber_pthread_use();
     sim_disk_calls_use();

@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Many seeds of the simulated cluster: SEEDS=1000 or SEEDS=501-700 (default: 60, as in continuous
- * integration), OPERATIONS of clients in each (default: 200). Says what it did; ends with 1 if a
- * seed broke a promise, and names it: SEEDS=n-n runs it again, SIM_TRACE=1 prints what happens.
+/* Runs the cluster simulation for many seeds and prints statistics. SEEDS=1000 or SEEDS=501-700
+ * selects them (default 60); OPERATIONS sets the client operations per seed (default 200). Exits
+ * with 1 on a violation; replay it with SEEDS=n-n SIM_TRACE=1.
  *
- * A process of its own runs a few seeds after one another, so that a seed that ends its process, or
- * never ends, is found as well. */
+ * Seeds run in batches in a child process, so that crashes and hangs are reported too. */
 #include <poll.h>
 #include <signal.h>
 #include <stdint.h>
@@ -49,7 +48,7 @@ _Noreturn static void run_batch(uint64_t first, uint64_t last, int out)
 {
     for (uint64_t seed = first; seed <= last; seed++) {
         struct cluster_sim_options options = {
-            .seed = seed, .span_us = SPAN_US, .operations = operations(), .trouble = true};
+            .seed = seed, .span_us = SPAN_US, .operations = operations(), .inject_faults = true};
         struct report report = {.seed = seed};
         cluster_sim_run(&options, &report.result);
         TG_CHECK(write(out, &report, sizeof report) == (ssize_t)sizeof report);
@@ -69,7 +68,7 @@ static void add(struct sum *sum, const struct report *report)
     all->aborted += one->aborted;
     all->unknown += one->unknown;
     all->refused += one->refused;
-    all->left += one->left;
+    all->abandoned += one->abandoned;
     all->visible += one->visible;
     all->leaders += one->leaders;
     all->crashes += one->crashes;
@@ -78,9 +77,9 @@ static void add(struct sum *sum, const struct report *report)
     all->partitions += one->partitions;
     all->clock_jumps += one->clock_jumps;
     all->disk_faults += one->disk_faults;
-    all->fulls += one->fulls;
-    all->rotten += one->rotten;
-    all->rotten_records += one->rotten_records;
+    all->disks_full += one->disks_full;
+    all->corruptions += one->corruptions;
+    all->corrupt_records += one->corrupt_records;
     all->wipes += one->wipes;
     all->snapshots += one->snapshots;
     all->installs += one->installs;
@@ -101,9 +100,9 @@ static void add(struct sum *sum, const struct report *report)
     all->moves += one->moves;
     all->lost_sectors += one->lost_sectors;
     all->syncs += one->syncs;
-    all->disasters += one->disasters;
+    all->data_losses += one->data_losses;
     all->declared += one->declared;
-    all->not_lost += one->not_lost;
+    all->declare_refused += one->declare_refused;
     all->lost_versions += one->lost_versions;
     if (one->failure[0] == '\0')
         return;
@@ -113,17 +112,17 @@ static void add(struct sum *sum, const struct report *report)
     fflush(stdout);
 }
 
-static void add_lost(struct sum *sum, uint64_t seed, int status)
+static void add_crash(struct sum *sum, uint64_t seed, int status)
 {
     struct report report = {.seed = seed};
-    snprintf(report.result.failure, sizeof report.result.failure, "the process ended with %s %d",
+    snprintf(report.result.failure, sizeof report.result.failure, "the process exited with %s %d",
              WIFSIGNALED(status) ? "signal" : "code",
              WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status));
     add(sum, &report);
 }
 
-/* Returns the seed to go on with. */
-static uint64_t run_some(struct sum *sum, uint64_t first, uint64_t last)
+/* Returns the next seed to run. */
+static uint64_t fork_batch(struct sum *sum, uint64_t first, uint64_t last)
 {
     int ends[2];
     TG_CHECK(pipe(ends) == 0);
@@ -149,7 +148,7 @@ static uint64_t run_some(struct sum *sum, uint64_t first, uint64_t last)
     TG_CHECK(waitpid(child, &status, 0) == child);
     sim_scratch_clear_of(child);
     if (next <= last || status != 0) {
-        add_lost(sum, next <= last ? next : last, status);
+        add_crash(sum, next <= last ? next : last, status);
         next++;
     }
     return next;
@@ -167,32 +166,30 @@ static void print_sum(const struct sum *sum, double seconds)
     const struct cluster_sim_result *all = &sum->all;
     printf("seeds %lu in %.1f s: %.0f a minute, %lu operations, %lu events\n", sum->seeds, seconds,
            (double)sum->seeds * 60 / seconds, all->operations, all->events);
-    printf("trouble: %lu partitions, %lu coordinator crashes, %lu participant crashes (%lu by "
-           "itself), %lu disk faults, %lu disks full, %lu clock jumps, %lu sectors lost, %lu "
-           "rotten contents, %lu rotten records\n",
-           all->partitions, all->crashes, all->restarts, all->exits, all->disk_faults, all->fulls,
-           all->clock_jumps, all->lost_sectors, all->rotten, all->rotten_records);
-    printf("work: %lu loads (told: %lu committed, %lu aborted, %lu refused, %lu nothing; %lu left "
-           "alone), %lu visible, %lu "
-           "reads (%lu as of a time, %lu of changes; %lu refused), %lu states of labels, %lu "
-           "statements\n",
-           all->loads, all->committed, all->aborted, all->refused, all->unknown, all->left,
+    printf("faults: %lu partitions, %lu coordinator crashes, %lu participant crashes (%lu "
+           "exits), %lu disk faults, %lu disks full, %lu clock jumps, %lu sectors lost, %lu "
+           "corrupt rowsets, %lu corrupt records\n",
+           all->partitions, all->crashes, all->restarts, all->exits, all->disk_faults,
+           all->disks_full, all->clock_jumps, all->lost_sectors, all->corruptions,
+           all->corrupt_records);
+    printf("workload: %lu loads (%lu committed, %lu aborted, %lu refused, %lu unknown, %lu "
+           "abandoned), %lu visible, %lu reads (%lu as-of, %lu change feed; %lu refused), "
+           "%lu label queries, %lu statements\n",
+           all->loads, all->committed, all->aborted, all->refused, all->unknown, all->abandoned,
            all->visible, all->reads, all->as_of, all->pulls, all->refused_reads, all->states,
            all->statements);
-    printf(
-        "inside: %lu leaderships (%lu transfers ordered), %lu coordinators joined, %lu left, %lu "
-        "snapshots (%lu installed), %lu clones, %lu syncs\n",
-        all->leaders, all->transfers, all->joins, all->leaves, all->snapshots, all->installs,
-        all->clones, all->syncs);
-    printf(
-        "participants: %lu added, %lu decommissioned, %lu taken back, %lu dropped, %lu wiped; %lu "
-        "steps of moves\n",
-        all->nodes_added, all->decommissions, all->recommissions, all->nodes_dropped, all->wipes,
-        all->moves);
-    printf(
-        "last copies: lost in %lu seeds, %lu orders to let go of them (%lu refused), %lu versions "
-        "of tablets gone\n",
-        all->disasters, all->declared + all->not_lost, all->not_lost, all->lost_versions);
+    printf("cluster: %lu elections (%lu transfers requested), %lu coordinators joined, %lu left, "
+           "%lu snapshots (%lu installed), %lu clones, %lu syncs\n",
+           all->leaders, all->transfers, all->joins, all->leaves, all->snapshots, all->installs,
+           all->clones, all->syncs);
+    printf("participants: %lu added, %lu decommissioned, %lu recommissioned, %lu dropped, "
+           "%lu wiped; %lu move steps\n",
+           all->nodes_added, all->decommissions, all->recommissions, all->nodes_dropped, all->wipes,
+           all->moves);
+    printf("data loss: %lu seeds, %lu declare-lost commands (%lu refused), "
+           "%lu tablet versions lost\n",
+           all->data_losses, all->declared + all->declare_refused, all->declare_refused,
+           all->lost_versions);
     printf("violations: %lu\n", sum->failed);
 }
 
@@ -203,10 +200,11 @@ int main(void)
     double begun = now_s();
     sim_log_init();
     for (uint64_t seed = seeds.first; seed <= seeds.last;)
-        seed = run_some(&sum, seed, seed + BATCH - 1 < seeds.last ? seed + BATCH - 1 : seeds.last);
+        seed =
+            fork_batch(&sum, seed, seed + BATCH - 1 < seeds.last ? seed + BATCH - 1 : seeds.last);
     print_sum(&sum, now_s() - begun);
     bool worked = sum.all.committed > 0 && sum.all.aborted > 0 && sum.all.reads > 0;
     if (!worked)
-        printf("nothing was done: that proves nothing\n");
+        printf("the run is inconclusive: it had no commits, no aborts or no reads\n");
     return sum.failed > 0 || !worked;
 }

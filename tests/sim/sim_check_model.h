@@ -1,20 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The inside of the checks: what the log has said so far. */
-#ifndef TG_TESTS_SIM_SIM_CHECK_LOG_H
-#define TG_TESTS_SIM_SIM_CHECK_LOG_H
+/* The checker's model, private to sim_check*.c. */
+#ifndef TG_TESTS_SIM_SIM_CHECK_MODEL_H
+#define TG_TESTS_SIM_SIM_CHECK_MODEL_H
 
 #include "tests/sim/sim_check.h"
 
 enum {
     CHECK_INDEXES_MAX = 1 << 16,
     CHECK_VERSIONS_MAX = 1 << 12,
-    CHECK_SPARED_MAX = SIM_TABLES * SIM_BUCKETS * REPLICAS_MAX * 4
+    CHECK_SURVIVORS_MAX = SIM_TABLES * SIM_BUCKETS * REPLICAS_MAX * 4
 };
 
 struct check_version {
     uint64_t time_us;
     txn_id txn;
-    rowset_id rowset; /* 0: it wrote nothing */
+    rowset_id rowset; /* 0 if the version wrote no rows */
     bool truncate;
 };
 
@@ -23,11 +23,11 @@ struct check_table {
     version_t count; /* visible */
     struct check_version *versions;
     tablet_id tablets[SIM_BUCKETS];
-    uint8_t *lost; /* by version: in which of them it was declared lost */
+    uint8_t *lost; /* per version: bitmask of buckets declared lost */
 };
 
-/* What a participant had of a tablet when others lost all. */
-struct check_spared {
+/* A replica that survived the injected data loss. */
+struct check_survivor {
     tablet_id tablet;
     node_id node;
     version_t last;
@@ -46,18 +46,18 @@ struct sim_check {
     uint64_t *hashes; /* by log index, 0: not seen */
     uint32_t table_count;
     struct check_table tables[CHECK_TABLES_MAX];
-    struct sim_floors floors; /* acknowledged or read */
-    struct sim_floors told;   /* acknowledged */
+    struct sim_floors floors;   /* acknowledged or read */
+    struct sim_floors reported; /* acknowledged */
     uint32_t as_of_count, as_of_capacity;
     struct check_as_of *as_of;
-    rowset_id next_rowset; /* of all states seen */
-    /* Copies were lost for good: of rowsets below that. */
-    bool struck;
-    bool forced; /* silent participants may have had more than was said */
+    rowset_id next_rowset; /* maximum over all applied states */
+    /* Data loss was injected. It can affect only rowsets below lost_below. */
+    bool loss_injected;
+    bool forced; /* --force may discard data on unreachable participants */
     rowset_id lost_below;
-    uint32_t spared_count;
-    struct check_spared spared[CHECK_SPARED_MAX];
-    bool ended; /* what was declared lost is nowhere any more */
+    uint32_t survivor_count;
+    struct check_survivor survivors[CHECK_SURVIVORS_MAX];
+    bool ended; /* lost versions must no longer be readable */
 };
 
 struct check_table *sim_check_table(const struct sim_check *check, table_id id);
