@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Bad input gets a clear message and leaves nothing behind. */
+/* Invalid input is rejected with a clear message and has no side effects. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -17,7 +17,7 @@ static struct test_cluster cluster;
 static uint16_t coordinator;
 static uint16_t participant;
 
-static int start(void **state)
+static int setup(void **state)
 {
     (void)state;
     test_cluster_start(&cluster, 1, 1, NULL);
@@ -30,35 +30,35 @@ static int start(void **state)
     return 0;
 }
 
-static int end(void **state)
+static int teardown(void **state)
 {
     (void)state;
     test_cluster_end(&cluster);
     return 0;
 }
 
-static void nothing_is_left(void)
+static void assert_no_side_effects(void)
 {
-    struct test_answer answer;
+    struct test_response response;
     struct test_call call = {.port = coordinator, .target = "/api/cluster"};
 
     assert_int_equal(test_row_count(coordinator, "d", "t", "_scan"), 0);
-    test_http(&call, &answer);
-    assert_non_null(strstr(answer.body, "\"open\":0"));
-    assert_non_null(strstr(answer.body, "\"publishing\":0"));
-    test_answer_close(&answer);
+    test_http(&call, &response);
+    assert_non_null(strstr(response.body, "\"open\":0"));
+    assert_non_null(strstr(response.body, "\"publishing\":0"));
+    test_response_close(&response);
 }
 
-static void refused(const char *headers, const char *body, const char *message)
+static void assert_rejected(const char *headers, const char *body, const char *message)
 {
     struct test_load result;
 
     test_load_text(coordinator, "d", "t", headers, body, &result);
-    test_load_failed(&result, message);
-    nothing_is_left();
+    test_assert_load_failed(&result, message);
+    assert_no_side_effects();
 }
 
-static void loads_with_bad_rows_fail_as_a_whole(void **state)
+static void test_bad_rows_fail_whole_load(void **state)
 {
     static const char bad[] = "[DATA_QUALITY_ERROR]too many filtered rows";
     static const char csv[] = "column_separator: ,\r\n";
@@ -66,39 +66,40 @@ static void loads_with_bad_rows_fail_as_a_whole(void **state)
     static const char json[] = "format: json\r\nread_json_by_line: true\r\n";
 
     (void)state;
-    refused(csv, "1,a,1\n2,b\n", bad);
-    refused(csv, "1,a,1\n2,b,2,c\n", bad);
-    refused(csv, "x,a,1\n", bad);          /* NULL into NOT NULL */
-    refused(strict, "1,a,nothing\n", bad); /* a failed cast */
-    refused(strict, "1,abcdef,1\n", bad);  /* too long */
-    refused(strict, "1,a,12345.6\n", bad); /* too large */
-    refused(csv, "1,\xff\xfe,1\n", bad);   /* not UTF-8 */
-    refused(json, "{\"k\":1}\n{\"k\":\n", bad);
-    refused(json, "{\"z\":1}\n", bad);
-    refused("format: json\r\nstrip_outer_array: true\r\n", "[{\"k\":1},{\"k\":2]", "");
+    assert_rejected(csv, "1,a,1\n2,b\n", bad);
+    assert_rejected(csv, "1,a,1\n2,b,2,c\n", bad);
+    assert_rejected(csv, "x,a,1\n", bad);          /* NULL into NOT NULL */
+    assert_rejected(strict, "1,a,nothing\n", bad); /* a failed cast */
+    assert_rejected(strict, "1,abcdef,1\n", bad);  /* too long */
+    assert_rejected(strict, "1,a,12345.6\n", bad); /* too large */
+    assert_rejected(csv, "1,\xff\xfe,1\n", bad);   /* not UTF-8 */
+    assert_rejected(json, "{\"k\":1}\n{\"k\":\n", bad);
+    assert_rejected(json, "{\"z\":1}\n", bad);
+    assert_rejected("format: json\r\nstrip_outer_array: true\r\n", "[{\"k\":1},{\"k\":2]", "");
 }
 
-static void headers_that_make_no_sense_are_refused_before_anything_begins(void **state)
+static void test_invalid_headers(void **state)
 {
     (void)state;
-    refused("max_filter_ratio: 1.5\r\n", "1\n", "max_filter_ratio");
-    refused("max_filter_ratio: abc\r\n", "1\n", "max_filter_ratio");
-    refused("strict_mode: perhaps\r\n", "1\n", "Invalid strict mode format. Must be bool type");
-    refused("enclose: ab\r\n", "1\n", "enclose must be single-char, actually is ab");
-    refused("escape: ab\r\n", "1\n", "escape must be single-char");
-    refused("column_separator: \\x0\r\n", "1\n", "Hex str");
-    refused("skip_lines: -3\r\n", "1\n", "Invalid 'skip_lines': -3");
-    refused("columns: k, nowhere, k\r\ncolumn_separator: ,\r\n", "1,2,3\n", "");
-    refused("compress_type: zstd\r\n", "1\n", "unknown data format");
-    refused("format: json\r\njsonpaths: nonsense\r\n", "{}\n", "");
-    refused("txn_id: abc\r\ntwo_phase_commit: true\r\n", "1\n", "");
-    refused("compress_type: gz\r\n", "this is not gzip", "");
+    assert_rejected("max_filter_ratio: 1.5\r\n", "1\n", "max_filter_ratio");
+    assert_rejected("max_filter_ratio: abc\r\n", "1\n", "max_filter_ratio");
+    assert_rejected("strict_mode: perhaps\r\n", "1\n",
+                    "Invalid strict mode format. Must be bool type");
+    assert_rejected("enclose: ab\r\n", "1\n", "enclose must be single-char, actually is ab");
+    assert_rejected("escape: ab\r\n", "1\n", "escape must be single-char");
+    assert_rejected("column_separator: \\x0\r\n", "1\n", "Hex str");
+    assert_rejected("skip_lines: -3\r\n", "1\n", "Invalid 'skip_lines': -3");
+    assert_rejected("columns: k, nowhere, k\r\ncolumn_separator: ,\r\n", "1,2,3\n", "");
+    assert_rejected("compress_type: zstd\r\n", "1\n", "unknown data format");
+    assert_rejected("format: json\r\njsonpaths: nonsense\r\n", "{}\n", "");
+    assert_rejected("txn_id: abc\r\ntwo_phase_commit: true\r\n", "1\n", "");
+    assert_rejected("compress_type: gz\r\n", "this is not gzip", "");
 }
 
-static void statements_point_at_what_is_wrong(void **state)
+static void test_invalid_statements(void **state)
 {
     static const struct {
-        const char *statement, *word;
+        const char *statement, *fragment;
     } cases[] = {
         {"CREATE TABEL t (k INT)", "TABEL"},
         {"CREATE TABLE u (k INT", "line 1, column 22"},
@@ -113,25 +114,25 @@ static void statements_point_at_what_is_wrong(void **state)
         {"SELECT 1", "SELECT"},
         {"", ""},
     };
-    char sentence[TEST_TEXT_BYTES];
+    char message[TEST_TEXT_BYTES];
 
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        test_sql_refused(coordinator, "d", cases[i].statement, sentence, sizeof sentence);
-        if (sentence[0] == '\0' || strstr(sentence, cases[i].word) == NULL)
-            fail_msg("%s: the sentence is '%s'", cases[i].statement, sentence);
+        test_sql_fails(coordinator, "d", cases[i].statement, message, sizeof message);
+        if (message[0] == '\0' || strstr(message, cases[i].fragment) == NULL)
+            fail_msg("%s: unexpected error message '%s'", cases[i].statement, message);
     }
-    test_sql_refused(coordinator, "", "CREATE DATABASE d", sentence, sizeof sentence);
-    test_sql_refused(coordinator, "nobody", "SHOW TABLES", sentence, sizeof sentence);
-    assert_non_null(strstr(sentence, "nobody"));
+    test_sql_fails(coordinator, "", "CREATE DATABASE d", message, sizeof message);
+    test_sql_fails(coordinator, "nobody", "SHOW TABLES", message, sizeof message);
+    assert_non_null(strstr(message, "nobody"));
 }
 
-static void reads_that_make_no_sense_are_refused(void **state)
+static void test_invalid_read_parameters(void **state)
 {
     static const struct {
         const char *route;
         int status;
-        const char *word;
+        const char *fragment;
     } cases[] = {
         {"_scan?columns=nowhere", 400, "nowhere"},
         {"_scan?version=x", 400, "version"},
@@ -148,35 +149,35 @@ static void reads_that_make_no_sense_are_refused(void **state)
         {"_get?key=1&key=2&key=3&key=4", 400, "key"},
         {"_changes", 400, "after"},
         {"_changes?token=abc", 400, "token"},
-        {"_scan?versoin=1", 400, "versoin"}, /* not the newest rows */
+        {"_scan?versoin=1", 400, "versoin"}, /* a typo must not return the latest version */
         {"_get?key=1&asof=5", 400, "asof"},
         {"_scan?version=77", 404, ""},
     };
 
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct test_answer answer;
-        char sentence[TEST_TEXT_BYTES];
+        struct test_response response;
+        char message[TEST_TEXT_BYTES];
 
-        test_get(participant, "d", "t", cases[i].route, &answer);
-        test_json(&answer, "data", sentence, sizeof sentence);
-        if (answer.status != cases[i].status || strstr(sentence, cases[i].word) == NULL)
-            fail_msg("%s: %d %s", cases[i].route, answer.status, answer.body);
-        test_answer_close(&answer);
+        test_get(participant, "d", "t", cases[i].route, &response);
+        test_json(&response, "data", message, sizeof message);
+        if (response.status != cases[i].status || strstr(message, cases[i].fragment) == NULL)
+            fail_msg("%s: %d %s", cases[i].route, response.status, response.body);
+        test_response_close(&response);
     }
-    struct test_answer answer;
-    test_get(participant, "d", "nowhere", "_scan", &answer);
-    assert_int_equal(answer.status, 404);
-    test_answer_close(&answer);
+    struct test_response response;
+    test_get(participant, "d", "nowhere", "_scan", &response);
+    assert_int_equal(response.status, 404);
+    test_response_close(&response);
 }
 
-static void queries_that_are_no_json_are_refused(void **state)
+static void test_invalid_query_body(void **state)
 {
     static const char *const bodies[] = {"", "{", "[]", "{\"stmt\":7}", "{\"other\":\"x\"}"};
 
     (void)state;
     for (size_t i = 0; i < sizeof bodies / sizeof bodies[0]; i++) {
-        struct test_answer answer;
+        struct test_response response;
         char code[TEST_WORD_BYTES];
         struct test_call call = {.port = coordinator,
                                  .method = "POST",
@@ -184,26 +185,26 @@ static void queries_that_are_no_json_are_refused(void **state)
                                  .body = bodies[i],
                                  .len = strlen(bodies[i])};
 
-        test_http(&call, &answer);
-        assert_int_equal(answer.status, 200);
-        assert_string_not_equal(test_json(&answer, "code", code, sizeof code), "0");
-        test_answer_close(&answer);
+        test_http(&call, &response);
+        assert_int_equal(response.status, 200);
+        assert_string_not_equal(test_json(&response, "code", code, sizeof code), "0");
+        test_response_close(&response);
     }
 }
 
-/* ---- ports that speak other languages ---- */
+/* ---- RPC and Raft ports ---- */
 
-static void corrupt(uint16_t port, const void *bytes, size_t len)
+static void send_garbage(uint16_t port, const void *bytes, size_t len)
 {
     int fd = test_socket_open(port, false);
 
     test_socket_send(fd, bytes, len);
-    if (!test_socket_ends(fd, 5000))
-        fail_msg("port %u keeps a connection that speaks nonsense", port);
+    if (!test_socket_wait_closed(fd, 5000))
+        fail_msg("port %u did not close a connection that sent garbage", port);
     test_socket_close(fd);
 }
 
-static void corrupt_frames_close_the_connection_and_nothing_else(void **state)
+static void test_corrupt_frames_close_connection(void **state)
 {
     static const char http[] = "GET / HTTP/1.1\r\nHost: x\r\n\r\nGET / HTTP/1.1\r\n\r\n"
                                "0123456789012345678901234567890123456789012345678901234567890123";
@@ -217,35 +218,35 @@ static void corrupt_frames_close_the_connection_and_nothing_else(void **state)
     const uint16_t ports[] = {cluster.coordinators[0].rpc, cluster.participants[0].rpc,
                               cluster.coordinators[0].raft};
     for (size_t i = 0; i < sizeof ports / sizeof ports[0]; i++) {
-        corrupt(ports[i], http, sizeof http - 1);
-        corrupt(ports[i], noise, sizeof noise);
-        corrupt(ports[i], zeros, sizeof zeros);
+        send_garbage(ports[i], http, sizeof http - 1);
+        send_garbage(ports[i], noise, sizeof noise);
+        send_garbage(ports[i], zeros, sizeof zeros);
     }
     test_load_text(coordinator, "d", "t", "column_separator: ,\r\ntwo_phase_commit: true\r\n",
                    "1,a,1\n", &result);
-    test_load_good(&result, 1, 0);
-    struct test_2pc answer;
-    test_2pc_txn(coordinator, "d", "abort", result.txn, &answer);
-    assert_string_equal(answer.status, "Success");
+    test_assert_loaded(&result, 1, 0);
+    struct test_2pc response;
+    test_2pc_txn(coordinator, "d", "abort", result.txn, &response);
+    assert_string_equal(response.status, "Success");
     assert_true(test_cluster_logged(&cluster, "participant-1", "WARN"));
     assert_true(test_cluster_logged(&cluster, "coordinator-1", "WARN"));
 }
 
-static uint64_t metric(uint16_t port, const char *word)
+static uint64_t metric(uint16_t port, const char *fragment)
 {
-    struct test_answer answer;
+    struct test_response response;
     struct test_call call = {.port = port, .target = "/metrics", .anonymous = true};
     uint64_t sum = 0;
 
-    test_http(&call, &answer);
-    for (char *line = strtok(answer.body, "\n"); line != NULL; line = strtok(NULL, "\n"))
-        if (line[0] != '#' && strstr(line, word) != NULL && strrchr(line, ' ') != NULL)
+    test_http(&call, &response);
+    for (char *line = strtok(response.body, "\n"); line != NULL; line = strtok(NULL, "\n"))
+        if (line[0] != '#' && strstr(line, fragment) != NULL && strrchr(line, ' ') != NULL)
             sum += strtoull(strrchr(line, ' ') + 1, NULL, 10);
-    test_answer_close(&answer);
+    test_response_close(&response);
     return sum;
 }
 
-static void refused_connections_are_counted(void **state)
+static void test_rejected_connections_counted(void **state)
 {
     (void)state;
     assert_true(metric(coordinator, "tidegate_rpc_bad_frames") > 0);
@@ -256,7 +257,7 @@ static void refused_connections_are_counted(void **state)
 
 /* ---- configuration ---- */
 
-/* Runs a program with arguments; its exit status, its words into out. */
+/* Runs a program, captures its output and returns its exit status. */
 static int run(const char *program, const char *arguments, char *out, size_t cap)
 {
     char command[2048];
@@ -274,7 +275,7 @@ static int run(const char *program, const char *arguments, char *out, size_t cap
     return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
 }
 
-static void a_wrong_option_is_named(void **state)
+static void test_invalid_options(void **state)
 {
     static const char conf[] = "data_dir = /tmp\nhttp_prot = 8030\n";
     static const char *const programs[] = {"tidegate-coordinator", "tidegate-participant"};
@@ -292,7 +293,7 @@ static void a_wrong_option_is_named(void **state)
         assert_int_not_equal(run(programs[i], arguments, out, sizeof out), 0);
         assert_non_null(strstr(out, "wrong.conf:2"));
         assert_non_null(strstr(out, "http_prot"));
-        assert_non_null(strstr(out, "http_port")); /* what was meant */
+        assert_non_null(strstr(out, "http_port")); /* the suggestion */
         assert_int_not_equal(run(programs[i], "--http-port 99999", out, sizeof out), 0);
         assert_non_null(strstr(out, "http_port"));
         assert_int_not_equal(run(programs[i], "--no-such-flag", out, sizeof out), 0);
@@ -312,7 +313,7 @@ static void a_wrong_option_is_named(void **state)
     test_dir_remove(&dir);
 }
 
-static void the_tool_says_what_is_wrong(void **state)
+static void test_cli_errors(void **state)
 {
     char out[4096];
 
@@ -335,12 +336,12 @@ static void the_tool_says_what_is_wrong(void **state)
     assert_non_null(strstr(out, "some_label"));
 }
 
-/* A script that takes the status for good must not get an error for rows. */
-static void the_tool_fails_where_a_coordinator_says_200(void **state)
+/* Doris reports errors with HTTP 200; the CLI must still exit with a failure. */
+static void test_cli_fails_on_error_envelope(void **state)
 {
     static const struct {
-        const char *words;
-        const char *sentence;
+        const char *arguments;
+        const char *message;
     } cases[] = {
         {"scan -D d -t t -p wrong", "Access denied"},
         {"scan -D d -t nowhere", "nowhere"},
@@ -352,10 +353,11 @@ static void the_tool_fails_where_a_coordinator_says_200(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        snprintf(arguments, sizeof arguments, "%s --url 127.0.0.1:%u", cases[i].words, coordinator);
+        snprintf(arguments, sizeof arguments, "%s --url 127.0.0.1:%u", cases[i].arguments,
+                 coordinator);
         if (run("tidegate", arguments, out, sizeof out) != 1 ||
-            strstr(out, cases[i].sentence) == NULL || out[0] == '{')
-            fail_msg("%s: %s", cases[i].words, out);
+            strstr(out, cases[i].message) == NULL || out[0] == '{')
+            fail_msg("%s: %s", cases[i].arguments, out);
     }
     snprintf(arguments, sizeof arguments, "timeline -D d -t t --url 127.0.0.1:%u", coordinator);
     assert_int_equal(run("tidegate", arguments, out, sizeof out), 0);
@@ -364,17 +366,17 @@ static void the_tool_fails_where_a_coordinator_says_200(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(loads_with_bad_rows_fail_as_a_whole),
-        cmocka_unit_test(headers_that_make_no_sense_are_refused_before_anything_begins),
-        cmocka_unit_test(statements_point_at_what_is_wrong),
-        cmocka_unit_test(reads_that_make_no_sense_are_refused),
-        cmocka_unit_test(queries_that_are_no_json_are_refused),
-        cmocka_unit_test(corrupt_frames_close_the_connection_and_nothing_else),
-        cmocka_unit_test(refused_connections_are_counted),
-        cmocka_unit_test(a_wrong_option_is_named),
-        cmocka_unit_test(the_tool_says_what_is_wrong),
-        cmocka_unit_test(the_tool_fails_where_a_coordinator_says_200),
+        cmocka_unit_test(test_bad_rows_fail_whole_load),
+        cmocka_unit_test(test_invalid_headers),
+        cmocka_unit_test(test_invalid_statements),
+        cmocka_unit_test(test_invalid_read_parameters),
+        cmocka_unit_test(test_invalid_query_body),
+        cmocka_unit_test(test_corrupt_frames_close_connection),
+        cmocka_unit_test(test_rejected_connections_counted),
+        cmocka_unit_test(test_invalid_options),
+        cmocka_unit_test(test_cli_errors),
+        cmocka_unit_test(test_cli_fails_on_error_envelope),
     };
 
-    return cmocka_run_group_tests(tests, start, end);
+    return cmocka_run_group_tests(tests, setup, teardown);
 }

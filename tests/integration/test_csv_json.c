@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* CSV and JSON through HTTP, on a cluster: cases of real bug reports. */
+/* End-to-end CSV and JSON loads, based on real bug reports. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,7 +16,7 @@
 static struct test_cluster cluster;
 static uint16_t port; /* of a participant */
 
-static int start(void **state)
+static int setup(void **state)
 {
     (void)state;
     test_cluster_start(&cluster, 1, 1, NULL);
@@ -25,14 +25,14 @@ static int start(void **state)
     return 0;
 }
 
-static int end(void **state)
+static int teardown(void **state)
 {
     (void)state;
     test_cluster_end(&cluster);
     return 0;
 }
 
-/* An empty table t of these columns, the first being its key. */
+/* Recreates table t. */
 static void make_table(const char *model, const char *columns, const char *key)
 {
     char statement[1024];
@@ -50,36 +50,36 @@ static void load(const char *headers, const char *body, long long total, long lo
     struct test_load result;
 
     test_load_text(port, "d", "t", headers, body, &result);
-    test_load_good(&result, total, filtered);
+    test_assert_loaded(&result, total, filtered);
 }
 
-static void rows_are(const char *expected)
+static void assert_rows(const char *expected)
 {
-    test_rows_are(port, "d", "t", "_scan?order=key", expected);
+    test_assert_rows(port, "d", "t", "_scan?order=key", expected);
 }
 
 /* ---- CSV ---- */
 
-static void a_last_record_needs_no_multi_byte_delimiter(void **state)
+static void test_final_delimiter_optional(void **state)
 {
     static const char headers[] = "line_delimiter: @@\r\ncolumn_separator: |\r\n";
 
     (void)state;
     make_table("DUPLICATE", "k INT, v VARCHAR(64)", "k");
     load(headers, "1|aa@@2|bb@@3|cc", 3, 0);
-    rows_are("1,aa\n2,bb\n3,cc\n");
+    assert_rows("1,aa\n2,bb\n3,cc\n");
     make_table("DUPLICATE", "k INT, v VARCHAR(64)", "k");
     load(headers, "1|aa@@2|bb@@3|cc@@", 3, 0);
-    rows_are("1,aa\n2,bb\n3,cc\n");
+    assert_rows("1,aa\n2,bb\n3,cc\n");
     make_table("DUPLICATE", "k INT, v VARCHAR(64)", "k");
     load(headers, "1|aa@@2|bb@@3|cc@", 3, 0);
-    rows_are("1,aa\n2,bb\n3,cc@\n");
+    assert_rows("1,aa\n2,bb\n3,cc@\n");
 }
 
-static void load_in_chunks(const char *headers, const char *body, const size_t *cuts, size_t count,
-                           unsigned pause_ms, struct test_load *result)
+static void load_in_chunks(const char *headers, const char *body, const size_t *chunk_ends,
+                           size_t count, unsigned pause_ms, struct test_load *result)
 {
-    struct test_answer answer;
+    struct test_response response;
     struct test_call call = {.port = port,
                              .method = "PUT",
                              .target = "/api/d/t/_stream_load",
@@ -87,54 +87,53 @@ static void load_in_chunks(const char *headers, const char *body, const size_t *
                              .body = body,
                              .len = strlen(body),
                              .expect = true,
-                             .cuts = cuts,
-                             .cut_count = count,
+                             .chunk_ends = chunk_ends,
+                             .chunk_count = count,
                              .pause_ms = pause_ms};
 
-    test_http(&call, &answer);
-    assert_true(test_load_parse(&answer, result));
-    test_answer_close(&answer);
+    test_http(&call, &response);
+    assert_true(test_load_parse(&response, result));
+    test_response_close(&response);
 }
 
-/* Split inside the delimiter. */
-static void a_delimiter_may_be_cut_by_a_chunk(void **state)
+static void test_delimiter_split_across_chunks(void **state)
 {
     struct test_load result;
-    const size_t cuts[] = {5};
+    const size_t chunk_ends[] = {5};
 
     (void)state;
     make_table("DUPLICATE", "k INT, v VARCHAR(64)", "k");
-    load_in_chunks("line_delimiter: @@\r\ncolumn_separator: |\r\n", "1|aa@@2|bb", cuts, 1, 20,
+    load_in_chunks("line_delimiter: @@\r\ncolumn_separator: |\r\n", "1|aa@@2|bb", chunk_ends, 1, 20,
                    &result);
-    test_load_good(&result, 2, 0);
-    rows_are("1,aa\n2,bb\n");
+    test_assert_loaded(&result, 2, 0);
+    assert_rows("1,aa\n2,bb\n");
 }
 
-static void separators_match_leftmost_without_overlap(void **state)
+static void test_separators_match_leftmost(void **state)
 {
     static const char columns[] = "a VARCHAR(9), b VARCHAR(9), c VARCHAR(9), d VARCHAR(9)";
 
     (void)state;
     make_table("DUPLICATE", columns, "a");
     load("column_separator: ||\r\n", "x||y||||\n", 1, 0);
-    rows_are("x,y,\"\",\"\"\n");
+    assert_rows("x,y,\"\",\"\"\n");
     make_table("DUPLICATE", columns, "a");
     load("column_separator: aaaa\r\n", "111aaaa2222aaaaaaaa\n", 1, 0);
-    rows_are("111,2222,\"\",\"\"\n");
+    assert_rows("111,2222,\"\",\"\"\n");
 }
 
-static void one_carriage_return_before_a_newline_goes(void **state)
+static void test_crlf(void **state)
 {
     (void)state;
     make_table("DUPLICATE", "k INT, v VARCHAR(9)", "k");
     load("column_separator: ,\r\n", "1,abc\n2,def\r\n3,qwe\n4,hello\r\n", 4, 0);
-    rows_are("1,abc\n2,def\n3,qwe\n4,hello\n");
+    assert_rows("1,abc\n2,def\n3,qwe\n4,hello\n");
     load("column_separator: ,\r\n", "5,a\rb\n", 1, 0);
-    test_rows_are(port, "d", "t", "_range?from=5&to=6", "5,\"a\rb\"\n");
+    test_assert_rows(port, "d", "t", "_range?from=5&to=6", "5,\"a\rb\"\n");
     make_table("DUPLICATE", "k INT, v VARCHAR(9)", "k");
     load("column_separator: ,\r\nline_delimiter: \\r\\n\r\n",
          "1,abc\r\n2,def\r\n3,qwe\r\n4,hello\r\n", 4, 0);
-    rows_are("1,abc\n2,def\n3,qwe\n4,hello\n");
+    assert_rows("1,abc\n2,def\n3,qwe\n4,hello\n");
 }
 
 static const char quoted_headers[] = "column_separator: ,\r\nenclose: \"\r\nescape: ~\r\n"
@@ -142,8 +141,7 @@ static const char quoted_headers[] = "column_separator: ,\r\nenclose: \"\r\nesca
 static const char quoted_body[] = "1,\"{~\"t~\": ~\"v~\", ~\"u~\": 2}\"\n2,\"a\nb\"\n";
 static const char quoted_rows[] = "1,\"{\"\"t\"\": \"\"v\"\", \"\"u\"\": 2}\"\n2,\"a\nb\"\n";
 
-/* Wherever the body is cut, the result is the same. */
-static void quotes_and_escapes_survive_every_cut(void **state)
+static void test_quotes_split_at_every_offset(void **state)
 {
     struct test_load result;
     size_t len = strlen(quoted_body);
@@ -154,19 +152,19 @@ static void quotes_and_escapes_survive_every_cut(void **state)
     for (size_t cut = 1; cut < len; cut++) {
         make_table("DUPLICATE", "k INT, v VARCHAR(99)", "k");
         load_in_chunks(quoted_headers, quoted_body, &cut, 1, 3, &result);
-        test_load_good(&result, 2, 0);
-        rows_are(quoted_rows);
+        test_assert_loaded(&result, 2, 0);
+        assert_rows(quoted_rows);
     }
     for (size_t i = 0; i + 1 < len; i++)
         every[i] = i + 1;
     make_table("DUPLICATE", "k INT, v VARCHAR(99)", "k");
     load_in_chunks(quoted_headers, quoted_body, every, len - 1, 1, &result);
-    test_load_good(&result, 2, 0);
-    rows_are(quoted_rows);
+    test_assert_loaded(&result, 2, 0);
+    assert_rows(quoted_rows);
 }
 
-/* Where the parts of the server's own buffers end: behind a mebibyte of rows, less a few. */
-static void quotes_survive_the_end_of_a_buffer(void **state)
+/* Slides the quoted rows across the server's 1 MiB buffer boundary. */
+static void test_quotes_across_buffer_boundary(void **state)
 {
     size_t len = strlen(quoted_body);
 
@@ -179,61 +177,61 @@ static void quotes_survive_the_end_of_a_buffer(void **state)
         make_table("DUPLICATE", "k INT, v VARCHAR(99)", "k");
         for (; body.len + 60 < 1024 * 1024 - shift; rows++)
             buf_printf(&body, "%lld,\"%040lld\"\n", 10 + rows, rows);
-        while (body.len < 1024 * 1024 - shift - 5) /* one row more, as long as it takes */
+        while (body.len < 1024 * 1024 - shift - 5) /* pad with one more row */
             buf_append_str(&body, body.data[body.len - 1] == '\n' ? "9,\"" : "x");
         buf_append_str(&body, "\"\n");
         buf_append_str(&body, quoted_body);
         test_load(port, "d", "t", quoted_headers, body.data, body.len, &result);
-        test_load_good(&result, rows + 3, 0);
-        test_rows_are(port, "d", "t", "_range?from=1&to=3", quoted_rows);
+        test_assert_loaded(&result, rows + 3, 0);
+        test_assert_rows(port, "d", "t", "_range?from=1&to=3", quoted_rows);
         buf_close(&body);
     }
 }
 
-static void blank_lines_are_skipped_and_not_counted(void **state)
+static void test_blank_lines_skipped(void **state)
 {
     struct test_load result;
 
     (void)state;
     make_table("DUPLICATE", "k INT, v VARCHAR(9)", "k");
     load("column_separator: ,\r\n", "1,a\n\n2,b\n\n\r\n", 2, 0);
-    rows_are("1,a\n2,b\n");
+    assert_rows("1,a\n2,b\n");
     test_load_text(port, "d", "t", "column_separator: ,\r\nmax_filter_ratio: 0.5\r\n", "3,c\n \n",
                    &result);
-    test_load_good(&result, 2, 1);
+    test_assert_loaded(&result, 2, 1);
 }
 
-static void a_content_type_never_changes_the_body(void **state)
+static void test_content_type_ignored(void **state)
 {
     (void)state;
     make_table("UNIQUE", "id INT, name VARCHAR(32)", "id");
     load("Content-Type: application/x-www-form-urlencoded\r\ncolumn_separator: ,\r\n",
          "1,a\n2,b%\n3,49%x\n4,a+b\n", 4, 0);
-    rows_are("1,a\n2,b%\n3,49%x\n4,a+b\n");
+    assert_rows("1,a\n2,b%\n3,49%x\n4,a+b\n");
 }
 
 /* ---- JSON ---- */
 
-static void an_object_without_any_wanted_key_is_filtered(void **state)
+static void test_object_without_known_keys_filtered(void **state)
 {
     (void)state;
     make_table("DUPLICATE", "k INT, v DOUBLE", "k");
     load("format: json\r\nstrip_outer_array: true\r\njsonpaths: [\"$.k\",\"$.v\"]\r\n"
          "max_filter_ratio: 1\r\n",
          "[{\"k\":1,\"v\":1.5},{\"k\":2,\"x\":9},{\"z\":null}]", 3, 1);
-    rows_are("1,1.5\n2,\\N\n");
+    assert_rows("1,1.5\n2,\\N\n");
 }
 
-static void an_absent_key_is_null_or_the_default(void **state)
+static void test_missing_key_uses_null_or_default(void **state)
 {
     (void)state;
     make_table("DUPLICATE", "k INT, v VARCHAR(9), w INT DEFAULT \"7\"", "k");
     load("format: json\r\nread_json_by_line: true\r\n",
          "{\"k\":1}\n{\"k\":2,\"v\":null,\"w\":null}\n", 2, 0);
-    rows_are("1,\\N,7\n2,\\N,\\N\n");
+    assert_rows("1,\\N,7\n2,\\N,\\N\n");
 }
 
-static void json_root_finds_an_array_below_a_key(void **state)
+static void test_json_root(void **state)
 {
     (void)state;
     make_table("UNIQUE", "code VARCHAR(9), name VARCHAR(20)", "code");
@@ -241,12 +239,12 @@ static void json_root_finds_an_array_below_a_key(void **state)
          "{\"3166-2\":[{\"code\":\"AD-02\",\"name\":\"Canillo\",\"type\":\"Parish\"},"
          "{\"name\":\"Encamp\",\"code\":\"AD-03\"}]}",
          2, 0);
-    rows_are("AD-02,Canillo\nAD-03,Encamp\n");
+    assert_rows("AD-02,Canillo\nAD-03,Encamp\n");
 }
 
 /* ---- deletes ---- */
 
-static void a_hidden_delete_sign_removes_keys(void **state)
+static void test_delete_sign(void **state)
 {
     (void)state;
     make_table("UNIQUE", "id INT, name VARCHAR(32)", "id");
@@ -255,15 +253,15 @@ static void a_hidden_delete_sign_removes_keys(void **state)
          "{\"id\":1,\"name\":\"a\",\"__DORIS_DELETE_SIGN__\":\"1\"}\n"
          "{\"id\":4,\"name\":\"d\",\"__DORIS_DELETE_SIGN__\":\"0\"}\n",
          2, 0);
-    rows_are("2,b\n3,c\n4,d\n");
-    test_rows_are(port, "d", "t", "_scan?order=key&version=1", "1,a\n2,b\n3,c\n");
-    test_rows_are(port, "d", "t", "_scan?order=key&include_deleted=true&columns=id",
-                  "1,1\n0,2\n0,3\n0,4\n");
+    assert_rows("2,b\n3,c\n4,d\n");
+    test_assert_rows(port, "d", "t", "_scan?order=key&version=1", "1,a\n2,b\n3,c\n");
+    test_assert_rows(port, "d", "t", "_scan?order=key&include_deleted=true&columns=id",
+                     "1,1\n0,2\n0,3\n0,4\n");
 }
 
-/* ---- what the columns hold ---- */
+/* ---- types ---- */
 
-static void all_types_come_back_as_they_went_in(void **state)
+static void test_all_types_round_trip(void **state)
 {
     static const char row[] =
         "1,true,-128,32767,-2147483648,9223372036854775807,170141183460469231731687303715884105727,"
@@ -279,33 +277,33 @@ static void all_types_come_back_as_they_went_in(void **state)
     assert_non_null(strstr(rows, "170141183460469231731687303715884105727"));
     assert_non_null(strstr(rows, "2024-02-29 12:34:56.123456"));
     assert_non_null(strstr(rows, "123.45"));
-    /* What a read gives, loads back as the same. */
+    /* The output loads back unchanged. */
     make_table("DUPLICATE",
                "k INT, b BOOLEAN, t TINYINT, s SMALLINT, i INT, l BIGINT, x LARGEINT, f FLOAT, "
                "d DOUBLE, c DECIMAL(9,2), day DATE, at DATETIME(6), h CHAR(2), v STRING, j JSON",
                "k");
     load("column_separator: ,\r\nenclose: \"\r\ntrim_double_quotes: true\r\n", rows, 1, 0);
-    rows_are(rows);
+    assert_rows(rows);
     free(rows);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_last_record_needs_no_multi_byte_delimiter),
-        cmocka_unit_test(a_delimiter_may_be_cut_by_a_chunk),
-        cmocka_unit_test(separators_match_leftmost_without_overlap),
-        cmocka_unit_test(one_carriage_return_before_a_newline_goes),
-        cmocka_unit_test(quotes_and_escapes_survive_every_cut),
-        cmocka_unit_test(quotes_survive_the_end_of_a_buffer),
-        cmocka_unit_test(blank_lines_are_skipped_and_not_counted),
-        cmocka_unit_test(a_content_type_never_changes_the_body),
-        cmocka_unit_test(an_object_without_any_wanted_key_is_filtered),
-        cmocka_unit_test(an_absent_key_is_null_or_the_default),
-        cmocka_unit_test(json_root_finds_an_array_below_a_key),
-        cmocka_unit_test(a_hidden_delete_sign_removes_keys),
-        cmocka_unit_test(all_types_come_back_as_they_went_in),
+        cmocka_unit_test(test_final_delimiter_optional),
+        cmocka_unit_test(test_delimiter_split_across_chunks),
+        cmocka_unit_test(test_separators_match_leftmost),
+        cmocka_unit_test(test_crlf),
+        cmocka_unit_test(test_quotes_split_at_every_offset),
+        cmocka_unit_test(test_quotes_across_buffer_boundary),
+        cmocka_unit_test(test_blank_lines_skipped),
+        cmocka_unit_test(test_content_type_ignored),
+        cmocka_unit_test(test_object_without_known_keys_filtered),
+        cmocka_unit_test(test_missing_key_uses_null_or_default),
+        cmocka_unit_test(test_json_root),
+        cmocka_unit_test(test_delete_sign),
+        cmocka_unit_test(test_all_types_round_trip),
     };
 
-    return cmocka_run_group_tests(tests, start, end);
+    return cmocka_run_group_tests(tests, setup, teardown);
 }

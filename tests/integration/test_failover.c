@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Nodes that are killed. */
+/* Participant and coordinator failures. */
 #include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -19,7 +19,7 @@ enum { CHURN_KILLS = 14, CHURN_KILLS_SHORT = 5, CHURN_STOPS = 12, CHURN_STOPS_SH
 
 static struct test_cluster cluster;
 
-static int start(void **state)
+static int setup(void **state)
 {
     (void)state;
     test_cluster_start(&cluster, 3, 3,
@@ -29,14 +29,14 @@ static int start(void **state)
     return 0;
 }
 
-static int end(void **state)
+static int teardown(void **state)
 {
     (void)state;
     test_cluster_end(&cluster);
     return 0;
 }
 
-/* Everything runs again, with a fresh table. */
+/* Restarts any stopped node and creates a table. */
 static void make_table(const char *table, unsigned buckets, unsigned replicas)
 {
     char statement[512];
@@ -63,111 +63,112 @@ static long long load(uint16_t port, const char *table, const char *label, const
     return result.txn;
 }
 
-static void one_dead_replica_does_not_hold_a_commit_up(void **state)
+static void test_commit_with_one_replica_down(void **state)
 {
     uint16_t port;
 
     (void)state;
-    make_table("o4", 4, 3);
+    make_table("one_down", 4, 3);
     port = test_cluster_coordinator(&cluster);
-    long long txn = load(port, "o4", "o4-1", "1\n2\n3\n4\n", true);
+    long long txn = load(port, "one_down", "one_down-1", "1\n2\n3\n4\n", true);
     test_cluster_kill(&cluster, "participant-3");
     uint64_t begun = test_now_ms();
     test_commit(port, "d", txn);
-    test_wait_state(port, "d", "o4-1", "VISIBLE", 10000 - (unsigned)(test_now_ms() - begun));
+    test_wait_state(port, "d", "one_down-1", "VISIBLE", 10000 - (unsigned)(test_now_ms() - begun));
     for (int i = 0; i < 2; i++)
-        test_rows_are(cluster.participants[i].http, "d", "o4", "_scan?order=key", "1\n2\n3\n4\n");
+        test_assert_rows(cluster.participants[i].http, "d", "one_down", "_scan?order=key",
+                         "1\n2\n3\n4\n");
     begun = test_now_ms(); /* nor a load, which goes on without it */
-    load(cluster.participants[0].http, "o4", "o4-2", "5\n6\n7\n8\n", false);
+    load(cluster.participants[0].http, "one_down", "one_down-2", "5\n6\n7\n8\n", false);
     assert_true(test_now_ms() - begun < 2500);
-    test_rows_are(cluster.participants[1].http, "d", "o4", "_scan?order=key",
-                  "1\n2\n3\n4\n5\n6\n7\n8\n");
+    test_assert_rows(cluster.participants[1].http, "d", "one_down", "_scan?order=key",
+                     "1\n2\n3\n4\n5\n6\n7\n8\n");
     test_cluster_restart(&cluster, "participant-3");
-    /* It answers for the whole table, whatever it lacks itself. */
-    test_rows_are(cluster.participants[2].http, "d", "o4", "_scan?order=key",
-                  "1\n2\n3\n4\n5\n6\n7\n8\n");
+    /* A lagging participant still serves the whole table. */
+    test_assert_rows(cluster.participants[2].http, "d", "one_down", "_scan?order=key",
+                     "1\n2\n3\n4\n5\n6\n7\n8\n");
 }
 
-static void without_a_quorum_a_commit_is_kept_and_ends_by_itself(void **state)
+static void test_commit_publishes_once_quorum_returns(void **state)
 {
     char now[TEST_WORD_BYTES];
     struct test_load result;
     uint16_t port;
 
     (void)state;
-    make_table("o4b", 4, 3);
+    make_table("no_quorum", 4, 3);
     port = test_cluster_coordinator(&cluster);
-    long long txn = load(port, "o4b", "o4b-1", "1\n2\n3\n4\n", true);
+    long long txn = load(port, "no_quorum", "no_quorum-1", "1\n2\n3\n4\n", true);
     test_cluster_kill(&cluster, "participant-1");
     test_cluster_kill(&cluster, "participant-2");
     uint64_t begun = test_now_ms();
-    test_commit(port, "d", txn); /* decided; it waited two seconds for nothing */
+    test_commit(port, "d", txn); /* returns after commit_visible_wait_ms */
     assert_true(test_now_ms() - begun >= 1500);
-    test_state(port, "d", "o4b-1", now);
+    test_state(port, "d", "no_quorum-1", now);
     assert_string_equal(now, "COMMITTED");
     begun = test_now_ms();
-    test_load_text(cluster.participants[2].http, "d", "o4b", "label: o4b-2\r\n", "5\n6\n7\n8\n",
-                   &result);
+    test_load_text(cluster.participants[2].http, "d", "no_quorum", "label: no_quorum-2\r\n",
+                   "5\n6\n7\n8\n", &result);
     assert_true(test_now_ms() - begun < 5000);
-    test_load_failed(&result, ""); /* no write quorum: nothing of it stays */
+    test_assert_load_failed(&result, ""); /* no write quorum */
     test_cluster_restart(&cluster, "participant-1");
     test_cluster_restart(&cluster, "participant-2");
-    test_wait_state(port, "d", "o4b-1", "VISIBLE", 10000);
-    test_rows_are(port, "d", "o4b", "_scan?order=key", "1\n2\n3\n4\n");
+    test_wait_state(port, "d", "no_quorum-1", "VISIBLE", 10000);
+    test_assert_rows(port, "d", "no_quorum", "_scan?order=key", "1\n2\n3\n4\n");
 }
 
-static void a_dead_receiver_s_transaction_is_aborted_soon(void **state)
+static void test_ingest_crash_aborts_load(void **state)
 {
     uint16_t port;
     int fd;
 
     (void)state;
-    make_table("o7", 2, 3);
+    make_table("crashed", 2, 3);
     port = test_cluster_coordinator(&cluster);
     fd = test_socket_open(cluster.participants[1].http, false);
-    test_socket_send_text(fd, "PUT /api/d/o7/_stream_load HTTP/1.1\r\nHost: x\r\n" AUTH
+    test_socket_send_text(fd, "PUT /api/d/crashed/_stream_load HTTP/1.1\r\nHost: x\r\n" AUTH
                               "label: P1\r\nContent-Length: 100\r\n\r\n1\n");
     test_wait_state(port, "d", "P1", "PREPARE", 3000);
     test_cluster_kill(&cluster, "participant-2");
     test_socket_close(fd);
     test_wait_state(port, "d", "P1", "ABORTED", 10000);
-    load(cluster.participants[0].http, "o7", "P1", "1\n", false);
-    test_rows_are(cluster.participants[0].http, "d", "o7", "_scan", "1\n");
+    load(cluster.participants[0].http, "crashed", "P1", "1\n", false);
+    test_assert_rows(cluster.participants[0].http, "d", "crashed", "_scan", "1\n");
 }
 
-static void an_abort_by_label_frees_it_at_once(void **state)
+static void test_abort_by_label_releases_label(void **state)
 {
-    struct test_2pc answer;
+    struct test_2pc response;
     uint16_t port;
     int fd;
 
     (void)state;
-    make_table("o7b", 2, 3);
+    make_table("by_label", 2, 3);
     port = test_cluster_coordinator(&cluster);
     fd = test_socket_open(cluster.participants[1].http, false);
-    test_socket_send_text(fd, "PUT /api/d/o7b/_stream_load HTTP/1.1\r\nHost: x\r\n" AUTH
+    test_socket_send_text(fd, "PUT /api/d/by_label/_stream_load HTTP/1.1\r\nHost: x\r\n" AUTH
                               "label: P2\r\nContent-Length: 100\r\n\r\n1\n");
     test_wait_state(port, "d", "P2", "PREPARE", 3000);
     test_cluster_kill(&cluster, "participant-2");
-    test_2pc(port, "d", "txn_operation: abort\r\nlabel: P2\r\n", false, &answer);
-    assert_string_equal(answer.status, "Success");
-    load(cluster.participants[0].http, "o7b", "P2", "1\n", false);
-    /* Not through a coordinator: it may still redirect to the dead one until its lease ends. */
-    test_rows_are(cluster.participants[0].http, "d", "o7b", "_scan", "1\n");
+    test_2pc(port, "d", "txn_operation: abort\r\nlabel: P2\r\n", false, &response);
+    assert_string_equal(response.status, "Success");
+    load(cluster.participants[0].http, "by_label", "P2", "1\n", false);
+    /* Avoid the coordinator: it may redirect to the dead node until the lease expires. */
+    test_assert_rows(cluster.participants[0].http, "d", "by_label", "_scan", "1\n");
     test_socket_close(fd);
 }
 
-/* A participant that dies and returns at once has a new epoch: its old loads are dead, too. */
-static void a_restarted_receiver_s_transaction_is_aborted_soon(void **state)
+/* A restart changes the epoch, which aborts the old loads even if the lease never expires. */
+static void test_ingest_restart_aborts_load(void **state)
 {
     uint16_t port;
     int fd;
 
     (void)state;
-    make_table("o7c", 2, 3);
+    make_table("restarted", 2, 3);
     port = test_cluster_coordinator(&cluster);
     fd = test_socket_open(cluster.participants[1].http, false);
-    test_socket_send_text(fd, "PUT /api/d/o7c/_stream_load HTTP/1.1\r\nHost: x\r\n" AUTH
+    test_socket_send_text(fd, "PUT /api/d/restarted/_stream_load HTTP/1.1\r\nHost: x\r\n" AUTH
                               "label: P3\r\nContent-Length: 100\r\n\r\n1\n");
     test_wait_state(port, "d", "P3", "PREPARE", 3000);
     test_cluster_kill(&cluster, "participant-2");
@@ -176,20 +177,20 @@ static void a_restarted_receiver_s_transaction_is_aborted_soon(void **state)
     test_socket_close(fd);
 }
 
-static void a_new_leader_knows_what_was_committed_and_what_was_not(void **state)
+static void test_outcomes_survive_failover(void **state)
 {
-    struct test_2pc answer;
+    struct test_2pc response;
     uint16_t port;
     char now[TEST_WORD_BYTES];
 
     (void)state;
-    make_table("o28", 2, 3);
+    make_table("failover", 2, 3);
     port = test_cluster_coordinator(&cluster);
-    load(port, "o28", "o28-a", "1\n", false);
-    long long b = load(port, "o28", "o28-b", "2\n", true);
-    long long d = load(port, "o28", "o28-d", "4\n", true);
-    test_2pc_txn(port, "d", "abort", b, &answer);
-    assert_string_equal(answer.status, "Success");
+    load(port, "failover", "failover-a", "1\n", false);
+    long long b = load(port, "failover", "failover-b", "2\n", true);
+    long long d = load(port, "failover", "failover-d", "4\n", true);
+    test_2pc_txn(port, "d", "abort", b, &response);
+    assert_string_equal(response.status, "Success");
     test_cluster_kill(&cluster, "leader");
     port = test_cluster_coordinator(&cluster);
     uint64_t begun = test_now_ms();
@@ -197,36 +198,36 @@ static void a_new_leader_knows_what_was_committed_and_what_was_not(void **state)
     uint64_t took = test_now_ms() - begun;
     if (took > (test_is_short() ? 8000 : 2000))
         fail_msg("the first commit after the leader's death took %lu ms", (unsigned long)took);
-    load(port, "o28", "o28-c", "3\n", false);
-    char *rows = test_rows(port, "d", "o28", "_changes?after=0&columns=k");
+    load(port, "failover", "failover-c", "3\n", false);
+    char *rows = test_rows(port, "d", "failover", "_changes?after=0&columns=k");
     const char *one = strstr(rows, ",insert,1\n");
     const char *four = strstr(rows, ",insert,4\n");
     const char *three = strstr(rows, ",insert,3\n");
     assert_true(one != NULL && four > one && three > four);
     assert_null(strstr(rows, ",insert,2\n"));
     free(rows);
-    test_state(port, "d", "o28-b", now);
+    test_state(port, "d", "failover-b", now);
     assert_string_equal(now, "ABORTED");
-    load(port, "o28", "o28-b", "5\n", false);
+    load(port, "failover", "failover-b", "5\n", false);
     test_cluster_start_again(&cluster);
     for (unsigned i = 0; i < 3; i++) {
-        test_state(cluster.coordinators[i].http, "d", "o28-a", now);
+        test_state(cluster.coordinators[i].http, "d", "failover-a", now);
         assert_string_equal(now, "VISIBLE");
     }
-    test_rows_are(port, "d", "o28", "_scan?order=key", "1\n3\n4\n5\n");
+    test_assert_rows(port, "d", "failover", "_scan?order=key", "1\n3\n4\n5\n");
 }
 
 static uint64_t metric(uint16_t port, const char *name)
 {
-    struct test_answer answer;
+    struct test_response response;
     struct test_call call = {.port = port, .target = "/metrics", .anonymous = true};
     char start_of_line[128];
 
-    test_http(&call, &answer);
+    test_http(&call, &response);
     snprintf(start_of_line, sizeof start_of_line, "\n%s ", name);
-    const char *line = strstr(answer.body, start_of_line);
+    const char *line = strstr(response.body, start_of_line);
     uint64_t value = line != NULL ? strtoull(line + strlen(start_of_line), NULL, 10) : 0;
-    test_answer_close(&answer);
+    test_response_close(&response);
     return value;
 }
 
@@ -234,19 +235,19 @@ struct churn {
     pthread_t thread;
     bool stop;
     long loads;
-    long refused; /* answered otherwise than Success: none is expected */
+    long refused; /* loads that failed */
     uint16_t port;
     int number;
-    const char *table; /* and the labels' beginning */
+    const char *table; /* also the label prefix */
 };
 
-/* Loads rows one by one under labels of its own; repeats what got no answer, as a client would. */
-static void *load_on(void *data)
+/* Loads one row per label, retrying each label until it succeeds. */
+static void *churn_main(void *data)
 {
     struct churn *churn = data;
 
     while (!__atomic_load_n(&churn->stop, __ATOMIC_SEQ_CST)) {
-        struct test_answer answer;
+        struct test_response response;
         struct test_load result = {0};
         char target[64];
         char headers[64];
@@ -262,13 +263,13 @@ static void *load_on(void *data)
         snprintf(target, sizeof target, "/api/d/%s/_stream_load", churn->table);
         snprintf(headers, sizeof headers, "label: %s-%d-%ld\r\n", churn->table, churn->number,
                  churn->loads);
-        bool answered = test_http_try(&call, &answer) == TEST_HTTP_ANSWERED &&
-                        test_load_parse(&answer, &result);
-        test_answer_close(&answer);
-        if (answered &&
+        bool responded =
+            test_http_try(&call, &response) == TEST_HTTP_OK && test_load_parse(&response, &result);
+        test_response_close(&response);
+        if (responded &&
             (strcmp(result.status, "Success") == 0 || strcmp(result.existing, "FINISHED") == 0))
             churn->loads++;
-        else if (answered && strcmp(result.status, "Label Already Exists") != 0)
+        else if (responded && strcmp(result.status, "Label Already Exists") != 0)
             churn->refused++;
     }
     return NULL;
@@ -281,8 +282,8 @@ static size_t end_churn(struct churn *churn)
     return (size_t)churn->loads;
 }
 
-/* Bindings and seals of others' loads are still on their way through its store then. */
-static void a_replica_stops_in_order_while_loads_go_on(void **state)
+/* The participant stops while seals and binds from other nodes are in flight. */
+static void test_graceful_stop_under_load(void **state)
 {
     struct churn churns[6];
     int stops = test_is_short() ? CHURN_STOPS_SHORT : CHURN_STOPS;
@@ -293,7 +294,7 @@ static void a_replica_stops_in_order_while_loads_go_on(void **state)
     for (int i = 0; i < 6; i++) {
         churns[i] =
             (struct churn){.number = i, .port = cluster.participants[i % 2].http, .table = "stops"};
-        assert_int_equal(pthread_create(&churns[i].thread, NULL, load_on, &churns[i]), 0);
+        assert_int_equal(pthread_create(&churns[i].thread, NULL, churn_main, &churns[i]), 0);
     }
     for (int i = 0; i < stops; i++) {
         test_sleep_ms(100 + (unsigned)(i * 61 % 200));
@@ -310,7 +311,7 @@ static void a_replica_stops_in_order_while_loads_go_on(void **state)
                      loads);
 }
 
-/* The same of each in one look, and nothing changed while it lasted. */
+/* The applied index is compared both before and after the other metrics. */
 static bool coordinators_agree(void)
 {
     static const char *const same[] = {
@@ -332,7 +333,7 @@ static bool coordinators_agree(void)
     return agree;
 }
 
-static void coordinators_killed_again_and_again_keep_one_state(void **state)
+static void test_coordinators_converge_after_kills(void **state)
 {
     struct churn churns[3];
     int kills = test_is_short() ? CHURN_KILLS_SHORT : CHURN_KILLS;
@@ -340,11 +341,11 @@ static void coordinators_killed_again_and_again_keep_one_state(void **state)
     uint16_t port;
 
     (void)state;
-    make_table("o26", 2, 3);
+    make_table("kills", 2, 3);
     for (int i = 0; i < 3; i++) {
         churns[i] =
-            (struct churn){.number = i, .port = cluster.participants[i].http, .table = "o26"};
-        assert_int_equal(pthread_create(&churns[i].thread, NULL, load_on, &churns[i]), 0);
+            (struct churn){.number = i, .port = cluster.participants[i].http, .table = "kills"};
+        assert_int_equal(pthread_create(&churns[i].thread, NULL, churn_main, &churns[i]), 0);
     }
     for (int i = 0; i < kills; i++) {
         char node[32];
@@ -362,20 +363,20 @@ static void coordinators_killed_again_and_again_keep_one_state(void **state)
     }
     assert_true(loads > 0);
     port = test_cluster_coordinator(&cluster);
-    assert_int_equal(test_row_count(port, "d", "o26", "_scan"), loads);
-    for (int i = 0; i < 3; i++) { /* each label was taken once */
+    assert_int_equal(test_row_count(port, "d", "kills", "_scan"), loads);
+    for (int i = 0; i < 3; i++) {
         char label[64];
         char now[TEST_WORD_BYTES];
 
-        snprintf(label, sizeof label, "o26-%d-%ld", i, churns[i].loads - 1);
+        snprintf(label, sizeof label, "kills-%d-%ld", i, churns[i].loads - 1);
         test_state(port, "d", label, now);
         assert_string_equal(now, "VISIBLE");
     }
-    /* Equal states at an equal index. Repairs of earlier tests' replicas may still go on. */
+    /* Repairs from earlier tests may still be appending to the log. */
     uint64_t until = test_now_ms() + 20000;
     while (!coordinators_agree()) {
         if (test_now_ms() > until)
-            fail_msg("the coordinators do not reach the same state");
+            fail_msg("the coordinators did not converge");
         test_sleep_ms(20);
     }
 }
@@ -383,15 +384,15 @@ static void coordinators_killed_again_and_again_keep_one_state(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(one_dead_replica_does_not_hold_a_commit_up),
-        cmocka_unit_test(without_a_quorum_a_commit_is_kept_and_ends_by_itself),
-        cmocka_unit_test(a_dead_receiver_s_transaction_is_aborted_soon),
-        cmocka_unit_test(an_abort_by_label_frees_it_at_once),
-        cmocka_unit_test(a_restarted_receiver_s_transaction_is_aborted_soon),
-        cmocka_unit_test(a_new_leader_knows_what_was_committed_and_what_was_not),
-        cmocka_unit_test(a_replica_stops_in_order_while_loads_go_on),
-        cmocka_unit_test(coordinators_killed_again_and_again_keep_one_state),
+        cmocka_unit_test(test_commit_with_one_replica_down),
+        cmocka_unit_test(test_commit_publishes_once_quorum_returns),
+        cmocka_unit_test(test_ingest_crash_aborts_load),
+        cmocka_unit_test(test_abort_by_label_releases_label),
+        cmocka_unit_test(test_ingest_restart_aborts_load),
+        cmocka_unit_test(test_outcomes_survive_failover),
+        cmocka_unit_test(test_graceful_stop_under_load),
+        cmocka_unit_test(test_coordinators_converge_after_kills),
     };
 
-    return cmocka_run_group_tests(tests, start, end);
+    return cmocka_run_group_tests(tests, setup, teardown);
 }

@@ -18,7 +18,7 @@ enum { THREADS = 4, LOADS = 400, LOADS_SHORT = 80, LOADS_FULL = 2000 };
 static struct test_cluster cluster;
 static uint16_t port;
 
-static int start(void **state)
+static int setup(void **state)
 {
     (void)state;
     /* Frequent heartbeats, since their responses trigger garbage collection. */
@@ -30,7 +30,7 @@ static int start(void **state)
     return 0;
 }
 
-static int end(void **state)
+static int teardown(void **state)
 {
     (void)state;
     test_cluster_end(&cluster);
@@ -75,27 +75,27 @@ static void *work(void *data)
     for (int i = 0; i < worker->loads; i++) {
         char headers[128];
         char body[32];
-        struct test_answer answer;
+        struct test_response response;
         struct test_load result = {0};
-        struct test_2pc word = {.status = "Success"};
+        struct test_2pc reply = {.status = "Success"};
         int n = snprintf(body, sizeof body, "%d\n", worker->number * 100000 + i);
         struct test_call call = {.port = cluster.participants[worker->number % 3].http,
                                  .method = "PUT",
-                                 .target = "/api/d/o33/_stream_load",
+                                 .target = "/api/d/mixed/_stream_load",
                                  .headers = i % 3 != 0 ? "two_phase_commit: true\r\n" : NULL,
                                  .body = body,
                                  .len = (size_t)n};
 
-        if (test_http_try(&call, &answer) != TEST_HTTP_ANSWERED ||
-            !test_load_parse(&answer, &result) || strcmp(result.status, "Success") != 0)
+        if (test_http_try(&call, &response) != TEST_HTTP_OK ||
+            !test_load_parse(&response, &result) || strcmp(result.status, "Success") != 0)
             worker->failed++;
-        test_answer_close(&answer);
+        test_response_close(&response);
         if (i % 3 != 0) {
             test_sleep_ms((unsigned)(i * 11 % 51));
             snprintf(headers, sizeof headers, "txn_operation: %s\r\ntxn_id: %lld\r\n",
                      i % 3 == 1 ? "commit" : "abort", result.txn);
-            if (!test_2pc(cluster.coordinators[i % 3].http, "d", headers, true, &word) ||
-                strcmp(word.status, "Success") != 0)
+            if (!test_2pc(cluster.coordinators[i % 3].http, "d", headers, true, &reply) ||
+                strcmp(reply.status, "Success") != 0)
                 worker->failed++;
         }
         worker->committed += i % 3 != 2;
@@ -109,7 +109,7 @@ static void test_gc_under_load(void **state)
     size_t committed = 0;
 
     (void)state;
-    make_table("o33");
+    make_table("mixed");
     for (int i = 0; i < THREADS; i++) {
         workers[i] = (struct worker){.number = i,
                                      .loads = test_count(LOADS_SHORT, LOADS, LOADS_FULL) / THREADS};
@@ -120,7 +120,7 @@ static void test_gc_under_load(void **state)
         assert_int_equal(workers[i].failed, 0);
         committed += (size_t)workers[i].committed;
     }
-    assert_int_equal(test_row_count(port, "d", "o33", "_scan"), committed);
+    assert_int_equal(test_row_count(port, "d", "mixed", "_scan"), committed);
     /* Aborted rowsets are deleted. */
     uint64_t until = test_now_ms() + 5000;
     while (!test_cluster_logged(&cluster, "participant-1", "store dropped txn=")) {
@@ -129,7 +129,7 @@ static void test_gc_under_load(void **state)
         test_sleep_ms(50);
     }
     test_cluster_restart_all(&cluster);
-    assert_int_equal(test_row_count(port, "d", "o33", "_scan"), committed);
+    assert_int_equal(test_row_count(port, "d", "mixed", "_scan"), committed);
 }
 
 /* The coordinators are unreachable for five times the transaction's timeout. */
@@ -148,7 +148,7 @@ static void test_coordinator_outage_drops_nothing(void **state)
     test_cluster_leader(&cluster);
     test_commit(port, "d", txn);
     test_wait_state(port, "d", "silent-1", "VISIBLE", 10000);
-    test_rows_are(port, "d", "silent", "_scan?order=key", "1\n2\n3\n4\n5\n");
+    test_assert_rows(port, "d", "silent", "_scan?order=key", "1\n2\n3\n4\n5\n");
 }
 
 /* The transaction commits while all participants are unreachable. */
@@ -158,26 +158,26 @@ static void test_unseen_commit_kept(void **state)
     char now[TEST_WORD_BYTES];
 
     (void)state;
-    make_table("deaf");
-    long long txn = precommitted("deaf", "deaf-1", "1\n2\n3\n4\n5\n");
+    make_table("paused");
+    long long txn = precommitted("paused", "paused-1", "1\n2\n3\n4\n5\n");
     for (size_t i = 0; i < 3; i++)
         test_cluster_pause(&cluster, nodes[i]);
     test_commit(port, "d", txn);
-    test_state(port, "d", "deaf-1", now);
+    test_state(port, "d", "paused-1", now);
     assert_string_equal(now, "COMMITTED");
     test_sleep_ms(2500); /* past their lease */
     for (size_t i = 0; i < 3; i++)
         test_cluster_resume(&cluster, nodes[i]);
-    test_wait_state(port, "d", "deaf-1", "VISIBLE", 10000);
+    test_wait_state(port, "d", "paused-1", "VISIBLE", 10000);
     for (unsigned i = 0; i < 3; i++)
-        test_rows_are(cluster.participants[i].http, "d", "deaf", "_scan?order=key",
-                      "1\n2\n3\n4\n5\n");
+        test_assert_rows(cluster.participants[i].http, "d", "paused", "_scan?order=key",
+                         "1\n2\n3\n4\n5\n");
 }
 
 /* After a failover with an unknown outcome, every replica follows the Raft log. */
 static void test_unknown_outcome_resolved(void **state)
 {
-    struct test_2pc answer;
+    struct test_2pc response;
     char headers[128];
 
     (void)state;
@@ -191,13 +191,13 @@ static void test_unknown_outcome_resolved(void **state)
         long long txn = precommitted("unknown", label, body);
         test_cluster_kill(&cluster, "leader");
         snprintf(headers, sizeof headers, "txn_operation: commit\r\ntxn_id: %lld\r\n", txn);
-        assert_true(test_2pc(test_cluster_coordinator(&cluster), "d", headers, false, &answer));
-        assert_true(strcmp(answer.status, "Success") == 0 ||
-                    strstr(answer.msg, "not pre-committed") != NULL);
+        assert_true(test_2pc(test_cluster_coordinator(&cluster), "d", headers, false, &response));
+        assert_true(strcmp(response.status, "Success") == 0 ||
+                    strstr(response.msg, "not pre-committed") != NULL);
         test_cluster_start_again(&cluster);
         test_wait_state(port, "d", label, "VISIBLE", 10000);
     }
-    test_rows_are(port, "d", "unknown", "_scan?order=key", "0\n1\n2\n");
+    test_assert_rows(port, "d", "unknown", "_scan?order=key", "0\n1\n2\n");
 }
 
 int main(void)
@@ -209,5 +209,5 @@ int main(void)
         cmocka_unit_test(test_unknown_outcome_resolved),
     };
 
-    return cmocka_run_group_tests(tests, start, end);
+    return cmocka_run_group_tests(tests, setup, teardown);
 }

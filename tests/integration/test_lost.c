@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Where no copy is left, everything that waits for it says so, and an operator's word lets the rest
- * go on: rule 4 of the design. */
+/* When a tablet has no copy left, operations on it block or fail with an explanation until an
+ * operator runs declare-lost (rule 4 in docs/transactions.md). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -19,7 +19,7 @@ enum { BIG_ROWS = 30000, COMMAND_BYTES = 2048 };
 static struct test_cluster cluster;
 static uint16_t port;
 
-static int start(void **state)
+static int setup(void **state)
 {
     (void)state;
     test_replicas_start(&cluster, TEST_REPLICAS_SCRUB);
@@ -27,7 +27,7 @@ static int start(void **state)
     return 0;
 }
 
-static int end(void **state)
+static int teardown(void **state)
 {
     (void)state;
     test_cluster_end(&cluster);
@@ -39,22 +39,22 @@ static const char *holder(const char *table)
 {
     static char name[32];
     char target[128];
-    struct test_answer answer;
+    struct test_response response;
     struct test_call call = {.port = port, .target = target};
 
     snprintf(target, sizeof target, "/api/_replicas?db=d&table=%s", table);
-    test_http(&call, &answer);
-    assert_int_equal(answer.status, 200);
-    const char *at = strstr(answer.body, "\"participant\":");
+    test_http(&call, &response);
+    assert_int_equal(response.status, 200);
+    const char *at = strstr(response.body, "\"participant\":");
     if (at == NULL)
-        fail_msg("no replica of %s: %s", table, answer.body);
+        fail_msg("no replica of %s: %s", table, response.body);
     snprintf(name, sizeof name, "participant-%lu",
              strtoul(at + strlen("\"participant\":"), NULL, 10));
-    test_answer_close(&answer);
+    test_response_close(&response);
     return name;
 }
 
-/* The tool's exit status; what it printed into out. */
+/* Returns the CLI's exit status and captures its output. */
 static int declare_lost(const char *table, const char *flags, char *out, size_t cap)
 {
     char line[COMMAND_BYTES];
@@ -71,19 +71,19 @@ static int declare_lost(const char *table, const char *flags, char *out, size_t 
     return WEXITSTATUS(status);
 }
 
-/* Until how far the replicas reach is known. */
-static void lose(const char *table, const char *expected)
+/* Retries declare-lost until the coordinator knows which versions survive. */
+static void wait_declared_lost(const char *table, const char *expected)
 {
-    char said[TEST_TEXT_BYTES];
+    char output[TEST_TEXT_BYTES];
     uint64_t until = test_now_ms() + TEST_HEAL_MS;
 
-    while (declare_lost(table, "", said, sizeof said) != 0) {
+    while (declare_lost(table, "", output, sizeof output) != 0) {
         if (test_now_ms() > until)
-            fail_msg("declare-lost %s: %s", table, said);
+            fail_msg("declare-lost %s: %s", table, output);
         test_sleep_ms(100);
     }
-    if (strstr(said, expected) == NULL)
-        fail_msg("declare-lost %s said: %s", table, said);
+    if (strstr(output, expected) == NULL)
+        fail_msg("declare-lost %s printed: %s", table, output);
 }
 
 static void wait_loadable(const char *table, const char *body)
@@ -97,45 +97,45 @@ static void wait_loadable(const char *table, const char *body)
             return;
         if (test_now_ms() > until)
             fail_msg("no load of %s succeeds: %s", table, result.message);
-        test_sleep_ms(50); /* each refused one is an instant of the timeline, too */
+        test_sleep_ms(50); /* every failed load adds a timeline entry */
     }
 }
 
-static void timeline_says_lost(const char *table, unsigned versions)
+static void assert_lost_versions(const char *table, unsigned versions)
 {
-    struct test_answer answer;
+    struct test_response response;
     unsigned lost = 0;
 
-    test_get(port, "d", table, "_timeline?action=deltacommit", &answer);
-    assert_int_equal(answer.status, 200);
-    for (const char *at = answer.body; (at = strstr(at, "\"lost\":true")) != NULL; at++)
+    test_get(port, "d", table, "_timeline?action=deltacommit", &response);
+    assert_int_equal(response.status, 200);
+    for (const char *at = response.body; (at = strstr(at, "\"lost\":true")) != NULL; at++)
         lost++;
     if (lost != versions)
-        fail_msg("%u versions should be marked as lost: %s", versions, answer.body);
-    test_answer_close(&answer);
+        fail_msg("%u versions should be marked as lost: %s", versions, response.body);
+    test_response_close(&response);
 }
 
-static void nothing_is_lost_while_a_copy_is_good(void **state)
+static void test_refused_with_healthy_replica(void **state)
 {
-    char said[TEST_TEXT_BYTES];
+    char output[TEST_TEXT_BYTES];
 
     (void)state;
     test_replicas_table(&cluster, "safe", "DUPLICATE", 2, 0);
     test_replicas_row(&cluster, "safe", 1);
-    assert_int_not_equal(declare_lost("safe", "", said, sizeof said), 0);
-    if (strstr(said, "table safe has no lost data") == NULL)
-        fail_msg("it said: %s", said);
-    assert_int_not_equal(declare_lost("nosuch", "", said, sizeof said), 0);
+    assert_int_not_equal(declare_lost("safe", "", output, sizeof output), 0);
+    if (strstr(output, "table safe has no lost data") == NULL)
+        fail_msg("unexpected output: %s", output);
+    assert_int_not_equal(declare_lost("nosuch", "", output, sizeof output), 0);
     assert_int_equal(test_row_count(port, "d", "safe", "_scan"), 1);
 }
 
-static void the_only_copy_is_gone_and_later_transactions_go_on(void **state)
+static void test_declare_lost_unblocks_table(void **state)
 {
     struct test_load pending;
     struct test_load refused;
     char node[40];
-    char said[TEST_TEXT_BYTES];
-    char state_word[TEST_WORD_BYTES];
+    char output[TEST_TEXT_BYTES];
+    char label_state[TEST_WORD_BYTES];
 
     (void)state;
     test_replicas_table(&cluster, "single", "DUPLICATE", 1, 1);
@@ -145,11 +145,11 @@ static void the_only_copy_is_gone_and_later_transactions_go_on(void **state)
     snprintf(node, sizeof node, "%s", holder("single"));
     test_cluster_kill(&cluster, node);
     test_commit(port, "d", pending.txn);
-    test_state(port, "d", "stuck", state_word);
-    assert_string_equal(state_word, "COMMITTED");
-    /* Its copy may come back. */
+    test_state(port, "d", "stuck", label_state);
+    assert_string_equal(label_state, "COMMITTED");
+    /* Refused while the participant is merely down: its copy may return. */
     test_sleep_ms(1500);
-    assert_int_not_equal(declare_lost("single", "", said, sizeof said), 0);
+    assert_int_not_equal(declare_lost("single", "", output, sizeof output), 0);
     test_replicas_wipe(&cluster, node);
     strcat(node, " --rejoin");
     test_cluster_restart(&cluster, node);
@@ -158,21 +158,21 @@ static void the_only_copy_is_gone_and_later_transactions_go_on(void **state)
     assert_string_equal(refused.status, "Fail");
     if (strstr(refused.message, "are lagging") == NULL &&
         strstr(refused.message, "is lagging") == NULL)
-        fail_msg("it is refused without saying why: %s", refused.message);
-    test_state(port, "d", "stuck", state_word);
-    assert_string_equal(state_word, "COMMITTED");
+        fail_msg("the error does not explain the cause: %s", refused.message);
+    test_state(port, "d", "stuck", label_state);
+    assert_string_equal(label_state, "COMMITTED");
 
-    lose("single", "data after version 0 is lost");
+    wait_declared_lost("single", "data after version 0 is lost");
     test_wait_state(port, "d", "stuck", "VISIBLE", TEST_HEAL_MS);
     wait_loadable("single", "4,d\n");
     test_replicas_wait(&cluster, false);
-    test_rows_are(port, "d", "single", "_scan?format=csv", "4,d\n");
-    timeline_says_lost("single", 2);
-    assert_int_not_equal(declare_lost("single", "", said, sizeof said), 0);
+    test_assert_rows(port, "d", "single", "_scan?format=csv", "4,d\n");
+    assert_lost_versions("single", 2);
+    assert_int_not_equal(declare_lost("single", "", output, sizeof output), 0);
 }
 
-/* Of the only copy a part is damaged: what came before it stays. */
-static void what_can_be_read_is_kept(void **state)
+/* Versions before the corrupt one survive. */
+static void test_readable_versions_kept(void **state)
 {
     char node[40];
 
@@ -185,17 +185,19 @@ static void what_can_be_read_is_kept(void **state)
     snprintf(node, sizeof node, "%s", holder("half"));
     assert_true(test_replicas_corrupt(&cluster, node) > 0);
     test_replicas_wait(&cluster, true);
-    lose("half", "data after version 2 is lost");
+    wait_declared_lost("half", "data after version 2 is lost");
     wait_loadable("half", "5,e\n");
     test_replicas_wait(&cluster, false);
-    test_rows_are(port, "d", "half", "_scan?format=csv&order=key", "1,value-1\n2,value-2\n5,e\n");
-    timeline_says_lost("half", 2);
+    test_assert_rows(port, "d", "half", "_scan?format=csv&order=key",
+                     "1,value-1\n2,value-2\n5,e\n");
+    assert_lost_versions("half", 2);
     /* Also after a restart. */
     test_cluster_restart(&cluster, node);
-    test_rows_are(port, "d", "half", "_scan?format=csv&order=key", "1,value-1\n2,value-2\n5,e\n");
+    test_assert_rows(port, "d", "half", "_scan?format=csv&order=key",
+                     "1,value-1\n2,value-2\n5,e\n");
 }
 
-static void nothing_is_left_behind(void **state)
+static void test_no_leaked_rowsets(void **state)
 {
     (void)state;
     test_replicas_wait(&cluster, false);
@@ -205,10 +207,10 @@ static void nothing_is_left_behind(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(nothing_is_lost_while_a_copy_is_good),
-        cmocka_unit_test(the_only_copy_is_gone_and_later_transactions_go_on),
-        cmocka_unit_test(what_can_be_read_is_kept),
-        cmocka_unit_test(nothing_is_left_behind),
+        cmocka_unit_test(test_refused_with_healthy_replica),
+        cmocka_unit_test(test_declare_lost_unblocks_table),
+        cmocka_unit_test(test_readable_versions_kept),
+        cmocka_unit_test(test_no_leaked_rowsets),
     };
-    return cmocka_run_group_tests(tests, start, end);
+    return cmocka_run_group_tests(tests, setup, teardown);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Memory: of idle nodes, of a participant during a big load into one bucket, of a coordinator with
- * many labels. TIDEGATE_TEST_LOAD_MB sets the load's size (300; 2000 for the whole promise). Under
- * sanitizers memory says nothing: only that the loads work is tested then. */
+/* Memory limits for idle nodes, many labels and a large single-bucket load. TIDEGATE_TEST_LOAD_MB
+ * sets the load size (default 300; use 2000 for a full run). The limits are not enforced under
+ * sanitizers. */
 #include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -30,7 +30,7 @@ enum {
 static struct test_cluster cluster;
 static uint16_t port;
 
-static int start(void **state)
+static int setup(void **state)
 {
     (void)state;
     test_cluster_start(&cluster, 1, 1, NULL);
@@ -39,7 +39,7 @@ static int start(void **state)
     return 0;
 }
 
-static int end(void **state)
+static int teardown(void **state)
 {
     (void)state;
     test_cluster_end(&cluster);
@@ -51,7 +51,7 @@ static uint64_t memory_kib(const struct test_node *node)
     return test_process_kib(node->pid, "RssAnon") + test_process_kib(node->pid, "RssShmem");
 }
 
-static void is_below(const char *what, uint64_t kib, uint64_t max)
+static void assert_below(const char *what, uint64_t kib, uint64_t max)
 {
     printf("             %s: %lu KiB (at most %lu)\n", what, (unsigned long)kib,
            (unsigned long)max);
@@ -59,11 +59,13 @@ static void is_below(const char *what, uint64_t kib, uint64_t max)
         fail_msg("%s: %lu KiB, more than %lu", what, (unsigned long)kib, (unsigned long)max);
 }
 
-static void idle_nodes_are_small(void **state)
+static void test_idle_memory(void **state)
 {
     (void)state;
-    is_below("an idle coordinator", memory_kib(&cluster.coordinators[0]), IDLE_COORDINATOR_KIB_MAX);
-    is_below("an idle participant", memory_kib(&cluster.participants[0]), IDLE_PARTICIPANT_KIB_MAX);
+    assert_below("an idle coordinator", memory_kib(&cluster.coordinators[0]),
+                 IDLE_COORDINATOR_KIB_MAX);
+    assert_below("an idle participant", memory_kib(&cluster.participants[0]),
+                 IDLE_PARTICIPANT_KIB_MAX);
 }
 
 /* ---- a coordinator with a thousand labels ---- */
@@ -80,7 +82,7 @@ static void *use_labels(void *data)
 
     for (int i = 0; i < LABELS / LABEL_THREADS; i++) {
         char headers[128];
-        struct test_answer answer;
+        struct test_response response;
         struct test_load result = {0};
         struct test_call call = {.port = cluster.participants[0].http,
                                  .method = "PUT",
@@ -91,15 +93,15 @@ static void *use_labels(void *data)
 
         snprintf(headers, sizeof headers,
                  "label: a-label-as-long-as-connectors-make-them-%d-%d\r\n", labeller->number, i);
-        if (test_http_try(&call, &answer) != TEST_HTTP_ANSWERED ||
-            !test_load_parse(&answer, &result) || strcmp(result.status, "Success") != 0)
+        if (test_http_try(&call, &response) != TEST_HTTP_OK ||
+            !test_load_parse(&response, &result) || strcmp(result.status, "Success") != 0)
             labeller->failed++;
-        test_answer_close(&answer);
+        test_response_close(&response);
     }
     return NULL;
 }
 
-static void a_coordinator_with_a_thousand_labels_is_small(void **state)
+static void test_memory_with_many_labels(void **state)
 {
     struct labeller labellers[LABEL_THREADS];
 
@@ -115,8 +117,8 @@ static void a_coordinator_with_a_thousand_labels_is_small(void **state)
         assert_int_equal(labellers[i].failed, 0);
     }
     assert_int_equal(test_row_count(port, "d", "labels", "_scan"), LABELS);
-    is_below("a coordinator with 1,000 labels", memory_kib(&cluster.coordinators[0]),
-             IDLE_COORDINATOR_KIB_MAX);
+    assert_below("a coordinator with 1,000 labels", memory_kib(&cluster.coordinators[0]),
+                 IDLE_COORDINATOR_KIB_MAX);
 }
 
 /* ---- a big load ---- */
@@ -148,7 +150,7 @@ struct source {
     uint64_t seed;
 };
 
-/* Rows in no order, with texts that do not compress away. */
+/* Generates unsorted rows that compress poorly. */
 static long produce(void *data, void *bytes, size_t cap)
 {
     struct source *source = data;
@@ -178,7 +180,7 @@ static uint64_t load_megabytes(void)
     return test_is_short() ? LOAD_MB_SHORT : LOAD_MB;
 }
 
-static void a_big_load_into_one_bucket_stays_bounded(void **state)
+static void test_memory_during_large_load(void **state)
 {
     struct source source = {.bytes_max = load_megabytes() * 1000000, .seed = 7};
     struct sampler sampler = {.stop = false};
@@ -205,7 +207,7 @@ static void a_big_load_into_one_bucket_stays_bounded(void **state)
     __atomic_store_n(&sampler.stop, true, __ATOMIC_SEQ_CST);
     pthread_join(sampler.thread, NULL);
     if (err != 0)
-        fail_msg("the load broke off: %s", msg.text);
+        fail_msg("the load failed: %s", msg.text);
     buf_append_u8(&reply.body, 0);
     snprintf(expected, sizeof expected, "\"NumberLoadedRows\": %lu,", (unsigned long)source.rows);
     if (strstr((char *)reply.body.data, expected) == NULL)
@@ -214,17 +216,17 @@ static void a_big_load_into_one_bucket_stays_bounded(void **state)
            (double)(test_now_ms() - begun) / 1000);
     http_reply_close(&reply);
     client_close(client);
-    is_below("a participant during the load", sampler.kib_max, LOAD_KIB_MAX);
-    test_rows_are(port, "d", "big", "_scan?limit=1&columns=w", "some words that repeat\n");
+    assert_below("a participant during the load", sampler.kib_max, LOAD_KIB_MAX);
+    test_assert_rows(port, "d", "big", "_scan?limit=1&columns=w", "some words that repeat\n");
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(idle_nodes_are_small),
-        cmocka_unit_test(a_coordinator_with_a_thousand_labels_is_small),
-        cmocka_unit_test(a_big_load_into_one_bucket_stays_bounded),
+        cmocka_unit_test(test_idle_memory),
+        cmocka_unit_test(test_memory_with_many_labels),
+        cmocka_unit_test(test_memory_during_large_load),
     };
 
-    return cmocka_run_group_tests(tests, start, end);
+    return cmocka_run_group_tests(tests, setup, teardown);
 }

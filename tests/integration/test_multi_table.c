@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One transaction over several loads and several tables. */
+/* Transactions that span several loads and tables. */
 #include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -13,12 +13,12 @@
 #include "tests/lib/test_cluster.h"
 #include "tests/lib/test_load.h"
 
-enum { LOADS_AT_ONCE = 6 };
+enum { CONCURRENT_LOADS = 6 };
 
 static struct test_cluster cluster;
 static uint16_t port;
 
-static int start(void **state)
+static int setup(void **state)
 {
     (void)state;
     test_cluster_start(&cluster, 3, 3, NULL);
@@ -27,7 +27,7 @@ static int start(void **state)
     return 0;
 }
 
-static int end(void **state)
+static int teardown(void **state)
 {
     (void)state;
     test_cluster_end(&cluster);
@@ -50,14 +50,14 @@ static int make_tables(void **state)
 
 static long long begin(const char *label)
 {
-    struct test_2pc answer;
+    struct test_2pc response;
     char headers[256];
 
     snprintf(headers, sizeof headers, "txn_operation: begin\r\nlabel: %s\r\n", label);
-    test_2pc(port, "d", headers, false, &answer);
-    assert_string_equal(answer.status, "Success");
-    assert_true(answer.txn > 0);
-    return answer.txn;
+    test_2pc(port, "d", headers, false, &response);
+    assert_string_equal(response.status, "Success");
+    assert_true(response.txn > 0);
+    return response.txn;
 }
 
 static void join(long long txn, const char *table, const char *body, struct test_load *result)
@@ -71,16 +71,16 @@ static void join(long long txn, const char *table, const char *body, struct test
 
 static long long completed(const char *table)
 {
-    struct test_answer answer;
+    struct test_response response;
 
-    test_get(port, "d", table, "_timeline?limit=1", &answer);
-    const char *at = strstr(answer.body, "\"completed_us\":");
+    test_get(port, "d", table, "_timeline?limit=1", &response);
+    const char *at = strstr(response.body, "\"completed_us\":");
     long long us = at != NULL ? atoll(at + strlen("\"completed_us\":")) : 0;
-    test_answer_close(&answer);
+    test_response_close(&response);
     return us;
 }
 
-static void two_tables_become_visible_at_one_instant(void **state)
+static void test_tables_become_visible_atomically(void **state)
 {
     struct test_load result;
     char route[128];
@@ -88,17 +88,17 @@ static void two_tables_become_visible_at_one_instant(void **state)
 
     (void)state;
     join(txn, "a", "1,x\n2,y\n3,z\n", &result);
-    test_load_good(&result, 3, 0);
+    test_assert_loaded(&result, 3, 0);
     assert_int_equal(result.txn, txn);
     join(txn, "b", "1,p\n", &result);
-    test_load_good(&result, 1, 0);
-    join(txn, "b", "1,q\n2,r\n", &result); /* a later load of the transaction is the newer */
-    test_load_good(&result, 2, 0);
+    test_assert_loaded(&result, 1, 0);
+    join(txn, "b", "1,q\n2,r\n", &result); /* the later load wins */
+    test_assert_loaded(&result, 2, 0);
     assert_int_equal(test_row_count(port, "d", "a", "_scan"), 0);
     assert_int_equal(test_row_count(port, "d", "b", "_scan"), 0);
     test_commit(port, "d", txn);
-    test_rows_are(port, "d", "a", "_scan?order=key", "1,x\n2,y\n3,z\n");
-    test_rows_are(port, "d", "b", "_scan?order=key", "1,q\n2,r\n");
+    test_assert_rows(port, "d", "a", "_scan?order=key", "1,x\n2,y\n3,z\n");
+    test_assert_rows(port, "d", "b", "_scan?order=key", "1,q\n2,r\n");
     long long at = completed("a");
     assert_true(at > 0);
     assert_true(at == completed("b"));
@@ -116,16 +116,16 @@ struct joiner {
     long long txn;
     int number;
     struct test_load result;
-    bool answered;
+    bool responded;
 };
 
-static void *join_at_once(void *data)
+static void *joiner_main(void *data)
 {
     struct joiner *joiner = data;
     char headers[256];
     char body[64];
     int n = snprintf(body, sizeof body, "%d,x\n%d,y\n", joiner->number, 1000 + joiner->number);
-    struct test_answer answer;
+    struct test_response response;
     struct test_call call = {.port = joiner->port,
                              .method = "PUT",
                              .target = joiner->number % 2 != 0 ? "/api/d/a/_stream_load"
@@ -137,65 +137,65 @@ static void *join_at_once(void *data)
 
     snprintf(headers, sizeof headers,
              "txn_id: %lld\r\ntwo_phase_commit: true\r\ncolumn_separator: ,\r\n", joiner->txn);
-    joiner->answered = test_http_try(&call, &answer) == TEST_HTTP_ANSWERED &&
-                       test_load_parse(&answer, &joiner->result);
-    test_answer_close(&answer);
+    joiner->responded = test_http_try(&call, &response) == TEST_HTTP_OK &&
+                        test_load_parse(&response, &joiner->result);
+    test_response_close(&response);
     return NULL;
 }
 
-static void loads_of_one_transaction_may_run_at_once(void **state)
+static void test_concurrent_loads_in_one_txn(void **state)
 {
-    struct joiner joiners[LOADS_AT_ONCE];
-    struct test_2pc answer;
+    struct joiner joiners[CONCURRENT_LOADS];
+    struct test_2pc response;
     long long txn = begin("at-once");
 
     (void)state;
-    for (int i = 0; i < LOADS_AT_ONCE; i++) {
+    for (int i = 0; i < CONCURRENT_LOADS; i++) {
         joiners[i] =
             (struct joiner){.port = cluster.participants[i % 3].http, .txn = txn, .number = i + 1};
-        assert_int_equal(pthread_create(&joiners[i].thread, NULL, join_at_once, &joiners[i]), 0);
+        assert_int_equal(pthread_create(&joiners[i].thread, NULL, joiner_main, &joiners[i]), 0);
     }
-    for (int i = 0; i < LOADS_AT_ONCE; i++) {
+    for (int i = 0; i < CONCURRENT_LOADS; i++) {
         pthread_join(joiners[i].thread, NULL);
-        assert_true(joiners[i].answered);
-        test_load_good(&joiners[i].result, 2, 0);
+        assert_true(joiners[i].responded);
+        test_assert_loaded(&joiners[i].result, 2, 0);
     }
-    test_2pc_txn(port, "d", "precommit", txn, &answer);
-    assert_string_equal(answer.status, "Success");
-    test_2pc_txn(port, "d", "precommit", txn, &answer); /* once more is well, too */
-    assert_string_equal(answer.status, "Success");
+    test_2pc_txn(port, "d", "precommit", txn, &response);
+    assert_string_equal(response.status, "Success");
+    test_2pc_txn(port, "d", "precommit", txn, &response); /* idempotent */
+    assert_string_equal(response.status, "Success");
     assert_int_equal(test_row_count(port, "d", "a", "_scan"), 0);
     test_commit(port, "d", txn);
-    assert_int_equal(test_row_count(port, "d", "a", "_scan"), LOADS_AT_ONCE);
-    assert_int_equal(test_row_count(port, "d", "b", "_scan"), LOADS_AT_ONCE);
+    assert_int_equal(test_row_count(port, "d", "a", "_scan"), CONCURRENT_LOADS);
+    assert_int_equal(test_row_count(port, "d", "b", "_scan"), CONCURRENT_LOADS);
 }
 
-static void a_failed_load_makes_its_transaction_abort_only(void **state)
+static void test_failed_load_prevents_commit(void **state)
 {
     struct test_load result;
-    struct test_2pc answer;
-    long long txn = begin("spoilt");
+    struct test_2pc response;
+    long long txn = begin("bad");
 
     (void)state;
     join(txn, "a", "1,x\n", &result);
-    test_load_good(&result, 1, 0);
+    test_assert_loaded(&result, 1, 0);
     join(txn, "a", "2\n", &result);
-    test_load_failed(&result, "too many filtered rows");
-    test_2pc_txn(port, "d", "commit", txn, &answer);
-    assert_string_equal(answer.status, "ANALYSIS_ERROR");
-    test_2pc_txn(port, "d", "abort", txn, &answer);
-    /* Either it was abort-only still, or aborted already. */
-    assert_true(strcmp(answer.status, "Success") == 0 || strstr(answer.msg, "aborted") != NULL);
-    test_wait_state(port, "d", "spoilt", "ABORTED", 2000);
+    test_assert_load_failed(&result, "too many filtered rows");
+    test_2pc_txn(port, "d", "commit", txn, &response);
+    assert_string_equal(response.status, "ANALYSIS_ERROR");
+    test_2pc_txn(port, "d", "abort", txn, &response);
+    /* It may already have been aborted. */
+    assert_true(strcmp(response.status, "Success") == 0 || strstr(response.msg, "aborted") != NULL);
+    test_wait_state(port, "d", "bad", "ABORTED", 2000);
     assert_int_equal(test_row_count(port, "d", "a", "_scan"), 0);
 }
 
-static void an_abort_stops_uploads_that_still_run(void **state)
+static void test_abort_stops_uploads(void **state)
 {
     char head[512];
-    struct test_answer answer;
+    struct test_response response;
     struct test_load result;
-    struct test_2pc word;
+    struct test_2pc reply;
     long long txn = begin("stopped");
     int fd = test_socket_open(cluster.participants[1].http, false);
 
@@ -206,66 +206,66 @@ static void an_abort_stops_uploads_that_still_run(void **state)
              "column_separator: ,\r\nTransfer-Encoding: chunked\r\n\r\n",
              txn);
     test_socket_send_text(fd, head);
-    assert_true(test_socket_continue(fd, 5000, &answer));
-    test_answer_close(&answer);
+    assert_true(test_socket_continue(fd, 5000, &response));
+    test_response_close(&response);
     test_socket_send_text(fd, "4\r\n1,x\n\r\n");
-    test_2pc_txn(port, "d", "commit", txn, &word); /* a load still runs */
-    assert_string_equal(word.status, "ANALYSIS_ERROR");
-    test_2pc_txn(port, "d", "abort", txn, &word);
-    assert_string_equal(word.status, "Success");
-    assert_int_equal(test_socket_answer(fd, 3000, &answer), TEST_HTTP_ANSWERED);
-    assert_true(test_load_parse(&answer, &result));
-    test_load_failed(&result, "");
-    test_answer_close(&answer);
+    test_2pc_txn(port, "d", "commit", txn, &reply); /* a load is in flight */
+    assert_string_equal(reply.status, "ANALYSIS_ERROR");
+    test_2pc_txn(port, "d", "abort", txn, &reply);
+    assert_string_equal(reply.status, "Success");
+    assert_int_equal(test_socket_response(fd, 3000, &response), TEST_HTTP_OK);
+    assert_true(test_load_parse(&response, &result));
+    test_assert_load_failed(&result, "");
+    test_response_close(&response);
     test_socket_close(fd);
     assert_int_equal(test_row_count(port, "d", "a", "_scan"), 0);
 }
 
-static void strangers_cannot_join(void **state)
+static void test_join_unknown_or_finished_txn_fails(void **state)
 {
     struct test_load result;
     long long txn;
 
     (void)state;
     join(999999, "a", "1,x\n", &result);
-    test_load_failed(&result, "transaction [999999] not found");
+    test_assert_load_failed(&result, "transaction [999999] not found");
     txn = begin("over");
-    test_commit(port, "d", txn); /* of nothing */
+    test_commit(port, "d", txn); /* an empty transaction */
     join(txn, "a", "1,x\n", &result);
-    test_load_failed(&result, "");
+    test_assert_load_failed(&result, "");
     assert_int_equal(test_row_count(port, "d", "a", "_scan"), 0);
 }
 
-/* Rule 15: the commit of a transaction with a dropped table fails, its abort works. */
-static void a_dropped_table_fails_the_commit(void **state)
+/* The abort still succeeds (rule 15 in docs/transactions.md). */
+static void test_dropped_table_fails_commit(void **state)
 {
     struct test_load result;
-    struct test_2pc answer;
+    struct test_2pc response;
     long long txn = begin("dropped");
 
     (void)state;
     join(txn, "a", "1,x\n", &result);
-    test_load_good(&result, 1, 0);
+    test_assert_loaded(&result, 1, 0);
     join(txn, "b", "1,x\n", &result);
-    test_load_good(&result, 1, 0);
+    test_assert_loaded(&result, 1, 0);
     test_sql(port, "d", "DROP TABLE b");
-    test_2pc_txn(port, "d", "commit", txn, &answer);
-    assert_string_equal(answer.status, "ANALYSIS_ERROR");
-    test_2pc_txn(port, "d", "abort", txn, &answer);
-    assert_string_equal(answer.status, "Success");
+    test_2pc_txn(port, "d", "commit", txn, &response);
+    assert_string_equal(response.status, "ANALYSIS_ERROR");
+    test_2pc_txn(port, "d", "abort", txn, &response);
+    assert_string_equal(response.status, "Success");
     assert_int_equal(test_row_count(port, "d", "a", "_scan"), 0);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(two_tables_become_visible_at_one_instant, make_tables),
-        cmocka_unit_test_setup(loads_of_one_transaction_may_run_at_once, make_tables),
-        cmocka_unit_test_setup(a_failed_load_makes_its_transaction_abort_only, make_tables),
-        cmocka_unit_test_setup(an_abort_stops_uploads_that_still_run, make_tables),
-        cmocka_unit_test_setup(strangers_cannot_join, make_tables),
-        cmocka_unit_test_setup(a_dropped_table_fails_the_commit, make_tables),
+        cmocka_unit_test_setup(test_tables_become_visible_atomically, make_tables),
+        cmocka_unit_test_setup(test_concurrent_loads_in_one_txn, make_tables),
+        cmocka_unit_test_setup(test_failed_load_prevents_commit, make_tables),
+        cmocka_unit_test_setup(test_abort_stops_uploads, make_tables),
+        cmocka_unit_test_setup(test_join_unknown_or_finished_txn_fails, make_tables),
+        cmocka_unit_test_setup(test_dropped_table_fails_commit, make_tables),
     };
 
-    return cmocka_run_group_tests(tests, start, end);
+    return cmocka_run_group_tests(tests, setup, teardown);
 }

@@ -19,7 +19,7 @@ enum { BIG_ROWS = 30000 };
 static struct test_cluster cluster;
 static uint16_t port;
 
-static int start(void **state)
+static int setup(void **state)
 {
     (void)state;
     test_replicas_start(&cluster, "");
@@ -35,7 +35,7 @@ static void test_no_leaked_rowsets(void **state)
     test_replicas_clean(&cluster);
 }
 
-static int end(void **state)
+static int teardown(void **state)
 {
     (void)state;
     test_cluster_end(&cluster);
@@ -43,7 +43,7 @@ static int end(void **state)
 }
 
 /* Checks that this participant alone serves all data, then restarts the others. */
-static void alone(const char *last, const char *const *others)
+static void assert_serves_alone(const char *last, const char *const *others)
 {
     test_cluster_kill(&cluster, others[0]);
     test_cluster_kill(&cluster, others[1]);
@@ -91,7 +91,7 @@ static void test_wiped_participant_restored(void **state)
     test_commit(port, "d", pending.txn);
     test_commit(port, "d", explicit.txn);
     test_replicas_heal(&cluster);
-    alone("participant-2", (const char *const[]){"participant-1", "participant-3"});
+    assert_serves_alone("participant-2", (const char *const[]){"participant-1", "participant-3"});
     assert_int_equal(test_row_count(port, "d", "empty", "_scan"), 4);
 }
 
@@ -126,7 +126,7 @@ static void test_outdated_directory_needs_rejoin(void **state)
     assert_int_equal(test_replicas_start_fails(&cluster, "participant-3", "fenced"), 3);
     test_cluster_restart(&cluster, "participant-3 --rejoin");
     test_replicas_heal(&cluster);
-    alone("participant-3", (const char *const[]){"participant-1", "participant-2"});
+    assert_serves_alone("participant-3", (const char *const[]){"participant-1", "participant-2"});
 }
 
 struct loader {
@@ -142,7 +142,7 @@ static void *loader_main(void *data)
 
     while (!atomic_load(&loader->stop)) {
         char body[64];
-        struct test_answer answer;
+        struct test_response response;
         struct test_load result = {0};
         int n = snprintf(body, sizeof body, "%d\tx\n", loader->loaded);
         struct test_call call = {.port = cluster.participants[0].http,
@@ -153,12 +153,12 @@ static void *loader_main(void *data)
                                  .expect = true,
                                  .follow = true};
 
-        if (test_http_try(&call, &answer) != TEST_HTTP_ANSWERED ||
-            !test_load_parse(&answer, &result) || strcmp(result.status, "Success") != 0)
+        if (test_http_try(&call, &response) != TEST_HTTP_OK ||
+            !test_load_parse(&response, &result) || strcmp(result.status, "Success") != 0)
             loader->failed++;
         else
             loader->loaded++;
-        test_answer_close(&answer);
+        test_response_close(&response);
     }
     return NULL;
 }
@@ -203,7 +203,7 @@ static void test_wipe_while_another_is_down(void **state)
     } while (strcmp(result.status, "Success") != 0);
     test_cluster_start_again(&cluster);
     test_replicas_heal(&cluster);
-    alone("participant-3", (const char *const[]){"participant-1", "participant-2"});
+    assert_serves_alone("participant-3", (const char *const[]){"participant-1", "participant-2"});
 }
 
 int main(void)
@@ -216,5 +216,5 @@ int main(void)
         cmocka_unit_test(test_wipe_while_another_is_down),
         cmocka_unit_test(test_no_leaked_rowsets),
     };
-    return cmocka_run_group_tests(tests, start, end);
+    return cmocka_run_group_tests(tests, setup, teardown);
 }

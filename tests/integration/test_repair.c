@@ -20,7 +20,7 @@ enum { BIG_ROWS = 60000 };
 static struct test_cluster cluster;
 static uint16_t port;
 
-static int start(void **state)
+static int setup(void **state)
 {
     (void)state;
     test_replicas_start(&cluster, "");
@@ -29,7 +29,7 @@ static int start(void **state)
 }
 
 /* Restarts any node that a failed test left stopped. */
-static int all_run(void **state)
+static int start_stopped_nodes(void **state)
 {
     (void)state;
     test_cluster_start_again(&cluster);
@@ -44,7 +44,7 @@ static void test_no_leaked_rowsets(void **state)
     test_replicas_clean(&cluster);
 }
 
-static int end(void **state)
+static int teardown(void **state)
 {
     (void)state;
     test_cluster_end(&cluster);
@@ -58,22 +58,22 @@ static void test_catch_up_without_new_load(void **state)
     struct test_load pending;
 
     (void)state;
-    test_replicas_table(&cluster, "o4", "DUPLICATE", 4, 0);
+    test_replicas_table(&cluster, "one_down", "DUPLICATE", 4, 0);
     for (int i = 0; i < 20; i++)
-        test_replicas_row(&cluster, "o4", i);
-    test_replicas_load(&cluster, "o4", "label: o4-2pc\r\ntwo_phase_commit: true\r\n",
+        test_replicas_row(&cluster, "one_down", i);
+    test_replicas_load(&cluster, "one_down", "label: one_down-2pc\r\ntwo_phase_commit: true\r\n",
                        "900,p\n901,p\n902,p\n903,p\n", &pending);
     test_cluster_kill(&cluster, "participant-3");
     for (int i = 20; i < 40; i++)
-        test_replicas_row(&cluster, "o4", i);
+        test_replicas_row(&cluster, "one_down", i);
     test_commit(port, "d", pending.txn);
-    test_sql(port, "d", "TRUNCATE TABLE o4");
+    test_sql(port, "d", "TRUNCATE TABLE one_down");
     for (int i = 40; i < 60; i++)
-        test_replicas_row(&cluster, "o4", i);
+        test_replicas_row(&cluster, "one_down", i);
     test_replicas_wait(&cluster, true);
     test_cluster_restart(&cluster, "participant-3");
     test_replicas_heal(&cluster);
-    assert_int_equal(test_row_count(port, "d", "o4", "_scan"), 20);
+    assert_int_equal(test_row_count(port, "d", "one_down", "_scan"), 20);
 }
 
 static void test_loads_survive_rolling_kills(void **state)
@@ -128,7 +128,7 @@ static void *loader_main(void *data)
 
     while (!atomic_load(loader->stop)) {
         char body[64];
-        struct test_answer answer;
+        struct test_response response;
         struct test_load result = {0};
         int n = snprintf(body, sizeof body, "%d\tx\n", loader->number * 1000000 + loader->loaded);
         struct test_call call = {.port = cluster.participants[2 * (loader->number % 2)].http,
@@ -139,12 +139,12 @@ static void *loader_main(void *data)
                                  .expect = true,
                                  .follow = true};
 
-        if (test_http_try(&call, &answer) != TEST_HTTP_ANSWERED ||
-            !test_load_parse(&answer, &result) || strcmp(result.status, "Success") != 0)
+        if (test_http_try(&call, &response) != TEST_HTTP_OK ||
+            !test_load_parse(&response, &result) || strcmp(result.status, "Success") != 0)
             loader->failed++;
         else
             loader->loaded++;
-        test_answer_close(&answer);
+        test_response_close(&response);
     }
     return NULL;
 }
@@ -187,20 +187,18 @@ static void test_repair_under_load(void **state)
 static void test_corrupt_blocks_replaced(void **state)
 {
     (void)state;
-    test_replicas_table(&cluster, "spoilt", "DUPLICATE", 1, 0);
-    test_replicas_load_big(&cluster, "spoilt", BIG_ROWS);
+    test_replicas_table(&cluster, "bad", "DUPLICATE", 1, 0);
+    test_replicas_load_big(&cluster, "bad", BIG_ROWS);
     test_replicas_agree(&cluster);
     test_cluster_stop(&cluster, "participant-2");
     assert_true(test_replicas_corrupt(&cluster, "participant-2") > 0);
     test_cluster_restart(&cluster, "participant-2");
-    assert_int_equal(test_row_count(cluster.participants[1].http, "d", "spoilt", "_scan"),
-                     BIG_ROWS);
+    assert_int_equal(test_row_count(cluster.participants[1].http, "d", "bad", "_scan"), BIG_ROWS);
     test_replicas_logged(&cluster, "participant-2", "replacing_corrupt_rowset");
     test_replicas_heal(&cluster);
     test_cluster_kill(&cluster, "participant-1");
     test_cluster_kill(&cluster, "participant-3");
-    assert_int_equal(test_row_count(cluster.participants[1].http, "d", "spoilt", "_scan"),
-                     BIG_ROWS);
+    assert_int_equal(test_row_count(cluster.participants[1].http, "d", "bad", "_scan"), BIG_ROWS);
     test_cluster_start_again(&cluster);
     test_replicas_heal(&cluster);
 }
@@ -225,13 +223,13 @@ static void test_repair_survives_failover(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(test_catch_up_without_new_load, all_run),
-        cmocka_unit_test_setup(test_loads_survive_rolling_kills, all_run),
-        cmocka_unit_test_setup(test_cloned_replica_readable_alone, all_run),
-        cmocka_unit_test_setup(test_repair_under_load, all_run),
-        cmocka_unit_test_setup(test_corrupt_blocks_replaced, all_run),
-        cmocka_unit_test_setup(test_repair_survives_failover, all_run),
+        cmocka_unit_test_setup(test_catch_up_without_new_load, start_stopped_nodes),
+        cmocka_unit_test_setup(test_loads_survive_rolling_kills, start_stopped_nodes),
+        cmocka_unit_test_setup(test_cloned_replica_readable_alone, start_stopped_nodes),
+        cmocka_unit_test_setup(test_repair_under_load, start_stopped_nodes),
+        cmocka_unit_test_setup(test_corrupt_blocks_replaced, start_stopped_nodes),
+        cmocka_unit_test_setup(test_repair_survives_failover, start_stopped_nodes),
         cmocka_unit_test(test_no_leaked_rowsets),
     };
-    return cmocka_run_group_tests(tests, start, end);
+    return cmocka_run_group_tests(tests, setup, teardown);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What survives an end and a new start: everything killed at once, orderly stops, directories
- * that must not come back. One coordinator and one participant, so that nobody else can help. */
+/* Durability across crashes and restarts, and rejection of stale data directories. Uses one
+ * coordinator and one participant, so that replication cannot mask a loss. */
 #include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -22,7 +22,7 @@ enum { KILL_ROUNDS = 30, KILL_ROUNDS_SHORT = 8, KILL_ROUNDS_FULL = 200 };
 static struct test_cluster cluster;
 static uint16_t port;
 
-static int start(void **state)
+static int setup(void **state)
 {
     (void)state;
     test_cluster_start(&cluster, 1, 1, NULL);
@@ -31,7 +31,7 @@ static int start(void **state)
     return 0;
 }
 
-static int end(void **state)
+static int teardown(void **state)
 {
     (void)state;
     test_cluster_end(&cluster);
@@ -61,7 +61,7 @@ static long long load(const char *table, const char *label, const char *body, bo
     return result.txn;
 }
 
-static void state_is(const char *label, const char *expected)
+static void assert_state(const char *label, const char *expected)
 {
     char now[TEST_WORD_BYTES];
 
@@ -76,37 +76,36 @@ struct committer {
     bool acknowledged;
 };
 
-static void *commit_alone(void *data)
+static void *committer_main(void *data)
 {
     struct committer *committer = data;
-    struct test_2pc answer;
+    struct test_2pc response;
     char headers[128];
 
     snprintf(headers, sizeof headers, "txn_operation: commit\r\ntxn_id: %lld\r\n", committer->txn);
-    committer->acknowledged =
-        test_2pc(committer->port, "d", headers, true, &answer) &&
-        (strcmp(answer.status, "Success") == 0 || strstr(answer.msg, "not pre-committed") != NULL);
+    committer->acknowledged = test_2pc(committer->port, "d", headers, true, &response) &&
+                              (strcmp(response.status, "Success") == 0 ||
+                               strstr(response.msg, "not pre-committed") != NULL);
     return NULL;
 }
 
-/* A single copy, killed within 0 to 20 ms of its commit: no acknowledged row is lost, no version is
- * skipped. */
-static void a_participant_killed_while_it_publishes_leaves_no_hole(void **state)
+/* Kills the only replica 0 to 20 ms after the commit is sent. No row or version may be lost. */
+static void test_kill_during_publish(void **state)
 {
     int rounds = test_count(KILL_ROUNDS_SHORT, KILL_ROUNDS, KILL_ROUNDS_FULL);
     char expected[1024] = "";
 
     (void)state;
-    make_table("o5");
+    make_table("publish");
     for (int i = 0; i < rounds; i++) {
         struct committer committer = {.port = port};
         char body[16];
         char label[32];
 
         snprintf(body, sizeof body, "%d\n", 100 + i);
-        snprintf(label, sizeof label, "o5-%d", i);
-        committer.txn = load("o5", label, body, true);
-        assert_int_equal(pthread_create(&committer.thread, NULL, commit_alone, &committer), 0);
+        snprintf(label, sizeof label, "publish-%d", i);
+        committer.txn = load("publish", label, body, true);
+        assert_int_equal(pthread_create(&committer.thread, NULL, committer_main, &committer), 0);
         test_sleep_ms((unsigned)(i * 13 % 21));
         test_cluster_kill(&cluster, "participant-1");
         test_cluster_restart(&cluster, "participant-1");
@@ -115,20 +114,20 @@ static void a_participant_killed_while_it_publishes_leaves_no_hole(void **state)
         test_wait_state(port, "d", label, "VISIBLE", 10000);
         strcat(expected, body);
     }
-    test_rows_are(port, "d", "o5", "_scan?order=key", expected);
+    test_assert_rows(port, "d", "publish", "_scan?order=key", expected);
     for (int v = 1; v <= rounds; v++) {
         char route[64];
 
         snprintf(route, sizeof route, "_scan?version=%d", v);
-        assert_int_equal(test_row_count(port, "d", "o5", route), v);
+        assert_int_equal(test_row_count(port, "d", "publish", route), v);
     }
 }
 
-/* ---- everything at once ---- */
+/* ---- whole-cluster restarts ---- */
 
-static void make_a_bit_of_everything(const char *table, long long *precommitted)
+static void create_txn_in_each_state(const char *table, long long *precommitted)
 {
-    struct test_2pc answer;
+    struct test_2pc response;
     char label[64];
 
     make_table(table);
@@ -137,58 +136,58 @@ static void make_a_bit_of_everything(const char *table, long long *precommitted)
     snprintf(label, sizeof label, "%s-precommitted", table);
     *precommitted = load(table, label, "3\n", true);
     snprintf(label, sizeof label, "%s-aborted", table);
-    test_2pc_txn(port, "d", "abort", load(table, label, "4\n", true), &answer);
-    assert_string_equal(answer.status, "Success");
+    test_2pc_txn(port, "d", "abort", load(table, label, "4\n", true), &response);
+    assert_string_equal(response.status, "Success");
     char headers[128];
     snprintf(headers, sizeof headers, "txn_operation: begin\r\nlabel: %s-begun\r\n", table);
-    test_2pc(port, "d", headers, false, &answer);
-    assert_string_equal(answer.status, "Success");
+    test_2pc(port, "d", headers, false, &response);
+    assert_string_equal(response.status, "Success");
 }
 
-static void all_of_it_is_still_there(const char *table, long long precommitted)
+static void assert_txns_survived(const char *table, long long precommitted)
 {
     struct test_load again;
     char label[64];
 
-    test_rows_are(port, "d", table, "_scan?order=key", "1\n2\n");
+    test_assert_rows(port, "d", table, "_scan?order=key", "1\n2\n");
     snprintf(label, sizeof label, "%s-visible", table);
-    state_is(label, "VISIBLE");
+    assert_state(label, "VISIBLE");
     snprintf(label, sizeof label, "%s-aborted", table);
-    state_is(label, "ABORTED");
+    assert_state(label, "ABORTED");
     snprintf(label, sizeof label, "%s-begun", table);
-    state_is(label, "PREPARE");
+    assert_state(label, "PREPARE");
     snprintf(label, sizeof label, "label: %s-visible\r\n", table);
     test_load_text(port, "d", table, label, "9\n", &again);
     assert_string_equal(again.status, "Label Already Exists");
     test_commit(port, "d", precommitted);
-    test_rows_are(port, "d", table, "_scan?order=key", "1\n2\n3\n");
+    test_assert_rows(port, "d", table, "_scan?order=key", "1\n2\n3\n");
 }
 
-static void everything_killed_at_once_loses_nothing_acknowledged(void **state)
+static void test_whole_cluster_crash(void **state)
 {
     long long precommitted;
 
     (void)state;
-    make_a_bit_of_everything("killed", &precommitted);
+    create_txn_in_each_state("killed", &precommitted);
     test_cluster_kill(&cluster, "participant-1");
     test_cluster_kill(&cluster, "coordinator-1");
     test_cluster_start_again(&cluster);
-    all_of_it_is_still_there("killed", precommitted);
+    assert_txns_survived("killed", precommitted);
 }
 
-static void an_orderly_restart_loses_nothing_either(void **state)
+static void test_graceful_restart(void **state)
 {
     long long precommitted;
 
     (void)state;
-    make_a_bit_of_everything("orderly", &precommitted);
+    create_txn_in_each_state("orderly", &precommitted);
     test_cluster_restart_all(&cluster);
-    all_of_it_is_still_there("orderly", precommitted);
+    assert_txns_survived("orderly", precommitted);
     assert_true(test_cluster_logged(&cluster, "participant-1", "participant stopped"));
     assert_true(test_cluster_logged(&cluster, "coordinator-1", "coordinator stopped status=0"));
 }
 
-static void a_stop_ends_uploads_and_aborts_them(void **state)
+static void test_stop_aborts_uploads(void **state)
 {
     int fd;
 
@@ -208,7 +207,7 @@ static void a_stop_ends_uploads_and_aborts_them(void **state)
     load("stopped", "upload", "2\n", false);
 }
 
-/* ---- directories that must not come back ---- */
+/* ---- stale data directories ---- */
 
 static int run(const char *format, const char *path)
 {
@@ -219,8 +218,8 @@ static int run(const char *format, const char *path)
     return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
 }
 
-/* A coordinator whose log is gone stays out: it may have acknowledged what it no longer has. */
-static void a_coordinator_without_its_log_is_refused(void **state)
+/* It may have acknowledged entries that it no longer has. */
+static void test_wiped_coordinator_refused(void **state)
 {
     (void)state;
     test_cluster_stop(&cluster, "coordinator-1");
@@ -238,9 +237,8 @@ static void a_coordinator_without_its_log_is_refused(void **state)
     test_cluster_start_again(&cluster);
 }
 
-/* A copy of a participant's directory registers first; the original is fenced, or the other way
- * round, but never do both serve. */
-static void of_two_copies_of_a_participant_one_is_fenced(void **state)
+/* Whichever copy of a data directory registers first fences the other. */
+static void test_copied_participant_fenced(void **state)
 {
     (void)state;
     make_table("copies");
@@ -253,20 +251,20 @@ static void of_two_copies_of_a_participant_one_is_fenced(void **state)
         run("timeout 10 '%s/tidegate-participant' --config '%s/c/participant-1/"
             "participant.conf' --data-dir '%s/copy' --http-port 0 --rpc-port 0 2>/dev/null",
             cluster.dir.path);
-    assert_int_equal(status, 3); /* fenced: its start is older than the other's */
-    test_rows_are(port, "d", "copies", "_scan", "1\n");
+    assert_int_equal(status, 3); /* fenced: the original has registered since */
+    test_assert_rows(port, "d", "copies", "_scan", "1\n");
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_participant_killed_while_it_publishes_leaves_no_hole),
-        cmocka_unit_test(everything_killed_at_once_loses_nothing_acknowledged),
-        cmocka_unit_test(an_orderly_restart_loses_nothing_either),
-        cmocka_unit_test(a_stop_ends_uploads_and_aborts_them),
-        cmocka_unit_test(a_coordinator_without_its_log_is_refused),
-        cmocka_unit_test(of_two_copies_of_a_participant_one_is_fenced),
+        cmocka_unit_test(test_kill_during_publish),
+        cmocka_unit_test(test_whole_cluster_crash),
+        cmocka_unit_test(test_graceful_restart),
+        cmocka_unit_test(test_stop_aborts_uploads),
+        cmocka_unit_test(test_wiped_coordinator_refused),
+        cmocka_unit_test(test_copied_participant_fenced),
     };
 
-    return cmocka_run_group_tests(tests, start, end);
+    return cmocka_run_group_tests(tests, setup, teardown);
 }

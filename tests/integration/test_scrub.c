@@ -21,7 +21,7 @@ enum { BIG_ROWS = 30000, PATH_BYTES = 1024, PAGE_BYTES = 4096 };
 static struct test_cluster cluster;
 static uint16_t port;
 
-static int start(void **state)
+static int setup(void **state)
 {
     (void)state;
     test_replicas_start(&cluster, TEST_REPLICAS_SCRUB);
@@ -29,7 +29,7 @@ static int start(void **state)
     return 0;
 }
 
-static int end(void **state)
+static int teardown(void **state)
 {
     (void)state;
     test_cluster_end(&cluster);
@@ -39,16 +39,16 @@ static int end(void **state)
 static uint64_t scrub_stat(const char *member)
 {
     struct test_call call = {.port = cluster.participants[1].http, .target = "/api/_scrub"};
-    struct test_answer answer;
+    struct test_response response;
     char name[64];
 
-    test_http(&call, &answer);
-    assert_int_equal(answer.status, 200);
+    test_http(&call, &response);
+    assert_int_equal(response.status, 200);
     snprintf(name, sizeof name, "\"%s\":", member);
-    const char *at = strstr(answer.body, name);
+    const char *at = strstr(response.body, name);
     assert_non_null(at);
     uint64_t value = strtoull(at + strlen(name), NULL, 10);
-    test_answer_close(&answer);
+    test_response_close(&response);
     return value;
 }
 
@@ -72,7 +72,7 @@ static void wait_clean_pass(void)
     test_replicas_heal(&cluster);
 }
 
-static void alone(const char *table, size_t rows)
+static void assert_serves_alone(const char *table, size_t rows)
 {
     test_cluster_kill(&cluster, "participant-1");
     test_cluster_kill(&cluster, "participant-3");
@@ -91,7 +91,7 @@ static void test_corruption_found_while_running(void **state)
     test_replicas_logged(&cluster, "participant-2", "scrub corruption_found");
     test_replicas_logged(&cluster, "participant-2", "replacing_corrupt_rowset");
     wait_clean_pass();
-    alone("running", BIG_ROWS);
+    assert_serves_alone("running", BIG_ROWS);
 }
 
 static void test_corruption_found_after_restart(void **state)
@@ -105,7 +105,7 @@ static void test_corruption_found_after_restart(void **state)
     test_replicas_logged(&cluster, "participant-2", "scrub corruption_found");
     test_replicas_logged(&cluster, "participant-2", "replacing_corrupt_rowset");
     wait_clean_pass();
-    alone("running", BIG_ROWS);
+    assert_serves_alone("running", BIG_ROWS);
 }
 
 /* Corrupts a byte of an inline rowset in the meta environment. */
@@ -144,8 +144,8 @@ static void test_inline_corruption_found(void **state)
     wait_clean_pass();
     test_cluster_kill(&cluster, "participant-1");
     test_cluster_kill(&cluster, "participant-3");
-    test_rows_are(cluster.participants[1].http, "d", "small", "_scan?format=csv",
-                  "1,needle-in-the-metadata\n");
+    test_assert_rows(cluster.participants[1].http, "d", "small", "_scan?format=csv",
+                     "1,needle-in-the-metadata\n");
     test_cluster_start_again(&cluster);
     test_replicas_heal(&cluster);
 }
@@ -153,24 +153,24 @@ static void test_inline_corruption_found(void **state)
 static void test_scrub_progress(void **state)
 {
     struct test_call call = {.port = cluster.participants[1].http, .target = "/api/_scrub"};
-    struct test_answer answer;
+    struct test_response response;
     uint64_t until = test_now_ms() + TEST_HEAL_MS;
     bool passed = false;
 
     (void)state;
     while (!passed && test_now_ms() < until) {
-        test_http(&call, &answer);
-        assert_int_equal(answer.status, 200);
-        passed = strstr(answer.body, "\"passes\":0") == NULL &&
-                 strstr(answer.body, "\"last_pass_bytes\":0") == NULL;
-        test_answer_close(&answer);
+        test_http(&call, &response);
+        assert_int_equal(response.status, 200);
+        passed = strstr(response.body, "\"passes\":0") == NULL &&
+                 strstr(response.body, "\"last_pass_bytes\":0") == NULL;
+        test_response_close(&response);
         test_sleep_ms(50);
     }
     assert_true(passed);
     call.target = "/metrics";
-    test_http(&call, &answer);
-    assert_non_null(strstr(answer.body, "tidegate_scrub_passes"));
-    test_answer_close(&answer);
+    test_http(&call, &response);
+    assert_non_null(strstr(response.body, "tidegate_scrub_passes"));
+    test_response_close(&response);
 }
 
 /* ---- stores that cannot be used ---- */
@@ -208,11 +208,11 @@ static void truncate_file(const char *name, off_t size)
 }
 
 /* The participant must exit with recovery advice instead of crashing. */
-static void assert_exits_with_advice(void (*harm)(void))
+static void assert_exits_with_advice(void (*corrupt)(void))
 {
     test_cluster_kill(&cluster, "participant-2");
     test_replicas_shell(&cluster, "participant-2", "rm -rf kept && cp -r data kept");
-    harm();
+    corrupt();
     int status = test_replicas_start_fails(&cluster, "participant-2", "--rejoin");
     if (status != 1 && status != 70)
         fail_msg("the participant exited with %d", status);
@@ -247,19 +247,19 @@ static void fill_all_pages_with_zeros(void)
 
 static void test_unusable_store_prints_advice(void **state)
 {
-    void (*const harms[])(void) = {overwrite_header, truncate_meta, truncate_blocks, fill_all_pages,
-                                   fill_all_pages_with_zeros};
+    void (*const corruptions[])(void) = {overwrite_header, truncate_meta, truncate_blocks,
+                                         fill_all_pages, fill_all_pages_with_zeros};
 
     (void)state;
-    for (size_t i = 0; i < sizeof harms / sizeof harms[0]; i++)
-        assert_exits_with_advice(harms[i]);
+    for (size_t i = 0; i < sizeof corruptions / sizeof corruptions[0]; i++)
+        assert_exits_with_advice(corruptions[i]);
     /* Following the advice works. */
     test_cluster_kill(&cluster, "participant-2");
     overwrite_header();
     test_replicas_wipe(&cluster, "participant-2");
     test_cluster_restart(&cluster, "participant-2 --rejoin");
     test_replicas_heal(&cluster);
-    alone("running", BIG_ROWS);
+    assert_serves_alone("running", BIG_ROWS);
 }
 
 /* ---- leaks ---- */
@@ -273,12 +273,12 @@ static void test_no_leaked_rowsets(void **state)
                        "1,a\n2,b\n3,c\n", &open);
     /* Staged rowsets are listed. */
     struct test_call call = {.port = cluster.participants[1].http, .target = "/api/_rowsets"};
-    struct test_answer answer;
-    test_http(&call, &answer);
-    assert_int_equal(answer.status, 200);
-    if (strstr(answer.body, "\"standing\":\"sealed\"") == NULL)
-        fail_msg("nothing is listed as staged: %s", answer.body);
-    test_answer_close(&answer);
+    struct test_response response;
+    test_http(&call, &response);
+    assert_int_equal(response.status, 200);
+    if (strstr(response.body, "\"standing\":\"sealed\"") == NULL)
+        fail_msg("nothing is listed as staged: %s", response.body);
+    test_response_close(&response);
     struct test_2pc aborted;
     test_2pc_txn(port, "d", "abort", open.txn, &aborted);
     assert_string_equal(aborted.status, "Success");
@@ -296,5 +296,5 @@ int main(void)
         cmocka_unit_test(test_unusable_store_prints_advice),
         cmocka_unit_test(test_no_leaked_rowsets),
     };
-    return cmocka_run_group_tests(tests, start, end);
+    return cmocka_run_group_tests(tests, setup, teardown);
 }

@@ -18,7 +18,7 @@ enum { RACES = 200, RACES_SHORT = 40, RACES_FULL = 500 };
 static struct test_cluster cluster;
 static uint16_t port; /* of a coordinator */
 
-static int start(void **state)
+static int setup(void **state)
 {
     (void)state;
     test_cluster_start(&cluster, 3, 3, "--coordinator-option precommit_timeout_s=2");
@@ -28,7 +28,7 @@ static int start(void **state)
     return 0;
 }
 
-static int end(void **state)
+static int teardown(void **state)
 {
     (void)state;
     test_cluster_end(&cluster);
@@ -50,49 +50,50 @@ static void load(const char *label, const char *body, bool two_phase, struct tes
     test_load_text(port, "d", "t", headers, body, result);
 }
 
-static void rows_are(const char *expected)
+static void assert_rows(const char *expected)
 {
-    test_rows_are(port, "d", "t", "_scan?order=key", expected);
+    test_assert_rows(port, "d", "t", "_scan?order=key", expected);
 }
 
-static void state_is(const char *label, const char *expected)
+static void assert_state(const char *label, const char *expected)
 {
     char now[TEST_WORD_BYTES];
 
-    /* The same from every coordinator. */
+    /* Every coordinator must agree. */
     for (unsigned i = 0; i < cluster.coordinator_count; i++) {
         test_state(cluster.coordinators[i].http, "d", label, now);
         assert_string_equal(now, expected);
     }
 }
 
-static void an_expired_precommit_is_aborted_and_says_so(void **state)
+static void test_precommit_expires(void **state)
 {
     struct test_load result;
-    struct test_2pc answer;
+    struct test_2pc response;
 
     (void)state;
     make_table("d");
     load("a1", "1\n", true, &result);
-    test_load_good(&result, 1, 0);
-    state_is("a1", "PRECOMMITTED");
-    rows_are("");
+    test_assert_loaded(&result, 1, 0);
+    assert_state("a1", "PRECOMMITTED");
+    assert_rows("");
     test_wait_state(port, "d", "a1", "ABORTED", 4000);
-    test_2pc_txn(port, "d", "commit", result.txn, &answer);
-    assert_string_equal(answer.status, "ANALYSIS_ERROR");
-    assert_non_null(strstr(answer.msg, "is already aborted. abort reason: timeout by txn manager"));
-    rows_are("");
+    test_2pc_txn(port, "d", "commit", result.txn, &response);
+    assert_string_equal(response.status, "ANALYSIS_ERROR");
+    assert_non_null(
+        strstr(response.msg, "is already aborted. abort reason: timeout by txn manager"));
+    assert_rows("");
     load("a1", "1\n", true, &result);
-    test_load_good(&result, 1, 0);
+    test_assert_loaded(&result, 1, 0);
     test_commit(port, "d", result.txn);
-    rows_are("1\n");
+    assert_rows("1\n");
 }
 
-/* The precommit's age counts from the precommit, however long the load took before it. */
-static void a_slow_load_has_the_whole_precommit_timeout(void **state)
+/* The load takes longer than the precommit timeout, which must not count against it. */
+static void test_precommit_timeout_excludes_load_time(void **state)
 {
-    const size_t cuts[] = {2, 4};
-    struct test_answer answer;
+    const size_t chunk_ends[] = {2, 4};
+    struct test_response response;
     struct test_load result;
     struct test_call call = {.port = cluster.participants[1].http,
                              .method = "PUT",
@@ -101,36 +102,36 @@ static void a_slow_load_has_the_whole_precommit_timeout(void **state)
                              .body = "5\n6\n",
                              .len = 4,
                              .expect = true,
-                             .cuts = cuts,
-                             .cut_count = 2,
+                             .chunk_ends = chunk_ends,
+                             .chunk_count = 2,
                              .pause_ms = 1400};
 
     (void)state;
     make_table("d");
-    test_http(&call, &answer);
-    assert_true(test_load_parse(&answer, &result));
-    test_answer_close(&answer);
-    test_load_good(&result, 2, 0);
+    test_http(&call, &response);
+    assert_true(test_load_parse(&response, &result));
+    test_response_close(&response);
+    test_assert_loaded(&result, 2, 0);
     test_sleep_ms(800);
     test_commit(port, "d", result.txn);
-    rows_are("5\n6\n");
+    assert_rows("5\n6\n");
 }
 
-static void a_begun_transaction_ages_from_its_begin(void **state)
+static void test_begun_txn_expires(void **state)
 {
-    struct test_2pc answer;
+    struct test_2pc response;
     char state_now[TEST_WORD_BYTES];
 
     (void)state;
-    test_2pc(port, "d", "txn_operation: begin\r\nlabel: young\r\ntimeout: 1\r\n", false, &answer);
-    assert_string_equal(answer.status, "Success");
+    test_2pc(port, "d", "txn_operation: begin\r\nlabel: young\r\ntimeout: 1\r\n", false, &response);
+    assert_string_equal(response.status, "Success");
     test_state(port, "d", "young", state_now);
     assert_string_equal(state_now, "PREPARE");
     test_wait_state(port, "d", "young", "ABORTED", 3000);
 }
 
-/* The answer never arrives, because the client goes as soon as it has sent the body. */
-static void a_client_that_missed_the_answer_repeats_its_load_safely(void **state)
+/* The client disconnects right after sending the body. */
+static void test_retry_after_lost_response(void **state)
 {
     struct test_load result;
     char now[TEST_WORD_BYTES];
@@ -165,13 +166,13 @@ static void a_client_that_missed_the_answer_repeats_its_load_safely(void **state
             assert_string_equal(result.status, "Label Already Exists");
             assert_string_equal(result.existing, "FINISHED");
         } else {
-            test_load_good(&result, 1, 0);
+            test_assert_loaded(&result, 1, 0);
         }
     }
-    rows_are("70\n71\n72\n73\n74\n75\n76\n77\n78\n79\n");
+    assert_rows("70\n71\n72\n73\n74\n75\n76\n77\n78\n79\n");
 }
 
-static void a_used_label_is_refused_in_every_state(void **state)
+static void test_used_label_rejected(void **state)
 {
     struct test_load first;
     struct test_load result;
@@ -191,25 +192,25 @@ static void a_used_label_is_refused_in_every_state(void **state)
     char txn[64];
     snprintf(txn, sizeof txn, "relate to txn [%lld]", first.txn);
     assert_non_null(strstr(result.message, txn));
-    rows_are("1\n");
-    test_load_text(port, "e", "t", "label: L1\r\n", "8\n", &result); /* labels are a database's */
-    test_load_good(&result, 1, 0);
+    assert_rows("1\n");
+    test_load_text(port, "e", "t", "label: L1\r\n", "8\n", &result); /* labels are per database */
+    test_assert_loaded(&result, 1, 0);
     test_commit(port, "d", first.txn);
-    rows_are("1\n2\n");
+    assert_rows("1\n2\n");
 }
 
 struct rival {
     pthread_t thread;
     uint16_t port;
     struct test_load result;
-    bool answered;
+    bool responded;
 };
 
 static void *load_slowly(void *data)
 {
     struct rival *rival = data;
-    const size_t cuts[] = {1};
-    struct test_answer answer;
+    const size_t chunk_ends[] = {1};
+    struct test_response response;
     struct test_call call = {.port = rival->port,
                              .method = "PUT",
                              .target = "/api/d/t/_stream_load",
@@ -217,17 +218,17 @@ static void *load_slowly(void *data)
                              .body = "3\n",
                              .len = 2,
                              .expect = true,
-                             .cuts = cuts,
-                             .cut_count = 1,
+                             .chunk_ends = chunk_ends,
+                             .chunk_count = 1,
                              .pause_ms = 200};
 
-    rival->answered = test_http_try(&call, &answer) == TEST_HTTP_ANSWERED &&
-                      test_load_parse(&answer, &rival->result);
-    test_answer_close(&answer);
+    rival->responded = test_http_try(&call, &response) == TEST_HTTP_OK &&
+                       test_load_parse(&response, &rival->result);
+    test_response_close(&response);
     return NULL;
 }
 
-static void of_two_loads_with_one_label_one_wins(void **state)
+static void test_concurrent_loads_with_same_label(void **state)
 {
     struct rival rivals[2];
     int won = 0;
@@ -240,7 +241,7 @@ static void of_two_loads_with_one_label_one_wins(void **state)
     }
     for (int i = 0; i < 2; i++) {
         pthread_join(rivals[i].thread, NULL);
-        assert_true(rivals[i].answered);
+        assert_true(rivals[i].responded);
         won += strcmp(rivals[i].result.status, "Success") == 0;
         if (strcmp(rivals[i].result.status, "Success") != 0) {
             assert_string_equal(rivals[i].result.status, "Label Already Exists");
@@ -249,7 +250,7 @@ static void of_two_loads_with_one_label_one_wins(void **state)
         }
     }
     assert_int_equal(won, 1);
-    rows_are("3\n");
+    assert_rows("3\n");
 }
 
 struct race {
@@ -257,8 +258,8 @@ struct race {
     long long txn;
     const char *operations[2];
     uint16_t ports[2];
-    struct test_2pc answers[2];
-    bool answered[2];
+    struct test_2pc responses[2];
+    bool responded[2];
     int next;
 };
 
@@ -271,7 +272,7 @@ static void *run_racer(void *data)
     snprintf(headers, sizeof headers, "txn_operation: %s\r\ntxn_id: %lld\r\n", race->operations[me],
              race->txn);
     pthread_barrier_wait(&race->start);
-    race->answered[me] = test_2pc(race->ports[me], "d", headers, true, &race->answers[me]);
+    race->responded[me] = test_2pc(race->ports[me], "d", headers, true, &race->responses[me]);
     return NULL;
 }
 
@@ -286,10 +287,10 @@ static void run_race(struct race *race)
     for (int i = 0; i < 2; i++)
         pthread_join(threads[i], NULL);
     pthread_barrier_destroy(&race->start);
-    assert_true(race->answered[0] && race->answered[1]);
+    assert_true(race->responded[0] && race->responded[1]);
 }
 
-static void of_commit_and_abort_exactly_one_wins(void **state)
+static void test_commit_abort_race(void **state)
 {
     struct race race = {.operations = {"commit", "abort"}};
     int races = test_count(RACES_SHORT, RACES, RACES_FULL);
@@ -306,30 +307,30 @@ static void of_commit_and_abort_exactly_one_wins(void **state)
         snprintf(label, sizeof label, "race-%d", i);
         snprintf(body, sizeof body, "%d\n", i);
         load(label, body, true, &result);
-        test_load_good(&result, 1, 0);
+        test_assert_loaded(&result, 1, 0);
         race.txn = result.txn;
         race.ports[0] = cluster.coordinators[(unsigned)i % 3].http;
         race.ports[1] = cluster.coordinators[(unsigned)(i + 1) % 3].http;
         run_race(&race);
-        bool commit_won = strcmp(race.answers[0].status, "Success") == 0;
-        bool abort_won = strcmp(race.answers[1].status, "Success") == 0;
+        bool commit_won = strcmp(race.responses[0].status, "Success") == 0;
+        bool abort_won = strcmp(race.responses[1].status, "Success") == 0;
         if (commit_won == abort_won)
-            fail_msg("race %d: commit %s (%s), abort %s (%s)", i, race.answers[0].status,
-                     race.answers[0].msg, race.answers[1].status, race.answers[1].msg);
+            fail_msg("race %d: commit %s (%s), abort %s (%s)", i, race.responses[0].status,
+                     race.responses[0].msg, race.responses[1].status, race.responses[1].msg);
         committed += commit_won;
-        test_2pc_txn(port, "d", "commit", race.txn, &again); /* the verdict stays */
+        test_2pc_txn(port, "d", "commit", race.txn, &again); /* the outcome is final */
         assert_non_null(strstr(again.msg, commit_won ? "not pre-committed" : "is already aborted"));
     }
     load("after-races", "1000000\n", false, &result);
-    test_load_good(&result, 1, 0);
+    test_assert_loaded(&result, 1, 0);
     assert_int_equal(test_row_count(port, "d", "t", "_scan"), committed + 1);
 }
 
-/* The sweeper as the rival of a commit: whoever the log hears first. */
-static void of_commit_and_timeout_exactly_one_wins(void **state)
+/* Commits at about the time the sweeper aborts. */
+static void test_commit_timeout_race(void **state)
 {
     struct test_load result;
-    struct test_2pc answer;
+    struct test_2pc response;
     size_t committed = 0;
 
     (void)state;
@@ -340,25 +341,25 @@ static void of_commit_and_timeout_exactly_one_wins(void **state)
 
         snprintf(label, sizeof label, "late-%d", i);
         load(label, "1\n", true, &result);
-        test_load_good(&result, 1, 0);
+        test_assert_loaded(&result, 1, 0);
         test_sleep_ms(1980 + 220 * (unsigned)i);
-        test_2pc_txn(port, "d", "commit", result.txn, &answer);
+        test_2pc_txn(port, "d", "commit", result.txn, &response);
         test_state(port, "d", label, now);
-        if (strcmp(answer.status, "Success") == 0)
+        if (strcmp(response.status, "Success") == 0)
             test_wait_state(port, "d", label, "VISIBLE", 5000);
         else
             assert_string_equal(now, "ABORTED");
-        committed += strcmp(answer.status, "Success") == 0;
+        committed += strcmp(response.status, "Success") == 0;
     }
     assert_int_equal(test_row_count(port, "d", "t", "_scan"), committed);
 }
 
-/* Flink's start: an empty two-phase load is precommitted with no rows, and can be aborted. */
-static void an_empty_two_phase_load_is_precommitted(void **state)
+/* The Flink connector sends this at startup. */
+static void test_empty_two_phase_load(void **state)
 {
     struct test_load result;
-    struct test_2pc answer;
-    struct test_answer raw;
+    struct test_2pc response;
+    struct test_response raw;
     struct test_call call = {.port = cluster.participants[0].http,
                              .method = "PUT",
                              .target = "/api/d/t/_stream_load",
@@ -371,26 +372,26 @@ static void an_empty_two_phase_load_is_precommitted(void **state)
     test_http(&call, &raw);
     assert_false(raw.continued);
     assert_true(test_load_parse(&raw, &result));
-    test_answer_close(&raw);
-    test_load_good(&result, 0, 0);
+    test_response_close(&raw);
+    test_assert_loaded(&result, 0, 0);
     assert_true(result.txn > 0);
-    test_2pc_txn(port, "d", "abort", result.txn, &answer);
-    assert_string_equal(answer.status, "Success");
+    test_2pc_txn(port, "d", "abort", result.txn, &response);
+    assert_string_equal(response.status, "Success");
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(an_expired_precommit_is_aborted_and_says_so),
-        cmocka_unit_test(a_slow_load_has_the_whole_precommit_timeout),
-        cmocka_unit_test(a_begun_transaction_ages_from_its_begin),
-        cmocka_unit_test(a_client_that_missed_the_answer_repeats_its_load_safely),
-        cmocka_unit_test(a_used_label_is_refused_in_every_state),
-        cmocka_unit_test(of_two_loads_with_one_label_one_wins),
-        cmocka_unit_test(of_commit_and_abort_exactly_one_wins),
-        cmocka_unit_test(of_commit_and_timeout_exactly_one_wins),
-        cmocka_unit_test(an_empty_two_phase_load_is_precommitted),
+        cmocka_unit_test(test_precommit_expires),
+        cmocka_unit_test(test_precommit_timeout_excludes_load_time),
+        cmocka_unit_test(test_begun_txn_expires),
+        cmocka_unit_test(test_retry_after_lost_response),
+        cmocka_unit_test(test_used_label_rejected),
+        cmocka_unit_test(test_concurrent_loads_with_same_label),
+        cmocka_unit_test(test_commit_abort_race),
+        cmocka_unit_test(test_commit_timeout_race),
+        cmocka_unit_test(test_empty_two_phase_load),
     };
 
-    return cmocka_run_group_tests(tests, start, end);
+    return cmocka_run_group_tests(tests, setup, teardown);
 }

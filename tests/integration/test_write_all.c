@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What write_quorum = all promises and what it costs: a load needs every replica, publishing a
- * majority. */
+/* write_quorum = all: a load needs every replica, while publishing needs only a majority. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -15,7 +14,7 @@
 static struct test_cluster cluster;
 static uint16_t port;
 
-static int start(void **state)
+static int setup(void **state)
 {
     (void)state;
     test_cluster_start(&cluster, 3, 3,
@@ -29,7 +28,7 @@ static int start(void **state)
     return 0;
 }
 
-static int end(void **state)
+static int teardown(void **state)
 {
     (void)state;
     test_cluster_end(&cluster);
@@ -42,8 +41,7 @@ static void try_load(const char *body, struct test_load *result)
                    result);
 }
 
-/* It leaves PREPARE with three reports, and becomes visible with two that bind. */
-static void a_majority_publishes_what_all_have_written(void **state)
+static void test_majority_publishes(void **state)
 {
     struct test_load pending;
 
@@ -57,7 +55,7 @@ static void a_majority_publishes_what_all_have_written(void **state)
     assert_int_equal(test_row_count(port, "d", "w", "_scan"), 3);
 }
 
-static void with_one_down_a_load_is_refused_clearly_and_soon(void **state)
+static void test_load_fails_with_replica_down(void **state)
 {
     struct test_load result;
 
@@ -66,12 +64,12 @@ static void with_one_down_a_load_is_refused_clearly_and_soon(void **state)
     try_load("4,d\n", &result);
     assert_string_equal(result.status, "Fail");
     if (strstr(result.message, "succ replica num 2 < load required replica num 3") == NULL)
-        fail_msg("it said: %s", result.message);
+        fail_msg("unexpected error: %s", result.message);
     assert_true(test_now_ms() - began < 30000);
     assert_int_equal(test_row_count(port, "d", "w", "_scan"), 3);
 }
 
-static void with_all_back_loads_are_taken_again(void **state)
+static void test_loads_resume_after_restart(void **state)
 {
     struct test_load result;
     uint64_t until = test_now_ms() + TEST_HEAL_MS;
@@ -88,8 +86,8 @@ static void with_all_back_loads_are_taken_again(void **state)
     assert_int_equal(test_row_count(port, "d", "w", "_scan"), 4);
 }
 
-/* One that has to be filled again counts for nothing until it has proven to be whole. */
-static void while_one_is_behind_a_load_is_refused_at_once(void **state)
+/* A rejoined replica does not count toward the quorum until it is verified. */
+static void test_loads_resume_after_rejoin(void **state)
 {
     struct test_load result;
 
@@ -102,7 +100,7 @@ static void while_one_is_behind_a_load_is_refused_at_once(void **state)
         try_load("6,f\n", &result);
         if (strcmp(result.status, "Success") != 0 &&
             strstr(result.message, "load required replica num 3") == NULL)
-            fail_msg("it said: %s", result.message);
+            fail_msg("unexpected error: %s", result.message);
         if (test_now_ms() > until)
             fail_msg("no load succeeds: %s", result.message);
         test_sleep_ms(20);
@@ -115,10 +113,10 @@ static void while_one_is_behind_a_load_is_refused_at_once(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_majority_publishes_what_all_have_written),
-        cmocka_unit_test(with_one_down_a_load_is_refused_clearly_and_soon),
-        cmocka_unit_test(with_all_back_loads_are_taken_again),
-        cmocka_unit_test(while_one_is_behind_a_load_is_refused_at_once),
+        cmocka_unit_test(test_majority_publishes),
+        cmocka_unit_test(test_load_fails_with_replica_down),
+        cmocka_unit_test(test_loads_resume_after_restart),
+        cmocka_unit_test(test_loads_resume_after_rejoin),
     };
-    return cmocka_run_group_tests(tests, start, end);
+    return cmocka_run_group_tests(tests, setup, teardown);
 }

@@ -343,18 +343,18 @@ void test_cluster_resume(const struct test_cluster *cluster, const char *node)
 static long query_leader(uint16_t port)
 {
     struct test_call call = {.port = port, .target = "/api/cluster", .timeout_ms = 3000};
-    struct test_answer answer;
+    struct test_response response;
     struct json_doc *doc = NULL;
     long leader = 0;
 
-    if (test_http_try(&call, &answer) == TEST_HTTP_ANSWERED && answer.status == 200 &&
-        json_doc_parse(answer.body, answer.body_len, NULL, &doc, NULL) == 0) {
+    if (test_http_try(&call, &response) == TEST_HTTP_OK && response.status == 200 &&
+        json_doc_parse(response.body, response.body_len, NULL, &doc, NULL) == 0) {
         const struct json_value *data = json_value_get(json_doc_root(doc), "data");
 
         leader = take_number(json_value_get(data, "cluster"), "leader");
         json_doc_close(doc);
     }
-    test_answer_close(&answer);
+    test_response_close(&response);
     return leader;
 }
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* HTTP for tests. */
+/* A blocking HTTP client for tests. */
 #include "tests/lib/test_http.h"
 
 #include <arpa/inet.h>
@@ -89,7 +89,7 @@ bool test_socket_send_text(int fd, const char *text)
     return test_socket_send(fd, text, strlen(text));
 }
 
-/* Appends what comes: > 0, 0 at the end, or a test_http_end. */
+/* Appends received bytes. Returns 1, 0 at EOF, or a negative test_http_end. */
 static int receive(int fd, uint64_t until_ms, struct buf *in)
 {
     struct pollfd poll_fd = {.fd = fd, .events = POLLIN};
@@ -97,7 +97,7 @@ static int receive(int fd, uint64_t until_ms, struct buf *in)
     int rc = now >= until_ms ? 0 : poll(&poll_fd, 1, (int)(until_ms - now));
 
     if (rc <= 0)
-        return TEST_HTTP_SILENT;
+        return TEST_HTTP_TIMED_OUT;
     uint8_t *at = buf_extend(in, PIECE_BYTES);
     TG_CHECK(at != NULL);
     ssize_t n = recv(fd, at, PIECE_BYTES, 0);
@@ -124,17 +124,17 @@ static const char *find_header(const char *head, const char *name)
     return NULL;
 }
 
-const char *test_answer_header(const struct test_answer *answer, const char *name, char *out,
-                               size_t cap)
+const char *test_response_header(const struct test_response *response, const char *name, char *out,
+                                 size_t cap)
 {
-    const char *value = find_header(answer->head, name);
+    const char *value = find_header(response->head, name);
 
     snprintf(out, cap, "%.*s", value != NULL ? (int)strcspn(value, "\r\n") : 0,
              value != NULL ? value : "");
     return out;
 }
 
-/* Takes a head out of `in`: 0 or a test_http_end. */
+/* Moves the header block from `in` to `head`. Returns 0 or a test_http_end. */
 static int read_head(int fd, uint64_t until_ms, struct buf *in, struct buf *head)
 {
     void *end;
@@ -211,7 +211,8 @@ static int read_body(int fd, uint64_t until_ms, const char *head, struct buf *in
     return read_to_end(fd, until_ms, in, body);
 }
 
-static int read_answer(int fd, unsigned timeout_ms, bool stop_at_100, struct test_answer *answer)
+static int read_response(int fd, unsigned timeout_ms, bool stop_at_100,
+                         struct test_response *response)
 {
     uint64_t until_ms = now_ms() + timeout_ms;
     struct buf in = BUF_INIT;
@@ -220,34 +221,34 @@ static int read_answer(int fd, unsigned timeout_ms, bool stop_at_100, struct tes
     size_t len;
     int rc;
 
-    memset(answer, 0, sizeof *answer);
+    memset(response, 0, sizeof *response);
     do {
         rc = read_head(fd, until_ms, &in, &head);
         if (rc == 0)
-            answer->status = atoi(buf_cstr(&head) + strlen("HTTP/1.1 "));
-        answer->continued = answer->continued || (rc == 0 && answer->status == 100);
-    } while (rc == 0 && answer->status == 100 && !stop_at_100);
-    if (rc == 0 && answer->status != 100)
+            response->status = atoi(buf_cstr(&head) + strlen("HTTP/1.1 "));
+        response->continued = response->continued || (rc == 0 && response->status == 100);
+    } while (rc == 0 && response->status == 100 && !stop_at_100);
+    if (rc == 0 && response->status != 100)
         rc = read_body(fd, until_ms, buf_cstr(&head), &in, &body);
     TG_CHECK(buf_cstr(&head) != NULL && buf_cstr(&body) != NULL);
-    answer->body_len = body.len;
-    answer->head = (char *)buf_take(&head, &len);
-    answer->body = (char *)buf_take(&body, &len);
+    response->body_len = body.len;
+    response->head = (char *)buf_take(&head, &len);
+    response->body = (char *)buf_take(&body, &len);
     buf_close(&in);
     return rc;
 }
 
-enum test_http_end test_socket_answer(int fd, unsigned timeout_ms, struct test_answer *answer)
+enum test_http_end test_socket_response(int fd, unsigned timeout_ms, struct test_response *response)
 {
-    return (enum test_http_end)read_answer(fd, timeout_ms, false, answer);
+    return (enum test_http_end)read_response(fd, timeout_ms, false, response);
 }
 
-bool test_socket_continue(int fd, unsigned timeout_ms, struct test_answer *answer)
+bool test_socket_continue(int fd, unsigned timeout_ms, struct test_response *response)
 {
-    return read_answer(fd, timeout_ms, true, answer) == 0 && answer->status == 100;
+    return read_response(fd, timeout_ms, true, response) == 0 && response->status == 100;
 }
 
-bool test_socket_ends(int fd, unsigned timeout_ms)
+bool test_socket_wait_closed(int fd, unsigned timeout_ms)
 {
     uint64_t until_ms = now_ms() + timeout_ms;
     struct buf in = BUF_INIT;
@@ -270,7 +271,7 @@ static void print_head(const struct test_call *call, const char *target, struct 
     buf_printf(out, "%s %s HTTP/1.1\r\nHost: 127.0.0.1:%u\r\n%s%s%s", method, target, call->port,
                call->anonymous ? "" : ROOT, call->expect ? "Expect: 100-continue\r\n" : "",
                call->headers != NULL ? call->headers : "");
-    if (call->cuts != NULL)
+    if (call->chunk_ends != NULL)
         buf_append_str(out, "Transfer-Encoding: chunked\r\n");
     else if (call->body != NULL || strcmp(method, "GET") != 0)
         buf_printf(out, "Content-Length: %zu\r\n", call->len);
@@ -284,25 +285,25 @@ static bool send_chunk(int fd, const void *bytes, size_t len)
     buf_printf(&chunk, "%zx\r\n", len);
     buf_append(&chunk, bytes, len);
     buf_append_str(&chunk, "\r\n");
-    bool good = test_socket_send(fd, chunk.data, chunk.len);
+    bool ok = test_socket_send(fd, chunk.data, chunk.len);
     buf_close(&chunk);
-    return good;
+    return ok;
 }
 
-/* False once the other side does not listen any more: its answer may be there nevertheless. */
+/* Returns false if the server closed the connection. It may still have sent a response. */
 static bool send_body(int fd, const struct test_call *call)
 {
     const char *body = call->body;
     size_t at = 0;
 
-    if (call->cuts == NULL)
+    if (call->chunk_ends == NULL)
         return call->body == NULL || test_socket_send(fd, body, call->len);
-    for (size_t i = 0; i <= call->cut_count; i++) {
-        size_t end = i < call->cut_count ? call->cuts[i] : call->len;
+    for (size_t i = 0; i <= call->chunk_count; i++) {
+        size_t end = i < call->chunk_count ? call->chunk_ends[i] : call->len;
 
         if (end > at && !send_chunk(fd, body + at, end - at))
             return false;
-        if (i < call->cut_count)
+        if (i < call->chunk_count)
             pause_for(call->pause_ms);
         at = end;
     }
@@ -310,62 +311,62 @@ static bool send_body(int fd, const struct test_call *call)
 }
 
 static enum test_http_end exchange(const struct test_call *call, const char *target,
-                                   struct test_answer *answer)
+                                   struct test_response *response)
 {
     unsigned timeout_ms = call->timeout_ms > 0 ? call->timeout_ms : TEST_HTTP_TIMEOUT_MS;
     struct buf head = BUF_INIT;
     int fd = test_socket_open(call->port, true);
 
-    memset(answer, 0, sizeof *answer);
+    memset(response, 0, sizeof *response);
     if (fd < 0)
         return TEST_HTTP_CLOSED;
     print_head(call, target, &head);
     test_socket_send(fd, head.data, head.len);
     buf_close(&head);
-    bool waits = call->expect && (call->cuts != NULL || call->len > 0);
-    if (waits && !test_socket_continue(fd, timeout_ms, answer)) {
+    bool waits = call->expect && (call->chunk_ends != NULL || call->len > 0);
+    if (waits && !test_socket_continue(fd, timeout_ms, response)) {
         close(fd);
-        return answer->status > 0 ? TEST_HTTP_ANSWERED : TEST_HTTP_CLOSED;
+        return response->status > 0 ? TEST_HTTP_OK : TEST_HTTP_CLOSED;
     }
-    test_answer_close(answer);
+    test_response_close(response);
     send_body(fd, call);
-    enum test_http_end end = test_socket_answer(fd, timeout_ms, answer);
-    answer->continued = answer->continued || waits;
+    enum test_http_end end = test_socket_response(fd, timeout_ms, response);
+    response->continued = response->continued || waits;
     close(fd);
     return end;
 }
 
-enum test_http_end test_http_try(const struct test_call *call, struct test_answer *answer)
+enum test_http_end test_http_try(const struct test_call *call, struct test_response *response)
 {
     char location[LOCATION_BYTES];
-    struct test_call there = *call;
-    enum test_http_end end = exchange(call, call->target, answer);
+    struct test_call redirected = *call;
+    enum test_http_end end = exchange(call, call->target, response);
 
-    if (end != TEST_HTTP_ANSWERED || answer->status != 307 || !call->follow)
+    if (end != TEST_HTTP_OK || response->status != 307 || !call->follow)
         return end;
-    test_answer_header(answer, "location", location, sizeof location);
-    test_answer_close(answer);
+    test_response_header(response, "location", location, sizeof location);
+    test_response_close(response);
     const char *authority = strstr(location, "//");
     const char *path = authority != NULL ? strchr(authority + 2, '/') : NULL;
     TG_CHECK(path != NULL);
     const char *colon = memrchr(location, ':', (size_t)(path - location));
     TG_CHECK(colon != NULL);
-    there.port = (uint16_t)atoi(colon + 1);
-    return exchange(&there, path, answer);
+    redirected.port = (uint16_t)atoi(colon + 1);
+    return exchange(&redirected, path, response);
 }
 
-void test_http(const struct test_call *call, struct test_answer *answer)
+void test_http(const struct test_call *call, struct test_response *response)
 {
-    enum test_http_end end = test_http_try(call, answer);
+    enum test_http_end end = test_http_try(call, response);
 
-    if (end != TEST_HTTP_ANSWERED)
-        fail_msg("%s %s: ended with %d", call->method != NULL ? call->method : "GET", call->target,
-                 (int)end);
+    if (end != TEST_HTTP_OK)
+        fail_msg("%s %s: no response (%d)", call->method != NULL ? call->method : "GET",
+                 call->target, (int)end);
 }
 
-void test_answer_close(struct test_answer *answer)
+void test_response_close(struct test_response *response)
 {
-    free(answer->head);
-    free(answer->body);
-    memset(answer, 0, sizeof *answer);
+    free(response->head);
+    free(response->body);
+    memset(response, 0, sizeof *response);
 }

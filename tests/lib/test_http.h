@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* HTTP for tests: byte for byte on a socket where that matters, and a small client that follows
- * redirects and cuts bodies into chunks wherever the test wants. All addresses are 127.0.0.1. */
+/* HTTP for tests: raw socket access, and a small client that follows redirects and controls chunk
+ * boundaries. It connects only to 127.0.0.1. */
 #ifndef TG_TESTS_LIB_TEST_HTTP_H
 #define TG_TESTS_LIB_TEST_HTTP_H
 
@@ -12,36 +12,36 @@ enum { TEST_HTTP_TIMEOUT_MS = 30000 };
 
 /* How an exchange ended. */
 enum test_http_end {
-    TEST_HTTP_ANSWERED = 0,
-    TEST_HTTP_CLOSED = -1, /* orderly, without a whole answer */
+    TEST_HTTP_OK = 0,
+    TEST_HTTP_CLOSED = -1, /* EOF before a complete response */
     TEST_HTTP_RESET = -2,
-    TEST_HTTP_SILENT = -3 /* nothing within the time */
+    TEST_HTTP_TIMED_OUT = -3
 };
 
-struct test_answer {
+struct test_response {
     int status;
     char *head; /* status line and headers, zero-terminated; owned */
     char *body; /* decoded, zero-terminated; owned */
     size_t body_len;
-    bool continued; /* a 100 came before it */
+    bool continued; /* preceded by 100 Continue */
 };
 
 /* ---- sockets ---- */
 
-/* Connects; ends the test if nobody listens. -1 only if `may_fail`. */
+/* Connects. On failure, returns -1 if `may_fail` and aborts otherwise. */
 int test_socket_open(uint16_t port, bool may_fail);
 void test_socket_close(int fd);
-/* All bytes; false if the other side hung up. */
+/* Sends all bytes. Returns false if the peer closed the connection. */
 bool test_socket_send(int fd, const void *bytes, size_t len);
 bool test_socket_send_text(int fd, const char *text);
-/* The next whole answer that is no 100; close it either way. The connection is not used further by
- * this. */
-enum test_http_end test_socket_answer(int fd, unsigned timeout_ms, struct test_answer *answer);
-/* Waits for "100 Continue": true if it came, false if something else did, which a later
- * test_socket_answer does not see (answer then holds it). */
-bool test_socket_continue(int fd, unsigned timeout_ms, struct test_answer *answer);
-/* Whether the other side closes within the time; bytes that come are dropped. */
-bool test_socket_ends(int fd, unsigned timeout_ms);
+/* Reads the next final response and discards any bytes after it. Close the response even on
+ * failure. */
+enum test_http_end test_socket_response(int fd, unsigned timeout_ms,
+                                        struct test_response *response);
+/* Returns true on "100 Continue". Any other response is consumed and stored in `response`. */
+bool test_socket_continue(int fd, unsigned timeout_ms, struct test_response *response);
+/* Discards input until the peer closes the connection. Returns false on timeout. */
+bool test_socket_wait_closed(int fd, unsigned timeout_ms);
 
 /* ---- calls ---- */
 
@@ -49,24 +49,24 @@ struct test_call {
     uint16_t port;
     const char *method; /* NULL: GET */
     const char *target;
-    const char *headers; /* lines with \r\n, or NULL; credentials of root are added */
-    bool anonymous;      /* no credentials */
+    const char *headers; /* CRLF-terminated lines, or NULL */
+    bool anonymous;      /* omit root's credentials */
     const void *body;    /* NULL: none, with Content-Length: 0 unless GET */
     size_t len;
-    bool expect;        /* Expect: 100-continue, and waits for it before the body */
-    bool follow;        /* a 307, to its Location */
-    const size_t *cuts; /* positions in the body where chunks end; NULL: Content-Length */
-    size_t cut_count;
+    bool expect;              /* send Expect: 100-continue and wait for it */
+    bool follow;              /* follow one 307 redirect */
+    const size_t *chunk_ends; /* chunk end offsets; NULL sends Content-Length */
+    size_t chunk_count;
     unsigned pause_ms;   /* between chunks */
-    unsigned timeout_ms; /* for the answer; 0: TEST_HTTP_TIMEOUT_MS */
+    unsigned timeout_ms; /* 0 means TEST_HTTP_TIMEOUT_MS */
 };
 
-enum test_http_end test_http_try(const struct test_call *call, struct test_answer *answer);
-/* Ends the test unless it was answered. */
-void test_http(const struct test_call *call, struct test_answer *answer);
-void test_answer_close(struct test_answer *answer);
-/* The value of a header, "" if there is none; cut to cap. */
-const char *test_answer_header(const struct test_answer *answer, const char *name, char *out,
-                               size_t cap);
+enum test_http_end test_http_try(const struct test_call *call, struct test_response *response);
+/* Fails the test if there is no response. */
+void test_http(const struct test_call *call, struct test_response *response);
+void test_response_close(struct test_response *response);
+/* Copies a header's value to `out`, truncating it; "" if absent. */
+const char *test_response_header(const struct test_response *response, const char *name, char *out,
+                                 size_t cap);
 
 #endif

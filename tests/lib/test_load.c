@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What tests of a cluster do all the time. */
+/* Client helpers for integration tests. */
 #include "tests/lib/test_load.h"
 
 #include <setjmp.h>
@@ -30,7 +30,7 @@ static void copy_text(const struct json_value *value, char *out, size_t cap)
     out[len] = '\0';
 }
 
-static long long take_number(const struct json_value *object, const char *name)
+static long long get_number(const struct json_value *object, const char *name)
 {
     char text[TEST_WORD_BYTES];
 
@@ -38,13 +38,13 @@ static long long take_number(const struct json_value *object, const char *name)
     return strtoll(text, NULL, 10);
 }
 
-const char *test_json(const struct test_answer *answer, const char *name, char *out, size_t cap)
+const char *test_json(const struct test_response *response, const char *name, char *out, size_t cap)
 {
     struct json_doc *doc;
 
     out[0] = '\0';
-    if (json_doc_parse(answer->body, answer->body_len, NULL, &doc, NULL) != 0)
-        fail_msg("not JSON: %s", answer->body);
+    if (json_doc_parse(response->body, response->body_len, NULL, &doc, NULL) != 0)
+        fail_msg("not JSON: %s", response->body);
     copy_text(json_value_get(json_doc_root(doc), name), out, cap);
     json_doc_close(doc);
     return out;
@@ -53,7 +53,7 @@ const char *test_json(const struct test_answer *answer, const char *name, char *
 /* ---- statements ---- */
 
 static void run_statement(uint16_t port, const char *db, const char *statement,
-                          struct test_answer *answer)
+                          struct test_response *response)
 {
     char target[TARGET_BYTES];
     struct buf body = BUF_INIT;
@@ -64,57 +64,57 @@ static void run_statement(uint16_t port, const char *db, const char *statement,
     buf_append_str(&body, "}");
     struct test_call call = {
         .port = port, .method = "POST", .target = target, .body = body.data, .len = body.len};
-    test_http(&call, answer);
+    test_http(&call, response);
     buf_close(&body);
 }
 
 void test_sql(uint16_t port, const char *db, const char *statement)
 {
-    struct test_answer answer;
+    struct test_response response;
     char code[TEST_WORD_BYTES];
 
-    run_statement(port, db, statement, &answer);
-    if (strcmp(test_json(&answer, "code", code, sizeof code), "0") != 0)
-        fail_msg("%s: %s", statement, answer.body);
-    test_answer_close(&answer);
+    run_statement(port, db, statement, &response);
+    if (strcmp(test_json(&response, "code", code, sizeof code), "0") != 0)
+        fail_msg("%s: %s", statement, response.body);
+    test_response_close(&response);
 }
 
-void test_sql_refused(uint16_t port, const char *db, const char *statement, char *out, size_t cap)
+void test_sql_fails(uint16_t port, const char *db, const char *statement, char *out, size_t cap)
 {
-    struct test_answer answer;
+    struct test_response response;
     char code[TEST_WORD_BYTES];
 
-    run_statement(port, db, statement, &answer);
-    assert_int_equal(answer.status, 200);
-    if (strcmp(test_json(&answer, "code", code, sizeof code), "0") == 0)
+    run_statement(port, db, statement, &response);
+    assert_int_equal(response.status, 200);
+    if (strcmp(test_json(&response, "code", code, sizeof code), "0") == 0)
         fail_msg("%s succeeded", statement);
-    test_json(&answer, "data", out, cap);
-    test_answer_close(&answer);
+    test_json(&response, "data", out, cap);
+    test_response_close(&response);
 }
 
 /* ---- loads ---- */
 
-bool test_load_parse(const struct test_answer *answer, struct test_load *load)
+bool test_load_parse(const struct test_response *response, struct test_load *load)
 {
     struct json_doc *doc;
 
     memset(load, 0, sizeof *load);
-    if (answer->status != 200 ||
-        json_doc_parse(answer->body, answer->body_len, NULL, &doc, NULL) != 0)
+    if (response->status != 200 ||
+        json_doc_parse(response->body, response->body_len, NULL, &doc, NULL) != 0)
         return false;
     const struct json_value *root = json_doc_root(doc);
-    load->txn = take_number(root, "TxnId");
+    load->txn = get_number(root, "TxnId");
     copy_text(json_value_get(root, "Label"), load->label, sizeof load->label);
     copy_text(json_value_get(root, "TwoPhaseCommit"), load->two_phase, sizeof load->two_phase);
     copy_text(json_value_get(root, "Status"), load->status, sizeof load->status);
     copy_text(json_value_get(root, "ExistingJobStatus"), load->existing, sizeof load->existing);
     copy_text(json_value_get(root, "Message"), load->message, sizeof load->message);
     copy_text(json_value_get(root, "ErrorURL"), load->error_url, sizeof load->error_url);
-    load->total = take_number(root, "NumberTotalRows");
-    load->loaded = take_number(root, "NumberLoadedRows");
-    load->filtered = take_number(root, "NumberFilteredRows");
-    load->unselected = take_number(root, "NumberUnselectedRows");
-    load->bytes = take_number(root, "LoadBytes");
+    load->total = get_number(root, "NumberTotalRows");
+    load->loaded = get_number(root, "NumberLoadedRows");
+    load->filtered = get_number(root, "NumberFilteredRows");
+    load->unselected = get_number(root, "NumberUnselectedRows");
+    load->bytes = get_number(root, "LoadBytes");
     json_doc_close(doc);
     return load->status[0] != '\0';
 }
@@ -123,7 +123,7 @@ void test_load(uint16_t port, const char *db, const char *table, const char *hea
                const void *body, size_t len, struct test_load *load)
 {
     char target[TARGET_BYTES];
-    struct test_answer answer;
+    struct test_response response;
 
     snprintf(target, sizeof target, "/api/%s/%s/_stream_load", db, table);
     struct test_call call = {.port = port,
@@ -134,10 +134,10 @@ void test_load(uint16_t port, const char *db, const char *table, const char *hea
                              .len = len,
                              .expect = true,
                              .follow = true};
-    test_http(&call, &answer);
-    if (!test_load_parse(&answer, load))
-        fail_msg("not the answer of a load: %d %s", answer.status, answer.body);
-    test_answer_close(&answer);
+    test_http(&call, &response);
+    if (!test_load_parse(&response, load))
+        fail_msg("not a load response: %d %s", response.status, response.body);
+    test_response_close(&response);
 }
 
 void test_load_text(uint16_t port, const char *db, const char *table, const char *headers,
@@ -146,7 +146,7 @@ void test_load_text(uint16_t port, const char *db, const char *table, const char
     test_load(port, db, table, headers, body, strlen(body), load);
 }
 
-void test_load_good(const struct test_load *load, long long total, long long filtered)
+void test_assert_loaded(const struct test_load *load, long long total, long long filtered)
 {
     if (strcmp(load->status, "Success") != 0)
         fail_msg("load %s: %s, %s", load->label, load->status, load->message);
@@ -156,10 +156,10 @@ void test_load_good(const struct test_load *load, long long total, long long fil
     assert_int_equal(load->unselected, 0);
 }
 
-void test_load_failed(const struct test_load *load, const char *message)
+void test_assert_load_failed(const struct test_load *load, const char *message)
 {
     if (strcmp(load->status, "Fail") != 0 || strstr(load->message, message) == NULL)
-        fail_msg("wanted Fail with '%s', got %s: %s", message, load->status, load->message);
+        fail_msg("expected Fail with '%s', got %s: %s", message, load->status, load->message);
     assert_int_equal(load->loaded, 0);
 }
 
@@ -169,45 +169,45 @@ bool test_2pc(uint16_t port, const char *db, const char *headers, bool may_fail,
               struct test_2pc *out)
 {
     char target[TARGET_BYTES];
-    struct test_answer answer;
+    struct test_response response;
     struct json_doc *doc;
 
     memset(out, 0, sizeof *out);
     snprintf(target, sizeof target, "/api/%s/_stream_load_2pc", db);
     struct test_call call = {.port = port, .method = "PUT", .target = target, .headers = headers};
-    enum test_http_end end = test_http_try(&call, &answer);
-    bool good = end == TEST_HTTP_ANSWERED && answer.status == 200 &&
-                json_doc_parse(answer.body, answer.body_len, NULL, &doc, NULL) == 0;
-    if (good) {
+    enum test_http_end end = test_http_try(&call, &response);
+    bool ok = end == TEST_HTTP_OK && response.status == 200 &&
+              json_doc_parse(response.body, response.body_len, NULL, &doc, NULL) == 0;
+    if (ok) {
         const struct json_value *root = json_doc_root(doc);
 
         copy_text(json_value_get(root, "status"), out->status, sizeof out->status);
         copy_text(json_value_get(root, "msg"), out->msg, sizeof out->msg);
-        out->txn = take_number(root, "txn_id");
+        out->txn = get_number(root, "txn_id");
         json_doc_close(doc);
     }
-    test_answer_close(&answer);
-    if (!good && !may_fail)
-        fail_msg("no answer of _stream_load_2pc to %s", headers);
-    return good;
+    test_response_close(&response);
+    if (!ok && !may_fail)
+        fail_msg("no response from _stream_load_2pc to %s", headers);
+    return ok;
 }
 
 void test_2pc_txn(uint16_t port, const char *db, const char *operation, long long txn,
-                  struct test_2pc *answer)
+                  struct test_2pc *response)
 {
     char headers[TEST_TEXT_BYTES];
 
     snprintf(headers, sizeof headers, "txn_operation: %s\r\ntxn_id: %lld\r\n", operation, txn);
-    test_2pc(port, db, headers, false, answer);
+    test_2pc(port, db, headers, false, response);
 }
 
 void test_commit(uint16_t port, const char *db, long long txn)
 {
-    struct test_2pc answer;
+    struct test_2pc response;
 
-    test_2pc_txn(port, db, "commit", txn, &answer);
-    if (strcmp(answer.status, "Success") != 0)
-        fail_msg("commit of %lld: %s, %s", txn, answer.status, answer.msg);
+    test_2pc_txn(port, db, "commit", txn, &response);
+    if (strcmp(response.status, "Success") != 0)
+        fail_msg("commit of %lld: %s, %s", txn, response.status, response.msg);
 }
 
 /* ---- labels ---- */
@@ -215,13 +215,13 @@ void test_commit(uint16_t port, const char *db, long long txn)
 void test_state(uint16_t port, const char *db, const char *label, char out[TEST_WORD_BYTES])
 {
     char target[TARGET_BYTES];
-    struct test_answer answer;
+    struct test_response response;
     struct test_call call = {.port = port, .target = target};
 
     snprintf(target, sizeof target, "/api/%s/get_load_state?label=%s", db, label);
-    test_http(&call, &answer);
-    test_json(&answer, "data", out, TEST_WORD_BYTES);
-    test_answer_close(&answer);
+    test_http(&call, &response);
+    test_json(&response, "data", out, TEST_WORD_BYTES);
+    test_response_close(&response);
 }
 
 void test_wait_state(uint16_t port, const char *db, const char *label, const char *state,
@@ -243,37 +243,37 @@ void test_wait_state(uint16_t port, const char *db, const char *label, const cha
 /* ---- reads ---- */
 
 void test_get(uint16_t port, const char *db, const char *table, const char *route,
-              struct test_answer *answer)
+              struct test_response *response)
 {
     char target[TARGET_BYTES];
     struct test_call call = {.port = port, .target = target, .follow = true};
 
     snprintf(target, sizeof target, "/api/%s/%s/%s", db, table, route);
-    test_http(&call, answer);
+    test_http(&call, response);
 }
 
 char *test_rows(uint16_t port, const char *db, const char *table, const char *route)
 {
     char full[TARGET_BYTES];
-    struct test_answer answer;
+    struct test_response response;
 
     snprintf(full, sizeof full, "%s%sformat=csv", route, strchr(route, '?') != NULL ? "&" : "?");
-    test_get(port, db, table, full, &answer);
-    if (answer.status != 200)
-        fail_msg("%s of %s: %d %s", route, table, answer.status, answer.body);
-    char *rows = answer.body;
-    answer.body = NULL;
-    test_answer_close(&answer);
+    test_get(port, db, table, full, &response);
+    if (response.status != 200)
+        fail_msg("%s of %s: %d %s", route, table, response.status, response.body);
+    char *rows = response.body;
+    response.body = NULL;
+    test_response_close(&response);
     return rows;
 }
 
-void test_rows_are(uint16_t port, const char *db, const char *table, const char *route,
-                   const char *expected)
+void test_assert_rows(uint16_t port, const char *db, const char *table, const char *route,
+                      const char *expected)
 {
     char *rows = test_rows(port, db, table, route);
 
     if (strcmp(rows, expected) != 0)
-        fail_msg("%s of %s:\n%swhere expected is\n%s", route, table, rows, expected);
+        fail_msg("%s of %s:\n%sexpected:\n%s", route, table, rows, expected);
     free(rows);
 }
 

@@ -105,15 +105,15 @@ void test_replicas_load_big(const struct test_cluster *cluster, const char *tabl
 long test_replicas_lagging(const struct test_cluster *cluster)
 {
     struct test_call call = {.port = test_cluster_coordinator(cluster), .target = "/api/cluster"};
-    struct test_answer answer;
+    struct test_response response;
     long count = -1;
 
-    if (test_http_try(&call, &answer) == TEST_HTTP_ANSWERED && answer.status == 200) {
-        const char *at = strstr(answer.body, "\"replicas_behind\":");
+    if (test_http_try(&call, &response) == TEST_HTTP_OK && response.status == 200) {
+        const char *at = strstr(response.body, "\"replicas_behind\":");
 
         count = at != NULL ? strtol(at + strlen("\"replicas_behind\":"), NULL, 10) : -1;
     }
-    test_answer_close(&answer);
+    test_response_close(&response);
     return count;
 }
 
@@ -136,12 +136,12 @@ static char *tablets_of(const struct test_cluster *cluster, unsigned participant
 {
     struct test_call call = {.port = cluster->participants[participant].http,
                              .target = "/api/_tablets"};
-    struct test_answer answer;
+    struct test_response response;
 
-    test_http(&call, &answer);
-    assert_int_equal(answer.status, 200);
-    char *text = strdup(answer.body);
-    test_answer_close(&answer);
+    test_http(&call, &response);
+    assert_int_equal(response.status, 200);
+    char *text = strdup(response.body);
+    test_response_close(&response);
     return text;
 }
 
@@ -183,16 +183,16 @@ void test_replicas_clean(const struct test_cluster *cluster)
 
     for (unsigned i = 0; i < cluster->participant_count; i++) {
         struct test_call call = {.port = cluster->participants[i].http, .target = "/api/_rowsets"};
-        struct test_answer answer;
+        struct test_response response;
         bool clean = false;
 
         while (!clean) {
-            test_http(&call, &answer);
-            assert_int_equal(answer.status, 200);
-            clean = is_clean(answer.body);
+            test_http(&call, &response);
+            assert_int_equal(response.status, 200);
+            clean = is_clean(response.body);
             if (!clean && test_now_ms() > until)
-                fail_msg("participant %u has leftover rowsets: %.2000s", i + 1, answer.body);
-            test_answer_close(&answer);
+                fail_msg("participant %u has leftover rowsets: %.2000s", i + 1, response.body);
+            test_response_close(&response);
             if (!clean)
                 test_sleep_ms(50);
         }
@@ -239,16 +239,16 @@ int test_replicas_start_fails(const struct test_cluster *cluster, const char *no
     int n =
         snprintf(line, sizeof line,
                  "timeout 60 '%s/tidegate-participant' --config '%s/c/%s/participant.conf' "
-                 ">'%s/c/%s/said' 2>&1",
+                 ">'%s/c/%s/output' 2>&1",
                  bin != NULL ? bin : "build/bin", cluster->dir.path, node, cluster->dir.path, node);
 
     assert_true(n > 0 && n < (int)sizeof line);
     int status = system(line);
-    snprintf(path, sizeof path, "c/%s/said", node);
-    char *said = test_dir_read(&cluster->dir, path, &len);
-    if (!WIFEXITED(status) || strstr(said, text) == NULL)
-        fail_msg("%s exited with %d without printing: %s\n%s", node, status, text, said);
-    free(said);
+    snprintf(path, sizeof path, "c/%s/output", node);
+    char *output = test_dir_read(&cluster->dir, path, &len);
+    if (!WIFEXITED(status) || strstr(output, text) == NULL)
+        fail_msg("%s exited with %d without printing: %s\n%s", node, status, text, output);
+    free(output);
     return WEXITSTATUS(status);
 }
 

@@ -36,7 +36,7 @@ static int teardown(void **state)
     return 0;
 }
 
-static void get(struct read_api *f, const char *target, struct test_answer *response)
+static void get(struct read_api *f, const char *target, struct test_response *response)
 {
     struct test_call call = {.port = f->port, .target = target};
 
@@ -45,20 +45,20 @@ static void get(struct read_api *f, const char *target, struct test_answer *resp
 
 static void expect(struct read_api *f, const char *target, int status, const char *body)
 {
-    struct test_answer response;
+    struct test_response response;
 
     get(f, target, &response);
     if (response.status != status || strcmp(response.body, body) != 0)
         fail_msg("%s: %d '%s'", target, response.status, response.body);
-    test_answer_close(&response);
+    test_response_close(&response);
 }
 
-static void expect_header(const struct test_answer *response, const char *name,
+static void expect_header(const struct test_response *response, const char *name,
                           const char *expected)
 {
     char value[128];
 
-    assert_string_equal(test_answer_header(response, name, value, sizeof value), expected);
+    assert_string_equal(test_response_header(response, name, value, sizeof value), expected);
 }
 
 static void load_three(struct read_api *f)
@@ -77,7 +77,7 @@ static void load_three(struct read_api *f)
 static void test_small_response(void **state)
 {
     struct read_api *f = *state;
-    struct test_answer response;
+    struct test_response response;
 
     load_three(f);
     get(f, "/api/db/t/_scan?order=key", &response);
@@ -89,12 +89,12 @@ static void test_small_response(void **state)
     expect_header(&response, "Content-Type", "application/x-ndjson");
     expect_header(&response, "Transfer-Encoding", "");
     expect_header(&response, "X-Tidegate-Token", "");
-    test_answer_close(&response);
+    test_response_close(&response);
     get(f, "/api/db/t/_scan?order=key&format=csv&version=2", &response);
     assert_string_equal(response.body, "1,a\n2,B\n3,\\N\n4,\"x,\"\"y\"\"\"\n");
     expect_header(&response, "X-Tidegate-Version", "2");
     expect_header(&response, "Content-Type", "text/csv; charset=utf-8");
-    test_answer_close(&response);
+    test_response_close(&response);
 }
 
 static void test_read_at_version_or_time(void **state)
@@ -121,7 +121,7 @@ static void test_read_at_version_or_time(void **state)
 static void test_error_before_first_row(void **state)
 {
     struct read_api *f = *state;
-    struct test_answer response;
+    struct test_response response;
 
     load_three(f);
     expect(f, "/api/db/t/_scan?limit=x", 400,
@@ -135,17 +135,17 @@ static void test_error_before_first_row(void **state)
         "{\"msg\":\"Not Found\",\"code\":404,\"data\":\"so says the coordinator\",\"count\":0}\n");
     get(f, "/api/db/t/_scan?version=4", &response);
     assert_int_equal(response.status, tg_err_http_status(TG_NOT_YET));
-    test_answer_close(&response);
+    test_response_close(&response);
     f->point_err = TG_EXPIRED;
     get(f, "/api/db/t/_scan?version=1", &response);
     assert_int_equal(response.status, 410);
-    test_answer_close(&response);
+    test_response_close(&response);
 }
 
 static void test_corrupt_table_fails(void **state)
 {
     struct read_api *f = *state;
-    struct test_answer response;
+    struct test_response response;
     static const struct made_row rows[] = {{1, "a", 0}, {2, "needle-small", 0}};
 
     read_api_load(f, rows, 2, 1);
@@ -155,7 +155,7 @@ static void test_corrupt_table_fails(void **state)
     assert_int_equal(response.status, 500);
     assert_non_null(strstr(response.body, "rowset 1, block"));
     assert_null(strstr(response.body, "\"k\":1"));
-    test_answer_close(&response);
+    test_response_close(&response);
 }
 
 /* ---- streams ---- */
@@ -163,7 +163,7 @@ static void test_corrupt_table_fails(void **state)
 static void test_large_response_is_streamed(void **state)
 {
     struct read_api *f = *state;
-    struct test_answer response;
+    struct test_response response;
     struct buf expected = BUF_INIT;
 
     read_api_load_large(f, 100000);
@@ -175,7 +175,7 @@ static void test_large_response_is_streamed(void **state)
     expect_header(&response, "X-Tidegate-Version", "1");
     assert_int_equal(response.body_len, expected.len);
     assert_memory_equal(response.body, expected.data, expected.len);
-    test_answer_close(&response);
+    test_response_close(&response);
     buf_close(&expected);
 }
 
@@ -183,37 +183,37 @@ static void test_midstream_error_aborts(void **state)
 {
     struct read_api *f = *state;
     struct test_call call = {.port = f->port, .target = "/api/db/t/_scan?order=key"};
-    struct test_answer response;
+    struct test_response response;
 
     read_api_load_large(f, 200000);
     for (unsigned i = 0; i < 2; i++)
         assert_int_not_equal(read_node_corrupt(&f->nodes[i], "needle-at-end"), 0);
     enum test_http_end end = test_http_try(&call, &response);
     assert_true(end == TEST_HTTP_CLOSED || end == TEST_HTTP_RESET);
-    test_answer_close(&response);
+    test_response_close(&response);
     call.target = "/api/db/t/_get?key=5"; /* the node still serves */
     test_http(&call, &response);
     assert_int_equal(response.status, 200);
-    test_answer_close(&response);
+    test_response_close(&response);
 }
 
 static void test_midstream_failover(void **state)
 {
     struct read_api *f = *state;
-    struct test_answer response;
+    struct test_response response;
 
     read_api_load_large(f, 200000);
     assert_int_not_equal(read_node_corrupt(&f->nodes[0], "needle-at-end"), 0);
     get(f, "/api/db/t/_scan?order=key&format=csv", &response);
     assert_int_equal(response.status, 200);
     assert_non_null(strstr(response.body + response.body_len - 40, "199999,needle-at-end\n"));
-    test_answer_close(&response);
+    test_response_close(&response);
 }
 
 static void test_disconnect_frees_thread(void **state)
 {
     struct read_api *f = *state;
-    struct test_answer response;
+    struct test_response response;
 
     read_api_load_large(f, 300000);
     /* More clients than threads, so leaked threads would block later scans. */
@@ -227,7 +227,7 @@ static void test_disconnect_frees_thread(void **state)
     }
     get(f, "/api/db/t/_scan?columns=k", &response);
     assert_int_equal(response.status, 200);
-    test_answer_close(&response);
+    test_response_close(&response);
 }
 
 static void test_disconnect_during_resolution(void **state)
@@ -252,7 +252,7 @@ static void test_disconnect_during_resolution(void **state)
 static void test_change_operations(void **state)
 {
     struct read_api *f = *state;
-    struct test_answer response;
+    struct test_response response;
 
     static const struct made_row one = {1, "a", 0};
     static const struct made_row gone = {1, "", 1};
@@ -270,7 +270,7 @@ static void test_change_operations(void **state)
                        "{\"_version\":5,\"_time_us\":5000,\"_op\":\"truncate\"}\n");
     expect_header(&response, "X-Tidegate-Version", "5");
     expect_header(&response, "X-Tidegate-Token", "1.1.5.0");
-    test_answer_close(&response);
+    test_response_close(&response);
 }
 
 static void test_change_bounds_are_half_open(void **state)
@@ -288,7 +288,7 @@ static void test_change_bounds_are_half_open(void **state)
 /* For any page size, the pages together contain each row exactly once. */
 static void check_pages(struct read_api *f, unsigned limit)
 {
-    struct test_answer whole, piece;
+    struct test_response whole, piece;
     struct buf text = BUF_INIT;
     char token[64] = "";
 
@@ -304,9 +304,9 @@ static void check_pages(struct read_api *f, unsigned limit)
         get(f, target, &piece);
         assert_int_equal(piece.status, 200);
         buf_append(&text, piece.body, piece.body_len);
-        test_answer_header(&piece, "X-Tidegate-Token", token, sizeof token);
+        test_response_header(&piece, "X-Tidegate-Token", token, sizeof token);
         bool over = piece.body_len == 0;
-        test_answer_close(&piece);
+        test_response_close(&piece);
         if (over)
             break;
     }
@@ -314,7 +314,7 @@ static void check_pages(struct read_api *f, unsigned limit)
     char expected[64];
     snprintf(expected, sizeof expected, "1.1.%lu.0", f->table.version);
     assert_string_equal(token, expected);
-    test_answer_close(&whole);
+    test_response_close(&whole);
     buf_close(&text);
 }
 
@@ -339,25 +339,25 @@ static void test_change_paging(void **state)
 static void test_mid_version_token_with_earlier_bound(void **state)
 {
     struct read_api *f = *state;
-    struct test_answer response;
+    struct test_response response;
 
     load_three(f);
     get(f, "/api/db/t/_changes?token=1.1.0.2&until=0", &response);
     assert_string_equal(response.body, "");
     expect_header(&response, "X-Tidegate-Token", "1.1.0.2");
-    test_answer_close(&response);
+    test_response_close(&response);
 }
 
 static void test_foreign_token_is_rejected(void **state)
 {
     struct read_api *f = *state;
-    struct test_answer response;
+    struct test_response response;
 
     load_three(f);
     get(f, "/api/db/t/_changes?token=1.2.1.0", &response);
     assert_int_equal(response.status, 400);
     assert_non_null(strstr(response.body, "the token belongs to another table"));
-    test_answer_close(&response);
+    test_response_close(&response);
 }
 
 static void test_unknown_parameter(void **state)
@@ -366,7 +366,7 @@ static void test_unknown_parameter(void **state)
         "/api/db/t/_scan?versoin=1", "/api/db/t/_get?key=1&asof=5", "/api/db/t/_range?form=1",
         "/api/db/t/_changes?after=0&order=key", "/api/db/t/_scan?key=1"};
     struct read_api *f = *state;
-    struct test_answer response;
+    struct test_response response;
 
     load_three(f);
     for (size_t i = 0; i < sizeof targets / sizeof targets[0]; i++) {
@@ -374,7 +374,7 @@ static void test_unknown_parameter(void **state)
         assert_int_equal(response.status, 400);
         assert_non_null(strstr(response.body, "unknown parameter '"));
         assert_non_null(strstr(response.body, "expected one of: version, as_of"));
-        test_answer_close(&response);
+        test_response_close(&response);
     }
 }
 
@@ -421,7 +421,7 @@ static void test_long_poll_returns_new_version(void **state)
 static void test_long_poll_timeout(void **state)
 {
     struct read_api *f = *state;
-    struct test_answer response;
+    struct test_response response;
 
     load_three(f);
     uint64_t start = clock_monotonic_ms(clock_system());
@@ -429,7 +429,7 @@ static void test_long_poll_timeout(void **state)
     assert_true(clock_monotonic_ms(clock_system()) - start >= 350);
     assert_string_equal(response.body, "");
     expect_header(&response, "X-Tidegate-Token", "1.1.3.0");
-    test_answer_close(&response);
+    test_response_close(&response);
     /* A read with an upper bound does not poll. */
     unsigned before = points(f);
     expect(f, "/api/db/t/_changes?after=3&until=3&wait_ms=20000", 200, "");
@@ -463,12 +463,12 @@ static void *read_often(void *data)
     for (unsigned i = 0; i < 40; i++) {
         char target[64];
         struct test_call call = {.port = reader->api->port, .target = target};
-        struct test_answer response;
+        struct test_response response;
 
         snprintf(target, sizeof target, "/api/db/t/_get?key=%u&version=1&format=csv", i % 4);
-        if (test_http_try(&call, &response) != TEST_HTTP_ANSWERED || response.status != 200)
+        if (test_http_try(&call, &response) != TEST_HTTP_OK || response.status != 200)
             reader->bad++;
-        test_answer_close(&response);
+        test_response_close(&response);
     }
     return NULL;
 }

@@ -36,7 +36,7 @@ static void test_small_reads_bypass_stalled_clients(void **state)
     enum { STALLED = 48 };
     struct read_api *f = *state;
     struct test_call call = {.port = f->port, .target = "/api/db/t/_get?key=7&format=csv"};
-    struct test_answer response;
+    struct test_response response;
     int stalled[STALLED];
 
     read_api_load_large(f, 300000);
@@ -53,7 +53,7 @@ static void test_small_reads_bypass_stalled_clients(void **state)
         test_http(&call, &response);
         assert_int_equal(response.status, 200);
         assert_string_equal(response.body, "7,0123456789\n");
-        test_answer_close(&response);
+        test_response_close(&response);
     }
     unsigned overtaken = 0; /* scans that have produced no output yet */
     for (unsigned i = 0; i < STALLED; i++)
@@ -66,7 +66,7 @@ static void test_small_reads_bypass_stalled_clients(void **state)
     test_http(&call, &response);
     assert_int_equal(response.status, 200);
     assert_true(response.body_len > 300000 * 6);
-    test_answer_close(&response);
+    test_response_close(&response);
 }
 
 int main(void)

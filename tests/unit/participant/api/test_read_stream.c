@@ -137,44 +137,45 @@ static void wait_for_writer(struct fixture *f)
 static void test_unstreamed_response(void **state)
 {
     struct fixture *f = *state;
-    struct test_answer response;
+    struct test_response response;
     char value[32];
     int fd = send_request(f);
 
-    assert_int_equal(test_socket_answer(fd, 10000, &response), TEST_HTTP_ANSWERED);
+    assert_int_equal(test_socket_response(fd, 10000, &response), TEST_HTTP_OK);
     assert_int_equal(response.status, 200);
     assert_string_equal(response.body, "the end");
-    assert_string_equal(test_answer_header(&response, "X-Test", value, sizeof value), "yes");
-    assert_string_equal(test_answer_header(&response, "Content-Length", value, sizeof value), "7");
-    test_answer_close(&response);
+    assert_string_equal(test_response_header(&response, "X-Test", value, sizeof value), "yes");
+    assert_string_equal(test_response_header(&response, "Content-Length", value, sizeof value),
+                        "7");
+    test_response_close(&response);
     test_socket_close(fd);
 }
 
 static void test_failure_before_first_chunk(void **state)
 {
     struct fixture *f = *state;
-    struct test_answer response;
+    struct test_response response;
 
     f->ending = FAILS;
     int fd = send_request(f);
-    assert_int_equal(test_socket_answer(fd, 10000, &response), TEST_HTTP_ANSWERED);
+    assert_int_equal(test_socket_response(fd, 10000, &response), TEST_HTTP_OK);
     assert_int_equal(response.status, 503);
     assert_string_equal(response.body, "the end");
-    test_answer_close(&response);
+    test_response_close(&response);
     test_socket_close(fd);
 }
 
 static void test_failure_after_first_chunk(void **state)
 {
     struct fixture *f = *state;
-    struct test_answer response;
+    struct test_response response;
 
     f->ending = FAILS;
     f->pieces = 3;
     int fd = send_request(f);
-    enum test_http_end end = test_socket_answer(fd, 10000, &response);
+    enum test_http_end end = test_socket_response(fd, 10000, &response);
     assert_true(end == TEST_HTTP_CLOSED || end == TEST_HTTP_RESET);
-    test_answer_close(&response);
+    test_response_close(&response);
     test_socket_close(fd);
 }
 
@@ -182,7 +183,7 @@ static void test_failure_after_first_chunk(void **state)
 static void test_backpressure(void **state)
 {
     struct fixture *f = *state;
-    struct test_answer response;
+    struct test_response response;
 
     f->pieces = PIECES;
     int fd = send_request(f);
@@ -196,7 +197,7 @@ static void test_backpressure(void **state)
     assert_false(f->finished);
     /* Bounded by the stream's, the exchange's and the sockets' buffers. */
     assert_in_range(written, AHEAD / PIECE, PIECES / 2);
-    assert_int_equal(test_socket_answer(fd, 20000, &response), TEST_HTTP_ANSWERED);
+    assert_int_equal(test_socket_response(fd, 20000, &response), TEST_HTTP_OK);
     assert_int_equal(response.body_len, (size_t)PIECES * PIECE + 7);
     for (unsigned i = 0; i < PIECES; i++) {
         assert_int_equal(response.body[(size_t)i * PIECE], 'a' + (int)(i % 26));
@@ -205,7 +206,7 @@ static void test_backpressure(void **state)
     assert_string_equal(response.body + (size_t)PIECES * PIECE, "the end");
     wait_for_writer(f);
     assert_int_equal(f->err, 0);
-    test_answer_close(&response);
+    test_response_close(&response);
     test_socket_close(fd);
 }
 
