@@ -21,7 +21,7 @@ static uint16_t port;
 static int setup(void **state)
 {
     (void)state;
-    test_cluster_start(&cluster, 3, 3, NULL);
+    test_cluster_start(&cluster, 3, 3, TEST_WAIT_VISIBLE);
     port = cluster.coordinators[0].http;
     test_sql(port, "", "CREATE DATABASE d");
     return 0;
@@ -275,7 +275,7 @@ static void test_feed_exactly_once_with_concurrent_writers(void **state)
         writers[i] = (struct writer){.number = i};
         assert_int_equal(pthread_create(&writers[i].thread, NULL, writer_main, &writers[i]), 0);
     }
-    uint64_t until = test_now_ms() + 30000;
+    uint64_t until = test_now_ms() + TEST_WAIT_MS;
     while (rows < ROWS_MAX && test_now_ms() < until)
         rows += pull(token, rows % 2 == 0 ? 5 : 0, seen);
     for (int i = 0; i < WRITERS; i++) {
@@ -303,7 +303,7 @@ static void test_long_poll_wakes_on_commit(void **state)
     assert_true(test_now_ms() - begun >= 250);
     test_response_close(&response);
     assert_int_equal(pthread_create(&writer.thread, NULL, writer_main, &writer), 0);
-    test_get(port, "d", "t", "_changes?after=0&wait_ms=10000", &response);
+    test_get(port, "d", "t", "_changes?after=0&wait_ms=60000", &response);
     pthread_join(writer.thread, NULL);
     assert_true(response.body_len > 0);
     test_response_close(&response);

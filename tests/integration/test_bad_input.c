@@ -199,7 +199,7 @@ static void send_garbage(uint16_t port, const void *bytes, size_t len)
     int fd = test_socket_open(port, false);
 
     test_socket_send(fd, bytes, len);
-    if (!test_socket_wait_closed(fd, 5000))
+    if (!test_socket_wait_closed(fd, TEST_HTTP_TIMEOUT_MS))
         fail_msg("port %u did not close a connection that sent garbage", port);
     test_socket_close(fd);
 }
@@ -228,8 +228,8 @@ static void test_corrupt_frames_close_connection(void **state)
     struct test_2pc response;
     test_2pc_txn(coordinator, "d", "abort", result.txn, &response);
     assert_string_equal(response.status, "Success");
-    assert_true(test_cluster_logged(&cluster, "participant-1", "WARN"));
-    assert_true(test_cluster_logged(&cluster, "coordinator-1", "WARN"));
+    test_cluster_wait_log(&cluster, "participant-1", "WARN");
+    test_cluster_wait_log(&cluster, "coordinator-1", "WARN");
 }
 
 static uint64_t metric(uint16_t port, const char *fragment)
@@ -263,7 +263,7 @@ static int run(const char *program, const char *arguments, char *out, size_t cap
     char command[2048];
     size_t n = 0;
 
-    snprintf(command, sizeof command, "timeout 10 '%s/%s' %s 2>&1", getenv("TIDEGATE_BIN"), program,
+    snprintf(command, sizeof command, "timeout 60 '%s/%s' %s 2>&1", getenv("TIDEGATE_BIN"), program,
              arguments);
     FILE *pipe = popen(command, "r");
     assert_non_null(pipe);

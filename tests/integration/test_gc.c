@@ -14,6 +14,7 @@
 #include "tests/lib/test_load.h"
 
 enum { THREADS = 4, LOADS = 400, LOADS_SHORT = 80, LOADS_FULL = 2000 };
+enum { SHORT_TIMEOUT_S = 8, LONG_TIMEOUT_S = 600 };
 
 static struct test_cluster cluster;
 static uint16_t port;
@@ -22,9 +23,7 @@ static int setup(void **state)
 {
     (void)state;
     /* Frequent heartbeats, since their responses trigger garbage collection. */
-    test_cluster_start(&cluster, 3, 3,
-                       "--participant-option heartbeat_ms=50 "
-                       "--coordinator-option participant_lease_ms=1500");
+    test_cluster_start(&cluster, 3, 3, "--participant-option heartbeat_ms=50");
     port = cluster.coordinators[0].http;
     test_sql(port, "", "CREATE DATABASE d");
     return 0;
@@ -46,13 +45,13 @@ static void make_table(const char *table)
     test_sql(port, "d", statement);
 }
 
-static long long precommitted(const char *table, const char *label, const char *body)
+static long long precommitted(const char *table, const char *label, const char *body, int timeout_s)
 {
     struct test_load result;
     char headers[256];
 
-    snprintf(headers, sizeof headers, "label: %s\r\ntwo_phase_commit: true\r\ntimeout: 1\r\n",
-             label);
+    snprintf(headers, sizeof headers, "label: %s\r\ntwo_phase_commit: true\r\ntimeout: %d\r\n",
+             label, timeout_s);
     test_load_text(port, "d", table, headers, body, &result);
     if (strcmp(result.status, "Success") != 0)
         fail_msg("load %s: %s %s", label, result.status, result.message);
@@ -120,34 +119,31 @@ static void test_gc_under_load(void **state)
         assert_int_equal(workers[i].failed, 0);
         committed += (size_t)workers[i].committed;
     }
+    test_wait_body(port, "/api/cluster", "\"publishing\":0");
     assert_int_equal(test_row_count(port, "d", "mixed", "_scan"), committed);
     /* Aborted rowsets are deleted. */
-    uint64_t until = test_now_ms() + 5000;
-    while (!test_cluster_logged(&cluster, "participant-1", "store dropped txn=")) {
-        if (test_now_ms() > until)
-            fail_msg("nothing was collected");
-        test_sleep_ms(50);
-    }
+    test_cluster_wait_log(&cluster, "participant-1", "store dropped txn=");
     test_cluster_restart_all(&cluster);
     assert_int_equal(test_row_count(port, "d", "mixed", "_scan"), committed);
 }
 
-/* The coordinators are unreachable for five times the transaction's timeout. */
+/* The coordinators are unreachable for longer than the transaction's timeout. */
 static void test_coordinator_outage_drops_nothing(void **state)
 {
     static const char *const nodes[] = {"coordinator-1", "coordinator-2", "coordinator-3"};
 
     (void)state;
     make_table("silent");
-    long long txn = precommitted("silent", "silent-1", "1\n2\n3\n4\n5\n");
+    long long txn = precommitted("silent", "silent-1", "1\n2\n3\n4\n5\n", SHORT_TIMEOUT_S);
     for (size_t i = 0; i < 3; i++)
         test_cluster_pause(&cluster, nodes[i]);
-    test_sleep_ms(test_is_short() ? 2000 : 5000);
+    test_sleep_ms((SHORT_TIMEOUT_S + 2) * 1000);
     for (size_t i = 0; i < 3; i++)
         test_cluster_resume(&cluster, nodes[i]);
+    test_wait_online(port, 3);
     test_cluster_leader(&cluster);
     test_commit(port, "d", txn);
-    test_wait_state(port, "d", "silent-1", "VISIBLE", 10000);
+    test_wait_state(port, "d", "silent-1", "VISIBLE");
     test_assert_rows(port, "d", "silent", "_scan?order=key", "1\n2\n3\n4\n5\n");
 }
 
@@ -159,16 +155,17 @@ static void test_unseen_commit_kept(void **state)
 
     (void)state;
     make_table("paused");
-    long long txn = precommitted("paused", "paused-1", "1\n2\n3\n4\n5\n");
+    long long txn = precommitted("paused", "paused-1", "1\n2\n3\n4\n5\n", LONG_TIMEOUT_S);
     for (size_t i = 0; i < 3; i++)
         test_cluster_pause(&cluster, nodes[i]);
     test_commit(port, "d", txn);
     test_state(port, "d", "paused-1", now);
     assert_string_equal(now, "COMMITTED");
-    test_sleep_ms(2500); /* past their lease */
+    test_wait_online(port, 0);
     for (size_t i = 0; i < 3; i++)
         test_cluster_resume(&cluster, nodes[i]);
-    test_wait_state(port, "d", "paused-1", "VISIBLE", 10000);
+    test_wait_online(port, 3);
+    test_wait_state(port, "d", "paused-1", "VISIBLE");
     for (unsigned i = 0; i < 3; i++)
         test_assert_rows(cluster.participants[i].http, "d", "paused", "_scan?order=key",
                          "1\n2\n3\n4\n5\n");
@@ -188,14 +185,14 @@ static void test_unknown_outcome_resolved(void **state)
 
         snprintf(label, sizeof label, "unknown-%d", i);
         snprintf(body, sizeof body, "%d\n", i);
-        long long txn = precommitted("unknown", label, body);
+        long long txn = precommitted("unknown", label, body, LONG_TIMEOUT_S);
         test_cluster_kill(&cluster, "leader");
         snprintf(headers, sizeof headers, "txn_operation: commit\r\ntxn_id: %lld\r\n", txn);
         assert_true(test_2pc(test_cluster_coordinator(&cluster), "d", headers, false, &response));
         assert_true(strcmp(response.status, "Success") == 0 ||
                     strstr(response.msg, "not pre-committed") != NULL);
         test_cluster_start_again(&cluster);
-        test_wait_state(port, "d", label, "VISIBLE", 10000);
+        test_wait_state(port, "d", label, "VISIBLE");
     }
     test_assert_rows(port, "d", "unknown", "_scan?order=key", "0\n1\n2\n");
 }

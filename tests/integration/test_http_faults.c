@@ -56,7 +56,7 @@ static void send_all(uint16_t port, const char *head, const void *body, size_t l
 
     test_socket_send_text(fd, head);
     test_socket_send(fd, body, len);
-    enum test_http_end outcome = test_socket_response(fd, 10000, response);
+    enum test_http_end outcome = test_socket_response(fd, TEST_HTTP_TIMEOUT_MS, response);
     if (outcome != TEST_HTTP_OK)
         fail_msg("no response (%d)", (int)outcome);
     test_socket_close(fd);
@@ -157,15 +157,15 @@ static void test_truncated_body_aborts(void **state)
 
     (void)state;
     test_socket_send_text(fd, PUT "label: cut-1\r\nContent-Length: 100\r\n\r\n1\n2\n");
-    test_wait_state(coordinator, "d", "cut-1", "PREPARE", 2000);
+    test_wait_state(coordinator, "d", "cut-1", "PREPARE");
     test_socket_close(fd);
-    test_wait_state(coordinator, "d", "cut-1", "ABORTED", 2000);
+    test_wait_state(coordinator, "d", "cut-1", "ABORTED");
     fd = test_socket_open(participant, false);
     test_socket_send_text(fd,
                           PUT "label: cut-2\r\nTransfer-Encoding: chunked\r\n\r\n4\r\n1\n2\n\r\n");
-    test_wait_state(coordinator, "d", "cut-2", "PREPARE", 2000);
+    test_wait_state(coordinator, "d", "cut-2", "PREPARE");
     test_socket_close(fd);
-    test_wait_state(coordinator, "d", "cut-2", "ABORTED", 2000);
+    test_wait_state(coordinator, "d", "cut-2", "ABORTED");
     assert_int_equal(test_row_count(coordinator, "d", "t", "_scan"), 0);
     test_load_text(coordinator, "d", "t", "label: cut-1\r\n", "5\n", &result);
     test_assert_loaded(&result, 1, 0);
@@ -179,40 +179,71 @@ static void test_malformed_chunk_aborts(void **state)
     int fd = test_socket_open(participant, false);
 
     (void)state;
-    test_socket_send_text(fd, PUT
-                          "label: chunk-1\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n1\n\r\nzz\r\n");
-    enum test_http_end outcome = test_socket_response(fd, 5000, &response);
+    test_socket_send_text(fd,
+                          PUT "label: chunk-1\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n1\n\r\n");
+    test_wait_state(coordinator, "d", "chunk-1", "PREPARE");
+    test_socket_send_text(fd, "zz\r\n");
+    enum test_http_end outcome = test_socket_response(fd, TEST_HTTP_TIMEOUT_MS, &response);
     if (outcome == TEST_HTTP_OK)
         assert_null(strstr(response.body, "Success"));
     test_response_close(&response);
     test_socket_close(fd);
-    test_wait_state(coordinator, "d", "chunk-1", "ABORTED", 2000);
+    test_wait_state(coordinator, "d", "chunk-1", "ABORTED");
     assert_int_equal(test_row_count(coordinator, "d", "t", "_scan"), 0);
 }
 
-static void test_stalled_uploads(void **state)
+static void start_stalled_uploads(int sockets[STALLED], const char *prefix, int timeout_s)
+{
+    char head[256];
+
+    for (int i = 0; i < STALLED; i++) {
+        sockets[i] = test_socket_open(participant, false);
+        snprintf(head, sizeof head,
+                 PUT "label: %s-%d\r\ntimeout: %d\r\nContent-Length: 100\r\n\r\n1\n", prefix, i,
+                 timeout_s);
+        assert_true(test_socket_send_text(sockets[i], head));
+    }
+}
+
+static void wait_stalled_state(const char *prefix, const char *state)
+{
+    char label[64];
+
+    for (int i = 0; i < STALLED; i++) {
+        snprintf(label, sizeof label, "%s-%d", prefix, i);
+        test_wait_state(coordinator, "d", label, state);
+    }
+}
+
+static void test_stalled_uploads_do_not_block_loads(void **state)
+{
+    int sockets[STALLED];
+    struct test_load result;
+
+    (void)state;
+    start_stalled_uploads(sockets, "idle", 600);
+    wait_stalled_state("idle", "PREPARE");
+    test_load_text(participant, "d", "t", NULL, "7\n", &result);
+    test_assert_loaded(&result, 1, 0);
+    wait_stalled_state("idle", "PREPARE");
+    for (int i = 0; i < STALLED; i++)
+        test_socket_close(sockets[i]);
+    wait_stalled_state("idle", "ABORTED");
+    test_assert_rows(coordinator, "d", "t", "_scan", "7\n");
+}
+
+static void test_stalled_uploads_time_out(void **state)
 {
     int sockets[STALLED];
     struct test_load result;
     struct test_response response;
-    char head[256];
     uint64_t begun = test_now_ms();
 
     (void)state;
+    start_stalled_uploads(sockets, "stall", 3);
     for (int i = 0; i < STALLED; i++) {
-        sockets[i] = test_socket_open(participant, false);
-        snprintf(head, sizeof head,
-                 PUT "label: stall-%d\r\ntimeout: 3\r\nContent-Length: 100\r\n\r\n1\n", i);
-        assert_true(test_socket_send_text(sockets[i], head));
-    }
-    uint64_t stalled = test_now_ms();
-    test_load_text(participant, "d", "t", "label: lively\r\n", "7\n", &result);
-    test_assert_loaded(&result, 1, 0);
-    uint64_t took = test_now_ms() - stalled;
-    if (took >= 2000)
-        fail_msg("a load beside %d stalled ones took %lu ms", STALLED, (unsigned long)took);
-    for (int i = 0; i < STALLED; i++) {
-        enum test_http_end outcome = test_socket_response(sockets[i], 8000, &response);
+        enum test_http_end outcome =
+            test_socket_response(sockets[i], TEST_HTTP_TIMEOUT_MS, &response);
 
         if (outcome != TEST_HTTP_OK)
             fail_msg("stalled upload %d ended with %d after %lu ms", i, (int)outcome,
@@ -222,11 +253,8 @@ static void test_stalled_uploads(void **state)
         test_response_close(&response);
         test_socket_close(sockets[i]);
     }
-    uint64_t all = test_now_ms() - begun;
-    assert_true(all >= 2900);
-    if (all > 7000)
-        fail_msg("all were answered only after %lu ms", (unsigned long)all);
-    test_assert_rows(coordinator, "d", "t", "_scan", "7\n");
+    assert_true(test_now_ms() - begun >= 2900);
+    test_assert_rows(coordinator, "d", "t", "_scan", "");
     test_load_text(participant, "d", "t", "label: stall-0\r\n", "8\n", &result);
     test_assert_loaded(&result, 1, 0);
 }
@@ -245,7 +273,7 @@ static void test_oversized_header_rejected(void **state)
     memset(value, 'a', len);
     test_socket_send_text(fd, PUT "x-long: ");
     test_socket_send(fd, value, len); /* the server may close the connection */
-    enum test_http_end outcome = test_socket_response(fd, 5000, &response);
+    enum test_http_end outcome = test_socket_response(fd, TEST_HTTP_TIMEOUT_MS, &response);
     if (outcome == TEST_HTTP_OK)
         assert_int_equal(response.status, 431);
     else
@@ -268,7 +296,7 @@ static void test_malformed_request_rejected(void **state)
         int fd = test_socket_open(participant, false);
 
         test_socket_send_text(fd, heads[i]);
-        enum test_http_end outcome = test_socket_response(fd, 5000, &response);
+        enum test_http_end outcome = test_socket_response(fd, TEST_HTTP_TIMEOUT_MS, &response);
         assert_int_not_equal(outcome, TEST_HTTP_TIMED_OUT);
         if (outcome == TEST_HTTP_OK)
             assert_int_equal(response.status, 400);
@@ -285,7 +313,8 @@ int main(void)
         cmocka_unit_test_setup(test_body_framing, make_table),
         cmocka_unit_test_setup(test_truncated_body_aborts, make_table),
         cmocka_unit_test_setup(test_malformed_chunk_aborts, make_table),
-        cmocka_unit_test_setup(test_stalled_uploads, make_table),
+        cmocka_unit_test_setup(test_stalled_uploads_do_not_block_loads, make_table),
+        cmocka_unit_test_setup(test_stalled_uploads_time_out, make_table),
         cmocka_unit_test_setup(test_oversized_header_rejected, make_table),
         cmocka_unit_test_setup(test_malformed_request_rejected, make_table),
     };

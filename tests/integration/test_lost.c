@@ -75,7 +75,7 @@ static int declare_lost(const char *table, const char *flags, char *out, size_t 
 static void wait_declared_lost(const char *table, const char *expected)
 {
     char output[TEST_TEXT_BYTES];
-    uint64_t until = test_now_ms() + TEST_HEAL_MS;
+    uint64_t until = test_now_ms() + TEST_WAIT_MS;
 
     while (declare_lost(table, "", output, sizeof output) != 0) {
         if (test_now_ms() > until)
@@ -89,7 +89,7 @@ static void wait_declared_lost(const char *table, const char *expected)
 static void wait_loadable(const char *table, const char *body)
 {
     struct test_load result;
-    uint64_t until = test_now_ms() + TEST_HEAL_MS;
+    uint64_t until = test_now_ms() + TEST_WAIT_MS;
 
     for (;;) {
         test_load_text(port, "d", table, "column_separator: ,\r\n", body, &result);
@@ -148,7 +148,7 @@ static void test_declare_lost_unblocks_table(void **state)
     test_state(port, "d", "stuck", label_state);
     assert_string_equal(label_state, "COMMITTED");
     /* Refused while the participant is merely down: its copy may return. */
-    test_sleep_ms(1500);
+    test_wait_online(port, 2);
     assert_int_not_equal(declare_lost("single", "", output, sizeof output), 0);
     test_replicas_wipe(&cluster, node);
     strcat(node, " --rejoin");
@@ -163,7 +163,7 @@ static void test_declare_lost_unblocks_table(void **state)
     assert_string_equal(label_state, "COMMITTED");
 
     wait_declared_lost("single", "data after version 0 is lost");
-    test_wait_state(port, "d", "stuck", "VISIBLE", TEST_HEAL_MS);
+    test_wait_state(port, "d", "stuck", "VISIBLE");
     wait_loadable("single", "4,d\n");
     test_replicas_wait(&cluster, false);
     test_assert_rows(port, "d", "single", "_scan?format=csv", "4,d\n");

@@ -21,7 +21,7 @@ static uint16_t port;
 static int setup(void **state)
 {
     (void)state;
-    test_cluster_start(&cluster, 3, 3, NULL);
+    test_cluster_start(&cluster, 3, 3, TEST_WAIT_VISIBLE);
     port = cluster.coordinators[0].http;
     test_sql(port, "", "CREATE DATABASE d");
     return 0;
@@ -186,7 +186,7 @@ static void test_failed_load_prevents_commit(void **state)
     test_2pc_txn(port, "d", "abort", txn, &response);
     /* It may already have been aborted. */
     assert_true(strcmp(response.status, "Success") == 0 || strstr(response.msg, "aborted") != NULL);
-    test_wait_state(port, "d", "bad", "ABORTED", 2000);
+    test_wait_state(port, "d", "bad", "ABORTED");
     assert_int_equal(test_row_count(port, "d", "a", "_scan"), 0);
 }
 
@@ -206,14 +206,14 @@ static void test_abort_stops_uploads(void **state)
              "column_separator: ,\r\nTransfer-Encoding: chunked\r\n\r\n",
              txn);
     test_socket_send_text(fd, head);
-    assert_true(test_socket_continue(fd, 5000, &response));
+    assert_true(test_socket_continue(fd, TEST_HTTP_TIMEOUT_MS, &response));
     test_response_close(&response);
     test_socket_send_text(fd, "4\r\n1,x\n\r\n");
     test_2pc_txn(port, "d", "commit", txn, &reply); /* a load is in flight */
     assert_string_equal(reply.status, "ANALYSIS_ERROR");
     test_2pc_txn(port, "d", "abort", txn, &reply);
     assert_string_equal(reply.status, "Success");
-    assert_int_equal(test_socket_response(fd, 3000, &response), TEST_HTTP_OK);
+    assert_int_equal(test_socket_response(fd, TEST_HTTP_TIMEOUT_MS, &response), TEST_HTTP_OK);
     assert_true(test_load_parse(&response, &result));
     test_assert_load_failed(&result, "");
     test_response_close(&response);

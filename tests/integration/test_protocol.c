@@ -22,10 +22,11 @@ static uint16_t participant;
 static int setup(void **state)
 {
     (void)state;
-    test_cluster_start(&cluster, 3, 3, NULL);
+    test_cluster_start(&cluster, 3, 3, TEST_WAIT_VISIBLE);
     /* A follower, so that everything here is forwarded. */
     coordinator = cluster.coordinators[(test_cluster_leader(&cluster) + 1) % 3].http;
     participant = cluster.participants[0].http;
+    test_wait_online(coordinator, 3);
     test_sql(coordinator, "", "CREATE DATABASE d");
     test_sql(coordinator, "d",
              "CREATE TABLE t (k INT, v VARCHAR(20)) DUPLICATE KEY(k) "
@@ -80,7 +81,7 @@ static void redirect_of(const char *head, struct test_response *response)
     int fd = test_socket_open(coordinator, false);
 
     assert_true(test_socket_send_text(fd, head));
-    assert_int_equal(test_socket_response(fd, 5000, response), TEST_HTTP_OK);
+    assert_int_equal(test_socket_response(fd, TEST_HTTP_TIMEOUT_MS, response), TEST_HTTP_OK);
     test_socket_close(fd);
     assert_int_equal(response->status, 307);
     assert_int_equal(response->body_len, 0);
@@ -139,7 +140,8 @@ static void test_redirects_reach_all_participants(void **state)
     char text[512];
 
     (void)state;
-    for (int i = 0; i < 9; i++) {
+    uint64_t until = test_now_ms() + TEST_WAIT_MS;
+    while (!(seen[0] && seen[1] && seen[2]) && test_now_ms() < until) {
         redirect_of("PUT /api/d/t/_stream_load HTTP/1.1\r\nHost: x\r\n"
                     "Authorization: Basic cm9vdDo=\r\n\r\n",
                     &response);
@@ -243,7 +245,7 @@ static void test_load_error_messages(void **state)
     test_load_text(coordinator, "d", "t", "label: a\r\nlabel: b\r\n", "1\n", &load);
     test_assert_load_failed(
         &load, "[INVALID_ARGUMENT]header 'label' was sent twice with different values");
-    test_load_text(coordinator, "d", "t", "timeout: 9\r\ntimeout: 9\r\n", "1\ta\n", &load);
+    test_load_text(coordinator, "d", "t", "timeout: 900\r\ntimeout: 900\r\n", "1\ta\n", &load);
     assert_string_equal(load.status, "Success");
     struct test_call call = {.port = participant,
                              .method = "PUT",

@@ -87,9 +87,11 @@ static void test_wiped_participant_restored(void **state)
     test_replicas_wipe(&cluster, "participant-2");
     test_replicas_load_big(&cluster, "dup", BIG_ROWS);
     test_cluster_restart(&cluster, "participant-2 --rejoin");
-    assert_true(test_cluster_logged(&cluster, "participant-2", "serving"));
+    test_cluster_wait_log(&cluster, "participant-2", "serving");
     test_commit(port, "d", pending.txn);
     test_commit(port, "d", explicit.txn);
+    test_wait_state(port, "d", "open", "VISIBLE");
+    test_wait_state(port, "d", "first", "VISIBLE");
     test_replicas_heal(&cluster);
     assert_serves_alone("participant-2", (const char *const[]){"participant-1", "participant-3"});
     assert_int_equal(test_row_count(port, "d", "empty", "_scan"), 4);
@@ -194,7 +196,7 @@ static void test_wipe_while_another_is_down(void **state)
     test_cluster_restart(&cluster, "participant-3 --rejoin");
     /* Loads succeed again once the wiped participant is restored. */
     struct test_load result;
-    uint64_t until = test_now_ms() + TEST_HEAL_MS;
+    uint64_t until = test_now_ms() + TEST_WAIT_MS;
     do {
         test_load_text(cluster.participants[1].http, "d", "later", "column_separator: ,\r\n",
                        "100,x\n", &result);

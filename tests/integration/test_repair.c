@@ -118,7 +118,7 @@ struct loader {
     pthread_t thread;
     int number;
     atomic_bool *stop;
-    int loaded;
+    atomic_int loaded;
     int failed;
 };
 
@@ -149,6 +149,18 @@ static void *loader_main(void *data)
     return NULL;
 }
 
+static void wait_more_loads(struct loader *loader, int count)
+{
+    uint64_t until = test_now_ms() + TEST_WAIT_MS;
+    int target = loader->loaded + count;
+
+    while (loader->loaded < target) {
+        if (test_now_ms() > until)
+            fail_msg("timed out waiting for %d loads", count);
+        test_sleep_ms(20);
+    }
+}
+
 /* A replica becomes healthy even though new versions keep arriving. */
 static void test_repair_under_load(void **state)
 {
@@ -162,10 +174,10 @@ static void test_repair_under_load(void **state)
         loaders[i] = (struct loader){.number = i, .stop = &stop};
         assert_int_equal(pthread_create(&loaders[i].thread, NULL, loader_main, &loaders[i]), 0);
     }
-    test_sleep_ms(300);
+    wait_more_loads(&loaders[0], 10);
     test_cluster_kill(&cluster, "participant-2");
     test_replicas_wait(&cluster, true);
-    test_sleep_ms(1500);
+    wait_more_loads(&loaders[0], 50);
     test_cluster_restart(&cluster, "participant-2");
     test_replicas_wait(&cluster, false);
     atomic_store(&stop, true);
@@ -173,7 +185,6 @@ static void test_repair_under_load(void **state)
         pthread_join(loaders[i].thread, NULL);
         loaded += (size_t)loaders[i].loaded;
     }
-    assert_true(loaded > 20);
     test_replicas_heal(&cluster);
     /* A load interrupted by the kill may or may not have committed. */
     size_t rows = test_row_count(port, "d", "steady", "_scan");
@@ -194,7 +205,7 @@ static void test_corrupt_blocks_replaced(void **state)
     assert_true(test_replicas_corrupt(&cluster, "participant-2") > 0);
     test_cluster_restart(&cluster, "participant-2");
     assert_int_equal(test_row_count(cluster.participants[1].http, "d", "bad", "_scan"), BIG_ROWS);
-    test_replicas_logged(&cluster, "participant-2", "replacing_corrupt_rowset");
+    test_cluster_wait_log(&cluster, "participant-2", "replacing_corrupt_rowset");
     test_replicas_heal(&cluster);
     test_cluster_kill(&cluster, "participant-1");
     test_cluster_kill(&cluster, "participant-3");

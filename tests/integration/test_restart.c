@@ -25,7 +25,7 @@ static uint16_t port;
 static int setup(void **state)
 {
     (void)state;
-    test_cluster_start(&cluster, 1, 1, NULL);
+    test_cluster_start(&cluster, 1, 1, TEST_WAIT_VISIBLE);
     port = cluster.coordinators[0].http;
     test_sql(port, "", "CREATE DATABASE d");
     return 0;
@@ -111,7 +111,7 @@ static void test_kill_during_publish(void **state)
         test_cluster_restart(&cluster, "participant-1");
         pthread_join(committer.thread, NULL);
         assert_true(committer.acknowledged);
-        test_wait_state(port, "d", label, "VISIBLE", 10000);
+        test_wait_state(port, "d", label, "VISIBLE");
         strcat(expected, body);
     }
     test_assert_rows(port, "d", "publish", "_scan?order=key", expected);
@@ -196,13 +196,11 @@ static void test_stop_aborts_uploads(void **state)
     fd = test_socket_open(cluster.participants[0].http, false);
     test_socket_send_text(fd, "PUT /api/d/stopped/_stream_load HTTP/1.1\r\nHost: x\r\n" AUTH
                               "label: upload\r\nContent-Length: 100\r\n\r\n1\n");
-    test_wait_state(port, "d", "upload", "PREPARE", 3000);
-    uint64_t begun = test_now_ms();
-    test_cluster_stop(&cluster, "participant-1");
-    assert_true(test_now_ms() - begun < 9000); /* not by force */
+    test_wait_state(port, "d", "upload", "PREPARE");
+    assert_true(test_cluster_stop(&cluster, "participant-1"));
     test_socket_close(fd);
     test_cluster_start_again(&cluster);
-    test_wait_state(port, "d", "upload", "ABORTED", 8000);
+    test_wait_state(port, "d", "upload", "ABORTED");
     assert_int_equal(test_row_count(port, "d", "stopped", "_scan"), 0);
     load("stopped", "upload", "2\n", false);
 }
@@ -226,7 +224,7 @@ static void test_wiped_coordinator_refused(void **state)
     assert_int_equal(run("true '%s' && mv '%s/c/coordinator-1/data' '%s/away'", cluster.dir.path),
                      0);
     assert_int_equal(run("true '%s' && mkdir '%s/c/coordinator-1/data'", cluster.dir.path), 0);
-    assert_int_not_equal(run("timeout 20 '%s/tidegate' cluster restart coordinator-1 --dir '%s/c' "
+    assert_int_not_equal(run("timeout 60 '%s/tidegate' cluster restart coordinator-1 --dir '%s/c' "
                              ">/dev/null 2>&1",
                              cluster.dir.path),
                          0);
@@ -248,7 +246,7 @@ static void test_copied_participant_fenced(void **state)
         run("true '%s' && cp -a '%s/c/participant-1/data' '%s/copy'", cluster.dir.path), 0);
     test_cluster_start_again(&cluster);
     int status =
-        run("timeout 10 '%s/tidegate-participant' --config '%s/c/participant-1/"
+        run("timeout 60 '%s/tidegate-participant' --config '%s/c/participant-1/"
             "participant.conf' --data-dir '%s/copy' --http-port 0 --rpc-port 0 2>/dev/null",
             cluster.dir.path);
     assert_int_equal(status, 3); /* fenced: the original has registered since */

@@ -55,7 +55,7 @@ static uint64_t scrub_stat(const char *member)
 /* Waits until all replicas are healthy and a subsequent full pass finds nothing. */
 static void wait_clean_pass(void)
 {
-    uint64_t until = test_now_ms() + TEST_HEAL_MS;
+    uint64_t until = test_now_ms() + TEST_WAIT_MS;
 
     for (;;) {
         test_replicas_heal(&cluster);
@@ -88,8 +88,8 @@ static void test_corruption_found_while_running(void **state)
     test_replicas_load_big(&cluster, "running", BIG_ROWS);
     test_replicas_agree(&cluster);
     assert_true(test_replicas_corrupt(&cluster, "participant-2") > 0);
-    test_replicas_logged(&cluster, "participant-2", "scrub corruption_found");
-    test_replicas_logged(&cluster, "participant-2", "replacing_corrupt_rowset");
+    test_cluster_wait_log(&cluster, "participant-2", "scrub corruption_found");
+    test_cluster_wait_log(&cluster, "participant-2", "replacing_corrupt_rowset");
     wait_clean_pass();
     assert_serves_alone("running", BIG_ROWS);
 }
@@ -102,8 +102,8 @@ static void test_corruption_found_after_restart(void **state)
     test_replicas_shell(&cluster, "participant-2", ": > log");
     assert_true(test_replicas_corrupt(&cluster, "participant-2") > 0);
     test_cluster_restart(&cluster, "participant-2");
-    test_replicas_logged(&cluster, "participant-2", "scrub corruption_found");
-    test_replicas_logged(&cluster, "participant-2", "replacing_corrupt_rowset");
+    test_cluster_wait_log(&cluster, "participant-2", "scrub corruption_found");
+    test_cluster_wait_log(&cluster, "participant-2", "replacing_corrupt_rowset");
     wait_clean_pass();
     assert_serves_alone("running", BIG_ROWS);
 }
@@ -139,8 +139,8 @@ static void test_inline_corruption_found(void **state)
     close(fd);
     assert_true(changed > 0);
     test_cluster_restart(&cluster, "participant-2");
-    test_replicas_logged(&cluster, "participant-2", "scrub corruption_found");
-    test_replicas_logged(&cluster, "participant-2", "replacing_corrupt_rowset");
+    test_cluster_wait_log(&cluster, "participant-2", "scrub corruption_found");
+    test_cluster_wait_log(&cluster, "participant-2", "replacing_corrupt_rowset");
     wait_clean_pass();
     test_cluster_kill(&cluster, "participant-1");
     test_cluster_kill(&cluster, "participant-3");
@@ -154,7 +154,7 @@ static void test_scrub_progress(void **state)
 {
     struct test_call call = {.port = cluster.participants[1].http, .target = "/api/_scrub"};
     struct test_response response;
-    uint64_t until = test_now_ms() + TEST_HEAL_MS;
+    uint64_t until = test_now_ms() + TEST_WAIT_MS;
     bool passed = false;
 
     (void)state;
@@ -272,13 +272,7 @@ static void test_no_leaked_rowsets(void **state)
     test_replicas_load(&cluster, "running", "label: open\r\ntwo_phase_commit: true\r\n",
                        "1,a\n2,b\n3,c\n", &open);
     /* Staged rowsets are listed. */
-    struct test_call call = {.port = cluster.participants[1].http, .target = "/api/_rowsets"};
-    struct test_response response;
-    test_http(&call, &response);
-    assert_int_equal(response.status, 200);
-    if (strstr(response.body, "\"standing\":\"sealed\"") == NULL)
-        fail_msg("nothing is listed as staged: %s", response.body);
-    test_response_close(&response);
+    test_wait_body(cluster.participants[1].http, "/api/_rowsets", "\"standing\":\"sealed\"");
     struct test_2pc aborted;
     test_2pc_txn(port, "d", "abort", open.txn, &aborted);
     assert_string_equal(aborted.status, "Success");

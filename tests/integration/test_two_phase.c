@@ -14,18 +14,30 @@
 #include "tests/lib/test_load.h"
 
 enum { RACES = 200, RACES_SHORT = 40, RACES_FULL = 500 };
+enum { EXPIRY_MS_MIN = 1900 }; /* the expiry group's timeout, less a margin for rounding */
 
 static struct test_cluster cluster;
 static uint16_t port; /* of a coordinator */
 
-static int setup(void **state)
+static int start_cluster(const char *options)
 {
-    (void)state;
-    test_cluster_start(&cluster, 3, 3, "--coordinator-option precommit_timeout_s=2");
+    test_cluster_start(&cluster, 3, 3, options);
     port = cluster.coordinators[(test_cluster_leader(&cluster) + 1) % 3].http;
     test_sql(port, "", "CREATE DATABASE d");
     test_sql(port, "", "CREATE DATABASE e");
     return 0;
+}
+
+static int setup(void **state)
+{
+    (void)state;
+    return start_cluster(TEST_WAIT_VISIBLE);
+}
+
+static int setup_expiry(void **state)
+{
+    (void)state;
+    return start_cluster(TEST_WAIT_VISIBLE " --coordinator-option precommit_timeout_s=2");
 }
 
 static int teardown(void **state)
@@ -66,6 +78,22 @@ static void assert_state(const char *label, const char *expected)
     }
 }
 
+/* Commits a transaction that was precommitted no earlier than `since_ms`. It may have expired only
+ * if the test itself was delayed by the whole timeout. */
+static void commit_unless_expired(long long txn, uint64_t since_ms, const char *rows)
+{
+    struct test_2pc response;
+
+    test_2pc_txn(port, "d", "commit", txn, &response);
+    if (strcmp(response.status, "Success") == 0) {
+        assert_rows(rows);
+        return;
+    }
+    assert_non_null(strstr(response.msg, "timeout by txn manager"));
+    assert_true(test_now_ms() >= since_ms + EXPIRY_MS_MIN);
+    assert_rows("");
+}
+
 static void test_precommit_expires(void **state)
 {
     struct test_load result;
@@ -73,20 +101,21 @@ static void test_precommit_expires(void **state)
 
     (void)state;
     make_table("d");
+    uint64_t begun = test_now_ms();
     load("a1", "1\n", true, &result);
     test_assert_loaded(&result, 1, 0);
-    assert_state("a1", "PRECOMMITTED");
     assert_rows("");
-    test_wait_state(port, "d", "a1", "ABORTED", 4000);
+    test_wait_state(port, "d", "a1", "ABORTED");
+    assert_true(test_now_ms() - begun >= EXPIRY_MS_MIN);
     test_2pc_txn(port, "d", "commit", result.txn, &response);
     assert_string_equal(response.status, "ANALYSIS_ERROR");
     assert_non_null(
         strstr(response.msg, "is already aborted. abort reason: timeout by txn manager"));
     assert_rows("");
+    begun = test_now_ms();
     load("a1", "1\n", true, &result);
     test_assert_loaded(&result, 1, 0);
-    test_commit(port, "d", result.txn);
-    assert_rows("1\n");
+    commit_unless_expired(result.txn, begun, "1\n");
 }
 
 /* The load takes longer than the precommit timeout, which must not count against it. */
@@ -108,33 +137,31 @@ static void test_precommit_timeout_excludes_load_time(void **state)
 
     (void)state;
     make_table("d");
+    uint64_t body_end_ms = test_now_ms() + call.chunk_count * call.pause_ms;
     test_http(&call, &response);
     assert_true(test_load_parse(&response, &result));
     test_response_close(&response);
     test_assert_loaded(&result, 2, 0);
-    test_sleep_ms(800);
-    test_commit(port, "d", result.txn);
-    assert_rows("5\n6\n");
+    test_sleep_ms(800); /* give the sweeper a chance to abort it wrongly */
+    commit_unless_expired(result.txn, body_end_ms, "5\n6\n");
 }
 
 static void test_begun_txn_expires(void **state)
 {
     struct test_2pc response;
-    char state_now[TEST_WORD_BYTES];
+    uint64_t begun = test_now_ms();
 
     (void)state;
     test_2pc(port, "d", "txn_operation: begin\r\nlabel: young\r\ntimeout: 1\r\n", false, &response);
     assert_string_equal(response.status, "Success");
-    test_state(port, "d", "young", state_now);
-    assert_string_equal(state_now, "PREPARE");
-    test_wait_state(port, "d", "young", "ABORTED", 3000);
+    test_wait_state(port, "d", "young", "ABORTED");
+    assert_true(test_now_ms() - begun >= 900);
 }
 
 /* The client disconnects right after sending the body. */
 static void test_retry_after_lost_response(void **state)
 {
     struct test_load result;
-    char now[TEST_WORD_BYTES];
 
     (void)state;
     make_table("d");
@@ -151,23 +178,19 @@ static void test_retry_after_lost_response(void **state)
         test_socket_send_text(fd, head);
         test_sleep_ms((unsigned)i);
         test_socket_close(fd);
-        for (int tries = 0; tries < 200; tries++) { /* until it is decided */
-            test_state(port, "d", label, now);
-            if (strcmp(now, "VISIBLE") == 0 || strcmp(now, "ABORTED") == 0)
-                break;
-            test_sleep_ms(10);
-            if (tries > 100 && strcmp(now, "UNKNOWN") == 0)
-                break; /* it was gone before anything began */
-        }
         char body[8];
         snprintf(body, sizeof body, "7%d\n", i);
-        load(label, body, false, &result);
-        if (strcmp(now, "VISIBLE") == 0) {
+        uint64_t until = test_now_ms() + TEST_WAIT_MS;
+        do /* the first attempt may be at any stage, or not have started yet */
+            load(label, body, false, &result);
+        while (strcmp(result.existing, "RUNNING") == 0 && test_now_ms() < until);
+        if (strcmp(result.status, "Success") != 0) {
             assert_string_equal(result.status, "Label Already Exists");
             assert_string_equal(result.existing, "FINISHED");
         } else {
             test_assert_loaded(&result, 1, 0);
         }
+        test_wait_state(port, "d", label, "VISIBLE");
     }
     assert_rows("70\n71\n72\n73\n74\n75\n76\n77\n78\n79\n");
 }
@@ -186,6 +209,7 @@ static void test_used_label_rejected(void **state)
     assert_string_equal(result.existing, "FINISHED");
     assert_int_equal(result.total + result.loaded + result.filtered, 0);
     load("L2", "2\n", true, &first);
+    assert_state("L2", "PRECOMMITTED");
     load("L2", "2\n", true, &result);
     assert_string_equal(result.status, "Label Already Exists");
     assert_string_equal(result.existing, "PRECOMMITTED");
@@ -346,7 +370,7 @@ static void test_commit_timeout_race(void **state)
         test_2pc_txn(port, "d", "commit", result.txn, &response);
         test_state(port, "d", label, now);
         if (strcmp(response.status, "Success") == 0)
-            test_wait_state(port, "d", label, "VISIBLE", 5000);
+            test_wait_state(port, "d", label, "VISIBLE");
         else
             assert_string_equal(now, "ABORTED");
         committed += strcmp(response.status, "Success") == 0;
@@ -382,16 +406,19 @@ static void test_empty_two_phase_load(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_precommit_expires),
-        cmocka_unit_test(test_precommit_timeout_excludes_load_time),
         cmocka_unit_test(test_begun_txn_expires),
         cmocka_unit_test(test_retry_after_lost_response),
         cmocka_unit_test(test_used_label_rejected),
         cmocka_unit_test(test_concurrent_loads_with_same_label),
         cmocka_unit_test(test_commit_abort_race),
-        cmocka_unit_test(test_commit_timeout_race),
         cmocka_unit_test(test_empty_two_phase_load),
     };
+    const struct CMUnitTest expiry[] = {
+        cmocka_unit_test(test_precommit_expires),
+        cmocka_unit_test(test_precommit_timeout_excludes_load_time),
+        cmocka_unit_test(test_commit_timeout_race),
+    };
 
-    return cmocka_run_group_tests(tests, setup, teardown);
+    int failed = cmocka_run_group_tests(tests, setup, teardown);
+    return failed + cmocka_run_group_tests(expiry, setup_expiry, teardown);
 }

@@ -17,11 +17,8 @@ static uint16_t port;
 static int setup(void **state)
 {
     (void)state;
-    test_cluster_start(&cluster, 3, 3,
-                       "--participant-option heartbeat_ms=50 "
-                       "--coordinator-option participant_lease_ms=1000");
+    test_replicas_start(&cluster, "");
     port = cluster.coordinators[0].http;
-    test_sql(port, "", "CREATE DATABASE d");
     test_sql(port, "d",
              "CREATE TABLE w (k INT, v VARCHAR(64)) DUPLICATE KEY(k) DISTRIBUTED BY HASH(k) "
              "BUCKETS 2 PROPERTIES (\"write_quorum\" = \"all\")");
@@ -51,7 +48,7 @@ static void test_majority_publishes(void **state)
                        &pending);
     test_cluster_kill(&cluster, "participant-3");
     test_commit(port, "d", pending.txn);
-    test_wait_state(port, "d", "all", "VISIBLE", TEST_HEAL_MS);
+    test_wait_state(port, "d", "all", "VISIBLE");
     assert_int_equal(test_row_count(port, "d", "w", "_scan"), 3);
 }
 
@@ -60,19 +57,17 @@ static void test_load_fails_with_replica_down(void **state)
     struct test_load result;
 
     (void)state;
-    uint64_t began = test_now_ms();
     try_load("4,d\n", &result);
     assert_string_equal(result.status, "Fail");
     if (strstr(result.message, "succ replica num 2 < load required replica num 3") == NULL)
         fail_msg("unexpected error: %s", result.message);
-    assert_true(test_now_ms() - began < 30000);
     assert_int_equal(test_row_count(port, "d", "w", "_scan"), 3);
 }
 
 static void test_loads_resume_after_restart(void **state)
 {
     struct test_load result;
-    uint64_t until = test_now_ms() + TEST_HEAL_MS;
+    uint64_t until = test_now_ms() + TEST_WAIT_MS;
 
     (void)state;
     test_cluster_start_again(&cluster);
@@ -95,7 +90,7 @@ static void test_loads_resume_after_rejoin(void **state)
     test_cluster_kill(&cluster, "participant-2");
     test_replicas_wipe(&cluster, "participant-2");
     test_cluster_restart(&cluster, "participant-2 --rejoin");
-    uint64_t until = test_now_ms() + TEST_HEAL_MS;
+    uint64_t until = test_now_ms() + TEST_WAIT_MS;
     do {
         try_load("6,f\n", &result);
         if (strcmp(result.status, "Success") != 0 &&

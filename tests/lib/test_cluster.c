@@ -295,10 +295,16 @@ void test_cluster_kill(struct test_cluster *cluster, const char *node)
     read_nodes(cluster);
 }
 
-void test_cluster_stop(struct test_cluster *cluster, const char *node)
+bool test_cluster_stop(struct test_cluster *cluster, const char *node)
 {
+    size_t len;
+
     must_run_tool(cluster, "stop", node);
     read_nodes(cluster);
+    char *output = test_dir_read(&cluster->dir, "tool", &len);
+    bool graceful = strstr(output, " stopped\n") != NULL;
+    free(output);
+    return graceful;
 }
 
 void test_cluster_restart(struct test_cluster *cluster, const char *node)
@@ -423,6 +429,17 @@ bool test_cluster_logged(const struct test_cluster *cluster, const char *node, c
     bool found = strstr(log, text) != NULL;
     free(log);
     return found;
+}
+
+void test_cluster_wait_log(const struct test_cluster *cluster, const char *node, const char *text)
+{
+    uint64_t until = test_now_ms() + TEST_WAIT_MS;
+
+    while (!test_cluster_logged(cluster, node, text)) {
+        if (test_now_ms() > until)
+            fail_msg("the log of %s does not contain: %s", node, text);
+        test_sleep_ms(50);
+    }
 }
 
 int test_count(int short_run, int usual, int full)

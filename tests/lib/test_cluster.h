@@ -10,7 +10,16 @@
 
 #include "tests/lib/test_dir.h"
 
-enum { TEST_NODES_MAX = 5 };
+enum {
+    TEST_NODES_MAX = 5,
+    TEST_WAIT_MS = 60000 /* deadline for any awaited condition; detects hangs, not slowness */
+};
+
+/* Options for tests that read right after a commit. By default a commit returns after two seconds
+ * even if it is not visible yet. */
+#define TEST_WAIT_VISIBLE                                \
+    "--coordinator-option commit_visible_wait_ms=20000 " \
+    "--participant-option commit_visible_wait_ms=20000"
 
 struct test_node {
     long pid;
@@ -41,7 +50,7 @@ void test_cluster_end(struct test_cluster *cluster);
 /* Run the tool's command and reload the pids, or fail the test. node is a name such as
  * "coordinator-2", or "leader". */
 void test_cluster_kill(struct test_cluster *cluster, const char *node);
-void test_cluster_stop(struct test_cluster *cluster, const char *node);
+bool test_cluster_stop(struct test_cluster *cluster, const char *node); /* false: needed SIGKILL */
 void test_cluster_restart(struct test_cluster *cluster, const char *node);
 void test_cluster_restart_all(struct test_cluster *cluster);
 /* Starts every stopped node. */
@@ -59,6 +68,8 @@ uint16_t test_cluster_participant(const struct test_cluster *cluster);
 uint64_t test_process_kib(long pid, const char *field);
 /* Whether the node's log contains `text` right now. */
 bool test_cluster_logged(const struct test_cluster *cluster, const char *node, const char *text);
+/* Waits until it does. */
+void test_cluster_wait_log(const struct test_cluster *cluster, const char *node, const char *text);
 
 uint64_t test_now_ms(void);
 void test_sleep_ms(unsigned ms);

@@ -8,13 +8,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include <cmocka.h>
 
 #include "common/base/json.h"
+#include "tests/lib/test_cluster.h"
 
-enum { STATE_STEP_MS = 20, TARGET_BYTES = 4096 };
+enum { POLL_MS = 20, TARGET_BYTES = 4096 };
 
 /* ---- JSON ---- */
 
@@ -210,7 +210,7 @@ void test_commit(uint16_t port, const char *db, long long txn)
         fail_msg("commit of %lld: %s, %s", txn, response.status, response.msg);
 }
 
-/* ---- labels ---- */
+/* ---- status ---- */
 
 void test_state(uint16_t port, const char *db, const char *label, char out[TEST_WORD_BYTES])
 {
@@ -224,19 +224,40 @@ void test_state(uint16_t port, const char *db, const char *label, char out[TEST_
     test_response_close(&response);
 }
 
-void test_wait_state(uint16_t port, const char *db, const char *label, const char *state,
-                     unsigned timeout_ms)
+void test_wait_state(uint16_t port, const char *db, const char *label, const char *state)
 {
-    const struct timespec step = {.tv_nsec = STATE_STEP_MS * 1000000L};
-    char now[TEST_WORD_BYTES];
+    char target[TARGET_BYTES];
+    char text[TEST_WORD_BYTES];
 
-    for (unsigned waited = 0;; waited += STATE_STEP_MS) {
-        test_state(port, db, label, now);
-        if (strcmp(now, state) == 0)
+    snprintf(target, sizeof target, "/api/%s/get_load_state?label=%s", db, label);
+    snprintf(text, sizeof text, "\"data\":\"%s\"", state);
+    test_wait_body(port, target, text);
+}
+
+void test_wait_online(uint16_t port, unsigned count)
+{
+    char text[TEST_WORD_BYTES];
+
+    snprintf(text, sizeof text, "\"online_backend_num\":%u,", count);
+    test_wait_body(port, "/api/health", text);
+}
+
+void test_wait_body(uint16_t port, const char *target, const char *text)
+{
+    struct test_call call = {.port = port, .target = target};
+    uint64_t until = test_now_ms() + TEST_WAIT_MS;
+
+    for (;;) {
+        struct test_response response;
+
+        test_http(&call, &response);
+        bool found = strstr(response.body, text) != NULL;
+        if (!found && test_now_ms() > until)
+            fail_msg("timed out waiting for %s in %s: %s", text, target, response.body);
+        test_response_close(&response);
+        if (found)
             return;
-        if (waited >= timeout_ms)
-            fail_msg("label %s is %s, not %s, after %u ms", label, now, state, timeout_ms);
-        nanosleep(&step, NULL);
+        test_sleep_ms(POLL_MS);
     }
 }
 

@@ -52,14 +52,17 @@ bool test_2pc(uint16_t port, const char *db, const char *headers, bool may_fail,
 /* Commits, aborts or precommits by transaction id. */
 void test_2pc_txn(uint16_t port, const char *db, const char *operation, long long txn,
                   struct test_2pc *response);
-/* Commits and asserts Success. */
+/* Commits and asserts Success. The rows may not be visible yet; see TEST_WAIT_VISIBLE. */
 void test_commit(uint16_t port, const char *db, long long txn);
 
 /* Returns the label's state from get_load_state. */
 void test_state(uint16_t port, const char *db, const char *label, char out[TEST_WORD_BYTES]);
 /* Waits until a label is in a state. */
-void test_wait_state(uint16_t port, const char *db, const char *label, const char *state,
-                     unsigned timeout_ms);
+void test_wait_state(uint16_t port, const char *db, const char *label, const char *state);
+/* Waits until the coordinator reports exactly `count` participants online. */
+void test_wait_online(uint16_t port, unsigned count);
+/* Polls GET `target` until the body contains `text`. Fails the test after TEST_WAIT_MS. */
+void test_wait_body(uint16_t port, const char *target, const char *text);
 
 /* GET of /api/DB/TABLE/ROUTE_AND_QUERY, redirects followed. */
 void test_get(uint16_t port, const char *db, const char *table, const char *route,

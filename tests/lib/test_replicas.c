@@ -28,10 +28,7 @@ enum {
 void test_replicas_start(struct test_cluster *cluster, const char *options)
 {
     char all[OPTIONS_BYTES];
-    int len = snprintf(all, sizeof all,
-                       "--participant-option heartbeat_ms=50 "
-                       "--coordinator-option participant_lease_ms=1000 %s",
-                       options);
+    int len = snprintf(all, sizeof all, "--participant-option heartbeat_ms=50 %s", options);
 
     assert_in_range(len, 0, sizeof all - 1);
     test_cluster_start(cluster, 3, 3, all);
@@ -119,7 +116,7 @@ long test_replicas_lagging(const struct test_cluster *cluster)
 
 void test_replicas_wait(const struct test_cluster *cluster, bool behind)
 {
-    uint64_t until = test_now_ms() + TEST_HEAL_MS;
+    uint64_t until = test_now_ms() + TEST_WAIT_MS;
 
     for (;;) {
         long count = test_replicas_lagging(cluster);
@@ -127,7 +124,7 @@ void test_replicas_wait(const struct test_cluster *cluster, bool behind)
         if (count >= 0 && (count > 0) == behind)
             return;
         if (test_now_ms() > until)
-            fail_msg("%ld replicas are lagging after %d s", count, TEST_HEAL_MS / 1000);
+            fail_msg("%ld replicas are lagging after %d s", count, TEST_WAIT_MS / 1000);
         test_sleep_ms(20);
     }
 }
@@ -148,7 +145,7 @@ static char *tablets_of(const struct test_cluster *cluster, unsigned participant
 /* A slow replica may still be binding. */
 void test_replicas_agree(const struct test_cluster *cluster)
 {
-    uint64_t until = test_now_ms() + TEST_HEAL_MS;
+    uint64_t until = test_now_ms() + TEST_WAIT_MS;
 
     for (;;) {
         char *texts[3];
@@ -179,7 +176,7 @@ static bool is_clean(const char *body)
 
 void test_replicas_clean(const struct test_cluster *cluster)
 {
-    uint64_t until = test_now_ms() + TEST_HEAL_MS;
+    uint64_t until = test_now_ms() + TEST_WAIT_MS;
 
     for (unsigned i = 0; i < cluster->participant_count; i++) {
         struct test_call call = {.port = cluster->participants[i].http, .target = "/api/_rowsets"};
@@ -196,17 +193,6 @@ void test_replicas_clean(const struct test_cluster *cluster)
             if (!clean)
                 test_sleep_ms(50);
         }
-    }
-}
-
-void test_replicas_logged(const struct test_cluster *cluster, const char *node, const char *text)
-{
-    uint64_t until = test_now_ms() + TEST_HEAL_MS;
-
-    while (!test_cluster_logged(cluster, node, text)) {
-        if (test_now_ms() > until)
-            fail_msg("the log of %s does not contain: %s", node, text);
-        test_sleep_ms(50);
     }
 }
 

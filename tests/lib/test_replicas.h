@@ -11,9 +11,7 @@
 #include "tests/lib/test_cluster.h"
 #include "tests/lib/test_load.h"
 
-enum { TEST_HEAL_MS = 60000 };
-
-/* Starts three coordinators and three participants with a one-second lease, and creates database d.
+/* Starts three coordinators and three participants with fast heartbeats, and creates database d.
  * `options` holds extra flags, or "". */
 void test_replicas_start(struct test_cluster *cluster, const char *options);
 /* Options for continuous, unthrottled scrubbing. */
@@ -42,8 +40,6 @@ void test_replicas_agree(const struct test_cluster *cluster);
 void test_replicas_heal(const struct test_cluster *cluster);
 /* Waits until every unbound rowset has been garbage-collected. */
 void test_replicas_clean(const struct test_cluster *cluster);
-/* Waits until the node's log contains the text. */
-void test_replicas_logged(const struct test_cluster *cluster, const char *node, const char *text);
 
 /* Runs a shell command in the node's directory, where its data is in ./data. */
 void test_replicas_shell(const struct test_cluster *cluster, const char *node, const char *command);
