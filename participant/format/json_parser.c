@@ -157,6 +157,15 @@ static int fail_body(struct json_parser *p, struct slice line, const char *reaso
                              "Parse json data for JsonDoc failed. code: 3, error info: %s", reason);
 }
 
+/* Replaces *value with the part that json_root selects. Returns NULL, or why the row is bad. */
+static const char *apply_root(const struct json_parser *p, const struct json_value **value)
+{
+    if (json_rows_marks_delete(p->rows, *value))
+        return "the delete sign is set outside json_root; move it into the row or use jsonpaths";
+    *value = json_path_find(&p->options->json_root, *value);
+    return *value == NULL ? "JSON Root not found." : NULL;
+}
+
 /* Adds elements of the current array until it ends or the batch is full. */
 static int continue_array(struct json_parser *p)
 {
@@ -168,11 +177,10 @@ static int continue_array(struct json_parser *p)
             p->in_array = false;
             break;
         }
-        const struct json_value *row =
-            p->root_per_element ? json_path_find(&p->options->json_root, element) : element;
-        err = row != NULL
-                  ? json_rows_add(p->rows, row, p->array_line)
-                  : json_rows_reject(p->rows, element, p->array_line, "JSON Root not found.");
+        const struct json_value *row = element;
+        const char *error = p->root_per_element ? apply_root(p, &row) : NULL;
+        err = error == NULL ? json_rows_add(p->rows, row, p->array_line)
+                            : json_rows_reject(p->rows, element, p->array_line, error);
     }
     return err;
 }
@@ -188,9 +196,9 @@ static int add_document(struct json_parser *p, const struct json_value *root, st
                           json_value_kind(root) == JSON_ARRAY &&
                           p->options->json_root.steps[0].name != NULL;
     if (p->options->has_json_root && !p->root_per_element) {
-        value = json_path_find(&p->options->json_root, root);
-        if (value == NULL)
-            return json_rows_add_bad(p->rows, excerpt(line), "JSON Root not found.");
+        const char *error = apply_root(p, &value);
+        if (error != NULL)
+            return json_rows_add_bad(p->rows, excerpt(line), "%s", error);
     }
     enum json_kind kind = json_value_kind(value);
     if (p->options->strip_outer_array) {

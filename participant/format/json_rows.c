@@ -347,6 +347,12 @@ static void put_value(struct json_rows *r, struct row_state *row_state, uint32_t
     r->ends[at] = (uint32_t)r->text.len;
 }
 
+/* Whether it depends on the row if it is a delete. */
+static bool signs_matter(const struct json_rows *r)
+{
+    return r->mapping->unique && !r->options->delete_rows;
+}
+
 /* Returns the index of the field with this name, trying `guess` first. */
 static int find_field(const struct json_rows *r, struct slice name, uint32_t guess)
 {
@@ -362,14 +368,37 @@ static int find_field(const struct json_rows *r, struct slice name, uint32_t gue
             memcmp(name.data, r->mapping->fields[field].name, name.len) == 0)
             return (int)field;
     }
-    return r->mapping->unique && !r->options->delete_rows && row_mapping_is_sign_name(name)
-               ? FIELD_STRAY_SIGN
-               : FIELD_UNKNOWN;
+    return signs_matter(r) && row_mapping_is_sign_name(name) ? FIELD_STRAY_SIGN : FIELD_UNKNOWN;
 }
 
+/* Other text is ordinary data: Debezium, for one, puts a letter in __op. */
 static bool means_delete(struct slice text)
 {
-    return slice_equal_str(text, "1") || slice_equal_str(text, "delete");
+    return (text.len > 0 && text.data[0] >= '1' && text.data[0] <= '9') ||
+           slice_equal_str(text, "true") || slice_equal_str(text, "delete");
+}
+
+/* Returns the member that marks `object` as a delete, or NULL. */
+static const struct json_value *find_delete_mark(const struct json_rows *r,
+                                                 const struct json_value *object)
+{
+    struct json_iter iter;
+    struct slice name;
+    const struct json_value *value;
+
+    if (!signs_matter(r))
+        return NULL;
+    json_iter_init(&iter, object);
+    while (json_iter_member(&iter, &name, &value))
+        if (row_mapping_is_sign_name(name) &&
+            (means_delete(json_value_text(value)) || json_value_bool(value)))
+            return value;
+    return NULL;
+}
+
+bool json_rows_marks_delete(const struct json_rows *rows, const struct json_value *value)
+{
+    return find_delete_mark(rows, value) != NULL;
 }
 
 static void fill_member(struct json_rows *r, struct row_state *row_state, struct slice name,
@@ -428,6 +457,7 @@ static void fill_by_paths(struct json_rows *r, struct row_state *row_state,
                           const struct json_value *object)
 {
     const struct json_paths *paths = &r->options->jsonpaths;
+    const struct json_value *unread_mark = find_delete_mark(r, object);
 
     for (uint32_t i = 0; i < r->columns; i++) {
         const struct json_value *value = NULL;
@@ -436,9 +466,13 @@ static void fill_by_paths(struct json_rows *r, struct row_state *row_state,
             value = json_path_find(&paths->paths[i], object);
         else if (r->mapping->fields[i].is_sign) /* announced, but without a path of its own */
             value = json_value_get(object, r->mapping->fields[i].name);
-        if (value != NULL)
-            put_value(r, row_state, i, json_value_kind(value), json_value_text(value), value);
+        if (value == NULL)
+            continue;
+        put_value(r, row_state, i, json_value_kind(value), json_value_text(value), value);
+        if (value == unread_mark || r->mapping->fields[i].is_sign)
+            unread_mark = NULL;
     }
+    row_state->stray_delete = unread_mark != NULL;
 }
 
 static void fill_absent(struct json_rows *r, struct row_state *row_state)

@@ -32,6 +32,8 @@ int json_rows_add(struct json_rows *rows, const struct json_value *value, struct
 /* Tries the fast path of json_flat.h; FLAT_SLACK bytes after the line must be readable. Returns
  * false, adding nothing, if the line needs the full parser. */
 bool json_rows_add_flat(struct json_rows *rows, struct slice line);
+/* Whether `value` is an object with a delete sign that is set and would matter to this load. */
+bool json_rows_marks_delete(const struct json_rows *rows, const struct json_value *value);
 /* Adds a bad row. */
 int json_rows_add_bad(struct json_rows *rows, struct slice line, const char *format, ...)
     __attribute__((format(printf, 3, 4)));

@@ -102,6 +102,13 @@ static int add_field(const struct schema *schema, const struct load_options *opt
     return 0;
 }
 
+static bool is_sign_path(const struct json_path *path)
+{
+    const char *last = path->count > 0 ? path->steps[path->count - 1].name : NULL;
+
+    return last != NULL && row_mapping_is_sign_name(slice_str(last));
+}
+
 static int fill_fields(const struct schema *schema, const struct load_options *options,
                        struct row_mapping *mapping, struct tg_errmsg *msg)
 {
@@ -126,6 +133,12 @@ static int fill_fields(const struct schema *schema, const struct load_options *o
     if (has_sign || !options->hidden_delete_sign)
         return 0;
     mapping->sign_optional = listed->count > 0;
+    /* Doris ignores a path beyond `columns`, so it may select any value; that must not delete. */
+    if (mapping->sign_optional && options->jsonpaths.count > count &&
+        !is_sign_path(&options->jsonpaths.paths[count]))
+        return tg_fail(msg, TG_INVALID,
+                       ANALYSIS "jsonpaths has more entries than columns; remove the extra paths, "
+                                "or list " COLUMN_NAME_DELETE_SIGN " in columns");
     return add_field(schema, options, mapping, COLUMN_NAME_DELETE_SIGN, msg);
 }
 

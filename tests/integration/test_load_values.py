@@ -289,6 +289,22 @@ CASES["json"] = [
     ],
 ]
 
+STRAY = Filtered("marked as a delete")
+WRAPPED = json.dumps({"d": {"k": 1}, SIGN: 1})
+CASES["unread_delete_sign"] = [
+    (HELD, paths("$.k", "$.v"), DELETE_1, STRAY),
+    (HELD, paths("$.k", "$.v", f"$.{SIGN}"), DELETE_1, STRAY),
+    (HELD, paths("$.k", "$.v") | HIDDEN, DELETE_1.lower(), STRAY),
+    *[(HELD, LINES, json.dumps({"k": 1, SIGN: sign}), STRAY) for sign in (2, 1.0, "true")],
+    (HELD, paths("$.k", "$.__op"), '{"k":1,"__op":1}', [(1, "1")]),
+    (HELD, paths("$.k", "$.v"), '{"k":1,"v":"b","__op":"u"}', [(1, "b")]),
+    (HELD, LINES | HIDDEN | {"json_root": "$.d"}, WRAPPED, Filtered("outside json_root")),
+    (HELD, ARRAY | HIDDEN | {"json_root": "$.d"}, f"[{WRAPPED}]", Filtered("outside json_root")),
+    (HELD, paths("$.d.k", "$.d.v") | HIDDEN, WRAPPED, []),
+    (HELD, paths("$.k", "$.v", "$.n") | HIDDEN | LISTED, '{"k":1,"n":5}', Fail("more entries")),
+    (HELD, paths("$.k", "$.v", f"$.{SIGN}") | HIDDEN | LISTED, DELETE_1, []),
+]
+
 TABLE_NAMES = (f"t{n}" for n in itertools.count())
 
 
