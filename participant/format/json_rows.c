@@ -598,7 +598,14 @@ static const uint8_t *put_flat(struct json_rows *r, int32_t field, const uint8_t
     } else if (value.kind == JSON_BOOL) {
         put_shared(r, (uint32_t)field, rule->bools[value.truth]);
     } else if (rule->is_document && value.kind == JSON_STRING) {
-        return NULL;
+        size_t at = (size_t)r->rows * r->columns + (uint32_t)field;
+
+        r->begins[at] = (uint32_t)r->text.len;
+        append_document_string(r, slice_of(value.text, value.len));
+        r->ends[at] = (uint32_t)r->text.len;
+        /* put_text relies on space for the rest of the line. */
+        if (r->text.err != 0 || buf_reserve(&r->text, (size_t)(end - p) + FLAT_SLACK) != 0)
+            return NULL;
     } else {
         put_text(r, (uint32_t)field, &value);
     }

@@ -305,6 +305,11 @@ CASES["unread_delete_sign"] = [
     (HELD, paths("$.k", "$.v", f"$.{SIGN}") | HIDDEN | LISTED, DELETE_1, []),
 ]
 
+CASES["document_fast_path"] = [
+    (DOC, LINES, f'{{"v":"{text}","k":1}}\n{{"v":"{text}","k":2}}', [(1, stored), (2, stored)])
+    for text, stored in [("abc", "abc"), ("", ""), ("[1", "[1"), ("[1]", [1]), ("12", 12)]
+]
+
 TABLE_NAMES = (f"t{n}" for n in itertools.count())
 
 
