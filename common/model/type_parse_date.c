@@ -121,8 +121,11 @@ static bool take_offset(struct scanner *s, struct date_text *date)
     date->has_offset = true;
     size_t left = s->len - s->at;
     const char *rest = s->text + s->at;
-    if ((left == 1 && (rest[0] | 0x20) == 'z') ||
-        (left == 3 && (strncasecmp(rest, "UTC", 3) == 0 || strncasecmp(rest, "GMT", 3) == 0))) {
+    if ((peek(s) | 0x20) == 'z') {
+        s->at++;
+        return true;
+    }
+    if (left == 3 && (strncasecmp(rest, "UTC", 3) == 0 || strncasecmp(rest, "GMT", 3) == 0)) {
         s->at = s->len;
         return true;
     }
@@ -148,7 +151,35 @@ static bool take_offset(struct scanner *s, struct date_text *date)
     return true;
 }
 
-/* Consumes hh[:mm[:ss]] or hhmmss, then an optional fraction and offset. */
+/* Skips the zone name that Go (" CET") and Java ("[Europe/Berlin]") print after the offset. Shorter
+ * words, such as PostgreSQL's "BC", change the meaning and are left to be rejected. */
+static void skip_zone_name(struct scanner *s)
+{
+    size_t end = s->at + 1;
+
+    while (end < s->len && isupper((unsigned char)s->text[end]))
+        end++;
+    if ((peek(s) == ' ' && end == s->len && end - s->at > 3) ||
+        (peek(s) == '[' && s->text[s->len - 1] == ']'))
+        s->at = s->len;
+}
+
+/* Consumes AM or PM if it is next. Returns false if the hour is not on the 12-hour clock. */
+static bool take_meridiem(struct scanner *s, uint32_t *hour)
+{
+    int half = tolower((unsigned char)peek(s));
+
+    if ((half != 'a' && half != 'p') || s->len - s->at < 2 || (s->text[s->at + 1] | 0x20) != 'm')
+        return true;
+    if (*hour < 1 || *hour > 12)
+        return false;
+    *hour = *hour % 12 + (half == 'p' ? 12 : 0);
+    s->at += 2;
+    skip_blanks(s);
+    return true;
+}
+
+/* Consumes hh[:mm[:ss]] or hhmmss, then an optional fraction, AM or PM, and offset. */
 static bool take_time(struct scanner *s, unsigned scale, struct date_text *date)
 {
     bool seconds = false;
@@ -178,7 +209,10 @@ static bool take_time(struct scanner *s, unsigned scale, struct date_text *date)
         take_fraction(s, scale, date);
     }
     skip_blanks(s);
-    return s->at == s->len || take_offset(s, date);
+    if (!take_meridiem(s, &date->hour) || (s->at < s->len && !take_offset(s, date)))
+        return false;
+    skip_zone_name(s);
+    return true;
 }
 
 /* Consumes YYYYMMDD or YYMMDD, which hhmmss may follow directly. */

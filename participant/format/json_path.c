@@ -36,6 +36,8 @@ static int parse_step(const char *text, size_t len, size_t *at, struct json_path
 {
     size_t i = *at;
 
+    if (text[i] == '.' && i + 1 < len && text[i + 1] == '[') /* $.a.[0] means $.a[0] */
+        i++;
     if (text[i] == '[') {
         uint32_t index = 0;
         size_t begin = ++i;

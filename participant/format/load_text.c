@@ -137,7 +137,8 @@ static int parse_name(const char **at, char name[NAME_BYTES], struct tg_errmsg *
         len = (size_t)(p - begin);
         p++;
     } else {
-        while (*p != 0 && strchr(" \t\r\n,=()`\"'", *p) == NULL)
+        /* Stray syntax must not become part of a name: an unknown name discards its field. */
+        while (*p != 0 && strchr(" \t\r\n,;|*+=()[]{}\\`\"'", *p) == NULL)
             p++;
         len = (size_t)(p - begin);
     }

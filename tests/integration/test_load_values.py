@@ -162,7 +162,7 @@ CASES["starrocks"] = [
 CASES["mapping"] = [
     (KV, {"columns": '"k","v"'}, "1,a\n2,b", AB),
     (KV, {"columns": "k,'v'"}, "1,a\n2,b", AB),
-    *[(KV, {"columns": c}, "1,0", Fail("no name")) for c in ("a,b", "k;v", '"k,v"', f"a,{SIGN}")],
+    *[(KV, {"columns": c}, "1,0", Fail("no name")) for c in ("a,b", "k:v", '"k,v"', f"a,{SIGN}")],
     (KV, LINES | {"columns": "k,v,x"}, '{"x":1}', Filtered("no column matching")),
     (KV, LINES | HIDDEN, f'{{"K":1,"{SIGN}":0}}', Filtered("no column matching")),
     (KV, paths("$.x") | {"columns": "x,k"}, '{"x":1,"k":2}', Filtered("no column matching")),
@@ -308,6 +308,37 @@ CASES["unread_delete_sign"] = [
 CASES["document_fast_path"] = [
     (DOC, LINES, f'{{"v":"{text}","k":1}}\n{{"v":"{text}","k":2}}', [(1, stored), (2, stored)])
     for text, stored in [("abc", "abc"), ("", ""), ("[1", "[1"), ("[1]", [1]), ("12", 12)]
+]
+
+CASES["timestamp_suffix"] = [
+    (
+        value("DATETIME"),
+        BERLIN | STRICT,
+        f"1,2024-01-02 {text}",
+        [(1, f"2024-01-02 {stored}")] if stored else INCORRECT,
+    )
+    for text, stored in [
+        ("03:04:05 +0000 UTC", "04:04:05"),
+        ("13:04:05+09:00[Asia/Tokyo]", "05:04:05"),
+        ("03:04Z[UTC]", "04:04:00"),
+        ("03:04:05 PM", "15:04:05"),
+        ("12:04:05 am", "00:04:05"),
+        ("12:04:05 PM +00:00", "13:04:05"),
+        ("13:04:05 AM", None),
+        ("03:04:05+00 BC", None),
+        ("03:04:05 PST", None),
+        ("03:04:05 AMT", None),
+        ("03:04:05[Asia/Tokyo]", None),
+    ]
+]
+
+CASES["mapping_syntax"] = [
+    *[
+        (KV, {"columns": names}, "1,a", Fail("columns: "))
+        for names in ("k,v;", "k,[v]", "k,v+1", "k,*")
+    ],
+    (KV, {"columns": "k,`v;`"}, "1,a", [(1, None)]),
+    (KV, paths("$.k", "$.t.[1]"), '{"k":1,"t":["b","a"]}', [(1, "a")]),
 ]
 
 TABLE_NAMES = (f"t{n}" for n in itertools.count())
