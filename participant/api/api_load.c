@@ -67,28 +67,6 @@ static int check_framing(const struct http_request *request, struct tg_errmsg *m
     return 0;
 }
 
-/* The messages are Doris's. The load checks a chunked body as it arrives. */
-static int check_length(const struct api_load *api, const struct http_request *request,
-                        const struct load_options *options, struct tg_errmsg *msg)
-{
-    bool document = options->format == LOAD_JSON && !options->by_line &&
-                    (!options->strip_outer_array || options->has_json_root);
-
-    if (request->framing != HTTP_BODY_LENGTH)
-        return 0;
-    if (document && request->content_length > api->options.json_body_bytes_max)
-        return tg_fail(msg, TG_TOO_LARGE,
-                       "[E-217]json body size %llu exceed BE's conf `streaming_load_json_max_mb` "
-                       "%llu. increase it if you are sure this load is reasonable",
-                       (unsigned long long)request->content_length,
-                       (unsigned long long)api->options.json_body_bytes_max);
-    if (request->content_length > api->options.body_bytes_max)
-        return tg_fail(msg, TG_TOO_LARGE, LOAD_TOO_LARGE,
-                       (unsigned long long)request->content_length,
-                       (unsigned long long)api->options.body_bytes_max);
-    return 0;
-}
-
 struct header_lookup {
     const struct http_request *request;
     const char *contradicted; /* first header with conflicting values, or NULL */
@@ -296,7 +274,9 @@ static int parse_upload(const struct api_load *api, const struct http_request *h
         err = check_framing(http, msg);
     if (err == 0)
         err = options_err;
-    return err != 0 ? err : check_length(api, http, &upload->options, msg);
+    if (err == 0 && http->framing == HTTP_BODY_LENGTH) /* the load checks again as it reads */
+        err = load_check_size(&api->context, &upload->options, http->content_length, msg);
+    return err;
 }
 
 void api_load_stream_load(struct api_load *api, struct http_exchange *exchange,
@@ -455,6 +435,7 @@ int api_load_open(const struct api_load_options *options, struct api_load **api,
                                        .memory_total_bytes = 2 * options->load_memory_bytes,
                                        .memory.limit = options->loads_memory_bytes,
                                        .body_bytes_max = options->body_bytes_max,
+                                       .json_body_bytes_max = options->json_body_bytes_max,
                                        .publish_wait_ms = options->publish_timeout_ms};
     int err = error_logs_open(options->error_log_dir, options->clock, options->random,
                               &a->context.errors, msg);

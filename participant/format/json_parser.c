@@ -53,7 +53,7 @@ int json_parser_open(const struct row_mapping *mapping, const struct load_option
     if (options->by_line)
         p->mode = BY_LINE;
     else
-        p->mode = options->strip_outer_array && !options->has_json_root ? ARRAY : DOCUMENT;
+        p->mode = load_options_is_document(options) ? DOCUMENT : ARRAY;
     p->may_be_flat = options->by_line && !options->strip_outer_array && !options->has_json_root &&
                      options->jsonpaths.count == 0;
     p->capacity = chunk_bytes < JSON_CHUNK_BYTES_MIN ? JSON_CHUNK_BYTES_MIN : chunk_bytes;

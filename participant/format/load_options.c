@@ -428,6 +428,12 @@ int load_options_parse(load_header_lookup *lookup, void *ctx, const char *defaul
     return 0;
 }
 
+bool load_options_is_document(const struct load_options *options)
+{
+    return options->format == LOAD_JSON && !options->by_line &&
+           (!options->strip_outer_array || options->has_json_root);
+}
+
 void load_options_close(struct load_options *options)
 {
     time_zone_close(&options->zone);

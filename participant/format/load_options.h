@@ -74,6 +74,8 @@ typedef const char *load_header_lookup(void *ctx, const char *name);
  * The caller closes `options` in either case. */
 int load_options_parse(load_header_lookup *lookup, void *ctx, const char *default_label,
                        struct load_options *options, struct tg_errmsg *msg);
+/* Whether the body is one JSON document that cannot be parsed as a stream. */
+bool load_options_is_document(const struct load_options *options);
 void load_options_close(struct load_options *options);
 
 #endif

@@ -27,11 +27,6 @@
 #include "participant/link/live_requests.h"
 #include "participant/link/node_identity.h"
 
-/* Doris's message for an oversized body. Arguments: size and limit in bytes. */
-#define LOAD_TOO_LARGE                                                                         \
-    "[E-217]body size %llu exceed BE's conf `streaming_load_max_mb` %llu. increase it if you " \
-    "are sure this load is reasonable"
-
 /* Shared by all loads on a node. The pointers are borrowed. */
 struct load_context {
     struct loop *loop;
@@ -45,6 +40,7 @@ struct load_context {
     uint64_t memory_total_bytes; /* memtable limit, divided evenly among active loads */
     struct load_memory memory;   /* hard limit on memtables and buffers together */
     uint64_t body_bytes_max;
+    uint64_t json_body_bytes_max; /* for JSON bodies that must be parsed whole */
     uint64_t publish_wait_ms; /* how long a committed load waits to become visible */
     size_t chunk_bytes;       /* parser buffer size; 0 for the format's default */
 
@@ -109,6 +105,10 @@ int load_context_open(struct load_context *context);
 /* Stops all loads and waits for them. Call from another thread while the loop runs, and shut down
  * the leader client first, or loads may keep retrying until their deadlines. */
 void load_context_close(struct load_context *context);
+
+/* Returns TG_TOO_LARGE, with Doris's message, if a body of this many bytes exceeds a limit. */
+int load_check_size(const struct load_context *context, const struct load_options *options,
+                    uint64_t bytes, struct tg_errmsg *msg);
 
 /* Starts a load and copies *request. All errors are reported through done. Loop only. */
 struct load *load_start(struct load_context *context, const struct load_request *request);

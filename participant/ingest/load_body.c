@@ -19,6 +19,7 @@ enum { CHUNK_SLACK = 64 /* lets a small body reach end of input within its first
 struct reader {
     struct csv_splitter *csv;
     struct json_parser *json;
+    uint64_t bytes; /* input so far, after decompression */
 };
 
 static int reader_open(struct load_run *run, struct reader *reader)
@@ -58,6 +59,7 @@ static size_t reader_memory(const struct reader *reader)
 
 static void reader_filled(struct reader *reader, size_t n)
 {
+    reader->bytes += n;
     if (reader->csv != NULL)
         csv_splitter_filled(reader->csv, n);
     else
@@ -134,6 +136,21 @@ static int charge_memory(struct load_run *run, const struct reader *reader)
     return load_run_no_memory(run, other + run->router.memory);
 }
 
+int load_check_size(const struct load_context *context, const struct load_options *options,
+                    uint64_t bytes, struct tg_errmsg *msg)
+{
+    bool json = load_options_is_document(options) && bytes > context->json_body_bytes_max;
+
+    if (!json && bytes <= context->body_bytes_max)
+        return 0;
+    return tg_fail(msg, TG_TOO_LARGE,
+                   "[E-217]%s size %" PRIu64 " exceed BE's conf `%s` %" PRIu64
+                   ". increase it if you are sure this load is reasonable",
+                   json ? "json body" : "body", bytes,
+                   json ? "streaming_load_json_max_mb" : "streaming_load_max_mb",
+                   json ? context->json_body_bytes_max : context->body_bytes_max);
+}
+
 /* Fills the parser's buffer. Sets *final at end of input. */
 static int fill(struct load_run *run, struct load_source *source, struct reader *reader,
                 bool *final)
@@ -160,10 +177,8 @@ static int fill(struct load_run *run, struct load_source *source, struct reader 
         space -= n;
     }
     run->result->read_ms += clock_monotonic_ms(run->context->clock) - began;
-    if (err == 0 && source->received > run->context->body_bytes_max)
-        err = tg_fail(&run->msg, TG_TOO_LARGE, LOAD_TOO_LARGE, (unsigned long long)source->received,
-                      (unsigned long long)run->context->body_bytes_max);
-    return err;
+    uint64_t bytes = reader->bytes > source->received ? reader->bytes : source->received;
+    return err != 0 ? err : load_check_size(run->context, run->options, bytes, &run->msg);
 }
 
 /* Enforces max_filter_ratio. Before the end of input, only a ratio of 0 can be decided. */

@@ -4,6 +4,7 @@
 other requests."""
 
 import gzip
+import gzip
 import json
 from concurrent.futures import ThreadPoolExecutor
 
@@ -139,6 +140,9 @@ def test_body_size_limit(cluster):
         "reasonable"
     )
     rows = assert_rolled_back(c, "t", rows, "document")
+    for body, headers in (iter([document]), {}), (gzip.compress(document), {"compress_type": "gz"}):
+        response = c.load("t", body, plain | headers, node=node)
+        assert_load_failed(response, "`streaming_load_json_max_mb` 1048576")
     c.load_ok("t", document, {"format": "json", "strip_outer_array": "true"})
     assert len(c.scan("t")) == rows + 120000
     # Exactly at the limit.

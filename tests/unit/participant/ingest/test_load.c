@@ -62,6 +62,7 @@ static void setup(struct fixture *f, uint8_t key_model, uint32_t keys, const cha
                                        .memory_total_bytes = 128 << 20,
                                        .memory.limit = 256 << 20,
                                        .body_bytes_max = 1 << 30,
+                                       .json_body_bytes_max = 1 << 30,
                                        .publish_wait_ms = 10};
     assert_int_equal(loop_open(&f->context.loop, NULL), 0);
     f->context.loads_max = 1;
