@@ -70,6 +70,7 @@ static void http_connection_terminate(struct http_connection *connection, bool r
             http_exchange_fail_body(exchange, TG_CLOSED, "connection lost", 0);
         http_exchange_free(exchange);
     }
+    reset |= connection->probed; /* a lone "H" and EOF would be a complete HTTP/0.9 response */
     if (!reset || uv_tcp_close_reset(&connection->tcp, http_connection_on_closed) != 0)
         uv_close((uv_handle_t *)&connection->tcp, http_connection_on_closed);
 }
@@ -483,26 +484,32 @@ static void http_connection_turn(struct loop_turn_hook *hook)
 
 /* ---- timeouts ---- */
 
-/* libuv does not report a reset on a socket that is not being read, so query the kernel. */
-static bool http_connection_is_dead(const struct http_connection *connection)
+/* libuv does not report EOF or a reset on a socket that is not being read, so query the kernel. */
+static int http_connection_tcp_state(const struct http_connection *connection)
 {
     uv_os_fd_t fd;
     struct tcp_info info;
     socklen_t len = sizeof info;
-    return uv_fileno((const uv_handle_t *)&connection->tcp, &fd) == 0 &&
-           getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 && info.tcpi_state == TCP_CLOSE;
+    if (uv_fileno((const uv_handle_t *)&connection->tcp, &fd) != 0 ||
+        getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) != 0)
+        return TCP_ESTABLISHED;
+    return info.tcpi_state;
 }
 
 /* EOF after a request body means that the client either half-closed and is waiting, or has gone.
  * Only a write tells them apart, by drawing a reset from a closed socket. Every response starts
- * with "HTTP", so its first byte can be sent before the rest is known. */
-static void http_connection_probe(struct http_connection *connection)
+ * with "HTTP", so its first byte can be sent before the rest is known. An interim response
+ * would not do: HTTP/1.0 has none. The delay keeps prompt responses in one piece. */
+static void http_connection_probe(struct http_connection *connection, uint64_t now_ms)
 {
     char first = 'H';
     uv_buf_t byte = uv_buf_init(&first, 1);
 
-    if (connection->peer_ended && !connection->probed && connection->exchange->has_sink &&
-        !connection->exchange->responded && connection->out.len == 0)
+    if (connection->probe_at_ms == 0)
+        connection->probe_at_ms = now_ms + HTTP_PROBE_MS;
+    if (now_ms >= connection->probe_at_ms && !connection->probed &&
+        connection->exchange->has_sink && !connection->exchange->responded &&
+        connection->out.len == 0)
         connection->probed = uv_try_write((uv_stream_t *)&connection->tcp, &byte, 1) == 1;
 }
 
@@ -521,8 +528,11 @@ void http_connection_sweep(struct http_connection *connection, uint64_t now_ms)
         }
     }
     if (connection->state == HTTP_CONNECTION_EXCHANGE) {
-        http_connection_probe(connection);
-        if (!connection->reading && http_connection_is_dead(connection))
+        int tcp_state =
+            connection->reading ? TCP_ESTABLISHED : http_connection_tcp_state(connection);
+        if (tcp_state == TCP_CLOSE_WAIT)
+            http_connection_probe(connection, now_ms);
+        else if (tcp_state == TCP_CLOSE)
             http_connection_close(connection);
         return;
     }

@@ -21,6 +21,7 @@
 #include "common/http/http_server.h"
 
 enum {
+    HTTP_PROBE_MS = 1000,   /* wait after EOF before checking that the client is still there */
     HTTP_SWEEP_MS = 250,    /* interval between timeout checks */
     HTTP_REFUSALS_MAX = 64, /* rejected connections that may linger after their 503 */
     HTTP_OUT_BYTES_MAX = 256 * 1024 * 1024, /* a stream that queues more is aborted */
@@ -86,8 +87,9 @@ struct http_connection {
     struct buf writing; /* passed to uv_write */
     bool write_busy;
     bool reading;
-    bool peer_ended; /* the client shut down its write side */
-    bool probed;     /* the first byte of the next response has already been sent */
+    bool peer_ended;      /* the client shut down its write side */
+    bool probed;          /* the first byte of the next response has already been sent */
+    uint64_t probe_at_ms; /* 0 until a sweep has seen the client's FIN */
     char peer[64];
     struct http_connection **rejected_slot; /* set if it exceeded the connection limit */
     uint64_t deadline_ms;

@@ -41,8 +41,8 @@ struct load_context {
     struct load_memory memory;   /* hard limit on memtables and buffers together */
     uint64_t body_bytes_max;
     uint64_t json_body_bytes_max; /* for JSON bodies that must be parsed whole */
-    uint64_t publish_wait_ms; /* how long a committed load waits to become visible */
-    size_t chunk_bytes;       /* parser buffer size; 0 for the format's default */
+    uint64_t publish_wait_ms;     /* how long a committed load waits to become visible */
+    size_t chunk_bytes;           /* parser buffer size; 0 for the format's default */
 
     /* Set by load_context_open(). */
     struct thread_pool *workers;

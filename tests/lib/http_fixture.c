@@ -167,6 +167,14 @@ static void handle_drop(void *ctx, struct http_exchange *exchange, const struct 
     loop_timer_start(job->timer, 50, 0);
 }
 
+static void handle_stall(void *ctx, struct http_exchange *exchange,
+                         const struct http_params *params)
+{
+    (void)params;
+    job_read(job_open(ctx, exchange));
+    http_exchange_drop_body(exchange);
+}
+
 static void handle_abort(void *ctx, struct http_exchange *exchange,
                          const struct http_params *params)
 {
@@ -242,6 +250,7 @@ static const struct http_route routes[] = {
     {"PUT", "/late_read", handle_late_read},
     {"PUT", "/first_piece", handle_first_piece},
     {"PUT", "/drop", handle_drop},
+    {"PUT", "/stall", handle_stall},
     {"*", "/abort", handle_abort},
     {"GET", "/stream", handle_stream},
     {"GET", "/broken_stream", handle_broken_stream},

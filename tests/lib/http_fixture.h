@@ -31,6 +31,7 @@ enum {
  *   PUT /first_piece     "enough" at the first piece of the body
  *   PUT /drop            drops the body, "late" after 50 ms
  *   *   /abort           closes without a response
+ *   PUT /stall           drops the body and never responds
  *   GET /stream          STREAM_BYTES, byte i is 1 + i % 251
  *   GET /broken_stream   "row", then aborts
  *   GET /api/{db}/{table}/_scan   "count db|table peer" */

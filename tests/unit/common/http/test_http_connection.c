@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -219,6 +220,21 @@ static void test_missing_last_chunk_aborts_body(void **state)
     close(fd);
 }
 
+static void test_close_after_probe_resets(void **state)
+{
+    char bytes[16];
+    int fd = http_fixture_dial(*state);
+    /* The input after the body stops the server from reading up to EOF. */
+    http_fixture_put_text(fd, "PUT /stall " H "Content-Length: 4\r\n\r\nbody\r\n");
+    shutdown(fd, SHUT_WR);
+    assert_int_equal(recv(fd, bytes, sizeof bytes, 0), 1);
+    assert_int_equal(bytes[0], 'H');
+    http_fixture_teardown(state);
+    assert_int_equal(recv(fd, bytes, sizeof bytes, 0), -1);
+    assert_int_equal(errno, ECONNRESET);
+    close(fd);
+}
+
 int main(void)
 {
 #define HTTP_TEST(name) \
@@ -237,6 +253,7 @@ int main(void)
         HTTP_TEST(test_half_close_aborts_partial_body),
         HTTP_TEST(test_header_and_idle_timeouts),
         HTTP_TEST(test_missing_last_chunk_aborts_body),
+        cmocka_unit_test_setup(test_close_after_probe_resets, http_fixture_setup),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
