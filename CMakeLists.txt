@@ -20,7 +20,7 @@ option(TIDEGATE_WERROR "treat warnings as errors" ON)
 include(Flags)        # language, warnings, sanitizers
 include(Dependencies) # dep_* targets, one for each foreign library
 include(Modules)        # tidegate_module(), tidegate_program()
-include(Faults)       # FAILPOINTS, MUTANT
+include(Faults)       # FAILPOINTS
 
 # ---- common: what both programs share; knows neither -------------------------------------------
 tidegate_module(common/base  FOREIGN dep_yyjson dep_xxhash dep_lz4 dep_inih)

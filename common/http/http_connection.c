@@ -10,7 +10,6 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
-#include "common/base/mutant.h"
 #include "common/http/http_response.h"
 #include "common/net/log_throttle.h"
 #include "common/net/tcp.h"
@@ -357,9 +356,6 @@ static void http_connection_on_end(struct http_connection *connection)
     if (!exchange->body_failed &&
         (connection->in.len > 0 || http_body_is_complete(&exchange->body)))
         return;
-    if ((MUTANT(20) && exchange->body.kind == HTTP_BODY_BY_LENGTH) ||
-        (MUTANT(21) && exchange->body.kind == HTTP_BODY_BY_CHUNKS))
-        http_connection_end_body(exchange);
     http_exchange_fail_body(exchange, TG_CLOSED,
                             "client closed the connection before the end of the request body", 0);
     if (!exchange->responded)

@@ -3,7 +3,6 @@
 #include "coordinator/apply/apply.h"
 
 #include "common/base/check.h"
-#include "common/base/mutant.h"
 #include "coordinator/apply/handlers.h"
 
 /* Sanity limits for batch headers. Timestamps must fit the upper 52 bits of a clock reading. */
@@ -12,8 +11,8 @@
 
 int state_begin_batch(struct state *state, const struct batch_header *header)
 {
-    if ((header->timestamp_us <= state->timestamp_us && !MUTANT(9)) ||
-        header->timestamp_us >= TIMESTAMP_MAX || header->elapsed_delta_ms > ELAPSED_DELTA_MAX_MS)
+    if (header->timestamp_us <= state->timestamp_us || header->timestamp_us >= TIMESTAMP_MAX ||
+        header->elapsed_delta_ms > ELAPSED_DELTA_MAX_MS)
         return TG_INVALID;
     state->timestamp_us = header->timestamp_us;
     state->batch_next_us = header->timestamp_us;

@@ -4,7 +4,6 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
-#include "common/base/mutant.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_transition.h"
@@ -112,7 +111,7 @@ int apply_txn_begin(struct state *state, const struct command_begin *command,
         err = catalog_find_table(database, command->table, &table, msg);
     if (err == 0 && command->label[0] == '\0')
         err = tg_fail(msg, TG_INVALID, "transaction label must not be empty");
-    if (err == 0 && !MUTANT(8))
+    if (err == 0)
         err = check_label(state, database->id, command->label, result);
     if (err == 0)
         err = check_limits(state, database, msg);
@@ -167,7 +166,7 @@ int apply_load_start(struct state *state, const struct command_load_start *comma
                      struct apply_result *result)
 {
     struct tg_errmsg *msg = &result->msg;
-    if (!MUTANT(22) && replay_result(state, &command->key, result))
+    if (replay_result(state, &command->key, result))
         return result->txn == command->txn
                    ? 0
                    : tg_fail(msg, TG_INVALID, "this request belongs to transaction [%" PRIu64 "]",

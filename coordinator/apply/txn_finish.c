@@ -3,7 +3,6 @@
 #include <inttypes.h>
 
 #include "common/base/log.h"
-#include "common/base/mutant.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_transition.h"
@@ -140,7 +139,7 @@ int apply_txn_abort(struct state *state, const struct command_finish *command,
     int err = find(state, command, &txn, result);
     if (err != 0)
         return err;
-    switch (MUTANT(3) ? TXN_PREPARE : (enum txn_state)txn->state) {
+    switch ((enum txn_state)txn->state) {
     case TXN_COMMITTED:
     case TXN_VISIBLE:
         return tg_fail(&result->msg, TG_TXN_STATE,

@@ -6,7 +6,6 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
-#include "common/base/mutant.h"
 #include "common/model/version_chain.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/state/alloc.h"
@@ -76,8 +75,6 @@ static bool commit_table(struct state *state, struct txn *txn, uint32_t table_in
                                                                      .txn = txn->id,
                                                                      .rows = rows,
                                                                      .action = VERSION_LOAD});
-    if (MUTANT(10))
-        ref->version = table_add_version(table, &(struct version_record){.txn = txn->id});
     bool marked = false;
     txn->publish =
         state_realloc(txn->publish, txn->publish_count + (size_t)written, sizeof *txn->publish);
@@ -140,7 +137,7 @@ void txn_set_visible(struct state *state, struct txn *txn)
     txn->state_seq = state->seq;
     txn->visible_us = state_take_time(state);
     txn->final_elapsed_ms = state->elapsed_ms;
-    for (uint32_t i = 0; i < (MUTANT(6) ? 1 : txn->table_count); i++) {
+    for (uint32_t i = 0; i < txn->table_count; i++) {
         const struct txn_table_ref *ref = &txn->tables[i];
         if (ref->dropped)
             continue;
@@ -187,7 +184,7 @@ static void set_finished(struct state *state, struct txn *txn)
 void txn_set_aborted(struct state *state, struct txn *txn, const struct request_key *key,
                      const char *reason)
 {
-    TG_CHECK(txn_state_can_transition(txn->state, TXN_ABORTED) || MUTANT(3));
+    TG_CHECK(txn_state_can_transition(txn->state, TXN_ABORTED));
     txn->state = TXN_ABORTED;
     txn->state_seq = state->seq;
     txn->visible_us = state_take_time(state);

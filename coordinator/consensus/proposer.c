@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "common/base/mutant.h"
 #include "coordinator/apply/batch.h"
 
 enum {
@@ -249,9 +248,7 @@ struct proposer_batch *proposer_next(struct proposer *proposer, struct proposer_
                                      struct buf *out)
 {
     uint64_t stamp = proposer_now_us(proposer, 0, now);
-    if (MUTANT(23))
-        stamp = now.wall_us;
-    else if (stamp <= proposer->last_us)
+    if (stamp <= proposer->last_us)
         stamp = proposer->last_us + 1;
     struct proposer_batch *batch = proposer_free_batch(proposer);
     if (!proposer->leading || batch == NULL || !proposer_has_something(proposer, now, stamp))

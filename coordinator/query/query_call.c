@@ -5,7 +5,6 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
-#include "common/base/mutant.h"
 
 uint64_t query_now_ms(const struct query_call *call)
 {
@@ -98,10 +97,7 @@ void query_read(struct query_call *call, query_printer *print)
 {
     call->print = print;
     call->request.done = barrier_passed;
-    if (MUTANT(19))
-        barrier_passed(&call->request, 0, NULL);
-    else
-        consensus_barrier(call->context.consensus, 0, &call->request);
+    consensus_barrier(call->context.consensus, 0, &call->request);
 }
 
 /* ---- Name resolution ---- */

@@ -7,7 +7,6 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
-#include "common/base/mutant.h"
 #include "common/proto/msg_read.h"
 #include "coordinator/rpc/dispatch_request.h"
 #include "coordinator/state/read_point.h"
@@ -60,7 +59,7 @@ static bool is_immutable(const struct state *state, const struct table *table,
 {
     switch (bound->at) {
     case READ_TIME:
-        return bound->value <= state->timestamp_us || MUTANT(17);
+        return bound->value <= state->timestamp_us;
     case READ_VERSION:
         return bound->value <= table->visible;
     case READ_LATEST:

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 
 #include "common/base/log.h"
-#include "common/base/mutant.h"
 #include "common/codec/msgpack.h"
 #include "coordinator/state/alloc.h"
 
@@ -116,10 +115,7 @@ static void decode_txn(struct cursor *cursor, struct state *state, struct txn_li
         txn_free(txn);
         return;
     }
-    if (MUTANT(7) && list != &txns->finished) /* skips the label index */
-        txn_ids_add(&txns->by_id, txn->id, txn);
-    else
-        txn_table_add(txns, txn);
+    txn_table_add(txns, txn);
     add_requests(cursor, txns, txn);
     if (list == &txns->finished) {
         txn->confirmed = txn->state == TXN_VISIBLE;

@@ -8,7 +8,6 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
-#include "common/base/mutant.h"
 #include "coordinator/state/alloc.h"
 
 struct database *catalog_database(const struct catalog *catalog, const char *name)
@@ -223,7 +222,7 @@ version_t table_version_at(const struct table *table, uint64_t us)
     version_t high = table->visible;
     while (low < high) {
         version_t middle = low + (high - low + 1) / 2;
-        if (table->versions[middle - 1].time_us + MUTANT(18) <= us)
+        if (table->versions[middle - 1].time_us <= us)
             low = middle;
         else
             high = middle - 1;

@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "common/base/log.h"
-#include "common/base/mutant.h"
 #include "common/base/time_text.h"
 
 enum { FUTURE_US = 500000 }; /* tolerated skew of a reader's clock */
@@ -46,7 +45,7 @@ static int resolve(const struct state *state, const struct table *table, struct 
             return tg_fail(msg, TG_FUTURE,
                            "timestamp %" PRIu64 " us is %" PRIu64 " us in the future", bound.value,
                            bound.value - now_us);
-        if (bound.value > (MUTANT(17) ? now_us : state->timestamp_us))
+        if (bound.value > state->timestamp_us)
             return tg_fail(msg, TG_NOT_YET,
                            "timestamp %" PRIu64
                            " us is not closed yet: transactions may still complete at or before it",
@@ -97,10 +96,6 @@ static int fill_versions(const struct table *table, struct msg_read_point_reply 
         return TG_NOMEM;
     for (uint64_t i = 0; i < count; i++) {
         const struct version_record *record = &table->versions[reply->after + i];
-        if (MUTANT(15) && (i ^ 1) < count) { /* swaps pairs into begin order */
-            const struct version_record *other = &table->versions[reply->after + (i ^ 1)];
-            record = (other->txn < record->txn) == ((i & 1) == 0) ? other : record;
-        }
         reply->versions[i] =
             (struct read_point_version){.version = reply->after + i + 1,
                                         .time_us = record->time_us,

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "common/base/log.h"
-#include "common/base/mutant.h"
 
 int state_init(struct state *state)
 {
@@ -61,7 +60,7 @@ bool state_staged_is_garbage(const struct state *state, txn_id id, bool may_be_c
 {
     const struct txn *txn = id < state->next_txn ? txn_table_find(&state->txns, id) : NULL;
     if (id >= state->next_txn || (txn != NULL && txn->state == TXN_ABORTED))
-        return id < state->next_txn && !MUTANT(14);
+        return id < state->next_txn;
     if (txn != NULL && id >= state->txn_low_water)
         return false;
     return !may_be_clone;

@@ -14,7 +14,6 @@
 #include "common/base/failpoint.h"
 #include "common/base/hash.h"
 #include "common/base/log.h"
-#include "common/base/mutant.h"
 #include "coordinator/txn/publish_message.h"
 
 enum { VISIBLE_TXN_BYTES = 32 /* encoded size per transaction, plus one byte per tablet */ };
@@ -204,7 +203,7 @@ static void record_status(struct publish_daemon *d, node_id node, const struct p
             continue;
         if (status == PUBLISH_MISSING || status == PUBLISH_DIGEST)
             progress_of(d, txn)->missing[i] |= (uint8_t)(1u << slot);
-        if (status == PUBLISH_BOUND || MUTANT(11)) {
+        if (status == PUBLISH_BOUND) {
             progress_of(d, txn)->bound[i] |= (uint8_t)(1u << slot);
         } else if (status == PUBLISH_MISSING || status == PUBLISH_DIGEST ||
                    (status == PUBLISH_LAGGING &&

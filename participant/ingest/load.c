@@ -12,7 +12,6 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
-#include "common/base/mutant.h"
 #include "common/base/thread_pool.h"
 #include "common/proto/message.h"
 #include "participant/ingest/load_run.h"
@@ -192,7 +191,7 @@ static void on_abort_reply(void *data, const struct rpc_reply *reply)
         succeed(load, txn.state); /* the report was applied but its response was lost */
         return;
     }
-    bool aborted = err == TG_TXN_ABORTED || (err == 0 && txn.state == TXN_ABORTED) || MUTANT(4);
+    bool aborted = err == TG_TXN_ABORTED || (err == 0 && txn.state == TXN_ABORTED);
     /* A transaction that the leader has evicted may have committed first. */
     bool missing = err == TG_TXN_NOT_FOUND || (err == 0 && txn.state == TXN_UNKNOWN);
     bool failed = aborted || (missing && !load->report_may_have_applied);

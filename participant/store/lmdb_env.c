@@ -13,7 +13,6 @@
 #include <unistd.h>
 
 #include "common/base/log.h"
-#include "common/base/mutant.h"
 #include "participant/store/disk_reserve.h"
 #include "participant/store/lmdb_guard.h"
 
@@ -152,8 +151,7 @@ static int open_file(struct lmdb_env *env)
     bool is_new = stat(path, &file) != 0 ? errno == ENOENT : file.st_size == 0;
     /* NOTLS: a read transaction belongs to its caller, not to a thread. NORDAHEAD: the data may be
      * larger than memory, and extents are read one at a time. */
-    int code = mdb_env_open(env->env, env->path,
-                            MDB_NOTLS | MDB_NORDAHEAD | (MUTANT(25) ? MDB_NOSYNC : 0), FILE_MODE);
+    int code = mdb_env_open(env->env, env->path, MDB_NOTLS | MDB_NORDAHEAD, FILE_MODE);
     if (code != 0 && is_new)
         truncate_partial_file(path);
     return code;
@@ -178,7 +176,7 @@ static int open_environment(struct lmdb_env *env, const char *dir)
         code = check_length(env);
     /* If the previous process was killed between a commit's write and its sync, that commit exists
      * only in the page cache. We are about to report it to other nodes, so make it durable. */
-    if (code == 0 && !MUTANT(25))
+    if (code == 0)
         code = mdb_env_sync(env->env, 1);
     int dead = 0;
     if (code == 0)

@@ -9,7 +9,6 @@
 
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
-#include "common/base/mutant.h"
 #include "participant/store/rowset_cache.h"
 #include "participant/store/rowset_list.h"
 #include "participant/store/rowset_open.h"
@@ -115,7 +114,7 @@ static int find_staged(struct store *store, txn_id txn_number, struct drop *drop
                 break;
             if (staged_value_decode(cursor.key, cursor.value, &value) != 0)
                 value.extents = true; /* corrupt record: assume it has extents */
-            if (!open_table_is_held(store->open, numbers[2]) || MUTANT(13))
+            if (!open_table_is_held(store->open, numbers[2]))
                 drop->victims[drop->count++] = (struct victim){.txn = numbers[0],
                                                                .rowset = numbers[1],
                                                                .tablet = numbers[2],
@@ -156,8 +155,6 @@ static int apply_mark(void *data, struct lmdb_txn *txn)
         struct staged_value value;
         store_key_staged(&staged_key, victim->txn, victim->rowset, victim->tablet);
         store_key_rowset(&rowset_key, victim->tablet, victim->rowset);
-        if (MUTANT(12))
-            lmdb_txn_delete(txn, store->db_rowset, store_key_slice(&rowset_key));
         if (!lmdb_txn_get(txn, store->db_staged, store_key_slice(&staged_key), &bytes))
             continue;
         if (staged_value_decode(store_key_slice(&staged_key), bytes, &value) != 0) {

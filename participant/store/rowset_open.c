@@ -8,7 +8,6 @@
 
 #include "common/base/check.h"
 #include "common/base/err.h"
-#include "common/base/mutant.h"
 #include "participant/store/rowset_store.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
@@ -396,7 +395,7 @@ static void extent_done(struct store_job *job, int err)
     struct open_rowset *open = self->open;
     struct open_waiter *waiter = NULL;
     pthread_mutex_lock(&open->lock);
-    if (err != 0 && open->err == 0 && !(MUTANT(24) && err == TG_NOSPACE))
+    if (err != 0 && open->err == 0)
         open->err = err;
     err = open->err;
     TG_CHECK(open->pending > 0);

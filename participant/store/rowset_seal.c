@@ -9,7 +9,6 @@
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
-#include "common/base/mutant.h"
 #include "participant/store/rowset_open.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
@@ -248,7 +247,7 @@ static int start_item(struct seal_item *item, const struct rowset_meta *meta)
         return make_record(meta, true, slice_of(NULL, 0), &item->record);
     pthread_mutex_lock(&item->open->lock);
     err = finish_content(item, meta);
-    if (err == 0 && item->open->pending > 0 && !MUTANT(1)) {
+    if (err == 0 && item->open->pending > 0) {
         TG_CHECK(item->open->sealing && item->open->waiter == NULL);
         item->waiter.ready = extents_ready;
         item->open->waiter = &item->waiter;

@@ -8,7 +8,6 @@
 
 #include "common/base/check.h"
 #include "common/base/err.h"
-#include "common/base/mutant.h"
 #include "common/model/version_chain.h"
 
 enum { LOG_ITEMS_MIN = 4 };
@@ -246,7 +245,7 @@ int version_map_at(const struct version_map *map, version_t version, version_t r
         return TG_INVALID;
     if (required != 0 && !version_map_has(map, required))
         return TG_BEHIND;
-    uint32_t end = MUTANT(5) ? map->version_count : version_map_count(map, version);
+    uint32_t end = version_map_count(map, version);
     uint32_t first = end;
     while (first > 0) {
         first--;
@@ -265,7 +264,6 @@ int version_map_between(const struct version_map *map, version_t after, version_
         return TG_INVALID;
     if (required != 0 && !version_map_has(map, required))
         return TG_BEHIND;
-    set_view(map, version_map_count(map, after - (MUTANT(16) && after > 0)),
-             version_map_count(map, version), view);
+    set_view(map, version_map_count(map, after), version_map_count(map, version), view);
     return 0;
 }

@@ -1,0 +1,12 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Finds stale mutant patches without building them; `make mutants` runs them."""
+
+import mutants
+import pytest
+
+
+@pytest.mark.parametrize("patch", mutants.PATCHES, ids=lambda patch: patch.stem)
+def test_patch_is_current(patch):
+    mutants.apply(patch, mutants.SOURCE, "--dry-run")
+    _, test = mutants.caught_by(patch)
+    mutants.run("grep", "-rqw", "--include=*.c", test, mutants.SOURCE / "tests")
