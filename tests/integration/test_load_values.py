@@ -162,7 +162,7 @@ CASES["starrocks"] = [
 CASES["mapping"] = [
     (KV, {"columns": '"k","v"'}, "1,a\n2,b", AB),
     (KV, {"columns": "k,'v'"}, "1,a\n2,b", AB),
-    *[(KV, {"columns": c}, "1,0", Fail("no name")) for c in ("a,b", "k;v", '"k,v"', f"a,{SIGN}")],
+    *[(KV, {"columns": c}, "1,0", Fail("no name")) for c in ("a,b", "k:v", '"k,v"', f"a,{SIGN}")],
     (KV, LINES | {"columns": "k,v,x"}, '{"x":1}', Filtered("no column matching")),
     (KV, LINES | HIDDEN, f'{{"K":1,"{SIGN}":0}}', Filtered("no column matching")),
     (KV, paths("$.x") | {"columns": "x,k"}, '{"x":1,"k":2}', Filtered("no column matching")),
@@ -287,6 +287,58 @@ CASES["json"] = [
             ('[{"item":{"k":1}},{"k":2}]', Filtered("Root not found", [(1, None)])),
         ]
     ],
+]
+
+STRAY = Filtered("marked as a delete")
+WRAPPED = json.dumps({"d": {"k": 1}, SIGN: 1})
+CASES["unread_delete_sign"] = [
+    (HELD, paths("$.k", "$.v"), DELETE_1, STRAY),
+    (HELD, paths("$.k", "$.v", f"$.{SIGN}"), DELETE_1, STRAY),
+    (HELD, paths("$.k", "$.v") | HIDDEN, DELETE_1.lower(), STRAY),
+    *[(HELD, LINES, json.dumps({"k": 1, SIGN: sign}), STRAY) for sign in (2, 1.0, "true")],
+    (HELD, paths("$.k", "$.__op"), '{"k":1,"__op":1}', [(1, "1")]),
+    (HELD, paths("$.k", "$.v"), '{"k":1,"v":"b","__op":"u"}', [(1, "b")]),
+    (HELD, LINES | HIDDEN | {"json_root": "$.d"}, WRAPPED, Filtered("outside json_root")),
+    (HELD, ARRAY | HIDDEN | {"json_root": "$.d"}, f"[{WRAPPED}]", Filtered("outside json_root")),
+    (HELD, paths("$.d.k", "$.d.v") | HIDDEN, WRAPPED, []),
+    (HELD, paths("$.k", "$.v", "$.n") | HIDDEN | LISTED, '{"k":1,"n":5}', Fail("more entries")),
+    (HELD, paths("$.k", "$.v", f"$.{SIGN}") | HIDDEN | LISTED, DELETE_1, []),
+]
+
+CASES["document_fast_path"] = [
+    (DOC, LINES, f'{{"v":"{text}","k":1}}\n{{"v":"{text}","k":2}}', [(1, stored), (2, stored)])
+    for text, stored in [("abc", "abc"), ("", ""), ("[1", "[1"), ("[1]", [1]), ("12", 12)]
+]
+
+CASES["timestamp_suffix"] = [
+    (
+        value("DATETIME"),
+        BERLIN | STRICT,
+        f"1,2024-01-02 {text}",
+        [(1, f"2024-01-02 {stored}")] if stored else INCORRECT,
+    )
+    for text, stored in [
+        ("03:04:05 +0000 UTC", "04:04:05"),
+        ("13:04:05+09:00[Asia/Tokyo]", "05:04:05"),
+        ("03:04Z[UTC]", "04:04:00"),
+        ("03:04:05 PM", "15:04:05"),
+        ("12:04:05 am", "00:04:05"),
+        ("12:04:05 PM +00:00", "13:04:05"),
+        ("13:04:05 AM", None),
+        ("03:04:05+00 BC", None),
+        ("03:04:05 PST", None),
+        ("03:04:05 AMT", None),
+        ("03:04:05[Asia/Tokyo]", None),
+    ]
+]
+
+CASES["mapping_syntax"] = [
+    *[
+        (KV, {"columns": names}, "1,a", Fail("columns: "))
+        for names in ("k,v;", "k,[v]", "k,v+1", "k,*")
+    ],
+    (KV, {"columns": "k,`v;`"}, "1,a", [(1, None)]),
+    (KV, paths("$.k", "$.t.[1]"), '{"k":1,"t":["b","a"]}', [(1, "a")]),
 ]
 
 TABLE_NAMES = (f"t{n}" for n in itertools.count())

@@ -295,10 +295,16 @@ void test_cluster_kill(struct test_cluster *cluster, const char *node)
     read_nodes(cluster);
 }
 
-void test_cluster_stop(struct test_cluster *cluster, const char *node)
+bool test_cluster_stop(struct test_cluster *cluster, const char *node)
 {
+    size_t len;
+
     must_run_tool(cluster, "stop", node);
     read_nodes(cluster);
+    char *output = test_dir_read(&cluster->dir, "tool", &len);
+    bool graceful = strstr(output, " stopped\n") != NULL;
+    free(output);
+    return graceful;
 }
 
 void test_cluster_restart(struct test_cluster *cluster, const char *node)
@@ -343,18 +349,18 @@ void test_cluster_resume(const struct test_cluster *cluster, const char *node)
 static long query_leader(uint16_t port)
 {
     struct test_call call = {.port = port, .target = "/api/cluster", .timeout_ms = 3000};
-    struct test_answer answer;
+    struct test_response response;
     struct json_doc *doc = NULL;
     long leader = 0;
 
-    if (test_http_try(&call, &answer) == TEST_HTTP_ANSWERED && answer.status == 200 &&
-        json_doc_parse(answer.body, answer.body_len, NULL, &doc, NULL) == 0) {
+    if (test_http_try(&call, &response) == TEST_HTTP_OK && response.status == 200 &&
+        json_doc_parse(response.body, response.body_len, NULL, &doc, NULL) == 0) {
         const struct json_value *data = json_value_get(json_doc_root(doc), "data");
 
         leader = take_number(json_value_get(data, "cluster"), "leader");
         json_doc_close(doc);
     }
-    test_answer_close(&answer);
+    test_response_close(&response);
     return leader;
 }
 
@@ -423,6 +429,17 @@ bool test_cluster_logged(const struct test_cluster *cluster, const char *node, c
     bool found = strstr(log, text) != NULL;
     free(log);
     return found;
+}
+
+void test_cluster_wait_log(const struct test_cluster *cluster, const char *node, const char *text)
+{
+    uint64_t until = test_now_ms() + TEST_WAIT_MS;
+
+    while (!test_cluster_logged(cluster, node, text)) {
+        if (test_now_ms() > until)
+            fail_msg("the log of %s does not contain: %s", node, text);
+        test_sleep_ms(50);
+    }
 }
 
 int test_count(int short_run, int usual, int full)

@@ -28,10 +28,7 @@ enum {
 void test_replicas_start(struct test_cluster *cluster, const char *options)
 {
     char all[OPTIONS_BYTES];
-    int len = snprintf(all, sizeof all,
-                       "--participant-option heartbeat_ms=50 "
-                       "--coordinator-option participant_lease_ms=1000 %s",
-                       options);
+    int len = snprintf(all, sizeof all, "--participant-option heartbeat_ms=50 %s", options);
 
     assert_in_range(len, 0, sizeof all - 1);
     test_cluster_start(cluster, 3, 3, all);
@@ -105,21 +102,21 @@ void test_replicas_load_big(const struct test_cluster *cluster, const char *tabl
 long test_replicas_lagging(const struct test_cluster *cluster)
 {
     struct test_call call = {.port = test_cluster_coordinator(cluster), .target = "/api/cluster"};
-    struct test_answer answer;
+    struct test_response response;
     long count = -1;
 
-    if (test_http_try(&call, &answer) == TEST_HTTP_ANSWERED && answer.status == 200) {
-        const char *at = strstr(answer.body, "\"replicas_behind\":");
+    if (test_http_try(&call, &response) == TEST_HTTP_OK && response.status == 200) {
+        const char *at = strstr(response.body, "\"replicas_behind\":");
 
         count = at != NULL ? strtol(at + strlen("\"replicas_behind\":"), NULL, 10) : -1;
     }
-    test_answer_close(&answer);
+    test_response_close(&response);
     return count;
 }
 
 void test_replicas_wait(const struct test_cluster *cluster, bool behind)
 {
-    uint64_t until = test_now_ms() + TEST_HEAL_MS;
+    uint64_t until = test_now_ms() + TEST_WAIT_MS;
 
     for (;;) {
         long count = test_replicas_lagging(cluster);
@@ -127,7 +124,7 @@ void test_replicas_wait(const struct test_cluster *cluster, bool behind)
         if (count >= 0 && (count > 0) == behind)
             return;
         if (test_now_ms() > until)
-            fail_msg("%ld replicas are lagging after %d s", count, TEST_HEAL_MS / 1000);
+            fail_msg("%ld replicas are lagging after %d s", count, TEST_WAIT_MS / 1000);
         test_sleep_ms(20);
     }
 }
@@ -136,19 +133,19 @@ static char *tablets_of(const struct test_cluster *cluster, unsigned participant
 {
     struct test_call call = {.port = cluster->participants[participant].http,
                              .target = "/api/_tablets"};
-    struct test_answer answer;
+    struct test_response response;
 
-    test_http(&call, &answer);
-    assert_int_equal(answer.status, 200);
-    char *text = strdup(answer.body);
-    test_answer_close(&answer);
+    test_http(&call, &response);
+    assert_int_equal(response.status, 200);
+    char *text = strdup(response.body);
+    test_response_close(&response);
     return text;
 }
 
 /* A slow replica may still be binding. */
 void test_replicas_agree(const struct test_cluster *cluster)
 {
-    uint64_t until = test_now_ms() + TEST_HEAL_MS;
+    uint64_t until = test_now_ms() + TEST_WAIT_MS;
 
     for (;;) {
         char *texts[3];
@@ -179,34 +176,23 @@ static bool is_clean(const char *body)
 
 void test_replicas_clean(const struct test_cluster *cluster)
 {
-    uint64_t until = test_now_ms() + TEST_HEAL_MS;
+    uint64_t until = test_now_ms() + TEST_WAIT_MS;
 
     for (unsigned i = 0; i < cluster->participant_count; i++) {
         struct test_call call = {.port = cluster->participants[i].http, .target = "/api/_rowsets"};
-        struct test_answer answer;
+        struct test_response response;
         bool clean = false;
 
         while (!clean) {
-            test_http(&call, &answer);
-            assert_int_equal(answer.status, 200);
-            clean = is_clean(answer.body);
+            test_http(&call, &response);
+            assert_int_equal(response.status, 200);
+            clean = is_clean(response.body);
             if (!clean && test_now_ms() > until)
-                fail_msg("participant %u has leftover rowsets: %.2000s", i + 1, answer.body);
-            test_answer_close(&answer);
+                fail_msg("participant %u has leftover rowsets: %.2000s", i + 1, response.body);
+            test_response_close(&response);
             if (!clean)
                 test_sleep_ms(50);
         }
-    }
-}
-
-void test_replicas_logged(const struct test_cluster *cluster, const char *node, const char *text)
-{
-    uint64_t until = test_now_ms() + TEST_HEAL_MS;
-
-    while (!test_cluster_logged(cluster, node, text)) {
-        if (test_now_ms() > until)
-            fail_msg("the log of %s does not contain: %s", node, text);
-        test_sleep_ms(50);
     }
 }
 
@@ -239,16 +225,16 @@ int test_replicas_start_fails(const struct test_cluster *cluster, const char *no
     int n =
         snprintf(line, sizeof line,
                  "timeout 60 '%s/tidegate-participant' --config '%s/c/%s/participant.conf' "
-                 ">'%s/c/%s/said' 2>&1",
+                 ">'%s/c/%s/output' 2>&1",
                  bin != NULL ? bin : "build/bin", cluster->dir.path, node, cluster->dir.path, node);
 
     assert_true(n > 0 && n < (int)sizeof line);
     int status = system(line);
-    snprintf(path, sizeof path, "c/%s/said", node);
-    char *said = test_dir_read(&cluster->dir, path, &len);
-    if (!WIFEXITED(status) || strstr(said, text) == NULL)
-        fail_msg("%s exited with %d without printing: %s\n%s", node, status, text, said);
-    free(said);
+    snprintf(path, sizeof path, "c/%s/output", node);
+    char *output = test_dir_read(&cluster->dir, path, &len);
+    if (!WIFEXITED(status) || strstr(output, text) == NULL)
+        fail_msg("%s exited with %d without printing: %s\n%s", node, status, text, output);
+    free(output);
     return WEXITSTATUS(status);
 }
 
