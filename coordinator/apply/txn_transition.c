@@ -71,10 +71,8 @@ static bool commit_table(struct state *state, struct txn *txn, uint32_t table_in
     struct bucket_writes buckets[BUCKETS_MAX];
     uint64_t rows;
     uint32_t written = txn_summarize_writes(state, txn, table, buckets, &rows);
-    ref->version = table_add_version(table, &(struct version_record){.commit_us = txn->commit_us,
-                                                                     .txn = txn->id,
-                                                                     .rows = rows,
-                                                                     .action = VERSION_LOAD});
+    ref->version = table_add_version(
+        table, &(struct version_record){.txn = txn->id, .rows = rows, .action = VERSION_LOAD});
     bool marked = false;
     txn->publish =
         state_realloc(txn->publish, txn->publish_count + (size_t)written, sizeof *txn->publish);
@@ -119,8 +117,7 @@ void txn_commit_truncate(struct state *state, struct txn *txn, struct table *tab
     txn->table_count = 1;
     catalog_table_ref(table);
     version_t version = table_add_version(
-        table, &(struct version_record){
-                   .commit_us = txn->commit_us, .txn = txn->id, .action = VERSION_TRUNCATE});
+        table, &(struct version_record){.txn = txn->id, .action = VERSION_TRUNCATE});
     txn->tables[0] =
         (struct txn_table_ref){.table = table->id, .version = version, .truncate = true};
     txn->publish = state_alloc(table->bucket_count, sizeof *txn->publish);
@@ -144,8 +141,8 @@ void txn_set_visible(struct state *state, struct txn *txn)
         struct table *table = catalog_table_by_id(&state->catalog, ref->table);
         TG_CHECK(ref->version == table->visible + 1 && ref->version <= table->committed);
         struct version_record *record = &table->versions[ref->version - 1];
-        TG_CHECK(record->txn == txn->id && record->time_us == 0);
-        record->time_us = txn->visible_us;
+        TG_CHECK(record->txn == txn->id && table->times.count == table->visible);
+        time_index_append(&table->times, txn->visible_us);
         table->visible = ref->version;
         table->row_estimate = ref->truncate ? 0 : table->row_estimate + record->rows;
     }

@@ -165,7 +165,7 @@ static struct instant version_instant(const struct state *state, const struct ta
         .action = record->action == VERSION_TRUNCATE ? "replacecommit" : "deltacommit",
         .state = version <= table->visible ? "COMPLETED" : "INFLIGHT",
         .requested_us = txn != NULL ? txn->begin_us : 0,
-        .completed_us = version <= table->visible ? record->time_us : 0,
+        .completed_us = version <= table->visible ? table_version_time(table, version) : 0,
         .version = version,
         .lost = record->lost,
         .rows = record->rows,
@@ -187,6 +187,10 @@ static int collect_table(const struct state *state, const struct table *table,
     size_t open = out->count;
     for (version_t v = table->committed; v > 0 && err == 0 && out->count - open <= filter->limit;
          v--) {
+        if (v == table->visible) /* skip the versions that completed after the range */
+            v = table_version_at(table, filter->to_us);
+        if (v == 0)
+            break;
         instant = version_instant(state, table, v);
         err = add_instant(out, filter, &instant);
         if (instant.completed_us != 0 && instant.completed_us < filter->from_us)

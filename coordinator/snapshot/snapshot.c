@@ -142,7 +142,7 @@ static bool validate_statement(void *record)
     F(UINT(uint64_t), time_us)
 static RECORD_DEFINE(applied_statement, STATEMENT_FIELDS, .validate = validate_statement);
 
-#define STATEMENTS_FIELDS(F) F(ARRAY(INLINE(applied_statement), count, STATEMENTS_KEPT), list)
+#define STATEMENTS_FIELDS(F) F(ARRAY(RECORD(applied_statement), count, STATEMENTS_KEPT), list)
 static RECORD_DEFINE(statements, STATEMENTS_FIELDS, .bare = true);
 
 /* ---- The snapshot ---- */
@@ -157,6 +157,16 @@ void state_encode(const struct state *state, struct buf *out)
     txn_table_encode(&state->txns, out);
     record_encode(statements_record, &state->statements, out);
     encode_coordinators(&state->coordinators, out);
+}
+
+/* Apply relies on the next completion time being later than all recorded ones. */
+static bool times_are_closed(const struct state *state)
+{
+    for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next) {
+        if (table->visible > 0 && table_version_time(table, table->visible) > state->timestamp_us)
+            return false;
+    }
+    return true;
 }
 
 int state_decode(struct state *state, struct slice bytes, struct tg_errmsg *msg)
@@ -183,6 +193,8 @@ int state_decode(struct state *state, struct slice bytes, struct tg_errmsg *msg)
         cursor_fail(&cursor, TG_UNSUPPORTED);
     decode_members(&cursor, &state->members);
     catalog_decode(&cursor, &state->catalog);
+    if (!times_are_closed(state))
+        cursor_fail(&cursor, TG_CORRUPT);
     txn_table_decode(&cursor, state);
     record_read(statements_record, &cursor, &state->statements);
     decode_coordinators(&cursor, &state->coordinators);

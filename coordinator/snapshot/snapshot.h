@@ -5,7 +5,7 @@
 
 #include "coordinator/state/state.h"
 
-enum { SNAPSHOT_FORMAT = 7 };
+enum { SNAPSHOT_FORMAT = 8 };
 
 /* Appends the state to out. Equal states give equal bytes. Errors are sticky in out->err. */
 void state_encode(const struct state *state, struct buf *out);

@@ -119,7 +119,7 @@ static bool validate_tablet(void *record)
 
 #define TABLET_FIELDS(F)                                             \
     F(UINT(tablet_id), id)                                           \
-    F(ARRAY(INLINE(replica), replica_count, REPLICAS_MAX), replicas) \
+    F(ARRAY(RECORD(replica), replica_count, REPLICAS_MAX), replicas) \
     F(LIST(UINT(version_t), touched_count, UINT32_MAX), touched)     \
     F(COMPUTED(struct digest, chain_hooks), chain)
 static RECORD_DEFINE(tablet, TABLET_FIELDS, .validate = validate_tablet);
@@ -141,26 +141,32 @@ static void decode_tablet(struct cursor *cursor, void *pointer)
 static const struct record_hooks tablet_hooks = {.encode = encode_tablet, .decode = decode_tablet};
 
 #define VERSION_FIELDS(F)                          \
-    F(UINT(uint64_t), time_us)                     \
-    F(UINT(uint64_t), commit_us)                   \
     F(UINT(txn_id), txn)                           \
     F(UINT(uint64_t), rows)                        \
     F(RANGE(uint8_t, 0, VERSION_TRUNCATE), action) \
     F(BOOL, lost)
 static RECORD_DEFINE(version_record, VERSION_FIELDS, );
 
+static void encode_times(const void *index, struct buf *out)
+{
+    time_index_encode(index, out);
+}
+
+static void decode_times(struct cursor *cursor, void *index)
+{
+    time_index_decode(cursor, index);
+}
+
+static const struct record_hooks times_hooks = {.encode = encode_times, .decode = decode_times};
+
 static bool validate_table(void *record)
 {
     struct table *table = record;
     /* bucket_count and committed are also fields, so they can be nonzero beside an empty list. */
     if (table->tablets == NULL || (table->committed > 0 && table->versions == NULL) ||
-        table->visible > table->committed)
+        table->visible > table->committed || table->times.count != table->visible)
         return false;
     table->version_capacity = table->committed;
-    for (version_t i = 0; i < table->visible; i++) {
-        if (table->versions[i].time_us <= (i > 0 ? table->versions[i - 1].time_us : 0))
-            return false;
-    }
     if (table->distribution == NULL) /* readers pass it to memcpy */
         table->distribution = state_alloc(0, sizeof *table->distribution);
     for (uint32_t i = 0; i < table->distribution_count; i++) {
@@ -199,7 +205,8 @@ static bool validate_table(void *record)
     F(UINT(version_t), committed)                                                      \
     F(UINT(version_t), visible)                                                        \
     F(UINT(uint64_t), row_estimate)                                                    \
-    F(LIST(INLINE(version_record), committed, UINT32_MAX), versions)
+    F(LIST(RECORD(version_record), committed, UINT32_MAX), versions)                   \
+    F(CUSTOM(struct time_index, times_hooks), times)
 static RECORD_DEFINE(table, TABLE_FIELDS, .validate = validate_table);
 
 #define DATABASE_FIELDS(F)     \

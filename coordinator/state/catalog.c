@@ -110,6 +110,7 @@ void table_free(struct table *table)
     }
     free(table->tablets);
     free(table->versions);
+    time_index_close(&table->times);
     free(table->distribution);
     free(table->comment);
     schema_close(&table->schema);
@@ -218,16 +219,12 @@ version_t tablet_required_version(const struct tablet *tablet, version_t at)
 
 version_t table_version_at(const struct table *table, uint64_t us)
 {
-    version_t low = 0; /* versions up to low completed by `us`; those above high did not */
-    version_t high = table->visible;
-    while (low < high) {
-        version_t middle = low + (high - low + 1) / 2;
-        if (table->versions[middle - 1].time_us <= us)
-            low = middle;
-        else
-            high = middle - 1;
-    }
-    return low;
+    return time_index_rank(&table->times, us);
+}
+
+uint64_t table_version_time(const struct table *table, version_t version)
+{
+    return version == 0 ? table->created_us : time_index_get(&table->times, version - 1);
 }
 
 /* ---- Replica slots ---- */

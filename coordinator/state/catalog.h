@@ -11,6 +11,7 @@
 #include "common/model/ids.h"
 #include "common/model/schema.h"
 #include "common/proto/msg_read.h"
+#include "coordinator/state/time_index.h"
 
 enum {
     DATABASES_MAX = 4096,
@@ -59,8 +60,6 @@ struct tablet {
 enum version_action { VERSION_LOAD = 1, VERSION_TRUNCATE = 2 };
 
 struct version_record {
-    uint64_t time_us; /* completion time; 0 until VISIBLE */
-    uint64_t commit_us;
     txn_id txn;     /* TRUNCATE also runs as a transaction */
     uint64_t rows;  /* rows loaded */
     uint8_t action; /* enum version_action */
@@ -88,6 +87,7 @@ struct table {
     version_t visible;               /* latest visible version; all earlier ones are visible */
     struct version_record *versions; /* versions[v - 1]: owned */
     uint64_t version_capacity;
+    struct time_index times; /* completion times of the visible versions, in microseconds */
     /* Unfinished transactions that reference it. A dropped table is freed when this reaches 0. */
     uint32_t txn_refs;
     uint64_t row_estimate;  /* rows loaded and visible since the last TRUNCATE */
@@ -160,6 +160,8 @@ uint8_t tablet_publish_targets(const struct tablet *tablet);
 version_t tablet_required_version(const struct tablet *tablet, version_t at);
 /* The latest visible version that completed at or before `us`, or 0. */
 version_t table_version_at(const struct table *table, uint64_t us);
+/* The completion time of a visible version; for version 0, the table's creation time. */
+uint64_t table_version_time(const struct table *table, version_t version);
 
 static inline version_t tablet_last_touched(const struct tablet *tablet)
 {

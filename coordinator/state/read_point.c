@@ -58,11 +58,6 @@ static int resolve(const struct state *state, const struct table *table, struct 
     return tg_fail(msg, TG_INVALID, "unknown kind of read bound %d", (int)bound.at);
 }
 
-static uint64_t version_time(const struct table *table, version_t version)
-{
-    return version == 0 ? table->created_us : table->versions[version - 1].time_us;
-}
-
 /* Lists replicas in order of preference: healthy ones, lagging ones that have the required version,
  * then the rest. This is only a hint; each replica checks the required version itself. */
 static void fill_tablet(const struct tablet *tablet, version_t version,
@@ -98,7 +93,7 @@ static int fill_versions(const struct table *table, struct msg_read_point_reply 
         const struct version_record *record = &table->versions[reply->after + i];
         reply->versions[i] =
             (struct read_point_version){.version = reply->after + i + 1,
-                                        .time_us = record->time_us,
+                                        .time_us = table_version_time(table, reply->after + i + 1),
                                         .txn = record->txn,
                                         .replace = record->action == VERSION_TRUNCATE};
     }
@@ -109,7 +104,7 @@ static int fill_versions(const struct table *table, struct msg_read_point_reply 
 static int fill_table(const struct table *table, struct msg_read_point_reply *reply)
 {
     reply->table = table->id;
-    reply->time_us = version_time(table, reply->version);
+    reply->time_us = table_version_time(table, reply->version);
     if (schema_copy(&table->schema, &reply->schema) != 0)
         return TG_NOMEM;
     reply->distribution =

@@ -147,7 +147,8 @@ static unsigned segment_rank(const struct time_segment *segment, uint64_t offset
     unsigned before = segment->before[bucket / SAMPLE_BUCKETS];
 
     /* Overlap the cache miss on the low bits with the one on the unary bits. */
-    __builtin_prefetch(segment->packed + (before + skip * TIMES / (segment->last_bucket + 1u)) % TIMES * low_bits / 8);
+    __builtin_prefetch(segment->packed + (before + skip * TIMES / (segment->last_bucket + 1u)) %
+                                             TIMES * low_bits / 8);
     unsigned rank = select_bit(unary, false, bucket - skip + before, skip) - bucket;
     /* Step back over the bucket's later times. The first offset is 0, so rank stays positive. */
     while (test_bit(unary, bucket + rank - 1) &&

@@ -87,7 +87,7 @@ static bool validate_load(void *record)
     F(UINT(uint64_t), placement_epoch)                  \
     F(UINT(uint64_t), rows)                             \
     F(UINT(uint64_t), bytes)                            \
-    F(LIST(INLINE(txn_load_tablet), tablet_count, BUCKETS_MAX), tablets)
+    F(LIST(RECORD(txn_load_tablet), tablet_count, BUCKETS_MAX), tablets)
 static RECORD_DEFINE(txn_load, LOAD_FIELDS, .validate = validate_load);
 
 #define TABLE_REF_FIELDS(F)     \
@@ -149,6 +149,6 @@ static bool validate_txn(void *record)
     F(UINT(uint64_t), visible_us)                                           \
     F(TEXT(REASON_MAX), reason)                                             \
     F(LIST(RECORD(txn_load), load_count, LOADS_PER_TXN_MAX), loads)         \
-    F(LIST(INLINE(txn_table_ref), table_count, TABLES_PER_TXN_MAX), tables) \
-    F(LIST(INLINE(txn_publish_tablet), publish_count, PUBLISH_TABLETS_MAX), publish)
+    F(LIST(RECORD(txn_table_ref), table_count, TABLES_PER_TXN_MAX), tables) \
+    F(LIST(RECORD(txn_publish_tablet), publish_count, PUBLISH_TABLETS_MAX), publish)
 RECORD_DEFINE(txn, TXN_FIELDS, .validate = validate_txn);

@@ -331,17 +331,17 @@ txn_id state_builder_load(struct state_builder *builder, const char *db, const c
 
 static void check_table(const struct state *state, const struct table *table)
 {
-    TG_CHECK(table->visible <= table->committed);
+    TG_CHECK(table->visible <= table->committed && table->times.count == table->visible);
     uint64_t last_us = 0;
     for (version_t v = 1; v <= table->committed; v++) {
         const struct version_record *record = &table->versions[v - 1];
         if (v <= table->visible) {
-            TG_CHECK(record->time_us > last_us && record->time_us <= state->timestamp_us);
-            last_us = record->time_us;
+            uint64_t time_us = table_version_time(table, v);
+            TG_CHECK(time_us > last_us && time_us <= state->timestamp_us);
+            last_us = time_us;
         } else {
             /* A committed version that is not visible has a matching COMMITTED transaction. */
             const struct txn *txn = txn_table_find(&state->txns, record->txn);
-            TG_CHECK(record->time_us == 0 || table->dropped);
             TG_CHECK(table->dropped || (txn != NULL && txn->state == TXN_COMMITTED &&
                                         txn_table_version(txn, table->id) == v));
         }

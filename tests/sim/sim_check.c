@@ -70,12 +70,12 @@ static void record_version(struct sim_check *check, const struct state *state,
     struct check_version *version = &model->versions[model->count];
     const struct txn *txn = txn_table_find(&state->txns, record->txn);
     *version = (struct check_version){
-        .time_us = record->time_us,
+        .time_us = table_version_time(table, number),
         .txn = record->txn,
         .truncate = record->action == VERSION_TRUNCATE,
     };
-    if (record->time_us == 0 || record->txn == 0 ||
-        (model->count > 0 && record->time_us <= model->versions[model->count - 1].time_us))
+    if (version->time_us == 0 || record->txn == 0 ||
+        (model->count > 0 && version->time_us <= model->versions[model->count - 1].time_us))
         sim_net_fail(check->net, "%s: the timestamp of version %lu is out of order", table->name,
                      (unsigned long)number);
     for (version_t v = 0; v < model->count; v++)

@@ -89,7 +89,7 @@ static void test_one_version_per_table(void **state)
     assert_int_equal(u->versions[0].rows, 30);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, txn->id, 7), 0);
     /* Both tables at the same instant. */
-    assert_int_equal(t->versions[0].time_us, u->versions[0].time_us);
+    assert_int_equal(table_version_time(t, 1), table_version_time(u, 1));
     assert_int_equal(t->visible, 1);
     assert_int_equal(u->visible, 1);
     assert_int_equal(u->row_estimate, 30);
@@ -150,7 +150,7 @@ static void test_completion_times_are_consecutive(void **state)
     assert_int_equal(state_builder_apply(b, &command), 0);
     const struct table *table = state_builder_find(b, "d", "t");
     for (int i = 0; i < 3; i++)
-        assert_int_equal(table->versions[i].time_us, b->now_us + (uint64_t)i);
+        assert_int_equal(table_version_time(table, i + 1), b->now_us + (uint64_t)i);
     assert_int_equal(b->state.timestamp_us, b->now_us + 2);
     assert_int_equal(table->row_estimate, 30);
 }

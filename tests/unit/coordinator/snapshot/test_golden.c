@@ -244,7 +244,7 @@ static void test_golden_snapshot(void **unused)
     run_scenario(&b);
     struct buf fresh = BUF_INIT;
     state_encode(&b.state, &fresh);
-    struct slice snapshot = read_golden("snapshot-v7.bin", &fresh, bytes);
+    struct slice snapshot = read_golden("snapshot-v8.bin", &fresh, bytes);
     assert_true(slice_equal(snapshot, slice_of(fresh.data, fresh.len)));
     struct state state;
     assert_int_equal(state_init(&state), 0);

@@ -95,8 +95,8 @@ static void test_as_of_time_resolves_one_version(void **state)
     const struct table *table = state_builder_find(b, "d", "t");
     publish(b, precommitted(b, "a"));
     publish(b, precommitted(b, "b"));
-    uint64_t t1 = table->versions[0].time_us;
-    uint64_t t2 = table->versions[1].time_us;
+    uint64_t t1 = table_version_time(table, 1);
+    uint64_t t2 = table_version_time(table, 2);
     assert_int_equal(resolve_time(b, t1 - 1).version, 0);
     assert_int_equal(resolve_time(b, t1 - 1).time_us, table->created_us);
     assert_int_equal(resolve_time(b, t1).version, 1);
@@ -249,7 +249,7 @@ static void test_long_change_range_is_truncated(void **state)
     uint64_t count = READ_VERSIONS_MAX + 10;
     struct version_record *versions = calloc(count, sizeof *versions);
     for (uint64_t i = 0; i < count; i++)
-        versions[i].time_us = table->created_us + 1 + i;
+        time_index_append(&table->times, table->created_us + 1 + i);
     table->versions = versions;
     table->version_capacity = table->committed = table->visible = count;
     b->state.timestamp_us = table->created_us + count + 1;
@@ -258,7 +258,7 @@ static void test_long_change_range_is_truncated(void **state)
     assert_int_equal(answer.version_count, READ_VERSIONS_MAX);
     assert_int_equal(answer.version, READ_VERSIONS_MAX + 5);
     for (uint64_t i = 0; i < count; i += 997)
-        assert_int_equal(table_version_at(table, versions[i].time_us), i + 1);
+        assert_int_equal(table_version_at(table, table->created_us + 1 + i), i + 1);
     assert_int_equal(table_version_at(table, UINT64_MAX), count);
 }
 
