@@ -78,7 +78,7 @@ static int open_txns(struct coordinator *c, struct tg_errmsg *msg)
     health_init(&c->health, c->options->participant_lease_ms, clock_monotonic_ms(clock));
     err = rpc_participants_open(c->loop, c->options->cluster_secret, &c->participants, msg);
     if (err == 0)
-        err = txn_manager_open(consensus, clock, &c->txns);
+        err = txn_manager_open(consensus, &c->health, clock, &c->txns);
     if (err == 0)
         err = publish_daemon_open(consensus, rpc_participants_calls(c->participants), clock,
                                   &publish, &c->publisher);

@@ -244,6 +244,12 @@ void coordinator_watch_metrics(void *data)
         state->txns.finished.count);
     set("tidegate_labels_bytes", "memory accounted to finished transactions",
         state->txns.finished_bytes);
+    if (c->txns != NULL) {
+        set_count("tidegate_loads_delayed_total", "loads delayed because compaction lagged",
+                  txn_manager_stats(c->txns).delayed);
+        set_count("tidegate_loads_refused_total", "loads refused because compaction lagged",
+                  txn_manager_stats(c->txns).refused);
+    }
     set("tidegate_replicas_behind", "lagging replicas, under repair or waiting for it",
         state->catalog.lagging_count);
     set("tidegate_clones", "clones in flight (leader only)",

@@ -35,6 +35,7 @@ enum {
     HEARTBEAT_LIVE_MAX = 8192,
     HEARTBEAT_STAGED_MAX = 4096,
     HEARTBEAT_TABLETS_MAX = 4096,
+    HEARTBEAT_BACKLOG_MAX = 1024,
     HEARTBEAT_CORRUPT_MAX = 64
 };
 
@@ -42,6 +43,17 @@ enum {
     F(UINT(tablet_id), tablet)    \
     F(UINT(version_t), version)
 RECORD_DECLARE(corrupt_version, CORRUPT_VERSION_FIELDS);
+
+/* Work that compaction has yet to do on a replica. It must exclude whatever compaction cannot reduce,
+ * or the leader would refuse loads indefinitely. */
+#define TABLET_BACKLOG_FIELDS(F)                                     \
+    F(UINT(tablet_id), tablet)                                       \
+    F(UINT(uint32_t), tail) /* visible rowsets that await a flush */ \
+    F(UINT(uint32_t), runs) /* runs that await a merge */
+RECORD_DECLARE(tablet_backlog, TABLET_BACKLOG_FIELDS);
+
+/* A backlog below both is normal and is not reported. */
+enum { BACKLOG_TAIL_MIN = 256, BACKLOG_RUNS_MIN = 64 };
 
 #define MSG_HEARTBEAT_FIELDS(F)                                                         \
     F(UINT(node_id), node)                                                              \
@@ -55,7 +67,9 @@ RECORD_DECLARE(corrupt_version, CORRUPT_VERSION_FIELDS);
     F(UINT(uint64_t), disk_free_bytes)                                                  \
     F(UINT(uint64_t), disk_total_bytes)                                                 \
     /* Bound versions whose data is corrupt. */                                         \
-    F(LIST(RECORD(corrupt_version), corrupt_count, HEARTBEAT_CORRUPT_MAX), corrupt)
+    F(LIST(RECORD(corrupt_version), corrupt_count, HEARTBEAT_CORRUPT_MAX), corrupt)     \
+    /* The largest backlogs, in any order. Replaces the previous report. */             \
+    F(ADDED(LIST(RECORD(tablet_backlog), backlog_count, HEARTBEAT_BACKLOG_MAX)), backlog)
 MESSAGE_DECLARE(msg_heartbeat, MSG_HEARTBEAT_FIELDS);
 
 #define VISIBLE_VERSION_FIELDS(F) \

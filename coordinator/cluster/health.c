@@ -27,6 +27,7 @@ void health_close(struct health *health)
     for (uint32_t i = 0; i < health->count; i++) {
         free(health->nodes[i].live);
         free(health->nodes[i].corrupt);
+        free(health->nodes[i].backlog);
     }
     health->count = 0;
 }
@@ -56,6 +57,7 @@ void health_evict_non_members(struct health *health, const struct members *membe
         }
         free(node->live);
         free(node->corrupt);
+        free(node->backlog);
         *node = health->nodes[--health->count];
     }
 }
@@ -66,6 +68,23 @@ static int by_value(const void *a, const void *b)
     uint64_t y = *(const uint64_t *)b;
 
     return x < y ? -1 : x > y;
+}
+
+static int by_tablet(const void *a, const void *b)
+{
+    return by_value(&((const struct tablet_backlog *)a)->tablet,
+                    &((const struct tablet_backlog *)b)->tablet);
+}
+
+static void take_backlog(struct health_node *node, struct msg_heartbeat *message)
+{
+    free(node->backlog);
+    node->backlog = message->backlog;
+    node->backlog_count = message->backlog_count;
+    message->backlog = NULL;
+    message->backlog_count = 0;
+    if (node->backlog_count > 0)
+        qsort(node->backlog, node->backlog_count, sizeof *node->backlog, by_tablet);
 }
 
 int health_record_heartbeat(struct health *health, struct msg_heartbeat *message, uint64_t now_ms)
@@ -91,6 +110,7 @@ int health_record_heartbeat(struct health *health, struct msg_heartbeat *message
     node->corrupt_count = message->corrupt_count;
     message->corrupt = NULL;
     message->corrupt_count = 0;
+    take_backlog(node, message);
     if (node->epoch != message->epoch || !health_is_alive(health, node->node, now_ms)) {
         node->unreachable = false;
         node->reached_ms = now_ms;
@@ -155,6 +175,26 @@ bool health_probed(struct health *health, node_id node, bool ok, uint64_t now_ms
     /* Compared with the last heartbeat, not the clock: a node that is down is left to its lease. */
     n->unreachable = n->heartbeat_ms > n->reached_ms + HEALTH_UNREACHABLE_MS;
     return n->unreachable != was_unreachable;
+}
+
+bool health_has_backlog(const struct health *health, uint64_t now_ms)
+{
+    for (uint32_t i = 0; i < health->count; i++)
+        if (health->nodes[i].backlog_count > 0 &&
+            health_is_alive(health, health->nodes[i].node, now_ms))
+            return true;
+    return false;
+}
+
+const struct tablet_backlog *health_backlog(const struct health *health, node_id node,
+                                            tablet_id tablet, uint64_t now_ms)
+{
+    const struct health_node *n = health_find(health, node);
+    struct tablet_backlog key = {.tablet = tablet};
+
+    if (n == NULL || n->backlog_count == 0 || !health_is_alive(health, node, now_ms))
+        return NULL;
+    return bsearch(&key, n->backlog, n->backlog_count, sizeof key, by_tablet);
 }
 
 bool health_is_online(const struct health *health, node_id node, uint64_t now_ms)

@@ -38,6 +38,8 @@ struct health_node {
     char exclusion_reason[HEALTH_REASON_BYTES];
     struct corrupt_version *corrupt; /* reported corruption, until it is taken; owned */
     uint32_t corrupt_count;
+    struct tablet_backlog *backlog; /* from the last heartbeat, ascending by tablet; owned */
+    uint32_t backlog_count;
 };
 
 struct health {
@@ -51,8 +53,8 @@ void health_init(struct health *health, uint64_t lease_ms, uint64_t now_ms);
 void health_close(struct health *health);
 /* Call on becoming leader. Every participant starts with a full lease. */
 void health_reset(struct health *health, uint64_t now_ms);
-/* Records a heartbeat, taking ownership of its live load and corruption lists. Returns TG_LIMIT if
- * the table is full. */
+/* Records a heartbeat, taking ownership of its live load, corruption and backlog lists. Returns
+ * TG_LIMIT if the table is full. */
 int health_record_heartbeat(struct health *health, struct msg_heartbeat *message, uint64_t now_ms);
 /* Evicts nodes that are no longer members. */
 void health_evict_non_members(struct health *health, const struct members *members);
@@ -62,6 +64,11 @@ const struct health_node *health_find(const struct health *health, node_id node)
 /* True while the lease is valid. Before the first heartbeat it runs from the start of
  * leadership. */
 bool health_is_alive(const struct health *health, node_id node, uint64_t now_ms);
+/* True if any live node reports a compaction backlog. */
+bool health_has_backlog(const struct health *health, uint64_t now_ms);
+/* The backlog that a node reports for a tablet, or NULL. Reports expire with the node's lease. */
+const struct tablet_backlog *health_backlog(const struct health *health, node_id node,
+                                            tablet_id tablet, uint64_t now_ms);
 /* Records a failed RPC. Clients are not redirected to the node until its next heartbeat. */
 void health_mark_suspect(struct health *health, node_id node);
 /* Records the outcome of a probe. Returns true if the node became unreachable or recovered. */

@@ -6,14 +6,18 @@
  * is applied, or, for a commit, when the transaction is VISIBLE or the wait times out. */
 #include "coordinator/txn/txn_manager.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
+#include "coordinator/txn/backpressure.h"
 #include "coordinator/txn/txn_2pc.h"
 #include "coordinator/txn/txn_plan.h"
+
+enum { REPLAN_MS = 100 /* how often a delayed load looks at the backlog again */ };
 
 struct txn_call {
     struct consensus_request request;
@@ -26,24 +30,30 @@ struct txn_call {
     struct txn_2pc_target target;
     txn_id txn; /* the transaction to report or wait for */
     table_id table;
-    uint64_t until_ms; /* deadline of the wait for VISIBLE */
-    bool waiting;
+    uint64_t until_ms;   /* deadline of the wait */
+    bool waiting;        /* for VISIBLE or for admission; no proposal is in flight */
+    bool delayed;        /* a begin that back-pressure has held back */
+    uint64_t arrived_ms; /* of a begin */
 };
 
 struct txn_manager {
     struct consensus *consensus;
+    const struct health *health;
     struct clock *clock;
     struct txn_call *calls;
     uint32_t call_count;
+    struct txn_manager_stats stats;
 };
 
-int txn_manager_open(struct consensus *consensus, struct clock *clock, struct txn_manager **manager)
+int txn_manager_open(struct consensus *consensus, const struct health *health, struct clock *clock,
+                     struct txn_manager **manager)
 {
     struct txn_manager *m = calloc(1, sizeof *m);
 
     if (m == NULL)
         return TG_NOMEM;
     m->consensus = consensus;
+    m->health = health;
     m->clock = clock;
     *manager = m;
     return 0;
@@ -187,6 +197,46 @@ static struct txn_call *open_call(struct txn_manager *m, txn_manager_done *done,
     return call;
 }
 
+static void refuse(struct txn_call *call, const struct tablet_backlog *backlog)
+{
+    const struct tablet *tablet = catalog_tablet(&state_of(call)->catalog, backlog->tablet);
+    struct tg_errmsg msg;
+
+    TG_CHECK(call->delayed); /* so the callback is not synchronous */
+    tg_fail(&msg, TG_LIMIT,
+            "compaction of tablet %" PRIu64
+            " of table %s is lagging: %u rowsets to flush (limit %d), "
+            "%u runs to merge (limit %d); retry later, or send fewer and larger loads",
+            tablet->id, tablet->table->name, backlog->tail, BACKPRESSURE_TAIL_MAX, backlog->runs,
+            BACKPRESSURE_RUNS_MAX);
+    call->manager->stats.refused++;
+    fail_call(call, TG_LIMIT, msg.text);
+}
+
+/* Proposes a begin, unless back-pressure delays or refuses it. */
+static void admit(struct txn_call *call, uint64_t now_ms)
+{
+    struct txn_manager *m = call->manager;
+    struct backpressure plan = backpressure_plan(state_of(call), m->health, &call->command, now_ms);
+    uint64_t due_ms = call->arrived_ms + plan.delay_ms;
+
+    call->waiting = now_ms < due_ms;
+    if (call->waiting) {
+        m->stats.delayed += !call->delayed;
+        call->delayed = true;
+        call->until_ms = due_ms < now_ms + REPLAN_MS ? due_ms : now_ms + REPLAN_MS;
+    } else if (plan.refuse) {
+        refuse(call, &plan.backlog);
+    } else {
+        propose(call, begin_applied);
+    }
+}
+
+struct txn_manager_stats txn_manager_stats(const struct txn_manager *m)
+{
+    return m->stats;
+}
+
 void txn_manager_begin(struct txn_manager *m, const struct msg_txn_begin *message,
                        txn_manager_done *done, void *data)
 {
@@ -210,7 +260,8 @@ void txn_manager_begin(struct txn_manager *m, const struct msg_txn_begin *messag
         begin->timeout_ms = message->timeout_ms != 0 ? message->timeout_ms
                                                      : state_of(call)->limits.prepare_timeout_ms;
     }
-    propose(call, begin_applied);
+    call->arrived_ms = clock_monotonic_ms(m->clock);
+    admit(call, call->arrived_ms);
 }
 
 /* ---- Responses ---- */
@@ -276,7 +327,11 @@ void txn_manager_run(struct txn_manager *m)
 
     for (struct txn_call *call = m->calls; call != NULL; call = next) {
         next = call->next;
-        if (call->waiting && is_due(call, now))
+        if (!call->waiting)
+            continue;
+        if (call->delayed && now >= call->until_ms)
+            admit(call, now);
+        else if (!call->delayed && is_due(call, now))
             respond_with_state(call, 0, "");
     }
 }

@@ -8,6 +8,7 @@
 #include "common/base/buf.h"
 #include "common/base/clock.h"
 #include "common/proto/msg_txn.h"
+#include "coordinator/cluster/health.h"
 #include "coordinator/consensus/consensus.h"
 
 enum {
@@ -20,8 +21,8 @@ struct txn_manager;
  * valid only during the callback and may be empty on error. */
 typedef void txn_manager_done(void *data, int err, const char *error_message, struct slice header);
 
-/* consensus and clock must outlive the manager. Returns 0 or TG_NOMEM. */
-int txn_manager_open(struct consensus *consensus, struct clock *clock,
+/* consensus, health and clock must outlive the manager. Returns 0 or TG_NOMEM. */
+int txn_manager_open(struct consensus *consensus, const struct health *health, struct clock *clock,
                      struct txn_manager **manager);
 /* Fails waiting calls with TG_NOT_LEADER and proposals in flight with TG_UNKNOWN_OUTCOME. */
 void txn_manager_close(struct txn_manager *manager);
@@ -37,10 +38,17 @@ void txn_manager_load_failed(struct txn_manager *manager, const struct msg_load_
 void txn_manager_2pc(struct txn_manager *manager, const struct msg_txn_2pc *message,
                      txn_manager_done *done, void *data);
 
-/* Call after every applied batch and on a timer. Completes the waits for VISIBLE that are due. */
+/* Call after every applied batch and on a timer. Completes the waits for VISIBLE that are due,
+ * and admits or refuses delayed loads. */
 void txn_manager_run(struct txn_manager *manager);
 /* Call when leadership is lost. Waiting calls fail with TG_NOT_LEADER and retry at the new
  * leader. */
 void txn_manager_leadership_lost(struct txn_manager *manager);
+
+/* Loads affected by back-pressure (backpressure.h) since the manager was opened. */
+struct txn_manager_stats {
+    uint64_t delayed, refused;
+};
+struct txn_manager_stats txn_manager_stats(const struct txn_manager *manager);
 
 #endif

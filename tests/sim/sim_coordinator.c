@@ -367,7 +367,7 @@ void sim_coordinator_boot(struct sim_coordinator *coordinator)
         .replace_dead_ms = net->options->seed % 5 == 1 ? REPLACE_DEAD_MS : 0, .balance = true};
     TG_CHECK(move_daemon_open(consensus, &coordinator->health, clock, &move, &coordinator->mover) ==
              0);
-    TG_CHECK(txn_manager_open(consensus, clock, &coordinator->manager) == 0);
+    TG_CHECK(txn_manager_open(consensus, &coordinator->health, clock, &coordinator->manager) == 0);
     struct coordinator_infos founders = {0};
     for (unsigned k = 0; k < SIM_INITIAL_COORDINATORS; k++)
         sim_coordinator_info(k, &founders.list[founders.count++]);

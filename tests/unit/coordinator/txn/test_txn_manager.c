@@ -12,10 +12,12 @@
 
 #include <cmocka.h>
 
+#include "coordinator/txn/backpressure.h"
 #include "tests/lib/coordinator_scene.h"
 
 struct fixture {
     struct coordinator_scene scene;
+    struct health health;
     struct txn_manager *txns;
 };
 
@@ -63,7 +65,9 @@ static int setup(void **state)
     struct fixture *f = calloc(1, sizeof *f);
 
     coordinator_scene_open(&f->scene);
-    assert_int_equal(txn_manager_open(f->scene.consensus, &f->scene.clock.clock, &f->txns), 0);
+    health_init(&f->health, 60000, clock_monotonic_ms(&f->scene.clock.clock));
+    assert_int_equal(
+        txn_manager_open(f->scene.consensus, &f->health, &f->scene.clock.clock, &f->txns), 0);
     fake_consensus_set_observer(f->scene.fake,
                                 &(struct consensus_observer){
                                     .leadership = on_leadership, .applied = on_applied, .data = f});
@@ -78,6 +82,7 @@ static int teardown(void **state)
 
     txn_manager_close(f->txns);
     fake_consensus_set_observer(f->scene.fake, &nobody);
+    health_close(&f->health);
     coordinator_scene_close(&f->scene);
     free(f);
     return 0;
@@ -456,6 +461,79 @@ static void test_concurrent_begins_with_one_label(void **state)
         buf_close(&answers[i].head);
 }
 
+static void report_backlog(struct fixture *f, uint32_t tail)
+{
+    for (node_id node = 1; node <= 3; node++) {
+        struct msg_heartbeat message = {.node = node, .backlog_count = 1};
+
+        message.backlog = calloc(1, sizeof *message.backlog);
+        message.backlog->tablet = coordinator_scene_table(&f->scene, "t")->tablets[0]->id;
+        message.backlog->tail = tail;
+        health_record_heartbeat(&f->health, &message, clock_monotonic_ms(&f->scene.clock.clock));
+    }
+}
+
+static void elapse(struct fixture *f, uint64_t ms)
+{
+    fake_clock_advance_ms(&f->scene.clock, ms);
+    txn_manager_run(f->txns);
+    fake_consensus_run(f->scene.fake);
+}
+
+static void begin_delayed(struct fixture *f, uint64_t request, struct response *response)
+{
+    struct msg_txn_begin message;
+
+    report_backlog(f, BACKPRESSURE_TAIL_MAX);
+    coordinator_scene_begin(&f->scene, 1, request, "delayed", false, &message);
+    txn_manager_begin(f->txns, &message, on_done, response);
+    elapse(f, BACKPRESSURE_DELAY_MS_MAX / 2);
+    assert_int_equal(response->count, 0);
+}
+
+static void test_backlog_delays_then_refuses(void **state)
+{
+    struct fixture *f = *state;
+    struct response running = {0}, refused = {0}, retried = {0};
+    struct msg_txn_begin_reply plan;
+    char cause[64];
+
+    begin(f, 1, "running", false, &running, &plan);
+    begin_delayed(f, 2, &refused);
+    report(f, 1, &plan, LOAD_FINISH_COMMIT, 0, &running);
+    assert_int_equal(reply_of(&running).state, TXN_COMMITTED);
+    elapse(f, BACKPRESSURE_DELAY_MS_MAX / 2);
+    assert_int_equal(refused.err, TG_LIMIT);
+    snprintf(cause, sizeof cause, "compaction of tablet %lu of table t", plan.tablets[0].tablet);
+    assert_non_null(strstr(refused.sentence, cause));
+
+    /* The label is still free, and the delay ends early once the backlog has cleared. */
+    begin_delayed(f, 3, &retried);
+    report_backlog(f, 0);
+    elapse(f, BACKPRESSURE_DELAY_MS_MAX / 4);
+    assert_int_equal(retried.count, 1);
+    assert_int_equal(retried.err, 0);
+    assert_int_equal(txn_manager_stats(f->txns).delayed, 2);
+    assert_int_equal(txn_manager_stats(f->txns).refused, 1);
+    msg_txn_begin_reply_close(&plan);
+    buf_close(&running.head);
+    buf_close(&refused.head);
+    buf_close(&retried.head);
+}
+
+static void test_delayed_load_fails_over(void **state)
+{
+    struct fixture *f = *state;
+    struct response response = {0};
+
+    begin_delayed(f, 1, &response);
+    txn_manager_leadership_lost(f->txns);
+    elapse(f, BACKPRESSURE_DELAY_MS_MAX);
+    assert_int_equal(response.count, 1);
+    assert_int_equal(response.err, TG_NOT_LEADER);
+    buf_close(&response.head);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -474,6 +552,8 @@ int main(void)
         TEST(test_not_found_needs_barrier),
         TEST(test_close_completes_all_calls),
         TEST(test_concurrent_begins_with_one_label),
+        TEST(test_backlog_delays_then_refuses),
+        TEST(test_delayed_load_fails_over),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Slows down and then refuses new loads into a table whose compaction lags. A pure function of the
+ * replicated state and the backlogs that heartbeats report.
+ *
+ * A tablet's backlog is the largest that a majority of its replicas reach, so one slow node does not
+ * throttle a table. Lagging replicas and nodes whose lease has expired count as having none. */
+#ifndef TG_COORDINATOR_TXN_BACKPRESSURE_H
+#define TG_COORDINATOR_TXN_BACKPRESSURE_H
+
+#include "coordinator/apply/command.h"
+#include "coordinator/cluster/health.h"
+
+enum {
+    /* Delays start at BACKLOG_TAIL_MIN or BACKLOG_RUNS_MIN and grow up to these limits. */
+    BACKPRESSURE_TAIL_MAX = 2000,
+    BACKPRESSURE_RUNS_MAX = 256,
+    /* Several heartbeats, so that a short stall refuses nothing, but less than LEADER_ATTEMPT_MS. */
+    BACKPRESSURE_DELAY_MS_MAX = 2000
+};
+
+struct backpressure {
+    uint64_t delay_ms;             /* counted from the load's arrival; 0 admits it at once */
+    bool refuse;                   /* once the delay has passed */
+    struct tablet_backlog backlog; /* the cause of a delay */
+};
+
+/* Plans a COMMAND_TXN_BEGIN or COMMAND_LOAD_START. A command that would not start a load, such as a
+ * retry or one whose label is taken, is admitted so that it gets its usual response. Plan again
+ * while a load waits, because backlogs change. */
+struct backpressure backpressure_plan(const struct state *state, const struct health *health,
+                                      const struct command *command, uint64_t now_ms);
+
+#endif
