@@ -2,6 +2,7 @@
 /* A coordinator's data directory. */
 #include "coordinator/data_dir.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -14,6 +15,48 @@
 #include "common/base/log.h"
 #include "common/base/private_dir.h"
 #include "coordinator/consensus/raft_dir.h"
+#include "coordinator/consensus/raft_fsm.h"
+
+/* Reads the first bytes of the newest snapshot-TERM-INDEX-TIME file. Returns their number, 0 if there
+ * is no snapshot, or -1 with errno set. */
+static ssize_t read_newest_snapshot(DIR *dir, uint8_t *prefix, size_t size)
+{
+    char newest[NAME_MAX + 1] = "";
+    const struct dirent *entry;
+
+    for (errno = 0; (entry = readdir(dir)) != NULL; errno = 0) {
+        if (strncmp(entry->d_name, "snapshot-", 9) == 0 && strchr(entry->d_name, '.') == NULL &&
+            strverscmp(entry->d_name, newest) > 0)
+            snprintf(newest, sizeof newest, "%s", entry->d_name);
+    }
+    if (errno != 0)
+        return -1;
+    if (newest[0] == '\0')
+        return 0;
+    int fd = openat(dirfd(dir), newest, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return -1;
+    ssize_t len = read(fd, prefix, size);
+    close(fd);
+    return len;
+}
+
+/* Refuses an incompatible snapshot before libraft opens the directory, which renames and truncates
+ * log segments. */
+static int check_snapshot_format(const char *raft_dir, struct tg_errmsg *msg)
+{
+    uint8_t prefix[256];
+    DIR *dir = opendir(raft_dir);
+
+    if (dir == NULL && errno == ENOENT)
+        return 0;
+    ssize_t len = dir != NULL ? read_newest_snapshot(dir, prefix, sizeof prefix) : -1;
+    int err = len < 0 ? tg_fail(msg, TG_IO, "%s", strerror(errno))
+                      : raft_fsm_check_format(slice_of(prefix, (size_t)len), msg);
+    if (dir != NULL)
+        closedir(dir);
+    return err != 0 ? tg_wrap(msg, err, "could not read \"%s\"", raft_dir) : 0;
+}
 
 int data_dir_open(const char *data_dir, int *lock, char raft_dir[DATA_DIR_RAFT_BYTES],
                   struct tg_errmsg *msg)
@@ -36,7 +79,8 @@ int data_dir_open(const char *data_dir, int *lock, char raft_dir[DATA_DIR_RAFT_B
     }
     private_dir_tighten(data_dir, (const char *[]){"lock", "join", "raft", NULL});
     snprintf(raft_dir, DATA_DIR_RAFT_BYTES, "%s/raft", data_dir);
-    return raft_dir_prepare(raft_dir, msg);
+    int err = check_snapshot_format(raft_dir, msg);
+    return err != 0 ? err : raft_dir_prepare(raft_dir, msg);
 }
 
 /* Reads the owner's id from the lock file. *id is 0 if the file is empty or was torn by a crash. */

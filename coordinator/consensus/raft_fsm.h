@@ -60,4 +60,7 @@ int raft_fsm_encode_snapshot(const struct state *state, uint64_t index, struct b
 int raft_fsm_decode_snapshot(struct slice bytes, struct state *state, uint64_t *index,
                              struct tg_errmsg *msg);
 
+/* Like state_check_format, for the first bytes of a snapshot file. */
+int raft_fsm_check_format(struct slice prefix, struct tg_errmsg *msg);
+
 #endif

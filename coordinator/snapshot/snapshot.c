@@ -169,12 +169,11 @@ static bool times_are_closed(const struct state *state)
     return true;
 }
 
-int state_decode(struct state *state, struct slice bytes, struct tg_errmsg *msg)
+int state_check_format(struct slice prefix, struct tg_errmsg *msg)
 {
-    TG_CHECK(state->seq == 0);
     struct cursor cursor;
-    cursor_init(&cursor, bytes.data, bytes.len);
-    uint32_t parts = mp_read_array(&cursor, UINT16_MAX);
+    cursor_init(&cursor, prefix.data, prefix.len);
+    mp_read_array(&cursor, UINT16_MAX);
     uint64_t format = mp_read_uint(&cursor);
     if (cursor.err == 0 && format != SNAPSHOT_FORMAT)
         return tg_fail(
@@ -183,6 +182,19 @@ int state_decode(struct state *state, struct slice bytes, struct tg_errmsg *msg)
             format > SNAPSHOT_FORMAT ? "upgrade this coordinator"
                                      : "it was written by a pre-release build: export the tables "
                                        "with that build and load them into a new cluster");
+    return 0;
+}
+
+int state_decode(struct state *state, struct slice bytes, struct tg_errmsg *msg)
+{
+    TG_CHECK(state->seq == 0);
+    int err = state_check_format(bytes, msg);
+    if (err != 0)
+        return err;
+    struct cursor cursor;
+    cursor_init(&cursor, bytes.data, bytes.len);
+    uint32_t parts = mp_read_array(&cursor, UINT16_MAX);
+    mp_read_uint(&cursor); /* the format */
     record_read(header_record, &cursor, state);
     if (state->feature_level > FEATURE_LEVEL_MAX)
         return tg_fail(msg, TG_UNSUPPORTED,
@@ -198,7 +210,7 @@ int state_decode(struct state *state, struct slice bytes, struct tg_errmsg *msg)
     txn_table_decode(&cursor, state);
     record_read(statements_record, &cursor, &state->statements);
     decode_coordinators(&cursor, &state->coordinators);
-    int err = cursor_finish(&cursor);
+    err = cursor_finish(&cursor);
     if (err != 0)
         return tg_fail(msg, err, "could not decode the snapshot at byte %zu: %s", cursor.at,
                        tg_strerror(err));

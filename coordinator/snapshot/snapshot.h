@@ -12,6 +12,8 @@ void state_encode(const struct state *state, struct buf *out);
 /* Decodes into an initialized, empty state, which the caller closes even on error. Returns 0,
  * TG_CORRUPT, TG_UNSUPPORTED (written by an incompatible version) or TG_NOMEM. */
 int state_decode(struct state *state, struct slice bytes, struct tg_errmsg *msg);
+/* Returns TG_UNSUPPORTED if the first bytes of an encoded state name another format, else 0. */
+int state_check_format(struct slice prefix, struct tg_errmsg *msg);
 /* XXH3 of the encoding, for comparing coordinators at the same applied index. */
 uint64_t state_hash(const struct state *state);
 

@@ -1,0 +1,39 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Coordinator snapshots on disk."""
+
+from pathlib import Path
+
+from tide import wait_until
+
+FORMAT_OFFSET = 25  # after the file header and the state's array header
+
+
+def grow_state(c, table):
+    """Adds 65 kB to the state and to the log."""
+    c.sql(
+        f"CREATE TABLE d.{table} (k INT) DUPLICATE KEY(k) COMMENT '{'x' * 65_500}' "
+        "DISTRIBUTED BY HASH(k) BUCKETS 1 PROPERTIES ('replication_num' = '1')"
+    )
+
+
+def test_older_format_leaves_directory_untouched(cluster):
+    c = cluster(1, 1, coordinator=["snapshot_bytes=64k"])
+    node = c.coordinators[0]
+    data = Path(node.data)
+    c.sql("CREATE DATABASE d")
+    grow_state(c, "t")
+    wait_until("a snapshot exists", lambda: list(data.glob("raft/snapshot-*[0-9]")))
+    node.kill()  # leaves open log segments, which a start would rewrite
+    for path in data.glob("raft/snapshot-*[0-9]"):
+        content = bytearray(path.read_bytes())
+        content[FORMAT_OFFSET] = 7
+        path.write_bytes(content)
+
+    def contents():
+        return {path: hash(path.read_bytes()) for path in data.rglob("*") if path.is_file()}
+
+    before = contents()
+    node.start(wait=False)
+    assert node.wait_exit() != 0
+    assert "snapshot format 7 is not supported" in node.log()
+    assert contents() == before
