@@ -242,6 +242,8 @@ void coordinator_watch_metrics(void *data)
         state->txns.publishing.count);
     set("tidegate_transactions_finished", "finished transactions whose labels are kept",
         state->txns.finished.count);
+    set("tidegate_state_bytes", "memory of the catalog, versions and finished transactions",
+        catalog_bytes(&state->catalog) + state->txns.finished_bytes);
     set("tidegate_labels_bytes", "memory accounted to finished transactions",
         state->txns.finished_bytes);
     if (c->txns != NULL) {

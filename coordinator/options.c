@@ -104,8 +104,8 @@ const struct config_option coordinator_option_table[] = {
           "rejected. The leader's value applies.",
           NULL),
 
-    BYTES(snapshot_bytes, 64 * 1024, 16 * GIB, "32m", "Bytes of Raft log between snapshots.",
-          "Storage"),
+    BYTES(snapshot_bytes, 64 * 1024, 16 * GIB, "32m",
+          "Bytes of Raft log between snapshots; grows with a large state.", "Storage"),
     BYTES(disk_reserve_bytes, 0, 1024 * GIB, "256m",
           "Free disk space below which new work is rejected.", NULL),
 };

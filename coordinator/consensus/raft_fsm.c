@@ -15,7 +15,9 @@
 #include "coordinator/snapshot/snapshot.h"
 
 enum {
-    SNAPSHOT_MAGIC = 0x4e534754, /* "TGSN" */
+    SNAPSHOT_MAGIC = 0x4e534754,            /* "TGSN" */
+    SNAPSHOT_SMALL_BYTES = 4 * 1024 * 1024, /* cheap enough to write at any interval */
+    ENTRY_OVERHEAD_BYTES = 256, /* allowance for what libraft keeps in memory per entry */
     SNAPSHOT_HEADER_BYTES = 24,
     SNAPSHOT_FOOTER_BYTES = 8,
     SNAPSHOT_NEVER = INT_MAX /* a threshold in entries that is not reached */
@@ -107,6 +109,13 @@ static void raft_fsm_arm_snapshot(struct raft_fsm_shell *shell, uint64_t index)
 {
     bool due = shell->bytes_since_snapshot >= shell->snapshot_bytes ||
                index - shell->snapshot_index >= shell->snapshot_entries;
+    /* Also wait until the log has grown by the size of the last snapshot. This keeps the cost per
+     * entry constant as the state grows (D. Ongaro, "Consensus: Bridging Theory and Practice",
+     * section 5.1.2). */
+    uint64_t logged =
+        shell->bytes_since_snapshot + (index - shell->snapshot_index) * ENTRY_OVERHEAD_BYTES;
+    if (shell->snapshot_size > SNAPSHOT_SMALL_BYTES && logged < shell->snapshot_size)
+        due = false;
     raft_set_snapshot_threshold(shell->raft, due ? 1 : SNAPSHOT_NEVER);
 }
 
@@ -173,6 +182,7 @@ static int raft_fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], u
     /* Freed by the library; its heap is malloc's. */
     list->base = buf_take(&bytes, &list->len);
     *bufs = list;
+    shell->snapshot_size = list->len;
     *n_bufs = 1;
     raft_set_snapshot_trailing(shell->raft, (unsigned)trailing);
     shell->snapshots_taken++;
@@ -201,6 +211,7 @@ static int raft_fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
     log_info("raft", "restored index=%lu bytes=%zu", (unsigned long)index, buf->len);
     shell->applied = true;
     shell->snapshots_restored++;
+    shell->snapshot_size = buf->len;
     raft_fsm_begin_interval(shell, index);
     if (shell->started) /* received from the leader, not loaded at startup */
         FAILPOINT("snapshot.installed_before_segment_delete");

@@ -37,6 +37,7 @@ struct raft_fsm_shell {
     uint64_t snapshot_bytes; /* of log between snapshots */
     uint32_t snapshot_entries;
     uint64_t bytes_since_snapshot;
+    uint64_t snapshot_size;  /* bytes of the last one taken or restored */
     uint64_t snapshot_index; /* of the last one taken or restored */
     bool started; /* raft_start returned: from now on nobody looks at what restore returns */
     bool applied; /* something was applied or restored since the owner cleared this */

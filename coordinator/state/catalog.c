@@ -177,6 +177,18 @@ bool catalog_has_lagging(const struct catalog *catalog, node_id node)
     return false;
 }
 
+uint64_t catalog_bytes(const struct catalog *catalog)
+{
+    uint64_t bytes = 0;
+    for (const struct table *table = catalog->tables; table != NULL; table = table->hh.next) {
+        bytes += sizeof *table + (table->comment != NULL ? strlen(table->comment) : 0) +
+                 table->committed * sizeof *table->versions + time_index_bytes(&table->times);
+        for (uint32_t i = 0; i < table->bucket_count; i++)
+            bytes += sizeof(struct tablet) + table->tablets[i]->touched_count * sizeof(version_t);
+    }
+    return bytes;
+}
+
 /* ---- Versions ---- */
 
 version_t table_add_version(struct table *table, const struct version_record *record)

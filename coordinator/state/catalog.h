@@ -128,6 +128,9 @@ int catalog_find_db(const struct catalog *catalog, const char *name, struct data
 int catalog_find_table(const struct database *database, const char *name, struct table **found,
                        struct tg_errmsg *msg);
 
+/* Memory of the tables, tablets and versions, excluding schemas. Visits every tablet. */
+uint64_t catalog_bytes(const struct catalog *catalog);
+
 /* True if the node has any lagging replica. */
 bool catalog_has_lagging(const struct catalog *catalog, node_id node);
 

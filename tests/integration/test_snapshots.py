@@ -37,3 +37,19 @@ def test_older_format_leaves_directory_untouched(cluster):
     assert node.wait_exit() != 0
     assert "snapshot format 7 is not supported" in node.log()
     assert contents() == before
+
+
+def test_interval_grows_with_the_state(cluster):
+    c = cluster(1, 1, coordinator=["snapshot_bytes=64k"])
+    node = c.coordinators[0]
+    c.sql("CREATE DATABASE d")
+    for i in range(92):
+        grow_state(c, f"a{i}")
+    assert 6_000_000 < node.metric("tidegate_state_bytes") < 6_300_000
+
+    metric = "tidegate_raft_snapshots_taken"
+    before = node.metric(metric)
+    for i in range(105):  # a little more than doubles the state
+        grow_state(c, f"b{i}")
+    wait_until("another snapshot is taken", lambda: node.metric(metric) > before)
+    assert node.metric(metric) <= before + 2
