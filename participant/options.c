@@ -94,6 +94,17 @@ const struct config_option participant_option_table[] = {
           NULL),
     NUMBER(scrub_interval_s, 0, 366ull * 86400, "86400",
            "Seconds between the starts of two corruption scans; 0 disables them.", NULL),
+
+    NUMBER(compaction_flush_rowsets, 0, 1024, "32",
+           "Number of new rowsets at which a tablet sorts them into a run; 0 disables compaction.",
+           "Compaction"),
+    NUMBER(compaction_merge_runs, 2, 16, "4", "Number of runs of similar size that are merged.",
+           NULL),
+    NUMBER(compaction_block_rows, 1, 8192, "1024", "Rows per block of a run.", NULL),
+    NUMBER(compaction_history_rows, 1, 1 << 22, "65536",
+           "Minimum number of superseded rows that are set aside and no longer merged.", NULL),
+    NUMBER(compaction_idle_ms, 1, 86400000, "5000",
+           "Milliseconds without loads after which a tablet is compacted more thoroughly.", NULL),
 };
 const size_t participant_option_count =
     sizeof participant_option_table / sizeof participant_option_table[0];

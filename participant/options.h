@@ -44,6 +44,12 @@ struct participant_options {
     uint64_t clone_bytes_per_s;
     uint64_t scrub_bytes_per_s;
     uint64_t scrub_interval_s;
+
+    uint64_t compaction_flush_rowsets;
+    uint64_t compaction_merge_runs;
+    uint64_t compaction_block_rows;
+    uint64_t compaction_history_rows;
+    uint64_t compaction_idle_ms;
 };
 
 extern const struct config_option participant_option_table[];

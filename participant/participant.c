@@ -20,6 +20,7 @@
 #include "common/net/fd_limit.h"
 #include "participant/api/api.h"
 #include "participant/api/rpc_handlers.h"
+#include "participant/compact/compactor.h"
 #include "participant/ingest/load_memory.h"
 #include "participant/known_coordinators.h"
 #include "participant/link/live_requests.h"
@@ -48,6 +49,7 @@ struct participant {
     struct cloner *cloner;
     struct clone_source *source;
     struct scrubber *scrubber;
+    struct compactor *compactor;
     struct tablet_reader_pool *readers;
     struct rpc_handlers handlers;
     struct rpc_server *rpc;
@@ -239,6 +241,22 @@ static int open_clones(struct participant *p)
     return err != 0 ? err : scrubber_open(&scrub, &p->scrubber);
 }
 
+static int open_compactor(struct participant *p)
+{
+    const struct compactor_options options = {
+        .store = p->store,
+        .tablets = p->tablets,
+        .clock = clock_system(),
+        .flush_rowsets = (uint32_t)p->options->compaction_flush_rowsets,
+        .merge_runs = (uint32_t)p->options->compaction_merge_runs,
+        .block_rows = (uint32_t)p->options->compaction_block_rows,
+        .history_rows = p->options->compaction_history_rows,
+        .idle_ms = p->options->compaction_idle_ms,
+    };
+
+    return compactor_open(&options, &p->compactor);
+}
+
 static int open_workers(struct participant *p, struct tg_errmsg *msg)
 {
     struct table_reader_context context = {
@@ -247,6 +265,8 @@ static int open_workers(struct participant *p, struct tg_errmsg *msg)
 
     if (err == 0)
         err = open_clones(p);
+    if (err == 0)
+        err = open_compactor(p);
     if (err == 0 && (p->api.rowsets = api_rowsets_open(p->loop, p->store)) == NULL)
         err = TG_NOMEM;
     if (err == 0)
@@ -286,6 +306,45 @@ static int open_load(struct participant *p, struct tg_errmsg *msg)
     return api_load_open(&options, &p->api.load, msg);
 }
 
+static void refresh_compaction_metrics(struct participant *p)
+{
+    struct compactor_stats stats;
+
+    compactor_stats(p->compactor, &stats);
+    struct run_stats runs = tablet_set_run_stats(p->tablets);
+    metric_set_count(
+        metric_counter("tidegate_compaction_flushes_total", "completed flushes", NULL, 0),
+        stats.flushes);
+    metric_set_count(
+        metric_counter("tidegate_compaction_merges_total", "completed merges of runs", NULL, 0),
+        stats.merges);
+    metric_set_count(
+        metric_counter("tidegate_compaction_failures_total", "failed flushes and merges", NULL, 0),
+        stats.failures);
+    metric_set_count(metric_counter("tidegate_compaction_flushed_bytes_total",
+                                    "bytes of load rowsets copied into runs", NULL, 0),
+                     stats.flushed_bytes);
+    metric_set_count(metric_counter("tidegate_compaction_written_bytes_total",
+                                    "bytes written by flushes and merges", NULL, 0),
+                     stats.written_bytes);
+    metric_set_count(metric_counter("tidegate_run_discards_total",
+                                    "times that corrupt runs were discarded", NULL, 0),
+                     runs.discards);
+    metric_set(metric_gauge("tidegate_compaction_tablets",
+                            "tablets that are not yet idle and compacted", NULL, 0),
+               (int64_t)stats.tablets);
+    metric_set(metric_gauge("tidegate_compaction_tail_max",
+                            "most rowsets that await a flush in one tablet", NULL, 0),
+               (int64_t)stats.tail_max);
+    metric_set(metric_gauge("tidegate_compaction_runs_max",
+                            "most runs that await a merge in one tablet", NULL, 0),
+               (int64_t)stats.runs_max);
+    metric_set(metric_gauge("tidegate_run_bytes", "size of all current runs", NULL, 0),
+               (int64_t)runs.bytes);
+    metric_set(metric_gauge("tidegate_run_garbage_parts", "run parts that await deletion", NULL, 0),
+               (int64_t)runs.garbage_parts);
+}
+
 /* Runs on the loop before each GET /metrics, so it must not block. */
 static void refresh_metrics(void *data)
 {
@@ -317,6 +376,7 @@ static void refresh_metrics(void *data)
     metric_set_count(
         metric_counter("tidegate_clock_jumps_total", "jumps of this machine's wall clock", NULL, 0),
         p->clock_watch.jumps);
+    refresh_compaction_metrics(p);
     struct scrubber_state scrub;
     scrubber_get_state(p->scrubber, &scrub);
     metric_set_count(metric_counter("tidegate_scrub_passes", "completed scrub passes", NULL, 0),
@@ -480,6 +540,7 @@ static void close_rest(struct participant *p)
     peer_clients_close(p->peers);
     if (p->coordinators != NULL)
         leader_client_close(p->coordinators);
+    compactor_close(p->compactor); /* heartbeats use it until the loop stops */
     store_close(p->store);
     loop_close(p->loop);
     live_requests_close(p->requests);

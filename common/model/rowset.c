@@ -157,18 +157,20 @@ static bool validate_meta(void *record)
     return bytes == meta->bytes && rows == meta->rows && meta->delete_rows <= rows;
 }
 
-#define META_FIELDS(F)             \
-    F(UINT(tablet_id), tablet)     \
-    F(UINT(rowset_id), rowset)     \
-    F(UINT(table_id), table)       \
-    F(UINT(txn_id), txn)           \
-    F(UINT(uint32_t), schema_id)   \
-    F(UINT(uint32_t), load_no)     \
-    F(UINT(uint64_t), rows)        \
-    F(UINT(uint64_t), delete_rows) \
-    F(UINT(uint64_t), bytes)       \
-    F(RAW(struct digest), digest)  \
-    F(COMPUTED(struct rowset_block_ref *, block_hooks), blocks)
+#define META_FIELDS(F)                                          \
+    F(UINT(tablet_id), tablet)                                  \
+    F(UINT(rowset_id), rowset)                                  \
+    F(UINT(table_id), table)                                    \
+    F(UINT(txn_id), txn)                                        \
+    F(UINT(uint32_t), schema_id)                                \
+    F(UINT(uint32_t), load_no)                                  \
+    F(UINT(uint64_t), rows)                                     \
+    F(UINT(uint64_t), delete_rows)                              \
+    F(UINT(uint64_t), bytes)                                    \
+    F(RAW(struct digest), digest)                               \
+    F(COMPUTED(struct rowset_block_ref *, block_hooks), blocks) \
+    F(ADDED(UINT(uint8_t)), key_model)                          \
+    F(ADDED(RANGE(uint32_t, 0, COLUMNS_MAX)), key_count)
 RECORD_DEFINE(rowset_meta, META_FIELDS, .version = 1, .validate = validate_meta);
 
 void rowset_meta_encode(const struct rowset_meta *meta, struct buf *out)

@@ -31,6 +31,8 @@ struct rowset_meta {
     table_id table;
     txn_id txn;
     uint32_t schema_id;
+    uint8_t key_model; /* as in the schema, which compaction does not have */
+    uint32_t key_count;
     uint32_t load_no; /* number of the load inside its transaction, from 1 */
     uint64_t rows;
     uint64_t delete_rows; /* rows with the delete sign set */

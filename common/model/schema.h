@@ -16,8 +16,12 @@ enum { SCHEMA_COMMENT_MAX = 4096 }; /* bytes of a column's comment */
 enum key_model { KEY_DUPLICATE = 1, KEY_UNIQUE = 2, KEY_AGGREGATE = 3 };
 
 /* Column ids of hidden columns, in rowsets of UNIQUE tables. */
-#define COLUMN_ID_DELETE_SIGN   0xFFFFFF01u /* TINYINT NOT NULL: 1 = this row deletes its key */
-#define COLUMN_ID_SEQUENCE      0xFFFFFF02u /* reserved: the sequence value of a row */
+#define COLUMN_ID_DELETE_SIGN 0xFFFFFF01u /* TINYINT NOT NULL: 1 = this row deletes its key */
+#define COLUMN_ID_SEQUENCE    0xFFFFFF02u /* reserved: the sequence value of a row */
+/* BIGINT columns of runs (docs/storage.md). READ_TABLET_CHANGES also returns the first. */
+#define COLUMN_ID_VERSION       0xFFFFFF03u /* the version that wrote the row */
+#define COLUMN_ID_ORDINAL       0xFFFFFF04u /* DUPLICATE: orders the rows of one version */
+#define COLUMN_ID_SUPERSEDED    0xFFFFFF05u /* history: the version that wrote the next image */
 
 #define COLUMN_NAME_DELETE_SIGN "__DORIS_DELETE_SIGN__"
 

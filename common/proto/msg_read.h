@@ -102,9 +102,6 @@ enum read_tablet_mode {
     F(BUF(READ_POSITION_MAX), position) /* from the previous reply; empty at first */
 MESSAGE_DECLARE(msg_read_tablet, MSG_READ_TABLET_FIELDS);
 
-/* The BIGINT column that READ_TABLET_CHANGES adds. */
-#define COLUMN_ID_VERSION 0xFFFFFF03u
-
 /* The payload is one block (rowset_block.h), or empty if no rows remain. Errors: TG_BEHIND (the
  * replica has not bound the required version), TG_CORRUPT, TG_NOT_FOUND. */
 #define MSG_READ_TABLET_REPLY_FIELDS(F) \

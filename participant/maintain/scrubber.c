@@ -43,11 +43,6 @@ static bool on_progress(void *data, uint64_t bytes)
     return !atomic_load(&scrubber->stop);
 }
 
-static bool is_corruption(int err)
-{
-    return err == TG_CORRUPT || err == TG_NOT_FOUND || err == TG_UNSUPPORTED;
-}
-
 static int check_rowset(struct scrubber *scrubber, tablet_id tablet,
                         const struct publish_rowset *rowset)
 {
@@ -86,11 +81,11 @@ static bool is_bound(struct scrubber *scrubber, tablet_id tablet, const struct p
 static bool is_rowset_corrupt(struct scrubber *scrubber, tablet_id tablet,
                               const struct publish_bind *bind, uint32_t rowset)
 {
-    if (!is_corruption(check_rowset(scrubber, tablet, &bind->rowsets[rowset])))
+    if (!rowset_error_is_corruption(check_rowset(scrubber, tablet, &bind->rowsets[rowset])))
         return false;
     sleep_ms(scrubber, SCRUB_RECHECK_MS);
     return !atomic_load(&scrubber->stop) && is_bound(scrubber, tablet, bind, rowset) &&
-           is_corruption(check_rowset(scrubber, tablet, &bind->rowsets[rowset]));
+           rowset_error_is_corruption(check_rowset(scrubber, tablet, &bind->rowsets[rowset]));
 }
 
 /* Waits while the corruption list is full; repairs will drain it. */
@@ -103,6 +98,37 @@ static void report(struct scrubber *scrubber, tablet_id tablet, version_t versio
     while (!corruption_list_add(scrubber->options.corruption, tablet, version) &&
            !atomic_load(&scrubber->stop))
         sleep_ms(scrubber, SCRUB_POLL_MS);
+}
+
+static bool is_part_corrupt(struct scrubber *scrubber, tablet_id tablet, rowset_id part)
+{
+    struct rowset_reader reader;
+
+    if (part == 0)
+        return false;
+    int err = rowset_reader_open_uncached(scrubber->options.store, tablet, part, &reader);
+    if (err == 0)
+        err = rowset_reader_verify_progress(&reader, on_progress, scrubber);
+    rowset_reader_close(&reader);
+    return rowset_error_is_corruption(err);
+}
+
+/* Runs are rebuilt locally, so their corruption is not reported to the coordinators. */
+static void scrub_runs(struct scrubber *scrubber, tablet_id tablet)
+{
+    struct tablet_state state;
+
+    tablet_set_state(scrubber->options.tablets, tablet, &state);
+    for (uint32_t i = 0; i < state.manifest->run_count && !atomic_load(&scrubber->stop); i++) {
+        const struct run *run = &state.manifest->runs[i];
+
+        if (is_part_corrupt(scrubber, tablet, run->newest.id) ||
+            is_part_corrupt(scrubber, tablet, run->history.id)) {
+            tablet_set_discard_runs(scrubber->options.tablets, &state);
+            break;
+        }
+    }
+    tablet_state_close(&state);
 }
 
 static void scrub_tablet(struct scrubber *scrubber, tablet_id tablet)
@@ -132,6 +158,7 @@ static void scrub_tablet(struct scrubber *scrubber, tablet_id tablet)
         corrupt = first_missing;
     if (corrupt != 0)
         report(scrubber, tablet, corrupt);
+    scrub_runs(scrubber, tablet);
 }
 
 static void scrub_all(struct scrubber *scrubber)

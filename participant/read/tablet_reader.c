@@ -13,61 +13,14 @@
 #include "common/base/log.h"
 #include "common/base/thread_pool.h"
 #include "common/model/rowset_block.h"
-#include "participant/rowset/merge_cursor.h"
-#include "participant/tablet/version_map.h"
-
-int tablet_reader_open(struct store *store, struct tablet_set *tablets,
-                       const struct msg_read_tablet *message, struct merge_cursor **cursor,
-                       struct tg_errmsg *msg)
-{
-    struct version_map share;
-    struct version_view view = {0};
-    struct merge_input *inputs = NULL;
-    bool changes = message->mode == READ_TABLET_CHANGES;
-    int err;
-
-    tablet_set_snapshot(tablets, message->tablet, &share);
-    if (changes)
-        err = version_map_between(&share, message->after, message->version,
-                                  message->required_version, &view);
-    else
-        err = version_map_at(&share, message->version, message->required_version, &view);
-    if (err != 0)
-        tg_fail(msg, err, "local replica of tablet %lu does not have version %lu", message->tablet,
-                message->required_version);
-    if (err == 0) {
-        inputs = calloc((size_t)view.count + 1, sizeof *inputs);
-        err = inputs == NULL ? TG_NOMEM : 0;
-    }
-    if (err == 0) {
-        for (uint32_t i = 0; i < view.count; i++)
-            inputs[i] = (struct merge_input){view.rowsets[i].version, view.rowsets[i].rowset};
-        bool unique = message->schema.key_model == KEY_UNIQUE;
-        struct merge_options options = {
-            .schema = &message->schema,
-            .column_count = message->column_count,
-            .columns = message->columns,
-            .merge = !changes && (unique || message->in_key_order),
-            .newest_wins = !changes && unique,
-            .include_deleted = message->include_deleted,
-            .from = slice_of(message->from.data, message->from.len),
-            .to = slice_of(message->to.data, message->to.len),
-        };
-        err =
-            merge_cursor_open(store, message->tablet, inputs, view.count, &options,
-                              slice_of(message->position.data, message->position.len), cursor, msg);
-    }
-    free(inputs);
-    version_map_close(&share);
-    return err;
-}
+#include "participant/tablet/tablet_cursor.h"
 
 /* ---- Cursor cache, oldest entry first ---- */
 
 struct cached {
     struct digest key; /* of the request expected next */
     struct msg_read_tablet message;
-    struct merge_cursor *cursor;
+    struct tablet_cursor *cursor;
     uint64_t since_ms;
 };
 
@@ -109,7 +62,7 @@ static int key_of(const struct msg_read_tablet *message, struct digest *key)
 
 static void cached_close(struct cached *cached)
 {
-    merge_cursor_close(cached->cursor);
+    tablet_cursor_close(cached->cursor);
     msg_read_tablet_close(&cached->message);
 }
 
@@ -182,14 +135,14 @@ static uint64_t cache_expire(void *data)
 
 /* ---- Reading one block ---- */
 
-static int encode_rows(struct merge_cursor *cursor, const struct msg_read_tablet *message,
+static int encode_rows(struct tablet_cursor *cursor, const struct msg_read_tablet *message,
                        uint32_t max, struct block_encoder *encoder, struct vector *vectors,
                        uint32_t *ids, uint32_t *rows, struct buf *payload, struct tg_errmsg *msg)
 {
     bool changes = message->mode == READ_TABLET_CHANGES;
     uint32_t count = message->column_count;
     const struct vector *columns[COLUMNS_MAX + 2];
-    int err = merge_cursor_next(cursor, max, vectors, changes ? &vectors[count] : NULL, rows, msg);
+    int err = tablet_cursor_next(cursor, max, vectors, changes ? &vectors[count] : NULL, rows, msg);
 
     if (err != 0 || *rows == 0)
         return err;
@@ -203,7 +156,7 @@ static int encode_rows(struct merge_cursor *cursor, const struct msg_read_tablet
     return err == 0 ? 0 : tg_fail(msg, err, "could not encode rows");
 }
 
-static int read_block(struct merge_cursor *cursor, const struct msg_read_tablet *message,
+static int read_block(struct tablet_cursor *cursor, const struct msg_read_tablet *message,
                       struct block_encoder *encoder, struct msg_read_tablet_reply *reply,
                       struct buf *payload, struct tg_errmsg *msg)
 {
@@ -218,7 +171,7 @@ static int read_block(struct merge_cursor *cursor, const struct msg_read_tablet 
     int err = vectors == NULL || ids == NULL ? TG_NOMEM : 0;
     if (err == 0) {
         for (uint32_t i = 0; i < columns; i++)
-            vector_init(&vectors[i], merge_cursor_type(cursor, i));
+            vector_init(&vectors[i], tablet_cursor_type(cursor, i));
         vector_init(&vectors[columns], (struct column_type){.kind = TYPE_BIGINT});
         err = encode_rows(cursor, message, max, encoder, vectors, ids, &rows, payload, msg);
         for (uint32_t i = 0; i <= columns; i++)
@@ -226,8 +179,8 @@ static int read_block(struct merge_cursor *cursor, const struct msg_read_tablet 
     }
     if (err == 0) {
         reply->rows = rows;
-        reply->done = rows == 0 || merge_cursor_is_done(cursor);
-        merge_cursor_position(cursor, &reply->position);
+        reply->done = rows == 0 || tablet_cursor_is_done(cursor);
+        tablet_cursor_position(cursor, &reply->position);
         err = reply->position.err;
     }
     free(vectors);
@@ -249,7 +202,7 @@ static int read_job(struct tablet_reader_pool *pool, struct job *job, struct blo
     if (err == 0 && (job->message.position.len == 0 || !cache_take(pool, &key, &cached))) {
         cached.message = job->message;
         memset(&job->message, 0, sizeof job->message);
-        err = tablet_reader_open(pool->store, pool->tablets, &cached.message, &cached.cursor, msg);
+        err = tablet_cursor_open(pool->store, pool->tablets, &cached.message, &cached.cursor, msg);
     } else if (err == 0) {
         cached.message.row_limit = job->message.row_limit;
     }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads a local replica, directly or on behalf of a peer (MSG_READ_TABLET, one block per
+/* Reads a local replica on behalf of a peer (MSG_READ_TABLET, one block per
  * request). */
 #ifndef TG_PARTICIPANT_READ_TABLET_READER_H
 #define TG_PARTICIPANT_READ_TABLET_READER_H
@@ -31,11 +31,5 @@ typedef void tablet_reader_done(void *data, int err, const char *message,
 /* Takes ownership of message. Any thread; does not block. */
 void tablet_reader_serve(struct tablet_reader_pool *pool, struct msg_read_tablet *message,
                          tablet_reader_done *done, void *data);
-
-struct merge_cursor;
-/* Opens a cursor for message, which must outlive it. For errors, see msg_read.h. */
-int tablet_reader_open(struct store *store, struct tablet_set *tablets,
-                       const struct msg_read_tablet *message, struct merge_cursor **cursor,
-                       struct tg_errmsg *msg);
 
 #endif

@@ -9,7 +9,7 @@
 #include "common/model/rowset_block.h"
 #include "common/proto/message.h"
 #include "participant/read/tablet_reader.h"
-#include "participant/rowset/merge_cursor.h"
+#include "participant/tablet/tablet_cursor.h"
 
 static bool is_unresponsive(const struct unresponsive_nodes *unresponsive, node_id node)
 {
@@ -76,7 +76,7 @@ int tablet_source_open(struct tablet_source *source, const struct table_reader_c
 
 void tablet_source_close(struct tablet_source *source)
 {
-    merge_cursor_close(source->cursor);
+    tablet_cursor_close(source->cursor);
     block_decoder_close(source->decoder);
     buf_close(&source->message.from);
     buf_close(&source->message.to);
@@ -90,20 +90,20 @@ static int next_local(struct tablet_source *source, uint32_t max, struct vector 
     int err = 0;
 
     if (source->cursor == NULL)
-        err = tablet_reader_open(source->context->store, source->context->tablets, &source->message,
+        err = tablet_cursor_open(source->context->store, source->context->tablets, &source->message,
                                  &source->cursor, msg);
     if (err == 0)
-        err = merge_cursor_next(source->cursor, max, out, versions, rows, msg);
+        err = tablet_cursor_next(source->cursor, max, out, versions, rows, msg);
     if (err == TG_CORRUPT || err == TG_NOT_FOUND)
         tablet_set_suspect(source->context->tablets, source->message.tablet);
     if (err != 0) {
-        merge_cursor_close(source->cursor); /* the next replica resumes at message.position */
+        tablet_cursor_close(source->cursor); /* the next replica resumes at message.position */
         source->cursor = NULL;
         return err;
     }
-    source->done = *rows == 0 || merge_cursor_is_done(source->cursor);
+    source->done = *rows == 0 || tablet_cursor_is_done(source->cursor);
     buf_clear(&source->message.position);
-    merge_cursor_position(source->cursor, &source->message.position);
+    tablet_cursor_position(source->cursor, &source->message.position);
     return source->message.position.err;
 }
 

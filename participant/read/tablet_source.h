@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads one tablet from the local store or a peer. Replicas are byte-identical, so a position is
- * valid on all of them and a read can fail over midway. */
+/* Reads one tablet from the local store or a peer. A position is valid on every replica, so a read can fail over midway. */
 #ifndef TG_PARTICIPANT_READ_TABLET_SOURCE_H
 #define TG_PARTICIPANT_READ_TABLET_SOURCE_H
 
 #include "participant/read/table_reader.h"
 
-struct merge_cursor;
+struct tablet_cursor;
 
 /* Nodes that failed to respond during a read. Its other tablets avoid starting with them. */
 struct unresponsive_nodes {
@@ -23,7 +22,7 @@ struct tablet_source {
     struct unresponsive_nodes *unresponsive;
     bool begun;
     uint8_t replica;               /* index in tablet->replicas being read */
-    struct merge_cursor *cursor;   /* open while the replica is this node */
+    struct tablet_cursor *cursor;  /* open while the replica is this node */
     struct block_decoder *decoder; /* created on first use */
     bool done;
 };

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A k-way merge over the runs of a tablet version.
  *
- * A min-heap orders the runs by their current key. Keys are compared by a 64-bit prefix, and by
+ * A min-heap orders the runs by their current key. Keys are compared by a prefix, and by
  * their columns only if the prefixes are equal. A run whose next block is not loaded is ordered by
  * a lower bound from the rowset metadata and loaded when it reaches the top, so only overlapping
  * runs are in memory together.
@@ -19,6 +19,11 @@
 #include "common/model/row_key.h"
 #include "participant/rowset/run_cursor.h"
 #include "participant/store/rowset_reader.h"
+#include "participant/store/run_store.h"
+
+/* row_key_prefix in the upper half. The lower half holds a leading 8-byte column's last byte, which
+ * row_key_prefix has no room for; without it, 256 consecutive BIGINT keys would tie. */
+typedef unsigned __int128 key_prefix;
 
 /* Rows of a run that are selected but not yet copied out. */
 struct merge_span {
@@ -48,11 +53,12 @@ struct merge_cursor {
     struct rowset_reader *readers;
     uint32_t run_count;
     struct run_cursor *runs;
-    uint64_t *prefixes; /* per run: key prefix of the current row, or a lower bound */
+    bool exact_prefixes;  /* equal prefixes imply equal keys */
+    key_prefix *prefixes; /* per run: key prefix of the current row, or a lower bound */
     uint32_t heap_count;
     uint32_t *heap; /* run indexes */
     bool primed;
-    struct buf at, after; /* the resume key and its immediate successor */
+    struct buf after; /* the immediate successor of the resume key */
     const struct vector **a_keys, **b_keys;
 
     /* Sequential mode only. */
@@ -61,13 +67,12 @@ struct merge_cursor {
     /* The last row returned. */
     bool has_last;
     struct buf last_key;
-    uint32_t last_run;
-    uint32_t last_block, last_row;
+    version_t last_version;
+    uint64_t last_ordinal;
     struct buf opened_at; /* the position, until a row is returned */
 };
 
-enum { POSITION_MERGED = 0, POSITION_SEQUENTIAL = 1, MERGED_FIELDS = 5, SEQUENTIAL_FIELDS = 4 };
-#define RUN_NONE UINT32_MAX
+enum { POSITION_FIELDS = 3 };
 /* Memory limit for the rowset metadata of one merge. */
 #define MERGE_META_BYTES_MAX ((uint64_t)1 << 30)
 enum { SMALL_ROWSET_BYTES = 16 * 1024, META_BYTES = 512, BLOCK_REF_BYTES = 192 };
@@ -81,6 +86,18 @@ static uint32_t add_column(struct merge_cursor *c, uint32_t id, struct column_ty
             return i;
     c->columns[c->plan.column_count] = (struct run_column){.id = id, .type = type};
     return c->plan.column_count++;
+}
+
+static bool prefixes_are_exact(const struct run_plan *plan)
+{
+    size_t bytes = 0;
+
+    for (uint32_t i = 0; i < plan->key_count; i++) {
+        if (type_is_bytes(plan->columns[i].type))
+            return false;
+        bytes += 1 + (size_t)type_width(plan->columns[i].type);
+    }
+    return bytes <= sizeof(uint64_t) + (plan->key_count == 1);
 }
 
 static int plan_columns(struct merge_cursor *c, struct tg_errmsg *msg)
@@ -115,6 +132,10 @@ static int plan_columns(struct merge_cursor *c, struct tg_errmsg *msg)
         c->columns[c->delete_sign].only_if_deletes = c->plan.column_count > before;
     }
     c->plan.columns = c->columns;
+    c->plan.version = c->options.version;
+    c->plan.has_ordinals = schema->key_model == KEY_DUPLICATE;
+    c->plan.part_failed = c->options.part_failed;
+    c->exact_prefixes = prefixes_are_exact(&c->plan);
     return 0;
 }
 
@@ -124,9 +145,21 @@ static uint32_t segment_end(const struct rowset_meta *meta, uint32_t begin)
 {
     uint32_t end = begin + 1;
 
+    if (meta->blocks[meta->block_count - 1].segment == meta->blocks[begin].segment)
+        return meta->block_count;
     while (end < meta->block_count && meta->blocks[end].segment == meta->blocks[begin].segment)
         end++;
     return end;
+}
+
+/* The index of an input among the rowsets of its version. */
+static uint32_t load_of(const struct merge_cursor *c, uint32_t input)
+{
+    uint32_t first = input;
+
+    while (first > 0 && c->inputs[first - 1].version == c->inputs[input].version)
+        first--;
+    return input - first;
 }
 
 static int open_reader(struct merge_cursor *c, uint32_t input, struct rowset_reader *reader,
@@ -134,6 +167,8 @@ static int open_reader(struct merge_cursor *c, uint32_t input, struct rowset_rea
 {
     int err = rowset_reader_open(c->store, c->tablet, c->inputs[input].rowset, reader);
 
+    if (err != 0 && is_run_part(c->inputs[input].rowset) && c->plan.part_failed != NULL)
+        *c->plan.part_failed = true;
     return err == 0 ? 0
                     : tg_fail(msg, err, "could not read tablet %lu, rowset %lu: %s", c->tablet,
                               c->inputs[input].rowset, tg_strerror(err));
@@ -154,9 +189,12 @@ static int open_readers(struct merge_cursor *c, uint32_t *runs, struct tg_errmsg
             ++*runs;
         bytes += META_BYTES + meta->block_count * (uint64_t)BLOCK_REF_BYTES +
                  (meta->bytes <= SMALL_ROWSET_BYTES ? meta->bytes : 0);
-        if (*runs > MERGE_RUNS_MAX || bytes > MERGE_META_BYTES_MAX)
-            return tg_fail(msg, TG_LIMIT, "tablet %lu has too many rowsets or segments to merge",
-                           c->tablet);
+        if (c->input_count > MERGE_RUNS_MAX || *runs > MERGE_RUNS_MAX ||
+            bytes > MERGE_META_BYTES_MAX)
+            return tg_fail(
+                msg, TG_BUSY,
+                "tablet %lu has too many rowsets or segments to merge; retry after compaction",
+                c->tablet);
     }
     return 0;
 }
@@ -180,7 +218,7 @@ static int open_runs(struct merge_cursor *c, struct tg_errmsg *msg)
             uint32_t end = segment_end(meta, begin);
 
             run_cursor_open(&c->runs[c->run_count++], &c->readers[i], &c->plan,
-                            c->inputs[i].version, begin, end);
+                            c->inputs[i].version, load_of(c, i), begin, end);
             begin = end;
         }
     }
@@ -205,7 +243,8 @@ static int open_segment(struct merge_cursor *c, uint32_t block, struct tg_errmsg
         begin = end;
         end = segment_end(meta, begin);
     }
-    run_cursor_open(&c->runs[0], &c->readers[0], &c->plan, c->inputs[c->input].version, begin, end);
+    run_cursor_open(&c->runs[0], &c->readers[0], &c->plan, c->inputs[c->input].version,
+                    load_of(c, c->input), begin, end);
     c->run_count = 1;
     return 0;
 }
@@ -219,66 +258,91 @@ static void close_segment(struct merge_cursor *c)
 
 /* ---- positions ----
  *
- * Merged: [0, key, run, block, row]. All rows below `key` were returned. Of the rows with that key,
- * those of earlier runs were, and those of `run` before (block, row). With newest_wins, `run` is
- * RUN_NONE and the key is finished.
- *
- * Sequential: [1, input, block, row]. */
+ * [key, version, ordinal]: all rows before it were returned. With newest_wins, the whole key is
+ * finished and the numbers are 0. In sequential mode the key is empty. */
 
-static int seek_merged(struct merge_cursor *c, struct cursor *in)
+struct position {
+    struct slice key;
+    version_t version;
+    uint64_t ordinal;
+    uint32_t load, block, row; /* the ordinal's fields */
+};
+
+static int parse_position(struct slice bytes, struct position *at)
 {
-    struct slice key = mp_read_bin(in, ROW_KEY_BYTES_MAX);
-    uint32_t run = (uint32_t)mp_read_uint_max(in, UINT32_MAX);
-    uint32_t block = (uint32_t)mp_read_uint_max(in, UINT32_MAX);
-    uint32_t row = (uint32_t)mp_read_uint_max(in, UINT32_MAX);
+    struct cursor in;
 
-    if (cursor_finish(in) != 0 || key.len == 0 || (run != RUN_NONE && run >= c->run_count) ||
-        slice_compare(key, c->plan.from) < 0)
-        return TG_CORRUPT;
-    /* Appending a zero byte gives the key's immediate successor. */
-    buf_append(&c->at, key.data, key.len);
-    buf_append(&c->after, key.data, key.len);
-    buf_append_u8(&c->after, 0);
-    if (c->at.err != 0 || c->after.err != 0)
-        return TG_NOMEM;
-    for (uint32_t i = 0; i < c->run_count; i++) {
-        bool done = run == RUN_NONE || i < run;
-
-        run_cursor_from(&c->runs[i], done ? slice_of(c->after.data, c->after.len)
-                                          : slice_of(c->at.data, c->at.len));
-    }
-    return run == RUN_NONE ? 0 : run_cursor_seek(&c->runs[run], block, row);
+    cursor_init(&in, bytes.data, bytes.len);
+    mp_expect_array(&in, POSITION_FIELDS);
+    at->key = mp_read_bin(&in, ROW_KEY_BYTES_MAX);
+    at->version = mp_read_uint(&in);
+    at->ordinal = mp_read_uint(&in);
+    at->load = (uint32_t)(at->ordinal >> ORDINAL_LOAD_SHIFT);
+    at->block = (uint32_t)(at->ordinal >> ORDINAL_BLOCK_SHIFT) % ROWSET_BLOCKS_MAX;
+    at->row = (uint32_t)at->ordinal % (1u << ORDINAL_BLOCK_SHIFT);
+    return cursor_finish(&in);
 }
 
-static int seek_sequential(struct merge_cursor *c, struct cursor *in, struct tg_errmsg *msg)
+bool merge_position_is_merged(struct slice position)
 {
-    uint32_t block;
-    uint32_t row;
+    struct position at;
 
-    c->input = (uint32_t)mp_read_uint_max(in, c->input_count);
-    block = (uint32_t)mp_read_uint_max(in, UINT32_MAX);
-    row = (uint32_t)mp_read_uint_max(in, UINT32_MAX);
-    if (cursor_finish(in) != 0)
+    return parse_position(position, &at) == 0 && at.key.len > 0;
+}
+
+/* Whether a segment of a load rowset precedes (< 0), contains (0) or follows the position. */
+static int compare_segment(const struct run_cursor *run, const struct position *at)
+{
+    if (run->version != at->version)
+        return run->version < at->version ? -1 : 1;
+    if (run->load != at->load)
+        return run->load < at->load ? -1 : 1;
+    return run->block_end <= at->block ? -1 : run->block_begin > at->block;
+}
+
+static int seek_merged(struct merge_cursor *c, const struct position *at)
+{
+    if (slice_compare(at->key, c->plan.from) < 0)
         return TG_CORRUPT;
-    if (c->input == c->input_count)
-        return 0;
-    int err = open_segment(c, block, msg);
-    return err != 0 ? err : run_cursor_seek(&c->runs[0], block, row);
+    /* Appending a zero byte gives the key's immediate successor. */
+    buf_append(&c->after, at->key.data, at->key.len);
+    buf_append_u8(&c->after, 0);
+    int err = c->after.err;
+    c->plan.resume_end = slice_of(c->after.data, c->after.len);
+    c->plan.resume_version = at->version;
+    c->plan.resume_ordinal = at->ordinal;
+    for (uint32_t i = 0; i < c->run_count && err == 0; i++) {
+        struct run_cursor *run = &c->runs[i];
+        int order = c->options.newest_wins ? -1 : run->is_part ? 1 : compare_segment(run, at);
+
+        run_cursor_from(run, order < 0 ? c->plan.resume_end : slice_of(c->after.data, at->key.len));
+        if (order == 0)
+            err = run_cursor_seek(run, at->block, at->row);
+    }
+    return err;
+}
+
+static int seek_sequential(struct merge_cursor *c, const struct position *at, struct tg_errmsg *msg)
+{
+    while (c->input < c->input_count && c->inputs[c->input].version < at->version)
+        c->input++;
+    c->input += at->load;
+    if (c->input >= c->input_count || c->inputs[c->input].version != at->version)
+        return TG_CORRUPT;
+    int err = open_segment(c, at->block, msg);
+    return err != 0 ? err : run_cursor_seek(&c->runs[0], at->block, at->row);
 }
 
 static int seek(struct merge_cursor *c, struct slice position, struct tg_errmsg *msg)
 {
-    bool merge = c->options.merge;
-    struct cursor in;
+    struct position at;
 
     if (position.len == 0)
         return 0;
     buf_append(&c->opened_at, position.data, position.len);
-    cursor_init(&in, position.data, position.len);
-    mp_expect_array(&in, merge ? MERGED_FIELDS : SEQUENTIAL_FIELDS);
-    if (mp_read_uint(&in) != (merge ? POSITION_MERGED : POSITION_SEQUENTIAL) || in.err != 0)
+    if (parse_position(position, &at) != 0 || (at.key.len > 0) != c->options.merge)
         return tg_fail(msg, TG_CORRUPT, "malformed resume position");
-    int err = merge ? seek_merged(c, &in) : seek_sequential(c, &in, msg);
+    int err = c->options.merge ? seek_merged(c, &at) : seek_sequential(c, &at, msg);
     if (err == TG_CORRUPT)
         tg_fail(msg, err, "the resume position does not belong to this tablet");
     return err != 0 ? err : c->opened_at.err;
@@ -286,24 +350,14 @@ static int seek(struct merge_cursor *c, struct slice position, struct tg_errmsg 
 
 void merge_cursor_position(const struct merge_cursor *c, struct buf *out)
 {
-    bool by_key = c->options.newest_wins;
-
     if (!c->has_last) {
         buf_append(out, c->opened_at.data, c->opened_at.len);
-    } else if (c->options.merge) {
-        mp_array(out, MERGED_FIELDS);
-        mp_uint(out, POSITION_MERGED);
-        mp_bin(out, c->last_key.data, c->last_key.len);
-        mp_uint(out, by_key ? RUN_NONE : c->last_run);
-        mp_uint(out, by_key ? 0 : c->last_block);
-        mp_uint(out, by_key ? 0 : c->last_row + 1);
-    } else {
-        mp_array(out, SEQUENTIAL_FIELDS);
-        mp_uint(out, POSITION_SEQUENTIAL);
-        mp_uint(out, c->last_run); /* the input */
-        mp_uint(out, c->last_block);
-        mp_uint(out, c->last_row + 1);
+        return;
     }
+    mp_array(out, POSITION_FIELDS);
+    mp_bin(out, c->last_key.data, c->last_key.len);
+    mp_uint(out, c->options.newest_wins ? 0 : c->last_version);
+    mp_uint(out, c->options.newest_wins ? 0 : c->last_ordinal + 1);
 }
 
 /* ---- opening and closing ---- */
@@ -329,7 +383,7 @@ static int allocate(struct merge_cursor *c, const struct merge_input *inputs, ui
         return TG_NOMEM;
     c->input_count = input_count;
     for (uint32_t i = 0; i < input_count; i++) {
-        TG_CHECK(i == 0 || inputs[i - 1].version <= inputs[i].version);
+        TG_CHECK(options->merge || i == 0 || inputs[i - 1].version <= inputs[i].version);
         c->inputs[i] = inputs[i];
     }
     return 0;
@@ -372,7 +426,6 @@ void merge_cursor_close(struct merge_cursor *c)
     block_decoder_close(c->decoder);
     buf_close(&c->from);
     buf_close(&c->to);
-    buf_close(&c->at);
     buf_close(&c->after);
     buf_close(&c->last_key);
     buf_close(&c->opened_at);
@@ -479,9 +532,8 @@ static int save_position(struct merge_cursor *c)
     uint32_t row = last->row + last->count - 1;
 
     c->has_last = true;
-    c->last_row = row;
-    c->last_block = run->vectors_block;
-    c->last_run = c->options.merge ? last->run : c->input;
+    c->last_version = run_cursor_version(run, row);
+    c->last_ordinal = run_cursor_ordinal(run, row);
     if (!c->options.merge)
         return 0;
     for (uint32_t i = 0; i < c->plan.key_count; i++)
@@ -491,26 +543,61 @@ static int save_position(struct merge_cursor *c)
     return c->last_key.err;
 }
 
+/* Copies the `rows` selected rows of a column. Interleaved runs yield mostly single rows. */
+static int gather_column(struct merge_cursor *c, uint32_t column, uint32_t rows, struct vector *out)
+{
+    int err = vector_reserve(out, rows, 0);
+
+    for (uint32_t i = 0; i < c->span_count && err == 0; i++) {
+        const struct merge_span *s = &c->spans[i];
+        const struct run_cursor *run = &c->runs[s->run];
+        const struct vector *from = &run->vectors[column];
+        uint32_t row = run_cursor_at(run, column, s->row);
+
+        if (s->count > 1)
+            err = vector_append_range(out, from, row, s->count);
+        else if (from->width > 0 && !vector_is_null(from, row))
+            vector_push_fixed(out, vector_fixed(from, row));
+        else
+            err = vector_append_row(out, from, row);
+    }
+    return err;
+}
+
+static int gather_hidden(struct merge_cursor *c, enum run_hidden column, uint32_t rows,
+                         struct vector *out)
+{
+    int err = vector_reserve(out, rows, 0);
+
+    for (uint32_t i = 0; i < c->span_count && err == 0; i++) {
+        const struct merge_span *s = &c->spans[i];
+        const struct run_cursor *run = &c->runs[s->run];
+
+        for (uint32_t row = s->row; row < s->row + s->count; row++) {
+            uint64_t value = column == RUN_VERSIONS ? run_cursor_version(run, row)
+                                                    : run_cursor_ordinal(run, row);
+
+            vector_push_fixed(out, &value);
+        }
+    }
+    return err;
+}
+
 static int gather(struct merge_cursor *c, struct vector *out, struct vector *versions)
 {
-    int err = c->span_count > 0 ? save_position(c) : 0;
+    uint32_t rows = 0;
 
-    for (uint32_t column = 0; column < c->options.column_count && err == 0; column++)
-        for (uint32_t i = 0; i < c->span_count && err == 0; i++) {
-            const struct merge_span *s = &c->spans[i];
-            const struct run_cursor *run = &c->runs[s->run];
-            const struct vector *from = &run->vectors[c->wanted[column]];
-            uint32_t row = run_cursor_at(run, c->wanted[column], s->row);
-
-            err = s->count == 1 ? vector_append_row(&out[column], from, row)
-                                : vector_append_range(&out[column], from, row, s->count);
-        }
-    for (uint32_t i = 0; i < c->span_count && versions != NULL && err == 0; i++) {
-        int64_t version = (int64_t)c->runs[c->spans[i].run].version;
-
-        for (uint32_t n = 0; n < c->spans[i].count && err == 0; n++)
-            err = vector_append_fixed(versions, &version);
-    }
+    if (c->span_count == 0)
+        return 0;
+    for (uint32_t i = 0; i < c->span_count; i++)
+        rows += c->spans[i].count;
+    int err = save_position(c);
+    for (uint32_t i = 0; i < c->options.column_count && err == 0; i++)
+        err = gather_column(c, c->wanted[i], rows, &out[i]);
+    if (err == 0 && versions != NULL)
+        err = gather_hidden(c, RUN_VERSIONS, rows, versions);
+    if (err == 0 && c->options.ordinals != NULL)
+        err = gather_hidden(c, RUN_ORDINALS, rows, c->options.ordinals);
     c->span_count = 0;
     return err;
 }
@@ -525,11 +612,24 @@ static const struct vector *const *keys_of(const struct merge_cursor *c, uint32_
     return keys;
 }
 
+static key_prefix prefix_at(const struct merge_cursor *c, uint32_t run, uint32_t row)
+{
+    const struct vector *first = &c->runs[run].vectors[0];
+    key_prefix prefix =
+        (key_prefix)row_key_prefix(keys_of(c, run, c->a_keys), c->plan.key_count, row) << 64;
+
+    if (first->width == sizeof(uint64_t) && !vector_is_null(first, row))
+        prefix |= *(const uint8_t *)vector_fixed(first, row);
+    return prefix;
+}
+
 /* Both runs must be loaded. */
 static int compare_keys(const struct merge_cursor *c, uint32_t a, uint32_t b)
 {
     if (c->prefixes[a] != c->prefixes[b])
         return c->prefixes[a] < c->prefixes[b] ? -1 : 1;
+    if (c->exact_prefixes)
+        return 0;
     return row_key_compare(keys_of(c, a, c->a_keys), c->runs[a].row, keys_of(c, b, c->b_keys),
                            c->runs[b].row, c->plan.key_count);
 }
@@ -546,7 +646,10 @@ static bool comes_before(const struct merge_cursor *c, uint32_t a, uint32_t b)
     if (order != 0)
         return order < 0;
     /* Newest first where only one row survives; oldest first where all do. */
-    return c->options.newest_wins ? a > b : a < b;
+    version_t a_version = run_cursor_version(&c->runs[a], c->runs[a].row);
+    version_t b_version = run_cursor_version(&c->runs[b], c->runs[b].row);
+    bool older = a_version != b_version ? a_version < b_version : a < b;
+    return older != c->options.newest_wins;
 }
 
 static void sift_down(struct merge_cursor *c, uint32_t at)
@@ -581,9 +684,8 @@ static void update_prefix(struct merge_cursor *c, uint32_t run)
 {
     struct run_cursor *r = &c->runs[run];
 
-    c->prefixes[run] = r->loaded
-                           ? row_key_prefix(keys_of(c, run, c->a_keys), c->plan.key_count, r->row)
-                           : run_cursor_bound(r);
+    c->prefixes[run] =
+        r->loaded ? prefix_at(c, run, r->row) : (key_prefix)run_cursor_bound(r) << 64;
 }
 
 static void prime(struct merge_cursor *c)
@@ -656,16 +758,15 @@ static uint32_t rows_ahead(const struct merge_cursor *c, uint32_t limit)
         limit = left;
     if (c->heap_count == 1)
         return limit;
-    uint64_t others = c->prefixes[c->heap[1]];
+    key_prefix others = c->prefixes[c->heap[1]];
     if (c->heap_count > 2 && c->prefixes[c->heap[2]] < others)
         others = c->prefixes[c->heap[2]];
     if (c->prefixes[top] >= others)
         return 0;
     /* Galloping search for the first row that is not ahead. */
-    const struct vector *const *keys = keys_of(c, top, c->a_keys);
     uint32_t ahead = 1;
     uint32_t stop = 2;
-    while (stop <= limit && row_key_prefix(keys, c->plan.key_count, r->row + stop - 1) < others) {
+    while (stop <= limit && prefix_at(c, top, r->row + stop - 1) < others) {
         ahead = stop;
         stop = stop * 2 <= limit || stop == limit ? stop * 2 : limit;
     }
@@ -674,7 +775,7 @@ static uint32_t rows_ahead(const struct merge_cursor *c, uint32_t limit)
     while (ahead + 1 < stop) {
         uint32_t middle = ahead + (stop - ahead) / 2;
 
-        if (row_key_prefix(keys, c->plan.key_count, r->row + middle - 1) < others)
+        if (prefix_at(c, top, r->row + middle - 1) < others)
             ahead = middle;
         else
             stop = middle;
@@ -712,7 +813,7 @@ static int take_newest(struct merge_cursor *c, const struct batch *batch)
      * first, so no newer run is still unloaded; an older one may need to load its next block. */
     c->heap[0] = c->heap[--c->heap_count];
     sift_down(c, 0);
-    while (c->heap_count > 0 && err == 0 && c->prefixes[c->heap[0]] == c->prefixes[winner]) {
+    while (c->heap_count > 0 && err == 0 && c->prefixes[c->heap[0]] <= c->prefixes[winner]) {
         uint32_t other = c->heap[0];
 
         if (!c->runs[other].loaded) {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads all runs of a tablet version as one stream, in one of two modes. Merged: in key order,
- * optionally keeping only the newest row of each key and applying deletes. Sequential: run after
- * run, oldest first, which is the fast path for DUPLICATE tables and the order of change feeds. A
- * cursor can be reopened at a saved position, so a read need not pin anything between responses. */
+/* Reads load rowsets and run parts as one stream, in one of two modes. Merged: by (key, version,
+ * ordinal), optionally keeping only the newest row of each key and applying deletes. Sequential,
+ * for load rowsets only: by (version, ordinal). Positions consist of those values, so a cursor can
+ * resume on any inputs that hold the same rows. */
 #ifndef TG_PARTICIPANT_ROWSET_MERGE_CURSOR_H
 #define TG_PARTICIPANT_ROWSET_MERGE_CURSOR_H
 
@@ -20,7 +20,8 @@ enum {
     MERGE_BATCH_BYTES = 8 * 1024 * 1024 /* approximate size limit of a batch */
 };
 
-/* A rowset to read. Inputs are ordered oldest first. */
+/* A load rowset, or a run part with version 0. The rowsets of a version must all be given, adjacent and
+ * in order. Sequential inputs are ordered by version. */
 struct merge_input {
     version_t version;
     rowset_id rowset;
@@ -34,13 +35,16 @@ struct merge_options {
     bool newest_wins;        /* when merging, return only the newest row of each key */
     bool include_deleted;    /* with newest_wins, also return rows with the delete sign */
     struct slice from, to;   /* encoded key range [from, to); empty: unbounded; copied */
+    version_t version;       /* parts return only the images visible at this version; 0: all */
+    struct vector *ordinals; /* if not NULL, each row's ordinal is appended as BIGINT */
+    bool *part_failed;       /* if not NULL, set when an error comes from a run part */
 };
 
 struct merge_cursor;
 
-/* `position` is empty, or the result of merge_cursor_position for the same inputs and options.
+/* `position` is empty, or the result of merge_cursor_position for the same rows and options.
  * Errors: TG_NOT_FOUND (a rowset was dropped; in sequential mode merge_cursor_next may report this
- * instead), TG_CORRUPT (bad position or data), TG_LIMIT (too many runs), TG_INVALID (unknown
+ * instead), TG_CORRUPT (bad position or data), TG_BUSY (too many inputs), TG_INVALID (unknown
  * column), TG_NOMEM, TG_IO. */
 int merge_cursor_open(struct store *store, tablet_id tablet, const struct merge_input *inputs,
                       uint32_t input_count, const struct merge_options *options,
@@ -55,6 +59,8 @@ int merge_cursor_next(struct merge_cursor *cursor, uint32_t max, struct vector *
 bool merge_cursor_is_done(const struct merge_cursor *cursor);
 /* Appends the position to resume from, as msgpack. It is empty at the start of the data. */
 void merge_cursor_position(const struct merge_cursor *cursor, struct buf *out);
+/* Whether a position comes from a merged cursor. */
+bool merge_position_is_merged(struct slice position);
 /* The type of an output column. */
 struct column_type merge_cursor_type(const struct merge_cursor *cursor, uint32_t column);
 

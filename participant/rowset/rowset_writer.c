@@ -11,6 +11,8 @@ int rowset_writer_init(struct rowset_writer *writer, const struct schema *schema
 {
     *writer = (struct rowset_writer){.schema = schema};
     rowset_meta_init(&writer->meta);
+    writer->meta.key_model = schema->key_model;
+    writer->meta.key_count = schema->key_count;
     writer->digest = digest_stream_open();
     return writer->digest != NULL ? 0 : TG_NOMEM;
 }
@@ -47,7 +49,7 @@ static uint32_t block_rows(const struct vector *const *columns, uint32_t column_
 }
 
 static uint64_t count_deletes(const struct rowset_writer *writer,
-                              const struct vector *const *columns, uint32_t rows)
+                              const struct vector *const *columns, uint32_t begin, uint32_t rows)
 {
     uint64_t deletes = 0;
 
@@ -55,7 +57,7 @@ static uint64_t count_deletes(const struct rowset_writer *writer,
         return 0;
     const struct vector *sign = columns[writer->schema->column_count];
     for (uint32_t i = 0; i < rows; i++)
-        deletes += sign->fixed[i] != 0;
+        deletes += sign->fixed[(size_t)begin + i] != 0;
     return deletes;
 }
 
@@ -66,14 +68,14 @@ static bool is_full(const struct rowset_meta *meta)
            ROWSET_WRITER_META_BYTES_MAX;
 }
 
-static int write_block(struct rowset_writer *w, struct block_encoder *encoder,
-                       const struct vector *const *columns, const uint32_t *ids, uint32_t begin,
-                       uint32_t rows, struct buf *out)
+int rowset_writer_block(struct rowset_writer *w, struct block_encoder *encoder,
+                        const struct vector *const *columns, const uint32_t *ids,
+                        uint32_t column_count, uint32_t begin, uint32_t rows, struct buf *out)
 {
     size_t before = out->len;
-    int err = is_full(&w->meta) ? TG_LIMIT
-                                : block_encode(encoder, columns, ids,
-                                               schema_stored_count(w->schema), begin, rows, out);
+    int err = is_full(&w->meta)
+                  ? TG_LIMIT
+                  : block_encode(encoder, columns, ids, column_count, begin, rows, out);
 
     if (err != 0)
         return err;
@@ -90,6 +92,7 @@ static int write_block(struct rowset_writer *w, struct block_encoder *encoder,
     if (err != 0)
         return err;
     w->meta.rows += rows;
+    w->meta.delete_rows += count_deletes(w, columns, begin, rows);
     w->meta.bytes += len;
     digest_stream_add(w->digest, out->data + before, len);
     return 0;
@@ -112,13 +115,12 @@ int rowset_writer_segment(struct rowset_writer *writer, struct block_encoder *en
         ids[i] = schema_stored_id(w->schema, i);
     for (uint32_t begin = 0; begin < rows && err == 0;) {
         uint32_t count = block_rows(columns, column_count, begin, rows);
-        err = write_block(w, encoder, columns, ids, begin, count, out);
+        err = rowset_writer_block(w, encoder, columns, ids, column_count, begin, count, out);
         begin += count;
     }
     free(ids);
     if (err != 0)
         return err;
-    w->meta.delete_rows += count_deletes(w, columns, rows);
     w->segments++;
     return 0;
 }

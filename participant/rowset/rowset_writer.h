@@ -35,6 +35,12 @@ void rowset_writer_close(struct rowset_writer *writer);
 int rowset_writer_segment(struct rowset_writer *writer, struct block_encoder *encoder,
                           const struct vector *const *columns, uint32_t rows, struct buf *out);
 
+/* Appends rows [begin, begin + rows) to the current segment as one block. `columns` are the stored
+ * columns and any hidden ones after them. Errors as above. */
+int rowset_writer_block(struct rowset_writer *writer, struct block_encoder *encoder,
+                        const struct vector *const *columns, const uint32_t *ids,
+                        uint32_t column_count, uint32_t begin, uint32_t rows, struct buf *out);
+
 /* Sets writer->meta.digest. No segment may follow. */
 void rowset_writer_finish(struct rowset_writer *writer);
 

@@ -11,10 +11,11 @@
 
 #include "common/base/check.h"
 #include "common/model/row_key.h"
+#include "participant/store/run_store.h"
 
 void run_cursor_open(struct run_cursor *run, struct rowset_reader *reader,
-                     const struct run_plan *plan, version_t version, uint32_t block_begin,
-                     uint32_t block_end)
+                     const struct run_plan *plan, version_t version, uint32_t load,
+                     uint32_t block_begin, uint32_t block_end)
 {
     TG_CHECK(block_begin <= block_end && block_end <= reader->meta->block_count);
     *run = (struct run_cursor){
@@ -22,6 +23,8 @@ void run_cursor_open(struct run_cursor *run, struct rowset_reader *reader,
         .plan = plan,
         .from = plan->from,
         .version = version,
+        .load = load,
+        .is_part = is_run_part(reader->meta->rowset),
         .block_begin = block_begin,
         .block_end = block_end,
         .block = block_begin,
@@ -29,10 +32,15 @@ void run_cursor_open(struct run_cursor *run, struct rowset_reader *reader,
     };
 }
 
+static uint32_t vector_count(const struct run_cursor *run)
+{
+    return run->plan->column_count + (run->is_part ? RUN_HIDDEN_COUNT : 0);
+}
+
 void run_cursor_close(struct run_cursor *run)
 {
     if (run->vectors != NULL)
-        for (uint32_t i = 0; i < run->plan->column_count; i++)
+        for (uint32_t i = 0; i < vector_count(run); i++)
             vector_close(&run->vectors[i]);
     free(run->vectors);
     run->vectors = NULL;
@@ -214,6 +222,8 @@ static int wrap_error(const struct run_cursor *run, int err, struct tg_errmsg *m
 {
     const struct rowset_meta *meta = run->reader->meta;
 
+    if (err != 0 && run->is_part && run->plan->part_failed != NULL)
+        *run->plan->part_failed = true;
     return err == 0 ? 0
                     : tg_wrap(msg, err, "tablet %lu, rowset %lu, block %u", meta->tablet,
                               meta->rowset, run->block);
@@ -223,13 +233,107 @@ static int make_vectors(struct run_cursor *run)
 {
     if (run->vectors != NULL)
         return 0;
-    run->vectors = calloc(run->plan->column_count + 1, sizeof *run->vectors);
+    run->vectors = calloc(vector_count(run) + 1, sizeof *run->vectors);
     if (run->vectors == NULL)
         return TG_NOMEM;
     for (uint32_t i = 0; i < run->plan->column_count; i++)
         vector_init(&run->vectors[i], run->plan->columns[i].type);
+    run->hidden = run->vectors + run->plan->column_count;
+    for (uint32_t i = run->plan->column_count; i < vector_count(run); i++)
+        vector_init(&run->vectors[i], (struct column_type){.kind = TYPE_BIGINT});
     return 0;
 }
+
+/* ---- versions within a part ---- */
+
+static int decode_hidden(struct run_cursor *run, struct block_decoder *decoder,
+                         struct tg_errmsg *msg)
+{
+    static const uint32_t ids[] = {COLUMN_ID_VERSION, COLUMN_ID_ORDINAL, COLUMN_ID_SUPERSEDED};
+    int err = 0;
+
+    for (int i = 0; i < RUN_HIDDEN_COUNT && err == 0; i++) {
+        int column = block_find(&run->bytes, ids[i]);
+
+        vector_clear(&run->hidden[i]);
+        if (column >= 0)
+            err = block_decode_column(decoder, &run->bytes, (uint32_t)column, &run->hidden[i], msg);
+        else if (i == RUN_VERSIONS || (i == RUN_ORDINALS && run->plan->has_ordinals))
+            err = tg_fail(msg, TG_CORRUPT, "block has no column %#x", ids[i]);
+    }
+    return err;
+}
+
+static int skip_returned(struct run_cursor *run)
+{
+    const struct run_plan *plan = run->plan;
+    struct buf key = BUF_INIT;
+    uint32_t end = lower_bound(run, run->row, run->rows, plan->resume_end, &key);
+    int err = key.err;
+
+    buf_close(&key);
+    for (; run->row < end; run->row++) {
+        version_t version = run_cursor_version(run, run->row);
+
+        if (version > plan->resume_version ||
+            (version == plan->resume_version &&
+             run_cursor_ordinal(run, run->row) >= plan->resume_ordinal))
+            break;
+    }
+    return err;
+}
+
+/* Reduces the vectors of the filled block to rows[0..count). `rows` has room for twice as many. */
+static int keep_rows(struct run_cursor *run, uint32_t *rows, uint32_t count)
+{
+    uint32_t *filled_rows = rows + count;
+    int err = 0;
+
+    for (uint32_t i = 0; i < count; i++)
+        filled_rows[i] = rows[i] - run->filled_from;
+    for (uint32_t i = 0; i < vector_count(run) && err == 0; i++) {
+        bool whole = i >= run->plan->column_count || run_cursor_loads_first(run->plan, i);
+        struct vector all = run->vectors[i];
+
+        vector_init(&run->vectors[i], all.type);
+        if (all.rows > 0)
+            err = vector_gather(&run->vectors[i], &all, whole ? rows : filled_rows, count);
+        vector_close(&all);
+    }
+    run->row = run->filled_from = 0;
+    run->rows = count;
+    return err;
+}
+
+/* Removes the images that plan->version does not see. A UNIQUE key is left with at most one. */
+static int keep_visible(struct run_cursor *run, struct block_decoder *decoder,
+                        struct tg_errmsg *msg)
+{
+    version_t version = run->plan->version;
+    bool history = run->hidden[RUN_SUPERSEDED].rows > 0;
+    uint32_t *rows = malloc(2 * (size_t)(run->rows - run->row) * sizeof *rows);
+    uint32_t count = 0;
+    int err = 0;
+
+    if (rows == NULL)
+        return TG_NOMEM;
+    for (uint32_t row = run->row; row < run->rows; row++) {
+        rows[count] = row;
+        count += run_cursor_hidden(run, RUN_VERSIONS, row) <= version &&
+                 (!history || version < run_cursor_hidden(run, RUN_SUPERSEDED, row));
+    }
+    run->row = count > 0 ? rows[0] : run->rows;
+    run->rows = count > 0 ? rows[count - 1] + 1 : run->rows;
+    if (count < run->rows - run->row) {
+        err = run_cursor_fill(run, decoder, msg);
+        if (err == 0)
+            err = keep_rows(run, rows, count);
+    }
+    free(rows);
+    return err;
+}
+
+/* ---- loading ---- */
 
 int run_cursor_load(struct run_cursor *run, struct block_decoder *decoder, struct tg_errmsg *msg)
 {
@@ -253,8 +357,14 @@ int run_cursor_load(struct run_cursor *run, struct block_decoder *decoder, struc
         err = decode(run, true, 0, run->bytes.rows, decoder, msg);
     if (err == 0)
         err = clip_to_range(run, run->bytes.rows);
+    if (err == 0 && run->is_part && run->row < run->rows)
+        err = decode_hidden(run, decoder, msg);
+    if (err == 0 && run->is_part && run->plan->resume_end.len > 0)
+        err = skip_returned(run);
     run->loaded = err == 0;
     run->vectors_block = run->block;
+    if (err == 0 && run->is_part && run->plan->version != 0 && run->row < run->rows)
+        return keep_visible(run, decoder, msg);
     return wrap_error(run, err, msg);
 }
 

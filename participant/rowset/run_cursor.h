@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Iterates over a run, which is one sorted segment of a rowset. Blocks are loaded lazily: key
+/* Iterates over sorted rows: one segment of a load rowset, or one part of a run. Blocks are loaded lazily: key
  * columns first, other requested columns only when rows are taken. */
 #ifndef TG_PARTICIPANT_ROWSET_RUN_CURSOR_H
 #define TG_PARTICIPANT_ROWSET_RUN_CURSOR_H
@@ -21,6 +21,10 @@ struct run_column {
     bool only_if_deletes; /* the delete sign: loaded with the keys if the rowset has deletes */
 };
 
+/* An ordinal orders the rows of one version: │ load │ block 20 bits │ row 17 bits │, where load counts
+ * the version's rowsets. Load rowsets are identical on all replicas, so ordinals are too. */
+enum { ORDINAL_BLOCK_SHIFT = 17, ORDINAL_LOAD_SHIFT = 37 };
+
 /* Shared by all runs of a read. The first key_count columns are the table's key. */
 struct run_plan {
     uint32_t key_count;
@@ -28,13 +32,24 @@ struct run_plan {
     const struct run_column *columns;
     struct slice from; /* encoded key, inclusive; empty = from the start */
     struct slice to;   /* encoded key, exclusive; empty = to the end */
+    version_t version; /* parts return only the images visible at this version; 0: all */
+    bool has_ordinals; /* parts have an ordinal column */
+    /* When resuming, parts skip the rows below this key that precede (version, ordinal). */
+    struct slice resume_end;
+    version_t resume_version;
+    uint64_t resume_ordinal;
+    bool *part_failed; /* if not NULL, set when reading a part fails */
 };
+
+enum run_hidden { RUN_VERSIONS, RUN_ORDINALS, RUN_SUPERSEDED, RUN_HIDDEN_COUNT };
 
 struct run_cursor {
     struct rowset_reader *reader; /* shared by the runs of a rowset, on one thread */
     const struct run_plan *plan;
     struct slice from;               /* plan->from, or a larger key when resuming */
     version_t version;               /* the version that bound the rowset */
+    uint32_t load;                   /* index of the rowset in that version */
+    bool is_part;                    /* `hidden` replaces `version` and `load` */
     uint32_t block_begin, block_end; /* the segment's range of blocks */
     uint32_t block;                  /* current or next to load; block_end at the end */
     uint32_t row;                    /* next row in the block */
@@ -48,6 +63,7 @@ struct run_cursor {
     uint32_t vectors_block; /* the block in `vectors`, even after moving past it */
     struct block bytes;     /* that block; points into scratch or the store's cache */
     struct buf scratch;
+    struct vector *hidden; /* of a part: indexed by enum run_hidden; follows `vectors` */
 };
 
 /* Whether run_cursor_load decodes this column. run_cursor_fill decodes the others. */
@@ -61,10 +77,29 @@ static inline uint32_t run_cursor_at(const struct run_cursor *run, uint32_t colu
     return run_cursor_loads_first(run->plan, column) ? row : row - run->filled_from;
 }
 
+static inline uint64_t run_cursor_hidden(const struct run_cursor *run, enum run_hidden column,
+                                         uint32_t row)
+{
+    uint64_t value;
+    memcpy(&value, run->hidden[column].fixed + row * sizeof value, sizeof value);
+    return value;
+}
+static inline version_t run_cursor_version(const struct run_cursor *run, uint32_t row)
+{
+    return run->is_part ? run_cursor_hidden(run, RUN_VERSIONS, row) : run->version;
+}
+static inline uint64_t run_cursor_ordinal(const struct run_cursor *run, uint32_t row)
+{
+    if (run->is_part)
+        return run->plan->has_ordinals ? run_cursor_hidden(run, RUN_ORDINALS, row) : 0;
+    return (uint64_t)run->load << ORDINAL_LOAD_SHIFT |
+           (uint64_t)run->vectors_block << ORDINAL_BLOCK_SHIFT | row;
+}
+
 /* Does no I/O. `reader` and `plan` must outlive the cursor. */
 void run_cursor_open(struct run_cursor *run, struct rowset_reader *reader,
-                     const struct run_plan *plan, version_t version, uint32_t block_begin,
-                     uint32_t block_end);
+                     const struct run_plan *plan, version_t version, uint32_t load,
+                     uint32_t block_begin, uint32_t block_end);
 void run_cursor_close(struct run_cursor *run);
 /* Overrides the plan's start key (inclusive). Call before the first move. */
 void run_cursor_from(struct run_cursor *run, struct slice from);

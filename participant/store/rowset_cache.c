@@ -103,8 +103,9 @@ struct rowset_cached *rowset_cache_find(struct rowset_cache *cache, tablet_id ta
 
 void rowset_cache_put(struct rowset_cache *cache, struct rowset_cached *cached)
 {
-    size_t refs = cached->meta.block_count * sizeof *cached->meta.blocks;
-    size_t bytes = sizeof *cached + refs + cached->meta.key_bytes.len + cached->content.len;
+    size_t refs = cached->meta.block_capacity * sizeof *cached->meta.blocks;
+    size_t bytes =
+        sizeof *cached + refs + cached->meta.key_bytes.capacity + cached->content.capacity;
     if (bytes > cache->bytes_max / CACHE_LARGE_SHARE)
         return;
     pthread_mutex_lock(&cache->lock);

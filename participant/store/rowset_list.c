@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "participant/store/run_store.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
 
@@ -62,7 +63,7 @@ static int collect_extents(struct store *store, enum block_class class, struct f
 
         while (found && err == 0) {
             err = store_key_parse(cursor.key, 3, numbers);
-            if (err == 0)
+            if (err == 0 && !is_run_part(numbers[1]))
                 err = add(facts, &(struct fact){.tablet = numbers[0],
                                                 .rowset = numbers[1],
                                                 .known = KNOWN_EXTENTS});

@@ -6,6 +6,7 @@
 
 #include "common/base/log.h"
 #include "participant/store/rowset_cache.h"
+#include "participant/store/run_store.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
 
@@ -43,7 +44,8 @@ static int load(struct store *store, tablet_id tablet, rowset_id rowset,
     if (err != 0)
         return err;
     store_key_rowset(&key, tablet, rowset);
-    if (lmdb_txn_get(&txn, store->db_rowset, store_key_slice(&key), &bytes))
+    MDB_dbi database = is_run_part(rowset) ? store->db_run : store->db_rowset;
+    if (lmdb_txn_get(&txn, database, store_key_slice(&key), &bytes))
         err = fill_cached(store_key_slice(&key), bytes, tablet, rowset, cached);
     else
         err = txn.err != 0 ? txn.err : TG_NOT_FOUND;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads sealed rowsets, bound or not. Page faults block the calling thread, so do not use this on
+/* Reads sealed rowsets, bound or not, and run parts. Page faults block the calling thread, so do not use this on
  * an event loop. */
 #ifndef TG_PARTICIPANT_STORE_ROWSET_READER_H
 #define TG_PARTICIPANT_STORE_ROWSET_READER_H
@@ -16,6 +16,12 @@ struct rowset_reader {
     const struct rowset_meta *meta; /* valid while the reader is open */
     struct rowset_cached *cached;
 };
+
+/* Whether an error from reading data that should exist means that it is corrupt. */
+static inline bool rowset_error_is_corruption(int err)
+{
+    return err == TG_CORRUPT || err == TG_NOT_FOUND || err == TG_UNSUPPORTED;
+}
 
 /* Errors: TG_NOT_FOUND (no such sealed rowset), TG_CORRUPT, TG_UNSUPPORTED, TG_NOMEM, TG_IO.
  * Closing after a failure is optional. */

@@ -27,6 +27,8 @@ struct store {
     MDB_dbi db_staged;
     MDB_dbi db_rowset;
     MDB_dbi db_version;
+    MDB_dbi db_run;
+    MDB_dbi db_manifest;
     MDB_dbi db_block[BLOCK_CLASSES];
     struct store_writer *meta_writer;
     struct store_writer *block_writer[BLOCK_CLASSES];

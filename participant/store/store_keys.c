@@ -279,6 +279,21 @@ void version_value_rowset(const struct version_value *value, uint32_t index,
     memcpy(rowset->digest.bytes, at + NUMBER_BYTES, sizeof rowset->digest.bytes);
 }
 
+void record_value_encode(struct slice key, struct slice record, struct buf *out)
+{
+    size_t begin = begin_value(out);
+    buf_append(out, record.data, record.len);
+    end_value(key, begin, out);
+}
+
+int record_value_decode(struct slice key, struct slice bytes, struct slice *record)
+{
+    struct cursor cursor;
+    open_value(&cursor, key, bytes, SIZE_MAX);
+    *record = cursor_bytes(&cursor, cursor_left(&cursor));
+    return cursor_finish(&cursor);
+}
+
 static void append_uuid(const char *uuid, struct buf *out)
 {
     size_t len = strnlen(uuid, UUID_BYTES);

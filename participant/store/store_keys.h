@@ -11,6 +11,8 @@
  *     staged   │ txn 8 │ rowset 8 │ tablet 8 │   → struct staged_value; deleted when bound
  *     rowset   │ tablet 8 │ rowset 8 │           → struct rowset_value; sealed rowsets only
  *     version  │ tablet 8 │ version 8 │          → struct version_value
+ *     run      │ tablet 8 │ part 8 │             → struct rowset_value; empty while unfinished
+ *     manifest │ tablet 8 │                      → a record (tablet/manifest.h)
  *   environments blocks-64k and blocks-256k
  *     block    │ tablet 8 │ rowset 8 │ offset 8 │→ content starting at that offset
  *
@@ -29,7 +31,7 @@
 #include "participant/store/store.h"
 
 enum {
-    STORE_FORMAT = 2, /* stored under meta "format" */
+    STORE_FORMAT = 3, /* stored under meta "format" */
     STORE_KEY_MAX = 24,
     EXTENT_64K_BYTES = 65520,   /* 16 pages minus LMDB's 16-byte header */
     EXTENT_256K_BYTES = 262128, /* 64 pages minus the header */
@@ -54,9 +56,9 @@ void store_key_block(struct store_key *key, tablet_id tablet, rowset_id rowset, 
 /* Splits a key into `count` numbers. Returns TG_CORRUPT if its length does not match. */
 int store_key_parse(struct slice key, uint32_t count, uint64_t *numbers);
 
-enum tablet_state { TABLET_LIVE = 1, TABLET_DROPPING = 2 };
+enum tablet_status { TABLET_LIVE = 1, TABLET_DROPPING = 2 };
 struct tablet_value {
-    uint8_t state; /* enum tablet_state */
+    uint8_t state; /* enum tablet_status */
     table_id table;
     uint64_t partition;
     uint32_t schema;
@@ -110,6 +112,10 @@ void version_value_encode(struct slice key, const struct version_value *value,
 int version_value_decode(struct slice key, struct slice bytes, struct version_value *value);
 void version_value_rowset(const struct version_value *value, uint32_t index,
                           struct publish_rowset *rowset);
+
+/* Wraps an encoded record. The decoded slice points into `bytes`. */
+void record_value_encode(struct slice key, struct slice record, struct buf *out);
+int record_value_decode(struct slice key, struct slice bytes, struct slice *record);
 
 void identity_value_encode(struct slice key, const struct store_identity *value, struct buf *out);
 int identity_value_decode(struct slice key, struct slice bytes, struct store_identity *value);

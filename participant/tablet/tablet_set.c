@@ -7,24 +7,34 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/failpoint.h"
 #include "common/base/log.h"
 #include "participant/store/version_store.h"
 
-enum { TABLETS_MIN = 16 };
+enum { TABLETS_MIN = 16, GARBAGE_BATCH = 64 };
 
 struct tablet {
     tablet_id id;
     bool suspect;
+    bool changed; /* listed in set->changed */
     version_t visible;
     struct version_map map;
+    struct manifest *manifest;
+    uint64_t generation;
 };
 
 struct tablet_set {
-    pthread_rwlock_t lock;
-    struct tablet *tablets; /* ascending by id */
+    struct store *store;
+    struct part_registry parts;
+    pthread_mutex_t commit_lock; /* serializes writes of manifests; taken before `lock` */
+    pthread_rwlock_t lock;       /* protects everything below */
+    struct tablet *tablets;      /* ascending by id */
     uint32_t count;
     uint32_t capacity;
-    uint32_t suspects; /* number of suspect tablets */
+    uint32_t suspects;   /* number of suspect tablets */
+    uint64_t generation; /* the last one assigned */
+    struct buf changed;  /* tablet ids */
+    struct run_stats stats;
 };
 
 /* Index of the first tablet at or above id. */
@@ -61,10 +71,44 @@ static struct tablet *insert(struct tablet_set *set, tablet_id id)
     uint32_t at = lower_bound(set, id);
     TG_CHECK(at == set->count || set->tablets[at].id > id);
     memmove(&set->tablets[at + 1], &set->tablets[at], (set->count - at) * sizeof *set->tablets);
-    set->tablets[at] = (struct tablet){.id = id};
+    set->tablets[at] =
+        (struct tablet){.id = id, .manifest = manifest_empty(), .generation = ++set->generation};
     version_map_init(&set->tablets[at].map);
     set->count++;
     return &set->tablets[at];
+}
+
+/* If memory runs out, the tablet is listed at its next change. */
+static void mark_changed(struct tablet_set *set, struct tablet *tablet)
+{
+    if (tablet->changed)
+        return;
+    buf_append(&set->changed, &tablet->id, sizeof tablet->id);
+    tablet->changed = set->changed.err == 0;
+}
+
+static void set_manifest(struct tablet_set *set, struct tablet *tablet, struct manifest *manifest)
+{
+    set->stats.bytes += manifest_bytes(manifest) - manifest_bytes(tablet->manifest);
+    manifest_release(tablet->manifest);
+    tablet->manifest = manifest_acquire(manifest);
+}
+
+/* Garbage collection deletes a tablet's obsolete manifest before any of its parts. An unwritten part
+ * triggers that even if there are no others. Should this fail, the next start deletes it. */
+static void schedule_manifest_deletion(struct tablet_set *set, tablet_id tablet)
+{
+    part_pin_release(tablet_set_new_part(set, tablet));
+}
+
+static void discard_runs(struct tablet_set *set, struct tablet *tablet)
+{
+    tablet->generation = ++set->generation;
+    if (tablet->manifest == manifest_empty())
+        return;
+    set_manifest(set, tablet, manifest_empty());
+    schedule_manifest_deletion(set, tablet->id);
+    mark_changed(set, tablet);
 }
 
 int tablet_set_append(struct tablet_set *set, const struct publish_bind *bind)
@@ -74,6 +118,8 @@ int tablet_set_append(struct tablet_set *set, const struct publish_bind *bind)
     if (tablet == NULL)
         tablet = insert(set, bind->tablet);
     int err = tablet == NULL ? TG_NOMEM : version_map_append(&tablet->map, bind);
+    if (err == 0 && bind->version <= tablet->visible)
+        mark_changed(set, tablet);
     pthread_rwlock_unlock(&set->lock);
     return err;
 }
@@ -108,13 +154,101 @@ static int load_version(void *data, const struct version_record *record)
     return tablet_set_append(set, &bind);
 }
 
+/* The parts on disk at startup, in ascending order. */
+struct stored_parts {
+    size_t count;
+    struct part_pin **pins;
+};
+
+static int compare_part(const void *key, const void *item)
+{
+    const struct run_key *a = key;
+    const struct run_key *b = &(*(struct part_pin *const *)item)->key;
+    if (a->tablet != b->tablet)
+        return a->tablet < b->tablet ? -1 : 1;
+    return a->part < b->part ? -1 : a->part > b->part;
+}
+
+/* Returns false if the part is missing. */
+static bool pin_part(const struct stored_parts *stored, tablet_id tablet, struct run_part *part)
+{
+    struct part_pin **pin = bsearch(&(struct run_key){tablet, part->id}, stored->pins,
+                                    stored->count, sizeof *pin, compare_part);
+    if (pin == NULL)
+        return part->id == 0;
+    part->pin = *pin;
+    atomic_fetch_add(&part->pin->refs, 1);
+    return true;
+}
+
+/* Comparing the chain makes every removal or replacement of versions crash-safe: runs that were
+ * derived from other versions than the bound ones are never used. */
+static int load_manifest(struct tablet_set *set, const struct stored_parts *stored, tablet_id id,
+                         struct slice record)
+{
+    struct tablet *tablet = find(set, id);
+    struct manifest *manifest = NULL;
+    struct digest chain;
+    int err = manifest_decode(record, &manifest);
+    if (err == TG_NOMEM)
+        return err;
+    bool usable = err == 0 && tablet != NULL &&
+                  version_map_chain(&tablet->map, manifest->flushed, &chain) == 0 &&
+                  digest_equal(&chain, &manifest->chain);
+    for (uint32_t i = 0; usable && i < manifest->run_count; i++)
+        usable = pin_part(stored, id, &manifest->runs[i].newest) &&
+                 pin_part(stored, id, &manifest->runs[i].history);
+    if (usable)
+        set_manifest(set, tablet, manifest);
+    manifest_release(manifest);
+    if (usable)
+        return 0;
+    log_warn("tablet", "manifest_discarded tablet=%lu reason=%s", id,
+             err != 0 ? "corrupt" : "obsolete");
+    set->stats.discards += err != 0;
+    return run_store_set_manifest(set->store, id, slice_of(NULL, 0));
+}
+
+static int load_runs(struct tablet_set *set)
+{
+    struct buf bytes = BUF_INIT;
+    int err = run_store_list(set->store, &bytes);
+    const struct run_key *keys = (const void *)bytes.data;
+    size_t count = bytes.len / sizeof *keys;
+    struct stored_parts stored = {.pins = calloc(count + 1, sizeof *stored.pins)};
+    if (stored.pins == NULL)
+        err = TG_NOMEM;
+    for (size_t i = 0; i < count && err == 0; i++) {
+        stored.pins[stored.count++] = part_pin_new(&set->parts, keys[i]);
+        err = stored.pins[i] == NULL ? TG_NOMEM : 0;
+        /* An id near the end of the range is corrupt, and continuing from it would overflow. */
+        if (keys[i].part >= atomic_load(&set->parts.next_id) &&
+            keys[i].part < RUN_PART_ID_MIN + RUN_PART_ID_MIN / 2)
+            atomic_store(&set->parts.next_id, keys[i].part + 1);
+    }
+    tablet_id tablet = 0;
+    while (err == 0 && (err = run_store_next_manifest(set->store, &tablet, &bytes)) == 0)
+        err = load_manifest(set, &stored, tablet, slice_of(bytes.data, bytes.len));
+    /* Parts that no manifest has pinned become garbage. */
+    for (size_t i = 0; i < stored.count; i++)
+        part_pin_release(stored.pins[i]);
+    free(stored.pins);
+    buf_close(&bytes);
+    return err == TG_NOT_FOUND ? 0 : err;
+}
+
 int tablet_set_open(struct store *store, struct tablet_set **set)
 {
     struct tablet_set *self = calloc(1, sizeof *self);
     if (self == NULL)
         return TG_NOMEM;
     pthread_rwlock_init(&self->lock, NULL);
+    pthread_mutex_init(&self->commit_lock, NULL);
+    self->store = store;
+    atomic_init(&self->parts.next_id, RUN_PART_ID_MIN);
     int err = store == NULL ? 0 : version_store_each(store, load_version, self);
+    if (err == 0 && store != NULL)
+        err = load_runs(self);
     if (err != 0) {
         tablet_set_close(self);
         return err;
@@ -129,8 +263,16 @@ void tablet_set_close(struct tablet_set *set)
 {
     if (set == NULL)
         return;
-    for (uint32_t i = 0; i < set->count; i++)
+    for (uint32_t i = 0; i < set->count; i++) {
         version_map_close(&set->tablets[i].map);
+        manifest_release(set->tablets[i].manifest);
+    }
+    for (struct part_pin *pin = atomic_load(&set->parts.garbage), *next; pin != NULL; pin = next) {
+        next = pin->next;
+        free(pin);
+    }
+    buf_close(&set->changed);
+    pthread_mutex_destroy(&set->commit_lock);
     free(set->tablets);
     pthread_rwlock_destroy(&set->lock);
     free(set);
@@ -175,6 +317,9 @@ int tablet_set_truncate(struct tablet_set *set, tablet_id tablet, version_t keep
         if (err == 0) {
             version_map_close(&found->map);
             found->map = copy;
+            /* Even runs below `keep` go, so that a concurrent flush cannot leave a manifest on disk that
+             * differs from the one in memory. */
+            discard_runs(set, found);
         }
     }
     pthread_rwlock_unlock(&set->lock);
@@ -187,6 +332,7 @@ void tablet_set_remove(struct tablet_set *set, tablet_id tablet)
     struct tablet *found = find(set, tablet);
     if (found != NULL) {
         set->suspects -= found->suspect;
+        discard_runs(set, found);
         version_map_close(&found->map);
         size_t following = set->count - (size_t)(found - set->tablets) - 1;
         memmove(found, found + 1, following * sizeof *found);
@@ -219,8 +365,11 @@ void tablet_set_note_visible(struct tablet_set *set, tablet_id tablet, version_t
 {
     pthread_rwlock_wrlock(&set->lock);
     struct tablet *found = find(set, tablet);
-    if (found != NULL && version > found->visible)
+    if (found != NULL && version > found->visible) {
+        if (found->visible < version_map_last(&found->map))
+            mark_changed(set, found);
         found->visible = version;
+    }
     pthread_rwlock_unlock(&set->lock);
 }
 
@@ -256,4 +405,162 @@ tablet_id tablet_set_take_suspect(struct tablet_set *set)
     TG_CHECK(set->suspects <= set->count);
     pthread_rwlock_unlock(&set->lock);
     return tablet;
+}
+
+/* ---- runs ---- */
+
+void tablet_set_state(struct tablet_set *set, tablet_id tablet, struct tablet_state *state)
+{
+    *state = (struct tablet_state){.tablet = tablet, .manifest = manifest_empty()};
+    pthread_rwlock_rdlock(&set->lock);
+    const struct tablet *found = find(set, tablet);
+    if (found != NULL) {
+        version_map_snapshot(&found->map, &state->map);
+        state->manifest = manifest_acquire(found->manifest);
+        state->visible = found->visible;
+        state->generation = found->generation;
+    }
+    pthread_rwlock_unlock(&set->lock);
+}
+
+void tablet_state_close(struct tablet_state *state)
+{
+    version_map_close(&state->map);
+    manifest_release(state->manifest);
+    state->manifest = manifest_empty();
+}
+
+void tablet_set_take_changed(struct tablet_set *set, struct buf *tablets)
+{
+    pthread_rwlock_wrlock(&set->lock);
+    *tablets = set->changed;
+    buf_init(&set->changed);
+    const tablet_id *ids = (const void *)tablets->data;
+    for (size_t i = 0; i < tablets->len / sizeof *ids; i++) {
+        struct tablet *found = find(set, ids[i]);
+        if (found != NULL)
+            found->changed = false;
+    }
+    pthread_rwlock_unlock(&set->lock);
+}
+
+struct part_pin *tablet_set_new_part(struct tablet_set *set, tablet_id tablet)
+{
+    return part_pin_new(&set->parts,
+                        (struct run_key){tablet, atomic_fetch_add(&set->parts.next_id, 1)});
+}
+
+static struct tablet *find_generation(struct tablet_set *set, const struct tablet_state *state)
+{
+    struct tablet *found = find(set, state->tablet);
+    return found != NULL && found->generation == state->generation ? found : NULL;
+}
+
+/* Exposes a durable manifest to readers, unless the runs were discarded while it was written. */
+static int install(struct tablet_set *set, const struct tablet_state *state,
+                   struct manifest *manifest)
+{
+    FAILPOINT("compact.after_swap");
+    pthread_rwlock_wrlock(&set->lock);
+    struct tablet *found = find_generation(set, state);
+    if (found != NULL)
+        set_manifest(set, found, manifest);
+    else
+        schedule_manifest_deletion(set, state->tablet);
+    pthread_rwlock_unlock(&set->lock);
+    return found != NULL ? 0 : TG_STALE;
+}
+
+int tablet_set_commit(struct tablet_set *set, const struct tablet_state *state,
+                      const struct manifest_edit *edit)
+{
+    struct tablet_state now;
+    struct manifest *manifest = NULL;
+    struct buf record = BUF_INIT;
+    int err = FAILPOINT_ERROR("compact.before_swap", TG_NOSPACE);
+
+    pthread_mutex_lock(&set->commit_lock);
+    tablet_set_state(set, state->tablet, &now);
+    if (err == 0)
+        err = now.generation == state->generation ? manifest_apply(now.manifest, edit, &manifest)
+                                                  : TG_STALE;
+    if (err == 0) {
+        manifest_encode(manifest, &record);
+        err = record.err;
+    }
+    if (err == 0)
+        err = run_store_set_manifest(set->store, state->tablet, slice_of(record.data, record.len));
+    if (err == 0)
+        err = install(set, state, manifest);
+    pthread_mutex_unlock(&set->commit_lock);
+    buf_close(&record);
+    manifest_release(manifest);
+    tablet_state_close(&now);
+    return err;
+}
+
+void tablet_set_discard_runs(struct tablet_set *set, const struct tablet_state *state)
+{
+    pthread_rwlock_wrlock(&set->lock);
+    struct tablet *found = find_generation(set, state);
+    if (found != NULL) {
+        discard_runs(set, found);
+        set->stats.discards++;
+    }
+    pthread_rwlock_unlock(&set->lock);
+    if (found != NULL)
+        log_error("tablet", "runs_discarded tablet=%lu reason=corrupt", state->tablet);
+}
+
+static int delete_obsolete_manifest(struct tablet_set *set, tablet_id tablet)
+{
+    struct tablet_state now;
+    int err = 0;
+
+    tablet_set_state(set, tablet, &now);
+    if (now.manifest == manifest_empty())
+        err = run_store_set_manifest(set->store, tablet, slice_of(NULL, 0));
+    tablet_state_close(&now);
+    return err;
+}
+
+int tablet_set_collect_garbage(struct tablet_set *set)
+{
+    struct part_pin *list = atomic_exchange(&set->parts.garbage, NULL);
+    int err = 0;
+
+    while (list != NULL) {
+        struct run_key keys[GARBAGE_BATCH];
+        size_t count = 0;
+        for (struct part_pin *pin = list; pin != NULL && count < GARBAGE_BATCH; pin = pin->next)
+            keys[count++] = pin->key;
+        pthread_mutex_lock(&set->commit_lock);
+        for (size_t i = 0; i < count && err == 0; i++)
+            if (i == 0 || keys[i].tablet != keys[i - 1].tablet)
+                err = delete_obsolete_manifest(set, keys[i].tablet);
+        pthread_mutex_unlock(&set->commit_lock);
+        if (err == 0)
+            err = run_store_drop(set->store, keys, count);
+        for (size_t i = 0; i < count; i++) {
+            struct part_pin *pin = list;
+            list = pin->next;
+            if (err == 0) {
+                free(pin);
+            } else { /* back to the garbage list */
+                atomic_store(&pin->refs, 1);
+                part_pin_release(pin);
+            }
+        }
+        atomic_fetch_sub(&set->parts.garbage_count, count);
+    }
+    return err;
+}
+
+struct run_stats tablet_set_run_stats(struct tablet_set *set)
+{
+    pthread_rwlock_rdlock(&set->lock);
+    struct run_stats stats = set->stats;
+    pthread_rwlock_unlock(&set->lock);
+    stats.garbage_parts = atomic_load(&set->parts.garbage_count);
+    return stats;
 }

@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The version maps of all tablets on this node. Readers take snapshots, so they do not block
+/* The version maps and manifests of all tablets on this node. Readers take snapshots, so they do not block
  * publishing. Thread-safe. */
 #ifndef TG_PARTICIPANT_TABLET_TABLET_SET_H
 #define TG_PARTICIPANT_TABLET_TABLET_SET_H
 
 #include "participant/store/store.h"
+#include "participant/tablet/manifest.h"
 #include "participant/tablet/version_map.h"
 
 struct tablet_set;
 
 /* Loads all tablets from `store`, or creates an empty set if it is NULL. A tablet with corrupt
- * records is loaded up to the first bad version and marked suspect. Errors: TG_NOMEM, TG_IO. */
+ * records is loaded up to the first bad version and marked suspect. Manifests that are corrupt or do not match the bound versions are deleted. Errors: TG_NOMEM, TG_IO. */
 int tablet_set_open(struct store *store, struct tablet_set **set);
 void tablet_set_close(struct tablet_set *set);
 
@@ -21,7 +22,7 @@ void tablet_set_snapshot(struct tablet_set *set, tablet_id tablet, struct versio
 /* Appends a durably bound version. Errors as for version_map_append. */
 int tablet_set_append(struct tablet_set *set, const struct publish_bind *bind);
 
-/* Removes the versions above `keep`. Snapshots stay valid. Returns 0 or TG_NOMEM. */
+/* Removes the versions above `keep`, and with them all runs. Snapshots stay valid. Returns 0 or TG_NOMEM. */
 int tablet_set_truncate(struct tablet_set *set, tablet_id tablet, version_t keep);
 
 /* Removes a dropped tablet. Snapshots stay valid. */
@@ -44,5 +45,42 @@ version_t tablet_set_last(struct tablet_set *set, tablet_id tablet);
 void tablet_set_note_visible(struct tablet_set *set, tablet_id tablet, version_t version);
 /* The highest version noted as visible, 0 if none. May exceed the last bound version. */
 version_t tablet_set_visible(struct tablet_set *set, tablet_id tablet);
+
+/* ---- runs ---- */
+
+/* A consistent snapshot of a tablet. An unknown tablet is empty. */
+struct tablet_state {
+    tablet_id tablet;
+    struct version_map map;
+    struct manifest *manifest; /* never NULL */
+    version_t visible;
+    uint64_t generation; /* changes when versions are removed or runs are discarded */
+};
+void tablet_set_state(struct tablet_set *set, tablet_id tablet, struct tablet_state *state);
+/* Accepts a zeroed state. */
+void tablet_state_close(struct tablet_state *state);
+
+/* Returns the ids of the tablets that have had new visible versions, or have lost their runs, since
+ * the last call. The caller closes the buffer. */
+void tablet_set_take_changed(struct tablet_set *set, struct buf *tablets);
+
+/* Allocates the id of a new part. Returns NULL if out of memory. */
+struct part_pin *tablet_set_new_part(struct tablet_set *set, tablet_id tablet);
+/* Durably applies an edit that was computed from `state`. Blocks. Returns TG_STALE if the generation
+ * has changed. A tablet may have one flush and one merge in progress. */
+int tablet_set_commit(struct tablet_set *set, const struct tablet_state *state,
+                      const struct manifest_edit *edit);
+/* Discards the tablet's runs after one in `state` was found corrupt. They are rebuilt from the
+ * changelog. No I/O. */
+void tablet_set_discard_runs(struct tablet_set *set, const struct tablet_state *state);
+/* Deletes discarded manifests and unreferenced parts. Blocks. After an error, retry. */
+int tablet_set_collect_garbage(struct tablet_set *set);
+
+struct run_stats {
+    uint64_t bytes;         /* of the parts in current manifests */
+    uint64_t garbage_parts; /* awaiting deletion */
+    uint64_t discards;      /* caused by corruption */
+};
+struct run_stats tablet_set_run_stats(struct tablet_set *set);
 
 #endif

@@ -17,6 +17,7 @@ struct version_entry {
     version_t prev;
     txn_id txn;
     bool replace;
+    uint32_t era; /* index of the latest replacing entry up to this one, or 0 */
     uint32_t rowset_first;
     uint32_t rowset_count;
 };
@@ -139,9 +140,16 @@ int version_map_entry(const struct version_map *map, uint32_t index, struct publ
 
 int version_map_chain(const struct version_map *map, version_t version, struct digest *chain)
 {
-    uint32_t count = version_map_count(map, version);
     *chain = (struct digest){0};
-    for (uint32_t i = 0; i < count; i++) {
+    version_map_extend_chain(map, 0, version, chain);
+    return 0;
+}
+
+void version_map_extend_chain(const struct version_map *map, version_t after, version_t version,
+                              struct digest *chain)
+{
+    uint32_t count = version_map_count(map, version);
+    for (uint32_t i = version_map_count(map, after); i < count; i++) {
         const struct version_entry *entry = &map->log->versions[i];
         version_chain_add(chain, &(struct chain_version){.version = entry->version,
                                                          .prev = entry->prev,
@@ -153,7 +161,6 @@ int version_map_chain(const struct version_map *map, version_t version, struct d
             version_chain_add_rowset(chain, rowset->rowset, &rowset->digest);
         }
     }
-    return 0;
 }
 
 static uint32_t next_capacity(uint32_t capacity, uint32_t needed, uint32_t max)
@@ -205,13 +212,15 @@ int version_map_append(struct version_map *map, const struct publish_bind *bind)
         if (err != 0)
             return err;
     }
-    map->log->versions[map->version_count] =
-        (struct version_entry){.version = bind->version,
-                               .prev = bind->prev,
-                               .txn = bind->txn,
-                               .replace = bind->replace,
-                               .rowset_first = map->rowset_count,
-                               .rowset_count = bind->rowset_count};
+    uint32_t index = map->version_count;
+    uint32_t era = bind->replace || index == 0 ? index : map->log->versions[index - 1].era;
+    map->log->versions[index] = (struct version_entry){.version = bind->version,
+                                                       .prev = bind->prev,
+                                                       .txn = bind->txn,
+                                                       .replace = bind->replace,
+                                                       .era = era,
+                                                       .rowset_first = map->rowset_count,
+                                                       .rowset_count = bind->rowset_count};
     for (uint32_t i = 0; i < bind->rowset_count; i++) {
         map->log->rowsets[map->rowset_count + i] =
             (struct version_rowset){.version = bind->version,
@@ -237,6 +246,29 @@ static void set_view(const struct version_map *map, uint32_t first, uint32_t end
     view->count = to->rowset_first + to->rowset_count - from->rowset_first;
 }
 
+static uint32_t count_rowsets(struct version_view view, version_t version)
+{
+    uint32_t low = 0;
+    uint32_t high = view.count;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (view.rowsets[middle].version <= version)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+struct version_view version_view_between(struct version_view view, version_t after,
+                                         version_t version)
+{
+    uint32_t first = count_rowsets(view, after);
+    uint32_t end = count_rowsets(view, version);
+    return first < end ? (struct version_view){view.rowsets + first, end - first}
+                       : (struct version_view){NULL, 0};
+}
+
 int version_map_at(const struct version_map *map, version_t version, version_t required,
                    struct version_view *view)
 {
@@ -246,13 +278,7 @@ int version_map_at(const struct version_map *map, version_t version, version_t r
     if (required != 0 && !version_map_has(map, required))
         return TG_BEHIND;
     uint32_t end = version_map_count(map, version);
-    uint32_t first = end;
-    while (first > 0) {
-        first--;
-        if (map->log->versions[first].replace)
-            break;
-    }
-    set_view(map, first, end, view);
+    set_view(map, end == 0 ? 0 : map->log->versions[end - 1].era, end, view);
     return 0;
 }
 

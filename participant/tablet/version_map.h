@@ -51,6 +51,10 @@ int version_map_entry(const struct version_map *map, uint32_t index, struct publ
  * replicas and the Raft log. Returns 0. */
 int version_map_chain(const struct version_map *map, version_t version, struct digest *chain);
 
+/* Extends the digest of the versions up to `after` to those up to `version`. */
+void version_map_extend_chain(const struct version_map *map, version_t after, version_t version,
+                              struct digest *chain);
+
 /* Errors: TG_INVALID (the bind does not extend the chain), TG_LIMIT, TG_NOMEM. */
 int version_map_append(struct version_map *map, const struct publish_bind *bind);
 
@@ -59,6 +63,10 @@ struct version_view {
     const struct version_rowset *rowsets;
     uint32_t count;
 };
+
+/* Narrows a view to the versions in (after, version]. */
+struct version_view version_view_between(struct version_view view, version_t after,
+                                         version_t version);
 
 /* Returns the rowsets visible at `version`, starting at the latest replacing version. `required` is
  * the last version <= `version` that touched this tablet, or 0. If it is not bound here, the result

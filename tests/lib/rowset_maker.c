@@ -42,6 +42,19 @@ void rowset_maker_text_key(int32_t k, char out[MADE_KEY_BYTES])
     snprintf(out + COMMON, MADE_KEY_BYTES - COMMON, "%010d", k);
 }
 
+void rowset_maker_append_key(struct vector *vector, int32_t k)
+{
+    char text[MADE_KEY_BYTES];
+    int64_t wide = k;
+
+    if (vector->width > 0) {
+        TG_CHECK(vector_append_fixed(vector, vector->width == sizeof k ? (void *)&k : &wide) == 0);
+        return;
+    }
+    rowset_maker_text_key(k, text);
+    TG_CHECK(vector_append_bytes(vector, text, strlen(text)) == 0);
+}
+
 struct making {
     const struct schema *schema;
     struct vector vectors[3];
@@ -60,14 +73,7 @@ static void fill(struct making *m, const struct made_row *rows, uint32_t count)
     for (uint32_t i = 0; i < count; i++) {
         int8_t sign = rows[i].deleted;
 
-        if (type_is_bytes(m->vectors[0].type)) {
-            char key[MADE_KEY_BYTES];
-
-            rowset_maker_text_key(rows[i].k, key);
-            TG_CHECK(vector_append_bytes(&m->vectors[0], key, strlen(key)) == 0);
-        } else {
-            TG_CHECK(vector_append_fixed(&m->vectors[0], &rows[i].k) == 0);
-        }
+        rowset_maker_append_key(&m->vectors[0], rows[i].k);
         TG_CHECK((rows[i].v == NULL
                       ? vector_append_null(&m->vectors[1])
                       : vector_append_bytes(&m->vectors[1], rows[i].v, strlen(rows[i].v))) == 0);
@@ -115,6 +121,15 @@ struct digest rowset_maker_write(struct store *store, const struct schema *schem
                                  const uint32_t *segments, uint32_t segment_count,
                                  uint32_t block_rows)
 {
+    return rowset_maker_write_txn(store, schema, tablet, rowset, rowset, rows, segments,
+                                  segment_count, block_rows);
+}
+
+struct digest rowset_maker_write_txn(struct store *store, const struct schema *schema,
+                                     uint64_t tablet, txn_id txn, uint64_t rowset,
+                                     const struct made_row *rows, const uint32_t *segments,
+                                     uint32_t segment_count, uint32_t block_rows)
+{
     struct making m = {.schema = schema, .column_count = schema_stored_count(schema)};
 
     for (uint32_t i = 0; i < 3; i++) {
@@ -129,9 +144,11 @@ struct digest rowset_maker_write(struct store *store, const struct schema *schem
     m.meta.tablet = tablet;
     m.meta.rowset = rowset;
     m.meta.table = 1;
-    m.meta.txn = rowset;
+    m.meta.txn = txn;
     m.meta.schema_id = schema->id;
     m.meta.load_no = 1;
+    m.meta.key_model = schema->key_model;
+    m.meta.key_count = schema->key_count;
     for (uint32_t s = 0; s < segment_count; s++) {
         fill(&m, rows, segments[s]);
         for (uint32_t at = 0; at < segments[s]; at += block_rows) {

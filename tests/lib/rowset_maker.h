@@ -8,6 +8,7 @@
 
 #include "common/base/checksum.h"
 #include "common/model/schema.h"
+#include "common/model/vector.h"
 #include "participant/store/store.h"
 
 struct made_row {
@@ -30,5 +31,12 @@ struct digest rowset_maker_write(struct store *store, const struct schema *schem
                                  uint64_t rowset, const struct made_row *rows,
                                  const uint32_t *segments, uint32_t segment_count,
                                  uint32_t block_rows);
+/* The same, for a transaction whose id differs from the rowset's. */
+struct digest rowset_maker_write_txn(struct store *store, const struct schema *schema,
+                                     uint64_t tablet, txn_id txn, uint64_t rowset,
+                                     const struct made_row *rows, const uint32_t *segments,
+                                     uint32_t segment_count, uint32_t block_rows);
+/* Appends key k to an INT, BIGINT or VARCHAR vector. */
+void rowset_maker_append_key(struct vector *vector, int32_t k);
 
 #endif

@@ -257,7 +257,7 @@ static void test_duplicate_table_order(void **state)
     read_table_load(&f->table, one, 3, 1, 1);
     read_table_load(&f->table, two, 2, 1, 1);
     for (uint64_t limit = 0; limit < 6; limit++)
-        expect(f, 2, 0, READ_TABLET_ROWS, limit, "1=a;1=b;5=e;1=c;3=d;");
+        expect(f, 2, 0, READ_TABLET_ROWS, limit, "1=a;1=b;1=c;3=d;5=e;");
     struct msg_read_tablet message = message_of(f, 2, 0, READ_TABLET_ROWS);
     message.in_key_order = true;
     serve(f, &message, &served);

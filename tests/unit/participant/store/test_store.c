@@ -96,12 +96,12 @@ static void assert_format_refused(struct fixture *fixture, const char *format, c
 
 static void test_older_format_refused(void **state)
 {
-    assert_format_refused(*state, "\1\0\0\0", "store format 1 is not supported");
+    assert_format_refused(*state, "\2\0\0\0", "store format 2 is not supported");
 }
 
 static void test_newer_format_refused(void **state)
 {
-    assert_format_refused(*state, "\3\0\0\0", "store format 3 is not supported");
+    assert_format_refused(*state, "\4\0\0\0", "store format 4 is not supported");
 }
 
 static void test_missing_format_is_corrupt(void **state)

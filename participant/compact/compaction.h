@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The two compaction jobs. A flush turns the oldest part of a tablet's tail into a run; a merge
+ * combines adjacent runs. See docs/storage.md for the policy. */
+#ifndef TG_PARTICIPANT_COMPACT_COMPACTION_H
+#define TG_PARTICIPANT_COMPACT_COMPACTION_H
+
+#include "participant/compact/compactor.h"
+
+/* The rowsets of the tail that are visible, and may therefore be flushed. */
+struct version_view compaction_tail(const struct tablet_state *state);
+
+struct merge_plan {
+    uint32_t first, count; /* the runs to merge; count is 0 if no merge is due */
+    bool frozen;           /* the first run stays in the manifest, and its history is not read */
+    uint32_t backlog;      /* runs from the first onward, if current reads use them */
+};
+/* Pure. An idle tablet is merged more eagerly. */
+struct merge_plan compaction_plan_merge(const struct compactor_options *options,
+                                        const struct manifest *manifest, bool idle);
+
+struct compaction {
+    const struct compactor_options *options;
+    const atomic_bool *stop;
+    struct tablet_state state;
+    /* Results. */
+    uint64_t read_bytes, written_bytes;
+    struct tg_errmsg msg;
+};
+
+/* Both block, and change nothing on failure, except that corrupt inputs are scheduled for repair.
+ * Errors: TG_STALE (versions or runs were removed meanwhile), TG_CANCELED, TG_NOSPACE and those of
+ * reading. A flush needs a nonempty tail. */
+int compaction_flush(struct compaction *job);
+int compaction_merge(struct compaction *job, struct merge_plan plan);
+
+#endif

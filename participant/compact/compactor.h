@@ -1,0 +1,50 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Schedules flushes, merges and the deletion of unused runs (docs/storage.md). Flushes have their
+ * own thread, so a long merge does not let tails grow. Only recently changed tablets are examined.
+ * Thread-safe. */
+#ifndef TG_PARTICIPANT_COMPACT_COMPACTOR_H
+#define TG_PARTICIPANT_COMPACT_COMPACTOR_H
+
+#include "common/base/clock.h"
+#include "participant/tablet/tablet_set.h"
+
+struct compactor_options {
+    struct store *store;
+    struct tablet_set *tablets;
+    struct clock *clock;
+    uint32_t flush_rowsets; /* tail length that triggers a flush; 0 disables flushes and merges */
+    uint32_t merge_runs;    /* runs of similar size that trigger a merge; at least 2 */
+    uint32_t block_rows;    /* rows per block of a run */
+    uint64_t history_rows;  /* a run with less history than this is never frozen */
+    uint64_t idle_ms;       /* a tablet without new versions for this long is idle */
+};
+
+struct compactor;
+
+/* The store and the tablets must outlive the compactor. Returns 0 or TG_NOMEM. */
+int compactor_open(const struct compactor_options *options, struct compactor **compactor);
+/* Cancels running jobs and joins the threads. Accepts NULL. */
+void compactor_close(struct compactor *compactor);
+
+struct compactor_backlog {
+    tablet_id tablet;
+    uint32_t tail; /* visible rowsets that await a flush */
+    uint32_t runs; /* runs that await a merge */
+};
+/* Lists the `max` worst tablets with tail >= tail_min or runs >= runs_min (both positive), and
+ * returns their count. Omits work that is failing, which slowing loads would not help. No I/O. */
+uint32_t compactor_backlog(struct compactor *compactor, uint32_t tail_min, uint32_t runs_min,
+                           struct compactor_backlog *list, uint32_t max);
+
+struct compactor_stats {
+    uint64_t flushes, merges, failures;
+    uint64_t flushed_bytes; /* of load rowsets copied into runs */
+    uint64_t written_bytes; /* by flushes and merges */
+    uint64_t tablets;       /* that are not yet idle and fully compacted */
+    uint64_t tail_max;      /* the largest backlogs of any tablet */
+    uint64_t runs_max;
+};
+/* No I/O. */
+void compactor_stats(struct compactor *compactor, struct compactor_stats *stats);
+
+#endif

@@ -1,0 +1,319 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads rows in (key, version, ordinal) order and distributes them over a run's two parts. */
+#include "participant/compact/run_builder.h"
+
+#include <stdlib.h>
+
+#include "common/base/endian.h"
+#include "common/model/row_key.h"
+#include "participant/rowset/rowset_writer.h"
+#include "participant/store/rowset_reader.h"
+
+enum {
+    PART_BLOCKS = 16 * 1024, /* larger parts get larger blocks, which bounds their metadata */
+    BLOCK_STRING_BYTES = 1024 * 1024, /* ends a block early */
+    BATCH_ROWS = 1024,
+    VECTORS_MAX = COLUMNS_MAX + 3
+};
+
+/* The stored columns, the version, and the ordinal (DUPLICATE) or superseding version (UNIQUE). */
+struct rows {
+    struct vector *vectors;
+    const struct vector *columns[VECTORS_MAX]; /* pointers to them */
+};
+
+enum destination { TO_NEWEST, TO_HISTORY, TO_NOWHERE };
+
+struct part_writer {
+    struct run_part *part;
+    uint32_t column_count;
+    struct rows block;
+    struct rowset_writer writer;
+    struct buf pending; /* encoded but not yet stored */
+    uint32_t selected_count;
+    uint32_t selected[BATCH_ROWS + 1]; /* rows of the current batch */
+};
+
+struct builder {
+    const struct run_build *build;
+    struct schema schema;
+    uint32_t stored; /* number of stored columns, and index of the version */
+    uint32_t ids[VECTORS_MAX];
+    uint32_t block_rows;
+    struct block_encoder *encoder;
+    struct rows batch, carry;
+    struct part_writer parts[TO_NOWHERE];
+};
+
+/* Applies row `row` to the image before it, and returns where that image belongs. A row of a UNIQUE
+ * table is a complete image, with the delete sign marking a tombstone, so no values are combined.
+ * Pure and infallible, which makes all replicas derive the same images. */
+static enum destination apply_row(const struct schema *schema, const struct vector *const *columns,
+                                  const struct vector *versions, uint32_t row)
+{
+    if (schema->key_model == KEY_DUPLICATE ||
+        row_key_compare(columns, row - 1, columns, row, schema->key_count) != 0)
+        return TO_NEWEST;
+    /* No read sees an image that was replaced within its own version. */
+    return load_u64le(vector_fixed(versions, row - 1)) == load_u64le(vector_fixed(versions, row))
+               ? TO_NOWHERE
+               : TO_HISTORY;
+}
+
+/* ---- setup ---- */
+
+/* Participants have no catalog, but a block names the ids and types of its columns. */
+static int read_schema(struct rowset_reader *reader, struct schema *schema, struct tg_errmsg *msg)
+{
+    struct buf scratch = BUF_INIT;
+    struct slice bytes;
+    struct block block = {0};
+    int err = rowset_reader_block(reader, 0, &scratch, &bytes);
+
+    if (err == 0)
+        err = block_open(&block, bytes.data, bytes.len, msg);
+    if (err == 0 &&
+        (schema->columns = calloc(block.column_count + 1, sizeof *schema->columns)) == NULL)
+        err = TG_NOMEM;
+    schema->id = reader->meta->schema_id;
+    schema->key_count = reader->meta->key_count;
+    schema->key_model = reader->meta->key_model;
+    for (uint32_t i = 0; err == 0 && i < block.column_count; i++) {
+        struct block_column column;
+
+        block_column_at(&block, i, &column);
+        if (column.id < COLUMN_ID_DELETE_SIGN)
+            schema->columns[schema->column_count++] =
+                (struct schema_column){.id = column.id, .type = column.type};
+    }
+    buf_close(&scratch);
+    if (err == 0 && schema->key_model != KEY_DUPLICATE && schema->key_model != KEY_UNIQUE)
+        err = tg_fail(msg, TG_INVALID, "cannot compact key model %u", schema->key_model);
+    if (err == 0 && (schema->key_count == 0 || schema->key_count > schema->column_count ||
+                     schema->column_count > COLUMNS_MAX))
+        err = tg_fail(msg, TG_INVALID, "rowset %lu has %u columns and %u key columns",
+                      reader->meta->rowset, schema->column_count, schema->key_count);
+    return err;
+}
+
+static int find_schema(const struct run_build *build, struct schema *schema, struct tg_errmsg *msg)
+{
+    int err = 0;
+
+    for (uint32_t i = build->input_count; i-- > 0 && err == 0 && schema->column_count == 0;) {
+        struct rowset_reader reader;
+
+        err = rowset_reader_open(build->store, build->tablet, build->inputs[i].rowset, &reader);
+        if (err == 0 && reader.meta->block_count > 0)
+            err = read_schema(&reader, schema, msg);
+        rowset_reader_close(&reader);
+    }
+    return err == 0 && schema->column_count == 0 ? TG_CORRUPT : err;
+}
+
+static int rows_init(const struct builder *b, struct rows *rows)
+{
+    rows->vectors = calloc(b->stored + 2, sizeof *rows->vectors);
+    if (rows->vectors == NULL)
+        return TG_NOMEM;
+    for (uint32_t i = 0; i < b->stored + 2; i++) {
+        vector_init(&rows->vectors[i], i < b->stored ? schema_stored_type(&b->schema, i)
+                                                     : (struct column_type){.kind = TYPE_BIGINT});
+        rows->columns[i] = &rows->vectors[i];
+    }
+    return 0;
+}
+
+static void rows_close(const struct builder *b, struct rows *rows)
+{
+    for (uint32_t i = 0; rows->vectors != NULL && i < b->stored + 2; i++)
+        vector_close(&rows->vectors[i]);
+    free(rows->vectors);
+}
+
+static int builder_init(struct builder *b, struct manifest_edit *edit)
+{
+    uint32_t rows_min = (uint32_t)(b->build->rows / PART_BLOCKS);
+
+    edit->keyed = b->schema.key_model != KEY_DUPLICATE;
+    b->block_rows = b->build->block_rows > rows_min ? b->build->block_rows : rows_min;
+    b->stored = schema_stored_count(&b->schema);
+    for (uint32_t i = 0; i < b->stored; i++)
+        b->ids[i] = schema_stored_id(&b->schema, i);
+    b->ids[b->stored] = COLUMN_ID_VERSION;
+    b->ids[b->stored + 1] = edit->keyed ? COLUMN_ID_SUPERSEDED : COLUMN_ID_ORDINAL;
+    for (int i = 0; i < TO_NOWHERE; i++) {
+        struct part_writer *w = &b->parts[i];
+
+        w->part = i == TO_NEWEST ? &edit->run.newest : &edit->run.history;
+        w->column_count = b->stored + (i == TO_NEWEST && edit->keyed ? 1 : 2);
+        if (rowset_writer_init(&w->writer, &b->schema) != 0 || rows_init(b, &w->block) != 0)
+            return TG_NOMEM;
+        w->writer.meta.tablet = b->build->tablet;
+        w->writer.meta.schema_id = b->schema.id;
+    }
+    b->encoder = block_encoder_open();
+    return b->encoder == NULL || rows_init(b, &b->batch) != 0 ? TG_NOMEM : rows_init(b, &b->carry);
+}
+
+static void builder_free(struct builder *b)
+{
+    for (int i = 0; i < TO_NOWHERE; i++) {
+        rows_close(b, &b->parts[i].block);
+        rowset_writer_close(&b->parts[i].writer);
+        buf_close(&b->parts[i].pending);
+    }
+    rows_close(b, &b->batch);
+    rows_close(b, &b->carry);
+    block_encoder_close(b->encoder);
+    schema_close(&b->schema);
+    free(b);
+}
+
+/* ---- writing parts ---- */
+
+static int write_block(struct builder *b, struct part_writer *w)
+{
+    if (w->part->pin == NULL) {
+        w->part->pin = tablet_set_new_part(b->build->tablets, b->build->tablet);
+        if (w->part->pin == NULL)
+            return TG_NOMEM;
+        w->part->id = w->writer.meta.rowset = w->part->pin->key.part;
+    }
+    int err = rowset_writer_block(&w->writer, b->encoder, w->block.columns, b->ids, w->column_count,
+                                  0, w->block.vectors[0].rows, &w->pending);
+    for (uint32_t i = 0; i < w->column_count; i++)
+        vector_clear(&w->block.vectors[i]);
+    if (err == 0 && w->pending.len >= RUN_WRITE_BYTES)
+        err = run_store_write(b->build->store, &w->writer.meta, &w->pending, false);
+    return err;
+}
+
+static int append_selected(struct builder *b, struct part_writer *w)
+{
+    int err = 0;
+
+    for (uint32_t at = 0, count; at < w->selected_count && err == 0; at += count) {
+        uint32_t space = b->block_rows - w->block.vectors[0].rows;
+        size_t bytes = 0;
+
+        count = w->selected_count - at < space ? w->selected_count - at : space;
+        for (uint32_t i = 0; i < w->column_count && err == 0; i++) {
+            const struct vector *from = b->batch.columns[i];
+
+            if (b->ids[i] == COLUMN_ID_SUPERSEDED) { /* the last column: the next row's version */
+                from = b->batch.columns[b->stored];
+                for (uint32_t j = at; j < at + count; j++)
+                    w->selected[j]++;
+            }
+            err = vector_gather(&w->block.vectors[i], from, w->selected + at, count);
+            bytes += w->block.vectors[i].bytes_len;
+        }
+        if (err == 0 && (count == space || bytes >= BLOCK_STRING_BYTES))
+            err = write_block(b, w);
+    }
+    w->selected_count = 0;
+    return err;
+}
+
+static int finish_part(struct builder *b, struct part_writer *w, struct tg_errmsg *msg)
+{
+    const struct rowset_meta *meta = &w->writer.meta;
+    struct rowset_reader reader;
+    int err = w->block.vectors[0].rows > 0 ? write_block(b, w) : 0;
+
+    if (err != 0 || meta->rows == 0)
+        return err;
+    rowset_writer_finish(&w->writer);
+    w->part->rows = meta->rows;
+    w->part->bytes = meta->bytes;
+    err = run_store_write(b->build->store, meta, &w->pending, true);
+    if (err != 0)
+        return err;
+    err = rowset_reader_open_uncached(b->build->store, meta->tablet, meta->rowset, &reader);
+    if (err == 0)
+        err = digest_equal(&reader.meta->digest, &meta->digest) ? rowset_reader_verify(&reader)
+                                                                : TG_CORRUPT;
+    rowset_reader_close(&reader);
+    return err == 0 ? 0
+                    : tg_fail(msg, TG_IO, "could not read back the new run: %s", tg_strerror(err));
+}
+
+/* ---- merging ---- */
+
+/* A row's destination depends on its successor, so the last row stays for the next batch. */
+static int distribute(struct builder *b, bool at_end)
+{
+    uint32_t rows = b->batch.vectors[0].rows;
+    int err = 0;
+
+    for (uint32_t next = 1; next < rows + at_end; next++) {
+        enum destination to = next == rows ? TO_NEWEST
+                                           : apply_row(&b->schema, b->batch.columns,
+                                                       b->batch.columns[b->stored], next);
+
+        if (to != TO_NOWHERE)
+            b->parts[to].selected[b->parts[to].selected_count++] = next - 1;
+    }
+    for (int i = 0; i < TO_NOWHERE && err == 0; i++)
+        err = append_selected(b, &b->parts[i]);
+    for (uint32_t i = 0; i < b->parts[TO_NEWEST].column_count && err == 0 && !at_end; i++) {
+        struct vector *carry = &b->carry.vectors[i];
+
+        vector_clear(carry);
+        err = vector_append_row(carry, &b->batch.vectors[i], rows - 1);
+        vector_clear(&b->batch.vectors[i]);
+        if (err == 0)
+            err = vector_append_row(&b->batch.vectors[i], carry, 0);
+    }
+    return err;
+}
+
+static int merge_inputs(struct builder *b, struct tg_errmsg *msg)
+{
+    const struct run_build *build = b->build;
+    struct vector *versions = &b->batch.vectors[b->stored];
+    const struct merge_options options = {
+        .schema = &b->schema,
+        .column_count = b->stored,
+        .columns = b->ids,
+        .merge = true,
+        .ordinals = b->schema.key_model == KEY_DUPLICATE ? versions + 1 : NULL};
+    struct merge_cursor *cursor = NULL;
+    uint64_t total = 0;
+    int err = merge_cursor_open(build->store, build->tablet, build->inputs, build->input_count,
+                                &options, slice_of(NULL, 0), &cursor, msg);
+
+    for (uint32_t rows = 1; err == 0 && rows > 0; total += rows) {
+        err = atomic_load(build->stop)
+                  ? TG_CANCELED
+                  : merge_cursor_next(cursor, BATCH_ROWS, b->batch.vectors, versions, &rows, msg);
+        if (err == 0)
+            err = distribute(b, rows == 0);
+    }
+    merge_cursor_close(cursor);
+    if (err == 0 && total != build->rows)
+        err =
+            tg_fail(msg, TG_CORRUPT, "the inputs have %lu rows instead of %lu", total, build->rows);
+    return err;
+}
+
+int run_build(const struct run_build *build, struct manifest_edit *edit, struct tg_errmsg *msg)
+{
+    struct builder *b = calloc(1, sizeof *b);
+
+    if (b == NULL)
+        return TG_NOMEM;
+    b->build = build;
+    int err = run_store_check_space(build->store, build->bytes);
+    if (err == 0)
+        err = find_schema(build, &b->schema, msg);
+    if (err == 0)
+        err = builder_init(b, edit);
+    if (err == 0)
+        err = merge_inputs(b, msg);
+    for (int i = 0; i < TO_NOWHERE && err == 0; i++)
+        err = finish_part(b, &b->parts[i], msg);
+    builder_free(b);
+    return err;
+}

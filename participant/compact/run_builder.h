@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Merges load rowsets or run parts into a new run, holding one block per input segment. */
+#ifndef TG_PARTICIPANT_COMPACT_RUN_BUILDER_H
+#define TG_PARTICIPANT_COMPACT_RUN_BUILDER_H
+
+#include "participant/rowset/merge_cursor.h"
+#include "participant/tablet/tablet_set.h"
+
+struct run_build {
+    struct store *store;
+    struct tablet_set *tablets;
+    tablet_id tablet;
+    const struct merge_input *inputs;
+    uint32_t input_count;
+    uint64_t rows, bytes; /* of all inputs; rows > 0 */
+    uint32_t block_rows;
+    const atomic_bool *stop; /* cancels the build with TG_CANCELED */
+};
+
+/* Writes, syncs and reads back the parts of edit->run, and sets edit->keyed. The caller releases the
+ * run, also after an error. An error that means corruption (rowset_reader.h) refers to the inputs. */
+int run_build(const struct run_build *build, struct manifest_edit *edit, struct tg_errmsg *msg);
+
+#endif

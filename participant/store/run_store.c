@@ -1,0 +1,254 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Writes, lists and deletes run parts and manifests. */
+#include "participant/store/run_store.h"
+
+#include <string.h>
+
+#include "common/base/failpoint.h"
+#include "participant/store/disk_reserve.h"
+#include "participant/store/rowset_cache.h"
+#include "participant/store/rowset_drop.h"
+#include "participant/store/store_internal.h"
+#include "participant/store/store_keys.h"
+
+enum {
+    RECORD_OVERHEAD_BYTES = 64,
+    /* Last extents are padded to one of four sizes, so that their pages are easily reused. */
+    EXTENT_STEP_BYTES = 16 * 1024
+};
+
+/* Runs may fill three quarters of a map, and the disk up to twice the reserve at which loads stop. */
+static bool has_space(struct store *store, struct lmdb_env *env, bool count_free, uint64_t bytes)
+{
+    struct lmdb_pages pages = {0};
+    if (lmdb_env_pages(env, count_free, &pages) != 0)
+        return false;
+    uint64_t reusable = (pages.usable + pages.fresh) * env->page_bytes;
+    uint64_t wanted = bytes + 2 * store->options.disk_reserve_bytes;
+    return pages.last * env->page_bytes + bytes <= env->map_bytes / 4 * 3 + reusable &&
+           (wanted <= reusable || wanted - reusable <= disk_reserve_free_bytes(store->disk));
+}
+
+int run_store_check_space(struct store *store, uint64_t bytes)
+{
+    struct lmdb_env *env = bytes <= EXTENT_64K_BYTES ? &store->meta : &store->blocks[BLOCKS_64K];
+    /* Counting free pages is slow and rarely needed. */
+    return has_space(store, env, false, bytes) || has_space(store, env, true, bytes) ? 0
+                                                                                     : TG_NOSPACE;
+}
+
+struct change {
+    MDB_dbi database;
+    struct store_key key;
+    struct buf value;
+    bool remove;
+};
+
+static int apply_change(void *data, struct lmdb_txn *txn)
+{
+    const struct change *change = data;
+    struct slice key = store_key_slice(&change->key);
+    if (change->remove)
+        lmdb_txn_delete(txn, change->database, key);
+    else
+        lmdb_txn_put(txn, change->database, key,
+                     change->value.len > 0 ? slice_of(change->value.data, change->value.len)
+                                           : slice_str(""));
+    return txn->err;
+}
+
+/* Closes change->value. */
+static int commit_change(struct store *store, struct change *change)
+{
+    int err = change->value.err;
+    if (err == 0)
+        err = store_writer_run(store->meta_writer, change->remove,
+                               change->value.len + RECORD_OVERHEAD_BYTES, apply_change, change);
+    buf_close(&change->value);
+    return err;
+}
+
+/* ---- parts ---- */
+
+struct extents {
+    MDB_dbi database;
+    const struct rowset_meta *meta;
+    uint64_t offset;
+    struct slice bytes;
+};
+
+static int apply_extents(void *data, struct lmdb_txn *txn)
+{
+    const struct extents *self = data;
+    for (size_t at = 0; at < self->bytes.len; at += EXTENT_64K_BYTES) {
+        size_t left = self->bytes.len - at;
+        struct store_key key;
+        store_key_block(&key, self->meta->tablet, self->meta->rowset, self->offset + at);
+        lmdb_txn_put(
+            txn, self->database, store_key_slice(&key),
+            slice_of(self->bytes.data + at, left < EXTENT_64K_BYTES ? left : EXTENT_64K_BYTES));
+    }
+    return txn->err;
+}
+
+static int write_extents(struct store *store, const struct rowset_meta *meta, struct buf *pending,
+                         bool finish)
+{
+    const size_t step = RUN_WRITE_BYTES / EXTENT_64K_BYTES * EXTENT_64K_BYTES;
+    struct extents self = {.database = store->db_block[BLOCKS_64K],
+                           .meta = meta,
+                           .offset = meta->bytes - pending->len};
+    size_t partial = pending->len % EXTENT_64K_BYTES;
+    int err = 0;
+
+    if (finish && partial > 0) {
+        size_t padding = (EXTENT_64K_BYTES - partial) % EXTENT_STEP_BYTES;
+        uint8_t *zeros = buf_extend(pending, padding);
+        if (zeros == NULL)
+            return TG_NOMEM;
+        memset(zeros, 0, padding);
+    }
+    while (err == 0 && pending->len >= (finish ? 1 : step)) {
+        self.bytes = slice_of(pending->data, pending->len < step ? pending->len : step);
+        err = run_store_check_space(store, self.bytes.len + EXTENT_64K_BYTES);
+        if (err == 0)
+            err = store_writer_run(store->block_writer[BLOCKS_64K], false, self.bytes.len,
+                                   apply_extents, &self);
+        self.offset += self.bytes.len;
+        buf_consume(pending, self.bytes.len);
+    }
+    return err;
+}
+
+int run_store_write(struct store *store, const struct rowset_meta *meta, struct buf *pending,
+                    bool finish)
+{
+    struct change record = {.database = store->db_run};
+    struct rowset_value value = {.is_inline = finish && meta->bytes <= EXTENT_64K_BYTES,
+                                 .digest = meta->digest};
+    struct buf encoded = BUF_INIT;
+    int err = 0;
+
+    store_key_rowset(&record.key, meta->tablet, meta->rowset);
+    if (!value.is_inline && pending->len == meta->bytes)
+        err = commit_change(store, &record); /* empty: marks the part as unfinished */
+    if (err == 0 && !value.is_inline)
+        err = write_extents(store, meta, pending, finish);
+    if (err == 0)
+        err = FAILPOINT_ERROR("compact.mid_write", TG_NOSPACE);
+    if (err != 0 || !finish)
+        return err;
+    rowset_meta_encode(meta, &encoded);
+    value.meta = slice_of(encoded.data, encoded.len);
+    value.content = slice_of(pending->data, pending->len);
+    record.value.err = encoded.err;
+    rowset_value_encode(store_key_slice(&record.key), &value, &record.value);
+    buf_close(&encoded);
+    return commit_change(store, &record);
+}
+
+struct drop {
+    struct store *store;
+    const struct run_key *parts;
+    size_t count;
+};
+
+static int apply_drop(void *data, struct lmdb_txn *txn)
+{
+    const struct drop *drop = data;
+    for (size_t i = 0; i < drop->count; i++) {
+        struct store_key key;
+        store_key_rowset(&key, drop->parts[i].tablet, drop->parts[i].part);
+        lmdb_txn_delete(txn, drop->store->db_run, store_key_slice(&key));
+    }
+    return txn->err;
+}
+
+/* False only if the part's record says that it has none. */
+static bool may_have_extents(struct store *store, const struct run_key *part)
+{
+    struct lmdb_txn txn;
+    struct store_key key;
+    struct slice bytes;
+    struct rowset_value value;
+    if (lmdb_txn_read(&store->meta, &txn) != 0)
+        return true;
+    store_key_rowset(&key, part->tablet, part->part);
+    bool is_inline = lmdb_txn_get(&txn, store->db_run, store_key_slice(&key), &bytes) &&
+                     rowset_value_peek(store_key_slice(&key), bytes, &value) == 0 &&
+                     value.is_inline;
+    lmdb_txn_abort(&txn);
+    return !is_inline;
+}
+
+int run_store_drop(struct store *store, const struct run_key *parts, size_t count)
+{
+    struct drop drop = {store, parts, count};
+    int err = 0;
+    for (size_t i = 0; i < count && err == 0; i++) {
+        rowset_cache_remove(store->cache, parts[i].tablet, parts[i].part);
+        if (may_have_extents(store, &parts[i]))
+            err = rowset_drop_extents(store, parts[i].tablet, parts[i].part, 0);
+    }
+    FAILPOINT("compact.mid_delete");
+    return err != 0 ? err
+                    : store_writer_run(store->meta_writer, true, count * RECORD_OVERHEAD_BYTES,
+                                       apply_drop, &drop);
+}
+
+int run_store_list(struct store *store, struct buf *keys)
+{
+    struct lmdb_txn txn;
+    struct lmdb_cursor cursor;
+    uint64_t numbers[2];
+    int err = lmdb_txn_read(&store->meta, &txn);
+    if (err != 0)
+        return err;
+    if (lmdb_cursor_open(&cursor, &txn, store->db_run)) {
+        /* A corrupt key must never lead to the extents of a load rowset. */
+        while (lmdb_cursor_next(&cursor))
+            if (store_key_parse(cursor.key, 2, numbers) == 0 && is_run_part(numbers[1]))
+                buf_append(keys, &(struct run_key){numbers[0], numbers[1]}, sizeof(struct run_key));
+        lmdb_cursor_close(&cursor);
+    }
+    err = txn.err != 0 ? txn.err : keys->err;
+    lmdb_txn_abort(&txn);
+    return err;
+}
+
+/* ---- manifests ---- */
+
+int run_store_set_manifest(struct store *store, tablet_id tablet, struct slice record)
+{
+    struct change change = {.database = store->db_manifest, .remove = record.len == 0};
+    store_key_tablet(&change.key, tablet);
+    if (!change.remove)
+        record_value_encode(store_key_slice(&change.key), record, &change.value);
+    return commit_change(store, &change);
+}
+
+int run_store_next_manifest(struct store *store, tablet_id *tablet, struct buf *record)
+{
+    struct lmdb_txn txn;
+    struct lmdb_cursor cursor;
+    struct store_key key;
+    struct slice bytes;
+    tablet_id after = *tablet;
+    bool found = false;
+    int err = lmdb_txn_read(&store->meta, &txn);
+    if (err != 0)
+        return err;
+    buf_clear(record);
+    store_key_tablet(&key, after);
+    if (lmdb_cursor_open(&cursor, &txn, store->db_manifest)) {
+        found = lmdb_cursor_seek(&cursor, store_key_slice(&key));
+        while (found && (store_key_parse(cursor.key, 1, tablet) != 0 || *tablet <= after))
+            found = lmdb_cursor_next(&cursor);
+        if (found && record_value_decode(cursor.key, cursor.value, &bytes) == 0)
+            buf_append(record, bytes.data, bytes.len);
+        lmdb_cursor_close(&cursor);
+    }
+    err = txn.err != 0 ? txn.err : found ? record->err : TG_NOT_FOUND;
+    lmdb_txn_abort(&txn);
+    return err;
+}

@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Stores manifests and the parts of runs. A part is laid out like a rowset and is read with
+ * rowset_reader.h, but it belongs to no transaction. Its record exists from before its first extent
+ * until after its last one is deleted, so a crash leaks nothing: every record that no manifest lists
+ * is garbage. These functions block. */
+#ifndef TG_PARTICIPANT_STORE_RUN_STORE_H
+#define TG_PARTICIPANT_STORE_RUN_STORE_H
+
+#include "common/model/rowset.h"
+#include "participant/store/store.h"
+
+/* Part ids are local to a store and never collide with the ids of load rowsets. */
+#define RUN_PART_ID_MIN (UINT64_C(1) << 63)
+static inline bool is_run_part(rowset_id id)
+{
+    return id >= RUN_PART_ID_MIN;
+}
+
+enum { RUN_WRITE_BYTES = 2 * 1024 * 1024 /* per transaction, so that loads wait only briefly */ };
+
+/* Returns TG_NOSPACE unless `bytes` can be written with ample space left for loads. */
+int run_store_check_space(struct store *store, uint64_t bytes);
+
+/* `pending` holds the unwritten end of the part that `meta` describes so far. Writes and consumes
+ * whole extents of it. With `finish`, writes everything and makes the part readable. */
+int run_store_write(struct store *store, const struct rowset_meta *meta, struct buf *pending,
+                    bool finish);
+
+struct run_key {
+    tablet_id tablet;
+    rowset_id part;
+};
+/* Deletes parts, finished or not. Missing ones are ignored. */
+int run_store_drop(struct store *store, const struct run_key *parts, size_t count);
+/* Appends a struct run_key for every part, in ascending order. */
+int run_store_list(struct store *store, struct buf *keys);
+
+/* Durably replaces a tablet's manifest. An empty record deletes it. */
+int run_store_set_manifest(struct store *store, tablet_id tablet, struct slice record);
+/* Reads the first manifest above *tablet and updates *tablet. A corrupt one yields an empty record.
+ * Returns TG_NOT_FOUND after the last. */
+int run_store_next_manifest(struct store *store, tablet_id *tablet, struct buf *record);
+
+#endif

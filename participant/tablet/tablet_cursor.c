@@ -1,0 +1,230 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Chooses the parts and rowsets that a read needs.
+ *
+ * An unordered read of a DUPLICATE tablet has two phases: the bulk versions sequentially, which
+ * avoids merging them, and then all other rows by key, which is how runs store them. */
+#include "participant/tablet/tablet_cursor.h"
+
+#include <stdlib.h>
+
+#include "participant/rowset/merge_cursor.h"
+#include "participant/store/rowset_reader.h"
+
+struct tablet_cursor {
+    struct store *store;
+    struct tablet_set *tablets;
+    struct msg_read_tablet request; /* a shallow copy, except for the position */
+    struct tablet_state state;      /* pins the runs */
+    struct buf sequential, merged;  /* struct merge_input of the phases not yet opened */
+    struct merge_cursor *phase;
+    bool part_failed;
+};
+
+static void add_input(struct buf *inputs, version_t version, rowset_id rowset)
+{
+    if (rowset != 0)
+        buf_append(inputs, &(struct merge_input){version, rowset}, sizeof(struct merge_input));
+}
+
+static void add_rowsets(struct buf *inputs, struct version_view view)
+{
+    for (uint32_t i = 0; i < view.count; i++)
+        add_input(inputs, view.rowsets[i].version, view.rowsets[i].rowset);
+}
+
+static void add_runs(struct tablet_cursor *c, version_t era_first)
+{
+    const struct manifest *manifest = c->state.manifest;
+
+    for (uint32_t i = manifest_count_runs(manifest, c->request.version); i-- > 0;) {
+        const struct run *run = &manifest->runs[i];
+
+        if (run->last < era_first)
+            break;
+        add_input(&c->merged, 0, run->newest.id);
+        if (c->request.version < run->last)
+            add_input(&c->merged, 0, run->history.id);
+        if (run->base)
+            break;
+    }
+}
+
+/* Assigns each version of the tail to the phase that it will have once it is flushed. */
+static int split_tail(struct tablet_cursor *c, struct version_view tail, struct tg_errmsg *msg)
+{
+    uint32_t first = 0;
+    bool bulk = false;
+
+    for (uint32_t i = 0; i < tail.count; i++) {
+        struct rowset_reader reader;
+        int err = rowset_reader_open(c->store, c->state.tablet, tail.rowsets[i].rowset, &reader);
+
+        if (err != 0)
+            return tg_fail(msg, err, "could not read tablet %lu, rowset %lu: %s", c->state.tablet,
+                           tail.rowsets[i].rowset, tg_strerror(err));
+        bulk = bulk || rowset_is_bulk(reader.meta);
+        rowset_reader_close(&reader);
+        if (i + 1 == tail.count || tail.rowsets[i + 1].version != tail.rowsets[i].version) {
+            add_rowsets(bulk ? &c->sequential : &c->merged,
+                        (struct version_view){tail.rowsets + first, i + 1 - first});
+            first = i + 1;
+            bulk = false;
+        }
+    }
+    return 0;
+}
+
+static int choose_inputs(struct tablet_cursor *c, struct tg_errmsg *msg)
+{
+    const struct msg_read_tablet *r = &c->request;
+    const struct manifest *manifest = c->state.manifest;
+    bool changes = r->mode == READ_TABLET_CHANGES;
+    bool ordered = r->in_key_order || r->schema.key_model != KEY_DUPLICATE;
+    struct version_view view;
+    int err = changes ? version_map_between(&c->state.map, r->after, r->version,
+                                            r->required_version, &view)
+                      : version_map_at(&c->state.map, r->version, r->required_version, &view);
+
+    if (err != 0)
+        return tg_fail(msg, err, "local replica of tablet %lu does not have version %lu", r->tablet,
+                       r->required_version);
+    if (changes || view.count == 0) {
+        add_rowsets(&c->sequential, view);
+        return 0;
+    }
+    add_runs(c, view.rowsets[0].version);
+    for (uint32_t i = 0; i < manifest->span_count; i++)
+        add_rowsets(ordered ? &c->merged : &c->sequential,
+                    version_view_between(view, manifest->spans[i].after, manifest->spans[i].last));
+    struct version_view tail = version_view_between(view, manifest->flushed, UINT64_MAX);
+    if (!ordered)
+        return split_tail(c, tail, msg);
+    add_rowsets(&c->merged, tail);
+    return 0;
+}
+
+static int open_phase(struct tablet_cursor *c, bool merge, struct slice position,
+                      struct tg_errmsg *msg)
+{
+    const struct msg_read_tablet *r = &c->request;
+    struct buf *inputs = merge ? &c->merged : &c->sequential;
+    const struct merge_options options = {
+        .schema = &r->schema,
+        .column_count = r->column_count,
+        .columns = r->columns,
+        .merge = merge,
+        .newest_wins = merge && r->schema.key_model == KEY_UNIQUE,
+        .include_deleted = r->include_deleted,
+        .from = slice_of(r->from.data, r->from.len),
+        .to = slice_of(r->to.data, r->to.len),
+        .version = r->version,
+        .part_failed = &c->part_failed,
+    };
+
+    merge_cursor_close(c->phase);
+    c->phase = NULL;
+    int err = merge_cursor_open(c->store, r->tablet, (const void *)inputs->data,
+                                (uint32_t)(inputs->len / sizeof(struct merge_input)), &options,
+                                position, &c->phase, msg);
+    buf_close(inputs);
+    return err;
+}
+
+/* Starts or restarts the read at its position. */
+static int start(struct tablet_cursor *c, struct tg_errmsg *msg)
+{
+    struct slice position = slice_of(c->request.position.data, c->request.position.len);
+
+    buf_clear(&c->sequential);
+    buf_clear(&c->merged);
+    int err = choose_inputs(c, msg);
+    if (err != 0)
+        return err;
+    if (c->sequential.err != 0 || c->merged.err != 0 || c->request.position.err != 0)
+        return TG_NOMEM;
+    return open_phase(
+        c, c->merged.len > 0 && (c->sequential.len == 0 || merge_position_is_merged(position)),
+        position, msg);
+}
+
+/* If a corrupt run caused `err`, restarts without runs. Otherwise returns `err`. */
+static int recover(struct tablet_cursor *c, int err, struct tg_errmsg *msg)
+{
+    if (!c->part_failed || !rowset_error_is_corruption(err))
+        return err;
+    c->part_failed = false;
+    tablet_set_discard_runs(c->tablets, &c->state);
+    manifest_release(c->state.manifest);
+    c->state.manifest = manifest_empty();
+    return start(c, msg);
+}
+
+int tablet_cursor_open(struct store *store, struct tablet_set *tablets,
+                       const struct msg_read_tablet *request, struct tablet_cursor **cursor,
+                       struct tg_errmsg *msg)
+{
+    struct tablet_cursor *c = malloc(sizeof *c);
+
+    if (c == NULL)
+        return TG_NOMEM;
+    *c = (struct tablet_cursor){.store = store, .tablets = tablets, .request = *request};
+    buf_init(&c->request.position);
+    buf_append(&c->request.position, request->position.data, request->position.len);
+    tablet_set_state(tablets, request->tablet, &c->state);
+    int err = recover(c, start(c, msg), msg);
+    if (err != 0)
+        tablet_cursor_close(c);
+    else
+        *cursor = c;
+    return err;
+}
+
+void tablet_cursor_close(struct tablet_cursor *c)
+{
+    if (c == NULL)
+        return;
+    merge_cursor_close(c->phase);
+    tablet_state_close(&c->state);
+    buf_close(&c->sequential);
+    buf_close(&c->merged);
+    buf_close(&c->request.position);
+    free(c);
+}
+
+int tablet_cursor_next(struct tablet_cursor *c, uint32_t max, struct vector *out,
+                       struct vector *versions, uint32_t *rows, struct tg_errmsg *msg)
+{
+    for (;;) {
+        for (uint32_t i = 0; i < c->request.column_count; i++)
+            vector_clear(&out[i]);
+        if (versions != NULL)
+            vector_clear(versions);
+        int err = merge_cursor_next(c->phase, max, out, versions, rows, msg);
+        if (err == 0 && (*rows > 0 || c->merged.len == 0))
+            break;
+        if (err == 0)
+            err = open_phase(c, true, slice_of(NULL, 0), msg);
+        if ((err = recover(c, err, msg)) != 0)
+            return err;
+    }
+    if (*rows > 0) {
+        buf_clear(&c->request.position);
+        merge_cursor_position(c->phase, &c->request.position);
+    }
+    return c->request.position.err;
+}
+
+bool tablet_cursor_is_done(const struct tablet_cursor *c)
+{
+    return c->merged.len == 0 && merge_cursor_is_done(c->phase);
+}
+
+void tablet_cursor_position(const struct tablet_cursor *c, struct buf *out)
+{
+    buf_append(out, c->request.position.data, c->request.position.len);
+}
+
+struct column_type tablet_cursor_type(const struct tablet_cursor *c, uint32_t column)
+{
+    return merge_cursor_type(c->phase, column);
+}

@@ -1,0 +1,727 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Compares two replicas, compacted differently, with a list of all rows ever loaded. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "common/base/endian.h"
+#include "common/base/random.h"
+#include "participant/compact/compaction.h"
+#include "participant/maintain/scrubber.h"
+#include "participant/store/rowset_drop.h"
+#include "participant/store/store_internal.h"
+#include "participant/store/store_keys.h"
+#include "participant/tablet/tablet_cursor.h"
+#include "tests/lib/rowset_maker.h"
+#include "tests/lib/test_dir.h"
+#include "tests/unit/participant/tablet/publish_fixture.h"
+
+enum { TABLET = 5, REPLICAS = 2, KEYS = 24, BULK_ROWS = 4096, ROWS_MAX = 200000 };
+
+/* Its value is its index in world.rows. */
+struct row {
+    int32_t k;
+    uint32_t index;
+    version_t version;
+    bool deleted, bulk;
+};
+
+struct replica {
+    struct test_dir dir;
+    struct compactor_options options;
+};
+
+static struct world {
+    struct schema schema;
+    struct random_seeded random;
+    struct replica replicas[REPLICAS];
+    version_t version;
+    version_t truncated[1000]; /* by version: the latest TRUNCATE up to it */
+    rowset_id rowset;
+    uint32_t load_count; /* of the next version */
+    struct publish_rowset loads[4];
+    uint32_t row_count;
+    struct row rows[ROWS_MAX];
+} world;
+static struct replica *const first = &world.replicas[0];
+static struct compactor_options *const local = &world.replicas[0].options;
+static atomic_bool stop;
+
+static uint32_t below(uint64_t bound)
+{
+    return (uint32_t)random_below(&world.random.source, bound);
+}
+
+static void restart(struct replica *r)
+{
+    struct store_options options;
+
+    tablet_set_close(r->options.tablets);
+    store_close(r->options.store);
+    store_options_init(&options);
+    options.meta_map_bytes = options.blocks_map_bytes = 128 << 20;
+    options.disk_reserve_bytes = 0;
+    assert_int_equal(store_open(r->dir.path, &options, &r->options.store, NULL), 0);
+    assert_int_equal(tablet_set_open(r->options.store, &r->options.tablets), 0);
+    tablet_set_note_visible(r->options.tablets, TABLET, world.version);
+}
+
+static void open_world(bool unique, bool text_keys, uint64_t seed)
+{
+    memset(&world, 0, sizeof world);
+    (text_keys ? rowset_maker_text_schema : rowset_maker_schema)(&world.schema, unique);
+    random_seeded_init(&world.random, seed);
+    for (uint32_t i = 0; i < REPLICAS; i++) {
+        world.replicas[i].options = (struct compactor_options){.clock = clock_system(),
+                                                               .flush_rowsets = 2,
+                                                               .merge_runs = 2 + i,
+                                                               .block_rows = i == 0 ? 3 : 600,
+                                                               .history_rows = 8,
+                                                               .idle_ms = 20};
+        test_dir_make(&world.replicas[i].dir);
+        restart(&world.replicas[i]);
+    }
+}
+
+static int close_world(void **state)
+{
+    (void)state;
+    for (int i = 0; i < REPLICAS; i++) {
+        tablet_set_close(world.replicas[i].options.tablets);
+        store_close(world.replicas[i].options.store);
+        test_dir_remove(&world.replicas[i].dir);
+    }
+    schema_close(&world.schema);
+    return 0;
+}
+
+/* ---- loading ---- */
+
+static void add_row(int32_t k, bool deleted)
+{
+    assert_true(world.row_count < ROWS_MAX);
+    world.rows[world.row_count] =
+        (struct row){k, world.row_count, world.version + 1, deleted, false};
+    world.row_count++;
+}
+
+/* Stages the last `count` rows, the first `split` of them as a segment of their own. */
+static void stage(uint32_t count, uint32_t split)
+{
+    struct made_row *made = calloc(count, sizeof *made);
+    char(*values)[12] = calloc(count, sizeof *values);
+    const uint32_t segments[] = {split, count - split};
+    uint32_t block_rows = count > 100 ? 700 : 1 + below(6);
+
+    for (uint32_t i = 0; i < count; i++) {
+        const struct row *row = &world.rows[world.row_count - count + i];
+
+        snprintf(values[i], sizeof *values, "%u", row->index);
+        made[i] = (struct made_row){row->k, row->index % 7 == 6 ? NULL : values[i], row->deleted};
+    }
+    struct publish_rowset *load = &world.loads[world.load_count++];
+    load->rowset = ++world.rowset;
+    for (int i = 0; i < REPLICAS; i++)
+        load->digest = rowset_maker_write_txn(world.replicas[i].options.store, &world.schema,
+                                              TABLET, world.loads[0].rowset, load->rowset, made,
+                                              segments, 2, block_rows);
+    free(made);
+    free(values);
+}
+
+/* A version without loads or `replace` does not touch the tablet. */
+static void publish(bool replace, bool visible)
+{
+    world.version++;
+    world.truncated[world.version] = replace ? world.version : world.truncated[world.version - 1];
+    for (int i = 0; i < REPLICAS && (replace || world.load_count > 0); i++) {
+        const struct compactor_options *o = &world.replicas[i].options;
+        struct publish_bind bind =
+            publish_bind_of(TABLET, world.version, tablet_set_last(o->tablets, TABLET),
+                            world.loads[0].rowset, world.loads);
+        struct publish_wait wait;
+
+        bind.rowset_count = world.load_count;
+        bind.replace = replace;
+        publish_and_wait(&(struct fixture){.store = o->store}, o->tablets, &bind, 1, &wait);
+        assert_int_equal(wait.status[0], PUBLISH_BOUND);
+        if (visible)
+            tablet_set_note_visible(o->tablets, TABLET, world.version);
+    }
+    world.load_count = 0;
+}
+
+static void load_keys(uint32_t count)
+{
+    for (uint32_t k = 0; k < count; k++)
+        add_row((int32_t)k, false);
+    stage(count, count);
+    publish(false, true);
+}
+
+static uint32_t add_random_segment(void)
+{
+    bool unique = world.schema.key_model == KEY_UNIQUE;
+    uint32_t count = 0;
+
+    for (uint32_t k = below(KEYS); k < KEYS; k += unique + below(5), count++)
+        add_row((int32_t)k, unique && below(4) == 0);
+    return count;
+}
+
+static void load_random(bool bulk)
+{
+    uint32_t begin = world.row_count;
+
+    for (uint32_t loads = below(4); loads > 0; loads--) {
+        uint32_t split = add_random_segment();
+
+        stage(split + (below(3) == 0 ? add_random_segment() : 0), split);
+    }
+    if (bulk) {
+        for (int32_t i = 0; i < BULK_ROWS; i++)
+            add_row(i * KEYS / BULK_ROWS, false);
+        stage(BULK_ROWS, BULK_ROWS / 3);
+        for (uint32_t i = begin; i < world.row_count; i++)
+            world.rows[i].bulk = true;
+    }
+    publish(below(30) == 0, below(3) > 0);
+}
+
+/* ---- compacting ---- */
+
+static struct compaction begin_job(struct replica *r)
+{
+    struct compaction job = {.options = &r->options, .stop = &stop};
+
+    tablet_set_state(r->options.tablets, TABLET, &job.state);
+    return job;
+}
+
+static int flush(struct replica *r)
+{
+    struct compaction job = begin_job(r);
+    int err = compaction_tail(&job.state).count > 0 ? compaction_flush(&job) : 0;
+
+    tablet_state_close(&job.state);
+    return err;
+}
+
+/* Runs the merge that is due, with a flush between planning and committing if `overlap` is set. */
+static struct merge_plan merge(struct replica *r, bool idle, bool overlap)
+{
+    struct compaction job = begin_job(r);
+    struct merge_plan plan = compaction_plan_merge(&r->options, job.state.manifest, idle);
+
+    if (overlap)
+        assert_int_equal(flush(r), 0);
+    if (plan.count > 0)
+        assert_int_equal(compaction_merge(&job, plan), 0);
+    tablet_state_close(&job.state);
+    return plan;
+}
+
+/* Valid until the first replica's next job. */
+static const struct manifest *manifest(void)
+{
+    struct compaction job = begin_job(first);
+    const struct manifest *current = job.state.manifest;
+
+    tablet_state_close(&job.state);
+    return current;
+}
+
+/* Collects garbage and counts the remaining parts. */
+static size_t stored_parts(void)
+{
+    struct buf keys = BUF_INIT;
+
+    assert_int_equal(tablet_set_collect_garbage(local->tablets), 0);
+    assert_int_equal(run_store_list(local->store, &keys), 0);
+    size_t count = keys.len / sizeof(struct run_key);
+    buf_close(&keys);
+    return count;
+}
+
+static void assert_no_garbage(void)
+{
+    size_t parts = 0;
+
+    for (uint32_t i = 0; i < manifest()->run_count; i++)
+        parts += 1u + (manifest()->runs[i].history.id != 0);
+    assert_int_equal(stored_parts(), parts);
+}
+
+/* ---- reading ---- */
+
+static int by_key(const void *left, const void *right)
+{
+    const struct row *a = left, *b = right;
+
+    if (a->bulk != b->bulk)
+        return a->bulk ? -1 : 1;
+    return !a->bulk && a->k != b->k ? a->k - b->k : (int)a->index - (int)b->index;
+}
+
+static uint32_t expected_rows(const struct msg_read_tablet *read, int32_t from, int32_t to,
+                              struct row *rows)
+{
+    bool changes = read->mode == READ_TABLET_CHANGES;
+    version_t oldest = changes ? read->after + 1 : world.truncated[read->version];
+    uint32_t count = 0, kept = 0;
+
+    for (uint32_t i = 0; i < world.row_count; i++) {
+        struct row row = world.rows[i];
+
+        row.bulk = row.bulk && !read->in_key_order;
+        if (row.version >= oldest && row.version <= read->version && row.k >= from && row.k < to)
+            rows[count++] = row;
+    }
+    if (changes)
+        return count;
+    qsort(rows, count, sizeof *rows, by_key);
+    for (uint32_t i = 0; i < count; i++) {
+        bool replaced =
+            world.schema.key_model == KEY_UNIQUE && i + 1 < count && rows[i + 1].k == rows[i].k;
+
+        if (!replaced && (!rows[i].deleted || read->include_deleted))
+            rows[kept++] = rows[i];
+    }
+    return kept;
+}
+
+static void encode_key(int32_t k, struct buf *out)
+{
+    struct vector key;
+
+    vector_init(&key, world.schema.columns[0].type);
+    rowset_maker_append_key(&key, k);
+    row_key_encode((const struct vector *[]){&key}, 1, 0, out);
+    vector_close(&key);
+}
+
+/* Reads keys [from, to), starting on the first replica. With `failover`, often resumes elsewhere. */
+static void check_read(struct msg_read_tablet read, int32_t from, int32_t to, bool failover)
+{
+    static struct row expected[ROWS_MAX];
+    uint32_t count = expected_rows(&read, from, to, expected);
+    uint32_t ids[] = {world.schema.columns[0].id, world.schema.columns[1].id};
+    struct tablet_cursor *cursor = NULL;
+    struct vector out[2], versions, keys;
+    uint32_t at = 0;
+
+    read.tablet = TABLET;
+    read.schema = world.schema;
+    read.columns = ids;
+    read.column_count = 2;
+    if (from > 0)
+        encode_key(from, &read.from);
+    if (to < INT32_MAX)
+        encode_key(to, &read.to);
+    for (int i = 0; i < 2; i++)
+        vector_init(&out[i], world.schema.columns[i].type);
+    vector_init(&keys, out[0].type);
+    vector_init(&versions, (struct column_type){.kind = TYPE_BIGINT});
+    for (bool done = false; !done;) {
+        const struct compactor_options *o = &world.replicas[failover ? below(REPLICAS) : 0].options;
+        uint32_t rows;
+
+        if (cursor == NULL)
+            assert_int_equal(tablet_cursor_open(o->store, o->tablets, &read, &cursor, NULL), 0);
+        assert_int_equal(tablet_cursor_next(cursor, 1 + below(3 + (count - at) / 3), out, &versions,
+                                            &rows, NULL),
+                         0);
+        assert_true(at + rows <= count);
+        for (uint32_t i = 0; i < rows; i++, at++) {
+            char value[12];
+
+            snprintf(value, sizeof value, "%u", expected[at].index);
+            rowset_maker_append_key(&keys, expected[at].k);
+            assert_int_equal(vector_compare(&out[0], i, &keys, at), 0);
+            assert_int_equal(load_u64le(vector_fixed(&versions, i)), expected[at].version);
+            assert_true(expected[at].index % 7 == 6
+                            ? vector_is_null(&out[1], i)
+                            : slice_equal_str(vector_bytes(&out[1], i), value));
+        }
+        done = rows == 0 || tablet_cursor_is_done(cursor);
+        if (done || (failover && below(2) == 0)) {
+            buf_clear(&read.position);
+            tablet_cursor_position(cursor, &read.position);
+            tablet_cursor_close(cursor);
+            cursor = NULL;
+        }
+    }
+    assert_int_equal(at, count);
+    vector_close(&out[0]);
+    vector_close(&out[1]);
+    vector_close(&keys);
+    vector_close(&versions);
+    buf_close(&read.from);
+    buf_close(&read.to);
+    buf_close(&read.position);
+}
+
+static void check_all_modes(version_t version)
+{
+    int32_t k = (int32_t)below(KEYS);
+
+    for (int flag = 0; flag < 2; flag++) {
+        struct msg_read_tablet read = {
+            .version = version, .in_key_order = flag, .include_deleted = flag};
+
+        check_read(read, 0, INT32_MAX, true);
+        check_read(read, k, k + 1, true);
+        check_read(read, k, k + (int32_t)below(KEYS), true);
+    }
+    check_read((struct msg_read_tablet){.mode = READ_TABLET_CHANGES,
+                                        .after = below(version + 1),
+                                        .version = version},
+               0, INT32_MAX, true);
+}
+
+static void check_local_scans(void)
+{
+    for (version_t v = 0; v <= world.version; v++)
+        check_read((struct msg_read_tablet){.version = v}, 0, INT32_MAX, false);
+}
+
+/* ---- tests ---- */
+
+static void test_random_histories(void **state)
+{
+    unsigned frozen = 0;
+
+    for (unsigned seed = 0; seed < 6; seed++) {
+        bool unique = seed % 2 == 0;
+
+        open_world(unique, seed % 3 == 1, seed);
+        if (seed % 3 == 2)
+            world.schema.columns[0].type.kind = TYPE_BIGINT;
+        for (int step = 0; step < 80; step++) {
+            load_random(!unique && (step == 68 || step == 73 || step == 74));
+            for (struct replica *r = first; r < first + REPLICAS; r++) {
+                if (below(r == first ? 2 : 7) == 0)
+                    assert_int_equal(flush(r), 0);
+                if (below(3) == 0)
+                    frozen += merge(r, below(3) == 0, below(3) == 0).frozen;
+                if (below(25) == 0)
+                    restart(r);
+            }
+            if (below(5) == 0)
+                assert_no_garbage();
+            check_all_modes(world.version);
+            check_all_modes(below(world.version));
+            for (int i = 0; i < REPLICAS; i++)
+                assert_int_equal(tablet_set_run_stats(world.replicas[i].options.tablets).discards,
+                                 0);
+        }
+        uint64_t bytes = manifest_bytes(manifest());
+        restart(first);
+        assert_true(bytes > 0 && tablet_set_run_stats(local->tablets).bytes == bytes);
+        for (version_t v = 0; v <= world.version; v++)
+            check_all_modes(v);
+        close_world(state);
+    }
+    assert_true(frozen > 0);
+}
+
+/* GreptimeTeam/greptimedb#9146: merging made old rows look newer than a delete and an update. */
+static void test_merge_does_not_revive_old_rows(void **state)
+{
+    const struct merge_plan plans[] = {
+        {.first = 0, .count = 2}, {.first = 1, .count = 2}, {.first = 0, .count = 3}};
+
+    for (int i = 0; i < 3; i++) {
+        open_world(true, false, 1);
+        load_keys(2);
+        assert_int_equal(flush(first), 0);
+        add_row(0, true);
+        add_row(1, false);
+        stage(2, 2);
+        publish(false, true);
+        assert_int_equal(flush(first), 0);
+        add_row(2, false);
+        stage(1, 1);
+        publish(false, true);
+        assert_int_equal(flush(first), 0);
+        struct compaction job = begin_job(first);
+        assert_int_equal(compaction_merge(&job, plans[i]), 0);
+        tablet_state_close(&job.state);
+        /* Only the runs can serve these reads. */
+        for (rowset_id id = 1; id <= 3; id++)
+            assert_int_equal(rowset_drop_one(local->store, id, TABLET, id), 0);
+        check_local_scans();
+        close_world(state);
+    }
+}
+
+static void test_only_visible_versions_are_flushed(void **state)
+{
+    (void)state;
+    open_world(true, false, 1);
+    load_keys(3);
+    add_row(1, false);
+    stage(1, 1);
+    publish(false, false);
+    assert_int_equal(flush(first), 0);
+    assert_int_equal(manifest()->flushed, 1);
+}
+
+static void test_bulk_versions_are_not_copied(void **state)
+{
+    (void)state;
+    open_world(false, false, 1);
+    for (int i = 0; i < 3; i++) {
+        load_keys(BULK_ROWS);
+        assert_int_equal(flush(first), 0);
+    }
+    assert_int_equal(manifest()->flushed, 3);
+    assert_int_equal(manifest()->span_count, 1);
+    assert_int_equal(stored_parts(), 0);
+}
+
+static void test_every_version_needs_few_rows_and_runs(void **state)
+{
+    (void)state;
+    open_world(true, false, 1);
+    for (int i = 0; i < 100; i++) {
+        load_keys(i == 0 ? 40 : 10);
+        assert_int_equal(flush(first), 0);
+        while (merge(first, false, false).count > 0)
+            continue;
+    }
+    uint64_t rows = 0, runs = 0;
+    for (uint32_t i = 0; i < manifest()->run_count; i++) {
+        const struct run *run = &manifest()->runs[i];
+
+        rows = (run->base ? 0 : rows) + run->newest.rows;
+        runs = (run->base ? 0 : runs) + 1;
+        assert_true(rows + run->history.rows <= 6 * 40 && runs <= 4);
+    }
+}
+
+static void test_reader_keeps_replaced_runs(void **state)
+{
+    (void)state;
+    open_world(false, false, 1);
+    for (int i = 0; i < 2; i++) {
+        load_keys(5);
+        assert_int_equal(flush(first), 0);
+    }
+    struct compaction reader = begin_job(first);
+    assert_int_equal(merge(first, false, false).count, 2);
+    assert_int_equal(stored_parts(), 3);
+    tablet_state_close(&reader.state);
+    assert_int_equal(stored_parts(), 1);
+}
+
+static void test_unfinished_output_is_deleted_after_restart(void **state)
+{
+    struct rowset_meta meta = {
+        .tablet = TABLET, .rowset = RUN_PART_ID_MIN, .bytes = RUN_WRITE_BYTES};
+    struct buf pending = BUF_INIT;
+    struct store_usage usage;
+
+    (void)state;
+    open_world(true, false, 1);
+    memset(buf_extend(&pending, RUN_WRITE_BYTES), 1, RUN_WRITE_BYTES);
+    assert_int_equal(run_store_write(local->store, &meta, &pending, false), 0);
+    buf_close(&pending);
+    restart(first);
+    assert_true(store_measure(local->store, &usage) == 0 &&
+                usage.blocks_64k_bytes >= RUN_WRITE_BYTES);
+    assert_int_equal(stored_parts(), 0);
+    assert_true(store_measure(local->store, &usage) == 0 &&
+                usage.blocks_64k_bytes < EXTENT_64K_BYTES);
+}
+
+/* Removes the last version, which has `rows` rows, as declare-lost does. */
+static void lose_last_version(uint32_t rows)
+{
+    world.version--;
+    world.row_count -= rows;
+    for (int i = 0; i < REPLICAS; i++) {
+        assert_int_equal(rowset_drop_above(world.replicas[i].options.store, TABLET, world.version),
+                         0);
+        assert_int_equal(
+            tablet_set_truncate(world.replicas[i].options.tablets, TABLET, world.version), 0);
+    }
+}
+
+static void test_replaced_versions_invalidate_runs(void **state)
+{
+    (void)state;
+    open_world(true, false, 1);
+    load_keys(3);
+    load_keys(9);
+    assert_int_equal(flush(first), 0);
+    lose_last_version(9);
+    load_keys(4);
+    check_local_scans();
+    restart(first); /* the old manifest is still on disk */
+    check_local_scans();
+    assert_int_equal(stored_parts(), 0);
+}
+
+static void test_job_on_removed_tablet_is_rejected(void **state)
+{
+    struct buf record = BUF_INIT;
+
+    (void)state;
+    open_world(true, false, 1);
+    load_keys(3);
+    assert_int_equal(flush(first), 0);
+    load_keys(3);
+    struct compaction job = begin_job(first);
+    tablet_set_remove(local->tablets, TABLET);
+    assert_int_equal(compaction_flush(&job), TG_STALE);
+    tablet_state_close(&job.state);
+    assert_int_equal(stored_parts(), 0);
+    assert_int_equal(run_store_next_manifest(local->store, &(tablet_id){0}, &record), TG_NOT_FOUND);
+}
+
+/* Builds a run that takes several write transactions, then deletes its later extents. */
+static void flush_and_corrupt(void)
+{
+    open_world(true, true, 1);
+    load_keys(30000);
+    local->block_rows = 1;
+    assert_int_equal(flush(first), 0);
+    check_local_scans();
+    assert_true(manifest_bytes(manifest()) > RUN_WRITE_BYTES);
+    assert_int_equal(
+        rowset_drop_extents(local->store, TABLET, manifest()->runs[0].newest.id, RUN_WRITE_BYTES),
+        0);
+}
+
+static void test_read_survives_corrupt_run(void **state)
+{
+    (void)state;
+    flush_and_corrupt();
+    check_local_scans();
+    assert_int_equal(stored_parts(), 0);
+    assert_int_equal(flush(first), 0);
+    check_local_scans();
+    assert_int_equal(tablet_set_run_stats(local->tablets).discards, 1);
+    assert_int_equal(tablet_set_take_suspect(local->tablets), 0);
+}
+
+static void test_scrubber_discards_corrupt_run(void **state)
+{
+    struct corruption_list list;
+    struct scrubber *scrubber;
+    struct scrubber_state progress = {0};
+
+    (void)state;
+    flush_and_corrupt();
+    corruption_list_init(&list);
+    const struct scrubber_options options = {.store = local->store,
+                                             .tablets = local->tablets,
+                                             .corruption = &list,
+                                             .clock = clock_system(),
+                                             .interval_ms = 1000};
+    assert_int_equal(scrubber_open(&options, &scrubber), 0);
+    for (; progress.passes == 0; usleep(1000))
+        scrubber_get_state(scrubber, &progress);
+    scrubber_close(scrubber);
+    corruption_list_close(&list);
+    assert_int_equal(progress.corrupt, 0);
+    assert_int_equal(stored_parts(), 0);
+}
+
+static void test_corrupt_manifest_is_discarded(void **state)
+{
+    (void)state;
+    open_world(true, false, 1);
+    load_keys(3);
+    assert_int_equal(flush(first), 0);
+    assert_int_equal(run_store_set_manifest(local->store, TABLET, slice_str("junk")), 0);
+    restart(first);
+    check_local_scans();
+    assert_int_equal(stored_parts(), 0);
+}
+
+static void test_flush_leaves_space_for_loads(void **state)
+{
+    uint64_t free_bytes, total_bytes;
+
+    (void)state;
+    open_world(true, false, 1);
+    assert_int_equal(store_disk(local->store, &free_bytes, &total_bytes), 0);
+    local->store->options.disk_reserve_bytes = free_bytes / 4 * 3;
+    load_keys(3);
+    assert_int_equal(flush(first), TG_NOSPACE);
+}
+
+static void test_background_compaction_settles(void **state)
+{
+    struct compactor *compactor;
+    struct compactor_stats stats = {.tablets = 1};
+
+    (void)state;
+    open_world(true, false, 1);
+    assert_int_equal(compactor_open(local, &compactor), 0);
+    while (stats.merges < 3) {
+        load_random(false);
+        check_all_modes(world.version);
+        do
+            compactor_stats(compactor, &stats);
+        while (stats.tail_max > 8 && usleep(1000) == 0);
+    }
+    for (; stats.tablets > 0; usleep(1000))
+        compactor_stats(compactor, &stats);
+    compactor_close(compactor);
+    assert_int_equal(stats.failures, 0);
+    assert_int_equal(merge(first, true, false).count, 0);
+    check_local_scans();
+    assert_no_garbage();
+}
+
+static void test_failing_flush_is_not_backlog(void **state)
+{
+    struct compactor *compactor;
+    struct compactor_stats stats = {0};
+    struct compactor_backlog backlog;
+
+    (void)state;
+    open_world(true, false, 1);
+    load_keys(3);
+    load_keys(3);
+    assert_int_equal(rowset_drop_one(local->store, 1, TABLET, 1), 0);
+    assert_int_equal(compactor_open(local, &compactor), 0);
+    for (; stats.failures == 0; usleep(1000))
+        compactor_stats(compactor, &stats);
+    assert_int_equal(stats.tail_max, 2);
+    assert_int_equal(compactor_backlog(compactor, 1, 1, &backlog, 1), 0);
+    assert_int_equal(tablet_set_take_suspect(local->tablets), TABLET);
+    compactor_close(compactor);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_random_histories),
+        cmocka_unit_test(test_merge_does_not_revive_old_rows),
+        cmocka_unit_test_teardown(test_only_visible_versions_are_flushed, close_world),
+        cmocka_unit_test_teardown(test_bulk_versions_are_not_copied, close_world),
+        cmocka_unit_test_teardown(test_every_version_needs_few_rows_and_runs, close_world),
+        cmocka_unit_test_teardown(test_reader_keeps_replaced_runs, close_world),
+        cmocka_unit_test_teardown(test_unfinished_output_is_deleted_after_restart, close_world),
+        cmocka_unit_test_teardown(test_replaced_versions_invalidate_runs, close_world),
+        cmocka_unit_test_teardown(test_job_on_removed_tablet_is_rejected, close_world),
+        cmocka_unit_test_teardown(test_read_survives_corrupt_run, close_world),
+        cmocka_unit_test_teardown(test_scrubber_discards_corrupt_run, close_world),
+        cmocka_unit_test_teardown(test_corrupt_manifest_is_discarded, close_world),
+        cmocka_unit_test_teardown(test_flush_leaves_space_for_loads, close_world),
+        cmocka_unit_test_teardown(test_background_compaction_settles, close_world),
+        cmocka_unit_test_teardown(test_failing_flush_is_not_backlog, close_world),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
