@@ -116,8 +116,7 @@ int compaction_flush(struct compaction *job)
     struct manifest_edit edit = {.run.first = tail.rowsets[0].version,
                                  .run.base = old->run_count == 0 ||
                                              old->runs[old->run_count - 1].last < era,
-                                 .flushed = old->flushed,
-                                 .chain = old->chain};
+                                 .flushed = old->flushed};
     struct buf inputs = BUF_INIT;
     struct buf spans = BUF_INIT;
     struct cost total = {0};
@@ -147,7 +146,7 @@ int compaction_flush(struct compaction *job)
         at += rowsets.count;
     }
     edit.spans = (const void *)spans.data;
-    version_map_extend_chain(&job->state.map, old->flushed, edit.flushed, &edit.chain);
+    version_map_chain(&job->state.map, edit.flushed, &edit.chain);
     if (inputs.err != 0 || spans.err != 0)
         err = TG_NOMEM;
     if (err == 0)

@@ -5,21 +5,26 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 
 #include "common/base/check.h"
 #include "common/base/err.h"
 #include "common/model/version_chain.h"
 
-enum { LOG_ITEMS_MIN = 4 };
+enum {
+    LOG_ITEMS_MIN = 4,
+    CHECKPOINT_VERSIONS = 256, /* versions between saved chain digests */
+    /* Larger logs bypass malloc, which would keep every outgrown copy resident. */
+    LOG_HEAP_BYTES_MAX = 1024 * 1024
+};
 
+/* There are millions of these, so whatever follows from the previous entry is left out. */
 struct version_entry {
     version_t version;
-    version_t prev;
     txn_id txn;
-    bool replace;
-    uint32_t era; /* index of the latest replacing entry up to this one, or 0 */
-    uint32_t rowset_first;
-    uint32_t rowset_count;
+    uint32_t rowset_end;
+    uint32_t era : 31; /* index of the latest replacing entry up to this one, or 0 */
+    bool replace : 1;
 };
 
 /* Append-only, so snapshots can read their prefix without a lock while the owner appends. When it
@@ -28,9 +33,26 @@ struct version_log {
     atomic_uint refs;
     uint32_t version_capacity;
     uint32_t rowset_capacity;
+    size_t bytes; /* of this struct and the arrays that follow it */
     struct version_entry *versions;
     struct version_rowset *rowsets;
+    struct digest *checkpoints; /* [i]: the chain of the first i * CHECKPOINT_VERSIONS entries */
 };
+
+static uint32_t first_rowset(const struct version_map *map, uint32_t index)
+{
+    return index == 0 ? 0 : map->log->versions[index - 1].rowset_end;
+}
+
+static struct chain_version describe(const struct version_map *map, uint32_t index)
+{
+    const struct version_entry *entry = &map->log->versions[index];
+    return (struct chain_version){.version = entry->version,
+                                  .prev = index == 0 ? 0 : entry[-1].version,
+                                  .txn = entry->txn,
+                                  .replace = entry->replace,
+                                  .rowset_count = entry->rowset_end - first_rowset(map, index)};
+}
 
 void version_map_init(struct version_map *map)
 {
@@ -41,9 +63,10 @@ static void release(struct version_log *log)
 {
     if (log == NULL || atomic_fetch_sub(&log->refs, 1) != 1)
         return;
-    free(log->versions);
-    free(log->rowsets);
-    free(log);
+    if (log->bytes > LOG_HEAP_BYTES_MAX)
+        munmap(log, log->bytes);
+    else
+        free(log);
 }
 
 void version_map_close(struct version_map *map)
@@ -92,14 +115,14 @@ bool version_map_has(const struct version_map *map, version_t version)
     return find(map, version) != NULL;
 }
 
-static bool is_same(const struct version_map *map, const struct version_entry *entry,
-                    const struct publish_bind *bind)
+static bool is_same(const struct version_map *map, uint32_t index, const struct publish_bind *bind)
 {
-    if (entry->txn != bind->txn || entry->prev != bind->prev || entry->replace != bind->replace ||
-        entry->rowset_count != bind->rowset_count)
+    struct chain_version entry = describe(map, index);
+    if (entry.txn != bind->txn || entry.prev != bind->prev || entry.replace != bind->replace ||
+        entry.rowset_count != bind->rowset_count)
         return false;
     for (uint32_t i = 0; i < bind->rowset_count; i++) {
-        const struct version_rowset *rowset = &map->log->rowsets[entry->rowset_first + i];
+        const struct version_rowset *rowset = &map->log->rowsets[first_rowset(map, index) + i];
         if (rowset->rowset != bind->rowsets[i].rowset ||
             !digest_equal(&rowset->digest, &bind->rowsets[i].digest))
             return false;
@@ -111,7 +134,7 @@ enum publish_status version_map_bind_check(const struct version_map *map,
                                            const struct publish_bind *bind, bool *already)
 {
     const struct version_entry *entry = find(map, bind->version);
-    *already = entry != NULL && is_same(map, entry, bind);
+    *already = entry != NULL && is_same(map, (uint32_t)(entry - map->log->versions), bind);
     if (*already)
         return PUBLISH_BOUND;
     if (entry != NULL || bind->prev != version_map_last(map) || bind->version <= bind->prev)
@@ -122,45 +145,48 @@ enum publish_status version_map_bind_check(const struct version_map *map,
 int version_map_entry(const struct version_map *map, uint32_t index, struct publish_bind *bind)
 {
     TG_CHECK(index < map->version_count);
-    const struct version_entry *entry = &map->log->versions[index];
-    *bind = (struct publish_bind){.version = entry->version,
-                                  .prev = entry->prev,
-                                  .txn = entry->txn,
-                                  .replace = entry->replace,
-                                  .rowset_count = entry->rowset_count};
-    bind->rowsets = calloc((size_t)entry->rowset_count + 1, sizeof *bind->rowsets);
+    struct chain_version entry = describe(map, index);
+    *bind = (struct publish_bind){.version = entry.version,
+                                  .prev = entry.prev,
+                                  .txn = entry.txn,
+                                  .replace = entry.replace,
+                                  .rowset_count = entry.rowset_count};
+    bind->rowsets = calloc((size_t)entry.rowset_count + 1, sizeof *bind->rowsets);
     if (bind->rowsets == NULL)
         return TG_NOMEM;
-    for (uint32_t i = 0; i < entry->rowset_count; i++) {
-        const struct version_rowset *rowset = &map->log->rowsets[entry->rowset_first + i];
+    for (uint32_t i = 0; i < entry.rowset_count; i++) {
+        const struct version_rowset *rowset = &map->log->rowsets[first_rowset(map, index) + i];
         bind->rowsets[i] = (struct publish_rowset){rowset->rowset, rowset->digest};
     }
     return 0;
 }
 
+/* The chain of the first `count` entries, continued from the last checkpoint before them. */
+static struct digest chain_of(const struct version_map *map, uint32_t count)
+{
+    if (count == 0)
+        return (struct digest){0};
+    uint32_t checkpoint = (count - 1) / CHECKPOINT_VERSIONS;
+    struct digest chain = map->log->checkpoints[checkpoint];
+    for (uint32_t i = checkpoint * CHECKPOINT_VERSIONS; i < count; i++) {
+        struct chain_version entry = describe(map, i);
+        const struct version_rowset *rowsets = map->log->rowsets + first_rowset(map, i);
+        version_chain_add(&chain, &entry);
+        for (uint32_t j = 0; j < entry.rowset_count; j++)
+            version_chain_add_rowset(&chain, rowsets[j].rowset, &rowsets[j].digest);
+    }
+    return chain;
+}
+
 int version_map_chain(const struct version_map *map, version_t version, struct digest *chain)
 {
-    *chain = (struct digest){0};
-    version_map_extend_chain(map, 0, version, chain);
+    *chain = chain_of(map, version_map_count(map, version));
     return 0;
 }
 
-void version_map_extend_chain(const struct version_map *map, version_t after, version_t version,
-                              struct digest *chain)
+static uint32_t checkpoint_count(uint32_t versions)
 {
-    uint32_t count = version_map_count(map, version);
-    for (uint32_t i = version_map_count(map, after); i < count; i++) {
-        const struct version_entry *entry = &map->log->versions[i];
-        version_chain_add(chain, &(struct chain_version){.version = entry->version,
-                                                         .prev = entry->prev,
-                                                         .txn = entry->txn,
-                                                         .replace = entry->replace,
-                                                         .rowset_count = entry->rowset_count});
-        for (uint32_t j = 0; j < entry->rowset_count; j++) {
-            const struct version_rowset *rowset = &map->log->rowsets[entry->rowset_first + j];
-            version_chain_add_rowset(chain, rowset->rowset, &rowset->digest);
-        }
-    }
+    return (versions + CHECKPOINT_VERSIONS - 1) / CHECKPOINT_VERSIONS;
 }
 
 static uint32_t next_capacity(uint32_t capacity, uint32_t needed, uint32_t max)
@@ -175,21 +201,25 @@ static uint32_t next_capacity(uint32_t capacity, uint32_t needed, uint32_t max)
 static int grow_log(struct version_map *map, uint32_t versions, uint32_t rowsets)
 {
     struct version_log *old = map->log;
-    struct version_log *log = calloc(1, sizeof *log);
-    if (log == NULL)
+    versions = next_capacity(map->version_count, versions, VERSION_MAP_VERSIONS_MAX);
+    rowsets = next_capacity(map->rowset_count, rowsets, VERSION_MAP_ROWSETS_MAX);
+    size_t bytes = sizeof *old + versions * sizeof *old->versions + rowsets * sizeof *old->rowsets +
+                   checkpoint_count(versions) * sizeof *old->checkpoints;
+    struct version_log *log = bytes > LOG_HEAP_BYTES_MAX ? mmap(NULL, bytes, PROT_READ | PROT_WRITE,
+                                                                MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)
+                                                         : malloc(bytes);
+    if (log == NULL || log == MAP_FAILED)
         return TG_NOMEM;
-    atomic_init(&log->refs, 1);
-    log->version_capacity = next_capacity(map->version_count, versions, VERSION_MAP_VERSIONS_MAX);
-    log->rowset_capacity = next_capacity(map->rowset_count, rowsets, VERSION_MAP_ROWSETS_MAX);
-    log->versions = malloc(log->version_capacity * sizeof *log->versions);
-    log->rowsets = malloc(log->rowset_capacity * sizeof *log->rowsets);
-    if (log->versions == NULL || log->rowsets == NULL) {
-        release(log);
-        return TG_NOMEM;
-    }
+    *log = (struct version_log){
+        .refs = 1, .version_capacity = versions, .rowset_capacity = rowsets, .bytes = bytes};
+    log->versions = (void *)(log + 1);
+    log->rowsets = (void *)(log->versions + versions);
+    log->checkpoints = (void *)(log->rowsets + rowsets);
     if (old != NULL) {
         memcpy(log->versions, old->versions, map->version_count * sizeof *log->versions);
         memcpy(log->rowsets, old->rowsets, map->rowset_count * sizeof *log->rowsets);
+        memcpy(log->checkpoints, old->checkpoints,
+               checkpoint_count(map->version_count) * sizeof *log->checkpoints);
     }
     release(old);
     map->log = log;
@@ -214,13 +244,13 @@ int version_map_append(struct version_map *map, const struct publish_bind *bind)
     }
     uint32_t index = map->version_count;
     uint32_t era = bind->replace || index == 0 ? index : map->log->versions[index - 1].era;
+    if (index % CHECKPOINT_VERSIONS == 0)
+        map->log->checkpoints[index / CHECKPOINT_VERSIONS] = chain_of(map, index);
     map->log->versions[index] = (struct version_entry){.version = bind->version,
-                                                       .prev = bind->prev,
                                                        .txn = bind->txn,
-                                                       .replace = bind->replace,
-                                                       .era = era,
-                                                       .rowset_first = map->rowset_count,
-                                                       .rowset_count = bind->rowset_count};
+                                                       .rowset_end = rowsets,
+                                                       .era = era & INT32_MAX,
+                                                       .replace = bind->replace};
     for (uint32_t i = 0; i < bind->rowset_count; i++) {
         map->log->rowsets[map->rowset_count + i] =
             (struct version_rowset){.version = bind->version,
@@ -240,10 +270,8 @@ static void set_view(const struct version_map *map, uint32_t first, uint32_t end
     *view = (struct version_view){NULL, 0};
     if (first >= end)
         return;
-    const struct version_entry *from = &map->log->versions[first];
-    const struct version_entry *to = &map->log->versions[end - 1];
-    view->rowsets = map->log->rowsets + from->rowset_first;
-    view->count = to->rowset_first + to->rowset_count - from->rowset_first;
+    view->rowsets = map->log->rowsets + first_rowset(map, first);
+    view->count = first_rowset(map, end) - first_rowset(map, first);
 }
 
 static uint32_t count_rowsets(struct version_view view, version_t version)

@@ -48,12 +48,8 @@ uint32_t version_map_count(const struct version_map *map, version_t version);
  * Returns 0 or TG_NOMEM. */
 int version_map_entry(const struct version_map *map, uint32_t index, struct publish_bind *bind);
 /* Computes the digest of all versions up to `version` (version_chain.h), for comparison with other
- * replicas and the Raft log. Returns 0. */
+ * replicas and the Raft log. Takes logarithmic time. Returns 0. */
 int version_map_chain(const struct version_map *map, version_t version, struct digest *chain);
-
-/* Extends the digest of the versions up to `after` to those up to `version`. */
-void version_map_extend_chain(const struct version_map *map, version_t after, version_t version,
-                              struct digest *chain);
 
 /* Errors: TG_INVALID (the bind does not extend the chain), TG_LIMIT, TG_NOMEM. */
 int version_map_append(struct version_map *map, const struct publish_bind *bind);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Version map: visibility and bind checks. */
+#include "common/model/version_chain.h"
 #include "participant/tablet/version_map.h"
 
 #include <setjmp.h>
@@ -199,10 +200,34 @@ static void test_non_increasing_version_rejected(void **state)
     assert_false(already);
 }
 
+static void test_long_chain_matches_incremental_digest(void **state)
+{
+    struct version_map map;
+    struct digest expected = {0};
+    struct digest chain;
+    (void)state;
+    version_map_init(&map);
+    for (version_t v = 1; v <= 40000; v++) {
+        struct publish_rowset rowset = {v, digest_of(&v, sizeof v)};
+        struct publish_bind bind = {
+            .version = v, .prev = v - 1, .txn = v, .rowset_count = 1, .rowsets = &rowset};
+        assert_int_equal(version_map_append(&map, &bind), 0);
+        if (v < 600 || v % 997 == 0) {
+            assert_int_equal(version_map_chain(&map, v - 1, &chain), 0);
+            assert_true(digest_equal(&chain, &expected));
+        }
+        version_chain_add(&expected, &(struct chain_version){
+                                         .version = v, .prev = v - 1, .txn = v, .rowset_count = 1});
+        version_chain_add_rowset(&expected, v, &rowset.digest);
+    }
+    version_map_close(&map);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_long_chain_matches_incremental_digest),
         TEST(test_conflicting_bind_rejected),
         TEST(test_non_increasing_version_rejected),
         TEST(test_empty_map),
