@@ -20,7 +20,7 @@ add_link_options(-Wl,-z,relro -Wl,-z,now -Wl,-z,noexecstack)
 # No NDEBUG: continuing after a broken invariant could lose data silently.
 if(SANITIZE OR FUZZ)
   # Fortified calls would bypass the sanitizers' interceptors.
-  set(CMAKE_C_FLAGS_RELEASE "-O1 -g1 -U_FORTIFY_SOURCE")
+  set(CMAKE_C_FLAGS_RELEASE "-O2 -g1 -U_FORTIFY_SOURCE")
   set(CMAKE_C_FLAGS_DEBUG "-Og -g -U_FORTIFY_SOURCE")
 else()
   string(APPEND hardening " -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2")
