@@ -373,7 +373,7 @@ class Sweep:
         fatal = ["write", "sync"]
         if self.target.role == "coordinator":
             fatal = ["write"] if 0 <= log.find("started id=") < log.find("shim:") else []
-        retried = "a snapshot cannot be written, it is tried again" in log
+        retried = "could not write snapshot; retrying" in log
         if point.action == FAIL and point.error == errno.EIO and point.kind in fatal:
             if self.shim.hits > 0 and status == 0 and not retried:
                 violations.append("kept running after EIO")
