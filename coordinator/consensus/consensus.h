@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the rest of a coordinator sees of consensus: propose a command, wait until reads are safe,
- * know who leads. raft is behind this and nowhere else; a test brings a log of one. Everything
- * happens on the loop's thread. */
+/* The coordinator's interface to consensus: proposing commands, linearizable read barriers,
+ * leadership and membership. It hides libraft, so tests can substitute a single-node log. Use it
+ * only on the loop thread. */
 #ifndef TG_COORDINATOR_CONSENSUS_CONSENSUS_H
 #define TG_COORDINATOR_CONSENSUS_CONSENSUS_H
 
@@ -13,22 +13,23 @@
 #include "coordinator/apply/command.h"
 #include "coordinator/state/state.h"
 
-/* A proposal on its way. Owned by the caller, must live until done. */
+/* A proposal or barrier. Owned by the caller; must stay valid until done is called. */
 struct consensus_request {
-    /* err 0: applied here, result says what it did. TG_NOT_LEADER: refused, certainly not in the
-     * log. TG_UNKNOWN_OUTCOME: leadership was lost meanwhile, it may or may not come to be: look at
-     * the state of the next leader. TG_BUSY: the queue is full. TG_NOSPACE: the log's disk is under
-     * its reserve. Never called from inside consensus_propose. */
+    /* Called once, never from within the call that submitted the request. err is:
+     * - 0: applied locally; result holds the command's outcome.
+     * - TG_UNKNOWN_OUTCOME: leadership was lost; the next leader may or may not commit it.
+     * - Anything else: definitely not in the log. TG_NOT_LEADER, TG_BUSY (queue full),
+     * TG_NOSPACE (log disk below its reserve), TG_TOO_LARGE, TG_UNSUPPORTED, TG_NOMEM. */
     void (*done)(struct consensus_request *request, int err, const struct apply_result *result);
     void *data;
-    struct consensus_request *next; /* consensus' own from here on */
+    struct consensus_request *next; /* this and the following fields are private */
     uint32_t bytes_at;
     int err;
     uint64_t closes_us;
     uint64_t due_us;
 };
 
-/* A server in raft's configuration, and its part there. */
+/* A server in the Raft configuration. */
 enum consensus_role { CONSENSUS_SPARE = 1, CONSENSUS_STANDBY = 2, CONSENSUS_VOTER = 3 };
 struct consensus_server {
     uint64_t id;
@@ -37,23 +38,23 @@ struct consensus_server {
 };
 struct consensus_servers {
     uint32_t count;
-    bool changing;       /* a change is under way: none can begin */
-    uint64_t last_index; /* of the own log */
+    bool changing;       /* a configuration change is in progress */
+    uint64_t last_index; /* of the local log */
     struct consensus_server list[COORDINATORS_MAX];
 };
-/* One step of a change of the configuration. */
+/* Single-server configuration changes. */
 enum consensus_step {
-    CONSENSUS_STEP_ADD = 1, /* as a spare, which gets nothing */
-    CONSENSUS_STEP_STANDBY, /* gets the log */
+    CONSENSUS_STEP_ADD = 1, /* as a spare, which receives no entries */
+    CONSENSUS_STEP_STANDBY, /* receives entries but does not vote */
     CONSENSUS_STEP_VOTER,
     CONSENSUS_STEP_REMOVE
 };
 
-/* What the other coordinators' clocks say of the own one (rule 14). */
+/* The local wall clock compared with the peers' (docs/transactions.md, rule 14). */
 enum consensus_clock {
     CONSENSUS_CLOCK_GOOD = 0,
-    CONSENSUS_CLOCK_UNKNOWN, /* they have said nothing yet */
-    CONSENSUS_CLOCK_AHEAD    /* neither stamps nor leads: another one must lead */
+    CONSENSUS_CLOCK_UNKNOWN, /* no peer has reported its time yet */
+    CONSENSUS_CLOCK_AHEAD    /* must not assign timestamps or lead */
 };
 
 struct consensus {
@@ -61,43 +62,43 @@ struct consensus {
 };
 
 struct consensus_ops {
-    /* Encodes the command at once (it stays the caller's) and puts it into the next batch. Batches
-     * form by what is waiting: one entry in flight, flushed at the end of each loop turn. */
+    /* Encodes the command immediately, so the caller may free it, and queues it for the next batch.
+     * Batches are flushed at the end of each loop iteration (group commit). */
     void (*propose)(struct consensus *consensus, const struct command *command,
                     struct consensus_request *request);
-    /* Done with err 0 once this node is proven to lead at a moment after the call and everything
-     * committed before was applied here; closes_us: additionally a batch with a stamp ≥ closes_us
-     * was applied (0: any). Shared by all that wait. result is NULL. */
+    /* Succeeds once this node has confirmed its leadership after the call and applied everything
+     * committed before it. If closes_us is not 0, also waits until a batch with at least that
+     * timestamp is applied. Concurrent barriers share a log entry. result is NULL. */
     void (*barrier)(struct consensus *consensus, uint64_t closes_us,
                     struct consensus_request *request);
-    /* Leads, and has applied a barrier of its own term. */
+    /* True if this node is the leader and has applied an entry of its current term. */
     bool (*is_leader)(const struct consensus *consensus);
-    /* Raft id of the leader as far as known, 0 = unknown. */
+    /* Id of the last known leader, or 0. */
     uint64_t (*leader)(const struct consensus *consensus);
     uint64_t (*term)(const struct consensus *consensus);
     uint64_t (*applied_index)(const struct consensus *consensus);
     const struct state *(*state)(const struct consensus *consensus);
-    /* The larger of wall clock and the last stamp used. */
+    /* The later of the wall clock and the last assigned timestamp. */
     uint64_t (*now_us)(const struct consensus *consensus);
-    /* elapsed_ms of the state plus what has passed since the last batch, on this leader's monotonic
+    /* The state's elapsed_ms plus the time since the last batch, on the leader's monotonic
      * clock. */
     uint64_t (*elapsed_ms)(const struct consensus *consensus);
-    /* Raft's configuration as it is now, a change that is not yet committed included. */
+    /* The current Raft configuration, including an uncommitted change. */
     void (*servers)(const struct consensus *consensus, struct consensus_servers *servers);
-    /* Begins a step; how far it came is seen in servers(). address: of its raft port, for ADD. 0,
-     * TG_NOT_LEADER, TG_BUSY (a change or a transfer is under way), TG_EXISTS, TG_NOT_FOUND,
-     * TG_INVALID (it has that role already), TG_NOSPACE. */
+    /* Starts a configuration change; poll servers() for progress. address is the Raft address, used
+     * by ADD. Errors: TG_NOT_LEADER, TG_BUSY (change or transfer in progress), TG_EXISTS,
+     * TG_NOT_FOUND, TG_INVALID (already has that role), TG_NOSPACE. */
     int (*step)(struct consensus *consensus, enum consensus_step step, uint64_t id,
                 const char *address);
-    /* Begins to hand the leadership over: to that voter, or to whom it fits best (0). 0,
+    /* Starts transferring leadership to a voter, or to the best candidate if id is 0. Errors:
      * TG_NOT_LEADER, TG_BUSY, TG_NOT_FOUND (no such voter). */
     int (*transfer)(struct consensus *consensus, uint64_t id);
 };
 
-/* What consensus tells: at most one observer, set before start. */
+/* Notifications. There is at most one observer, set before startup. */
 struct consensus_observer {
-    void (*leadership)(void *data, bool leads); /* gained (is_leader true from now on) or lost */
-    void (*applied)(void *data);                /* a batch was applied, after its requests' done */
+    void (*leadership)(void *data, bool leads); /* is_leader changed */
+    void (*applied)(void *data);                /* after the done callbacks of a batch */
     void *data;
 };
 

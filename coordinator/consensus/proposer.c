@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Gathers commands into batches, stamps them, and tells proposers how they ended. */
+/* Batches commands, assigns timestamps and reports outcomes. */
 #include "coordinator/consensus/proposer.h"
 
 #include <stdlib.h>
@@ -9,9 +9,9 @@
 #include "coordinator/apply/batch.h"
 
 enum {
-    /* Header and padding of a batch, generously. */
+    /* Upper bound on a batch's header and padding. */
     PROPOSER_BATCH_OVERHEAD_BYTES = 128,
-    PROPOSER_BATCH_TIMES_MIN = 1
+    PROPOSER_TIMESTAMPS_MIN = 1
 };
 
 static void request_list_add(struct request_list *list, struct consensus_request *request)
@@ -106,12 +106,12 @@ static int proposer_admit(const struct proposer *proposer, const struct command 
     return 0;
 }
 
-/* How many times of its own the command may need when it is applied. */
-static uint32_t proposer_times(const struct command *command)
+/* Upper bound on the number of timestamps that applying the command consumes. */
+static uint32_t proposer_timestamps_needed(const struct command *command)
 {
     if (command->type == COMMAND_TXN_VISIBLE || command->type == COMMAND_TXN_CONFIRM)
-        return command->visible.count + PROPOSER_BATCH_TIMES_MIN;
-    return PROPOSER_BATCH_TIMES_MIN;
+        return command->visible.count + PROPOSER_TIMESTAMPS_MIN;
+    return PROPOSER_TIMESTAMPS_MIN;
 }
 
 void proposer_add_command(struct proposer *proposer, const struct command *command,
@@ -137,7 +137,7 @@ void proposer_add_command(struct proposer *proposer, const struct command *comma
         return;
     }
     request->bytes_at = (uint32_t)size;
-    request->closes_us = proposer_times(command);
+    request->closes_us = proposer_timestamps_needed(command);
     request_list_add(&proposer->waiting, request);
 }
 
@@ -158,34 +158,34 @@ void proposer_add_barrier(struct proposer *proposer, uint64_t closes_us, struct 
         return;
     }
     request->closes_us = closes_us;
-    /* Measured on the monotonic clock: a wall clock that was set back must not delay a read. */
+    /* Use the monotonic clock, so that a backward wall clock jump cannot delay a read. */
     request->due_us = now.monotonic_us;
     if (closes_us > now_us)
         request->due_us += closes_us - now_us;
     request_list_add(&proposer->barriers, request);
 }
 
-/* True if the barrier can go into a batch stamped *stamp, which may be raised for one whose time
- * has come. */
+/* True if the barrier can join a batch with this timestamp. Raises the timestamp if a due barrier
+ * requires it. */
 static bool proposer_barrier_ready(const struct consensus_request *request,
-                                   struct proposer_time now, uint64_t *stamp)
+                                   struct proposer_time now, uint64_t *timestamp)
 {
-    if (request->closes_us > *stamp) {
+    if (request->closes_us > *timestamp) {
         if (request->due_us > now.monotonic_us)
             return false;
-        *stamp = request->closes_us;
+        *timestamp = request->closes_us;
     }
     return true;
 }
 
 static void proposer_take_barriers(struct proposer *proposer, struct proposer_batch *batch,
-                                   struct proposer_time now, uint64_t *stamp)
+                                   struct proposer_time now, uint64_t *timestamp)
 {
     struct request_list waiting = proposer->barriers;
     proposer->barriers = (struct request_list){0};
     struct consensus_request *request;
     while ((request = request_list_take(&waiting)) != NULL) {
-        bool ready = proposer_barrier_ready(request, now, stamp);
+        bool ready = proposer_barrier_ready(request, now, timestamp);
         request_list_add(ready ? &batch->barriers : &proposer->barriers, request);
     }
 }
@@ -207,19 +207,19 @@ static size_t proposer_take_commands(struct proposer *proposer, struct proposer_
     return bytes;
 }
 
-/* True if there is a command, or a barrier whose time has come. */
-static bool proposer_has_something(const struct proposer *proposer, struct proposer_time now,
-                                   uint64_t stamp)
+/* True if a command is queued or a barrier is due. */
+static bool proposer_has_work(const struct proposer *proposer, struct proposer_time now,
+                                   uint64_t timestamp)
 {
     if (proposer->waiting.first != NULL)
         return true;
     for (const struct consensus_request *r = proposer->barriers.first; r != NULL; r = r->next)
-        if (r->closes_us <= stamp || r->due_us <= now.monotonic_us)
+        if (r->closes_us <= timestamp || r->due_us <= now.monotonic_us)
             return true;
     return false;
 }
 
-static struct proposer_batch *proposer_free_batch(struct proposer *proposer)
+static struct proposer_batch *proposer_unused_batch(struct proposer *proposer)
 {
     uint32_t used = 0;
     struct proposer_batch *found = NULL;
@@ -247,19 +247,19 @@ static bool proposer_reserve_results(struct proposer_batch *batch, uint32_t coun
 struct proposer_batch *proposer_next(struct proposer *proposer, struct proposer_time now,
                                      struct buf *out)
 {
-    uint64_t stamp = proposer_now_us(proposer, 0, now);
-    if (stamp <= proposer->last_us)
-        stamp = proposer->last_us + 1;
-    struct proposer_batch *batch = proposer_free_batch(proposer);
-    if (!proposer->leading || batch == NULL || !proposer_has_something(proposer, now, stamp))
+    uint64_t timestamp = proposer_now_us(proposer, 0, now);
+    if (timestamp <= proposer->last_us)
+        timestamp = proposer->last_us + 1;
+    struct proposer_batch *batch = proposer_unused_batch(proposer);
+    if (!proposer->leading || batch == NULL || !proposer_has_work(proposer, now, timestamp))
         return NULL;
 
-    uint64_t times = PROPOSER_BATCH_TIMES_MIN;
+    uint64_t times = PROPOSER_TIMESTAMPS_MIN;
     batch->commands = (struct request_list){0};
     batch->barriers = (struct request_list){0};
     size_t bytes = proposer_take_commands(proposer, batch, &times);
-    proposer_take_barriers(proposer, batch, now, &stamp);
-    batch->stamp_us = stamp;
+    proposer_take_barriers(proposer, batch, now, &timestamp);
+    batch->stamp_us = timestamp;
     batch->elapsed_delta_ms = proposer_elapsed_ms(proposer, now);
     for (uint32_t i = 0; i < PROPOSER_WINDOW_MAX; i++)
         if (proposer->batches[i].state == BATCH_IN_FLIGHT)
@@ -268,7 +268,7 @@ struct proposer_batch *proposer_next(struct proposer *proposer, struct proposer_
     batch->err = 0;
     batch->state = BATCH_IN_FLIGHT;
 
-    struct batch_header header = {.timestamp_us = stamp,
+    struct batch_header header = {.timestamp_us = timestamp,
                                   .elapsed_delta_ms = batch->elapsed_delta_ms,
                                   .count = batch->commands.count};
     batch_begin(&header, out);
@@ -283,7 +283,7 @@ struct proposer_batch *proposer_next(struct proposer *proposer, struct proposer_
     }
     TG_CHECK(out->len % 8 == 0);
     proposer->elapsed_from_us += batch->elapsed_delta_ms * 1000;
-    proposer->last_us = stamp + times;
+    proposer->last_us = timestamp + times;
     proposer->batches_proposed++;
     proposer->commands_proposed += batch->commands.count;
     proposer->bytes_proposed += out->len;
@@ -316,7 +316,7 @@ void proposer_applied(struct proposer *proposer, struct proposer_batch *batch,
 
 void proposer_refused(struct proposer *proposer, struct proposer_batch *batch, int err)
 {
-    /* The time that it accounted for goes into the next one. */
+    /* Carry its elapsed time over to the next batch. */
     proposer->elapsed_from_us -= batch->elapsed_delta_ms * 1000;
     proposer_end(batch, err);
 }
@@ -327,7 +327,7 @@ void proposer_failed(struct proposer *proposer, struct proposer_batch *batch)
     proposer_end(batch, TG_UNKNOWN_OUTCOME);
 }
 
-/* The oldest batch that has ended. */
+/* Returns the oldest finished batch, or NULL. */
 static struct proposer_batch *proposer_ended_batch(struct proposer *proposer)
 {
     struct proposer_batch *oldest = NULL;
@@ -357,7 +357,7 @@ bool proposer_deliver(struct proposer *proposer)
         proposer_deliver_batch(batch);
         any = true;
     }
-    /* What is refused while these are told waits for the next call, so that this one ends. */
+    /* Requests rejected during these callbacks wait for the next call, which bounds the loop. */
     struct request_list finished = proposer->finished;
     proposer->finished = (struct request_list){0};
     struct consensus_request *request;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Cuts messages before changes of the configuration, and notes those that must be committed. */
+/* Splits messages at configuration entries and corrects the committed configuration. */
 #include "coordinator/consensus/raft_changes.h"
 
 #include <string.h>
@@ -28,7 +28,7 @@ static int changes_copy(const struct raft_configuration *from, struct raft_confi
     return rc;
 }
 
-/* Takes the configuration over. */
+/* Takes ownership of configuration. */
 static void changes_commit(struct raft *raft, raft_index index,
                            struct raft_configuration *configuration)
 {
@@ -38,7 +38,7 @@ static void changes_commit(struct raft *raft, raft_index index,
     raft_configuration_init(configuration);
 }
 
-/* ---- cutting ---- */
+/* ---- splitting ---- */
 
 static int changes_copy_entries(struct raft_append_entries *to, const struct raft_entry *from,
                                 unsigned count)
@@ -66,24 +66,24 @@ static int changes_copy_entries(struct raft_append_entries *to, const struct raf
     return 0;
 }
 
-/* Moves the entries from `at` on into rest. On a failure there is no rest, and the leader sends
- * again what it does not hear of. */
-static int changes_cut(struct raft_message *message, unsigned at, struct raft_message *rest)
+/* Moves the entries starting at `at` into rest. On failure they are discarded, and the leader
+ * resends them. */
+static int changes_split(struct raft_message *message, unsigned at, struct raft_message *rest)
 {
     struct raft_append_entries *args = &message->append_entries;
-    struct raft_append_entries *behind = &rest->append_entries;
+    struct raft_append_entries *tail = &rest->append_entries;
     int rc = 0;
     *rest = *message;
-    behind->prev_log_index += at;
+    tail->prev_log_index += at;
     if (at == 0) {
         args->entries = NULL;
     } else {
-        behind->prev_log_term = args->entries[at - 1].term;
-        rc = changes_copy_entries(behind, args->entries + at, args->n_entries - at);
+        tail->prev_log_term = args->entries[at - 1].term;
+        rc = changes_copy_entries(tail, args->entries + at, args->n_entries - at);
     }
     args->n_entries = at;
-    if (args->leader_commit > behind->prev_log_index)
-        args->leader_commit = behind->prev_log_index;
+    if (args->leader_commit > tail->prev_log_index)
+        args->leader_commit = tail->prev_log_index;
     return rc;
 }
 
@@ -95,22 +95,23 @@ static unsigned changes_first(const struct raft_append_entries *args, unsigned f
     return at;
 }
 
-/* Whether an open change stands before the one that the message begins with. */
-static bool changes_overtakes(const struct raft *raft, const struct raft_append_entries *args)
+/* True if the message starts with a change that follows one not yet known to be committed. */
+static bool changes_follows_uncommitted(const struct raft *raft, const struct raft_append_entries *args)
 {
     return args->n_entries > 0 && args->entries[0].type == RAFT_CHANGE &&
            raft->configuration_uncommitted_index != 0 &&
            raft->configuration_uncommitted_index <= args->prev_log_index;
 }
 
-/* A message in which a change stands at the beginning or nowhere. */
-static void changes_give(struct raft_io *io, struct raft_message *message, raft_io_recv_cb recv)
+/* Delivers a message in which only the first entry may be a change. A leader starts a change only
+ * after the previous one is committed, so accepting it commits its predecessor. */
+static void changes_deliver(struct raft_io *io, struct raft_message *message, raft_io_recv_cb recv)
 {
     struct raft *raft = io->data;
-    raft_index open = raft->configuration_uncommitted_index;
+    raft_index uncommitted = raft->configuration_uncommitted_index;
     raft_index index = message->append_entries.prev_log_index + 1;
     struct raft_configuration before;
-    if (!changes_overtakes(raft, &message->append_entries)) {
+    if (!changes_follows_uncommitted(raft, &message->append_entries)) {
         recv(io, message);
         return;
     }
@@ -120,8 +121,8 @@ static void changes_give(struct raft_io *io, struct raft_message *message, raft_
     }
     recv(io, message);
     if (!raft->legacy.closing && raft->configuration_uncommitted_index == index &&
-        raft->configuration_committed_index < open)
-        changes_commit(raft, open, &before);
+        raft->configuration_committed_index < uncommitted)
+        changes_commit(raft, uncommitted, &before);
     raft_configuration_close(&before);
 }
 
@@ -131,16 +132,16 @@ void raft_changes_recv(struct raft_io *io, struct raft_message *message, raft_io
     struct raft_append_entries *args = &message->append_entries;
     struct raft_message rest;
     for (bool begun = false;; begun = true) {
-        bool plain = args->term < raft->current_term || raft->snapshot.installing;
-        /* What is before it may commit the open one: that is given first, be it empty. */
-        unsigned at = changes_first(args, !begun && changes_overtakes(raft, args) ? 0 : 1);
-        if (plain || at >= args->n_entries) {
-            changes_give(io, message, recv);
+        bool ignored = args->term < raft->current_term || raft->snapshot.installing;
+        /* The commit index may cover the pending change, so first deliver an empty message. */
+        unsigned at = changes_first(args, !begun && changes_follows_uncommitted(raft, args) ? 0 : 1);
+        if (ignored || at >= args->n_entries) {
+            changes_deliver(io, message, recv);
             return;
         }
         raft_index before = args->prev_log_index + at;
-        int rc = changes_cut(message, at, &rest);
-        changes_give(io, message, recv);
+        int rc = changes_split(message, at, &rest);
+        changes_deliver(io, message, recv);
         if (rc != 0)
             return;
         *message = rest;
@@ -158,7 +159,7 @@ void raft_changes_start(struct raft *raft)
     if (index == 0 || index > raft->last_applied ||
         changes_copy(&raft->configuration, &configuration) != 0)
         return;
-    log_info("raft", "the snapshot's configuration is older than it index=%lu",
+    log_info("raft", "committed configuration covered by snapshot index=%lu",
              (unsigned long)index);
     changes_commit(raft, index, &configuration);
     raft->configuration_uncommitted_index = 0;

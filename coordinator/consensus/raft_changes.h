@@ -1,30 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Gives raft 0.22.1 entries in such pieces that it knows where its configurations stand in the log.
- *
- * For a change that comes among other entries the library notes the place of the message's first
- * new entry. When the change is committed, it finds another place noted and leaves it open: further
- * changes are refused for ever, snapshots name an older configuration, and who gives the entry up
- * again keeps a configuration that never came about. So a change is made to begin a message.
- *
- * And when a change comes behind one of which it is not known yet that it is committed, the library
- * forgets the first one, and would go back to an even older one if the second is given up. But a
- * leader changes only once the change before is committed, so the first one is noted as such. */
+/* Works around libraft's tracking of configuration changes (README.md, C1 to C5). */
 #ifndef TG_COORDINATOR_CONSENSUS_RAFT_CHANGES_H
 #define TG_COORDINATOR_CONSENSUS_RAFT_CHANGES_H
 
 #include <raft.h>
 #include <stdbool.h>
 
-/* Hands a message of type RAFT_APPEND_ENTRIES, which it takes over, to recv: whole, or in pieces
- * one after the other. The leader_commit must not be behind the message's end. */
+/* Takes ownership of an AppendEntries message and passes it to recv, split so that a configuration
+ * entry is always first. leader_commit must not exceed the message's last index. */
 void raft_changes_recv(struct raft_io *io, struct raft_message *message, raft_io_recv_cb recv);
 
-/* When raft has read its disk: a snapshot that names an older configuration than it should (written
- * before there was this file) leaves one open that the snapshot covers. */
+/* Call after loading the log. Marks a change as committed if the snapshot covers it. */
 void raft_changes_start(struct raft *raft);
 
-/* Whether the library's committed configuration is that of last_applied: it is told of an applied
- * change only after a place where it may take a snapshot. */
+/* True if libraft's committed configuration is the one in effect at last_applied. It is updated one
+ * event late, and a snapshot can be taken in between. */
 static inline bool raft_changes_known(const struct raft *raft)
 {
     return raft->configuration_committed_index <= raft->last_applied &&

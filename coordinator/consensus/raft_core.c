@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Drives the raft library: proves leadership, sends batches, tells outcomes. */
+/* Drives libraft: confirms leadership, submits batches and reports outcomes. */
 #include "coordinator/consensus/raft_core.h"
 
 #include <stdio.h>
@@ -10,7 +10,7 @@
 #include "common/base/log.h"
 #include "coordinator/consensus/raft_err.h"
 
-enum { CORE_LAST_ROUNDS_MAX = 16 /* for callers that propose again when told of the end */ };
+enum { CORE_DRAIN_ROUNDS_MAX = 16 /* bounds callbacks that propose again during shutdown */ };
 
 static struct proposer_time core_time(const struct raft_core *core)
 {
@@ -32,7 +32,7 @@ static void core_fatal(struct raft_core *core, const char *why)
     core->options.fatal(core->options.data, why);
 }
 
-/* ---- what the rest of the coordinator calls ---- */
+/* ---- consensus_ops ---- */
 
 static struct raft_core *core_of(const struct consensus *consensus)
 {
@@ -114,15 +114,15 @@ static const struct consensus_ops core_ops = {
     .transfer = raft_members_transfer,
 };
 
-/* ---- what the state machine asks ---- */
+/* ---- state machine callbacks ---- */
 
 static struct apply_result *core_results(void *data, uint64_t index, uint32_t *results_max)
 {
     struct raft_core *core = data;
     for (uint32_t i = 0; i < PROPOSER_WINDOW_MAX; i++) {
         struct raft_core_entry *entry = &core->entries[i];
-        /* If another leader's entry took this index, raft ends ours as lost, and nobody looks at
-         * the results. */
+        /* If another leader's entry took this index, libraft fails our request and the results are
+         * ignored. */
         if (entry->busy && entry->batch != NULL && entry->apply.index == index) {
             *results_max = entry->batch->commands.count;
             return entry->batch->results;
@@ -132,7 +132,7 @@ static struct apply_result *core_results(void *data, uint64_t index, uint32_t *r
     return NULL;
 }
 
-static void core_on_broken(void *data, const char *why)
+static void core_on_fatal(void *data, const char *why)
 {
     core_fatal(data, why);
 }
@@ -142,7 +142,7 @@ static void core_on_step(struct raft *raft)
     core_wake(raft_core_of(raft));
 }
 
-/* ---- life ---- */
+/* ---- startup ---- */
 
 int raft_core_init(struct raft_core *core, const struct raft_core_options *options)
 {
@@ -158,7 +158,7 @@ int raft_core_init(struct raft_core *core, const struct raft_core_options *optio
         core->shell.snapshot_entries = options->snapshot_entries;
     core->shell.raft = &core->raft;
     core->shell.results = core_results;
-    core->shell.fatal = core_on_broken;
+    core->shell.fatal = core_on_fatal;
     core->shell.data = core;
     for (uint32_t i = 0; i < PROPOSER_WINDOW_MAX; i++)
         core->entries[i].core = core;
@@ -172,7 +172,7 @@ int raft_core_attach(struct raft_core *core, struct raft_io *io, struct tg_errms
     core->raft.data = &core->guard;
     int rc = raft_init(&core->raft, io, &core->shell.fsm, options->id, options->address);
     if (rc != 0)
-        return tg_fail(msg, raft_err(rc), "raft cannot use its directory: %s (%s)",
+        return tg_fail(msg, raft_err(rc), "could not initialize Raft directory: %s (%s)",
                        raft_errmsg(&core->raft), raft_err_name(rc));
     core->attached = true;
     raft_set_election_timeout(&core->raft, options->election_timeout_ms);
@@ -183,7 +183,7 @@ int raft_core_attach(struct raft_core *core, struct raft_io *io, struct tg_errms
     raft_set_max_catch_up_round_duration(&core->raft, CORE_CATCH_UP_ROUND_MS);
     raft_set_snapshot_threshold(&core->raft, RAFT_FSM_SNAPSHOT_ENTRIES_MAX);
     core->raft.legacy.step_cb = core_on_step;
-    core->guard.fatal = core_on_broken;
+    core->guard.fatal = core_on_fatal;
     core->guard.fatal_data = core;
     raft_guard_attach(&core->guard, &core->raft);
     return 0;
@@ -193,14 +193,14 @@ int raft_core_start(struct raft_core *core, struct tg_errmsg *msg)
 {
     int rc = raft_start(&core->raft);
     if (rc != 0)
-        return tg_fail(msg, raft_err(rc), "raft cannot start from its directory: %s (%s)",
+        return tg_fail(msg, raft_err(rc), "could not load Raft log: %s (%s)",
                        raft_errmsg(&core->raft), raft_err_name(rc));
     core->shell.started = true;
     core_wake(core);
     return 0;
 }
 
-/* ---- leading ---- */
+/* ---- leadership ---- */
 
 static enum consensus_clock core_clock(const struct raft_core *core, struct proposer_time now)
 {
@@ -214,12 +214,12 @@ void raft_core_shed(struct raft_core *core, const char *why)
     if (core->transferring || now_us < core->shed_after_us ||
         raft_state(&core->raft) != RAFT_LEADER)
         return;
-    log_warn("raft", "sheds the leadership why=%s", why);
+    log_warn("raft", "stepping down reason=%s", why);
     core->shed_after_us = now_us + CORE_TRANSFER_PAUSE_MS * UINT64_C(1000);
     raft_core_transfer(core, 0, NULL, NULL);
 }
 
-static void core_lose(struct raft_core *core)
+static void core_become_follower(struct raft_core *core)
 {
     log_info("raft", "leadership lost term=%lu", (unsigned long)core->lead_term);
     core->role = CORE_FOLLOWS;
@@ -237,8 +237,8 @@ static void core_on_barrier(struct raft_barrier *barrier, int status)
                    core->lead_term == raft_current_term(&core->raft);
 }
 
-/* The clock is looked at last: it must be good for the very time that is stamped. */
-static void core_lead(struct raft_core *core)
+/* Starts accepting commands, after a bounded wait for peer clock readings. */
+static void core_become_leader(struct raft_core *core)
 {
     struct proposer_time now = core_time(core);
     enum consensus_clock clock = core_clock(core, now);
@@ -248,22 +248,22 @@ static void core_lead(struct raft_core *core)
     core->role = CORE_LEADS;
     core->times_led++;
     proposer_lead(&core->proposer, core->state.timestamp_us, core_time(core));
-    log_info("raft", "leads id=%lu term=%lu applied=%lu", (unsigned long)core->options.id,
+    log_info("raft", "became leader id=%lu term=%lu applied=%lu", (unsigned long)core->options.id,
              (unsigned long)core->lead_term, (unsigned long)core->raft.last_applied);
 }
 
-/* Leading counts once an entry of the own term, behind everything older, was applied here. */
-static void core_prove(struct raft_core *core)
+/* A new leader's state is current only after it has applied an entry of its own term (Raft
+ * dissertation, section 6.4). */
+static void core_confirm_leadership(struct raft_core *core)
 {
     bool again = core->lead_term == raft_current_term(&core->raft);
     core->lead_term = raft_current_term(&core->raft);
     core->barrier.data = core;
     int rc = raft_barrier(&core->raft, &core->barrier, core_on_barrier);
     if (rc != 0) {
-        /* A transfer is under way, or the disks of a majority are full: the next turn tries again.
-         */
+        /* A transfer is in progress or a majority is out of disk space. Retry next turn. */
         if (!again)
-            log_warn("raft", "elected but cannot lead term=%lu code=%s",
+            log_warn("raft", "could not append initial barrier term=%lu error=%s",
                      (unsigned long)core->lead_term, raft_err_name(rc));
         return;
     }
@@ -273,23 +273,23 @@ static void core_prove(struct raft_core *core)
     core->role = CORE_PROVES;
 }
 
-static void core_observe(struct raft_core *core)
+static void core_update_role(struct raft_core *core)
 {
     enum raft_state state = raft_state(&core->raft);
     if (state == RAFT_UNAVAILABLE) {
-        core_fatal(core, "raft is unavailable after an internal error");
+        core_fatal(core, "libraft is unavailable after an internal error");
         return;
     }
     bool ahead = core_clock(core, core_time(core)) == CONSENSUS_CLOCK_AHEAD;
     bool leads = state == RAFT_LEADER && !ahead;
     if (state == RAFT_LEADER && ahead)
-        raft_core_shed(core, "the clock is ahead of the others'");
+        raft_core_shed(core, "local clock is ahead of the other coordinators");
     if (core->role != CORE_FOLLOWS && (!leads || raft_current_term(&core->raft) != core->lead_term))
-        core_lose(core);
+        core_become_follower(core);
     if (core->role == CORE_FOLLOWS && leads && !core->barrier_busy)
-        core_prove(core);
+        core_confirm_leadership(core);
     if (core->role == CORE_PROVES && core->proven)
-        core_lead(core);
+        core_become_leader(core);
 }
 
 /* ---- proposing ---- */
@@ -310,7 +310,7 @@ static void core_on_apply(struct raft_apply *apply, int status, void *result)
     core_wake(core);
 }
 
-static struct raft_core_entry *core_free_entry(struct raft_core *core)
+static struct raft_core_entry *core_unused_entry(struct raft_core *core)
 {
     for (uint32_t i = 0; i < core->options.window; i++)
         if (!core->entries[i].busy)
@@ -318,8 +318,8 @@ static struct raft_core_entry *core_free_entry(struct raft_core *core)
     return NULL;
 }
 
-/* True if the error says that the entry is certainly not in the log and the buffer still ours. */
-static bool core_is_refusal(int rc)
+/* True if the entry is definitely not in the log and we still own its buffer. */
+static bool core_is_rejection(int rc)
 {
     return rc == RAFT_NOTLEADER || rc == RAFT_NOSPACE || rc == RAFT_MALFORMED;
 }
@@ -343,15 +343,15 @@ static void core_send(struct raft_core *core, struct raft_core_entry *entry,
     }
     entry->busy = false;
     entry->batch = NULL;
-    if (core_is_refusal(rc)) {
+    if (core_is_rejection(rc)) {
         raft_free(buffer.base);
         proposer_refused(&core->proposer, batch, raft_err(rc));
         return;
     }
-    /* Whether raft kept the buffer, and whether a peer got the entry, nobody can say. */
+    /* We cannot tell who owns the buffer or whether a peer received the entry. */
     proposer_failed(&core->proposer, batch);
     char why[128];
-    snprintf(why, sizeof why, "raft failed to append: %s", raft_err_name(rc));
+    snprintf(why, sizeof why, "could not append to Raft log: %s", raft_err_name(rc));
     core_fatal(core, why);
 }
 
@@ -359,7 +359,7 @@ static void core_flush(struct raft_core *core)
 {
     struct buf bytes = BUF_INIT;
     while (core->role == CORE_LEADS && !core->failed) {
-        struct raft_core_entry *entry = core_free_entry(core);
+        struct raft_core_entry *entry = core_unused_entry(core);
         if (entry == NULL)
             break;
         buf_clear(&bytes);
@@ -376,7 +376,7 @@ static void core_flush(struct raft_core *core)
     buf_close(&bytes);
 }
 
-static void core_tell(struct raft_core *core)
+static void core_notify(struct raft_core *core)
 {
     const struct consensus_observer *observer = &core->options.observer;
     bool more = proposer_deliver(&core->proposer);
@@ -400,12 +400,12 @@ void raft_core_turn(struct raft_core *core)
 {
     if (core->attached && !core->closed && core->shell.started && !core->failed) {
         raft_guard_turn(&core->guard);
-        core_observe(core);
+        core_update_role(core);
     }
-    core_tell(core);
+    core_notify(core);
     if (core->attached && !core->closed && core->shell.started)
         core_flush(core);
-    /* What was refused while flushing is told in the next turn. */
+    /* Deliver requests rejected by the flush in the next turn. */
     if (core->proposer.finished.count > 0)
         core_wake(core);
 }
@@ -438,20 +438,20 @@ void raft_core_shut(struct raft_core *core, raft_close_cb closed)
     raft_guard_detach(&core->guard);
     raft_close(&core->raft, closed);
     if (core->role != CORE_FOLLOWS)
-        core_lose(core);
+        core_become_follower(core);
     else
         proposer_lose(&core->proposer);
-    /* Those who are told may propose once more: that is refused, and told too. */
-    for (int i = 0; i < CORE_LAST_ROUNDS_MAX && !proposer_is_idle(&core->proposer); i++)
-        core_tell(core);
-    core_tell(core);
+    /* Callbacks may propose again; deliver those rejections too. */
+    for (int i = 0; i < CORE_DRAIN_ROUNDS_MAX && !proposer_is_idle(&core->proposer); i++)
+        core_notify(core);
+    core_notify(core);
 }
 
 void raft_core_close(struct raft_core *core)
 {
     TG_CHECK(!core->attached || core->closed);
     proposer_lose(&core->proposer);
-    for (int i = 0; i < CORE_LAST_ROUNDS_MAX && !proposer_is_idle(&core->proposer); i++)
+    for (int i = 0; i < CORE_DRAIN_ROUNDS_MAX && !proposer_is_idle(&core->proposer); i++)
         proposer_deliver(&core->proposer);
     proposer_close(&core->proposer);
     state_close(&core->state);

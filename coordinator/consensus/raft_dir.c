@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Looks at raft's directory before raft does. */
+/* Reads libraft's on-disk format. */
 #include "coordinator/consensus/raft_dir.h"
 
 #include <dirent.h>
@@ -17,7 +17,7 @@
 enum {
     RAFT_DIR_PATH_BYTES = 4096,
     RAFT_DIR_METADATA_BYTES = 32,
-    RAFT_DIR_SEGMENT_BYTES = 32, /* of an open segment's begin: format, checksums, entries */
+    RAFT_DIR_SEGMENT_BYTES = 32, /* start of an open segment: format, checksums, entry count */
     RAFT_DIR_SEGMENT_FORMAT = 1
 };
 
@@ -33,8 +33,8 @@ static int raft_dir_sync_file(int dir, const char *name)
     return code;
 }
 
-/* The next entry, NULL behind the last; an errno if there may be more. A directory that cannot be
- * read to its end must not pass for one that is empty. */
+/* Sets *entry to NULL at the end. Returns 0 or an errno, so that an unreadable directory is not
+ * mistaken for an empty one. */
 static int raft_dir_next(DIR *open_dir, struct dirent **entry)
 {
     errno = 0;
@@ -42,13 +42,13 @@ static int raft_dir_next(DIR *open_dir, struct dirent **entry)
     return *entry == NULL ? errno : 0;
 }
 
-/* What a killed process had written and not synced is still with the system: raft reads it, counts
- * it as stored, and tells others so. Then it must be on the disk. */
+/* Unsynced writes of a killed process are still in the page cache. libraft would read and
+ * acknowledge them as durable, so sync them first. */
 static int raft_dir_sync(const char *path, struct tg_errmsg *msg)
 {
     DIR *open_dir = opendir(path);
     if (open_dir == NULL)
-        return tg_fail(msg, TG_IO, "cannot read %s: %s", path, strerror(errno));
+        return tg_fail(msg, TG_IO, "could not read directory \"%s\": %s", path, strerror(errno));
     struct dirent *entry;
     int code = 0;
     while (code == 0 && (code = raft_dir_next(open_dir, &entry)) == 0 && entry != NULL)
@@ -57,15 +57,15 @@ static int raft_dir_sync(const char *path, struct tg_errmsg *msg)
     if (code == 0 && fsync(dirfd(open_dir)) != 0)
         code = errno;
     closedir(open_dir);
-    return code == 0 ? 0 : tg_fail(msg, TG_IO, "cannot sync %s: %s", path, strerror(code));
+    return code == 0 ? 0 : tg_fail(msg, TG_IO, "could not sync directory \"%s\": %s", path, strerror(code));
 }
 
 int raft_dir_prepare(const char *path, struct tg_errmsg *msg)
 {
     if (strlen(path) + 64 > RAFT_DIR_PATH_BYTES)
-        return tg_fail(msg, TG_TOO_LARGE, "the path of raft's directory is too long");
+        return tg_fail(msg, TG_TOO_LARGE, "Raft directory path is too long; shorten data_dir");
     if (mkdir(path, 0700) != 0 && errno != EEXIST)
-        return tg_fail(msg, TG_IO, "cannot make %s: %s", path, strerror(errno));
+        return tg_fail(msg, TG_IO, "could not create directory \"%s\": %s", path, strerror(errno));
     return raft_dir_sync(path, msg);
 }
 
@@ -74,7 +74,7 @@ static bool raft_dir_is_digits(const char *text, size_t len)
     return len > 0 && strspn(text, "0123456789") >= len;
 }
 
-/* "FIRST-LAST" and "snapshot-….meta" hold entries or a configuration. */
+/* Matches closed segments ("FIRST-LAST") and snapshot metadata ("snapshot-*.meta"). */
 static bool raft_dir_is_log(const char *name)
 {
     size_t len = strlen(name);
@@ -87,7 +87,7 @@ static bool raft_dir_is_log(const char *name)
            raft_dir_is_digits(dash + 1, strlen(dash + 1));
 }
 
-/* The first bytes of a file, *n of them: fewer than asked for if it is short. 0 or an errno. */
+/* Reads up to size bytes from the start of a file. Returns 0 or an errno. */
 static int raft_dir_read(int dir, const char *name, uint8_t *bytes, size_t size, ssize_t *n)
 {
     int fd = openat(dir, name, O_RDONLY | O_CLOEXEC);
@@ -99,8 +99,8 @@ static int raft_dir_read(int dir, const char *name, uint8_t *bytes, size_t size,
     return code;
 }
 
-/* "open-N" is made ahead of use, full of zeros; in use it holds entries. A server that joined has
- * nothing but such files until one of them is full: only who bootstraps begins with a closed one. */
+/* Open segments ("open-N") are preallocated with zeros, so check for entries. A server that joined
+ * an existing cluster has no other log files until its first segment is closed. */
 static int raft_dir_is_open_log(int dir, const char *name, bool *is)
 {
     uint8_t bytes[RAFT_DIR_SEGMENT_BYTES];
@@ -115,7 +115,7 @@ static int raft_dir_is_open_log(int dir, const char *name, bool *is)
     return code;
 }
 
-/* format, version, term, vote: u64 each. The newer of the two files counts. */
+/* A metadata file holds four u64s: format, version, term, vote. The higher version wins. */
 static int raft_dir_read_metadata(int open_dir, struct raft_dir *dir, uint64_t *vote)
 {
     uint64_t newest = 0;
@@ -139,7 +139,7 @@ int raft_dir_look(const char *path, struct raft_dir *dir, struct tg_errmsg *msg)
     memset(dir, 0, sizeof *dir);
     DIR *open_dir = opendir(path);
     if (open_dir == NULL)
-        return tg_fail(msg, TG_IO, "cannot read %s: %s", path, strerror(errno));
+        return tg_fail(msg, TG_IO, "could not read directory \"%s\": %s", path, strerror(errno));
     struct dirent *entry;
     bool has_log = false;
     bool has_metadata = false;
@@ -155,7 +155,7 @@ int raft_dir_look(const char *path, struct raft_dir *dir, struct tg_errmsg *msg)
         code = raft_dir_read_metadata(dirfd(open_dir), dir, &vote);
     closedir(open_dir);
     if (code != 0)
-        return tg_fail(msg, TG_IO, "cannot read %s: %s", path, strerror(code));
+        return tg_fail(msg, TG_IO, "could not read directory \"%s\": %s", path, strerror(code));
     if (has_log)
         dir->kind = RAFT_DIR_COMPLETE;
     else if (!has_metadata)
@@ -165,18 +165,18 @@ int raft_dir_look(const char *path, struct raft_dir *dir, struct tg_errmsg *msg)
     return 0;
 }
 
-static int raft_dir_empty(const char *path, struct tg_errmsg *msg)
+static int raft_dir_remove_metadata(const char *path, struct tg_errmsg *msg)
 {
     for (int i = 0; i < 2; i++) {
         char file[RAFT_DIR_PATH_BYTES];
         snprintf(file, sizeof file, "%s/%s", path, raft_dir_metadata[i]);
         if (unlink(file) != 0 && errno != ENOENT)
-            return tg_fail(msg, TG_IO, "cannot remove %s: %s", file, strerror(errno));
+            return tg_fail(msg, TG_IO, "could not remove \"%s\": %s", file, strerror(errno));
     }
     return 0;
 }
 
-int raft_dir_admit(const char *path, bool wanted, bool *bootstrap, struct tg_errmsg *msg)
+int raft_dir_admit(const char *path, bool may_bootstrap, bool *bootstrap, struct tg_errmsg *msg)
 {
     struct raft_dir dir;
     int err = raft_dir_look(path, &dir, msg);
@@ -188,21 +188,19 @@ int raft_dir_admit(const char *path, bool wanted, bool *bootstrap, struct tg_err
         return 0;
     case RAFT_DIR_LOST:
         return tg_fail(msg, TG_REFUSED,
-                       "%s has a vote or term (%lu) but no log: this server's log is lost, and it "
-                       "must not come back under its old id",
+                       "Raft log is lost: \"%s\" has a vote or term (%lu) but no log; drop this coordinator and add it under a new id",
                        path, (unsigned long)dir.term);
     case RAFT_DIR_HALF:
     case RAFT_DIR_EMPTY:
         break;
     }
-    if (!wanted)
+    if (!may_bootstrap)
         return tg_fail(msg, TG_REFUSED,
-                       "%s holds no log: a server whose log is gone must not come back under its "
-                       "old id; to form a new cluster start all its coordinators with `bootstrap`",
+                       "\"%s\" holds no log; if the log was lost, drop this coordinator and add it under a new id; to form a new cluster, start all coordinators with `bootstrap`",
                        path);
     if (dir.kind == RAFT_DIR_HALF) {
-        log_warn("raft", "bootstrap was cut off before, starting over dir=%s", path);
-        err = raft_dir_empty(path, msg);
+        log_warn("raft", "restarting interrupted bootstrap dir=%s", path);
+        err = raft_dir_remove_metadata(path, msg);
     }
     *bootstrap = err == 0;
     return err;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What is in raft's directory, and whether a server may start from it (rule 12): one
- * whose log is gone must not come back under its old id, because it may have acknowledged what it
- * no longer has. */
+/* Inspects libraft's files to decide whether a server may start. A server that lost its log must
+ * not rejoin under its old id, because it may have acknowledged entries that it no longer has
+ * (docs/transactions.md, rule 12). */
 #ifndef TG_COORDINATOR_CONSENSUS_RAFT_DIR_H
 #define TG_COORDINATOR_CONSENSUS_RAFT_DIR_H
 
@@ -11,26 +11,25 @@
 #include "common/base/err.h"
 
 enum raft_dir_kind {
-    RAFT_DIR_EMPTY = 0, /* nothing of raft's */
-    RAFT_DIR_HALF = 1,  /* a first term, but no configuration: bootstrap was cut off */
-    RAFT_DIR_LOST = 2, /* a term or vote of a server that took part, but neither log nor snapshot */
+    RAFT_DIR_EMPTY = 0, /* no Raft files */
+    RAFT_DIR_HALF = 1,  /* interrupted bootstrap: a term but no configuration */
+    RAFT_DIR_LOST = 2, /* a later term or a vote, but no log or snapshot */
     RAFT_DIR_COMPLETE = 3 /* a log or a snapshot */
 };
 
 struct raft_dir {
     enum raft_dir_kind kind;
-    uint64_t term; /* of the metadata, 0 if there is none */
+    uint64_t term; /* from the metadata files, or 0 */
 };
 
-/* Makes the directory if it is missing; what is in it is on the disk afterwards. TG_IO, TG_TOO_LARGE
- * (path). */
+/* Creates the directory if needed and syncs its contents. Errors: TG_IO, TG_TOO_LARGE (path). */
 int raft_dir_prepare(const char *path, struct tg_errmsg *msg);
 int raft_dir_look(const char *path, struct raft_dir *dir, struct tg_errmsg *msg);
-/* 0 with *bootstrap = whether to write the first configuration; TG_REFUSED with a sentence for the
- * operator. A half made directory is emptied if wanted is set. */
-int raft_dir_admit(const char *path, bool wanted, bool *bootstrap, struct tg_errmsg *msg);
+/* Fails with TG_REFUSED if the server must not start. Otherwise sets *bootstrap if the initial
+ * configuration must be written, removing the remains of an interrupted bootstrap. */
+int raft_dir_admit(const char *path, bool may_bootstrap, bool *bootstrap, struct tg_errmsg *msg);
 
-/* Free bytes on the file system of path, for us; UINT64_MAX if it cannot be asked. */
+/* Bytes available to unprivileged users on path's file system, or UINT64_MAX if unknown. */
 uint64_t raft_dir_free_bytes(const char *path);
 
 #endif

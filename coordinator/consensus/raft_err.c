@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A table from the raft library's codes to ours. */
+/* Table of libraft error codes. */
 #include "coordinator/consensus/raft_err.h"
 
 #include <raft.h>

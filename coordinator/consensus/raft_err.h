@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The raft library's codes as ours. */
+/* Translates libraft error codes. */
 #ifndef TG_COORDINATOR_CONSENSUS_RAFT_ERR_H
 #define TG_COORDINATOR_CONSENSUS_RAFT_ERR_H
 
-/* 0 for 0; TG_IO for codes this version does not know. A code that leaves an outcome open becomes
- * TG_UNKNOWN_OUTCOME. */
+/* Returns the matching TG_ code: TG_UNKNOWN_OUTCOME if the request may still take effect, TG_IO for
+ * an unknown code. */
 int raft_err(int code);
-/* "LEADERSHIPLOST"; "UNKNOWN" for strangers. The library's own text knows fewer. */
+/* Returns a name such as "LEADERSHIPLOST", or "UNKNOWN". raft_strerror lacks some codes. */
 const char *raft_err_name(int code);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Applies the log to the state and turns the state into snapshots and back. */
+/* Applies log entries to the state; takes and restores snapshots. */
 #include "coordinator/consensus/raft_fsm.h"
 
 #include <limits.h>
@@ -18,10 +18,10 @@ enum {
     SNAPSHOT_MAGIC = 0x4e534754, /* "TGSN" */
     SNAPSHOT_HEADER_BYTES = 24,
     SNAPSHOT_FOOTER_BYTES = 8,
-    SNAPSHOT_NEVER = INT_MAX /* a threshold in entries that is not reached */
+    SNAPSHOT_NEVER = INT_MAX /* an entry threshold that is never reached */
 };
 
-/* ---- snapshots as bytes ---- */
+/* ---- snapshot encoding ---- */
 
 int raft_fsm_encode_snapshot(const struct state *state, uint64_t index, struct buf *out)
 {
@@ -44,21 +44,21 @@ static int raft_fsm_check_snapshot(struct slice bytes, struct slice *body, uint6
                                    struct tg_errmsg *msg)
 {
     if (bytes.len < SNAPSHOT_HEADER_BYTES + SNAPSHOT_FOOTER_BYTES)
-        return tg_fail(msg, TG_CORRUPT, "a snapshot of %zu bytes is too short", bytes.len);
+        return tg_fail(msg, TG_CORRUPT, "snapshot is too short (%zu bytes)", bytes.len);
     if (load_u32le(bytes.data) != SNAPSHOT_MAGIC)
-        return tg_fail(msg, TG_CORRUPT, "this is no snapshot");
+        return tg_fail(msg, TG_CORRUPT, "invalid magic number in snapshot");
     uint32_t format = load_u32le(bytes.data + 4);
     if (format != RAFT_FSM_SNAPSHOT_FORMAT)
         return tg_fail(msg, TG_UNSUPPORTED, "unknown snapshot format %u", format);
     uint64_t length = load_u64le(bytes.data + 16);
-    size_t room = bytes.len - SNAPSHOT_HEADER_BYTES - SNAPSHOT_FOOTER_BYTES;
-    /* A backend may hand over the file's padding too. */
-    if (length > room)
-        return tg_fail(msg, TG_CORRUPT, "a snapshot is cut off: %lu of %lu bytes",
-                       (unsigned long)room, (unsigned long)length);
-    size_t guarded = SNAPSHOT_HEADER_BYTES + (size_t)length;
-    if (load_u64le(bytes.data + guarded) != checksum64(bytes.data, guarded))
-        return tg_fail(msg, TG_CORRUPT, "a snapshot's checksum does not match");
+    size_t available = bytes.len - SNAPSHOT_HEADER_BYTES - SNAPSHOT_FOOTER_BYTES;
+    /* The backend may include trailing padding. */
+    if (length > available)
+        return tg_fail(msg, TG_CORRUPT, "snapshot is truncated: %lu of %lu bytes",
+                       (unsigned long)available, (unsigned long)length);
+    size_t checksummed = SNAPSHOT_HEADER_BYTES + (size_t)length;
+    if (load_u64le(bytes.data + checksummed) != checksum64(bytes.data, checksummed))
+        return tg_fail(msg, TG_CORRUPT, "snapshot checksum mismatch");
     *index = load_u64le(bytes.data + 8);
     *body = slice_of(bytes.data + SNAPSHOT_HEADER_BYTES, (size_t)length);
     return 0;
@@ -85,16 +85,16 @@ int raft_fsm_decode_snapshot(struct slice bytes, struct state *state, uint64_t *
     return 0;
 }
 
-/* ---- the library's callbacks ---- */
+/* ---- libraft callbacks ---- */
 
-static void raft_fsm_break(struct raft_fsm_shell *shell, const char *why)
+static void raft_fsm_fail(struct raft_fsm_shell *shell, const char *why)
 {
     shell->broken = true;
     shell->fatal(shell->data, why);
 }
 
-/* raft counts in entries; we count bytes, and let it snapshot at its next event by a threshold of
- * one. */
+/* libraft's threshold counts only entries. To snapshot by size too, set it to 1 when a snapshot is
+ * due. */
 static void raft_fsm_arm_snapshot(struct raft_fsm_shell *shell, uint64_t index)
 {
     bool due = shell->bytes_since_snapshot >= shell->snapshot_bytes ||
@@ -115,7 +115,7 @@ static int raft_fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, v
     *result = NULL;
     if (shell->broken)
         return 0;
-    /* The library advances its own count after this call. */
+    /* libraft advances last_applied after this call. */
     uint64_t index = raft_last_applied(shell->raft) + 1;
     uint32_t results_max = 0;
     uint32_t count = 0;
@@ -125,7 +125,7 @@ static int raft_fsm_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, v
                           &msg);
     if (err != 0) {
         tg_wrap(&msg, err, "log index %lu", (unsigned long)index);
-        raft_fsm_break(shell, msg.text);
+        raft_fsm_fail(shell, msg.text);
         return 0;
     }
     shell->applied = true;
@@ -143,7 +143,7 @@ static int raft_fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], u
         return RAFT_BUSY;
     uint64_t index = raft_last_applied(shell->raft);
     uint64_t entries = index - shell->snapshot_index;
-    /* Back to the older of the two snapshots that stay, so that both can be started from. */
+    /* libraft keeps two snapshots. Retain enough entries to start from either. */
     uint64_t trailing = 2 * entries;
     if (trailing < RAFT_FSM_TRAILING_MIN)
         trailing = RAFT_FSM_TRAILING_MIN;
@@ -157,12 +157,12 @@ static int raft_fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], u
     int err = raft_fsm_encode_snapshot(shell->state, index, &bytes);
     struct raft_buffer *list = err == 0 ? raft_malloc(sizeof *list) : NULL;
     if (list == NULL) {
-        log_error("raft", "no snapshot index=%lu bytes=%zu error=%s", (unsigned long)index,
+        log_error("raft", "could not take snapshot index=%lu bytes=%zu error=%s", (unsigned long)index,
                   bytes.len, tg_err_name(err == 0 ? TG_NOMEM : err));
         buf_close(&bytes);
         return err == TG_TOO_LARGE ? RAFT_TOOBIG : RAFT_NOMEM;
     }
-    /* Freed by the library; its heap is malloc's. */
+    /* libraft frees this; its allocator is compatible with malloc. */
     list->base = buf_take(&bytes, &list->len);
     *bufs = list;
     *n_bufs = 1;
@@ -174,8 +174,8 @@ static int raft_fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], u
     return 0;
 }
 
-/* At the start a failure is returned and refuses to start; later the library would go on with the
- * old state, so it ends the process. The buffer is the library's unless this succeeds. */
+/* At startup an error fails raft_start. Later libraft would continue with the old state, so it is
+ * fatal. Takes ownership of the buffer only on success. */
 static int raft_fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
 {
     struct raft_fsm_shell *shell = fsm->data;
@@ -183,9 +183,9 @@ static int raft_fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
     uint64_t index = 0;
     int err = raft_fsm_decode_snapshot(slice_of(buf->base, buf->len), shell->state, &index, &msg);
     if (err != 0) {
-        tg_wrap(&msg, err, "restore a snapshot");
+        tg_wrap(&msg, err, "could not restore snapshot");
         if (shell->started)
-            raft_fsm_break(shell, msg.text);
+            raft_fsm_fail(shell, msg.text);
         else
             log_error("raft", "%s", msg.text);
         return RAFT_CORRUPT;

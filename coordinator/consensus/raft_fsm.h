@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The raft library's state machine callbacks on our state: apply a batch, take a snapshot by bytes
- * logged, restore.
+/* libraft's state machine callbacks: apply, snapshot and restore.
  *
- * A snapshot, little-endian:
+ * Snapshot format, little-endian:
  *
  *   offset  bytes
  *        0      4  magic "TGSN"
@@ -24,9 +23,9 @@
 
 enum {
     RAFT_FSM_SNAPSHOT_FORMAT = 1,
-    RAFT_FSM_SNAPSHOT_BYTES_MAX = 1024 * 1024 * 1024, /* raft cannot read back files of 2 GiB */
-    RAFT_FSM_SNAPSHOT_ENTRIES_MAX = 32 * 1024,        /* entries between snapshots, however small */
-    RAFT_FSM_TRAILING_MIN = 64,                       /* entries kept behind a snapshot */
+    RAFT_FSM_SNAPSHOT_BYTES_MAX = 1024 * 1024 * 1024, /* libraft cannot read 2 GiB files */
+    RAFT_FSM_SNAPSHOT_ENTRIES_MAX = 32 * 1024,        /* entries between snapshots */
+    RAFT_FSM_TRAILING_MIN = 64,                       /* entries retained before a snapshot */
     RAFT_FSM_TRAILING_MAX = 2 * RAFT_FSM_SNAPSHOT_ENTRIES_MAX
 };
 
@@ -34,29 +33,29 @@ struct raft_fsm_shell {
     struct raft_fsm fsm; /* for raft_init */
     struct state *state;
     struct raft *raft;
-    uint64_t snapshot_bytes; /* of log between snapshots */
+    uint64_t snapshot_bytes; /* log bytes between snapshots */
     uint32_t snapshot_entries;
     uint64_t bytes_since_snapshot;
     uint64_t snapshot_index; /* of the last one taken or restored */
-    bool started; /* raft_start returned: from now on nobody looks at what restore returns */
-    bool applied; /* something was applied or restored since the owner cleared this */
+    bool started; /* raft_start has returned; libraft now ignores restore errors */
+    bool applied; /* set when the state changes; cleared by the owner */
     uint64_t entries_applied, bytes_applied, snapshots_taken, snapshots_restored;
-    /* Where the results of the entry at index go, NULL if nobody here waits for them. */
+    /* Returns where to store the results of the entry at index, or NULL if no request waits for
+     * it. */
     struct apply_result *(*results)(void *data, uint64_t index, uint32_t *results_max);
-    /* The process must end: it may not differ from its peers. May return in tests only. */
+    /* Must exit, so that the state cannot diverge from the peers'. Returns only in tests. */
     void (*fatal)(void *data, const char *why);
     void *data;
-    bool broken; /* fatal was called: applies nothing any more */
+    bool broken; /* fatal was called; nothing more is applied */
 };
 
-/* Everything but fsm, raft and the callbacks at rest. state must be initialised and is the
- * caller's. */
+/* state must be initialized and remains the caller's. The caller then sets raft, results, fatal and
+ * data. */
 void raft_fsm_init(struct raft_fsm_shell *shell, struct state *state, uint64_t snapshot_bytes);
 
-/* The bytes of a snapshot of the state at a log index: out must be empty. TG_NOMEM, TG_TOO_LARGE.
- */
+/* Encodes a snapshot into out, which must be empty. Errors: TG_NOMEM, TG_TOO_LARGE. */
 int raft_fsm_encode_snapshot(const struct state *state, uint64_t index, struct buf *out);
-/* Replaces the state, which stays as it was on failure: TG_CORRUPT, TG_UNSUPPORTED, TG_NOMEM. */
+/* Replaces the state, or leaves it unchanged on error: TG_CORRUPT, TG_UNSUPPORTED, TG_NOMEM. */
 int raft_fsm_decode_snapshot(struct slice bytes, struct state *state, uint64_t *index,
                              struct tg_errmsg *msg);
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Holds back snapshots that would meet another one, mends messages, and lets no disk error pass. */
+/* Wrappers for raft_io methods. Labels such as S1 refer to README.md. */
 #include "coordinator/consensus/raft_guard.h"
 
 #include <stdint.h>
@@ -30,8 +30,9 @@ static void guard_hold(struct raft_guard *guard, const struct raft_message *mess
     guard->holding = true;
 }
 
-/* Lets a message begin behind the own snapshot if it begins where the log no longer reaches. */
-static void guard_advance(const struct raft *raft, struct raft_append_entries *args)
+/* R1: if the message starts in the compacted part of the log, skip what the snapshot covers. Those
+ * entries are committed, so they match the leader's. */
+static void guard_skip_compacted(const struct raft *raft, struct raft_append_entries *args)
 {
     raft_index snapshot = raft->trail.snapshot.index;
     if (args->prev_log_index >= snapshot || args->prev_log_index > raft->trail.offset ||
@@ -59,7 +60,7 @@ static void guard_recv(struct raft_io *io, struct raft_message *message)
     if (message->type == RAFT_APPEND_ENTRIES && !raft->legacy.closing) {
         struct raft_append_entries *args = &message->append_entries;
         if (raft->trail.snapshot.index > 0 && !raft->snapshot.installing)
-            guard_advance(raft, args);
+            guard_skip_compacted(raft, args);
         if (args->leader_commit > args->prev_log_index + args->n_entries)
             args->leader_commit = args->prev_log_index + args->n_entries;
         raft_changes_recv(io, message, guard->recv);
@@ -84,12 +85,12 @@ static int guard_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick,
     return guard->io_start(io, msecs, tick, guard_recv);
 }
 
-/* ---- reading a snapshot ---- */
+/* ---- sending snapshots ---- */
 
 struct guard_get {
     struct raft_guard *guard;
     struct raft_io_snapshot_get inner;
-    struct raft_io_snapshot_get *outer; /* raft's */
+    struct raft_io_snapshot_get *outer; /* libraft's request */
 };
 
 static void guard_on_snapshot(struct raft_io_snapshot_get *inner, struct raft_snapshot *snapshot,
@@ -105,8 +106,8 @@ static void guard_on_snapshot(struct raft_io_snapshot_get *inner, struct raft_sn
         guard->sending_term = 0;
         return;
     }
-    /* data is the request as raft allocated it; nothing else hangs on it yet. */
-    log_warn("raft", "a snapshot could not be read for a follower code=%d", status);
+    /* S3: free libraft's private request instead of completing it. It owns no other memory yet. */
+    log_warn("raft", "could not read snapshot for follower error=%d", status);
     raft_free(outer->data);
 }
 
@@ -131,7 +132,7 @@ static int guard_send(struct raft_io *io, struct raft_io_send *request,
                       const struct raft_message *message, raft_io_send_cb cb)
 {
     struct raft_guard *guard = ((struct raft *)io->data)->data;
-    /* raft's own memory, which it does not look at again. */
+    /* S4: the message is part of libraft's heap-allocated request, so it is writable. */
     if (message->type == RAFT_INSTALL_SNAPSHOT && guard->sending_term != 0)
         ((struct raft_message *)(uintptr_t)message)->install_snapshot.last_term =
             guard->sending_term;
@@ -148,7 +149,7 @@ static struct raft_guard *guard_of(const struct raft_io *io)
 static int guard_fatal(struct raft_guard *guard, const char *what, int rc)
 {
     char why[96];
-    snprintf(why, sizeof why, "raft's disk failed: %s: %s", what, raft_err_name(rc));
+    snprintf(why, sizeof why, "Raft disk failure: could not %s: %s", what, raft_err_name(rc));
     guard->fatal(guard->fatal_data, why);
     return 0;
 }
@@ -156,30 +157,30 @@ static int guard_fatal(struct raft_guard *guard, const char *what, int rc)
 static int guard_set_term(struct raft_io *io, raft_term term)
 {
     int rc = guard_of(io)->io_set_term(io, term);
-    return rc == 0 ? 0 : guard_fatal(guard_of(io), "term", rc);
+    return rc == 0 ? 0 : guard_fatal(guard_of(io), "write term", rc);
 }
 
 static int guard_set_vote(struct raft_io *io, raft_id vote)
 {
     int rc = guard_of(io)->io_set_vote(io, vote);
-    return rc == 0 ? 0 : guard_fatal(guard_of(io), "vote", rc);
+    return rc == 0 ? 0 : guard_fatal(guard_of(io), "write vote", rc);
 }
 
 static int guard_truncate(struct raft_io *io, raft_index index)
 {
     int rc = guard_of(io)->io_truncate(io, index);
-    return rc == 0 ? 0 : guard_fatal(guard_of(io), "truncate", rc);
+    return rc == 0 ? 0 : guard_fatal(guard_of(io), "truncate log", rc);
 }
 
 struct guard_append {
     struct guard_append *prev, *next;
     struct raft_guard *guard;
     struct raft_io_append inner;
-    struct raft_io_append *outer; /* raft's */
+    struct raft_io_append *outer; /* libraft's request */
     raft_time since;
 };
 
-static void guard_remember(struct guard_append *append)
+static void guard_track(struct guard_append *append)
 {
     struct raft_guard *guard = append->guard;
     append->prev = guard->last_append;
@@ -187,7 +188,7 @@ static void guard_remember(struct guard_append *append)
     guard->last_append = append;
 }
 
-static void guard_forget(struct guard_append *append)
+static void guard_untrack(struct guard_append *append)
 {
     struct raft_guard *guard = append->guard;
     *(append->prev != NULL ? &append->prev->next : &guard->appends) = append->next;
@@ -204,11 +205,11 @@ static void guard_on_append(struct raft_io_append *inner, int status)
 {
     struct guard_append *append = inner->data;
     if (guard_is_failure(status)) {
-        guard_fatal(append->guard, "entries", status);
+        guard_fatal(append->guard, "append entries", status);
         return;
     }
     struct raft_io_append *outer = append->outer;
-    guard_forget(append);
+    guard_untrack(append);
     outer->cb(outer, status);
 }
 
@@ -222,10 +223,10 @@ static int guard_append(struct raft_io *io, struct raft_io_append *outer,
     if (rc == 0) {
         *append = (struct guard_append){
             .guard = guard, .inner = {.data = append}, .outer = outer, .since = io->time(io)};
-        guard_remember(append);
+        guard_track(append);
         rc = guard->io_append(io, &append->inner, entries, n, guard_on_append);
     }
-    return rc == 0 ? 0 : guard_fatal(guard, "entries", rc);
+    return rc == 0 ? 0 : guard_fatal(guard, "append entries", rc);
 }
 
 uint64_t raft_guard_append_ms(const struct raft_guard *guard)
@@ -237,14 +238,14 @@ uint64_t raft_guard_append_ms(const struct raft_guard *guard)
 struct guard_put {
     struct raft_guard *guard;
     struct raft_io_snapshot_put inner;
-    struct raft_io_snapshot_put *outer; /* raft's */
+    struct raft_io_snapshot_put *outer; /* libraft's request */
 };
 
 static void guard_on_put(struct raft_io_snapshot_put *inner, int status)
 {
     struct guard_put *put = inner->data;
     if (status == RAFT_IOERR) {
-        guard_fatal(put->guard, "snapshot", status);
+        guard_fatal(put->guard, "write snapshot", status);
         return;
     }
     struct raft_io_snapshot_put *outer = put->outer;
@@ -265,7 +266,7 @@ static int guard_snapshot_put(struct raft_io *io, unsigned trailing,
     *put = (struct guard_put){.guard = guard, .inner = {.data = put}, .outer = outer};
     guard->puts++;
     int rc = guard->io_snapshot_put(io, trailing, &put->inner, snapshot, guard_on_put);
-    /* One that did not even begin may begin later. */
+    /* Not fatal: the snapshot is retried later. */
     if (rc != 0) {
         guard->puts--;
         raft_free(put);

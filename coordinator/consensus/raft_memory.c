@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Memory for the raft library: there is some, or the process ends. */
+/* An allocator for libraft that exits when out of memory. */
 #include "coordinator/consensus/raft_memory.h"
 
 #include <raft.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* raft_core on the libuv backend, with what surrounds it in a process. */
+/* Runs raft_core on the libuv backend. */
 #include "coordinator/consensus/raft_node.h"
 
 #include <raft.h>
@@ -22,22 +22,21 @@
 enum {
     NODE_CONNECT_RETRY_MS = 100,
     NODE_INSTALL_SNAPSHOT_MS = 120 * 1000,
-    NODE_INIT_TRIES = 5,  /* the probe for asynchronous disk access fails now and then */
-    NODE_WATCH_MS = 1000, /* between looks at disk and entries in flight */
-    NODE_FLIGHT_WARN_MS = 2000,
-    NODE_UNPREPARED_MS_MAX = 15 * 1000, /* for a segment to be made on a disk that has room */
-    NODE_STALL_MS_MIN = 100,            /* later turns than this (or a heartbeat) are stalls */
-    /* A write to the own log that takes longer than this (and two election timeouts) makes a leader
-     * give up … */
-    NODE_APPEND_SHED_MS = 1200,
-    /* … and longer than this, with room on the disk, ends the process: its disk is no good. */
+    NODE_INIT_TRIES = 5,  /* libraft's AIO probe can fail spuriously */
+    NODE_WATCH_MS = 1000, /* interval of the disk and slow commit checks */
+    NODE_SLOW_COMMIT_MS = 2000,
+    NODE_NO_SEGMENT_MS_MAX = 15 * 1000, /* limit for preallocating a segment */
+    NODE_STALL_MS_MIN = 100,            /* shorter event loop delays are not reported */
+    /* A leader steps down if a log write takes longer than this and two election timeouts. */
+    NODE_APPEND_STEP_DOWN_MS = 1200,
+    /* The process exits if a log write takes longer than this despite free space. */
     NODE_APPEND_FATAL_MS = 20000,
-    NODE_QUIET_MS_MAX = 500,  /* a close waits so long for a moment without a write … */
-    NODE_QUIET_STEP_MS = 2,   /* … and looks so often */
-    NODE_CLOSE_MS_MAX = 5000, /* raft waits for its writes, and for one that got lost for ever */
+    NODE_DRAIN_MS_MAX = 500,  /* how long shutdown waits for writes to drain */
+    NODE_DRAIN_POLL_MS = 2,   /* polling interval of that wait */
+    NODE_CLOSE_MS_MAX = 5000,
     NODE_EXIT_STATUS = RAFT_SYNC_EXIT_STATUS,
     NODE_SEGMENT_BYTES_MIN = 512 * 1024,
-    /* raft counts the room of three in 64 Ki units of 1 KiB. */
+    /* libraft stores the capacity of three segments, in KiB, in 16 bits. */
     NODE_SEGMENT_BYTES_MAX = 16 * 1024 * 1024
 };
 
@@ -50,17 +49,17 @@ struct raft_node {
     char *dir;
     struct raft_transport *transport;
     struct loop_turn_hook hook;
-    struct loop_timer *watch; /* disk and flight */
-    struct loop_timer *pulse; /* notices that the loop is late */
-    struct loop_timer *due;   /* for reads that wait for their time */
-    uint64_t pulse_ms;        /* when it beat last */
+    struct loop_timer *watch; /* periodic checks; the deadline during shutdown */
+    struct loop_timer *pulse; /* detects event loop stalls and slow writes */
+    struct loop_timer *due;   /* wakes barriers that wait for a timestamp */
+    uint64_t pulse_ms;        /* when pulse last fired */
     uint64_t stalls;
     uint64_t disk_free_bytes;
-    uint64_t unprepared_ms; /* since when raft has no segment to write to; 0: it has */
-    enum proposer_room own_room;
+    uint64_t no_segment_since_ms; /* when libraft ran out of segments, or 0 */
+    enum proposer_room local_disk;
     bool io_ready;
     bool closing;
-    uint64_t close_by_ms; /* whatever the disk does */
+    uint64_t close_by_ms; /* deadline for draining writes */
     void (*closed)(void *data);
     void *closed_data;
 };
@@ -83,7 +82,7 @@ static void node_fatal(void *data, const char *why)
         node->options.fatal(node->options.fatal_data, why);
         return;
     }
-    log_error("raft", "the process ends: %s", why);
+    log_error("raft", "exiting: %s", why);
     _exit(NODE_EXIT_STATUS);
 }
 
@@ -105,7 +104,7 @@ static void node_set_due(struct raft_node *node)
     loop_timer_start(node->due, after_us / 1000 + 1, 0);
 }
 
-static void node_shut(struct raft_node *node);
+static void node_shutdown(struct raft_node *node);
 
 static void node_turn(struct loop_turn_hook *hook)
 {
@@ -113,9 +112,9 @@ static void node_turn(struct loop_turn_hook *hook)
     if (node->closing) {
         if (raft_guard_writes(&node->core.guard) &&
             clock_monotonic_ms(node->core.options.clock) < node->close_by_ms)
-            loop_timer_start(node->due, NODE_QUIET_STEP_MS, 0);
+            loop_timer_start(node->due, NODE_DRAIN_POLL_MS, 0);
         else
-            node_shut(node);
+            node_shutdown(node);
         return;
     }
     raft_core_turn(&node->core);
@@ -128,35 +127,35 @@ static void node_on_due(void *data)
     node_wake(data);
 }
 
-/* ---- watching ---- */
+/* ---- watchdogs ---- */
 
-/* What the log may take: as much as the own disk lets it, and nothing new while another voter's is
- * under its reserve (rule 19). */
-static void node_set_room(struct raft_node *node)
+/* New work is also refused while another voter is below its disk reserve (docs/transactions.md,
+ * rule 19). */
+static void node_update_admission(struct raft_node *node)
 {
-    enum proposer_room room = node->own_room;
+    enum proposer_room room = node->local_disk;
     if (room == PROPOSER_ROOM_FREE && node->options.others_have_room != NULL &&
         !node->options.others_have_room(node->options.peers_data))
         room = PROPOSER_ROOM_RESERVE;
     if (room != node->core.proposer.room && room == PROPOSER_ROOM_RESERVE &&
-        node->own_room == PROPOSER_ROOM_FREE)
-        log_warn("raft", "no new work is begun why=%s",
-                 log_quote("another coordinator's disk is under its reserve"));
+        node->local_disk == PROPOSER_ROOM_FREE)
+        log_warn("raft", "refusing new work reason=%s",
+                 log_quote("another coordinator is below its disk reserve"));
     raft_core_set_room(&node->core, room);
 }
 
-/* A disk that takes nothing any more, whether it hangs or fails: another one must lead. A full one
- * may get room again; one that has room and takes nothing is broken. */
+/* Steps down if log writes stall. A full disk may recover, but one that stalls despite free space
+ * is treated as failed. */
 static void node_watch_append(struct raft_node *node)
 {
     uint64_t age_ms = raft_guard_append_ms(&node->core.guard);
     uint64_t limit_ms = 2 * (uint64_t)node->options.election_timeout_ms;
-    if (limit_ms < NODE_APPEND_SHED_MS)
-        limit_ms = NODE_APPEND_SHED_MS;
+    if (limit_ms < NODE_APPEND_STEP_DOWN_MS)
+        limit_ms = NODE_APPEND_STEP_DOWN_MS;
     if (age_ms > limit_ms)
-        raft_core_shed(&node->core, "the disk does not take the log");
-    if (age_ms > NODE_APPEND_FATAL_MS && node->own_room == PROPOSER_ROOM_FREE)
-        node_fatal(node, "the disk has not taken the log for 20 s, although it has room");
+        raft_core_shed(&node->core, "Raft log writes are stalled");
+    if (age_ms > NODE_APPEND_FATAL_MS && node->local_disk == PROPOSER_ROOM_FREE)
+        node_fatal(node, "Raft log write stalled for 20 s despite free space; check the disk");
 }
 
 static void node_watch_disk(struct raft_node *node)
@@ -168,50 +167,50 @@ static void node_watch_disk(struct raft_node *node)
         room = PROPOSER_ROOM_NONE;
     else if (free_bytes < reserve)
         room = PROPOSER_ROOM_RESERVE;
-    if (room != node->own_room)
+    if (room != node->local_disk)
         log_warn("raft", "disk %s dir=%s free=%lu reserve=%lu",
-                 room == PROPOSER_ROOM_FREE      ? "has room again"
-                 : room == PROPOSER_ROOM_RESERVE ? "is under its reserve"
+                 room == PROPOSER_ROOM_FREE      ? "has free space again"
+                 : room == PROPOSER_ROOM_RESERVE ? "is below its reserve"
                                                  : "is full",
                  node->dir, (unsigned long)free_bytes, (unsigned long)reserve);
     node->disk_free_bytes = free_bytes;
-    node->own_room = room;
-    node_set_room(node);
+    node->local_disk = room;
+    node_update_admission(node);
     if (room != PROPOSER_ROOM_FREE && node->options.someone_has_room != NULL &&
         node->options.someone_has_room(node->options.peers_data))
-        raft_core_shed(&node->core, "the disk is short of room, and another one's is not");
+        raft_core_shed(&node->core, "local disk is low on space");
 }
 
-/* raft makes its segments ahead. If one was made and could not be made durable, it stumbles over
- * that file for ever; a restart clears it away. */
+/* If preallocating a segment fails halfway, every retry fails because the file exists. A restart
+ * removes it. */
 static void node_watch_segments(struct raft_node *node, uint64_t now_ms)
 {
-    if (node->io.capacity > 0 || node->own_room != PROPOSER_ROOM_FREE) {
-        node->unprepared_ms = 0;
+    if (node->io.capacity > 0 || node->local_disk != PROPOSER_ROOM_FREE) {
+        node->no_segment_since_ms = 0;
         return;
     }
-    if (node->unprepared_ms == 0)
-        node->unprepared_ms = now_ms;
-    if (now_ms - node->unprepared_ms > NODE_UNPREPARED_MS_MAX)
-        node_fatal(node, "raft cannot make a file for its log, although the disk has room");
+    if (node->no_segment_since_ms == 0)
+        node->no_segment_since_ms = now_ms;
+    if (now_ms - node->no_segment_since_ms > NODE_NO_SEGMENT_MS_MAX)
+        node_fatal(node, "could not create Raft log segment despite free space; check the disk");
 }
 
 static void node_on_watch(void *data)
 {
     struct raft_node *node = data;
     if (node->core.closed) {
-        node_fatal(node, "raft does not end: its disk does not answer");
+        node_fatal(node, "timed out closing the Raft log; check the disk");
         return;
     }
     node_watch_disk(node);
     node_watch_segments(node, clock_monotonic_ms(node->core.options.clock));
     uint64_t flight_ms = raft_core_flight_us(&node->core) / 1000;
-    if (flight_ms > NODE_FLIGHT_WARN_MS)
-        log_warn("raft", "an entry is long under way ms=%lu", (unsigned long)flight_ms);
+    if (flight_ms > NODE_SLOW_COMMIT_MS)
+        log_warn("raft", "slow commit ms=%lu", (unsigned long)flight_ms);
     node_wake(node);
 }
 
-/* A loop that is held up beyond a heartbeat risks elections. */
+/* An event loop stall longer than a heartbeat can trigger an election. */
 static void node_on_pulse(void *data)
 {
     struct raft_node *node = data;
@@ -222,7 +221,7 @@ static void node_on_pulse(void *data)
     node_watch_append(node);
     if (late > limit && late > NODE_STALL_MS_MIN) {
         node->stalls++;
-        log_warn("raft", "the loop was held up ms=%lu heartbeat=%u", (unsigned long)late,
+        log_warn("raft", "event loop stalled ms=%lu heartbeat=%u", (unsigned long)late,
                  node->options.heartbeat_ms);
     }
 }
@@ -232,7 +231,7 @@ static void node_on_pulse(void *data)
 static int node_check_options(const struct raft_node_options *options, struct tg_errmsg *msg)
 {
     if (options->server_count == 0 || options->server_count > RAFT_NODE_SERVERS_MAX)
-        return tg_fail(msg, TG_INVALID, "%u coordinators are configured, 1 to %d can be",
+        return tg_fail(msg, TG_INVALID, "%u coordinators are configured; expected 1 to %d",
                        options->server_count, RAFT_NODE_SERVERS_MAX);
     bool found = false;
     for (uint32_t i = 0; i < options->server_count; i++) {
@@ -240,15 +239,15 @@ static int node_check_options(const struct raft_node_options *options, struct tg
         for (uint32_t j = 0; j < i; j++)
             if (options->servers[i].id == options->servers[j].id ||
                 strcmp(options->servers[i].address, options->servers[j].address) == 0)
-                return tg_fail(msg, TG_INVALID, "two coordinators have one id or address: %lu, %s",
+                return tg_fail(msg, TG_INVALID, "duplicate coordinator id or address: %lu, %s",
                                (unsigned long)options->servers[i].id, options->servers[i].address);
     }
     if (!found || options->id == 0)
-        return tg_fail(msg, TG_INVALID, "coordinator id %lu is not among the coordinators",
+        return tg_fail(msg, TG_INVALID, "coordinator id %lu is not listed in the coordinators option",
                        (unsigned long)options->id);
     if (options->segment_bytes < NODE_SEGMENT_BYTES_MIN ||
         options->segment_bytes > NODE_SEGMENT_BYTES_MAX)
-        return tg_fail(msg, TG_INVALID, "a log file of %lu bytes is not between %d and %d",
+        return tg_fail(msg, TG_INVALID, "Raft segment size %lu is out of range (%d to %d bytes)",
                        (unsigned long)options->segment_bytes, NODE_SEGMENT_BYTES_MIN,
                        NODE_SEGMENT_BYTES_MAX);
     if (options->heartbeat_ms == 0 || options->heartbeat_ms * 2 > options->election_timeout_ms)
@@ -293,7 +292,7 @@ void raft_node_set_servers(struct raft_node *node, const struct raft_node_server
     raft_transport_set_servers(node->transport, list, count, next_id);
 }
 
-/* raft_init on a fresh backend, a few times: its probe of the disk can fail by chance. */
+/* Initializes the backend and libraft, retrying spurious failures. */
 static int node_attach(struct raft_node *node, struct tg_errmsg *msg)
 {
     int err = 0;
@@ -302,7 +301,7 @@ static int node_attach(struct raft_node *node, struct tg_errmsg *msg)
         int rc = raft_uv_init(&node->io, loop_uv(node->loop), node->dir,
                               raft_transport_uv(node->transport));
         if (rc != 0)
-            return tg_fail(msg, raft_err(rc), "raft cannot use %s: %s (%s)", node->dir,
+            return tg_fail(msg, raft_err(rc), "could not open Raft directory \"%s\": %s (%s)", node->dir,
                            node->io.errmsg, raft_err_name(rc));
         raft_trace_init(&node->trace, node_fatal, node);
         raft_uv_set_tracer(&node->io, &node->trace.tracer);
@@ -311,7 +310,7 @@ static int node_attach(struct raft_node *node, struct tg_errmsg *msg)
         raft_uv_set_segment_size(&node->io, (size_t)node->options.segment_bytes);
         err = raft_core_attach(&node->core, &node->io, msg);
         if (err == 0) {
-            /* raft refuses entries while a majority has less ready on its disks. */
+            /* libraft refuses entries unless a majority has half a segment preallocated. */
             raft_set_capacity_threshold(&node->core.raft,
                                         (unsigned short)(node->options.segment_bytes / 2048));
             return 0;
@@ -326,7 +325,7 @@ static int node_bootstrap(struct raft_node *node, struct tg_errmsg *msg)
     struct raft_configuration configuration;
     int rc = 0;
     raft_configuration_init(&configuration);
-    /* In the order of ids, so that all write the same first entry. */
+    /* Sort by id, so that every server writes the same first entry. */
     uint64_t below = 0;
     for (uint32_t n = 0; n < node->options.server_count && rc == 0; n++) {
         const struct raft_node_server *next = NULL;
@@ -343,7 +342,7 @@ static int node_bootstrap(struct raft_node *node, struct tg_errmsg *msg)
         rc = raft_bootstrap(&node->core.raft, &configuration);
     raft_configuration_close(&configuration);
     if (rc != 0)
-        return tg_fail(msg, raft_err(rc), "raft cannot bootstrap %s: %s (%s)", node->dir,
+        return tg_fail(msg, raft_err(rc), "could not bootstrap Raft in \"%s\": %s (%s)", node->dir,
                        raft_errmsg(&node->core.raft), raft_err_name(rc));
     log_info("raft", "bootstrapped servers=%u dir=%s", node->options.server_count, node->dir);
     return 0;
@@ -355,7 +354,7 @@ static int node_open_timers(struct raft_node *node, struct tg_errmsg *msg)
     node->pulse = loop_timer_open(node->loop, node_on_pulse, node);
     node->due = loop_timer_open(node->loop, node_on_due, node);
     if (node->watch == NULL || node->pulse == NULL || node->due == NULL)
-        return tg_fail(msg, TG_NOMEM, "no memory for timers");
+        return tg_fail(msg, TG_NOMEM, "could not create Raft timers: out of memory");
     return 0;
 }
 
@@ -379,7 +378,7 @@ static enum consensus_clock node_clock_state(void *data, struct proposer_time no
                : node->options.clock_state(node->options.peers_data, now.wall_us, now.monotonic_us);
 }
 
-static bool node_fit(void *data, uint64_t id)
+static bool node_can_lead(void *data, uint64_t id)
 {
     struct raft_node *node = data;
     return node->options.fit == NULL || node->options.fit(node->options.peers_data, id);
@@ -400,7 +399,7 @@ static int node_open_core(struct raft_node *node, struct clock *clock,
         .snapshot_entries = options->snapshot_entries,
         .clock = clock,
         .clock_state = node_clock_state,
-        .fit = node_fit,
+        .fit = node_can_lead,
         .wake = node_wake,
         .fatal = node_fatal,
         .data = node,
@@ -425,7 +424,7 @@ int raft_node_open(struct loop *loop, const struct raft_node_options *options, s
     if (node == NULL || dir == NULL) {
         free(node);
         free(dir);
-        return tg_fail(msg, TG_NOMEM, "no memory for raft");
+        return tg_fail(msg, TG_NOMEM, "could not create Raft node: out of memory");
     }
     node->loop = loop;
     node->options = *options;
@@ -438,11 +437,11 @@ int raft_node_open(struct loop *loop, const struct raft_node_options *options, s
         loop_turn_hook_remove(loop, &node->hook);
         free(dir);
         free(node);
-        return tg_fail(msg, err, "no memory for raft");
+        return tg_fail(msg, err, "could not create Raft node: out of memory");
     }
     bool bootstrap = false;
     if (!raft_sync_is_watched())
-        log_debug("raft", "this program is not linked to end when a sync fails");
+        log_debug("raft", "not linked with the fsync wrappers; sync failures may go unnoticed");
     err = raft_dir_prepare(dir, msg);
     if (err == 0)
         err = options->join ? 0 : raft_dir_admit(dir, options->bootstrap, &bootstrap, msg);
@@ -479,7 +478,7 @@ struct consensus *raft_node_consensus(struct raft_node *node)
     return &node->core.consensus;
 }
 
-/* ---- handing over ---- */
+/* ---- leadership transfer ---- */
 
 void raft_node_transfer(struct raft_node *node, void (*done)(void *data, int err), void *data)
 {
@@ -491,7 +490,7 @@ void raft_node_transfer(struct raft_node *node, void (*done)(void *data, int err
 
 /* ---- closing ---- */
 
-static void node_tell_closed(struct raft_node *node)
+static void node_finish_close(struct raft_node *node)
 {
     void (*closed)(void *data) = node->closed;
     void *data = node->closed_data;
@@ -504,10 +503,10 @@ static void node_on_raft_closed(struct raft *raft)
 {
     struct raft_node *node = (struct raft_node *)raft_core_of(raft);
     raft_uv_close(&node->io);
-    node_tell_closed(node);
+    node_finish_close(node);
 }
 
-static void node_shut(struct raft_node *node)
+static void node_shutdown(struct raft_node *node)
 {
     if (node->core.closed)
         return;
@@ -525,12 +524,12 @@ void raft_node_close(struct raft_node *node, void (*closed)(void *data), void *d
     atomic_store(&node->trace.closing, true);
     node->closed = closed;
     node->closed_data = data;
-    node->close_by_ms = clock_monotonic_ms(node->core.options.clock) + NODE_QUIET_MS_MAX;
-    /* raft is never closed from inside one of its callbacks: the end of this turn does it. */
+    node->close_by_ms = clock_monotonic_ms(node->core.options.clock) + NODE_DRAIN_MS_MAX;
+    /* libraft must not be closed from one of its callbacks, so defer to the end of the turn. */
     if (node->core.attached)
         loop_turn_hook_arm(node->loop, &node->hook);
     else
-        node_tell_closed(node);
+        node_finish_close(node);
 }
 
 void raft_node_stats(const struct raft_node *node, struct raft_node_stats *stats)
@@ -557,7 +556,7 @@ void raft_node_stats(const struct raft_node *node, struct raft_node_stats *stats
     stats->links_refused = links->refused_malformed + links->refused_auth +
                            links->refused_identity + links->refused_timeout + links->refused_limit;
     stats->append_ms = core->closed ? 0 : raft_guard_append_ms(&core->guard);
-    stats->room = node->own_room;
+    stats->room = node->local_disk;
     stats->stalls = node->stalls;
     stats->disk_free_bytes = node->disk_free_bytes;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A coordinator's consensus on the raft library and its libuv backend: directory, links, timeouts,
- * watchdogs. */
+/* Production consensus: raft_core on libraft's libuv backend, plus the data directory, transport,
+ * timers and watchdogs. Use it only on the loop thread. */
 #ifndef TG_COORDINATOR_CONSENSUS_RAFT_NODE_H
 #define TG_COORDINATOR_CONSENSUS_RAFT_NODE_H
 
@@ -17,37 +17,35 @@
 enum { RAFT_NODE_SERVERS_MAX = COORDINATORS_MAX };
 
 struct raft_node_server {
-    uint64_t id;                 /* 1… */
-    char address[ADDRESS_BYTES]; /* host:port of its raft port */
+    uint64_t id;                 /* nonzero */
+    char address[ADDRESS_BYTES]; /* Raft host:port */
 };
 
 struct raft_node_options {
     uint64_t id;
-    const char *dir;            /* made if missing; nothing else may live there */
-    const char *listen_address; /* host:port; NULL: this server's address in the list. Port 0 is for
-                                   tests */
+    const char *dir;            /* created if missing; must hold nothing else */
+    const char *listen_address; /* host:port; NULL for this server's entry in servers */
     uint32_t server_count;
-    struct raft_node_server servers[RAFT_NODE_SERVERS_MAX]; /* known so far, this one included */
+    struct raft_node_server servers[RAFT_NODE_SERVERS_MAX]; /* including this one */
     bool bootstrap;             /* form a new cluster if the directory is empty */
-    bool join;                  /* start from an empty directory: the log has admitted it */
+    bool join;                  /* allow an empty directory: the leader has admitted this server */
     const char *cluster_secret; /* must outlive the node */
     unsigned election_timeout_ms;
     unsigned heartbeat_ms;
     uint32_t window;             /* entries in flight */
-    uint64_t snapshot_bytes;     /* of log between snapshots */
-    uint32_t snapshot_entries;   /* the same in entries; 0: 32 768 */
-    uint64_t segment_bytes;      /* of a log file */
-    uint64_t disk_reserve_bytes; /* below this much free space new work is refused, below a quarter
-                                    everything */
-    /* Called once when the process must end: raft broke, or the log holds what this program does
-     * not know. NULL: logs and ends the process with status 70. */
+    uint64_t snapshot_bytes;     /* log bytes between snapshots */
+    uint32_t snapshot_entries;   /* entries between snapshots; 0 for the default */
+    uint64_t segment_bytes;      /* size of a log segment */
+    uint64_t disk_reserve_bytes; /* refuse new work below this, and all work below a quarter of it */
+    /* Called on an unrecoverable error, such as a disk failure or an unknown command in the log,
+     * possibly from a pool thread. If NULL, the node logs the error and exits with status 70. */
     void (*fatal)(void *data, const char *why);
     void *fatal_data;
-    /* What is known of the other coordinators; all may be NULL. */
+    /* Status of the other coordinators. Each callback may be NULL. */
     enum consensus_clock (*clock_state)(void *data, uint64_t wall_us, uint64_t monotonic_us);
-    bool (*fit)(void *data, uint64_t id); /* alive, with room on its disk and a good clock */
-    bool (*others_have_room)(void *data); /* no voter that was heard lately lacks it (rule 19) */
-    bool (*someone_has_room)(void *data); /* one that could lead instead has it */
+    bool (*fit)(void *data, uint64_t id); /* alive, with free space and a correct clock */
+    bool (*others_have_room)(void *data); /* no live peer is below its disk reserve */
+    bool (*someone_has_room)(void *data); /* another voter could take over */
     void *peers_data;
 };
 
@@ -56,26 +54,25 @@ void raft_node_options_init(struct raft_node_options *options);
 
 struct raft_node;
 
-/* Checks the directory, listens, prepares raft. The observer is copied (NULL: none); the clock must
- * outlive the node. TG_REFUSED (an empty directory without bootstrap, a lost log: the message is
- * for the operator), TG_CORRUPT, TG_INVALID, TG_IO, TG_NOMEM. */
+/* Checks the directory, listens and initializes libraft. The observer is optional and copied; the
+ * clock must outlive the node. Errors: TG_REFUSED (empty directory without bootstrap, or lost log),
+ * TG_CORRUPT, TG_INVALID, TG_IO, TG_NOMEM. */
 int raft_node_open(struct loop *loop, const struct raft_node_options *options, struct clock *clock,
                    const struct consensus_observer *observer, struct raft_node **out,
                    struct tg_errmsg *msg);
-/* Loads log and snapshot (blocking) and takes part. On failure the node must still be closed. */
+/* Loads the snapshot and log (blocking) and starts Raft. Close the node even if this fails. */
 int raft_node_start(struct raft_node *node, struct tg_errmsg *msg);
-/* Who is known from now on, this server included; ids below next_id that are not among them were
- * members once and are refused. At most RAFT_TRANSPORT_SERVERS_MAX. */
+/* Replaces the known servers (including this one; at most RAFT_TRANSPORT_SERVERS_MAX). Unlisted ids
+ * below next_id are former members, whose connections are refused. */
 void raft_node_set_servers(struct raft_node *node, const struct raft_node_server *servers,
                            uint32_t count, uint64_t next_id);
 struct consensus *raft_node_consensus(struct raft_node *node);
 
-/* Hands leadership to another voter: for a graceful stop. done comes later on the loop: 0 if
- * another leads then, TG_NOT_LEADER if this server did not lead, TG_UNREACHABLE if nobody took over
- * within an election timeout. */
+/* Transfers leadership before a graceful shutdown. done is called once, possibly before this
+ * returns; see raft_core_transfer for the results. */
 void raft_node_transfer(struct raft_node *node, void (*done)(void *data, int err), void *data);
-/* Ends all requests, closes raft and frees; closed comes on the loop, never from inside. May be
- * called anywhere on the loop's thread, also from a request's done. */
+/* Fails pending requests, closes libraft and frees the node, then calls closed in a later loop
+ * iteration. May be called from a request's callback. */
 void raft_node_close(struct raft_node *node, void (*closed)(void *data), void *data);
 
 /* For metrics and tests. */
@@ -87,9 +84,9 @@ struct raft_node_stats {
     uint64_t entries_applied, bytes_applied;
     uint64_t snapshots_taken, snapshots_restored;
     uint64_t links_accepted, links_connected, links_refused;
-    uint64_t append_ms; /* how long the oldest write to the own log has been under way, 0: none */
-    enum proposer_room room; /* of the own disk */
-    uint64_t stalls;         /* turns of the loop that came later than a heartbeat */
+    uint64_t append_ms; /* age of the oldest local log write in flight, or 0 */
+    enum proposer_room room; /* local disk */
+    uint64_t stalls;         /* event loop stalls longer than a heartbeat */
     uint64_t disk_free_bytes;
 };
 void raft_node_stats(const struct raft_node *node, struct raft_node_stats *stats);

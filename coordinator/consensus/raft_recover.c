@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Writes a configuration of one behind the end of a log, with nothing running. */
+/* Appends a single-server configuration to an offline log. */
 #include "coordinator/consensus/raft_recover.h"
 
 #include <raft.h>
@@ -11,9 +11,9 @@
 #include "coordinator/consensus/raft_dir.h"
 #include "coordinator/consensus/raft_err.h"
 
-/* ---- a transport that speaks to nobody, a state machine that is never fed ---- */
+/* ---- no-op transport and state machine, required by raft_init ---- */
 
-static int mute_init(struct raft_uv_transport *transport, raft_id id, const char *address)
+static int noop_init(struct raft_uv_transport *transport, raft_id id, const char *address)
 {
     (void)transport;
     (void)id;
@@ -21,14 +21,14 @@ static int mute_init(struct raft_uv_transport *transport, raft_id id, const char
     return 0;
 }
 
-static int mute_listen(struct raft_uv_transport *transport, raft_uv_accept_cb cb)
+static int noop_listen(struct raft_uv_transport *transport, raft_uv_accept_cb cb)
 {
     (void)transport;
     (void)cb;
     return 0;
 }
 
-static int mute_connect(struct raft_uv_transport *transport, struct raft_uv_connect *request,
+static int noop_connect(struct raft_uv_transport *transport, struct raft_uv_connect *request,
                         raft_id id, const char *address, raft_uv_connect_cb cb)
 {
     (void)transport;
@@ -39,12 +39,12 @@ static int mute_connect(struct raft_uv_transport *transport, struct raft_uv_conn
     return RAFT_NOCONNECTION;
 }
 
-static void mute_close(struct raft_uv_transport *transport, raft_uv_transport_close_cb cb)
+static void noop_close(struct raft_uv_transport *transport, raft_uv_transport_close_cb cb)
 {
     cb(transport);
 }
 
-static int mute_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void **result)
+static int noop_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void **result)
 {
     (void)fsm;
     (void)buf;
@@ -52,7 +52,7 @@ static int mute_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void 
     return 0;
 }
 
-static int mute_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *n_bufs)
+static int noop_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigned *n_bufs)
 {
     (void)fsm;
     (void)bufs;
@@ -60,14 +60,14 @@ static int mute_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsig
     return RAFT_BUSY;
 }
 
-static int mute_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
+static int noop_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
 {
     (void)fsm;
     (void)buf;
     return RAFT_CORRUPT;
 }
 
-/* ---- the log ---- */
+/* ---- recovery ---- */
 
 static void free_loaded(struct raft_snapshot *snapshot, struct raft_entry *entries, size_t count)
 {
@@ -87,7 +87,7 @@ static void free_loaded(struct raft_snapshot *snapshot, struct raft_entry *entri
     raft_free(snapshot);
 }
 
-static int look(struct raft_recover *recover, struct raft_io *io, struct tg_errmsg *msg)
+static int read_log_end(struct raft_recover *recover, struct raft_io *io, struct tg_errmsg *msg)
 {
     struct raft_snapshot *snapshot = NULL;
     struct raft_entry *entries = NULL;
@@ -97,7 +97,7 @@ static int look(struct raft_recover *recover, struct raft_io *io, struct tg_errm
     size_t count = 0;
     int rc = io->load(io, &term, &voted_for, &snapshot, &start, &entries, &count);
     if (rc != 0)
-        return tg_fail(msg, raft_err(rc), "the log in %s cannot be read: %s (%s)", recover->dir,
+        return tg_fail(msg, raft_err(rc), "could not read Raft log in \"%s\": %s (%s)", recover->dir,
                        io->errmsg, raft_err_name(rc));
     recover->term = term;
     recover->last_index = start + count - 1;
@@ -106,10 +106,10 @@ static int look(struct raft_recover *recover, struct raft_io *io, struct tg_errm
     else if (snapshot != NULL)
         recover->last_term = snapshot->term;
     free_loaded(snapshot, entries, count);
-    return recover->last_term > 0 ? 0 : tg_fail(msg, TG_REFUSED, "%s holds no entry", recover->dir);
+    return recover->last_term > 0 ? 0 : tg_fail(msg, TG_REFUSED, "Raft log in \"%s\" is empty", recover->dir);
 }
 
-static int rewrite(const struct raft_recover *recover, struct raft *raft, struct tg_errmsg *msg)
+static int append_configuration(const struct raft_recover *recover, struct raft *raft, struct tg_errmsg *msg)
 {
     struct raft_configuration configuration;
     raft_configuration_init(&configuration);
@@ -118,9 +118,9 @@ static int rewrite(const struct raft_recover *recover, struct raft *raft, struct
         rc = raft_recover(raft, &configuration);
     raft_configuration_close(&configuration);
     if (rc != 0)
-        return tg_fail(msg, raft_err(rc), "raft cannot rewrite %s: %s (%s)", recover->dir,
+        return tg_fail(msg, raft_err(rc), "could not write Raft configuration to \"%s\": %s (%s)", recover->dir,
                        raft->io->errmsg, raft_err_name(rc));
-    log_info("raft", "recovered alone id=%lu dir=%s index=%lu", (unsigned long)recover->id,
+    log_info("raft", "recovered as the only member id=%lu dir=%s index=%lu", (unsigned long)recover->id,
              recover->dir, (unsigned long)recover->last_index + 1);
     return 0;
 }
@@ -134,13 +134,13 @@ static void on_closed(struct raft *raft)
 int raft_recover_alone(struct raft_recover *recover, struct tg_errmsg *msg)
 {
     struct raft_uv_transport transport = {.version = 1,
-                                          .init = mute_init,
-                                          .listen = mute_listen,
-                                          .connect = mute_connect,
-                                          .close = mute_close};
+                                          .init = noop_init,
+                                          .listen = noop_listen,
+                                          .connect = noop_connect,
+                                          .close = noop_close};
     struct raft_fsm fsm = {
-        .version = 1, .apply = mute_apply, .snapshot = mute_snapshot, .restore = mute_restore};
-    static struct raft raft; /* large */
+        .version = 1, .apply = noop_apply, .snapshot = noop_snapshot, .restore = noop_restore};
+    static struct raft raft; /* too large for the stack */
     struct raft_io io = {0};
     struct raft_dir dir;
     struct loop *loop = NULL;
@@ -148,7 +148,7 @@ int raft_recover_alone(struct raft_recover *recover, struct tg_errmsg *msg)
     int err = raft_dir_look(recover->dir, &dir, msg);
 
     if (err == 0 && dir.kind != RAFT_DIR_COMPLETE)
-        err = tg_fail(msg, TG_REFUSED, "%s holds no log to go on from", recover->dir);
+        err = tg_fail(msg, TG_REFUSED, "\"%s\" holds no log to recover from", recover->dir);
     if (err == 0)
         err = loop_open(&loop, msg);
     if (err != 0)
@@ -163,13 +163,13 @@ int raft_recover_alone(struct raft_recover *recover, struct tg_errmsg *msg)
     }
     if (rc != 0) {
         loop_close(loop);
-        return tg_fail(msg, raft_err(rc), "raft cannot use %s: %s (%s)", recover->dir, io.errmsg,
+        return tg_fail(msg, raft_err(rc), "could not open Raft directory \"%s\": %s (%s)", recover->dir, io.errmsg,
                        raft_err_name(rc));
     }
     raft.data = &closed;
-    err = look(recover, &io, msg);
+    err = read_log_end(recover, &io, msg);
     if (err == 0 && recover->write)
-        err = rewrite(recover, &raft, msg);
+        err = append_configuration(recover, &raft, msg);
     raft_close(&raft, on_closed);
     while (!closed)
         uv_run(loop_uv(loop), UV_RUN_ONCE);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Syncs and listings that fail. */
+/* Exits when a sync or directory listing fails. */
 #include "coordinator/consensus/raft_sync.h"
 
 #include <errno.h>
@@ -10,7 +10,7 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 
-/* The linker's names of the real ones; there are none in a program that is not linked with --wrap. */
+/* Weak, because the linker defines these only with --wrap. */
 int __real_fsync(int fd) __attribute__((weak));
 int __real_fdatasync(int fd) __attribute__((weak));
 int __real_uv_fs_fsync(uv_loop_t *loop, uv_fs_t *request, uv_file file, uv_fs_cb cb)
@@ -20,7 +20,7 @@ int __real_uv_fs_fdatasync(uv_loop_t *loop, uv_fs_t *request, uv_file file, uv_f
 int __real_uv_fs_scandir(uv_loop_t *loop, uv_fs_t *request, const char *path, int flags,
                          uv_fs_cb cb) __attribute__((weak));
 
-static void end_process(int fd)
+static void exit_on_sync_error(int fd)
 {
     char link[64];
     char path[256];
@@ -28,7 +28,7 @@ static void end_process(int fd)
     snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
     ssize_t len = readlink(link, path, sizeof path - 1);
     path[len > 0 ? len : 0] = '\0';
-    log_error("raft", "the process ends: a sync failed file=%s", path);
+    log_error("raft", "exiting: fsync failed; check the disk file=%s", path);
     _exit(RAFT_SYNC_EXIT_STATUS);
 }
 
@@ -36,7 +36,7 @@ int __wrap_fsync(int fd)
 {
     int result = __real_fsync(fd);
     if (result != 0 && errno == EIO)
-        end_process(fd);
+        exit_on_sync_error(fd);
     return result;
 }
 
@@ -44,7 +44,7 @@ int __wrap_fdatasync(int fd)
 {
     int result = __real_fdatasync(fd);
     if (result != 0 && errno == EIO)
-        end_process(fd);
+        exit_on_sync_error(fd);
     return result;
 }
 
@@ -52,7 +52,7 @@ int __wrap_uv_fs_fsync(uv_loop_t *loop, uv_fs_t *request, uv_file file, uv_fs_cb
 {
     int result = __real_uv_fs_fsync(loop, request, file, cb);
     if (result == UV_EIO)
-        end_process(file);
+        exit_on_sync_error(file);
     return result;
 }
 
@@ -60,7 +60,7 @@ int __wrap_uv_fs_fdatasync(uv_loop_t *loop, uv_fs_t *request, uv_file file, uv_f
 {
     int result = __real_uv_fs_fdatasync(loop, request, file, cb);
     if (result == UV_EIO)
-        end_process(file);
+        exit_on_sync_error(file);
     return result;
 }
 
@@ -70,7 +70,7 @@ int __wrap_uv_fs_scandir(uv_loop_t *loop, uv_fs_t *request, const char *path, in
     int result = __real_uv_fs_scandir(loop, request, path, flags, cb);
     TG_CHECK_MEMORY(result != UV_ENOMEM);
     if (result < 0) {
-        log_error("raft", "the process ends: cannot list directory=%s why=\"%s\"", path,
+        log_error("raft", "exiting: could not list directory=%s reason=\"%s\"", path,
                   uv_strerror(result));
         _exit(RAFT_SYNC_EXIT_STATUS);
     }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A log of one that applies when told to. */
+/* A single-node log that applies on demand. */
 #include "tests/lib/fake_consensus.h"
 
 #include <stdlib.h>
@@ -12,7 +12,7 @@
 enum { FAKE_CONSENSUS_STEPS_MAX = 10000 };
 
 struct fake_consensus {
-    struct consensus consensus; /* first */
+    struct consensus consensus; /* must be first */
     struct clock *clock;
     struct consensus_observer observer;
     struct state state;
@@ -138,7 +138,7 @@ struct state *fake_consensus_state(struct fake_consensus *fake)
     return &fake->state;
 }
 
-/* Requests that would be told by the next deliver. */
+/* Counts the requests that the next proposer_deliver will complete. */
 static unsigned fake_ended(const struct fake_consensus *fake)
 {
     unsigned count = fake->proposer.finished.count;
@@ -181,12 +181,12 @@ unsigned fake_consensus_step(struct fake_consensus *fake)
 
 unsigned fake_consensus_run(struct fake_consensus *fake)
 {
-    unsigned told = 0;
+    unsigned completed = 0;
     for (unsigned step = 0; step < FAKE_CONSENSUS_STEPS_MAX; step++) {
         unsigned now = fake_consensus_step(fake);
-        told += now;
+        completed += now;
         if (now == 0 && fake->proposer.waiting.count == 0)
-            return told;
+            return completed;
     }
     TG_UNREACHABLE();
 }
@@ -209,7 +209,7 @@ struct apply_result fake_consensus_do(struct fake_consensus *fake, const struct 
     return fake->done_result;
 }
 
-static void fake_tell_leadership(struct fake_consensus *fake, bool leads)
+static void fake_notify_leadership(struct fake_consensus *fake, bool leads)
 {
     proposer_deliver(&fake->proposer);
     if (fake->observer.leadership != NULL)
@@ -226,7 +226,7 @@ void fake_consensus_set_leader(struct fake_consensus *fake, bool leads)
     }
     fake->term++;
     proposer_lead(&fake->proposer, fake->state.timestamp_us, fake_time(fake));
-    fake_tell_leadership(fake, true);
+    fake_notify_leadership(fake, true);
 }
 
 void fake_consensus_lose(struct fake_consensus *fake, bool applied)
@@ -237,7 +237,7 @@ void fake_consensus_lose(struct fake_consensus *fake, bool applied)
         fake_apply(fake, batch, &bytes);
     buf_close(&bytes);
     proposer_lose(&fake->proposer);
-    fake_tell_leadership(fake, false);
+    fake_notify_leadership(fake, false);
     if (batch != NULL && applied && fake->observer.applied != NULL)
         fake->observer.applied(fake->observer.data);
 }

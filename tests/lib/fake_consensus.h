@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Consensus for unit tests: a log of one node that applies when the test says so. It encodes,
- * batches, stamps and applies by the product's own code; only raft is missing. */
+/* Consensus for unit tests: a single-node log that applies on demand. Encoding, batching and
+ * applying use the product code; only Raft is replaced. */
 #ifndef TG_TESTS_LIB_FAKE_CONSENSUS_H
 #define TG_TESTS_LIB_FAKE_CONSENSUS_H
 
@@ -12,31 +12,30 @@
 
 struct fake_consensus;
 
-/* Leads from the start, with an empty state. The clock must outlive it. */
+/* Starts as leader with an empty state. The clock must outlive it. */
 struct fake_consensus *fake_consensus_open(struct clock *clock);
-/* Ends what is under way with TG_UNKNOWN_OUTCOME or TG_NOT_LEADER, then frees. */
+/* Fails pending requests with TG_UNKNOWN_OUTCOME or TG_NOT_LEADER and frees the fake. */
 void fake_consensus_close(struct fake_consensus *fake);
 struct consensus *fake_consensus_consensus(struct fake_consensus *fake);
 void fake_consensus_set_observer(struct fake_consensus *fake,
                                  const struct consensus_observer *observer);
-/* For preparing a scene without commands. */
+/* Mutable state, for test setup without commands. */
 struct state *fake_consensus_state(struct fake_consensus *fake);
 
-/* Applies what is queued as one batch, calls the requests' done and then the observer. Returns how
- * many requests were told their end. What they propose meanwhile waits for the next step. */
+/* Applies the queued commands as one batch, then calls their callbacks and the observer. Returns
+ * the number of completed requests. Commands proposed by callbacks wait for the next step. */
 unsigned fake_consensus_step(struct fake_consensus *fake);
-/* Steps until nothing is left; returns how many were told. Fails the process after 10 000 steps. */
+/* Steps until idle and returns the number of completed requests. Aborts after 10,000 steps. */
 unsigned fake_consensus_run(struct fake_consensus *fake);
-/* Applies one command at once and returns what it did: for setting a scene up. */
+/* Applies one command immediately and returns its result, for test setup. */
 struct apply_result fake_consensus_do(struct fake_consensus *fake, const struct command *command);
 
-/* Gains leadership (a new term), or loses it. Losing: as fake_consensus_lose with applied = false.
- */
+/* Gains leadership in a new term, or loses it like fake_consensus_lose(fake, false). */
 void fake_consensus_set_leader(struct fake_consensus *fake, bool leads);
-/* Leadership is lost with the queued batch in flight: its requests end with TG_UNKNOWN_OUTCOME, and
- * the log has it nevertheless (applied) or does not. */
+/* Loses leadership with the queued batch in flight. Its requests fail with TG_UNKNOWN_OUTCOME;
+ * applied selects whether the batch commits anyway. */
 void fake_consensus_lose(struct fake_consensus *fake, bool applied);
-/* Who leads as far as this node knows while it does not. */
+/* Sets the leader that this node reports while it is a follower. */
 void fake_consensus_set_other_leader(struct fake_consensus *fake, uint64_t id);
 
 enum { FAKE_CONSENSUS_ID = 1 }; /* this node's raft id */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What an in-memory raft server keeps across a crash. */
+/* The state that an in-memory Raft server keeps across a crash. */
 #include "tests/lib/mem_raft_disk.h"
 
 #include <stdlib.h>

@@ -36,18 +36,16 @@ struct mem_raft_disk {
 void mem_raft_disk_init(struct mem_raft_disk *disk);
 void mem_raft_disk_close(struct mem_raft_disk *disk);
 void mem_raft_disk_append(struct mem_raft_disk *disk, const struct raft_entry *entry);
-/* Entries from index on go. */
+/* Removes the entries starting at index. */
 void mem_raft_disk_truncate(struct mem_raft_disk *disk, raft_index index);
-/* Copies the snapshot; trailing 0 empties the log, else entries more than that behind the snapshot
- * go. */
+/* Stores a copy of the snapshot and keeps `trailing` entries before it. 0 empties the log. */
 void mem_raft_disk_put_snapshot(struct mem_raft_disk *disk, const struct raft_snapshot *snapshot,
                                 unsigned trailing);
-/* What raft_io->load returns; memory of raft's heap. A log that ends before the snapshot is
- * emptied. */
+/* Implements raft_io->load, allocating with raft_malloc. Discards a log that ends before the
+ * snapshot. */
 void mem_raft_disk_load(struct mem_raft_disk *disk, struct raft_snapshot **snapshot,
                         raft_index *start_index, struct raft_entry **entries, size_t *count);
-/* A copy of the snapshot in raft's heap, as raft_io->snapshot_get gives it. NULL if there is none.
- */
+/* Returns a copy of the snapshot allocated with raft_malloc, or NULL if there is none. */
 struct raft_snapshot *mem_raft_disk_get_snapshot(const struct mem_raft_disk *disk);
 
 #endif

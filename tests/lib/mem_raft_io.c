@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* raft_io on fake time. */
+/* Network and lifecycle methods of the in-memory raft_io. */
 #include "tests/lib/mem_raft_io.h"
 
 #include <stdio.h>
@@ -10,8 +10,8 @@
 #include "tests/lib/mem_raft_message.h"
 #include "tests/lib/mem_raft_write.h"
 
-/* A message on its way. */
-struct mem_letter {
+/* A message in flight. */
+struct mem_packet {
     struct mem_server *from, *to;
     struct raft_message message;
 };
@@ -29,27 +29,27 @@ void mem_raft_options_init(struct mem_raft_options *options)
 
 /* ---- network ---- */
 
-static void mem_letter_drop(void *data)
+static void mem_packet_drop(void *data)
 {
-    struct mem_letter *letter = data;
-    mem_raft_message_close(&letter->message);
-    free(letter);
+    struct mem_packet *packet = data;
+    mem_raft_message_close(&packet->message);
+    free(packet);
 }
 
 static void mem_on_arrival(void *data)
 {
-    struct mem_letter *letter = data;
-    struct mem_server *to = letter->to;
+    struct mem_packet *packet = data;
+    struct mem_server *to = packet->to;
     struct mem_raft *mem = to->mem;
-    if (!to->up || to->failed || to->recv == NULL || mem->cut[letter->from->i][to->i]) {
+    if (!to->up || to->failed || to->recv == NULL || mem->cut[packet->from->i][to->i]) {
         mem->stats.cut++;
-        mem_letter_drop(letter);
+        mem_packet_drop(packet);
         return;
     }
-    letter->message.server_id = letter->from->id;
-    letter->message.server_address = letter->from->address;
-    to->recv(&to->io, &letter->message);
-    free(letter);
+    packet->message.server_id = packet->from->id;
+    packet->message.server_address = packet->from->address;
+    to->recv(&to->io, &packet->message);
+    free(packet);
     mem_after_event(to);
 }
 
@@ -57,11 +57,11 @@ static void mem_post(struct mem_server *from, struct mem_server *to,
                      const struct raft_message *message, bool in_order)
 {
     struct mem_raft *mem = from->mem;
-    struct mem_letter *letter = calloc(1, sizeof *letter);
-    TG_CHECK(letter != NULL);
-    letter->from = from;
-    letter->to = to;
-    mem_raft_message_copy(&letter->message, message);
+    struct mem_packet *packet = calloc(1, sizeof *packet);
+    TG_CHECK(packet != NULL);
+    packet->from = from;
+    packet->to = to;
+    mem_raft_message_copy(&packet->message, message);
     uint64_t at =
         mem->world->now_us + mem_between(mem, mem->options.delay_us_min, mem->options.delay_us_max);
     if (in_order) {
@@ -69,7 +69,7 @@ static void mem_post(struct mem_server *from, struct mem_server *to,
             at = from->arrives_us[to->i] + 1;
         from->arrives_us[to->i] = at;
     }
-    sim_world_after(mem->world, at - mem->world->now_us, mem_on_arrival, letter, mem_letter_drop);
+    sim_world_after(mem->world, at - mem->world->now_us, mem_on_arrival, packet, mem_packet_drop);
 }
 
 static int mem_send(struct raft_io *io, struct raft_io_send *request,
@@ -96,7 +96,7 @@ static int mem_send(struct raft_io *io, struct raft_io_send *request,
     return 0;
 }
 
-/* ---- life ---- */
+/* ---- lifecycle ---- */
 
 static void mem_on_tick(void *data)
 {
@@ -173,7 +173,7 @@ void mem_raft_crash(struct mem_raft *mem, unsigned i)
 {
     struct mem_server *server = &mem->servers[i];
     TG_CHECK(server->up);
-    /* What was under way is on the disk in part. */
+    /* Tear the write in flight. */
     if (server->writing && server->ops->kind == MEM_APPEND)
         mem_write_op(server, server->ops,
                      (unsigned)sim_world_below(mem->world, server->ops->n + 1ULL));
@@ -303,8 +303,8 @@ const struct mem_raft_stats *mem_raft_stats(const struct mem_raft *mem)
     return &mem->stats;
 }
 
-/* raft keeps completed requests on a list of its own until its backend calls them; the list is of
- * the classic kind, two pointers to the neighbours' two pointers. */
+/* Equivalent to libraft's private LegacyFireCompletedRequests, which every backend must call. The
+ * queue is an intrusive circular list of {next, prev} pointer pairs. */
 void mem_raft_fire(struct raft *raft)
 {
     void **head = raft->legacy.requests;
@@ -330,7 +330,7 @@ void mem_raft_fire(struct raft *raft)
             break;
         }
         default: {
-            /* There are no others but transfers. */
+            /* The only remaining type is a transfer. */
             struct raft_transfer *transfer = (struct raft_transfer *)request;
             transfer->cb(transfer);
             break;

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Copies messages of raft. */
+/* Deep copies of Raft messages. */
 #include "tests/lib/mem_raft_message.h"
 
 #include <string.h>
 
 #include "common/base/check.h"
 
-/* The entries of a message share one piece of memory, named by every entry's batch. */
+/* All entries of a message share one allocation, referenced by entry.batch. */
 static void mem_copy_entries(struct raft_append_entries *to, const struct raft_append_entries *from)
 {
     size_t total = 0;

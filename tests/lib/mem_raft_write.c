@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The disk half of the in-memory raft_io. */
+/* Disk methods of the in-memory raft_io. */
 #include "tests/lib/mem_raft_write.h"
 
 #include <stdlib.h>
 
 #include "common/base/check.h"
 
-/* ---- disk: one request after the other ---- */
+/* ---- sequential log writes ---- */
 
 static void mem_write_next(struct mem_server *server);
 
@@ -45,7 +45,7 @@ struct mem_op *mem_take_op(struct mem_server *server)
     return op;
 }
 
-/* Whether this request fails, or one has failed before. */
+/* Injects a fault at random. After the first fault, every request fails. */
 static bool mem_fails(struct mem_server *server)
 {
     struct mem_raft *mem = server->mem;
@@ -64,7 +64,7 @@ static void mem_on_written(void *data)
         return;
     struct mem_op *op = server->ops;
     if (mem_fails(server)) {
-        /* The request stays, and is cancelled when raft closes. */
+        /* The request stays queued until raft_close cancels it. */
         if (op->append != NULL)
             op->append->cb(op->append, RAFT_IOERR);
         if (op->put != NULL)
@@ -156,7 +156,7 @@ int mem_set_vote(struct raft_io *io, raft_id vote)
     return 0;
 }
 
-/* ---- requests with a timer of their own ---- */
+/* ---- requests that complete independently ---- */
 
 static void mem_call_unlink(struct mem_call *call)
 {
@@ -195,7 +195,7 @@ static void mem_on_call(void *data)
     struct mem_call *call = data;
     struct mem_server *server = call->server;
     if (server != NULL && call->put != NULL && mem_fails(server)) {
-        /* The snapshot is cancelled when raft closes, which is due now. */
+        /* The server is about to crash; raft_close cancels the request. */
         call->put->cb(call->put, RAFT_IOERR);
         call->ended = true;
         mem_after_event(server);

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The insides of the in-memory raft_io that its two halves share: servers, and the requests on
- * their disks. */
+/* Internals shared by mem_raft_io.c and mem_raft_write.c. */
 #ifndef TG_TESTS_LIB_MEM_RAFT_WRITE_H
 #define TG_TESTS_LIB_MEM_RAFT_WRITE_H
 
@@ -27,15 +26,15 @@ struct mem_op {
     struct mem_op *next;
 };
 
-/* A request that ends by a timer of its own: a sent message, a snapshot taken or read. */
+/* A request completed by its own timer: a send, or a snapshot read or write. */
 struct mem_call {
-    struct mem_server *server; /* NULL once it was cancelled */
+    struct mem_server *server; /* NULL once cancelled */
     struct raft_io_send *send;
     struct raft_io_snapshot_put *put;
     struct raft_io_snapshot_get *get;
     const struct raft_snapshot *snapshot;
     unsigned trailing;
-    bool ended; /* its timer is gone: whoever ends it frees it */
+    bool ended; /* the timer has fired, so mem_call_end frees it */
     struct mem_call *prev, *next;
 };
 
@@ -45,8 +44,8 @@ struct mem_server {
     struct raft_io io;
     struct mem_raft_disk disk;
     bool up;
-    bool booted; /* raft has the io */
-    bool failed; /* a request to its disk has failed */
+    bool booted; /* libraft is using io */
+    bool failed; /* a disk request has failed */
     uint64_t generation;
     raft_id id;
     char address[16];
@@ -71,7 +70,7 @@ struct mem_raft {
     struct mem_raft_stats stats;
 };
 
-/* An event of one life of a server. */
+/* An event bound to one incarnation of a server. */
 struct mem_event {
     struct mem_server *server;
     uint64_t generation;
@@ -101,7 +100,7 @@ static inline void mem_later(struct mem_server *server, uint64_t delay_us, void 
     sim_world_after(server->mem->world, delay_us, run, event, free);
 }
 
-/* Frees the event; NULL if that life is over. */
+/* Frees the event. Returns NULL if that incarnation has crashed. */
 static inline struct mem_server *mem_event_server(void *data)
 {
     struct mem_event *event = data;
@@ -111,7 +110,7 @@ static inline struct mem_server *mem_event_server(void *data)
     return current ? server : NULL;
 }
 
-/* ---- raft_io's disk calls ---- */
+/* ---- raft_io disk methods ---- */
 int mem_append(struct raft_io *io, struct raft_io_append *request,
                const struct raft_entry entries[], unsigned n, raft_io_append_cb cb);
 int mem_truncate(struct raft_io *io, raft_index index);
@@ -122,12 +121,13 @@ int mem_snapshot_put(struct raft_io *io, unsigned trailing, struct raft_io_snaps
 int mem_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *request,
                      raft_io_snapshot_get_cb cb);
 
-/* ---- for crashes and sending ---- */
-/* The first n entries of the request reach the disk. */
+/* ---- used by mem_raft_io.c ---- */
+/* Makes the first n entries of the request durable. */
 void mem_write_op(struct mem_server *server, const struct mem_op *op, unsigned n);
 struct mem_op *mem_take_op(struct mem_server *server);
 void mem_end_op(struct mem_op *op, int status); /* frees it */
-/* A request that ends well after low to high microseconds unless mem_call_end comes first. */
+/* Creates a request that succeeds after low to high microseconds, unless mem_call_end is called
+ * first. */
 struct mem_call *mem_add_call(struct mem_server *server, uint64_t low, uint64_t high);
 void mem_call_end(struct mem_call *call, int status);
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Random trouble for the raft library, and what must hold all the same. */
+/* Injects random faults into libraft and checks safety and liveness. */
 #include "tests/sim/raft_sim.h"
 
 #include <raft.h>
@@ -33,8 +33,8 @@ struct server {
     struct raft_guard guard; /* raft.data */
     struct raft raft;
     struct raft_fsm fsm;
-    bool up;            /* raft runs */
-    bool booted;        /* its memory is in use */
+    bool up;            /* running */
+    bool booted;        /* running or still closing */
     uint64_t *sequence; /* ids applied */
     uint64_t count;
     unsigned in_flight;
@@ -54,7 +54,7 @@ struct sim {
     struct sim_world world;
     struct mem_raft *mem;
     struct server servers[MEM_RAFT_SERVERS_MAX];
-    uint64_t *agreed; /* the sequence as the first server to get there applied it */
+    uint64_t *agreed; /* each position as first applied by any server */
     uint64_t agreed_count;
     bool *acknowledged; /* by id */
     uint64_t next_id;
@@ -112,7 +112,7 @@ static int fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
     TG_CHECK(buf->len == 8 + server->count * 8);
     memcpy(server->sequence, (char *)buf->base + 8, server->count * 8);
     if (memcmp(server->sequence, server->sim->agreed, server->count * 8) != 0)
-        sim_fail(server->sim, "a snapshot differs from what was applied", server->i + 1,
+        sim_fail(server->sim, "snapshot differs from the applied sequence", server->i + 1,
                  server->count);
     sim_world_trace(&server->sim->world, "restore server=%u count=%lu", server->i + 1,
                     (unsigned long)server->count);
@@ -185,7 +185,7 @@ static void server_crash(struct server *server)
     raft_close(&server->raft, server_on_closed);
 }
 
-/* What the product does is end: here it is seen after the event. */
+/* The product exits here. The simulator crashes the server after the current event. */
 static void server_on_fatal(void *data, const char *why)
 {
     const struct server *server = data;
@@ -211,7 +211,7 @@ static void on_turn(void *data, unsigned i)
     server->led = leads;
 }
 
-/* ---- changes ---- */
+/* ---- configuration changes ---- */
 
 static void on_changed(struct raft_change *change, int status)
 {
@@ -219,7 +219,7 @@ static void on_changed(struct raft_change *change, int status)
     server->sim->result->changes += status == 0;
 }
 
-/* Makes a voter a standby or the reverse, with at least four voters always. */
+/* Toggles a server between voter and standby, keeping at least four voters. */
 static void server_change(struct server *server)
 {
     struct sim *sim = server->sim;
@@ -240,7 +240,7 @@ static void server_change(struct server *server)
                     (unsigned long)id, !votes, rc);
 }
 
-/* When all have applied all, all must know one configuration, and that it is committed. */
+/* After convergence, all servers must have the same committed configuration. */
 static void sim_check_configurations(struct sim *sim)
 {
     struct raft_buffer first = {0};
@@ -256,7 +256,7 @@ static void sim_check_configurations(struct sim *sim)
                 continue;
             }
             if (encoded.len != first.len || memcmp(encoded.base, first.base, first.len) != 0)
-                sim_fail(sim, "two configurations", i + 1, k);
+                sim_fail(sim, "configurations differ", i + 1, k);
             raft_free(encoded.base);
         }
     }
@@ -320,7 +320,7 @@ static void on_client(void *data)
                         sim, NULL);
 }
 
-/* ---- trouble ---- */
+/* ---- fault injection ---- */
 
 static unsigned sim_up(const struct sim *sim)
 {
@@ -330,7 +330,7 @@ static unsigned sim_up(const struct sim *sim)
     return up;
 }
 
-static void nemesis_cut(struct sim *sim)
+static void nemesis_partition(struct sim *sim)
 {
     unsigned n = sim->options->servers;
     unsigned victim = (unsigned)sim_world_below(&sim->world, n);
@@ -345,7 +345,7 @@ static void nemesis_cut(struct sim *sim)
     sim_world_trace(&sim->world, "cut server=%u both=%d", victim + 1, both);
 }
 
-static void nemesis_weather(struct sim *sim)
+static void nemesis_vary_rates(struct sim *sim)
 {
     struct mem_raft_options *options = mem_raft_options(sim->mem);
     options->loss_permille = sim_world_chance(&sim->world, 500) ? 0 : 100;
@@ -371,20 +371,20 @@ static void on_nemesis(void *data)
         return;
     switch (sim_world_below(&sim->world, 5)) {
     case 0:
-        nemesis_cut(sim);
+        nemesis_partition(sim);
         break;
     case 1:
         mem_raft_heal(sim->mem);
         break;
     case 2:
-        nemesis_weather(sim);
+        nemesis_vary_rates(sim);
         break;
     default:
         if (sim->options->crashes)
             nemesis_crash(sim);
         break;
     }
-    /* With too few servers up nothing happens: bring one back. */
+    /* Keep a majority running, so that the run makes progress. */
     for (unsigned i = 0; i < sim->options->servers && sim_up(sim) * 2 <= sim->options->servers; i++)
         if (!sim->servers[i].booted)
             server_boot(&sim->servers[i]);
@@ -392,7 +392,7 @@ static void on_nemesis(void *data)
                     sim, NULL);
 }
 
-/* ---- the whole ---- */
+/* ---- convergence and checks ---- */
 
 static bool sim_agrees(const struct sim *sim)
 {
@@ -414,7 +414,7 @@ static void sim_settle(struct sim *sim)
     for (unsigned i = 0; i < sim->options->servers; i++)
         if (!sim->servers[i].up)
             server_boot(&sim->servers[i]);
-    /* A leader proves itself with a last entry, which commits what its predecessors left. */
+    /* A final entry commits whatever earlier leaders left uncommitted. */
     uint64_t until = sim->world.now_us + QUIET_US_MAX;
     uint64_t before = sim->agreed_count;
     while (sim->world.now_us < until) {
@@ -428,9 +428,9 @@ static void sim_settle(struct sim *sim)
     }
     for (unsigned i = 0; i < sim->options->servers; i++)
         if (sim->servers[i].raft.configuration_uncommitted_index != 0)
-            sim_fail(sim, "a change stays open", i + 1,
+            sim_fail(sim, "configuration change never committed", i + 1,
                      sim->servers[i].raft.configuration_uncommitted_index);
-    sim_fail(sim, "the servers do not agree in quiet time", sim->agreed_count, before);
+    sim_fail(sim, "servers did not converge", sim->agreed_count, before);
 }
 
 static void sim_check(struct sim *sim)
@@ -443,7 +443,7 @@ static void sim_check(struct sim *sim)
         if (times[id] > 1)
             sim_fail(sim, "an entry was applied twice", id, times[id]);
         if (sim->acknowledged[id] && times[id] == 0)
-            sim_fail(sim, "an acknowledged entry is lost", id, 0);
+            sim_fail(sim, "an acknowledged entry was lost", id, 0);
     }
     free(times);
     sim->result->applied = sim->agreed_count;

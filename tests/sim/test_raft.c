@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The raft library under cuts, loss, repetition, slow disks, crashes and snapshots: what was
- * acknowledged stays, and all servers apply one sequence. SEEDS=1-1000 runs more; SIM_TRACE=1
- * prints what happens. */
+/* Under partitions, message loss and duplication, slow disks and crashes, acknowledged entries
+ * survive and all servers apply the same sequence. SEEDS=1-1000 selects seeds; SIM_TRACE=1 prints
+ * events. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdbool.h>
@@ -21,9 +21,9 @@ enum { SEEDS_DEFAULT = 12, SPAN_US = 10 * 1000 * 1000 };
 
 enum { SNAPSHOTS = 1, CRASHES = 2, FAULTS = 4, CHANGES = 8 };
 
-static void run_seeds(unsigned servers, unsigned troubles)
+static void run_seeds(unsigned servers, unsigned features)
 {
-    bool snapshots = troubles & SNAPSHOTS, faults = troubles & FAULTS;
+    bool snapshots = features & SNAPSHOTS, faults = features & FAULTS;
     struct sim_seeds seeds = sim_seeds_of(SEEDS_DEFAULT);
     uint64_t acknowledged = 0, unknown = 0, taken = 0, installed = 0, crashed = 0, failed = 0;
     uint64_t changed = 0;
@@ -32,9 +32,9 @@ static void run_seeds(unsigned servers, unsigned troubles)
                                            .servers = servers,
                                            .span_us = SPAN_US,
                                            .snapshots = snapshots,
-                                           .crashes = troubles & CRASHES,
+                                           .crashes = features & CRASHES,
                                            .faults = faults,
-                                           .changes = troubles & CHANGES};
+                                           .changes = features & CHANGES};
         struct raft_sim_result result;
         raft_sim_run(&options, &result);
         if (result.failure[0] != '\0')
@@ -56,44 +56,44 @@ static void run_seeds(unsigned servers, unsigned troubles)
                   (unsigned long)installed, (unsigned long)crashed, (unsigned long)failed,
                   (unsigned long)changed);
     assert_true(faults ? failed > 0 : failed == 0);
-    assert_true(!(troubles & CHANGES) || changed > 0);
+    assert_true(!(features & CHANGES) || changed > 0);
     if (snapshots)
         assert_true(taken > 0);
 }
 
-static void test_three_servers_with_cuts_and_latency_agree(void **state)
+static void test_partitions_and_latency(void **state)
 {
     (void)state;
     run_seeds(3, 0);
 }
 
-static void test_three_servers_with_snapshots_and_crashes_agree(void **state)
+static void test_crashes_with_three_servers(void **state)
 {
     (void)state;
     run_seeds(3, SNAPSHOTS | CRASHES);
 }
 
-static void test_five_servers_with_snapshots_and_crashes_agree(void **state)
+static void test_crashes_with_five_servers(void **state)
 {
     (void)state;
     run_seeds(5, SNAPSHOTS | CRASHES);
 }
 
-static void test_disks_that_fail_end_the_process_and_lose_nothing(void **state)
+static void test_disk_faults_lose_no_entries(void **state)
 {
     (void)state;
     run_seeds(3, SNAPSHOTS | CRASHES | FAULTS);
     run_seeds(5, SNAPSHOTS | CRASHES | FAULTS);
 }
 
-static void test_changes_of_the_group_are_known_to_all_and_never_stay_open(void **state)
+static void test_configuration_changes_converge(void **state)
 {
     (void)state;
     run_seeds(5, CHANGES | CRASHES);
     run_seeds(5, CHANGES | CRASHES | SNAPSHOTS | FAULTS);
 }
 
-static void test_the_same_seed_gives_the_same_run(void **state)
+static void test_runs_are_deterministic(void **state)
 {
     (void)state;
     struct raft_sim_options options = {.seed = 77,
@@ -111,8 +111,8 @@ static void test_the_same_seed_gives_the_same_run(void **state)
     assert_true(first.trace != other.trace);
 }
 
-/* Runs one seed in a process of its own: the library may abort. True if all was well. */
-static bool is_well_unguarded(uint64_t seed)
+/* Runs one seed in a child process, because libraft may crash. */
+static bool passes_unguarded(uint64_t seed)
 {
     pid_t child = fork();
     assert_true(child >= 0);
@@ -134,26 +134,26 @@ static bool is_well_unguarded(uint64_t seed)
     return WIFEXITED(status) && WEXITSTATUS(status) == 0;
 }
 
-/* If this fails with a newer raft, the guard may have had its day. */
-static void test_the_simulation_sees_what_the_guard_is_for(void **state)
+/* If this fails after upgrading libraft, the guard may no longer be needed. */
+static void test_fails_without_guard(void **state)
 {
     (void)state;
     unsigned failed = 0;
     for (uint64_t seed = 1; seed <= 150 && failed == 0; seed++)
-        failed += !is_well_unguarded(seed);
+        failed += !passes_unguarded(seed);
     assert_true(failed > 0);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_three_servers_with_cuts_and_latency_agree),
-        cmocka_unit_test(test_three_servers_with_snapshots_and_crashes_agree),
-        cmocka_unit_test(test_five_servers_with_snapshots_and_crashes_agree),
-        cmocka_unit_test(test_disks_that_fail_end_the_process_and_lose_nothing),
-        cmocka_unit_test(test_changes_of_the_group_are_known_to_all_and_never_stay_open),
-        cmocka_unit_test(test_the_same_seed_gives_the_same_run),
-        cmocka_unit_test(test_the_simulation_sees_what_the_guard_is_for),
+        cmocka_unit_test(test_partitions_and_latency),
+        cmocka_unit_test(test_crashes_with_three_servers),
+        cmocka_unit_test(test_crashes_with_five_servers),
+        cmocka_unit_test(test_disk_faults_lose_no_entries),
+        cmocka_unit_test(test_configuration_changes_converge),
+        cmocka_unit_test(test_runs_are_deterministic),
+        cmocka_unit_test(test_fails_without_guard),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Batches: what waits goes out together, stamps only grow, and each proposer is told how its
- * command ended. */
+/* Batching, timestamp order and outcome delivery. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -21,7 +20,7 @@ struct outcome {
     int err;
     bool has_result;
     struct apply_result result;
-    uint32_t turn; /* order of being told */
+    uint32_t turn; /* completion order */
 };
 
 static uint32_t turns;
@@ -103,7 +102,7 @@ static void create_db(struct fixture *fixture, const char *name, struct outcome 
     proposer_add_command(&fixture->proposer, &command, &outcome->request);
 }
 
-static void test_what_waits_goes_out_in_one_batch_and_results_match_their_commands(void **state)
+static void test_queued_commands_share_a_batch(void **state)
 {
     (void)state;
     struct fixture *f = fixture_open(1);
@@ -137,7 +136,7 @@ static void test_what_waits_goes_out_in_one_batch_and_results_match_their_comman
     fixture_close(f);
 }
 
-static void test_a_follower_refuses_and_says_so_only_when_asked_to_deliver(void **state)
+static void test_follower_rejection_is_deferred(void **state)
 {
     (void)state;
     struct fixture *f = fixture_open(1);
@@ -149,7 +148,7 @@ static void test_a_follower_refuses_and_says_so_only_when_asked_to_deliver(void 
     fixture_close(f);
 }
 
-static void test_stamps_grow_when_the_clock_jumps_back_and_across_leaders(void **state)
+static void test_timestamps_are_monotonic(void **state)
 {
     (void)state;
     struct fixture *f = fixture_open(1);
@@ -170,8 +169,7 @@ static void test_stamps_grow_when_the_clock_jumps_back_and_across_leaders(void *
         assert_int_equal(a.result.err, 0);
         f->now.wall_us -= 300000; /* an operator sets the clock back */
     }
-    /* Another leader, whose clock is far behind, took over and stamped above: this one follows it.
-     */
+    /* An interim leader assigned later timestamps; this one must continue after them. */
     proposer_lose(&f->proposer);
     struct fixture *other = fixture_open(1);
     other->now.wall_us = 10;
@@ -184,7 +182,7 @@ static void test_stamps_grow_when_the_clock_jumps_back_and_across_leaders(void *
     fixture_close(f);
 }
 
-static void test_a_leader_never_stamps_twice_even_if_a_batch_was_lost(void **state)
+static void test_lost_batch_timestamp_is_not_reused(void **state)
 {
     (void)state;
     struct fixture *f = fixture_open(1);
@@ -210,7 +208,7 @@ static void test_elapsed_time_is_accounted_for_once(void **state)
     (void)state;
     struct fixture *f = fixture_open(1);
     struct outcome a;
-    /* Time without leading does not count. */
+    /* Time spent as a follower does not count. */
     f->now.monotonic_us += 9000 * 1000;
     lead(f);
     assert_int_equal(proposer_elapsed_ms(&f->proposer, f->now), 0);
@@ -222,7 +220,7 @@ static void test_elapsed_time_is_accounted_for_once(void **state)
         struct proposer_batch *batch = next(f);
         total += batch->elapsed_delta_ms;
         if (i == 1) {
-            /* Certainly not in the log: its time goes into the next. */
+            /* A rejected batch's elapsed time carries over to the next. */
             total -= batch->elapsed_delta_ms;
             proposer_refused(&f->proposer, batch, TG_NOT_LEADER);
         } else {
@@ -235,7 +233,7 @@ static void test_elapsed_time_is_accounted_for_once(void **state)
     fixture_close(f);
 }
 
-static void test_losing_leadership_tells_what_flies_from_what_waits(void **state)
+static void test_leadership_loss_fails_requests(void **state)
 {
     (void)state;
     struct fixture *f = fixture_open(1);
@@ -258,7 +256,7 @@ static void test_losing_leadership_tells_what_flies_from_what_waits(void **state
     fixture_close(f);
 }
 
-static void test_batches_stay_within_their_limits(void **state)
+static void test_batch_limits(void **state)
 {
     (void)state;
     enum { COUNT = 10 };
@@ -283,7 +281,7 @@ static void test_batches_stay_within_their_limits(void **state)
         assert_int_equal(outcomes[i].result.err, 0);
 
     f->proposer.batch_commands_max = BATCH_COMMANDS_MAX;
-    f->proposer.batch_bytes_max = 128 + 30; /* room for a few names */
+    f->proposer.batch_bytes_max = 128 + 30; /* fits a few commands */
     for (int i = 0; i < COUNT; i++)
         create_db(f, "same", &outcomes[i]);
     int batches = 0;
@@ -296,7 +294,7 @@ static void test_batches_stay_within_their_limits(void **state)
     fixture_close(f);
 }
 
-static void test_barriers_share_an_empty_batch_and_ride_on_others(void **state)
+static void test_barriers_share_batches(void **state)
 {
     (void)state;
     struct fixture *f = fixture_open(1);
@@ -327,7 +325,7 @@ static void test_barriers_share_an_empty_batch_and_ride_on_others(void **state)
     fixture_close(f);
 }
 
-static void test_a_barrier_that_closes_time_waits_for_it(void **state)
+static void test_barrier_waits_for_timestamp(void **state)
 {
     (void)state;
     struct fixture *f = fixture_open(1);
@@ -337,8 +335,7 @@ static void test_a_barrier_that_closes_time_waits_for_it(void **state)
     proposer_add_barrier(&f->proposer, f->now.wall_us + 3000, f->now, &soon.request);
     assert_null(next(f));
     assert_int_equal(proposer_due_us(&f->proposer), f->now.monotonic_us + 3000);
-    /* The wall clock goes back meanwhile: the wait is over all the same, and the stamp is where it
-     * was asked. */
+    /* A backward wall clock jump changes neither the wait nor the timestamp. */
     uint64_t closes = f->now.wall_us + 3000;
     f->now.wall_us -= 500000;
     f->now.monotonic_us += 3000;
@@ -357,7 +354,7 @@ static void test_a_barrier_that_closes_time_waits_for_it(void **state)
     fixture_close(f);
 }
 
-static void test_a_window_of_two_sends_a_second_batch_and_tells_in_order(void **state)
+static void test_pipelined_batches_complete_in_order(void **state)
 {
     (void)state;
     struct fixture *f = fixture_open(2);
@@ -392,7 +389,7 @@ static void test_a_window_of_two_sends_a_second_batch_and_tells_in_order(void **
     fixture_close(f);
 }
 
-static void test_a_full_disk_refuses_new_work_first(void **state)
+static void test_low_disk_refuses_new_work(void **state)
 {
     (void)state;
     struct fixture *f = fixture_open(1);
@@ -414,7 +411,7 @@ static void test_a_full_disk_refuses_new_work_first(void **state)
     fixture_close(f);
 }
 
-static void test_a_batch_out_of_time_order_is_void(void **state)
+static void test_stale_batch_is_ignored(void **state)
 {
     (void)state;
     struct fixture *f = fixture_open(1);
@@ -434,7 +431,7 @@ static void test_a_batch_out_of_time_order_is_void(void **state)
     fixture_close(f);
 }
 
-static void test_damaged_or_unknown_batches_are_errors(void **state)
+static void test_corrupt_or_unknown_batch_fails(void **state)
 {
     (void)state;
     struct fixture *f = fixture_open(1);
@@ -471,19 +468,19 @@ static void test_command_above_feature_level_is_not_proposed(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_what_waits_goes_out_in_one_batch_and_results_match_their_commands),
-        cmocka_unit_test(test_a_follower_refuses_and_says_so_only_when_asked_to_deliver),
-        cmocka_unit_test(test_stamps_grow_when_the_clock_jumps_back_and_across_leaders),
-        cmocka_unit_test(test_a_leader_never_stamps_twice_even_if_a_batch_was_lost),
+        cmocka_unit_test(test_queued_commands_share_a_batch),
+        cmocka_unit_test(test_follower_rejection_is_deferred),
+        cmocka_unit_test(test_timestamps_are_monotonic),
+        cmocka_unit_test(test_lost_batch_timestamp_is_not_reused),
         cmocka_unit_test(test_elapsed_time_is_accounted_for_once),
-        cmocka_unit_test(test_losing_leadership_tells_what_flies_from_what_waits),
-        cmocka_unit_test(test_batches_stay_within_their_limits),
-        cmocka_unit_test(test_barriers_share_an_empty_batch_and_ride_on_others),
-        cmocka_unit_test(test_a_barrier_that_closes_time_waits_for_it),
-        cmocka_unit_test(test_a_window_of_two_sends_a_second_batch_and_tells_in_order),
-        cmocka_unit_test(test_a_full_disk_refuses_new_work_first),
-        cmocka_unit_test(test_a_batch_out_of_time_order_is_void),
-        cmocka_unit_test(test_damaged_or_unknown_batches_are_errors),
+        cmocka_unit_test(test_leadership_loss_fails_requests),
+        cmocka_unit_test(test_batch_limits),
+        cmocka_unit_test(test_barriers_share_batches),
+        cmocka_unit_test(test_barrier_waits_for_timestamp),
+        cmocka_unit_test(test_pipelined_batches_complete_in_order),
+        cmocka_unit_test(test_low_disk_refuses_new_work),
+        cmocka_unit_test(test_stale_batch_is_ignored),
+        cmocka_unit_test(test_corrupt_or_unknown_batch_fails),
         cmocka_unit_test(test_command_above_feature_level_is_not_proposed),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -159,7 +159,7 @@ static void is(const struct scene *scene, unsigned servers, raft_index open, raf
     assert_int_equal(scene->raft.configuration_committed.n, committed_servers);
 }
 
-static void test_a_change_among_other_entries_ends_when_it_is_committed(void **state)
+static void test_change_inside_message_commits(void **state)
 {
     struct scene *scene = *state;
     send(scene, 1, 1, 1, "...4..", 1);
@@ -169,7 +169,7 @@ static void test_a_change_among_other_entries_ends_when_it_is_committed(void **s
     is(scene, 4, 0, 5, 4);
 }
 
-static void test_two_changes_in_one_message_are_both_known(void **state)
+static void test_two_changes_in_one_message(void **state)
 {
     struct scene *scene = *state;
     send(scene, 1, 1, 1, "..4.5.", 4);
@@ -178,7 +178,7 @@ static void test_two_changes_in_one_message_are_both_known(void **state)
     is(scene, 5, 0, 6, 5);
 }
 
-static void test_a_change_that_is_given_up_leaves_the_one_before(void **state)
+static void test_truncated_change_rolls_back(void **state)
 {
     struct scene *scene = *state;
     send(scene, 1, 1, 1, ".4.", 3);
@@ -191,7 +191,7 @@ static void test_a_change_that_is_given_up_leaves_the_one_before(void **state)
     assert_int_equal(raft_last_index(&scene->raft), 7);
 }
 
-static void test_a_change_that_another_one_follows_is_committed(void **state)
+static void test_change_commits_predecessor(void **state)
 {
     struct scene *scene = *state;
     send(scene, 1, 1, 1, "4.", 1);
@@ -205,7 +205,7 @@ static void test_a_change_that_another_one_follows_is_committed(void **state)
     is(scene, 4, 0, 2, 4);
 }
 
-static void test_what_is_not_behind_the_own_log_is_answered_once_and_kept_out(void **state)
+static void test_gap_and_duplicate_messages(void **state)
 {
     struct scene *scene = *state;
     send(scene, 1, 9, 1, "..4.", 9);
@@ -216,7 +216,7 @@ static void test_what_is_not_behind_the_own_log_is_answered_once_and_kept_out(vo
     is(scene, 4, 0, 5, 4);
 }
 
-static void test_a_snapshot_waits_until_a_change_is_accounted_for(void **state)
+static void test_snapshot_waits_for_configuration(void **state)
 {
     struct scene *scene = *state;
     send(scene, 1, 1, 1, ".4.", 4);
@@ -232,17 +232,17 @@ static void test_a_snapshot_waits_until_a_change_is_accounted_for(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_a_change_among_other_entries_ends_when_it_is_committed,
+        cmocka_unit_test_setup_teardown(test_change_inside_message_commits,
                                         setup, teardown),
-        cmocka_unit_test_setup_teardown(test_two_changes_in_one_message_are_both_known, setup,
+        cmocka_unit_test_setup_teardown(test_two_changes_in_one_message, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(test_a_change_that_is_given_up_leaves_the_one_before, setup,
+        cmocka_unit_test_setup_teardown(test_truncated_change_rolls_back, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(test_a_change_that_another_one_follows_is_committed, setup,
+        cmocka_unit_test_setup_teardown(test_change_commits_predecessor, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(
-            test_what_is_not_behind_the_own_log_is_answered_once_and_kept_out, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_a_snapshot_waits_until_a_change_is_accounted_for,
+            test_gap_and_duplicate_messages, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_snapshot_waits_for_configuration,
                                         setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which directories raft may start from. */
+/* Classification of Raft directories at startup. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdbool.h>
@@ -32,7 +32,7 @@ static enum raft_dir_kind kind_of(const struct test_dir *dir)
     return found.kind;
 }
 
-static void test_an_empty_directory_needs_bootstrap(void **state)
+static void test_empty_directory_needs_bootstrap(void **state)
 {
     (void)state;
     struct test_dir dir;
@@ -47,7 +47,7 @@ static void test_an_empty_directory_needs_bootstrap(void **state)
     test_dir_remove(&dir);
 }
 
-static void test_a_log_or_a_snapshot_starts_without_bootstrap(void **state)
+static void test_existing_log_needs_no_bootstrap(void **state)
 {
     (void)state;
     static const char *const names[] = {"0000000000000001-0000000000000001",
@@ -65,8 +65,8 @@ static void test_a_log_or_a_snapshot_starts_without_bootstrap(void **state)
     }
 }
 
-/* One that joined has its whole log in an open segment, and must come back with it after a kill. */
-static void test_a_log_in_an_open_segment_counts(void **state)
+/* A server that just joined has its whole log in an open segment and must be able to restart. */
+static void test_open_segment_counts_as_log(void **state)
 {
     (void)state;
     uint8_t segment[64] = {0};
@@ -76,14 +76,14 @@ static void test_a_log_in_an_open_segment_counts(void **state)
     test_dir_make(&dir);
     write_metadata(&dir, "metadata1", 1, 5, 0);
     test_dir_write(&dir, "open-1", segment, sizeof segment);
-    assert_int_equal(kind_of(&dir), RAFT_DIR_LOST); /* made ahead, nothing in it */
+    assert_int_equal(kind_of(&dir), RAFT_DIR_LOST); /* preallocated and empty */
     store_u64le(segment, 1);
     test_dir_write(&dir, "open-1", segment, sizeof segment);
     assert_int_equal(kind_of(&dir), RAFT_DIR_LOST);
     store_u64le(segment + 8, 0x1234567800000000); /* checksums of a first batch */
     store_u64le(segment + 16, 1);
     test_dir_write(&dir, "open-1", segment, 16);
-    assert_int_equal(kind_of(&dir), RAFT_DIR_LOST); /* cut off before anything was promised */
+    assert_int_equal(kind_of(&dir), RAFT_DIR_LOST); /* truncated before any entry was acknowledged */
     test_dir_write(&dir, "open-1", segment, sizeof segment);
     assert_int_equal(kind_of(&dir), RAFT_DIR_COMPLETE);
     assert_int_equal(raft_dir_admit(dir.path, false, &bootstrap, NULL), 0);
@@ -91,7 +91,7 @@ static void test_a_log_in_an_open_segment_counts(void **state)
     test_dir_remove(&dir);
 }
 
-static void test_a_bootstrap_that_was_cut_off_starts_over(void **state)
+static void test_interrupted_bootstrap_restarts(void **state)
 {
     (void)state;
     struct test_dir dir;
@@ -106,14 +106,14 @@ static void test_a_bootstrap_that_was_cut_off_starts_over(void **state)
     test_dir_remove(&dir);
 }
 
-static void test_a_vote_without_a_log_is_refused_even_with_bootstrap(void **state)
+static void test_vote_without_log_is_refused(void **state)
 {
     (void)state;
     struct test_dir dir;
     struct tg_errmsg msg;
     bool bootstrap = true;
     test_dir_make(&dir);
-    /* The newer of the two files counts; spare segments are no log. */
+    /* The newer metadata file wins, and preallocated segments do not count as a log. */
     write_metadata(&dir, "metadata1", 1, 1, 0);
     write_metadata(&dir, "metadata2", 2, 9, 3);
     test_dir_write(&dir, "open-1", "x", 1);
@@ -124,7 +124,7 @@ static void test_a_vote_without_a_log_is_refused_even_with_bootstrap(void **stat
     test_dir_remove(&dir);
 }
 
-static void test_what_cannot_be_read_is_not_taken_for_missing(void **state)
+static void test_unreadable_file_is_an_error(void **state)
 {
     (void)state;
     static const char *const NAMES[] = {"metadata2", "open-1"};
@@ -135,7 +135,7 @@ static void test_what_cannot_be_read_is_not_taken_for_missing(void **state)
         char path[TEST_PATH_SIZE];
         bool bootstrap = true;
         test_dir_make(&dir);
-        write_metadata(&dir, "metadata1", 1, 1, 0); /* alone: a bootstrap that was cut off */
+        write_metadata(&dir, "metadata1", 1, 1, 0); /* by itself, an interrupted bootstrap */
         assert_int_equal(symlink(NAMES[i], test_dir_path(&dir, NAMES[i], path)), 0);
         assert_int_equal(raft_dir_admit(dir.path, true, &bootstrap, &msg), TG_IO);
         assert_false(bootstrap);
@@ -156,12 +156,12 @@ static void test_free_space_is_known(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_an_empty_directory_needs_bootstrap),
-        cmocka_unit_test(test_a_log_or_a_snapshot_starts_without_bootstrap),
-        cmocka_unit_test(test_a_log_in_an_open_segment_counts),
-        cmocka_unit_test(test_a_bootstrap_that_was_cut_off_starts_over),
-        cmocka_unit_test(test_a_vote_without_a_log_is_refused_even_with_bootstrap),
-        cmocka_unit_test(test_what_cannot_be_read_is_not_taken_for_missing),
+        cmocka_unit_test(test_empty_directory_needs_bootstrap),
+        cmocka_unit_test(test_existing_log_needs_no_bootstrap),
+        cmocka_unit_test(test_open_segment_counts_as_log),
+        cmocka_unit_test(test_interrupted_bootstrap_restarts),
+        cmocka_unit_test(test_vote_without_log_is_refused),
+        cmocka_unit_test(test_unreadable_file_is_an_error),
         cmocka_unit_test(test_free_space_is_known),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* raft's codes: each has a name and an error of ours, and what leaves an outcome open says so. */
+/* Translation of libraft error codes. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -25,7 +25,7 @@ static void test_every_code_is_known(void **state)
     assert_string_equal(raft_err_name(RAFT_TOOMANY + 1), "UNKNOWN");
 }
 
-static void test_open_outcomes_stay_open_and_refusals_are_definite(void **state)
+static void test_unknown_outcome_differs_from_rejection(void **state)
 {
     (void)state;
     assert_int_equal(raft_err(RAFT_LEADERSHIPLOST), TG_UNKNOWN_OUTCOME);
@@ -39,7 +39,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_every_code_is_known),
-        cmocka_unit_test(test_open_outcomes_stay_open_and_refusals_are_definite),
+        cmocka_unit_test(test_unknown_outcome_differs_from_rejection),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

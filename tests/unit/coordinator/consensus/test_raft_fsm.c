@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Snapshots carry the whole state and nothing damaged is taken for one. */
+/* Snapshot round trips and corruption detection. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -21,7 +21,7 @@ static void build(struct state_builder *builder)
     assert_int_equal(state_builder_db(builder, "shop"), 0);
 }
 
-static void test_a_snapshot_restores_the_same_state_and_index(void **state)
+static void test_snapshot_round_trip(void **state)
 {
     (void)state;
     struct state_builder builder;
@@ -40,7 +40,7 @@ static void test_a_snapshot_restores_the_same_state_and_index(void **state)
     state_builder_close(&builder);
 }
 
-static void test_restoring_replaces_what_was_there(void **state)
+static void test_restore_replaces_state(void **state)
 {
     (void)state;
     struct state_builder builder, other;
@@ -59,7 +59,7 @@ static void test_restoring_replaces_what_was_there(void **state)
     state_builder_close(&other);
 }
 
-static void test_every_damaged_byte_is_noticed_and_the_state_stays(void **state)
+static void test_corrupt_snapshot_leaves_state_unchanged(void **state)
 {
     (void)state;
     struct state_builder builder;
@@ -83,7 +83,7 @@ static void test_every_damaged_byte_is_noticed_and_the_state_stays(void **state)
     state_builder_close(&builder);
 }
 
-static void test_an_unknown_format_is_told_apart(void **state)
+static void test_unknown_format_is_unsupported(void **state)
 {
     (void)state;
     struct state_builder builder;
@@ -101,9 +101,8 @@ static void test_an_unknown_format_is_told_apart(void **state)
     state_builder_close(&builder);
 }
 
-/* A snapshot that is newer than the log behind it was taken for (a crash between the two): what it
- * holds already is void when it comes again. */
-static void test_replaying_what_a_snapshot_holds_changes_nothing(void **state)
+/* Entries that a snapshot already contains must have no effect when replayed. */
+static void test_replay_after_snapshot_is_idempotent(void **state)
 {
     (void)state;
     struct state_builder builder;
@@ -141,11 +140,11 @@ static void test_replaying_what_a_snapshot_holds_changes_nothing(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_snapshot_restores_the_same_state_and_index),
-        cmocka_unit_test(test_restoring_replaces_what_was_there),
-        cmocka_unit_test(test_every_damaged_byte_is_noticed_and_the_state_stays),
-        cmocka_unit_test(test_an_unknown_format_is_told_apart),
-        cmocka_unit_test(test_replaying_what_a_snapshot_holds_changes_nothing),
+        cmocka_unit_test(test_snapshot_round_trip),
+        cmocka_unit_test(test_restore_replaces_state),
+        cmocka_unit_test(test_corrupt_snapshot_leaves_state_unchanged),
+        cmocka_unit_test(test_unknown_format_is_unsupported),
+        cmocka_unit_test(test_replay_after_snapshot_is_idempotent),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -31,7 +31,7 @@ static bool leads_no_more(struct raft_cluster *cluster, unsigned i)
     return !cluster->nodes[i].leads && raft_cluster_leader(cluster) != NULL;
 }
 
-static void test_a_leader_whose_clock_runs_ahead_lets_a_fit_one_lead(void **state)
+static void test_leader_with_clock_ahead_steps_down(void **state)
 {
     (void)state;
     struct raft_cluster cluster;
@@ -55,7 +55,7 @@ static void test_a_leader_whose_clock_runs_ahead_lets_a_fit_one_lead(void **stat
     raft_cluster_close(&cluster);
 }
 
-static void test_a_leader_that_hears_nothing_of_clocks_waits_a_second_only(void **state)
+static void test_wait_for_peer_clocks_is_bounded(void **state)
 {
     (void)state;
     struct raft_cluster cluster;
@@ -108,7 +108,7 @@ static void step(struct raft_cluster *cluster, enum consensus_step what, uint64_
     assert_true(raft_cluster_wait(cluster, has_come_about, 0));
 }
 
-static void test_a_server_leaves_and_one_with_nothing_joins(void **state)
+static void test_remove_and_add_server(void **state)
 {
     (void)state;
     struct raft_cluster cluster;
@@ -150,9 +150,9 @@ static void test_a_server_leaves_and_one_with_nothing_joins(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_leader_whose_clock_runs_ahead_lets_a_fit_one_lead),
-        cmocka_unit_test(test_a_leader_that_hears_nothing_of_clocks_waits_a_second_only),
-        cmocka_unit_test(test_a_server_leaves_and_one_with_nothing_joins),
+        cmocka_unit_test(test_leader_with_clock_ahead_steps_down),
+        cmocka_unit_test(test_wait_for_peer_clocks_is_bounded),
+        cmocka_unit_test(test_remove_and_add_server),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

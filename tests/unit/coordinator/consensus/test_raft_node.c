@@ -55,7 +55,7 @@ static void assert_equal_states(struct raft_cluster *cluster, unsigned databases
 
 /* ---- tests ---- */
 
-static void test_three_elect_apply_a_thousand_and_survive_their_leader(void **state)
+static void test_failover_catch_up_and_restart(void **state)
 {
     (void)state;
     struct raft_cluster cluster;
@@ -109,7 +109,7 @@ static void on_barrier(struct consensus_request *request, int err,
     cluster->done++;
 }
 
-static void test_a_barrier_closes_time_and_a_follower_refuses(void **state)
+static void test_barrier_and_follower_rejection(void **state)
 {
     (void)state;
     struct raft_cluster cluster;
@@ -145,7 +145,7 @@ static bool another_leads(struct raft_cluster *cluster, unsigned i)
     return leader != NULL && leader != &cluster->nodes[i];
 }
 
-static void test_leadership_is_handed_over_at_a_graceful_stop(void **state)
+static void test_leadership_transfer(void **state)
 {
     (void)state;
     struct raft_cluster cluster;
@@ -162,7 +162,7 @@ static void test_leadership_is_handed_over_at_a_graceful_stop(void **state)
     raft_cluster_close(&cluster);
 }
 
-static void test_an_empty_directory_starts_only_to_form_a_cluster(void **state)
+static void test_empty_directory_needs_bootstrap(void **state)
 {
     (void)state;
     struct raft_cluster cluster;
@@ -178,7 +178,7 @@ static void test_an_empty_directory_starts_only_to_form_a_cluster(void **state)
     raft_cluster_close(&cluster);
 }
 
-static void test_half_a_bootstrap_is_finished_and_a_lost_log_is_refused(void **state)
+static void test_interrupted_bootstrap_and_lost_log(void **state)
 {
     (void)state;
     struct raft_cluster cluster;
@@ -215,7 +215,7 @@ static bool leads_no_longer(struct raft_cluster *cluster, unsigned unused)
     return raft_cluster_leader(cluster) == NULL;
 }
 
-static void test_nothing_is_told_that_a_majority_does_not_have(void **state)
+static void test_no_acknowledgement_without_quorum(void **state)
 {
     (void)state;
     struct raft_cluster cluster;
@@ -265,7 +265,7 @@ static void wait_for_the_end(struct raft_cluster *cluster, const char *why)
 }
 
 /* raft would go on, and leave a hole between its files. */
-static void test_a_file_of_the_log_that_cannot_be_finished_ends_the_process(void **state)
+static void test_finalize_failure_is_fatal(void **state)
 {
     (void)state;
     struct raft_cluster cluster;
@@ -275,7 +275,7 @@ static void test_a_file_of_the_log_that_cannot_be_finished_ends_the_process(void
     assert_true(damage(leader, "open-", unlink) > 0);
     for (unsigned i = 0; i < 100; i++) /* enough for a snapshot, before which a file is finished */
         raft_cluster_propose(&cluster, leader, i);
-    wait_for_the_end(&cluster, "raft's disk failed: a file of the log could not be finished");
+    wait_for_the_end(&cluster, "Raft disk failure: could not finalize log segment");
     raft_cluster_close(&cluster);
 }
 
@@ -284,7 +284,7 @@ static int cut_short(const char *path)
     return truncate(path, 16);
 }
 
-static void test_entries_that_cannot_be_removed_end_the_process(void **state)
+static void test_truncate_failure_is_fatal(void **state)
 {
     (void)state;
     struct raft_cluster cluster;
@@ -307,7 +307,7 @@ static void test_entries_that_cannot_be_removed_end_the_process(void **state)
     raft_cluster_propose_many(&cluster, 11, 1);
     assert_int_equal(raft_cluster_node_open(&cluster, gone, &msg), 0);
     assert_true(damage(old, "0", cut_short) > 0);
-    wait_for_the_end(&cluster, "raft's disk failed: the log could not be cut");
+    wait_for_the_end(&cluster, "Raft disk failure: could not truncate log");
     raft_cluster_close(&cluster);
 }
 
@@ -326,7 +326,7 @@ static void no_longer_hangs(uv_work_t *work, int status)
 }
 
 /* The pool's threads stand for a disk that does not answer. */
-static void test_a_stop_does_not_wait_for_ever(void **state)
+static void test_close_times_out(void **state)
 {
     (void)state;
     struct raft_cluster cluster;
@@ -341,7 +341,7 @@ static void test_a_stop_does_not_wait_for_ever(void **state)
     }
     raft_node_close(cluster.nodes[0].raft, NULL, NULL);
     cluster.nodes[0].raft = NULL;
-    wait_for_the_end(&cluster, "raft does not end: its disk does not answer");
+    wait_for_the_end(&cluster, "timed out closing the Raft log; check the disk");
     for (int i = 0; i < HANGING; i++)
         sem_post(&released);
     while (ended < HANGING)
@@ -353,15 +353,15 @@ static void test_a_stop_does_not_wait_for_ever(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_three_elect_apply_a_thousand_and_survive_their_leader),
-        cmocka_unit_test(test_a_barrier_closes_time_and_a_follower_refuses),
-        cmocka_unit_test(test_leadership_is_handed_over_at_a_graceful_stop),
-        cmocka_unit_test(test_an_empty_directory_starts_only_to_form_a_cluster),
-        cmocka_unit_test(test_half_a_bootstrap_is_finished_and_a_lost_log_is_refused),
-        cmocka_unit_test(test_nothing_is_told_that_a_majority_does_not_have),
-        cmocka_unit_test(test_a_file_of_the_log_that_cannot_be_finished_ends_the_process),
-        cmocka_unit_test(test_entries_that_cannot_be_removed_end_the_process),
-        cmocka_unit_test(test_a_stop_does_not_wait_for_ever),
+        cmocka_unit_test(test_failover_catch_up_and_restart),
+        cmocka_unit_test(test_barrier_and_follower_rejection),
+        cmocka_unit_test(test_leadership_transfer),
+        cmocka_unit_test(test_empty_directory_needs_bootstrap),
+        cmocka_unit_test(test_interrupted_bootstrap_and_lost_log),
+        cmocka_unit_test(test_no_acknowledgement_without_quorum),
+        cmocka_unit_test(test_finalize_failure_is_fatal),
+        cmocka_unit_test(test_truncate_failure_is_fatal),
+        cmocka_unit_test(test_close_times_out),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

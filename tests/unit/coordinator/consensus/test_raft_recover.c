@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One that is left of three goes on alone: its configuration is rewritten, its log stays. */
+/* Recovering one survivor of three as a single-node cluster. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -22,7 +22,7 @@ static char dir[TEST_PATH_SIZE];
 static struct loop *loop;
 static struct raft_node *node;
 
-static int begin(void **state)
+static int setup(void **state)
 {
     (void)state;
     test_dir_make(&root);
@@ -31,7 +31,7 @@ static int begin(void **state)
     return 0;
 }
 
-static int end(void **state)
+static int teardown(void **state)
 {
     (void)state;
     loop_close(loop);
@@ -96,7 +96,7 @@ static struct consensus_servers servers_now(void)
     return servers;
 }
 
-static void test_one_of_three_becomes_all(void **state)
+static void test_survivor_becomes_only_member(void **state)
 {
     struct raft_recover recover = {.id = 2, .address = "127.0.0.1:2", .dir = dir};
     struct tg_errmsg msg = {""};
@@ -128,7 +128,7 @@ static void test_one_of_three_becomes_all(void **state)
     assert_true(recover.last_index >= 2);
 }
 
-static void test_without_a_log_there_is_nothing_to_go_on_from(void **state)
+static void test_recovery_requires_a_log(void **state)
 {
     struct raft_recover recover = {.id = 2, .address = "127.0.0.1:2", .dir = dir, .write = true};
     struct tg_errmsg msg = {""};
@@ -143,9 +143,9 @@ static void test_without_a_log_there_is_nothing_to_go_on_from(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_one_of_three_becomes_all, begin, end),
-        cmocka_unit_test_setup_teardown(test_without_a_log_there_is_nothing_to_go_on_from, begin,
-                                        end),
+        cmocka_unit_test_setup_teardown(test_survivor_becomes_only_member, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_recovery_requires_a_log, setup,
+                                        teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

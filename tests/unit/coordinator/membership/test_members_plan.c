@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What a leader does next so that raft's configuration follows the list; who may be dropped; who may
- * start from an empty directory. */
+/* Membership planning, and the checks for dropping and joining. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -42,7 +41,7 @@ static void expect(const struct coordinators *list, const struct consensus_serve
     assert_int_equal(plan.step, wanted.step);
 }
 
-static void test_a_list_at_rest_wants_nothing(void **state)
+static void test_converged_membership_needs_no_action(void **state)
 {
     struct coordinators list = list_of(3);
     struct consensus_servers servers = voters_of(3);
@@ -51,7 +50,7 @@ static void test_a_list_at_rest_wants_nothing(void **state)
     expect(&list, &servers, (struct members_plan){.act = MEMBERS_REST});
 }
 
-static void test_founders_are_written_down_in_the_order_of_ids(void **state)
+static void test_initial_members_are_recorded_in_id_order(void **state)
 {
     struct coordinators list = {0};
     struct consensus_servers servers = voters_of(3);
@@ -63,7 +62,7 @@ static void test_founders_are_written_down_in_the_order_of_ids(void **state)
            (struct members_plan){MEMBERS_PROPOSE, 1, COMMAND_COORDINATOR_BOOTSTRAP, 0});
 }
 
-static void test_one_that_joins_goes_through_its_roles(void **state)
+static void test_join_sequence(void **state)
 {
     struct coordinators list = list_of(4);
     struct consensus_servers servers = voters_of(3);
@@ -76,9 +75,9 @@ static void test_one_that_joins_goes_through_its_roles(void **state)
     *fourth = (struct consensus_server){4, CONSENSUS_SPARE, 0};
     expect(&list, &servers, (struct members_plan){MEMBERS_STEP, 4, 0, CONSENSUS_STEP_STANDBY});
     fourth->role = CONSENSUS_STANDBY;
-    expect(&list, &servers, (struct members_plan){.act = MEMBERS_REST}); /* it has nothing yet */
+    expect(&list, &servers, (struct members_plan){.act = MEMBERS_REST}); /* nothing replicated yet */
     fourth->match_index = servers.last_index - MEMBERS_LAG_MAX - 1;
-    expect(&list, &servers, (struct members_plan){.act = MEMBERS_REST}); /* too little */
+    expect(&list, &servers, (struct members_plan){.act = MEMBERS_REST}); /* still lagging */
     fourth->match_index++;
     expect(&list, &servers,
            (struct members_plan){MEMBERS_PROPOSE, 4, COMMAND_COORDINATOR_PROMOTE, 0});
@@ -88,7 +87,7 @@ static void test_one_that_joins_goes_through_its_roles(void **state)
     expect(&list, &servers, (struct members_plan){.act = MEMBERS_REST});
 }
 
-static void test_one_that_leaves_is_removed_and_then_forgotten(void **state)
+static void test_leave_sequence(void **state)
 {
     struct coordinators list = list_of(3);
     struct consensus_servers servers = voters_of(3);
@@ -100,7 +99,7 @@ static void test_one_that_leaves_is_removed_and_then_forgotten(void **state)
     expect(&list, &servers, (struct members_plan){MEMBERS_PROPOSE, 3, COMMAND_COORDINATOR_GONE, 0});
 }
 
-static void test_a_leader_that_leaves_lets_another_lead_first(void **state)
+static void test_leaving_leader_transfers_first(void **state)
 {
     struct coordinators list = list_of(3);
     struct consensus_servers servers = voters_of(3);
@@ -110,7 +109,7 @@ static void test_a_leader_that_leaves_lets_another_lead_first(void **state)
     expect(&list, &servers, (struct members_plan){.act = MEMBERS_TRANSFER, .id = 1});
 }
 
-static void test_nothing_is_begun_while_a_change_is_under_way(void **state)
+static void test_waits_for_pending_change(void **state)
 {
     struct coordinators list = list_of(3);
     struct consensus_servers servers = voters_of(3);
@@ -121,7 +120,7 @@ static void test_nothing_is_begun_while_a_change_is_under_way(void **state)
     expect(&list, &servers, (struct members_plan){.act = MEMBERS_REST});
 }
 
-static void test_who_was_cut_off_by_a_recovery_is_forgotten(void **state)
+static void test_member_excluded_by_recovery_is_removed(void **state)
 {
     struct coordinators list = list_of(3);
     struct consensus_servers servers = voters_of(1);
@@ -130,7 +129,7 @@ static void test_who_was_cut_off_by_a_recovery_is_forgotten(void **state)
     expect(&list, &servers, (struct members_plan){MEMBERS_PROPOSE, 2, COMMAND_COORDINATOR_GONE, 0});
 }
 
-static void test_a_drop_that_would_cost_the_majority_is_refused(void **state)
+static void test_drop_that_loses_quorum_is_refused(void **state)
 {
     struct consensus_servers servers = voters_of(3);
     struct members_alive two = {2, {1, 2}};
@@ -138,15 +137,15 @@ static void test_a_drop_that_would_cost_the_majority_is_refused(void **state)
     struct tg_errmsg msg = {{0}};
 
     (void)state;
-    assert_int_equal(members_may_drop(&servers, &two, 3, &msg), 0); /* the dead one may go */
+    assert_int_equal(members_may_drop(&servers, &two, 3, &msg), 0); /* the dead one can be dropped */
     assert_int_equal(members_may_drop(&servers, &two, 2, &msg), TG_REFUSED);
     assert_non_null(strstr(msg.text, "only 1 of the 2"));
     assert_int_equal(members_may_drop(&servers, &three, 2, &msg), 0);
-    servers.list[2].role = CONSENSUS_STANDBY; /* does not vote: nothing is lost with it */
+    servers.list[2].role = CONSENSUS_STANDBY; /* a non-voter does not affect the quorum */
     assert_int_equal(members_may_drop(&servers, &two, 3, &msg), 0);
 }
 
-static void test_an_empty_directory_starts_only_if_the_log_admitted_it(void **state)
+static void test_join_requires_admission(void **state)
 {
     struct coordinators list = list_of(3);
     struct tg_errmsg msg = {{0}};
@@ -160,7 +159,7 @@ static void test_an_empty_directory_starts_only_if_the_log_admitted_it(void **st
     list.list[3].nonce = 7;
     assert_int_equal(members_may_start(&list, 4, 7, &msg), MEMBERS_ENTRY_START);
     assert_int_equal(members_may_start(&list, 4, 8, &msg), MEMBERS_ENTRY_REFUSED);
-    list.list[3].status = COORDINATOR_VOTING; /* its log was lost: it may have voted with it */
+    list.list[3].status = COORDINATOR_VOTING; /* it lost its log and may have voted */
     assert_int_equal(members_may_start(&list, 4, 7, &msg), MEMBERS_ENTRY_REFUSED);
     list.count = 3; /* dropped */
     assert_int_equal(members_may_start(&list, 4, 7, &msg), MEMBERS_ENTRY_REFUSED);
@@ -169,15 +168,15 @@ static void test_an_empty_directory_starts_only_if_the_log_admitted_it(void **st
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_a_list_at_rest_wants_nothing),
-        cmocka_unit_test(test_founders_are_written_down_in_the_order_of_ids),
-        cmocka_unit_test(test_one_that_joins_goes_through_its_roles),
-        cmocka_unit_test(test_one_that_leaves_is_removed_and_then_forgotten),
-        cmocka_unit_test(test_a_leader_that_leaves_lets_another_lead_first),
-        cmocka_unit_test(test_nothing_is_begun_while_a_change_is_under_way),
-        cmocka_unit_test(test_who_was_cut_off_by_a_recovery_is_forgotten),
-        cmocka_unit_test(test_a_drop_that_would_cost_the_majority_is_refused),
-        cmocka_unit_test(test_an_empty_directory_starts_only_if_the_log_admitted_it),
+        cmocka_unit_test(test_converged_membership_needs_no_action),
+        cmocka_unit_test(test_initial_members_are_recorded_in_id_order),
+        cmocka_unit_test(test_join_sequence),
+        cmocka_unit_test(test_leave_sequence),
+        cmocka_unit_test(test_leaving_leader_transfers_first),
+        cmocka_unit_test(test_waits_for_pending_change),
+        cmocka_unit_test(test_member_excluded_by_recovery_is_removed),
+        cmocka_unit_test(test_drop_that_loses_quorum_is_refused),
+        cmocka_unit_test(test_join_requires_admission),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
