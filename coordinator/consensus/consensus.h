@@ -34,7 +34,7 @@ enum consensus_role { CONSENSUS_SPARE = 1, CONSENSUS_STANDBY = 2, CONSENSUS_VOTE
 struct consensus_server {
     uint64_t id;
     enum consensus_role role;
-    uint64_t match_index; /* on the leader: up to here it has stored the log; elsewhere 0 */
+    uint64_t match_index; /* last index replicated to it; 0 except on the leader */
 };
 struct consensus_servers {
     uint32_t count;

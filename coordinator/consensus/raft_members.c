@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Raft's configuration looked at and changed, and the leadership handed over. */
+/* Configuration changes and leadership transfer. */
 #include <stdio.h>
 #include <string.h>
 
@@ -12,7 +12,7 @@ static struct raft_core *members_core(const struct consensus *consensus)
     return (struct raft_core *)(uintptr_t)consensus;
 }
 
-static bool members_may(const struct raft_core *core)
+static bool members_running(const struct raft_core *core)
 {
     return core->attached && !core->closed && core->shell.started;
 }
@@ -33,7 +33,7 @@ void raft_members_servers(const struct consensus *consensus, struct consensus_se
 {
     struct raft_core *core = members_core(consensus);
     memset(servers, 0, sizeof *servers);
-    if (!members_may(core))
+    if (!members_running(core))
         return;
     const struct raft_configuration *configuration = &core->raft.configuration;
     bool leads = raft_state(&core->raft) == RAFT_LEADER;
@@ -57,9 +57,9 @@ static void members_on_changed(struct raft_change *change, int status)
     if (status == 0)
         log_info("raft", "configuration changed servers=%u", core->raft.configuration.n);
     else
-        log_warn("raft", "a change of the configuration did not come about code=%s",
+        log_warn("raft", "configuration change failed error=%s",
                  raft_err_name(status));
-    core->shell.applied = true; /* whoever waits for it looks again */
+    core->shell.applied = true; /* notify the observer */
     core->options.wake(core->options.data);
 }
 
@@ -81,7 +81,7 @@ int raft_members_step(struct consensus *consensus, enum consensus_step step, uin
     struct raft_core *core = members_core(consensus);
     struct consensus_servers servers;
     int rc = 0;
-    if (core->role != CORE_LEADS || !members_may(core))
+    if (core->role != CORE_LEADS || !members_running(core))
         return TG_NOT_LEADER;
     raft_members_servers(consensus, &servers);
     if (servers.changing || core->transferring)
@@ -104,13 +104,13 @@ int raft_members_step(struct consensus *consensus, enum consensus_step step, uin
     /* After a refusal raft_assign leaves its request where the next change would find it. */
     if (rc != 0)
         core->raft.legacy.change = NULL;
-    log_info("raft", "change step=%d id=%lu address=%s code=%s", (int)step, (unsigned long)id,
+    log_info("raft", "change step=%d id=%lu address=%s result=%s", (int)step, (unsigned long)id,
              address != NULL ? address : "", raft_err_name(rc));
     core->options.wake(core->options.data);
     return rc == 0 ? 0 : raft_err(rc);
 }
 
-/* ---- handing over ---- */
+/* ---- leadership transfer ---- */
 
 static void members_on_transferred(struct raft_transfer *transfer)
 {
@@ -122,14 +122,14 @@ static void members_on_transferred(struct raft_transfer *transfer)
     core->transfer_done = NULL;
     if (!core->closed)
         raft_leader(&core->raft, &leader, &address);
-    log_info("raft", "transfer ended leader=%lu", (unsigned long)leader);
+    log_info("raft", "transfer finished leader=%lu", (unsigned long)leader);
     core->options.wake(core->options.data);
     if (done != NULL)
         done(core->transfer_data, leader != 0 && leader != core->options.id ? 0 : TG_UNREACHABLE);
 }
 
-/* The one that has most of the log, those first that are fit. */
-static uint64_t members_fittest(struct raft_core *core)
+/* Prefers healthy voters, then the longest log. Returns 0 if there is no other voter. */
+static uint64_t members_best_successor(struct raft_core *core)
 {
     struct consensus_servers servers;
     const struct consensus_server *best = NULL;
@@ -153,14 +153,14 @@ void raft_core_transfer(struct raft_core *core, uint64_t id, void (*done)(void *
                         void *data)
 {
     int err = TG_NOT_LEADER;
-    if (members_may(core) && raft_state(&core->raft) == RAFT_LEADER) {
-        uint64_t to = id != 0 ? id : members_fittest(core);
+    if (members_running(core) && raft_state(&core->raft) == RAFT_LEADER) {
+        uint64_t to = id != 0 ? id : members_best_successor(core);
         err = core->transferring ? TG_BUSY : to == 0 ? TG_NOT_FOUND : 0;
         core->transfer.data = core;
         if (err == 0) {
             int rc = raft_transfer(&core->raft, &core->transfer, to, members_on_transferred);
             err = rc == 0 ? 0 : rc == RAFT_BADID ? TG_NOT_FOUND : raft_err(rc);
-            log_info("raft", "transfer to=%lu code=%s", (unsigned long)to, raft_err_name(rc));
+            log_info("raft", "transfer to=%lu result=%s", (unsigned long)to, raft_err_name(rc));
         }
         if (err == 0) {
             core->transferring = true;

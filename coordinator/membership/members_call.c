@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* MSG_COORDINATOR on the leader: each order is checked against what is applied, put into the log,
- * and answered when it is applied; what follows from it is the daemon's. */
+/* Handles MSG_COORDINATOR on the leader. A request is validated, proposed, and completed once
+ * applied; members_daemon then changes the Raft configuration. */
 #include "coordinator/membership/members_call.h"
 
 #include <stdlib.h>
@@ -16,8 +16,8 @@ struct members_calls {
     struct consensus *consensus;
     struct clock *clock;
     uint64_t self;
-    const struct peer_table *words;
-    struct rpc_pool pool; /* to those that are to be added */
+    const struct peer_table *peers;
+    struct rpc_pool pool; /* connections to candidates */
 };
 
 struct call {
@@ -29,7 +29,7 @@ struct call {
 };
 
 int members_calls_open(struct loop *loop, struct consensus *consensus, struct clock *clock,
-                       const char *secret, uint64_t self, const struct peer_table *words,
+                       const char *secret, uint64_t self, const struct peer_table *peers,
                        struct members_calls **calls, struct tg_errmsg *msg)
 {
     struct members_calls *c = calloc(1, sizeof *c);
@@ -44,7 +44,7 @@ int members_calls_open(struct loop *loop, struct consensus *consensus, struct cl
     c->consensus = consensus;
     c->clock = clock;
     c->self = self;
-    c->words = words;
+    c->peers = peers;
     *calls = c;
     return 0;
 }
@@ -73,11 +73,11 @@ void members_infos(const struct coordinators *coordinators, struct coordinator_i
     }
 }
 
-/* ---- answers ---- */
+/* ---- responses ---- */
 
-static void finish(struct call *call, int err, const char *sentence, struct slice head)
+static void finish(struct call *call, int err, const char *message, struct slice head)
 {
-    call->done(call->data, err, sentence, head);
+    call->done(call->data, err, message, head);
     free(call);
 }
 
@@ -86,28 +86,28 @@ static void refuse(struct call *call, int err, const struct tg_errmsg *msg)
     finish(call, err, msg->text[0] != '\0' ? msg->text : tg_strerror(err), slice_of(NULL, 0));
 }
 
-static void fill_fare(const struct members_calls *calls, const struct consensus_servers *servers,
-                      uint64_t id, struct coordinator_health *fare)
+static void fill_status(const struct members_calls *calls, const struct consensus_servers *servers,
+                      uint64_t id, struct coordinator_health *status)
 {
     uint64_t now_us = clock_monotonic_us(calls->clock);
-    const struct peer_status *word = peer_table_find(calls->words, id);
-    int64_t behind;
+    const struct peer_status *peer = peer_table_find(calls->peers, id);
+    int64_t offset_us;
 
     for (uint32_t i = 0; i < servers->count; i++)
         if (servers->list[i].id == id) {
-            fare->role = (uint32_t)servers->list[i].role;
-            fare->match_index = servers->list[i].match_index;
+            status->role = (uint32_t)servers->list[i].role;
+            status->match_index = servers->list[i].match_index;
         }
-    fare->alive = id == calls->self || peer_table_is_alive(calls->words, id, now_us);
-    if (word == NULL)
+    status->alive = id == calls->self || peer_table_is_alive(calls->peers, id, now_us);
+    if (peer == NULL)
         return;
-    fare->disk = word->disk;
-    fare->disk_free_bytes = word->disk_free_bytes;
-    if (peer_status_clock_offset(word, clock_wall_us(calls->clock), now_us, &behind))
-        fare->clock_offset_us = -behind;
+    status->disk = peer->disk;
+    status->disk_free_bytes = peer->disk_free_bytes;
+    if (peer_status_clock_offset(peer, clock_wall_us(calls->clock), now_us, &offset_us))
+        status->clock_offset_us = -offset_us;
 }
 
-static void answer(struct call *call, bool admitted)
+static void respond(struct call *call, bool admitted)
 {
     const struct members_calls *calls = call->calls;
     const struct state *state = consensus_state(calls->consensus);
@@ -121,14 +121,14 @@ static void answer(struct call *call, bool admitted)
     memcpy(reply.cluster_uuid, state->cluster_uuid, sizeof reply.cluster_uuid);
     members_infos(&state->coordinators, &reply.coordinators);
     for (uint32_t i = 0; i < reply.coordinators.count; i++)
-        fill_fare(calls, &servers, reply.coordinators.list[i].id, &reply.health[i]);
+        fill_status(calls, &servers, reply.coordinators.list[i].id, &reply.health[i]);
     reply.health_count = reply.coordinators.count;
     msg_coordinator_reply_encode(&reply, &head);
     finish(call, head.err, "", slice_of(head.data, head.len));
     buf_close(&head);
 }
 
-static void applied(struct consensus_request *request, int err, const struct apply_result *result)
+static void on_applied(struct consensus_request *request, int err, const struct apply_result *result)
 {
     struct call *call = request->data;
     struct tg_errmsg msg = {{0}};
@@ -140,7 +140,7 @@ static void applied(struct consensus_request *request, int err, const struct app
     if (err != 0)
         refuse(call, err, &msg);
     else
-        answer(call, false);
+        respond(call, false);
 }
 
 static void propose(struct call *call, enum command_type type)
@@ -152,16 +152,16 @@ static void propose(struct call *call, enum command_type type)
     memcpy(command.coordinator.raft, call->message.raft, sizeof command.coordinator.raft);
     memcpy(command.coordinator.rpc, call->message.rpc, sizeof command.coordinator.rpc);
     memcpy(command.coordinator.http, call->message.http, sizeof command.coordinator.http);
-    call->request.done = applied;
+    call->request.done = on_applied;
     call->request.data = call;
     consensus_propose(call->calls->consensus, &command, &call->request);
 }
 
 /* ---- add ---- */
 
-/* Only one that waits with an empty directory is put into the log, and only with the nonce that it
- * says: so nobody else can take its place under this id. */
-static void candidate_answered(void *data, const struct rpc_reply *reply)
+/* The candidate must be waiting with an empty directory. Its nonce is recorded in the log, so that
+ * no other process can join under this id. */
+static void on_candidate_status(void *data, const struct rpc_reply *reply)
 {
     struct call *call = data;
     struct msg_status_reply status = {0};
@@ -171,17 +171,15 @@ static void candidate_answered(void *data, const struct rpc_reply *reply)
     if (err == 0)
         err = msg_status_reply_decode(reply->header, &status);
     if (err != 0)
-        err = tg_fail(
-            &msg, TG_REFUSED,
-            "could not contact coordinator %lu, which must be running with the join option: %s",
-            (unsigned long)call->message.id, reply->err != 0 ? reply->message : tg_strerror(err));
+        err = tg_fail(&msg, TG_REFUSED,
+                      "could not contact coordinator %lu, which must be running with the join option: %s", (unsigned long)call->message.id,
+                      reply->err != 0 ? reply->message : tg_strerror(err));
     else if (status.coordinator != call->message.id)
-        err = tg_fail(&msg, TG_REFUSED, "at %s is coordinator %lu, not %lu", call->message.rpc,
+        err = tg_fail(&msg, TG_REFUSED, "the coordinator at %s has id %lu, not %lu", call->message.rpc,
                       (unsigned long)status.coordinator, (unsigned long)call->message.id);
     else if (status.phase != STATUS_JOINING || status.nonce == 0)
         err = tg_fail(&msg, TG_REFUSED,
-                      "coordinator %lu does not wait to be added: it needs an empty data directory "
-                      "and the option join",
+                      "coordinator %lu is not waiting to join; start it with an empty data directory and the join option",
                       (unsigned long)call->message.id);
     else if (!consensus_is_leader(call->calls->consensus))
         err = TG_NOT_LEADER;
@@ -193,7 +191,7 @@ static void candidate_answered(void *data, const struct rpc_reply *reply)
     propose(call, COMMAND_COORDINATOR_ADD);
 }
 
-static int ask_candidate(struct call *call, struct tg_errmsg *msg)
+static int probe_candidate(struct call *call, struct tg_errmsg *msg)
 {
     const struct coordinators *coordinators =
         &consensus_state(call->calls->consensus)->coordinators;
@@ -202,25 +200,24 @@ static int ask_candidate(struct call *call, struct tg_errmsg *msg)
 
     if (known != NULL && known->status != COORDINATOR_LEAVING &&
         strcmp(known->rpc, call->message.rpc) == 0) {
-        answer(call, false); /* asked again, after an answer that was lost */
+        respond(call, false); /* a retry after a lost response */
         return 0;
     }
     if (busy != NULL && busy->id != call->message.id)
-        return tg_fail(msg, TG_REFUSED, "coordinator %lu is still %s: one change at a time",
+        return tg_fail(msg, TG_REFUSED, "coordinator %lu is still %s; only one change at a time is allowed",
                        (unsigned long)busy->id,
                        busy->status == COORDINATOR_JOINING ? "joining" : "leaving");
     if (busy == NULL && call->message.id < coordinators->next_id)
         return tg_fail(
             msg, TG_EXISTS,
-            "coordinator id %lu was given before and is never given again: the next free "
-            "one is %lu",
+            "coordinator id %lu has been used before and cannot be reused; the next free id is %lu",
             (unsigned long)call->message.id, (unsigned long)coordinators->next_id);
     struct rpc_client *client =
         rpc_pool_client(&call->calls->pool, call->message.id, call->message.rpc, msg);
     if (client == NULL)
         return TG_REFUSED;
-    rpc_client_call(client, MSG_STATUS, slice_of(NULL, 0), slice_of(NULL, 0), MEMBERS_CALL_ASK_MS,
-                    candidate_answered, call);
+    rpc_client_call(client, MSG_STATUS, slice_of(NULL, 0), slice_of(NULL, 0), MEMBERS_PROBE_TIMEOUT_MS,
+                    on_candidate_status, call);
     return 0;
 }
 
@@ -235,10 +232,10 @@ static int check_drop(const struct call *call, struct tg_errmsg *msg)
 
     calls->consensus->ops->servers(calls->consensus, &servers);
     if (servers.changing)
-        return tg_fail(msg, TG_REFUSED, "another change of the coordinators is under way");
+        return tg_fail(msg, TG_REFUSED, "another membership change is in progress; retry later");
     for (uint32_t i = 0; i < servers.count; i++) {
         uint64_t id = servers.list[i].id;
-        if (id == calls->self || peer_table_is_alive(calls->words, id, now_us))
+        if (id == calls->self || peer_table_is_alive(calls->peers, id, now_us))
             alive.ids[alive.count++] = id;
     }
     return members_may_drop(&servers, &alive, call->message.id, msg);
@@ -254,20 +251,20 @@ static int transfer(const struct call *call, struct tg_errmsg *msg)
         coordinators_find(&consensus_state(call->calls->consensus)->coordinators, id) == NULL)
         return tg_fail(msg, TG_NOT_FOUND, "the cluster has no coordinator %lu", (unsigned long)id);
     if (id != 0 &&
-        !peer_table_is_alive(call->calls->words, id, clock_monotonic_us(call->calls->clock)))
-        return tg_fail(msg, TG_REFUSED, "coordinator %lu does not answer, so it cannot lead",
+        !peer_table_is_alive(call->calls->peers, id, clock_monotonic_us(call->calls->clock)))
+        return tg_fail(msg, TG_REFUSED, "cannot transfer leadership: coordinator %lu is not responding",
                        (unsigned long)id);
     int err = call->calls->consensus->ops->transfer(call->calls->consensus, id);
     if (err == TG_NOT_FOUND)
-        return tg_fail(msg, err, "there is no other coordinator%s that votes",
-                       id != 0 ? " of that id" : "");
+        return tg_fail(msg, err, "cannot transfer leadership: there is no other voter%s",
+                       id != 0 ? " with that id" : "");
     if (err == TG_BUSY)
-        return tg_fail(msg, TG_REFUSED, "the leadership is being handed over already");
+        return tg_fail(msg, TG_REFUSED, "a leadership transfer is already in progress");
     return err;
 }
 
-/* Whoever asks is told what the log says at this moment, not what an old leader remembers. */
-static void barrier_passed(struct consensus_request *request, int err,
+/* The barrier ensures that a deposed leader does not admit a node based on stale state. */
+static void on_join_barrier(struct consensus_request *request, int err,
                            const struct apply_result *result)
 {
     struct call *call = request->data;
@@ -283,7 +280,7 @@ static void barrier_passed(struct consensus_request *request, int err,
     if (err != 0)
         refuse(call, err, &msg);
     else
-        answer(call, entry == MEMBERS_ENTRY_START);
+        respond(call, entry == MEMBERS_ENTRY_START);
 }
 
 static int check_addresses(const struct msg_coordinator *message, struct tg_errmsg *msg)
@@ -330,7 +327,7 @@ int members_call(struct members_calls *calls, const struct msg_coordinator *mess
     case COORDINATOR_ADMIN_ADD:
         err = check_addresses(&call->message, &msg);
         if (err == 0)
-            err = ask_candidate(call, &msg);
+            err = probe_candidate(call, &msg);
         break;
     case COORDINATOR_ADMIN_DROP:
         err = check_drop(call, &msg);
@@ -338,17 +335,17 @@ int members_call(struct members_calls *calls, const struct msg_coordinator *mess
             propose(call, COMMAND_COORDINATOR_DROP);
         break;
     case COORDINATOR_ADMIN_JOIN:
-        call->request.done = barrier_passed;
+        call->request.done = on_join_barrier;
         call->request.data = call;
         consensus_barrier(calls->consensus, 0, &call->request);
         break;
     case COORDINATOR_ADMIN_TRANSFER:
         err = transfer(call, &msg);
         if (err == 0)
-            answer(call, false);
+            respond(call, false);
         break;
     case COORDINATOR_ADMIN_LIST:
-        answer(call, false);
+        respond(call, false);
         break;
     default:
         err = TG_INVALID;

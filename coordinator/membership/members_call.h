@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* MSG_COORDINATOR on the leader. */
+/* Admin commands for coordinator membership (MSG_COORDINATOR). Runs on the leader's loop. */
 #ifndef TG_COORDINATOR_MEMBERSHIP_MEMBERS_CALL_H
 #define TG_COORDINATOR_MEMBERSHIP_MEMBERS_CALL_H
 
@@ -10,24 +10,25 @@
 #include "coordinator/cluster/peer_status.h"
 #include "coordinator/consensus/consensus.h"
 
-enum { MEMBERS_CALL_ASK_MS = 2000 /* for the one that is to be added to answer */ };
+enum { MEMBERS_PROBE_TIMEOUT_MS = 2000 /* for a candidate's status response */ };
 
 struct members_calls;
 
-/* As the dispatcher's: once, possibly from inside. */
-typedef void members_done(void *data, int err, const char *sentence, struct slice head);
+/* Called once, possibly before members_call returns. The arguments are valid only during the
+ * call. */
+typedef void members_done(void *data, int err, const char *message, struct slice head);
 
-/* words: kept up to date by the caller. TG_TOO_LARGE (the secret), TG_NOMEM. */
+/* The caller keeps peers up to date. Errors: TG_TOO_LARGE (secret), TG_NOMEM. */
 int members_calls_open(struct loop *loop, struct consensus *consensus, struct clock *clock,
-                       const char *secret, uint64_t self, const struct peer_table *words,
+                       const char *secret, uint64_t self, const struct peer_table *peers,
                        struct members_calls **calls, struct tg_errmsg *msg);
-/* Consensus must be closed. NULL is fine. */
+/* Close consensus first. Accepts NULL. */
 void members_calls_close(struct members_calls *calls);
-/* 0 and done will be called (or was), or an error and it will not. */
+/* done is called if and only if this returns 0. */
 int members_call(struct members_calls *calls, const struct msg_coordinator *message,
                  members_done *done, void *data);
 
-/* The replicated list as messages carry it. */
+/* Converts the replicated member list to its wire form. */
 void members_infos(const struct coordinators *coordinators, struct coordinator_infos *infos);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Makes raft's configuration follow the replicated list. */
+/* Executes the actions chosen by members_plan. */
 #include "coordinator/membership/members_daemon.h"
 
 #include <stdlib.h>
@@ -12,7 +12,7 @@ struct members_daemon {
     struct consensus *consensus;
     struct clock *clock;
     uint64_t self;
-    struct coordinator_infos founders;
+    struct coordinator_infos initial;
     struct consensus_request request;
     bool proposing;
     bool closed;
@@ -20,7 +20,7 @@ struct members_daemon {
 };
 
 int members_daemon_open(struct consensus *consensus, struct clock *clock, uint64_t self,
-                        const struct coordinator_infos *founders, struct members_daemon **daemon)
+                        const struct coordinator_infos *initial, struct members_daemon **daemon)
 {
     struct members_daemon *d = calloc(1, sizeof *d);
 
@@ -29,7 +29,7 @@ int members_daemon_open(struct consensus *consensus, struct clock *clock, uint64
     d->consensus = consensus;
     d->clock = clock;
     d->self = self;
-    d->founders = *founders;
+    d->initial = *initial;
     *daemon = d;
     return 0;
 }
@@ -43,12 +43,12 @@ void members_daemon_close(struct members_daemon *daemon)
         free(daemon);
 }
 
-static void rest_a_while(struct members_daemon *daemon)
+static void back_off(struct members_daemon *daemon)
 {
     daemon->not_before_ms = clock_monotonic_ms(daemon->clock) + MEMBERS_RETRY_MS;
 }
 
-static void proposed(struct consensus_request *request, int err, const struct apply_result *result)
+static void on_applied(struct consensus_request *request, int err, const struct apply_result *result)
 {
     struct members_daemon *daemon = request->data;
 
@@ -60,17 +60,17 @@ static void proposed(struct consensus_request *request, int err, const struct ap
     if (err == 0)
         err = result->err;
     if (err != 0) {
-        log_warn("members", "not_written err=%s why=%s", tg_err_name(err),
+        log_warn("members", "proposal_failed error=%s reason=%s", tg_err_name(err),
                  log_quote(result != NULL ? result->msg.text : ""));
-        rest_a_while(daemon);
+        back_off(daemon);
     }
 }
 
-/* Where the options do not say it, the founder is reached by raft alone. */
-static void take_founder(const struct members_daemon *daemon, struct command_coordinator *command)
+/* Copies an initial member's addresses from the options. They stay empty if it is not listed. */
+static void copy_initial_addresses(const struct members_daemon *daemon, struct command_coordinator *command)
 {
-    for (uint32_t i = 0; i < daemon->founders.count; i++) {
-        const struct coordinator_info *info = &daemon->founders.list[i];
+    for (uint32_t i = 0; i < daemon->initial.count; i++) {
+        const struct coordinator_info *info = &daemon->initial.list[i];
 
         if (info->id != command->id)
             continue;
@@ -86,14 +86,14 @@ static void propose(struct members_daemon *daemon, const struct members_plan *pl
 
     command.coordinator.id = plan->id;
     if (plan->command == COMMAND_COORDINATOR_BOOTSTRAP)
-        take_founder(daemon, &command.coordinator);
+        copy_initial_addresses(daemon, &command.coordinator);
     log_info("members", "%s id=%lu",
-             plan->command == COMMAND_COORDINATOR_BOOTSTRAP ? "found"
+             plan->command == COMMAND_COORDINATOR_BOOTSTRAP ? "initial_member"
              : plan->command == COMMAND_COORDINATOR_PROMOTE ? "caught_up"
-                                                            : "gone",
+                                                            : "removed",
              (unsigned long)plan->id);
     daemon->proposing = true;
-    daemon->request.done = proposed;
+    daemon->request.done = on_applied;
     daemon->request.data = daemon;
     consensus_propose(daemon->consensus, &command, &daemon->request);
 }
@@ -127,6 +127,6 @@ void members_daemon_run(struct members_daemon *daemon)
         break;
     }
     if (err != 0)
-        log_warn("members", "step_refused id=%lu err=%s", (unsigned long)plan.id, tg_err_name(err));
-    rest_a_while(daemon);
+        log_warn("members", "change_refused id=%lu error=%s", (unsigned long)plan.id, tg_err_name(err));
+    back_off(daemon);
 }

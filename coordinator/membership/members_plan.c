@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Raft's configuration beside the replicated list. */
+/* Compares the Raft configuration with the replicated member list. */
 #include "coordinator/membership/members_plan.h"
 
 #include <stddef.h>
@@ -23,7 +23,7 @@ static struct members_plan step(enum consensus_step which, uint64_t id)
     return (struct members_plan){.act = MEMBERS_STEP, .id = id, .step = which};
 }
 
-static struct members_plan rest(void)
+static struct members_plan idle(void)
 {
     return (struct members_plan){.act = MEMBERS_REST};
 }
@@ -38,10 +38,10 @@ static struct members_plan join(const struct consensus_servers *servers,
     if (server->role == CONSENSUS_STANDBY && server->match_index > 0 &&
         server->match_index + MEMBERS_LAG_MAX >= servers->last_index)
         return propose(COMMAND_COORDINATOR_PROMOTE, id);
-    return rest();
+    return idle();
 }
 
-static struct members_plan look_at(const struct coordinator_record *record,
+static struct members_plan plan_member(const struct coordinator_record *record,
                                    const struct consensus_servers *servers, uint64_t self)
 {
     const struct consensus_server *server = find_server(servers, record->id);
@@ -56,7 +56,7 @@ static struct members_plan look_at(const struct coordinator_record *record,
             return step(server->role == CONSENSUS_SPARE ? CONSENSUS_STEP_STANDBY
                                                         : CONSENSUS_STEP_VOTER,
                         record->id);
-        return rest();
+        return idle();
     case COORDINATOR_LEAVING:
         if (server == NULL)
             return propose(COMMAND_COORDINATOR_GONE, record->id);
@@ -64,16 +64,17 @@ static struct members_plan look_at(const struct coordinator_record *record,
             return (struct members_plan){.act = MEMBERS_TRANSFER, .id = self};
         return step(CONSENSUS_STEP_REMOVE, record->id);
     }
-    return rest();
+    return idle();
 }
 
 struct members_plan members_plan(const struct coordinators *coordinators,
                                  const struct consensus_servers *servers, uint64_t self)
 {
     if (servers->changing || servers->count == 0)
-        return rest();
+        return idle();
     uint64_t unknown = 0;
-    /* In the order of ids: who sees the list in between must not find itself left out. */
+    /* Record members in id order: one that is missing below next_id would consider itself
+     * removed. */
     for (uint32_t i = 0; i < servers->count; i++)
         if (coordinators_find(coordinators, servers->list[i].id) == NULL &&
             (unknown == 0 || servers->list[i].id < unknown))
@@ -81,11 +82,11 @@ struct members_plan members_plan(const struct coordinators *coordinators,
     if (unknown != 0)
         return propose(COMMAND_COORDINATOR_BOOTSTRAP, unknown);
     for (uint32_t i = 0; i < coordinators->count; i++) {
-        struct members_plan plan = look_at(&coordinators->list[i], servers, self);
+        struct members_plan plan = plan_member(&coordinators->list[i], servers, self);
         if (plan.act != MEMBERS_REST)
             return plan;
     }
-    return rest();
+    return idle();
 }
 
 static bool is_alive(const struct members_alive *alive, uint64_t id)
@@ -99,8 +100,8 @@ static bool is_alive(const struct members_alive *alive, uint64_t id)
 int members_may_drop(const struct consensus_servers *servers, const struct members_alive *alive,
                      uint64_t id, struct tg_errmsg *msg)
 {
-    uint32_t left = 0;
-    uint32_t living = 0;
+    uint32_t remaining = 0;
+    uint32_t remaining_alive = 0;
     const struct consensus_server *leaving = find_server(servers, id);
 
     if (leaving == NULL || leaving->role != CONSENSUS_VOTER)
@@ -109,16 +110,15 @@ int members_may_drop(const struct consensus_servers *servers, const struct membe
         const struct consensus_server *server = &servers->list[i];
         if (server->role != CONSENSUS_VOTER || server->id == id)
             continue;
-        left++;
-        living += is_alive(alive, server->id);
+        remaining++;
+        remaining_alive += is_alive(alive, server->id);
     }
-    if (living * 2 > left)
+    if (remaining_alive * 2 > remaining)
         return 0;
     return tg_fail(
         msg, TG_REFUSED,
-        "without coordinator %lu only %u of the %u others that vote would be alive, which "
-        "is no majority: bring one back, or drop a dead one first",
-        (unsigned long)id, living, left);
+        "cannot drop coordinator %lu: only %u of the %u remaining voters are alive, leaving no majority; restart or drop a dead coordinator first",
+        (unsigned long)id, remaining_alive, remaining);
 }
 
 enum members_entry members_may_start(const struct coordinators *coordinators, uint64_t id,
@@ -132,8 +132,7 @@ enum members_entry members_may_start(const struct coordinators *coordinators, ui
         record->status == COORDINATOR_JOINING)
         return MEMBERS_ENTRY_START;
     tg_fail(msg, TG_REFUSED,
-            "coordinator id %lu was given before, and the data directory here is not the one that "
-            "had it: %sjoin under a fresh id (the next free one is %lu)",
+            "coordinator id %lu has been used before with a different data directory; %sjoin under a new id (the next free id is %lu)",
             (unsigned long)id,
             record != NULL ? "drop it from the cluster (tidegate coordinator drop) and " : "",
             (unsigned long)coordinators->next_id);

@@ -1,16 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the leader does next so that raft's configuration becomes what the replicated list of
- * coordinators says, and whether an operator's order may be taken at all. Pure: looks and says.
+/* Pure planner: chooses the leader's next action to make the Raft configuration match the
+ * replicated member list, one change at a time.
  *
- *   list        raft's configuration        next
- *   (nothing)   a server                    write it into the list (a cluster that was just formed)
- *   JOINS       nothing ▸ spare ▸ standby   add ▸ standby ▸ once it has caught up: PROMOTE
- *   VOTES       standby                     voter
- *   VOTES       nothing                     GONE: an operator rewrote the configuration
- *   LEAVES      a server                    remove; if it is the leader, first let another lead
- *   LEAVES      nothing                     GONE
- *
- * One change of the configuration at a time; all others wait for it. */
+ *   member list   Raft configuration   action
+ *   absent        present              record it as an initial member
+ *   joining       absent, or spare     add it, or make it a standby
+ *   joining       standby              propose PROMOTE once it has caught up
+ *   voter         standby              make it a voter
+ *   voter         absent               delete the record (after quorum recovery)
+ *   leaving       present              remove it; a leader first transfers leadership
+ *   leaving       absent               delete the record */
 #ifndef TG_COORDINATOR_MEMBERSHIP_MEMBERS_PLAN_H
 #define TG_COORDINATOR_MEMBERSHIP_MEMBERS_PLAN_H
 
@@ -21,14 +20,14 @@
 #include "coordinator/consensus/consensus.h"
 #include "coordinator/state/coordinators.h"
 
-/* A standby that lacks no more entries than this has caught up: raft waits for the rest. */
+/* A standby within this many entries of the leader is promoted; libraft completes the catch-up. */
 enum { MEMBERS_LAG_MAX = 512 };
 
 enum members_act {
     MEMBERS_REST = 0,
     MEMBERS_PROPOSE, /* command */
     MEMBERS_STEP,    /* step */
-    MEMBERS_TRANSFER /* the leader itself leaves */
+    MEMBERS_TRANSFER /* the leader itself is leaving */
 };
 
 struct members_plan {
@@ -38,25 +37,24 @@ struct members_plan {
     enum consensus_step step;
 };
 
-/* self: the leader's id. */
+/* self is the leader's id. */
 struct members_plan members_plan(const struct coordinators *coordinators,
                                  const struct consensus_servers *servers, uint64_t self);
 
-/* Who of raft's voters is alive: ids. */
+/* Ids of the servers that are alive. */
 struct members_alive {
     uint32_t count;
     uint64_t ids[COORDINATORS_MAX];
 };
-/* 0, or TG_REFUSED with a sentence: without that voter too few of the others would be alive to
- * decide anything. */
+/* Fails with TG_REFUSED if a majority of the remaining voters would not be alive. */
 int members_may_drop(const struct consensus_servers *servers, const struct members_alive *alive,
                      uint64_t id, struct tg_errmsg *msg);
 
-/* What one with an empty directory is told that asks under an id. */
+/* The response to a join request from a coordinator with an empty directory. */
 enum members_entry {
-    MEMBERS_ENTRY_WAIT = 0, /* the id is free: nobody has added it yet */
-    MEMBERS_ENTRY_START,    /* admitted: it may take part from its empty directory */
-    MEMBERS_ENTRY_REFUSED   /* rule 12 */
+    MEMBERS_ENTRY_WAIT = 0, /* the id has not been added yet */
+    MEMBERS_ENTRY_START,    /* admitted */
+    MEMBERS_ENTRY_REFUSED   /* the id was used before (docs/transactions.md, rule 12) */
 };
 enum members_entry members_may_start(const struct coordinators *coordinators, uint64_t id,
                                      uint64_t nonce, struct tg_errmsg *msg);

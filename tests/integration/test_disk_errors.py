@@ -162,7 +162,7 @@ def test_unreadable_raft_directory_is_fatal(cluster):
         )
         wait_until(
             "it exits or becomes the leader",
-            lambda at=size: not node.alive() or " raft leads " in node.log()[at:],
+            lambda at=size: not node.alive() or " raft became leader " in node.log()[at:],
         )
         if node.alive():
             if errors:
@@ -172,5 +172,5 @@ def test_unreadable_raft_directory_is_fatal(cluster):
         logged = [line for line in node.log()[size:].splitlines() if " ERROR " in line]
         assert node.wait_exit() in (1, FATAL) and logged, f"listing {n}: {node.log_tail()}"
         errors += logged
-    assert any("raft the process ends: cannot list" in line for line in errors), errors
+    assert any("raft exiting: could not list" in line for line in errors), errors
     node.kill()

@@ -52,7 +52,7 @@ def test_add_replace_and_drop_under_load(cluster):
             lost.set_option("join", join)
             lost.start(wait=False)
             assert lost.wait_exit() == 1
-        assert "was given before" in lost.log_tail(), lost.log_tail()
+        assert "has been used before" in lost.log_tail(), lost.log_tail()
         c.tool("drop-coordinator", "coordinator-2")
         c.tool("add-coordinator")
         loads.wait_progress()

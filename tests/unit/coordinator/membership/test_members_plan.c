@@ -153,7 +153,7 @@ static void test_join_requires_admission(void **state)
     (void)state;
     assert_int_equal(members_may_start(&list, 4, 7, &msg), MEMBERS_ENTRY_WAIT);
     assert_int_equal(members_may_start(&list, 3, 7, &msg), MEMBERS_ENTRY_REFUSED);
-    assert_non_null(strstr(msg.text, "the next free one is 4"));
+    assert_non_null(strstr(msg.text, "the next free id is 4"));
     list = list_of(4);
     list.list[3].status = COORDINATOR_JOINING;
     list.list[3].nonce = 7;
