@@ -38,8 +38,9 @@ tidegate_module(coordinator/sql        USES common/model)
 tidegate_module(coordinator/state      USES common/proto)
 tidegate_module(coordinator/apply      USES coordinator/state)
 tidegate_module(coordinator/snapshot   USES coordinator/state)
-tidegate_module(coordinator/consensus  USES coordinator/apply coordinator/snapshot ${COMMON}
-                                       FOREIGN dep_raft dep_uv)
+tidegate_module(coordinator/consensus/libraft_compat USES common/base FOREIGN dep_raft dep_uv)
+tidegate_module(coordinator/consensus  USES coordinator/consensus/libraft_compat coordinator/apply
+                                       coordinator/snapshot ${COMMON} FOREIGN dep_raft dep_uv)
 tidegate_module(coordinator/cluster    USES coordinator/state ${COMMON})
 tidegate_module(coordinator/membership USES coordinator/consensus coordinator/cluster)
 tidegate_module(coordinator/txn        USES coordinator/consensus coordinator/cluster)
@@ -49,13 +50,10 @@ tidegate_module(coordinator/rpc        USES coordinator/membership coordinator/r
 tidegate_module(coordinator/api        USES coordinator/rpc)
 tidegate_module(coordinator            USES coordinator/api FOREIGN dep_uv)
 tidegate_program(tidegate-coordinator coordinator)
-# Every sync of it, the raft library's too, ends the process if it fails, and so does a listing of
-# raft's directory: raft_sync.h.
-if(TARGET tidegate-coordinator)
-  target_link_options(tidegate-coordinator PRIVATE -Wl,--wrap=fsync -Wl,--wrap=fdatasync
-                      -Wl,--wrap=uv_fs_fsync -Wl,--wrap=uv_fs_fdatasync
-                      -Wl,--wrap=uv_fs_scandir)
-endif()
+# Exit when a sync or directory listing fails inside libraft; see libraft_compat/raft_sync.h.
+set(RAFT_SYNC_WRAP -Wl,--wrap=fsync,--wrap=fdatasync,--wrap=uv_fs_fsync,--wrap=uv_fs_fdatasync
+                   -Wl,--wrap=uv_fs_scandir)
+target_link_options(tidegate-coordinator PRIVATE ${RAFT_SYNC_WRAP})
 
 # ---- participant -------------------------------------------------------------------------------
 tidegate_module(participant/store    USES ${COMMON} FOREIGN dep_lmdb)

@@ -49,7 +49,7 @@ tidegate_pkg(sodium libsodium)
 tidegate_pkg(archive libarchive)
 tidegate_pkg(curl libcurl)
 
-# coordinator/consensus works around defects of this exact raft release, relying on its private
+# consensus/libraft_compat works around defects of this exact raft release, relying on its private
 # structures and trace messages. Review those workarounds before changing the version.
 set(RAFT_REQUIRED 0.22.1)
 if(EXISTS "${TIDEGATE_DEPS}/lib/libraft.a")

@@ -12,7 +12,7 @@
 
 #include "common/base/address.h"
 #include "common/base/log.h"
-#include "coordinator/consensus/raft_dir.h"
+#include "coordinator/consensus/libraft_compat/raft_dir.h"
 #include "coordinator/coordinator_parts.h"
 #include "coordinator/data_dir.h"
 

@@ -13,7 +13,7 @@
 
 #include "common/base/log.h"
 #include "common/base/private_dir.h"
-#include "coordinator/consensus/raft_dir.h"
+#include "coordinator/consensus/libraft_compat/raft_dir.h"
 
 int data_dir_open(const char *data_dir, int *lock, char raft_dir[DATA_DIR_RAFT_BYTES],
                   struct tg_errmsg *msg)

@@ -99,6 +99,9 @@ def check_product_file(module, code, modules):
     for header in re.findall(r"^#include <(.+?)>", code, re.M):
         if not SYSTEM_HEADER.fullmatch(header) and not header.startswith(allowed):
             yield f"{module} does not list the library of <{header}> in CMakeLists.txt"
+    internals = r"\braft(\.|->)(legacy|trail|snapshot\.|configuration|leader_state|last_applied)"
+    if not module.endswith("/libraft_compat") and (found := re.search(internals, code)):
+        yield f"accesses {found[0]}; libraft internals belong in libraft_compat"
     allocation = r"(\S+) = (?:malloc|calloc|realloc|strdup)\((?:.*\n){1,4} *TG_CHECK\(\1 != NULL"
     for name in re.findall(allocation, code):
         yield f"check the allocation of {name} with TG_CHECK_MEMORY, which exits cleanly"

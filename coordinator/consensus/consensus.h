@@ -23,7 +23,8 @@ struct consensus_request {
     void (*done)(struct consensus_request *request, int err, const struct apply_result *result);
     void *data;
     struct consensus_request *next; /* this and the following fields are private */
-    uint32_t bytes_at;
+    uint32_t encoded_bytes;
+    uint32_t timestamps; /* that the command may consume */
     int err;
     uint64_t closes_us;
     uint64_t due_us;

@@ -63,11 +63,11 @@ void proposer_close(struct proposer *proposer)
     buf_close(&proposer->waiting_bytes);
 }
 
-void proposer_lead(struct proposer *proposer, uint64_t state_stamp_us, struct proposer_time now)
+void proposer_lead(struct proposer *proposer, uint64_t state_timestamp_us, struct proposer_time now)
 {
     proposer->leading = true;
-    if (proposer->last_us < state_stamp_us)
-        proposer->last_us = state_stamp_us;
+    if (proposer->last_us < state_timestamp_us)
+        proposer->last_us = state_timestamp_us;
     proposer->elapsed_from_us = now.monotonic_us;
 }
 
@@ -117,6 +117,7 @@ static uint32_t proposer_timestamps_needed(const struct command *command)
 void proposer_add_command(struct proposer *proposer, const struct command *command,
                           struct consensus_request *request)
 {
+    TG_CHECK(request->done != NULL);
     int err = proposer_admit(proposer, command);
     if (err != 0) {
         proposer_finish(proposer, request, err);
@@ -136,14 +137,15 @@ void proposer_add_command(struct proposer *proposer, const struct command *comma
         proposer_finish(proposer, request, err);
         return;
     }
-    request->bytes_at = (uint32_t)size;
-    request->closes_us = proposer_timestamps_needed(command);
+    request->encoded_bytes = (uint32_t)size;
+    request->timestamps = proposer_timestamps_needed(command);
     request_list_add(&proposer->waiting, request);
 }
 
 void proposer_add_barrier(struct proposer *proposer, uint64_t closes_us, struct proposer_time now,
                           struct consensus_request *request)
 {
+    TG_CHECK(request->done != NULL);
     uint64_t now_us = proposer_now_us(proposer, 0, now);
     if (!proposer->leading) {
         proposer_finish(proposer, request, TG_NOT_LEADER);
@@ -198,18 +200,19 @@ static size_t proposer_take_commands(struct proposer *proposer, struct proposer_
     size_t bytes_max = proposer->batch_bytes_max - PROPOSER_BATCH_OVERHEAD_BYTES;
     while (proposer->waiting.first != NULL &&
            batch->commands.count < proposer->batch_commands_max &&
-           bytes + proposer->waiting.first->bytes_at <= bytes_max) {
+           bytes + proposer->waiting.first->encoded_bytes <= bytes_max) {
         struct consensus_request *request = request_list_take(&proposer->waiting);
-        bytes += request->bytes_at;
-        *times += request->closes_us;
+        bytes += request->encoded_bytes;
+        *times += request->timestamps;
         request_list_add(&batch->commands, request);
     }
+    TG_CHECK(bytes <= proposer->waiting_bytes.len);
     return bytes;
 }
 
 /* True if a command is queued or a barrier is due. */
 static bool proposer_has_work(const struct proposer *proposer, struct proposer_time now,
-                                   uint64_t timestamp)
+                              uint64_t timestamp)
 {
     if (proposer->waiting.first != NULL)
         return true;
@@ -255,8 +258,7 @@ struct proposer_batch *proposer_next(struct proposer *proposer, struct proposer_
         return NULL;
 
     uint64_t times = PROPOSER_TIMESTAMPS_MIN;
-    batch->commands = (struct request_list){0};
-    batch->barriers = (struct request_list){0};
+    TG_CHECK(out->len == 0 && batch->commands.count == 0 && batch->barriers.count == 0);
     size_t bytes = proposer_take_commands(proposer, batch, &times);
     proposer_take_barriers(proposer, batch, now, &timestamp);
     batch->stamp_us = timestamp;
@@ -307,15 +309,16 @@ static void proposer_end(struct proposer_batch *batch, int err)
 }
 
 void proposer_applied(struct proposer *proposer, struct proposer_batch *batch,
-                      uint64_t state_stamp_us)
+                      uint64_t state_timestamp_us)
 {
-    if (proposer->last_us < state_stamp_us)
-        proposer->last_us = state_stamp_us;
+    if (proposer->last_us < state_timestamp_us)
+        proposer->last_us = state_timestamp_us;
     proposer_end(batch, 0);
 }
 
 void proposer_refused(struct proposer *proposer, struct proposer_batch *batch, int err)
 {
+    TG_CHECK(err != 0);
     /* Carry its elapsed time over to the next batch. */
     proposer->elapsed_from_us -= batch->elapsed_delta_ms * 1000;
     proposer_end(batch, err);
@@ -377,10 +380,10 @@ bool proposer_is_idle(const struct proposer *proposer)
            proposer->finished.count == 0;
 }
 
-uint64_t proposer_now_us(const struct proposer *proposer, uint64_t state_stamp_us,
+uint64_t proposer_now_us(const struct proposer *proposer, uint64_t state_timestamp_us,
                          struct proposer_time now)
 {
-    uint64_t last = proposer->last_us > state_stamp_us ? proposer->last_us : state_stamp_us;
+    uint64_t last = proposer->last_us > state_timestamp_us ? proposer->last_us : state_timestamp_us;
     return now.wall_us > last ? now.wall_us : last;
 }
 

@@ -64,7 +64,7 @@ struct proposer {
     enum proposer_room room;
     uint32_t feature_level; /* the cluster's; commands above it fail with TG_UNSUPPORTED */
     bool leading;
-    uint64_t last_us; /* upper bound on the timestamps used by any batch so far */
+    uint64_t last_us;         /* upper bound on the timestamps used by any batch so far */
     uint64_t elapsed_from_us; /* monotonic time up to which batches account for elapsed time */
     struct request_list waiting;
     struct buf waiting_bytes; /* the waiting commands, encoded back to back */
@@ -80,8 +80,9 @@ void proposer_init(struct proposer *proposer, uint32_t window);
 void proposer_close(struct proposer *proposer);
 
 /* Starts accepting commands. Call once leadership is confirmed and all earlier entries are applied.
- * state_stamp_us is the state's last timestamp. */
-void proposer_lead(struct proposer *proposer, uint64_t state_stamp_us, struct proposer_time now);
+ * state_timestamp_us is the state's last timestamp. */
+void proposer_lead(struct proposer *proposer, uint64_t state_timestamp_us,
+                   struct proposer_time now);
 /* Stops accepting commands. Queued requests fail with TG_NOT_LEADER, those in flight with
  * TG_UNKNOWN_OUTCOME. Idempotent. */
 void proposer_lose(struct proposer *proposer);
@@ -105,7 +106,7 @@ uint64_t proposer_due_us(const struct proposer *proposer);
 
 /* The batch was committed and applied, and its results are filled in. */
 void proposer_applied(struct proposer *proposer, struct proposer_batch *batch,
-                      uint64_t state_stamp_us);
+                      uint64_t state_timestamp_us);
 /* The batch is definitely not in the log. */
 void proposer_refused(struct proposer *proposer, struct proposer_batch *batch, int err);
 /* The outcome of the batch is unknown. */
@@ -116,7 +117,7 @@ bool proposer_deliver(struct proposer *proposer);
 
 /* True if no request is queued, in flight or awaiting delivery. */
 bool proposer_is_idle(const struct proposer *proposer);
-uint64_t proposer_now_us(const struct proposer *proposer, uint64_t state_stamp_us,
+uint64_t proposer_now_us(const struct proposer *proposer, uint64_t state_timestamp_us,
                          struct proposer_time now);
 /* Elapsed time that the state's elapsed_ms does not include yet. */
 uint64_t proposer_elapsed_ms(const struct proposer *proposer, struct proposer_time now);

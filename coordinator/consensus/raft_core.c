@@ -8,7 +8,7 @@
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
-#include "coordinator/consensus/raft_err.h"
+#include "coordinator/consensus/libraft_compat/raft_err.h"
 
 enum { CORE_DRAIN_ROUNDS_MAX = 16 /* bounds callbacks that propose again during shutdown */ };
 
@@ -23,13 +23,13 @@ static void core_wake(struct raft_core *core)
     core->options.wake(core->options.data);
 }
 
-static void core_fatal(struct raft_core *core, const char *why)
+static void core_fatal(struct raft_core *core, const char *reason)
 {
     if (core->failed)
         return;
     core->failed = true;
-    log_error("raft", "fatal: %s", why);
-    core->options.fatal(core->options.data, why);
+    log_error("raft", "fatal: %s", reason);
+    core->options.fatal(core->options.data, reason);
 }
 
 /* ---- consensus_ops ---- */
@@ -58,7 +58,7 @@ static void core_add_barrier(struct consensus *consensus, uint64_t closes_us,
 
 static bool core_is_leader(const struct consensus *consensus)
 {
-    return core_of(consensus)->role == CORE_LEADS;
+    return core_of(consensus)->role == CORE_LEADER;
 }
 
 static uint64_t core_leader(const struct consensus *consensus)
@@ -79,7 +79,7 @@ static uint64_t core_term(const struct consensus *consensus)
 
 static uint64_t core_applied_index(const struct consensus *consensus)
 {
-    return core_of(consensus)->raft.last_applied;
+    return raft_last_applied(&core_of(consensus)->raft);
 }
 
 static const struct state *core_state(const struct consensus *consensus)
@@ -132,9 +132,9 @@ static struct apply_result *core_results(void *data, uint64_t index, uint32_t *r
     return NULL;
 }
 
-static void core_on_fatal(void *data, const char *why)
+static void core_on_fatal(void *data, const char *reason)
 {
-    core_fatal(data, why);
+    core_fatal(data, reason);
 }
 
 static void core_on_step(struct raft *raft)
@@ -168,6 +168,7 @@ int raft_core_init(struct raft_core *core, const struct raft_core_options *optio
 int raft_core_attach(struct raft_core *core, struct raft_io *io, struct tg_errmsg *msg)
 {
     const struct raft_core_options *options = &core->options;
+    TG_CHECK(!core->attached);
     memset(&core->raft, 0, sizeof core->raft);
     core->raft.data = &core->guard;
     int rc = raft_init(&core->raft, io, &core->shell.fsm, options->id, options->address);
@@ -182,7 +183,7 @@ int raft_core_attach(struct raft_core *core, struct raft_io *io, struct tg_errms
     raft_set_max_catch_up_rounds(&core->raft, 20);
     raft_set_max_catch_up_round_duration(&core->raft, CORE_CATCH_UP_ROUND_MS);
     raft_set_snapshot_threshold(&core->raft, RAFT_FSM_SNAPSHOT_ENTRIES_MAX);
-    core->raft.legacy.step_cb = core_on_step;
+    core->guard.on_step = core_on_step;
     core->guard.fatal = core_on_fatal;
     core->guard.fatal_data = core;
     raft_guard_attach(&core->guard, &core->raft);
@@ -191,6 +192,7 @@ int raft_core_attach(struct raft_core *core, struct raft_io *io, struct tg_errms
 
 int raft_core_start(struct raft_core *core, struct tg_errmsg *msg)
 {
+    TG_CHECK(core->attached && !core->shell.started);
     int rc = raft_start(&core->raft);
     if (rc != 0)
         return tg_fail(msg, raft_err(rc), "could not load Raft log: %s (%s)",
@@ -208,21 +210,21 @@ static enum consensus_clock core_clock(const struct raft_core *core, struct prop
                                              : CONSENSUS_CLOCK_GOOD;
 }
 
-void raft_core_shed(struct raft_core *core, const char *why)
+void raft_core_step_down(struct raft_core *core, const char *reason)
 {
     uint64_t now_us = core_time(core).monotonic_us;
-    if (core->transferring || now_us < core->shed_after_us ||
+    if (core->transferring || now_us < core->step_down_after_us ||
         raft_state(&core->raft) != RAFT_LEADER)
         return;
-    log_warn("raft", "stepping down reason=%s", why);
-    core->shed_after_us = now_us + CORE_TRANSFER_PAUSE_MS * UINT64_C(1000);
+    log_warn("raft", "stepping down reason=%s", log_quote(reason));
+    core->step_down_after_us = now_us + CORE_TRANSFER_PAUSE_MS * UINT64_C(1000);
     raft_core_transfer(core, 0, NULL, NULL);
 }
 
 static void core_become_follower(struct raft_core *core)
 {
     log_info("raft", "leadership lost term=%lu", (unsigned long)core->lead_term);
-    core->role = CORE_FOLLOWS;
+    core->role = CORE_FOLLOWER;
     for (uint32_t i = 0; i < PROPOSER_WINDOW_MAX; i++)
         core->entries[i].batch = NULL;
     proposer_lose(&core->proposer);
@@ -231,10 +233,11 @@ static void core_become_follower(struct raft_core *core)
 static void core_on_barrier(struct raft_barrier *barrier, int status)
 {
     struct raft_core *core = barrier->data;
+    TG_CHECK(core->barrier_busy);
     core->barrier_busy = false;
     core_wake(core);
-    core->proven = status == 0 && !core->closed && core->role == CORE_PROVES &&
-                   core->lead_term == raft_current_term(&core->raft);
+    core->barrier_applied = status == 0 && !core->closed && core->role == CORE_ELECTED &&
+                            core->lead_term == raft_current_term(&core->raft);
 }
 
 /* Starts accepting commands, after a bounded wait for peer clock readings. */
@@ -245,11 +248,12 @@ static void core_become_leader(struct raft_core *core)
     if (clock == CONSENSUS_CLOCK_UNKNOWN &&
         now.monotonic_us - core->elected_us < CORE_CLOCK_WAIT_MS * UINT64_C(1000))
         return;
-    core->role = CORE_LEADS;
+    TG_CHECK(core->barrier_applied && core->lead_term == raft_current_term(&core->raft));
+    core->role = CORE_LEADER;
     core->times_led++;
     proposer_lead(&core->proposer, core->state.timestamp_us, core_time(core));
     log_info("raft", "became leader id=%lu term=%lu applied=%lu", (unsigned long)core->options.id,
-             (unsigned long)core->lead_term, (unsigned long)core->raft.last_applied);
+             (unsigned long)core->lead_term, (unsigned long)raft_last_applied(&core->raft));
 }
 
 /* A new leader's state is current only after it has applied an entry of its own term (Raft
@@ -268,9 +272,9 @@ static void core_confirm_leadership(struct raft_core *core)
         return;
     }
     core->barrier_busy = true;
-    core->proven = false;
+    core->barrier_applied = false;
     core->elected_us = core_time(core).monotonic_us;
-    core->role = CORE_PROVES;
+    core->role = CORE_ELECTED;
 }
 
 static void core_update_role(struct raft_core *core)
@@ -283,12 +287,13 @@ static void core_update_role(struct raft_core *core)
     bool ahead = core_clock(core, core_time(core)) == CONSENSUS_CLOCK_AHEAD;
     bool leads = state == RAFT_LEADER && !ahead;
     if (state == RAFT_LEADER && ahead)
-        raft_core_shed(core, "local clock is ahead of the other coordinators");
-    if (core->role != CORE_FOLLOWS && (!leads || raft_current_term(&core->raft) != core->lead_term))
+        raft_core_step_down(core, "local clock is ahead of the other coordinators");
+    if (core->role != CORE_FOLLOWER &&
+        (!leads || raft_current_term(&core->raft) != core->lead_term))
         core_become_follower(core);
-    if (core->role == CORE_FOLLOWS && leads && !core->barrier_busy)
+    if (core->role == CORE_FOLLOWER && leads && !core->barrier_busy)
         core_confirm_leadership(core);
-    if (core->role == CORE_PROVES && core->proven)
+    if (core->role == CORE_ELECTED && core->barrier_applied)
         core_become_leader(core);
 }
 
@@ -299,6 +304,7 @@ static void core_on_apply(struct raft_apply *apply, int status, void *result)
     struct raft_core_entry *entry = apply->data;
     struct raft_core *core = entry->core;
     (void)result;
+    TG_CHECK(entry->busy);
     entry->busy = false;
     if (entry->batch != NULL) {
         if (status == 0)
@@ -327,6 +333,7 @@ static bool core_is_rejection(int rc)
 static void core_send(struct raft_core *core, struct raft_core_entry *entry,
                       struct proposer_batch *batch, const struct buf *bytes)
 {
+    TG_CHECK(!entry->busy && batch->state == BATCH_IN_FLIGHT);
     struct raft_buffer buffer = {.base = raft_malloc(bytes->len), .len = bytes->len};
     if (buffer.base == NULL) {
         proposer_refused(&core->proposer, batch, TG_NOMEM);
@@ -350,15 +357,15 @@ static void core_send(struct raft_core *core, struct raft_core_entry *entry,
     }
     /* We cannot tell who owns the buffer or whether a peer received the entry. */
     proposer_failed(&core->proposer, batch);
-    char why[128];
-    snprintf(why, sizeof why, "could not append to Raft log: %s", raft_err_name(rc));
-    core_fatal(core, why);
+    char reason[128];
+    snprintf(reason, sizeof reason, "could not append to Raft log: %s", raft_err_name(rc));
+    core_fatal(core, reason);
 }
 
 static void core_flush(struct raft_core *core)
 {
     struct buf bytes = BUF_INIT;
-    while (core->role == CORE_LEADS && !core->failed) {
+    while (core->role == CORE_LEADER && !core->failed) {
         struct raft_core_entry *entry = core_unused_entry(core);
         if (entry == NULL)
             break;
@@ -380,9 +387,9 @@ static void core_notify(struct raft_core *core)
 {
     const struct consensus_observer *observer = &core->options.observer;
     bool more = proposer_deliver(&core->proposer);
-    bool leads = core->role == CORE_LEADS;
-    if (leads != core->told_leads) {
-        core->told_leads = leads;
+    bool leads = core->role == CORE_LEADER;
+    if (leads != core->reported_leader) {
+        core->reported_leader = leads;
         if (observer->leadership != NULL)
             observer->leadership(observer->data, leads);
         more = true;
@@ -412,15 +419,15 @@ void raft_core_turn(struct raft_core *core)
 
 uint64_t raft_core_due_us(const struct raft_core *core)
 {
-    return core->role == CORE_LEADS ? proposer_due_us(&core->proposer) : 0;
+    return core->role == CORE_LEADER ? proposer_due_us(&core->proposer) : 0;
 }
 
-void raft_core_set_room(struct raft_core *core, enum proposer_room room)
+void raft_core_set_disk(struct raft_core *core, enum proposer_room room)
 {
     proposer_set_room(&core->proposer, room);
 }
 
-uint64_t raft_core_flight_us(const struct raft_core *core)
+uint64_t raft_core_oldest_in_flight_us(const struct raft_core *core)
 {
     uint64_t oldest = 0;
     for (uint32_t i = 0; i < PROPOSER_WINDOW_MAX; i++) {
@@ -437,7 +444,7 @@ void raft_core_shut(struct raft_core *core, raft_close_cb closed)
     core->closed = true;
     raft_guard_detach(&core->guard);
     raft_close(&core->raft, closed);
-    if (core->role != CORE_FOLLOWS)
+    if (core->role != CORE_FOLLOWER)
         core_become_follower(core);
     else
         proposer_lose(&core->proposer);

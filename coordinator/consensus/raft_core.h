@@ -17,9 +17,9 @@
 #include "common/base/clock.h"
 #include "common/base/err.h"
 #include "coordinator/consensus/consensus.h"
+#include "coordinator/consensus/libraft_compat/raft_guard.h"
 #include "coordinator/consensus/proposer.h"
 #include "coordinator/consensus/raft_fsm.h"
-#include "coordinator/consensus/raft_guard.h"
 #include "coordinator/state/state.h"
 
 struct raft_core_options {
@@ -38,7 +38,7 @@ struct raft_core_options {
     /* Whether another voter is healthy enough to lead. NULL means all are. */
     bool (*fit)(void *data, uint64_t id);
     void (*wake)(void *data); /* schedules raft_core_turn; may be called from within libraft */
-    void (*fatal)(void *data, const char *why); /* must terminate the process */
+    void (*fatal)(void *data, const char *reason); /* must terminate the process */
     void *data;
 };
 
@@ -50,7 +50,7 @@ enum {
     CORE_TRANSFER_PAUSE_MS = 200 /* between attempts to step down */
 };
 
-enum raft_core_role { CORE_FOLLOWS = 0, CORE_PROVES, CORE_LEADS };
+enum raft_core_role { CORE_FOLLOWER = 0, CORE_ELECTED, CORE_LEADER };
 
 struct raft_core_entry {
     struct raft_apply apply; /* owned by libraft until its callback runs */
@@ -68,15 +68,15 @@ struct raft_core {
     struct proposer proposer;
     enum raft_core_role role;
     uint64_t lead_term;
-    bool told_leads;
+    bool reported_leader;
     bool attached; /* raft_init succeeded */
     bool closed;   /* raft_close was called */
     bool failed;   /* fatal was called */
     struct raft_barrier barrier;
     bool barrier_busy;
-    bool proven;            /* CORE_ELECTED: the barrier has been applied */
-    uint64_t elected_us;    /* monotonic time of entering CORE_ELECTED */
-    uint64_t shed_after_us; /* monotonic; earliest next attempt to step down */
+    bool barrier_applied;        /* CORE_ELECTED: the barrier has been applied */
+    uint64_t elected_us;         /* monotonic time of entering CORE_ELECTED */
+    uint64_t step_down_after_us; /* monotonic; earliest next attempt to step down */
     struct raft_core_entry entries[PROPOSER_WINDOW_MAX];
     struct raft_guard guard; /* raft.data points to it */
     /* libraft may access these after their callbacks, so they live as long as the core. */
@@ -103,19 +103,19 @@ uint64_t raft_core_due_us(const struct raft_core *core);
 void raft_core_shut(struct raft_core *core, raft_close_cb closed);
 /* Frees resources. Call after the closed callback, or if the core was never attached. */
 void raft_core_close(struct raft_core *core);
-void raft_core_set_room(struct raft_core *core, enum proposer_room room);
+void raft_core_set_disk(struct raft_core *core, enum proposer_room room);
 /* Age of the oldest entry in flight, or 0 if there is none. */
-uint64_t raft_core_flight_us(const struct raft_core *core);
+uint64_t raft_core_oldest_in_flight_us(const struct raft_core *core);
 
 /* Transfers leadership to a voter, or to the best candidate if id is 0. Errors: TG_NOT_LEADER,
  * TG_BUSY, TG_NOT_FOUND. On success, done (optional) is called later with 0 if another server
  * leads, or TG_UNREACHABLE if none took over within an election timeout. */
-void raft_core_transfer(struct raft_core *core, uint64_t id, void (*done)(void *data, int err),
-                        void *data);
+int raft_core_transfer(struct raft_core *core, uint64_t id, void (*done)(void *data, int err),
+                       void *data);
 
 /* Tries to transfer leadership and logs the reason. Rate-limited, so call it for as long as the
  * condition lasts. */
-void raft_core_shed(struct raft_core *core, const char *why);
+void raft_core_step_down(struct raft_core *core, const char *reason);
 
 /* The membership part of consensus_ops (raft_members.c). */
 void raft_members_servers(const struct consensus *consensus, struct consensus_servers *servers);

@@ -11,7 +11,7 @@
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
 #include "coordinator/apply/batch.h"
-#include "coordinator/consensus/raft_guard.h"
+#include "coordinator/consensus/libraft_compat/raft_guard.h"
 #include "coordinator/snapshot/snapshot.h"
 
 enum {
@@ -87,10 +87,10 @@ int raft_fsm_decode_snapshot(struct slice bytes, struct state *state, uint64_t *
 
 /* ---- libraft callbacks ---- */
 
-static void raft_fsm_fail(struct raft_fsm_shell *shell, const char *why)
+static void raft_fsm_fail(struct raft_fsm_shell *shell, const char *reason)
 {
     shell->broken = true;
-    shell->fatal(shell->data, why);
+    shell->fatal(shell->data, reason);
 }
 
 /* libraft's threshold counts only entries. To snapshot by size too, set it to 1 when a snapshot is
@@ -142,6 +142,7 @@ static int raft_fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], u
     if (shell->broken || !raft_guard_may_snapshot(shell->raft))
         return RAFT_BUSY;
     uint64_t index = raft_last_applied(shell->raft);
+    TG_CHECK(index >= shell->snapshot_index);
     uint64_t entries = index - shell->snapshot_index;
     /* libraft keeps two snapshots. Retain enough entries to start from either. */
     uint64_t trailing = 2 * entries;
@@ -157,8 +158,8 @@ static int raft_fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], u
     int err = raft_fsm_encode_snapshot(shell->state, index, &bytes);
     struct raft_buffer *list = err == 0 ? raft_malloc(sizeof *list) : NULL;
     if (list == NULL) {
-        log_error("raft", "could not take snapshot index=%lu bytes=%zu error=%s", (unsigned long)index,
-                  bytes.len, tg_err_name(err == 0 ? TG_NOMEM : err));
+        log_error("raft", "could not take snapshot index=%lu bytes=%zu error=%s",
+                  (unsigned long)index, bytes.len, tg_err_name(err == 0 ? TG_NOMEM : err));
         buf_close(&bytes);
         return err == TG_TOO_LARGE ? RAFT_TOOBIG : RAFT_NOMEM;
     }

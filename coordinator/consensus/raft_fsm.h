@@ -37,14 +37,14 @@ struct raft_fsm_shell {
     uint32_t snapshot_entries;
     uint64_t bytes_since_snapshot;
     uint64_t snapshot_index; /* of the last one taken or restored */
-    bool started; /* raft_start has returned; libraft now ignores restore errors */
-    bool applied; /* set when the state changes; cleared by the owner */
+    bool started;            /* raft_start has returned; libraft now ignores restore errors */
+    bool applied;            /* set when the state changes; cleared by the owner */
     uint64_t entries_applied, bytes_applied, snapshots_taken, snapshots_restored;
     /* Returns where to store the results of the entry at index, or NULL if no request waits for
      * it. */
     struct apply_result *(*results)(void *data, uint64_t index, uint32_t *results_max);
     /* Must exit, so that the state cannot diverge from the peers'. Returns only in tests. */
-    void (*fatal)(void *data, const char *why);
+    void (*fatal)(void *data, const char *reason);
     void *data;
     bool broken; /* fatal was called; nothing more is applied */
 };

@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Configuration changes and leadership transfer. */
-#include <stdio.h>
 #include <string.h>
 
 #include "common/base/log.h"
+#include "coordinator/consensus/libraft_compat/raft_err.h"
 #include "coordinator/consensus/raft_core.h"
-#include "coordinator/consensus/raft_err.h"
 
 static struct raft_core *members_core(const struct consensus *consensus)
 {
@@ -35,12 +34,10 @@ void raft_members_servers(const struct consensus *consensus, struct consensus_se
     memset(servers, 0, sizeof *servers);
     if (!members_running(core))
         return;
-    const struct raft_configuration *configuration = &core->raft.configuration;
+    const struct raft_configuration *configuration = raft_changes_configuration(&core->raft);
     bool leads = raft_state(&core->raft) == RAFT_LEADER;
     servers->last_index = raft_last_index(&core->raft);
-    servers->changing = core->raft.legacy.change != NULL ||
-                        core->raft.configuration_uncommitted_index != 0 ||
-                        (leads && core->raft.leader_state.promotee_id != 0);
+    servers->changing = raft_changes_pending(&core->raft);
     for (unsigned i = 0; i < configuration->n && servers->count < COORDINATORS_MAX; i++) {
         struct consensus_server *server = &servers->list[servers->count++];
         raft_index match = 0;
@@ -55,24 +52,12 @@ static void members_on_changed(struct raft_change *change, int status)
 {
     struct raft_core *core = change->data;
     if (status == 0)
-        log_info("raft", "configuration changed servers=%u", core->raft.configuration.n);
+        log_info("raft", "configuration changed servers=%u",
+                 raft_changes_configuration(&core->raft)->n);
     else
-        log_warn("raft", "configuration change failed error=%s",
-                 raft_err_name(status));
+        log_warn("raft", "configuration change failed error=%s", raft_err_name(status));
     core->shell.applied = true; /* notify the observer */
     core->options.wake(core->options.data);
-}
-
-/* libraft keeps a server's first address for ever and refuses duplicates. If a server that has since
- * moved had this address, a suffix makes it unique; the transport ignores the suffix. */
-static int members_add(struct raft_core *core, uint64_t id, const char *address)
-{
-    char name[ADDRESS_BYTES + 24];
-    snprintf(name, sizeof name, "%s#%lu", address, (unsigned long)id);
-    for (unsigned i = 0; i < core->raft.configuration.n; i++)
-        if (strcmp(core->raft.configuration.servers[i].address, address) == 0)
-            address = name;
-    return raft_add(&core->raft, &core->change, id, address, members_on_changed);
 }
 
 int raft_members_step(struct consensus *consensus, enum consensus_step step, uint64_t id,
@@ -81,7 +66,7 @@ int raft_members_step(struct consensus *consensus, enum consensus_step step, uin
     struct raft_core *core = members_core(consensus);
     struct consensus_servers servers;
     int rc = 0;
-    if (core->role != CORE_LEADS || !members_running(core))
+    if (core->role != CORE_LEADER || !members_running(core))
         return TG_NOT_LEADER;
     raft_members_servers(consensus, &servers);
     if (servers.changing || core->transferring)
@@ -89,25 +74,22 @@ int raft_members_step(struct consensus *consensus, enum consensus_step step, uin
     core->change.data = core;
     switch (step) {
     case CONSENSUS_STEP_ADD:
-        rc = members_add(core, id, address);
+        rc = raft_changes_add(&core->raft, &core->change, id, address, members_on_changed);
         break;
     case CONSENSUS_STEP_STANDBY:
-        rc = raft_assign(&core->raft, &core->change, id, RAFT_STANDBY, members_on_changed);
+        rc = raft_changes_assign(&core->raft, &core->change, id, RAFT_STANDBY, members_on_changed);
         break;
     case CONSENSUS_STEP_VOTER:
-        rc = raft_assign(&core->raft, &core->change, id, RAFT_VOTER, members_on_changed);
+        rc = raft_changes_assign(&core->raft, &core->change, id, RAFT_VOTER, members_on_changed);
         break;
     case CONSENSUS_STEP_REMOVE:
         rc = raft_remove(&core->raft, &core->change, id, members_on_changed);
         break;
     }
-    /* After a refusal raft_assign leaves its request where the next change would find it. */
-    if (rc != 0)
-        core->raft.legacy.change = NULL;
     log_info("raft", "change step=%d id=%lu address=%s result=%s", (int)step, (unsigned long)id,
              address != NULL ? address : "", raft_err_name(rc));
     core->options.wake(core->options.data);
-    return rc == 0 ? 0 : raft_err(rc);
+    return raft_err(rc);
 }
 
 /* ---- leadership transfer ---- */
@@ -149,42 +131,28 @@ static uint64_t members_best_successor(struct raft_core *core)
     return best != NULL ? best->id : 0;
 }
 
-void raft_core_transfer(struct raft_core *core, uint64_t id, void (*done)(void *data, int err),
-                        void *data)
+int raft_core_transfer(struct raft_core *core, uint64_t id, void (*done)(void *data, int err),
+                       void *data)
 {
-    int err = TG_NOT_LEADER;
-    if (members_running(core) && raft_state(&core->raft) == RAFT_LEADER) {
-        uint64_t to = id != 0 ? id : members_best_successor(core);
-        err = core->transferring ? TG_BUSY : to == 0 ? TG_NOT_FOUND : 0;
-        core->transfer.data = core;
-        if (err == 0) {
-            int rc = raft_transfer(&core->raft, &core->transfer, to, members_on_transferred);
-            err = rc == 0 ? 0 : rc == RAFT_BADID ? TG_NOT_FOUND : raft_err(rc);
-            log_info("raft", "transfer to=%lu result=%s", (unsigned long)to, raft_err_name(rc));
-        }
-        if (err == 0) {
-            core->transferring = true;
-            core->transfer_done = done;
-            core->transfer_data = data;
-            return;
-        }
-    }
-    if (done != NULL)
-        done(data, err);
-}
-
-static void members_note(void *data, int err)
-{
-    *(int *)data = err;
+    if (!members_running(core) || raft_state(&core->raft) != RAFT_LEADER)
+        return TG_NOT_LEADER;
+    if (core->transferring)
+        return TG_BUSY;
+    uint64_t to = id != 0 ? id : members_best_successor(core);
+    if (to == 0)
+        return TG_NOT_FOUND;
+    core->transfer.data = core;
+    int rc = raft_transfer(&core->raft, &core->transfer, to, members_on_transferred);
+    log_info("raft", "transfer to=%lu result=%s", (unsigned long)to, raft_err_name(rc));
+    if (rc != 0)
+        return rc == RAFT_BADID ? TG_NOT_FOUND : raft_err(rc);
+    core->transferring = true;
+    core->transfer_done = done;
+    core->transfer_data = data;
+    return 0;
 }
 
 int raft_members_transfer(struct consensus *consensus, uint64_t id)
 {
-    struct raft_core *core = members_core(consensus);
-    int err = 0;
-    raft_core_transfer(core, id, members_note, &err);
-    /* Whoever was promised the end is not told: err lives in this call only. */
-    if (core->transfer_data == &err)
-        core->transfer_done = NULL;
-    return err;
+    return raft_core_transfer(members_core(consensus), id, NULL, NULL);
 }

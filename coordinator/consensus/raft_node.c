@@ -11,12 +11,12 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "coordinator/consensus/libraft_compat/raft_dir.h"
+#include "coordinator/consensus/libraft_compat/raft_err.h"
+#include "coordinator/consensus/libraft_compat/raft_memory.h"
+#include "coordinator/consensus/libraft_compat/raft_sync.h"
+#include "coordinator/consensus/libraft_compat/raft_trace.h"
 #include "coordinator/consensus/raft_core.h"
-#include "coordinator/consensus/raft_dir.h"
-#include "coordinator/consensus/raft_err.h"
-#include "coordinator/consensus/raft_memory.h"
-#include "coordinator/consensus/raft_sync.h"
-#include "coordinator/consensus/raft_trace.h"
 #include "coordinator/consensus/raft_transport.h"
 
 enum {
@@ -31,8 +31,8 @@ enum {
     NODE_APPEND_STEP_DOWN_MS = 1200,
     /* The process exits if a log write takes longer than this despite free space. */
     NODE_APPEND_FATAL_MS = 20000,
-    NODE_DRAIN_MS_MAX = 500,  /* how long shutdown waits for writes to drain */
-    NODE_DRAIN_POLL_MS = 2,   /* polling interval of that wait */
+    NODE_DRAIN_MS_MAX = 500, /* how long shutdown waits for writes to drain */
+    NODE_DRAIN_POLL_MS = 2,  /* polling interval of that wait */
     NODE_CLOSE_MS_MAX = 5000,
     NODE_EXIT_STATUS = RAFT_SYNC_EXIT_STATUS,
     NODE_SEGMENT_BYTES_MIN = 512 * 1024,
@@ -57,7 +57,6 @@ struct raft_node {
     uint64_t disk_free_bytes;
     uint64_t no_segment_since_ms; /* when libraft ran out of segments, or 0 */
     enum proposer_room local_disk;
-    bool io_ready;
     bool closing;
     uint64_t close_by_ms; /* deadline for draining writes */
     void (*closed)(void *data);
@@ -75,14 +74,14 @@ void raft_node_options_init(struct raft_node_options *options)
     options->disk_reserve_bytes = 256 * 1024 * 1024;
 }
 
-static void node_fatal(void *data, const char *why)
+static void node_fatal(void *data, const char *reason)
 {
     struct raft_node *node = data;
     if (node->options.fatal != NULL) {
-        node->options.fatal(node->options.fatal_data, why);
+        node->options.fatal(node->options.fatal_data, reason);
         return;
     }
-    log_error("raft", "exiting: %s", why);
+    log_error("raft", "exiting: %s", reason);
     _exit(NODE_EXIT_STATUS);
 }
 
@@ -122,11 +121,6 @@ static void node_turn(struct loop_turn_hook *hook)
         node_set_due(node);
 }
 
-static void node_on_due(void *data)
-{
-    node_wake(data);
-}
-
 /* ---- watchdogs ---- */
 
 /* New work is also refused while another voter is below its disk reserve (docs/transactions.md,
@@ -141,7 +135,7 @@ static void node_update_admission(struct raft_node *node)
         node->local_disk == PROPOSER_ROOM_FREE)
         log_warn("raft", "refusing new work reason=%s",
                  log_quote("another coordinator is below its disk reserve"));
-    raft_core_set_room(&node->core, room);
+    raft_core_set_disk(&node->core, room);
 }
 
 /* Steps down if log writes stall. A full disk may recover, but one that stalls despite free space
@@ -153,7 +147,7 @@ static void node_watch_append(struct raft_node *node)
     if (limit_ms < NODE_APPEND_STEP_DOWN_MS)
         limit_ms = NODE_APPEND_STEP_DOWN_MS;
     if (age_ms > limit_ms)
-        raft_core_shed(&node->core, "Raft log writes are stalled");
+        raft_core_step_down(&node->core, "Raft log writes are stalled");
     if (age_ms > NODE_APPEND_FATAL_MS && node->local_disk == PROPOSER_ROOM_FREE)
         node_fatal(node, "Raft log write stalled for 20 s despite free space; check the disk");
 }
@@ -178,7 +172,7 @@ static void node_watch_disk(struct raft_node *node)
     node_update_admission(node);
     if (room != PROPOSER_ROOM_FREE && node->options.someone_has_room != NULL &&
         node->options.someone_has_room(node->options.peers_data))
-        raft_core_shed(&node->core, "local disk is low on space");
+        raft_core_step_down(&node->core, "local disk is low on space");
 }
 
 /* If preallocating a segment fails halfway, every retry fails because the file exists. A restart
@@ -204,7 +198,7 @@ static void node_on_watch(void *data)
     }
     node_watch_disk(node);
     node_watch_segments(node, clock_monotonic_ms(node->core.options.clock));
-    uint64_t flight_ms = raft_core_flight_us(&node->core) / 1000;
+    uint64_t flight_ms = raft_core_oldest_in_flight_us(&node->core) / 1000;
     if (flight_ms > NODE_SLOW_COMMIT_MS)
         log_warn("raft", "slow commit ms=%lu", (unsigned long)flight_ms);
     node_wake(node);
@@ -243,7 +237,8 @@ static int node_check_options(const struct raft_node_options *options, struct tg
                                (unsigned long)options->servers[i].id, options->servers[i].address);
     }
     if (!found || options->id == 0)
-        return tg_fail(msg, TG_INVALID, "coordinator id %lu is not listed in the coordinators option",
+        return tg_fail(msg, TG_INVALID,
+                       "coordinator id %lu is not listed in the coordinators option",
                        (unsigned long)options->id);
     if (options->segment_bytes < NODE_SEGMENT_BYTES_MIN ||
         options->segment_bytes > NODE_SEGMENT_BYTES_MAX)
@@ -301,8 +296,8 @@ static int node_attach(struct raft_node *node, struct tg_errmsg *msg)
         int rc = raft_uv_init(&node->io, loop_uv(node->loop), node->dir,
                               raft_transport_uv(node->transport));
         if (rc != 0)
-            return tg_fail(msg, raft_err(rc), "could not open Raft directory \"%s\": %s (%s)", node->dir,
-                           node->io.errmsg, raft_err_name(rc));
+            return tg_fail(msg, raft_err(rc), "could not open Raft directory \"%s\": %s (%s)",
+                           node->dir, node->io.errmsg, raft_err_name(rc));
         raft_trace_init(&node->trace, node_fatal, node);
         raft_uv_set_tracer(&node->io, &node->trace.tracer);
         raft_uv_set_auto_recovery(&node->io, false);
@@ -352,7 +347,7 @@ static int node_open_timers(struct raft_node *node, struct tg_errmsg *msg)
 {
     node->watch = loop_timer_open(node->loop, node_on_watch, node);
     node->pulse = loop_timer_open(node->loop, node_on_pulse, node);
-    node->due = loop_timer_open(node->loop, node_on_due, node);
+    node->due = loop_timer_open(node->loop, node_wake, node);
     if (node->watch == NULL || node->pulse == NULL || node->due == NULL)
         return tg_fail(msg, TG_NOMEM, "could not create Raft timers: out of memory");
     return 0;
@@ -409,8 +404,6 @@ static int node_open_core(struct raft_node *node, struct clock *clock,
     return raft_core_init(&node->core, &core);
 }
 
-static void node_on_raft_closed(struct raft *raft);
-
 int raft_node_open(struct loop *loop, const struct raft_node_options *options, struct clock *clock,
                    const struct consensus_observer *observer, struct raft_node **out,
                    struct tg_errmsg *msg)
@@ -440,7 +433,7 @@ int raft_node_open(struct loop *loop, const struct raft_node_options *options, s
         return tg_fail(msg, err, "could not create Raft node: out of memory");
     }
     bool bootstrap = false;
-    if (!raft_sync_is_watched())
+    if (!raft_sync_is_linked())
         log_debug("raft", "not linked with the fsync wrappers; sync failures may go unnoticed");
     err = raft_dir_prepare(dir, msg);
     if (err == 0)
@@ -482,10 +475,9 @@ struct consensus *raft_node_consensus(struct raft_node *node)
 
 void raft_node_transfer(struct raft_node *node, void (*done)(void *data, int err), void *data)
 {
-    if (node->closing)
-        done(data, TG_NOT_LEADER);
-    else
-        raft_core_transfer(&node->core, 0, done, data);
+    int err = node->closing ? TG_NOT_LEADER : raft_core_transfer(&node->core, 0, done, data);
+    if (err != 0)
+        done(data, err);
 }
 
 /* ---- closing ---- */
@@ -501,7 +493,7 @@ static void node_finish_close(struct raft_node *node)
 
 static void node_on_raft_closed(struct raft *raft)
 {
-    struct raft_node *node = (struct raft_node *)raft_core_of(raft);
+    struct raft_node *node = raft_core_of(raft)->options.data;
     raft_uv_close(&node->io);
     node_finish_close(node);
 }
@@ -520,6 +512,7 @@ void raft_node_close(struct raft_node *node, void (*closed)(void *data), void *d
 {
     if (node == NULL || node->closing)
         return;
+    TG_CHECK(loop_is_current_thread(node->loop));
     node->closing = true;
     atomic_store(&node->trace.closing, true);
     node->closed = closed;
@@ -540,9 +533,9 @@ void raft_node_stats(const struct raft_node *node, struct raft_node_stats *stats
     memset(stats, 0, sizeof *stats);
     stats->term = consensus->ops->term(consensus);
     stats->leader = consensus->ops->leader(consensus);
-    stats->applied_index = core->raft.last_applied;
+    stats->applied_index = consensus->ops->applied_index(consensus);
     stats->last_index = core->closed ? 0 : raft_last_index((struct raft *)(uintptr_t)&core->raft);
-    stats->is_leader = core->role == CORE_LEADS;
+    stats->is_leader = core->role == CORE_LEADER;
     stats->times_led = core->times_led;
     stats->batches_proposed = core->proposer.batches_proposed;
     stats->commands_proposed = core->proposer.commands_proposed;

@@ -32,14 +32,15 @@ struct raft_node_options {
     const char *cluster_secret; /* must outlive the node */
     unsigned election_timeout_ms;
     unsigned heartbeat_ms;
-    uint32_t window;             /* entries in flight */
-    uint64_t snapshot_bytes;     /* log bytes between snapshots */
-    uint32_t snapshot_entries;   /* entries between snapshots; 0 for the default */
-    uint64_t segment_bytes;      /* size of a log segment */
-    uint64_t disk_reserve_bytes; /* refuse new work below this, and all work below a quarter of it */
+    uint32_t window;           /* entries in flight */
+    uint64_t snapshot_bytes;   /* log bytes between snapshots */
+    uint32_t snapshot_entries; /* entries between snapshots; 0 for the default */
+    uint64_t segment_bytes;    /* size of a log segment */
+    uint64_t
+        disk_reserve_bytes; /* refuse new work below this, and all work below a quarter of it */
     /* Called on an unrecoverable error, such as a disk failure or an unknown command in the log,
      * possibly from a pool thread. If NULL, the node logs the error and exits with status 70. */
-    void (*fatal)(void *data, const char *why);
+    void (*fatal)(void *data, const char *reason);
     void *fatal_data;
     /* Status of the other coordinators. Each callback may be NULL. */
     enum consensus_clock (*clock_state)(void *data, uint64_t wall_us, uint64_t monotonic_us);
@@ -84,7 +85,7 @@ struct raft_node_stats {
     uint64_t entries_applied, bytes_applied;
     uint64_t snapshots_taken, snapshots_restored;
     uint64_t links_accepted, links_connected, links_refused;
-    uint64_t append_ms; /* age of the oldest local log write in flight, or 0 */
+    uint64_t append_ms;      /* age of the oldest local log write in flight, or 0 */
     enum proposer_room room; /* local disk */
     uint64_t stalls;         /* event loop stalls longer than a heartbeat */
     uint64_t disk_free_bytes;

@@ -8,8 +8,8 @@
 
 #include "common/base/log.h"
 #include "common/net/loop.h"
-#include "coordinator/consensus/raft_dir.h"
-#include "coordinator/consensus/raft_err.h"
+#include "coordinator/consensus/libraft_compat/raft_dir.h"
+#include "coordinator/consensus/libraft_compat/raft_err.h"
 
 /* ---- no-op transport and state machine, required by raft_init ---- */
 
@@ -97,8 +97,8 @@ static int read_log_end(struct raft_recover *recover, struct raft_io *io, struct
     size_t count = 0;
     int rc = io->load(io, &term, &voted_for, &snapshot, &start, &entries, &count);
     if (rc != 0)
-        return tg_fail(msg, raft_err(rc), "could not read Raft log in \"%s\": %s (%s)", recover->dir,
-                       io->errmsg, raft_err_name(rc));
+        return tg_fail(msg, raft_err(rc), "could not read Raft log in \"%s\": %s (%s)",
+                       recover->dir, io->errmsg, raft_err_name(rc));
     recover->term = term;
     recover->last_index = start + count - 1;
     if (count > 0)
@@ -106,10 +106,13 @@ static int read_log_end(struct raft_recover *recover, struct raft_io *io, struct
     else if (snapshot != NULL)
         recover->last_term = snapshot->term;
     free_loaded(snapshot, entries, count);
-    return recover->last_term > 0 ? 0 : tg_fail(msg, TG_REFUSED, "Raft log in \"%s\" is empty", recover->dir);
+    return recover->last_term > 0
+               ? 0
+               : tg_fail(msg, TG_REFUSED, "Raft log in \"%s\" is empty", recover->dir);
 }
 
-static int append_configuration(const struct raft_recover *recover, struct raft *raft, struct tg_errmsg *msg)
+static int append_configuration(const struct raft_recover *recover, struct raft *raft,
+                                struct tg_errmsg *msg)
 {
     struct raft_configuration configuration;
     raft_configuration_init(&configuration);
@@ -118,10 +121,10 @@ static int append_configuration(const struct raft_recover *recover, struct raft 
         rc = raft_recover(raft, &configuration);
     raft_configuration_close(&configuration);
     if (rc != 0)
-        return tg_fail(msg, raft_err(rc), "could not write Raft configuration to \"%s\": %s (%s)", recover->dir,
-                       raft->io->errmsg, raft_err_name(rc));
-    log_info("raft", "recovered as the only member id=%lu dir=%s index=%lu", (unsigned long)recover->id,
-             recover->dir, (unsigned long)recover->last_index + 1);
+        return tg_fail(msg, raft_err(rc), "could not write Raft configuration to \"%s\": %s (%s)",
+                       recover->dir, raft->io->errmsg, raft_err_name(rc));
+    log_info("raft", "recovered as the only member id=%lu dir=%s index=%lu",
+             (unsigned long)recover->id, recover->dir, (unsigned long)recover->last_index + 1);
     return 0;
 }
 
@@ -163,8 +166,8 @@ int raft_recover_alone(struct raft_recover *recover, struct tg_errmsg *msg)
     }
     if (rc != 0) {
         loop_close(loop);
-        return tg_fail(msg, raft_err(rc), "could not open Raft directory \"%s\": %s (%s)", recover->dir, io.errmsg,
-                       raft_err_name(rc));
+        return tg_fail(msg, raft_err(rc), "could not open Raft directory \"%s\": %s (%s)",
+                       recover->dir, io.errmsg, raft_err_name(rc));
     }
     raft.data = &closed;
     err = read_log_end(recover, &io, msg);

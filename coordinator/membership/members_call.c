@@ -87,7 +87,7 @@ static void refuse(struct call *call, int err, const struct tg_errmsg *msg)
 }
 
 static void fill_status(const struct members_calls *calls, const struct consensus_servers *servers,
-                      uint64_t id, struct coordinator_health *status)
+                        uint64_t id, struct coordinator_health *status)
 {
     uint64_t now_us = clock_monotonic_us(calls->clock);
     const struct peer_status *peer = peer_table_find(calls->peers, id);
@@ -128,7 +128,8 @@ static void respond(struct call *call, bool admitted)
     buf_close(&head);
 }
 
-static void on_applied(struct consensus_request *request, int err, const struct apply_result *result)
+static void on_applied(struct consensus_request *request, int err,
+                       const struct apply_result *result)
 {
     struct call *call = request->data;
     struct tg_errmsg msg = {{0}};
@@ -171,15 +172,18 @@ static void on_candidate_status(void *data, const struct rpc_reply *reply)
     if (err == 0)
         err = msg_status_reply_decode(reply->header, &status);
     if (err != 0)
-        err = tg_fail(&msg, TG_REFUSED,
-                      "could not contact coordinator %lu, which must be running with the join option: %s", (unsigned long)call->message.id,
-                      reply->err != 0 ? reply->message : tg_strerror(err));
+        err = tg_fail(
+            &msg, TG_REFUSED,
+            "could not contact coordinator %lu, which must be running with the join option: %s", (unsigned long)call->message.id,
+            reply->err != 0 ? reply->message : tg_strerror(err));
     else if (status.coordinator != call->message.id)
-        err = tg_fail(&msg, TG_REFUSED, "the coordinator at %s has id %lu, not %lu", call->message.rpc,
-                      (unsigned long)status.coordinator, (unsigned long)call->message.id);
+        err = tg_fail(&msg, TG_REFUSED, "the coordinator at %s has id %lu, not %lu",
+                      call->message.rpc, (unsigned long)status.coordinator,
+                      (unsigned long)call->message.id);
     else if (status.phase != STATUS_JOINING || status.nonce == 0)
         err = tg_fail(&msg, TG_REFUSED,
-                      "coordinator %lu is not waiting to join; start it with an empty data directory and the join option",
+                      "coordinator %lu is not waiting to join; start it with an empty data "
+                      "directory and the join option",
                       (unsigned long)call->message.id);
     else if (!consensus_is_leader(call->calls->consensus))
         err = TG_NOT_LEADER;
@@ -204,9 +208,9 @@ static int probe_candidate(struct call *call, struct tg_errmsg *msg)
         return 0;
     }
     if (busy != NULL && busy->id != call->message.id)
-        return tg_fail(msg, TG_REFUSED, "coordinator %lu is still %s; only one change at a time is allowed",
-                       (unsigned long)busy->id,
-                       busy->status == COORDINATOR_JOINING ? "joining" : "leaving");
+        return tg_fail(
+            msg, TG_REFUSED, "coordinator %lu is still %s; only one change at a time is allowed",
+            (unsigned long)busy->id, busy->status == COORDINATOR_JOINING ? "joining" : "leaving");
     if (busy == NULL && call->message.id < coordinators->next_id)
         return tg_fail(
             msg, TG_EXISTS,
@@ -216,8 +220,8 @@ static int probe_candidate(struct call *call, struct tg_errmsg *msg)
         rpc_pool_client(&call->calls->pool, call->message.id, call->message.rpc, msg);
     if (client == NULL)
         return TG_REFUSED;
-    rpc_client_call(client, MSG_STATUS, slice_of(NULL, 0), slice_of(NULL, 0), MEMBERS_PROBE_TIMEOUT_MS,
-                    on_candidate_status, call);
+    rpc_client_call(client, MSG_STATUS, slice_of(NULL, 0), slice_of(NULL, 0),
+                    MEMBERS_PROBE_TIMEOUT_MS, on_candidate_status, call);
     return 0;
 }
 
@@ -252,7 +256,8 @@ static int transfer(const struct call *call, struct tg_errmsg *msg)
         return tg_fail(msg, TG_NOT_FOUND, "the cluster has no coordinator %lu", (unsigned long)id);
     if (id != 0 &&
         !peer_table_is_alive(call->calls->peers, id, clock_monotonic_us(call->calls->clock)))
-        return tg_fail(msg, TG_REFUSED, "cannot transfer leadership: coordinator %lu is not responding",
+        return tg_fail(msg, TG_REFUSED,
+                       "cannot transfer leadership: coordinator %lu is not responding",
                        (unsigned long)id);
     int err = call->calls->consensus->ops->transfer(call->calls->consensus, id);
     if (err == TG_NOT_FOUND)
@@ -265,7 +270,7 @@ static int transfer(const struct call *call, struct tg_errmsg *msg)
 
 /* The barrier ensures that a deposed leader does not admit a node based on stale state. */
 static void on_join_barrier(struct consensus_request *request, int err,
-                           const struct apply_result *result)
+                            const struct apply_result *result)
 {
     struct call *call = request->data;
     struct tg_errmsg msg = {{0}};

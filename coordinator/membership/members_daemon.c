@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "coordinator/membership/members_plan.h"
 
@@ -48,10 +49,12 @@ static void back_off(struct members_daemon *daemon)
     daemon->not_before_ms = clock_monotonic_ms(daemon->clock) + MEMBERS_RETRY_MS;
 }
 
-static void on_applied(struct consensus_request *request, int err, const struct apply_result *result)
+static void on_applied(struct consensus_request *request, int err,
+                       const struct apply_result *result)
 {
     struct members_daemon *daemon = request->data;
 
+    TG_CHECK(daemon->proposing);
     daemon->proposing = false;
     if (daemon->closed) {
         free(daemon);
@@ -67,7 +70,8 @@ static void on_applied(struct consensus_request *request, int err, const struct 
 }
 
 /* Copies an initial member's addresses from the options. They stay empty if it is not listed. */
-static void copy_initial_addresses(const struct members_daemon *daemon, struct command_coordinator *command)
+static void copy_initial_addresses(const struct members_daemon *daemon,
+                                   struct command_coordinator *command)
 {
     for (uint32_t i = 0; i < daemon->initial.count; i++) {
         const struct coordinator_info *info = &daemon->initial.list[i];
@@ -106,6 +110,7 @@ void members_daemon_run(struct members_daemon *daemon)
     const struct coordinator_record *record;
     int err = 0;
 
+    TG_CHECK(!daemon->closed);
     if (!consensus_is_leader(consensus) || daemon->proposing || consensus->ops->servers == NULL ||
         clock_monotonic_ms(daemon->clock) < daemon->not_before_ms)
         return;
@@ -127,6 +132,7 @@ void members_daemon_run(struct members_daemon *daemon)
         break;
     }
     if (err != 0)
-        log_warn("members", "change_refused id=%lu error=%s", (unsigned long)plan.id, tg_err_name(err));
+        log_warn("members", "change_refused id=%lu error=%s", (unsigned long)plan.id,
+                 tg_err_name(err));
     back_off(daemon);
 }

@@ -42,7 +42,7 @@ static struct members_plan join(const struct consensus_servers *servers,
 }
 
 static struct members_plan plan_member(const struct coordinator_record *record,
-                                   const struct consensus_servers *servers, uint64_t self)
+                                       const struct consensus_servers *servers, uint64_t self)
 {
     const struct consensus_server *server = find_server(servers, record->id);
 
@@ -115,10 +115,10 @@ int members_may_drop(const struct consensus_servers *servers, const struct membe
     }
     if (remaining_alive * 2 > remaining)
         return 0;
-    return tg_fail(
-        msg, TG_REFUSED,
-        "cannot drop coordinator %lu: only %u of the %u remaining voters are alive, leaving no majority; restart or drop a dead coordinator first",
-        (unsigned long)id, remaining_alive, remaining);
+    return tg_fail(msg, TG_REFUSED,
+                   "cannot drop coordinator %lu: only %u of the %u remaining voters are alive, "
+                   "leaving no majority; restart or drop a dead coordinator first",
+                   (unsigned long)id, remaining_alive, remaining);
 }
 
 enum members_entry members_may_start(const struct coordinators *coordinators, uint64_t id,
@@ -132,7 +132,8 @@ enum members_entry members_may_start(const struct coordinators *coordinators, ui
         record->status == COORDINATOR_JOINING)
         return MEMBERS_ENTRY_START;
     tg_fail(msg, TG_REFUSED,
-            "coordinator id %lu has been used before with a different data directory; %sjoin under a new id (the next free id is %lu)",
+            "coordinator id %lu has been used before with a different data directory; %sjoin under "
+            "a new id (the next free id is %lu)",
             (unsigned long)id,
             record != NULL ? "drop it from the cluster (tidegate coordinator drop) and " : "",
             (unsigned long)coordinators->next_id);

@@ -128,7 +128,7 @@ def test_unsafe_changes_are_rejected(cluster):
     admin(c, "drop", error="no majority", id=other.id)
     admin(c, "drop", error="no majority", id=leader.id)
     admin(c, "drop", error="has no coordinator 9", id=9)
-    admin(c, "transfer", error="does not answer", id=dead.id)
+    admin(c, "transfer", error="is not responding", id=dead.id)
     admin(c, "transfer", error="has no coordinator 9", id=9)
     admin(
         c,
@@ -142,7 +142,7 @@ def test_unsafe_changes_are_rejected(cluster):
     admin(
         c,
         "add",
-        error="is never given again",
+        error="cannot be reused",
         id=2,
         raft="127.0.0.1:1",
         rpc="127.0.0.1:2",

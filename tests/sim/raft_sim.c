@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "coordinator/consensus/raft_guard.h"
+#include "coordinator/consensus/libraft_compat/raft_guard.h"
 #include "tests/lib/mem_raft_io.h"
 #include "tests/lib/sim_world.h"
 
@@ -229,13 +229,11 @@ static void server_change(struct server *server)
         voters += configuration->servers[k].role == RAFT_VOTER;
     uint64_t id = 1 + sim_world_below(&sim->world, sim->options->servers);
     bool votes = configuration->servers[id - 1].role == RAFT_VOTER;
-    if (server->raft.legacy.change != NULL || id == server->i + 1 || (votes && voters < 5))
+    if (raft_changes_pending(&server->raft) || id == server->i + 1 || (votes && voters < 5))
         return;
     server->change.data = server;
-    int rc = raft_assign(&server->raft, &server->change, id, votes ? RAFT_STANDBY : RAFT_VOTER,
-                         on_changed);
-    if (rc != 0)
-        server->raft.legacy.change = NULL;
+    int rc = raft_changes_assign(&server->raft, &server->change, id,
+                                 votes ? RAFT_STANDBY : RAFT_VOTER, on_changed);
     sim_world_trace(&sim->world, "change server=%u id=%lu votes=%d rc=%d", server->i + 1,
                     (unsigned long)id, !votes, rc);
 }

@@ -144,8 +144,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_survivor_becomes_only_member, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_recovery_requires_a_log, setup,
-                                        teardown),
+        cmocka_unit_test_setup_teardown(test_recovery_requires_a_log, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -75,7 +75,8 @@ static void test_join_sequence(void **state)
     *fourth = (struct consensus_server){4, CONSENSUS_SPARE, 0};
     expect(&list, &servers, (struct members_plan){MEMBERS_STEP, 4, 0, CONSENSUS_STEP_STANDBY});
     fourth->role = CONSENSUS_STANDBY;
-    expect(&list, &servers, (struct members_plan){.act = MEMBERS_REST}); /* nothing replicated yet */
+    expect(&list, &servers,
+           (struct members_plan){.act = MEMBERS_REST}); /* nothing replicated yet */
     fourth->match_index = servers.last_index - MEMBERS_LAG_MAX - 1;
     expect(&list, &servers, (struct members_plan){.act = MEMBERS_REST}); /* still lagging */
     fourth->match_index++;
@@ -137,7 +138,8 @@ static void test_drop_that_loses_quorum_is_refused(void **state)
     struct tg_errmsg msg = {{0}};
 
     (void)state;
-    assert_int_equal(members_may_drop(&servers, &two, 3, &msg), 0); /* the dead one can be dropped */
+    assert_int_equal(members_may_drop(&servers, &two, 3, &msg),
+                     0); /* the dead one can be dropped */
     assert_int_equal(members_may_drop(&servers, &two, 2, &msg), TG_REFUSED);
     assert_non_null(strstr(msg.text, "only 1 of the 2"));
     assert_int_equal(members_may_drop(&servers, &three, 2, &msg), 0);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* An allocator for libraft that exits when out of memory. */
-#include "coordinator/consensus/raft_memory.h"
+#include "coordinator/consensus/libraft_compat/raft_memory.h"
 
 #include <raft.h>
 #include <stdlib.h>

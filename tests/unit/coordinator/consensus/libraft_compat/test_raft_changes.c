@@ -11,7 +11,7 @@
 #include <cmocka.h>
 #include <raft.h>
 
-#include "coordinator/consensus/raft_guard.h"
+#include "coordinator/consensus/libraft_compat/raft_guard.h"
 #include "tests/lib/mem_raft_io.h"
 #include "tests/lib/sim_world.h"
 
@@ -232,18 +232,12 @@ static void test_snapshot_waits_for_configuration(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_change_inside_message_commits,
-                                        setup, teardown),
-        cmocka_unit_test_setup_teardown(test_two_changes_in_one_message, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_truncated_change_rolls_back, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(test_change_commits_predecessor, setup,
-                                        teardown),
-        cmocka_unit_test_setup_teardown(
-            test_gap_and_duplicate_messages, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_snapshot_waits_for_configuration,
-                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_change_inside_message_commits, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_two_changes_in_one_message, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_truncated_change_rolls_back, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_change_commits_predecessor, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_gap_and_duplicate_messages, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_snapshot_waits_for_configuration, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

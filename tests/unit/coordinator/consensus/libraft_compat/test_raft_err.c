@@ -9,7 +9,7 @@
 #include <raft.h>
 
 #include "common/base/err.h"
-#include "coordinator/consensus/raft_err.h"
+#include "coordinator/consensus/libraft_compat/raft_err.h"
 
 static void test_every_code_is_known(void **state)
 {

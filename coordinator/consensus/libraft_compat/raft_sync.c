@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Exits when a sync or directory listing fails. */
-#include "coordinator/consensus/raft_sync.h"
+#include "coordinator/consensus/libraft_compat/raft_sync.h"
 
 #include <errno.h>
 #include <stddef.h>
@@ -77,7 +77,7 @@ int __wrap_uv_fs_scandir(uv_loop_t *loop, uv_fs_t *request, const char *path, in
     return result;
 }
 
-int raft_sync_is_watched(void)
+int raft_sync_is_linked(void)
 {
     return __real_fsync != NULL && __real_fdatasync != NULL && __real_uv_fs_fsync != NULL &&
            __real_uv_fs_fdatasync != NULL && __real_uv_fs_scandir != NULL;

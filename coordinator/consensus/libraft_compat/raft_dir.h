@@ -2,8 +2,8 @@
 /* Inspects libraft's files to decide whether a server may start. A server that lost its log must
  * not rejoin under its old id, because it may have acknowledged entries that it no longer has
  * (docs/transactions.md, rule 12). */
-#ifndef TG_COORDINATOR_CONSENSUS_RAFT_DIR_H
-#define TG_COORDINATOR_CONSENSUS_RAFT_DIR_H
+#ifndef TG_COORDINATOR_CONSENSUS_LIBRAFT_COMPAT_RAFT_DIR_H
+#define TG_COORDINATOR_CONSENSUS_LIBRAFT_COMPAT_RAFT_DIR_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -11,9 +11,9 @@
 #include "common/base/err.h"
 
 enum raft_dir_kind {
-    RAFT_DIR_EMPTY = 0, /* no Raft files */
-    RAFT_DIR_HALF = 1,  /* interrupted bootstrap: a term but no configuration */
-    RAFT_DIR_LOST = 2, /* a later term or a vote, but no log or snapshot */
+    RAFT_DIR_EMPTY = 0,   /* no Raft files */
+    RAFT_DIR_HALF = 1,    /* interrupted bootstrap: a term but no configuration */
+    RAFT_DIR_LOST = 2,    /* a later term or a vote, but no log or snapshot */
     RAFT_DIR_COMPLETE = 3 /* a log or a snapshot */
 };
 

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Splits messages at configuration entries and corrects the committed configuration. */
-#include "coordinator/consensus/raft_changes.h"
+#include "coordinator/consensus/libraft_compat/raft_changes.h"
 
+#include <stdio.h>
 #include <string.h>
 
+#include "common/base/address.h"
+#include "common/base/check.h"
 #include "common/base/log.h"
 
 static void changes_drop(struct raft_append_entries *args)
@@ -96,7 +99,8 @@ static unsigned changes_first(const struct raft_append_entries *args, unsigned f
 }
 
 /* True if the message starts with a change that follows one not yet known to be committed. */
-static bool changes_follows_uncommitted(const struct raft *raft, const struct raft_append_entries *args)
+static bool changes_follows_uncommitted(const struct raft *raft,
+                                        const struct raft_append_entries *args)
 {
     return args->n_entries > 0 && args->entries[0].type == RAFT_CHANGE &&
            raft->configuration_uncommitted_index != 0 &&
@@ -131,10 +135,12 @@ void raft_changes_recv(struct raft_io *io, struct raft_message *message, raft_io
     struct raft *raft = io->data;
     struct raft_append_entries *args = &message->append_entries;
     struct raft_message rest;
+    TG_CHECK(args->leader_commit <= args->prev_log_index + args->n_entries);
     for (bool begun = false;; begun = true) {
         bool ignored = args->term < raft->current_term || raft->snapshot.installing;
         /* The commit index may cover the pending change, so first deliver an empty message. */
-        unsigned at = changes_first(args, !begun && changes_follows_uncommitted(raft, args) ? 0 : 1);
+        unsigned at =
+            changes_first(args, !begun && changes_follows_uncommitted(raft, args) ? 0 : 1);
         if (ignored || at >= args->n_entries) {
             changes_deliver(io, message, recv);
             return;
@@ -159,8 +165,50 @@ void raft_changes_start(struct raft *raft)
     if (index == 0 || index > raft->last_applied ||
         changes_copy(&raft->configuration, &configuration) != 0)
         return;
-    log_info("raft", "committed configuration covered by snapshot index=%lu",
-             (unsigned long)index);
+    log_info("raft", "committed configuration covered by snapshot index=%lu", (unsigned long)index);
     changes_commit(raft, index, &configuration);
     raft->configuration_uncommitted_index = 0;
+}
+
+bool raft_changes_up_to_date(const struct raft *raft)
+{
+    return raft->configuration_committed_index <= raft->last_applied &&
+           (raft->configuration_uncommitted_index == 0 ||
+            raft->configuration_uncommitted_index > raft->last_applied);
+}
+
+/* ---- starting changes ---- */
+
+const struct raft_configuration *raft_changes_configuration(const struct raft *raft)
+{
+    return &raft->configuration;
+}
+
+bool raft_changes_pending(const struct raft *raft)
+{
+    return raft->legacy.change != NULL || raft->configuration_uncommitted_index != 0 ||
+           (raft->state == RAFT_LEADER && raft->leader_state.promotee_id != 0);
+}
+
+/* C5: if a server that has since moved had this address, add a suffix. The transport ignores it. */
+int raft_changes_add(struct raft *raft, struct raft_change *request, raft_id id,
+                     const char *address, raft_change_cb cb)
+{
+    char unique[ADDRESS_BYTES + 24];
+    TG_CHECK(!raft_changes_pending(raft));
+    snprintf(unique, sizeof unique, "%s#%lu", address, (unsigned long)id);
+    for (unsigned i = 0; i < raft->configuration.n; i++)
+        if (strcmp(raft->configuration.servers[i].address, address) == 0)
+            address = unique;
+    return raft_add(raft, request, id, address, cb);
+}
+
+int raft_changes_assign(struct raft *raft, struct raft_change *request, raft_id id, int role,
+                        raft_change_cb cb)
+{
+    TG_CHECK(!raft_changes_pending(raft));
+    int rc = raft_assign(raft, request, id, role, cb);
+    if (rc != 0)
+        raft->legacy.change = NULL; /* C4 */
+    return rc;
 }

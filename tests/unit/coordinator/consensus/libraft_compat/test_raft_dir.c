@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "common/base/endian.h"
-#include "coordinator/consensus/raft_dir.h"
+#include "coordinator/consensus/libraft_compat/raft_dir.h"
 #include "tests/lib/test_dir.h"
 
 static void write_metadata(const struct test_dir *dir, const char *name, uint64_t version,
@@ -83,7 +83,8 @@ static void test_open_segment_counts_as_log(void **state)
     store_u64le(segment + 8, 0x1234567800000000); /* checksums of a first batch */
     store_u64le(segment + 16, 1);
     test_dir_write(&dir, "open-1", segment, 16);
-    assert_int_equal(kind_of(&dir), RAFT_DIR_LOST); /* truncated before any entry was acknowledged */
+    assert_int_equal(kind_of(&dir),
+                     RAFT_DIR_LOST); /* truncated before any entry was acknowledged */
     test_dir_write(&dir, "open-1", segment, sizeof segment);
     assert_int_equal(kind_of(&dir), RAFT_DIR_COMPLETE);
     assert_int_equal(raft_dir_admit(dir.path, false, &bootstrap, NULL), 0);

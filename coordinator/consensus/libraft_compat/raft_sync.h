@@ -2,8 +2,8 @@
 /* Linker wrappers (--wrap, see CMakeLists.txt) that exit when a sync or directory listing fails
  * anywhere in the process (README.md, D4 and D5). After a failed sync the kernel may have dropped
  * the dirty pages, so continuing is unsafe. */
-#ifndef TG_COORDINATOR_CONSENSUS_RAFT_SYNC_H
-#define TG_COORDINATOR_CONSENSUS_RAFT_SYNC_H
+#ifndef TG_COORDINATOR_CONSENSUS_LIBRAFT_COMPAT_RAFT_SYNC_H
+#define TG_COORDINATOR_CONSENSUS_LIBRAFT_COMPAT_RAFT_SYNC_H
 
 #include <uv.h>
 
@@ -21,6 +21,6 @@ int __wrap_uv_fs_scandir(uv_loop_t *loop, uv_fs_t *request, const char *path, in
                          uv_fs_cb cb);
 
 /* True if this program is linked with the wrappers. */
-int raft_sync_is_watched(void);
+int raft_sync_is_linked(void);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Table of libraft error codes. */
-#include "coordinator/consensus/raft_err.h"
+#include "coordinator/consensus/libraft_compat/raft_err.h"
 
 #include <raft.h>
 #include <stddef.h>

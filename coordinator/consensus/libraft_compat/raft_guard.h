@@ -3,34 +3,23 @@
  * raft->data must point to the guard. Use it only on libraft's thread.
  * Disk errors are reported to fatal, which must terminate the process. If it returns, as in the
  * simulator, the caller must close libraft without letting any further message reach a peer. */
-#ifndef TG_COORDINATOR_CONSENSUS_RAFT_GUARD_H
-#define TG_COORDINATOR_CONSENSUS_RAFT_GUARD_H
+#ifndef TG_COORDINATOR_CONSENSUS_LIBRAFT_COMPAT_RAFT_GUARD_H
+#define TG_COORDINATOR_CONSENSUS_LIBRAFT_COMPAT_RAFT_GUARD_H
 
 #include <raft.h>
 #include <stdbool.h>
 
-#include "common/model/ids.h"
-#include "coordinator/consensus/raft_changes.h"
+#include "common/base/address.h"
+#include "coordinator/consensus/libraft_compat/raft_changes.h"
 
 struct guard_append;
 
 struct raft_guard {
     struct raft *raft;
-    int (*io_start)(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, raft_io_recv_cb recv);
-    int (*io_snapshot_get)(struct raft_io *io, struct raft_io_snapshot_get *request,
-                           raft_io_snapshot_get_cb cb);
-    int (*io_send)(struct raft_io *io, struct raft_io_send *request,
-                   const struct raft_message *message, raft_io_send_cb cb);
-    int (*io_set_term)(struct raft_io *io, raft_term term);
-    int (*io_set_vote)(struct raft_io *io, raft_id vote);
-    int (*io_append)(struct raft_io *io, struct raft_io_append *request,
-                     const struct raft_entry entries[], unsigned n, raft_io_append_cb cb);
-    int (*io_truncate)(struct raft_io *io, raft_index index);
-    int (*io_snapshot_put)(struct raft_io *io, unsigned trailing,
-                           struct raft_io_snapshot_put *request,
-                           const struct raft_snapshot *snapshot, raft_io_snapshot_put_cb cb);
-    void (*fatal)(void *data, const char *why); /* set by the caller before raft_start */
+    struct raft_io backend;                        /* the original methods */
+    void (*fatal)(void *data, const char *reason); /* set this and the next two before attaching */
     void *fatal_data;
+    void (*on_step)(struct raft *raft);         /* optional; called for every libraft event */
     struct guard_append *appends, *last_append; /* in flight, oldest first */
     unsigned puts;                              /* snapshot writes in flight */
     raft_io_recv_cb recv;
@@ -42,11 +31,7 @@ struct raft_guard {
 
 /* Whether a snapshot may be taken now. If not, the state machine returns RAFT_BUSY, and libraft
  * retries later. */
-static inline bool raft_guard_may_snapshot(const struct raft *raft)
-{
-    return raft->last_stored >= raft->last_applied && raft->commit_index == raft->last_applied &&
-           raft_changes_known(raft);
-}
+bool raft_guard_may_snapshot(const struct raft *raft);
 
 /* Call between raft_init and raft_start. */
 void raft_guard_attach(struct raft_guard *guard, struct raft *raft);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Who closes raft asks the guard whether the disk is at work. */
-#include "coordinator/consensus/raft_guard.h"
+#include "coordinator/consensus/libraft_compat/raft_guard.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Detects disk errors from libraft's trace messages. */
-#include "coordinator/consensus/raft_trace.h"
+#include "coordinator/consensus/libraft_compat/raft_trace.h"
 
 #include <stdbool.h>
 #include <string.h>
@@ -14,7 +14,7 @@ static bool has_prefix(const struct raft_tracer_info *event, const char *prefix)
 
 static void on_snapshot_failed(struct raft_trace *trace)
 {
-    unsigned count = atomic_fetch_add(&trace->rewrites, 1) + 1;
+    unsigned count = atomic_fetch_add(&trace->snapshot_retries, 1) + 1;
     if ((count & (count - 1)) == 0)
         log_warn("raft", "could not write snapshot; retrying failures=%u", count);
 }
@@ -30,14 +30,15 @@ static void on_trace(struct raft_tracer *tracer, int type, const void *info)
     else if (has_prefix(event, "truncate segment "))
         trace->fatal(trace->data, "Raft disk failure: could not finalize log segment");
     else if (has_prefix(event, "uv truncate work cb ok"))
-        atomic_store(&trace->cut, true);
-    else if (has_prefix(event, "uv truncate after work cb") && !atomic_exchange(&trace->cut, false))
+        atomic_store(&trace->truncated, true);
+    else if (has_prefix(event, "uv truncate after work cb") &&
+             !atomic_exchange(&trace->truncated, false))
         trace->fatal(trace->data, "Raft disk failure: could not truncate log");
     else if (has_prefix(event, "retry snapshot write"))
         on_snapshot_failed(trace);
 }
 
-void raft_trace_init(struct raft_trace *trace, void (*fatal)(void *data, const char *why),
+void raft_trace_init(struct raft_trace *trace, void (*fatal)(void *data, const char *reason),
                      void *data)
 {
     memset(trace, 0, sizeof *trace);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads libraft's on-disk format. */
-#include "coordinator/consensus/raft_dir.h"
+#include "coordinator/consensus/libraft_compat/raft_dir.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -57,7 +57,9 @@ static int raft_dir_sync(const char *path, struct tg_errmsg *msg)
     if (code == 0 && fsync(dirfd(open_dir)) != 0)
         code = errno;
     closedir(open_dir);
-    return code == 0 ? 0 : tg_fail(msg, TG_IO, "could not sync directory \"%s\": %s", path, strerror(code));
+    return code == 0
+               ? 0
+               : tg_fail(msg, TG_IO, "could not sync directory \"%s\": %s", path, strerror(code));
 }
 
 int raft_dir_prepare(const char *path, struct tg_errmsg *msg)
@@ -188,16 +190,19 @@ int raft_dir_admit(const char *path, bool may_bootstrap, bool *bootstrap, struct
         return 0;
     case RAFT_DIR_LOST:
         return tg_fail(msg, TG_REFUSED,
-                       "Raft log is lost: \"%s\" has a vote or term (%lu) but no log; drop this coordinator and add it under a new id",
+                       "Raft log is lost: \"%s\" has a vote or term (%lu) but no log; drop this "
+                       "coordinator and add it under a new id",
                        path, (unsigned long)dir.term);
     case RAFT_DIR_HALF:
     case RAFT_DIR_EMPTY:
         break;
     }
     if (!may_bootstrap)
-        return tg_fail(msg, TG_REFUSED,
-                       "\"%s\" holds no log; if the log was lost, drop this coordinator and add it under a new id; to form a new cluster, start all coordinators with `bootstrap`",
-                       path);
+        return tg_fail(
+            msg, TG_REFUSED,
+            "\"%s\" holds no log; if the log was lost, drop this coordinator and add it under a "
+            "new id; to form a new cluster, start all coordinators with `bootstrap`",
+            path);
     if (dir.kind == RAFT_DIR_HALF) {
         log_warn("raft", "restarting interrupted bootstrap dir=%s", path);
         err = raft_dir_remove_metadata(path, msg);

@@ -1,18 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Wrappers for raft_io methods. Labels such as S1 refer to README.md. */
-#include "coordinator/consensus/raft_guard.h"
+#include "coordinator/consensus/libraft_compat/raft_guard.h"
 
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
-#include "coordinator/consensus/raft_changes.h"
-#include "coordinator/consensus/raft_err.h"
+#include "coordinator/consensus/libraft_compat/raft_changes.h"
+#include "coordinator/consensus/libraft_compat/raft_err.h"
 
 #if RAFT_VERSION_NUMBER != 2201
 #error "the libraft workarounds require exactly raft 0.22.1"
 #endif
+
+static struct raft_guard *guard_of(const struct raft_io *io)
+{
+    return ((struct raft *)io->data)->data;
+}
+
+/* ---- receiving ---- */
 
 static void guard_drop(struct raft_message *message)
 {
@@ -79,10 +87,10 @@ static void guard_recv(struct raft_io *io, struct raft_message *message)
 static int guard_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick,
                        raft_io_recv_cb recv)
 {
-    struct raft_guard *guard = ((struct raft *)io->data)->data;
+    struct raft_guard *guard = guard_of(io);
     guard->recv = recv;
     raft_changes_start(guard->raft);
-    return guard->io_start(io, msecs, tick, guard_recv);
+    return guard->backend.start(io, msecs, tick, guard_recv);
 }
 
 /* ---- sending snapshots ---- */
@@ -114,7 +122,7 @@ static void guard_on_snapshot(struct raft_io_snapshot_get *inner, struct raft_sn
 static int guard_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *outer,
                               raft_io_snapshot_get_cb cb)
 {
-    struct raft_guard *guard = ((struct raft *)io->data)->data;
+    struct raft_guard *guard = guard_of(io);
     struct guard_get *get = raft_malloc(sizeof *get);
     if (get == NULL)
         return RAFT_NOMEM;
@@ -122,7 +130,7 @@ static int guard_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *o
     get->guard = guard;
     get->outer = outer;
     get->inner.data = get;
-    int rc = guard->io_snapshot_get(io, &get->inner, guard_on_snapshot);
+    int rc = guard->backend.snapshot_get(io, &get->inner, guard_on_snapshot);
     if (rc != 0)
         raft_free(get);
     return rc;
@@ -131,44 +139,39 @@ static int guard_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *o
 static int guard_send(struct raft_io *io, struct raft_io_send *request,
                       const struct raft_message *message, raft_io_send_cb cb)
 {
-    struct raft_guard *guard = ((struct raft *)io->data)->data;
+    struct raft_guard *guard = guard_of(io);
     /* S4: the message is part of libraft's heap-allocated request, so it is writable. */
     if (message->type == RAFT_INSTALL_SNAPSHOT && guard->sending_term != 0)
         ((struct raft_message *)(uintptr_t)message)->install_snapshot.last_term =
             guard->sending_term;
-    return guard->io_send(io, request, message, cb);
+    return guard->backend.send(io, request, message, cb);
 }
 
-/* ---- disk errors ---- */
-
-static struct raft_guard *guard_of(const struct raft_io *io)
-{
-    return ((struct raft *)io->data)->data;
-}
+/* ---- disk errors (D1) and stalls (D2) ---- */
 
 static int guard_fatal(struct raft_guard *guard, const char *what, int rc)
 {
-    char why[96];
-    snprintf(why, sizeof why, "Raft disk failure: could not %s: %s", what, raft_err_name(rc));
-    guard->fatal(guard->fatal_data, why);
+    char reason[96];
+    snprintf(reason, sizeof reason, "Raft disk failure: could not %s: %s", what, raft_err_name(rc));
+    guard->fatal(guard->fatal_data, reason);
     return 0;
 }
 
 static int guard_set_term(struct raft_io *io, raft_term term)
 {
-    int rc = guard_of(io)->io_set_term(io, term);
+    int rc = guard_of(io)->backend.set_term(io, term);
     return rc == 0 ? 0 : guard_fatal(guard_of(io), "write term", rc);
 }
 
 static int guard_set_vote(struct raft_io *io, raft_id vote)
 {
-    int rc = guard_of(io)->io_set_vote(io, vote);
+    int rc = guard_of(io)->backend.set_vote(io, vote);
     return rc == 0 ? 0 : guard_fatal(guard_of(io), "write vote", rc);
 }
 
 static int guard_truncate(struct raft_io *io, raft_index index)
 {
-    int rc = guard_of(io)->io_truncate(io, index);
+    int rc = guard_of(io)->backend.truncate(io, index);
     return rc == 0 ? 0 : guard_fatal(guard_of(io), "truncate log", rc);
 }
 
@@ -224,7 +227,7 @@ static int guard_append(struct raft_io *io, struct raft_io_append *outer,
         *append = (struct guard_append){
             .guard = guard, .inner = {.data = append}, .outer = outer, .since = io->time(io)};
         guard_track(append);
-        rc = guard->io_append(io, &append->inner, entries, n, guard_on_append);
+        rc = guard->backend.append(io, &append->inner, entries, n, guard_on_append);
     }
     return rc == 0 ? 0 : guard_fatal(guard, "append entries", rc);
 }
@@ -265,7 +268,7 @@ static int guard_snapshot_put(struct raft_io *io, unsigned trailing,
     outer->cb = cb;
     *put = (struct guard_put){.guard = guard, .inner = {.data = put}, .outer = outer};
     guard->puts++;
-    int rc = guard->io_snapshot_put(io, trailing, &put->inner, snapshot, guard_on_put);
+    int rc = guard->backend.snapshot_put(io, trailing, &put->inner, snapshot, guard_on_put);
     /* Not fatal: the snapshot is retried later. */
     if (rc != 0) {
         guard->puts--;
@@ -274,36 +277,33 @@ static int guard_snapshot_put(struct raft_io *io, unsigned trailing,
     return rc;
 }
 
-static void guard_attach_disk(struct raft_guard *guard, struct raft_io *io)
+/* ---- lifecycle ---- */
+
+void raft_guard_attach(struct raft_guard *guard, struct raft *raft)
 {
-    guard->io_set_term = io->set_term;
-    guard->io_set_vote = io->set_vote;
-    guard->io_append = io->append;
-    guard->io_truncate = io->truncate;
-    guard->io_snapshot_put = io->snapshot_put;
+    struct raft_io *io = raft->io;
+    TG_CHECK(raft->data == guard);
+    *guard = (struct raft_guard){.fatal = guard->fatal,
+                                 .fatal_data = guard->fatal_data,
+                                 .on_step = guard->on_step,
+                                 .raft = raft,
+                                 .backend = *io};
+    raft->legacy.step_cb = guard->on_step;
+    io->start = guard_start;
+    io->send = guard_send;
     io->set_term = guard_set_term;
     io->set_vote = guard_set_vote;
     io->append = guard_append;
     io->truncate = guard_truncate;
     io->snapshot_put = guard_snapshot_put;
+    io->snapshot_get = guard_snapshot_get;
 }
 
-void raft_guard_attach(struct raft_guard *guard, struct raft *raft)
+/* S5, C3 */
+bool raft_guard_may_snapshot(const struct raft *raft)
 {
-    guard->raft = raft;
-    guard->io_start = raft->io->start;
-    guard->recv = NULL;
-    guard->holding = false;
-    raft->io->start = guard_start;
-    guard->io_snapshot_get = raft->io->snapshot_get;
-    raft->io->snapshot_get = guard_snapshot_get;
-    guard->io_send = raft->io->send;
-    raft->io->send = guard_send;
-    guard->sending_term = 0;
-    guard_attach_disk(guard, raft->io);
-    guard->appends = NULL;
-    guard->last_append = NULL;
-    guard->puts = 0;
+    return raft->last_stored >= raft->last_applied && raft->commit_index == raft->last_applied &&
+           raft_changes_up_to_date(raft);
 }
 
 void raft_guard_turn(struct raft_guard *guard)
