@@ -42,6 +42,9 @@ static void close_raft(struct coordinator *c)
         loop_timer_close(c->sweep);
     if (c->transfer_timer != NULL)
         loop_timer_close(c->transfer_timer);
+    /* A retried call would be dispatched locally, to the components freed below. */
+    if (c->link.client != NULL)
+        leader_client_shutdown(c->link.client);
     query_waits_end(&c->waits);
     sweep_daemon_close(c->sweeper);
     publish_daemon_close(c->publisher);

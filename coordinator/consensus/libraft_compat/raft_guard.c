@@ -61,24 +61,49 @@ static void guard_skip_compacted(const struct raft *raft, struct raft_append_ent
     }
 }
 
+static bool guard_is_truncating(const struct raft_guard *guard)
+{
+    return guard->conflict || guard->truncations > 0;
+}
+
+static void guard_recv_entries(struct raft_guard *guard, struct raft_message *message)
+{
+    struct raft *raft = guard->raft;
+    struct raft_append_entries *args = &message->append_entries;
+    if (raft->trail.snapshot.index > 0 && !raft->snapshot.installing)
+        guard_skip_compacted(raft, args);
+    if (args->leader_commit > args->prev_log_index + args->n_entries) /* R2 */
+        args->leader_commit = args->prev_log_index + args->n_entries;
+
+    /* A log that ends with an entry of the sender's term is a prefix of the sender's log. */
+    guard->conflict = args->n_entries > 0 && args->prev_log_index < raft_last_index(raft) &&
+                      args->term > guard->appended_term;
+    if (guard->conflict && raft->legacy.snapshot_taking) {
+        /* T1: drop the message. The leader resends the entries. */
+        raft_free(args->entries[0].batch);
+        raft_free(args->entries);
+    } else {
+        raft_changes_recv(raft->io, message, guard->recv);
+    }
+    guard->conflict = false;
+}
+
+/* S1, T2 */
+static bool guard_may_install(const struct raft_guard *guard)
+{
+    return !guard->raft->legacy.snapshot_taking && !guard_is_truncating(guard);
+}
+
 static void guard_recv(struct raft_io *io, struct raft_message *message)
 {
     struct raft *raft = io->data;
     struct raft_guard *guard = raft->data;
-    if (message->type == RAFT_APPEND_ENTRIES && !raft->legacy.closing) {
-        struct raft_append_entries *args = &message->append_entries;
-        if (raft->trail.snapshot.index > 0 && !raft->snapshot.installing)
-            guard_skip_compacted(raft, args);
-        if (args->leader_commit > args->prev_log_index + args->n_entries)
-            args->leader_commit = args->prev_log_index + args->n_entries;
-        raft_changes_recv(io, message, guard->recv);
-        return;
-    }
-    if (message->type != RAFT_INSTALL_SNAPSHOT || raft->legacy.closing)
-        guard->recv(io, message);
-    else if (raft->snapshot.installing || raft->legacy.snapshot_install)
-        guard_drop(message);
-    else if (raft->legacy.snapshot_taking)
+    bool snapshot = message->type == RAFT_INSTALL_SNAPSHOT && !raft->legacy.closing;
+    if (message->type == RAFT_APPEND_ENTRIES && !raft->legacy.closing)
+        guard_recv_entries(guard, message);
+    else if (snapshot && (raft->snapshot.installing || raft->legacy.snapshot_install))
+        guard_drop(message); /* S2 */
+    else if (snapshot && !guard_may_install(guard))
         guard_hold(guard, message);
     else
         guard->recv(io, message);
@@ -117,6 +142,7 @@ static void guard_on_snapshot(struct raft_io_snapshot_get *inner, struct raft_sn
     /* S3: free libraft's private request instead of completing it. It owns no other memory yet. */
     log_warn("raft", "could not read snapshot for follower error=%d", status);
     raft_free(outer->data);
+    raft_free(snapshot); /* the backend passes an uninitialized one, or NULL */
 }
 
 static int guard_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *outer,
@@ -136,14 +162,29 @@ static int guard_snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *o
     return rc;
 }
 
+static const char *guard_address_of(const struct raft *raft, raft_id id)
+{
+    for (unsigned i = 0; i < raft->configuration.n; i++)
+        if (raft->configuration.servers[i].id == id)
+            return raft->configuration.servers[i].address;
+    return NULL;
+}
+
 static int guard_send(struct raft_io *io, struct raft_io_send *request,
                       const struct raft_message *message, raft_io_send_cb cb)
 {
     struct raft_guard *guard = guard_of(io);
-    /* S4: the message is part of libraft's heap-allocated request, so it is writable. */
-    if (message->type == RAFT_INSTALL_SNAPSHOT && guard->sending_term != 0)
-        ((struct raft_message *)(uintptr_t)message)->install_snapshot.last_term =
-            guard->sending_term;
+    if (message->type == RAFT_INSTALL_SNAPSHOT) {
+        /* libraft built this message before reading the snapshot, so it may be out of date. The
+         * backend keeps only the payload, which lets us pass a corrected copy. */
+        struct raft_message copy = *message;
+        TG_CHECK(guard->sending_term != 0);
+        copy.install_snapshot.last_term = guard->sending_term;                   /* S4 */
+        copy.server_address = guard_address_of(guard->raft, message->server_id); /* S7 */
+        if (guard->raft->legacy.closing || copy.server_address == NULL)          /* S6, S7 */
+            return RAFT_CANCELED;
+        return guard->backend.send(io, request, &copy, cb);
+    }
     return guard->backend.send(io, request, message, cb);
 }
 
@@ -181,6 +222,7 @@ struct guard_append {
     struct raft_io_append inner;
     struct raft_io_append *outer; /* libraft's request */
     raft_time since;
+    bool truncates;
 };
 
 static void guard_track(struct guard_append *append)
@@ -189,6 +231,8 @@ static void guard_track(struct guard_append *append)
     append->prev = guard->last_append;
     *(append->prev != NULL ? &append->prev->next : &guard->appends) = append;
     guard->last_append = append;
+    append->truncates = guard->conflict;
+    guard->truncations += append->truncates;
 }
 
 static void guard_untrack(struct guard_append *append)
@@ -196,6 +240,7 @@ static void guard_untrack(struct guard_append *append)
     struct raft_guard *guard = append->guard;
     *(append->prev != NULL ? &append->prev->next : &guard->appends) = append->next;
     *(append->next != NULL ? &append->next->prev : &guard->last_append) = append->prev;
+    guard->truncations -= append->truncates;
     raft_free(append);
 }
 
@@ -227,6 +272,8 @@ static int guard_append(struct raft_io *io, struct raft_io_append *outer,
         *append = (struct guard_append){
             .guard = guard, .inner = {.data = append}, .outer = outer, .since = io->time(io)};
         guard_track(append);
+        TG_CHECK(n > 0);
+        guard->appended_term = entries[n - 1].term;
         rc = guard->backend.append(io, &append->inner, entries, n, guard_on_append);
     }
     return rc == 0 ? 0 : guard_fatal(guard, "append entries", rc);
@@ -299,16 +346,16 @@ void raft_guard_attach(struct raft_guard *guard, struct raft *raft)
     io->snapshot_get = guard_snapshot_get;
 }
 
-/* S5, C3 */
+/* S5, C3, T2 */
 bool raft_guard_may_snapshot(const struct raft *raft)
 {
     return raft->last_stored >= raft->last_applied && raft->commit_index == raft->last_applied &&
-           raft_changes_up_to_date(raft);
+           raft_changes_up_to_date(raft) && !guard_is_truncating(raft->data);
 }
 
 void raft_guard_turn(struct raft_guard *guard)
 {
-    if (!guard->holding || guard->raft->legacy.snapshot_taking)
+    if (!guard->holding || !guard_may_install(guard))
         return;
     guard->holding = false;
     guard_recv(guard->raft->io, &guard->held);

@@ -22,6 +22,9 @@ struct raft_guard {
     void (*on_step)(struct raft *raft);         /* optional; called for every libraft event */
     struct guard_append *appends, *last_append; /* in flight, oldest first */
     unsigned puts;                              /* snapshot writes in flight */
+    unsigned truncations;    /* appends in flight that may be preceded by a truncation */
+    bool conflict;           /* the message being delivered may truncate the log */
+    raft_term appended_term; /* of the last entry appended since startup, or 0 */
     raft_io_recv_cb recv;
     raft_term sending_term; /* term of the snapshot being sent, or 0 */
     struct raft_message held;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One real follower that is sent entries with changes among them: it knows which configuration is
- * in force, which is committed, and which it falls back to. */
+/* A follower tracks its current, committed and rollback configurations correctly wherever a change
+ * appears in a message. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -17,7 +17,7 @@
 
 enum { LEADER = 2, STEP_US = 20 * 1000 };
 
-struct scene {
+struct fixture {
     struct sim_world world;
     struct mem_raft *mem;
     struct raft_guard guard; /* raft.data */
@@ -27,7 +27,7 @@ struct scene {
     int (*start)(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, raft_io_recv_cb recv);
 };
 
-static struct scene *now; /* raft_io has no room for a word of the test's */
+static struct fixture *current; /* raft_io has no user data field to spare */
 
 static int on_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void **result)
 {
@@ -47,8 +47,8 @@ static int on_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigne
 
 static int on_start(struct raft_io *io, unsigned msecs, raft_io_tick_cb tick, raft_io_recv_cb recv)
 {
-    now->recv = recv;
-    return now->start(io, msecs, tick, recv);
+    current->recv = recv;
+    return current->start(io, msecs, tick, recv);
 }
 
 static void on_turn(void *data, unsigned i)
@@ -62,7 +62,7 @@ static void on_closed(struct raft *raft)
     (void)raft;
 }
 
-/* Of so many servers, all of them voters. */
+/* Builds a configuration of count voters. */
 static void configuration_of(struct raft_configuration *configuration, unsigned count)
 {
     raft_configuration_init(configuration);
@@ -74,47 +74,47 @@ static void configuration_of(struct raft_configuration *configuration, unsigned 
 
 static int setup(void **state)
 {
-    struct scene *scene = calloc(1, sizeof *scene);
+    struct fixture *fixture = calloc(1, sizeof *fixture);
     struct mem_raft_options options;
     struct raft_configuration configuration;
-    assert_non_null(scene);
-    now = scene;
-    sim_world_init(&scene->world, 1);
+    assert_non_null(fixture);
+    current = fixture;
+    sim_world_init(&fixture->world, 1);
     mem_raft_options_init(&options);
-    scene->mem = mem_raft_open(&scene->world, 3, &options);
-    mem_raft_set_turn(scene->mem, on_turn, scene);
-    struct raft_io *io = mem_raft_boot(scene->mem, 0);
-    scene->fsm = (struct raft_fsm){.version = 1, .apply = on_apply, .snapshot = on_snapshot};
-    scene->raft.data = &scene->guard;
-    assert_int_equal(raft_init(&scene->raft, io, &scene->fsm, 1, "1"), 0);
-    raft_set_election_timeout(&scene->raft, 60 * 1000);
-    raft_set_heartbeat_timeout(&scene->raft, 50);
-    scene->start = io->start;
+    fixture->mem = mem_raft_open(&fixture->world, 3, &options);
+    mem_raft_set_turn(fixture->mem, on_turn, fixture);
+    struct raft_io *io = mem_raft_boot(fixture->mem, 0);
+    fixture->fsm = (struct raft_fsm){.version = 1, .apply = on_apply, .snapshot = on_snapshot};
+    fixture->raft.data = &fixture->guard;
+    assert_int_equal(raft_init(&fixture->raft, io, &fixture->fsm, 1, "1"), 0);
+    raft_set_election_timeout(&fixture->raft, 60 * 1000);
+    raft_set_heartbeat_timeout(&fixture->raft, 50);
+    fixture->start = io->start;
     io->start = on_start;
-    raft_guard_attach(&scene->guard, &scene->raft);
+    raft_guard_attach(&fixture->guard, &fixture->raft);
     configuration_of(&configuration, 3);
-    assert_int_equal(raft_bootstrap(&scene->raft, &configuration), 0);
+    assert_int_equal(raft_bootstrap(&fixture->raft, &configuration), 0);
     raft_configuration_close(&configuration);
-    assert_int_equal(raft_start(&scene->raft), 0);
-    *state = scene;
+    assert_int_equal(raft_start(&fixture->raft), 0);
+    *state = fixture;
     return 0;
 }
 
 static int teardown(void **state)
 {
-    struct scene *scene = *state;
-    mem_raft_crash(scene->mem, 0);
-    raft_guard_detach(&scene->guard);
-    raft_close(&scene->raft, on_closed);
-    sim_world_run(&scene->world, 1000);
-    sim_world_close(&scene->world);
-    mem_raft_close(scene->mem);
-    free(scene);
+    struct fixture *fixture = *state;
+    mem_raft_crash(fixture->mem, 0);
+    raft_guard_detach(&fixture->guard);
+    raft_close(&fixture->raft, on_closed);
+    sim_world_run(&fixture->world, 1000);
+    sim_world_close(&fixture->world);
+    mem_raft_close(fixture->mem);
+    free(fixture);
     return 0;
 }
 
-/* Sends what stands behind prev: '.' is a command, a digit a configuration of so many servers. */
-static void send(struct scene *scene, raft_term term, raft_index prev, raft_term prev_term,
+/* Sends entries after prev: '.' is a command, a digit is a configuration with that many servers. */
+static void send(struct fixture *fixture, raft_term term, raft_index prev, raft_term prev_term,
                  const char *what, raft_index commit)
 {
     struct raft_message message = {
@@ -146,87 +146,88 @@ static void send(struct scene *scene, raft_term term, raft_index prev, raft_term
         at += each[i].len;
         raft_free(each[i].base);
     }
-    scene->recv(scene->raft.io, &message);
-    sim_world_run(&scene->world, STEP_US);
+    fixture->recv(fixture->raft.io, &message);
+    sim_world_run(&fixture->world, STEP_US);
 }
 
-static void is(const struct scene *scene, unsigned servers, raft_index open, raft_index committed,
-               unsigned committed_servers)
+static void assert_configuration(const struct fixture *fixture, unsigned servers,
+                                 raft_index uncommitted, raft_index committed,
+                                 unsigned committed_servers)
 {
-    assert_int_equal(scene->raft.configuration.n, servers);
-    assert_int_equal(scene->raft.configuration_uncommitted_index, open);
-    assert_int_equal(scene->raft.configuration_committed_index, committed);
-    assert_int_equal(scene->raft.configuration_committed.n, committed_servers);
+    assert_int_equal(fixture->raft.configuration.n, servers);
+    assert_int_equal(fixture->raft.configuration_uncommitted_index, uncommitted);
+    assert_int_equal(fixture->raft.configuration_committed_index, committed);
+    assert_int_equal(fixture->raft.configuration_committed.n, committed_servers);
 }
 
 static void test_change_inside_message_commits(void **state)
 {
-    struct scene *scene = *state;
-    send(scene, 1, 1, 1, "...4..", 1);
-    assert_int_equal(raft_last_index(&scene->raft), 7);
-    is(scene, 4, 5, 1, 3);
-    send(scene, 1, 7, 1, "", 7);
-    is(scene, 4, 0, 5, 4);
+    struct fixture *fixture = *state;
+    send(fixture, 1, 1, 1, "...4..", 1);
+    assert_int_equal(raft_last_index(&fixture->raft), 7);
+    assert_configuration(fixture, 4, 5, 1, 3);
+    send(fixture, 1, 7, 1, "", 7);
+    assert_configuration(fixture, 4, 0, 5, 4);
 }
 
 static void test_two_changes_in_one_message(void **state)
 {
-    struct scene *scene = *state;
-    send(scene, 1, 1, 1, "..4.5.", 4);
-    is(scene, 5, 6, 4, 4);
-    send(scene, 1, 7, 1, "", 7);
-    is(scene, 5, 0, 6, 5);
+    struct fixture *fixture = *state;
+    send(fixture, 1, 1, 1, "..4.5.", 4);
+    assert_configuration(fixture, 5, 6, 4, 4);
+    send(fixture, 1, 7, 1, "", 7);
+    assert_configuration(fixture, 5, 0, 6, 5);
 }
 
 static void test_truncated_change_rolls_back(void **state)
 {
-    struct scene *scene = *state;
-    send(scene, 1, 1, 1, ".4.", 3);
-    is(scene, 4, 0, 3, 4);
-    send(scene, 1, 4, 1, "..5", 4);
-    is(scene, 5, 7, 3, 4);
-    /* Another leader has something else at 6 and 7. */
-    send(scene, 2, 5, 1, "..", 5);
-    is(scene, 4, 0, 3, 4);
-    assert_int_equal(raft_last_index(&scene->raft), 7);
+    struct fixture *fixture = *state;
+    send(fixture, 1, 1, 1, ".4.", 3);
+    assert_configuration(fixture, 4, 0, 3, 4);
+    send(fixture, 1, 4, 1, "..5", 4);
+    assert_configuration(fixture, 5, 7, 3, 4);
+    /* A new leader overwrites entries 6 and 7. */
+    send(fixture, 2, 5, 1, "..", 5);
+    assert_configuration(fixture, 4, 0, 3, 4);
+    assert_int_equal(raft_last_index(&fixture->raft), 7);
 }
 
 static void test_change_commits_predecessor(void **state)
 {
-    struct scene *scene = *state;
-    send(scene, 1, 1, 1, "4.", 1);
-    is(scene, 4, 2, 1, 3);
+    struct fixture *fixture = *state;
+    send(fixture, 1, 1, 1, "4.", 1);
+    assert_configuration(fixture, 4, 2, 1, 3);
     /* A new leader may send the second one before it says that the first is committed. */
-    send(scene, 2, 3, 1, "5", 1);
-    is(scene, 5, 4, 2, 4);
-    send(scene, 3, 3, 1, "..", 1);
-    is(scene, 4, 0, 2, 4);
-    send(scene, 3, 5, 3, "", 5);
-    is(scene, 4, 0, 2, 4);
+    send(fixture, 2, 3, 1, "5", 1);
+    assert_configuration(fixture, 5, 4, 2, 4);
+    send(fixture, 3, 3, 1, "..", 1);
+    assert_configuration(fixture, 4, 0, 2, 4);
+    send(fixture, 3, 5, 3, "", 5);
+    assert_configuration(fixture, 4, 0, 2, 4);
 }
 
 static void test_gap_and_duplicate_messages(void **state)
 {
-    struct scene *scene = *state;
-    send(scene, 1, 9, 1, "..4.", 9);
-    assert_int_equal(raft_last_index(&scene->raft), 1);
-    is(scene, 3, 0, 1, 3);
-    send(scene, 1, 1, 1, "...4", 1);
-    send(scene, 1, 1, 1, "...4", 5); /* repeated */
-    is(scene, 4, 0, 5, 4);
+    struct fixture *fixture = *state;
+    send(fixture, 1, 9, 1, "..4.", 9);
+    assert_int_equal(raft_last_index(&fixture->raft), 1);
+    assert_configuration(fixture, 3, 0, 1, 3);
+    send(fixture, 1, 1, 1, "...4", 1);
+    send(fixture, 1, 1, 1, "...4", 5); /* repeated */
+    assert_configuration(fixture, 4, 0, 5, 4);
 }
 
 static void test_snapshot_waits_for_configuration(void **state)
 {
-    struct scene *scene = *state;
-    send(scene, 1, 1, 1, ".4.", 4);
-    assert_true(raft_guard_may_snapshot(&scene->raft));
-    scene->raft.configuration_uncommitted_index = 4;
-    assert_false(raft_guard_may_snapshot(&scene->raft));
-    /* So is one that an older snapshot left open. */
-    raft_changes_start(&scene->raft);
-    is(scene, 4, 0, 4, 4);
-    assert_true(raft_guard_may_snapshot(&scene->raft));
+    struct fixture *fixture = *state;
+    send(fixture, 1, 1, 1, ".4.", 4);
+    assert_true(raft_guard_may_snapshot(&fixture->raft));
+    fixture->raft.configuration_uncommitted_index = 4;
+    assert_false(raft_guard_may_snapshot(&fixture->raft));
+    /* At startup, a change that the snapshot covers is marked as committed. */
+    raft_changes_start(&fixture->raft);
+    assert_configuration(fixture, 4, 0, 4, 4);
+    assert_true(raft_guard_may_snapshot(&fixture->raft));
 }
 
 int main(void)
