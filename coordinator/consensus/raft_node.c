@@ -33,7 +33,6 @@ enum {
     NODE_APPEND_FATAL_MS = 20000,
     NODE_DRAIN_MS_MAX = 500, /* how long shutdown waits for writes to drain */
     NODE_DRAIN_POLL_MS = 2,  /* polling interval of that wait */
-    NODE_CLOSE_MS_MAX = 5000,
     NODE_EXIT_STATUS = RAFT_SYNC_EXIT_STATUS,
     NODE_SEGMENT_BYTES_MIN = 512 * 1024,
     /* libraft stores the capacity of three segments, in KiB, in 16 bits. */
@@ -68,6 +67,7 @@ void raft_node_options_init(struct raft_node_options *options)
     memset(options, 0, sizeof *options);
     options->election_timeout_ms = 600;
     options->heartbeat_ms = 60;
+    options->close_timeout_ms = 5000;
     options->window = 1;
     options->snapshot_bytes = 32 * 1024 * 1024;
     options->segment_bytes = 8 * 1024 * 1024;
@@ -502,7 +502,7 @@ static void node_shutdown(struct raft_node *node)
 {
     if (node->core.closed)
         return;
-    loop_timer_start(node->watch, NODE_CLOSE_MS_MAX, 0);
+    loop_timer_start(node->watch, node->options.close_timeout_ms, 0);
     loop_timer_stop(node->pulse);
     loop_timer_stop(node->due);
     raft_core_shut(&node->core, node_on_raft_closed);

@@ -32,6 +32,7 @@ struct raft_node_options {
     const char *cluster_secret; /* must outlive the node */
     unsigned election_timeout_ms;
     unsigned heartbeat_ms;
+    unsigned close_timeout_ms; /* libraft would wait forever for a hung disk; fatal after this */
     uint32_t window;           /* entries in flight */
     uint64_t snapshot_bytes;   /* log bytes between snapshots */
     uint32_t snapshot_entries; /* entries between snapshots; 0 for the default */

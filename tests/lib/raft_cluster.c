@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Three nodes, and commands for them. */
+/* An in-process Raft cluster with test-controlled elections. */
 #include "tests/lib/raft_cluster.h"
 
 #include <setjmp.h>
@@ -14,9 +14,20 @@
 #include <cmocka.h>
 #include <uv.h>
 
+#include "coordinator/consensus/raft_core.h"
 #include "tests/lib/test_ports.h"
 
-enum { WAIT_MS_MAX = 20 * 1000 };
+enum { WAIT_MS_MAX = 60 * 1000, NEVER_MS = 3600 * 1000, ELECTION_MS_MIN = 100 };
+
+static uint64_t now_ms(void)
+{
+    return clock_monotonic_ms(clock_system());
+}
+
+static struct raft_core *core_of(struct raft_cluster_node *node)
+{
+    return (struct raft_core *)raft_node_consensus(node->raft);
+}
 
 static void on_leadership(void *data, bool leads)
 {
@@ -33,11 +44,11 @@ static void on_applied(void *data)
     ((struct raft_cluster_node *)data)->applied++;
 }
 
-static void on_fatal(void *data, const char *why)
+static void on_fatal(void *data, const char *reason)
 {
     struct raft_cluster *cluster = data;
-    snprintf(cluster->words, sizeof cluster->words, "%s", why);
-    atomic_store(&cluster->fatal, cluster->words);
+    snprintf(cluster->fatal_reason, sizeof cluster->fatal_reason, "%s", reason);
+    atomic_store(&cluster->fatal, cluster->fatal_reason);
 }
 
 static enum consensus_clock clock_state(void *data, uint64_t wall_us, uint64_t monotonic_us)
@@ -71,6 +82,8 @@ int raft_cluster_node_open(struct raft_cluster *cluster, unsigned i, struct tg_e
         node->raft = NULL;
         return err;
     }
+    /* Do not reject proposals when segment preallocation falls behind. */
+    raft_set_capacity_threshold(&core_of(node)->raft, 0);
     return raft_node_start(node->raft, msg);
 }
 
@@ -85,8 +98,9 @@ void raft_cluster_open(struct raft_cluster *cluster, uint64_t snapshot_bytes)
     options->server_count = RAFT_CLUSTER_NODES;
     options->bootstrap = true;
     options->cluster_secret = "secret";
-    options->election_timeout_ms = 300;
-    options->heartbeat_ms = 50;
+    options->election_timeout_ms = NEVER_MS;
+    options->close_timeout_ms = NEVER_MS;
+    options->heartbeat_ms = 20;
     options->snapshot_bytes = snapshot_bytes;
     options->segment_bytes = 1024 * 1024;
     options->disk_reserve_bytes = 1024;
@@ -108,23 +122,18 @@ static void on_closed(void *data)
     node->raft = NULL;
 }
 
-bool raft_cluster_wait(struct raft_cluster *cluster,
-                       bool (*condition)(struct raft_cluster *, unsigned), unsigned argument)
+uint64_t raft_cluster_deadline(void)
 {
-    uint64_t until = uv_hrtime() / 1000000 + WAIT_MS_MAX;
-    while (uv_hrtime() / 1000000 < until) {
-        if (condition(cluster, argument))
-            return true;
-        uv_run(loop_uv(cluster->loop), UV_RUN_ONCE);
-        if (atomic_load(&cluster->fatal) != NULL)
-            fail_msg("a node ends: %s", cluster->words);
-    }
-    return condition(cluster, argument);
+    return now_ms() + WAIT_MS_MAX;
 }
 
-static bool is_closed(struct raft_cluster *cluster, unsigned i)
+void raft_cluster_step(struct raft_cluster *cluster, uint64_t deadline_ms, const char *awaited)
 {
-    return cluster->nodes[i].closed;
+    if (now_ms() > deadline_ms)
+        fail_msg("timed out waiting for %s", awaited);
+    uv_run(loop_uv(cluster->loop), UV_RUN_ONCE);
+    if (!cluster->expect_fatal && atomic_load(&cluster->fatal) != NULL)
+        fail_msg("fatal error: %s", cluster->fatal_reason);
 }
 
 void raft_cluster_node_close(struct raft_cluster *cluster, unsigned i)
@@ -132,7 +141,7 @@ void raft_cluster_node_close(struct raft_cluster *cluster, unsigned i)
     if (cluster->nodes[i].raft == NULL)
         return;
     raft_node_close(cluster->nodes[i].raft, on_closed, &cluster->nodes[i]);
-    assert_true(raft_cluster_wait(cluster, is_closed, i));
+    raft_cluster_wait(cluster, cluster->nodes[i].closed);
 }
 
 void raft_cluster_close(struct raft_cluster *cluster)
@@ -159,10 +168,66 @@ struct raft_cluster_node *raft_cluster_leader(struct raft_cluster *cluster)
     return NULL;
 }
 
-bool raft_cluster_has_leader(struct raft_cluster *cluster, unsigned unused)
+struct raft_node_stats raft_cluster_stats(struct raft_cluster *cluster, unsigned i)
 {
-    (void)unused;
-    return raft_cluster_leader(cluster) != NULL;
+    struct raft_node_stats stats;
+    raft_node_stats(cluster->nodes[i].raft, &stats);
+    return stats;
+}
+
+/* Returns the id of the running leader that all running nodes follow in the same term, or 0. */
+static unsigned agreed_leader(struct raft_cluster *cluster)
+{
+    struct raft_node_stats agreed = {0};
+    for (unsigned i = 0; i < RAFT_CLUSTER_NODES; i++) {
+        if (cluster->nodes[i].raft == NULL)
+            continue;
+        struct raft_node_stats stats = raft_cluster_stats(cluster, i);
+        if (stats.leader == 0 || cluster->nodes[stats.leader - 1].raft == NULL ||
+            (agreed.leader != 0 && stats.term != agreed.term))
+            return 0;
+        agreed = stats;
+    }
+    return (unsigned)agreed.leader;
+}
+
+bool raft_cluster_in_sync(struct raft_cluster *cluster)
+{
+    struct consensus_servers servers;
+    unsigned leader = agreed_leader(cluster);
+    if (leader == 0 || !cluster->nodes[leader - 1].leads)
+        return false;
+    raft_members_servers(raft_node_consensus(cluster->nodes[leader - 1].raft), &servers);
+    for (uint32_t k = 0; k < servers.count; k++) {
+        unsigned i = (unsigned)servers.list[k].id - 1;
+        if (cluster->nodes[i].raft == NULL)
+            continue;
+        if ((i != leader - 1 && servers.list[k].match_index != servers.last_index) ||
+            raft_cluster_stats(cluster, i).applied_index != servers.last_index ||
+            raft_guard_writes(&core_of(&cluster->nodes[i])->guard))
+            return false;
+    }
+    return true;
+}
+
+void raft_cluster_set_election_timeout(struct raft_cluster *cluster, unsigned ms)
+{
+    for (unsigned i = 0; i < RAFT_CLUSTER_NODES; i++)
+        if (cluster->nodes[i].raft != NULL)
+            raft_set_election_timeout(&core_of(&cluster->nodes[i])->raft, ms);
+}
+
+unsigned raft_cluster_elect(struct raft_cluster *cluster)
+{
+    /* Back off until the timeout is long enough for this machine. */
+    for (unsigned ms = ELECTION_MS_MIN; agreed_leader(cluster) == 0; ms *= 2) {
+        uint64_t until = now_ms() + 4 * (uint64_t)ms;
+        raft_cluster_set_election_timeout(cluster, ms);
+        raft_cluster_wait(cluster, agreed_leader(cluster) != 0 || now_ms() > until);
+    }
+    raft_cluster_set_election_timeout(cluster, NEVER_MS);
+    raft_cluster_wait(cluster, raft_cluster_in_sync(cluster));
+    return agreed_leader(cluster) - 1;
 }
 
 /* ---- commands ---- */
@@ -200,19 +265,15 @@ void raft_cluster_propose(struct raft_cluster *cluster, struct raft_cluster_node
     consensus_propose(raft_node_consensus(node->raft), &command, &proposal->request);
 }
 
-bool raft_cluster_are_done(struct raft_cluster *cluster, unsigned count)
+void raft_cluster_commit(struct raft_cluster *cluster, unsigned count)
 {
-    return cluster->done >= count;
-}
-
-void raft_cluster_propose_many(struct raft_cluster *cluster, unsigned first, unsigned count)
-{
-    unsigned before = cluster->done;
+    struct raft_cluster_node *leader = raft_cluster_leader(cluster);
+    unsigned done = cluster->done, succeeded = cluster->succeeded;
+    assert_non_null(leader);
     for (unsigned k = 0; k < count; k++) {
-        assert_true(raft_cluster_wait(cluster, raft_cluster_has_leader, 0));
-        raft_cluster_propose(cluster, raft_cluster_leader(cluster), first + k);
-        if (k % 8 == 7)
-            assert_true(raft_cluster_wait(cluster, raft_cluster_are_done, before + k - 7));
+        raft_cluster_propose(cluster, leader, done + k);
+        raft_cluster_wait(cluster, cluster->done + 8 > done + k);
     }
-    assert_true(raft_cluster_wait(cluster, raft_cluster_are_done, before + count));
+    raft_cluster_wait(cluster, cluster->done == done + count);
+    assert_int_equal(cluster->succeeded, succeeded + count);
 }

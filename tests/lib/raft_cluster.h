@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Three coordinators' consensus in one loop: real links on loopback, real disks below a directory of
- * their own. Each function ends the test if it fails. */
+/* Three Raft nodes on one loop, with real sockets and files. Every function fails the test on error.
+ *
+ * Election timeouts are disabled except in raft_cluster_elect, so leadership changes only when the
+ * test asks for it, however slow the machine is. */
 #ifndef TG_TESTS_LIB_RAFT_CLUSTER_H
 #define TG_TESTS_LIB_RAFT_CLUSTER_H
 
@@ -18,8 +20,8 @@ struct raft_cluster_node {
     bool closed;
     bool leads;
     unsigned gained, lost, applied;
-    enum consensus_clock clock; /* what the others say of it */
-    uint64_t unfit;             /* a server that it would not let lead */
+    enum consensus_clock clock; /* returned by the clock_state callback */
+    uint64_t unfit;             /* a peer that this node considers unhealthy */
     char dir[TEST_PATH_SIZE];
 };
 
@@ -29,32 +31,40 @@ struct raft_cluster {
     struct raft_cluster_node nodes[RAFT_CLUSTER_NODES];
     struct test_dir root;
     unsigned done, succeeded, unknown, refused;
-    char words[256]; /* of the end */
-    _Atomic(const char *)
-        fatal; /* those, once a node wanted to end the process; it may be in a pool */
+    bool expect_fatal; /* a fatal error does not fail the test */
+    char fatal_reason[256];
+    _Atomic(const char *) fatal; /* set to fatal_reason, possibly by a pool thread */
 };
 
-/* All are started. snapshot_bytes: of log between snapshots. */
+/* Starts all nodes. There is no leader yet. */
 void raft_cluster_open(struct raft_cluster *cluster, uint64_t snapshot_bytes);
 void raft_cluster_close(struct raft_cluster *cluster);
-/* The i-th, from 0, from what its directory holds; what raft_node_open or _start returned. */
+/* Starts node i (0-based) from its directory. Returns the error of raft_node_open or _start. */
 int raft_cluster_node_open(struct raft_cluster *cluster, unsigned i, struct tg_errmsg *msg);
 void raft_cluster_node_close(struct raft_cluster *cluster, unsigned i);
 void raft_cluster_node_wipe(struct raft_cluster_node *node);
 
-/* Turns the loop until condition(cluster, argument) or 20 s are over; returns the former. */
-bool raft_cluster_wait(struct raft_cluster *cluster,
-                       bool (*condition)(struct raft_cluster *, unsigned), unsigned argument);
-/* NULL: nobody leads. */
-struct raft_cluster_node *raft_cluster_leader(struct raft_cluster *cluster);
-/* Conditions: somebody leads; so many proposals are done. */
-bool raft_cluster_has_leader(struct raft_cluster *cluster, unsigned unused);
-bool raft_cluster_are_done(struct raft_cluster *cluster, unsigned count);
+/* Runs one loop iteration. Fails after the deadline or if a node reports a fatal error. */
+void raft_cluster_step(struct raft_cluster *cluster, uint64_t deadline_ms, const char *awaited);
+uint64_t raft_cluster_deadline(void);
+#define raft_cluster_wait(cluster, condition)                           \
+    for (uint64_t deadline_ms = raft_cluster_deadline(); !(condition);) \
+    raft_cluster_step(cluster, deadline_ms, #condition)
 
-/* Proposes the command with that number to the node. */
+/* Holds elections until all running nodes follow one leader and are in sync. Returns its index. */
+unsigned raft_cluster_elect(struct raft_cluster *cluster);
+/* Sets the election timeout of the running nodes. */
+void raft_cluster_set_election_timeout(struct raft_cluster *cluster, unsigned ms);
+/* Returns NULL if there is no leader. */
+struct raft_cluster_node *raft_cluster_leader(struct raft_cluster *cluster);
+struct raft_node_stats raft_cluster_stats(struct raft_cluster *cluster, unsigned i);
+/* True if every running node has stored and applied the leader's whole log. */
+bool raft_cluster_in_sync(struct raft_cluster *cluster);
+
+/* Proposes creating database db_NUMBER. */
 void raft_cluster_propose(struct raft_cluster *cluster, struct raft_cluster_node *node,
                           unsigned number);
-/* Proposes count commands to the leader, a few at a time, and waits for all. */
-void raft_cluster_propose_many(struct raft_cluster *cluster, unsigned first, unsigned count);
+/* Proposes count new commands to the leader, a few at a time, and waits until all have succeeded. */
+void raft_cluster_commit(struct raft_cluster *cluster, unsigned count);
 
 #endif

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Three coordinators' consensus in one process: real links on loopback, real disks, and a leader
- * that goes away. */
+/* Replication, failover, startup checks and disk failures on three real Raft nodes. */
 #include <dirent.h>
 #include <semaphore.h>
 #include <setjmp.h>
@@ -17,31 +16,16 @@
 #include <cmocka.h>
 #include <uv.h>
 
+#include "coordinator/consensus/raft_core.h"
 #include "coordinator/snapshot/snapshot.h"
 #include "tests/lib/raft_cluster.h"
 
-enum { COMMANDS = 1000, HANGING = 16 /* at least as many as the pool has threads */ };
-
-static bool agree(struct raft_cluster *cluster, unsigned unused)
-{
-    (void)unused;
-    struct raft_node_stats first = {0}, stats;
-    for (unsigned i = 0; i < RAFT_CLUSTER_NODES; i++) {
-        if (cluster->nodes[i].raft == NULL)
-            continue;
-        raft_node_stats(cluster->nodes[i].raft, &stats);
-        if (first.applied_index == 0)
-            first = stats;
-        if (stats.applied_index != first.applied_index || stats.last_index != stats.applied_index)
-            return false;
-    }
-    return true;
-}
+enum { COMMANDS = 1000, HANGING = 16 /* at least libuv's pool size */ };
 
 static void assert_equal_states(struct raft_cluster *cluster, unsigned databases)
 {
     uint64_t hash = 0;
-    assert_true(raft_cluster_wait(cluster, agree, 0));
+    raft_cluster_wait(cluster, raft_cluster_in_sync(cluster));
     for (unsigned i = 0; i < RAFT_CLUSTER_NODES; i++) {
         if (cluster->nodes[i].raft == NULL)
             continue;
@@ -61,41 +45,41 @@ static void test_failover_catch_up_and_restart(void **state)
     struct raft_cluster cluster;
     struct tg_errmsg msg = {""};
     raft_cluster_open(&cluster, 1024);
-    assert_true(raft_cluster_wait(&cluster, raft_cluster_has_leader, 0));
-    raft_cluster_propose_many(&cluster, 0, COMMANDS);
+    raft_cluster_elect(&cluster);
+    raft_cluster_commit(&cluster, COMMANDS);
     assert_int_equal(cluster.succeeded, COMMANDS);
     assert_equal_states(&cluster, COMMANDS);
 
     struct raft_cluster_node *old = raft_cluster_leader(&cluster);
     unsigned gone = (unsigned)(old - cluster.nodes);
     assert_int_equal(old->gained, old->lost + 1);
-    uint64_t start = uv_hrtime();
     raft_cluster_node_close(&cluster, gone);
-    raft_cluster_propose_many(&cluster, COMMANDS, 1);
-    print_message("next commit after the leader left: %lu ms\n",
-                  (unsigned long)((uv_hrtime() - start) / 1000000));
-    /* Many entries, so that what it lacks is no longer in the others' logs. */
-    for (unsigned k = 1; k < 300; k++)
-        raft_cluster_propose_many(&cluster, COMMANDS + k, 1);
-    assert_int_equal(cluster.succeeded, COMMANDS + 300);
+    unsigned leader = raft_cluster_elect(&cluster);
 
-    /* It comes back from its disk and catches up; snapshots were taken meanwhile. */
+    /* Compact the entries that the stopped node lacks. Waiting for each snapshot keeps the interval
+     * between snapshots, and thus the retained log, short. */
+    for (unsigned k = 0; k < 300; k++) {
+        raft_cluster_commit(&cluster, 1);
+        if (k % 20 == 19)
+            raft_cluster_wait(&cluster, raft_cluster_in_sync(&cluster));
+    }
+    assert_true(raft_cluster_stats(&cluster, leader).snapshots_taken >= 2);
+
+    /* It restores its own snapshot at startup, then the leader's. */
     assert_int_equal(raft_cluster_node_open(&cluster, gone, &msg), 0);
-    raft_cluster_propose_many(&cluster, COMMANDS + 300, 10);
+    assert_int_equal(raft_cluster_stats(&cluster, gone).snapshots_restored, 1);
+    assert_equal_states(&cluster, COMMANDS + 300);
+    assert_true(raft_cluster_stats(&cluster, gone).snapshots_restored >= 2);
+    raft_cluster_commit(&cluster, 10);
     assert_equal_states(&cluster, COMMANDS + 310);
-    struct raft_node_stats stats;
-    raft_node_stats(raft_cluster_leader(&cluster)->raft, &stats);
-    assert_true(stats.snapshots_taken >= 2);
-    assert_true(stats.is_leader && stats.leader != 0);
-    raft_node_stats(cluster.nodes[gone].raft, &stats);
-    assert_true(stats.snapshots_restored >= 2); /* its own at the start, the leader's to catch up */
 
-    /* All stop and start again. */
+    /* Restart the whole cluster. */
     for (unsigned i = 0; i < RAFT_CLUSTER_NODES; i++)
         raft_cluster_node_close(&cluster, i);
     for (unsigned i = 0; i < RAFT_CLUSTER_NODES; i++)
         assert_int_equal(raft_cluster_node_open(&cluster, i, &msg), 0);
-    raft_cluster_propose_many(&cluster, COMMANDS + 310, 1);
+    raft_cluster_elect(&cluster);
+    raft_cluster_commit(&cluster, 1);
     assert_equal_states(&cluster, COMMANDS + 311);
     raft_cluster_close(&cluster);
 }
@@ -114,18 +98,18 @@ static void test_barrier_and_follower_rejection(void **state)
     (void)state;
     struct raft_cluster cluster;
     raft_cluster_open(&cluster, 1 << 20);
-    assert_true(raft_cluster_wait(&cluster, raft_cluster_has_leader, 0));
+    raft_cluster_elect(&cluster);
     struct consensus *consensus = raft_node_consensus(raft_cluster_leader(&cluster)->raft);
     uint64_t closes = consensus->ops->now_us(consensus) + 30 * 1000;
     struct consensus_request request = {.done = on_barrier, .data = &cluster};
     consensus_barrier(consensus, closes, &request);
-    assert_true(raft_cluster_wait(&cluster, raft_cluster_are_done, 1));
+    raft_cluster_wait(&cluster, cluster.done == 1);
     assert_true(consensus_state(consensus)->timestamp_us >= closes);
 
     for (unsigned i = 0; i < RAFT_CLUSTER_NODES; i++)
         if (&cluster.nodes[i] != raft_cluster_leader(&cluster)) {
             raft_cluster_propose(&cluster, &cluster.nodes[i], 1);
-            assert_true(raft_cluster_wait(&cluster, raft_cluster_are_done, 2));
+            raft_cluster_wait(&cluster, cluster.done == 2);
             assert_int_equal(cluster.refused, 1);
             break;
         }
@@ -139,25 +123,20 @@ static void on_transfer(void *data, int err)
     cluster->done++;
 }
 
-static bool another_leads(struct raft_cluster *cluster, unsigned i)
-{
-    struct raft_cluster_node *leader = raft_cluster_leader(cluster);
-    return leader != NULL && leader != &cluster->nodes[i];
-}
-
 static void test_leadership_transfer(void **state)
 {
     (void)state;
     struct raft_cluster cluster;
     raft_cluster_open(&cluster, 1 << 20);
-    assert_true(raft_cluster_wait(&cluster, raft_cluster_has_leader, 0));
-    raft_cluster_propose_many(&cluster, 0, 5);
+    raft_cluster_elect(&cluster);
+    raft_cluster_commit(&cluster, 5);
     struct raft_cluster_node *old = raft_cluster_leader(&cluster);
+    raft_cluster_wait(&cluster, raft_cluster_in_sync(&cluster));
     raft_node_transfer(old->raft, on_transfer, &cluster);
-    assert_true(raft_cluster_wait(&cluster, raft_cluster_are_done, 6));
-    assert_true(raft_cluster_wait(&cluster, another_leads, (unsigned)(old - cluster.nodes)));
+    raft_cluster_wait(&cluster, cluster.done == 6);
+    raft_cluster_wait(&cluster, raft_cluster_in_sync(&cluster));
     assert_false(old->leads);
-    raft_cluster_propose_many(&cluster, 5, 5);
+    raft_cluster_commit(&cluster, 5);
     assert_int_equal(cluster.succeeded, 10);
     raft_cluster_close(&cluster);
 }
@@ -168,8 +147,8 @@ static void test_empty_directory_needs_bootstrap(void **state)
     struct raft_cluster cluster;
     struct tg_errmsg msg = {""};
     raft_cluster_open(&cluster, 1 << 20);
-    assert_true(raft_cluster_wait(&cluster, raft_cluster_has_leader, 0));
-    raft_cluster_propose_many(&cluster, 0, 3);
+    raft_cluster_elect(&cluster);
+    raft_cluster_commit(&cluster, 3);
     raft_cluster_node_close(&cluster, 2);
     raft_cluster_node_wipe(&cluster.nodes[2]);
     cluster.options.bootstrap = false;
@@ -194,7 +173,7 @@ static void test_interrupted_bootstrap_and_lost_log(void **state)
     fwrite(metadata, sizeof metadata, 1, out);
     fclose(out);
     assert_int_equal(raft_cluster_node_open(&cluster, 0, &msg), 0);
-    assert_true(raft_cluster_wait(&cluster, raft_cluster_has_leader, 0));
+    raft_cluster_elect(&cluster);
     raft_cluster_node_close(&cluster, 0);
 
     raft_cluster_node_wipe(&cluster.nodes[0]);
@@ -209,10 +188,17 @@ static void test_interrupted_bootstrap_and_lost_log(void **state)
     raft_cluster_close(&cluster);
 }
 
-static bool leads_no_longer(struct raft_cluster *cluster, unsigned unused)
+/* Waits until the queued proposal is on the leader's disk, then lets it notice the loss of quorum. */
+static void depose_isolated_leader(struct raft_cluster *cluster, struct raft_cluster_node *leader)
 {
-    (void)unused;
-    return raft_cluster_leader(cluster) == NULL;
+    struct consensus *consensus = raft_node_consensus(leader->raft);
+    struct raft_core *core = (struct raft_core *)consensus;
+    uint64_t last = raft_last_index(&core->raft);
+    raft_cluster_wait(cluster,
+                      raft_last_index(&core->raft) > last && !raft_guard_writes(&core->guard));
+    raft_cluster_set_election_timeout(cluster, 100);
+    raft_cluster_wait(cluster, !leader->leads);
+    assert_int_equal(cluster->unknown, 1);
 }
 
 static void test_no_acknowledgement_without_quorum(void **state)
@@ -220,8 +206,8 @@ static void test_no_acknowledgement_without_quorum(void **state)
     (void)state;
     struct raft_cluster cluster;
     raft_cluster_open(&cluster, 1024 * 1024);
-    assert_true(raft_cluster_wait(&cluster, raft_cluster_has_leader, 0));
-    raft_cluster_propose_many(&cluster, 0, 10);
+    raft_cluster_elect(&cluster);
+    raft_cluster_commit(&cluster, 10);
     assert_int_equal(cluster.succeeded, 10);
     struct raft_cluster_node *leader = raft_cluster_leader(&cluster);
     assert_non_null(leader);
@@ -229,15 +215,15 @@ static void test_no_acknowledgement_without_quorum(void **state)
         if (&cluster.nodes[i] != leader)
             raft_cluster_node_close(&cluster, i);
     raft_cluster_propose(&cluster, leader, 10);
-    assert_true(raft_cluster_wait(&cluster, leads_no_longer, 0));
-    assert_true(raft_cluster_wait(&cluster, raft_cluster_are_done, 11));
+    depose_isolated_leader(&cluster, leader);
+    raft_cluster_wait(&cluster, cluster.done == 11);
     assert_int_equal(cluster.succeeded, 10);
     raft_cluster_close(&cluster);
 }
 
-/* Does something to all of a node's log files that begin so; how many there were. */
-static unsigned damage(const struct raft_cluster_node *node, const char *begin,
-                       int (*harm)(const char *path))
+/* Applies action to the node's files whose names start with prefix. Returns their number. */
+static unsigned for_each_file(const struct raft_cluster_node *node, const char *prefix,
+                              int (*action)(const char *path))
 {
     char path[2 * TEST_PATH_SIZE];
     struct dirent *entry;
@@ -245,41 +231,38 @@ static unsigned damage(const struct raft_cluster_node *node, const char *begin,
     DIR *dir = opendir(node->dir);
     assert_non_null(dir);
     while ((entry = readdir(dir)) != NULL)
-        if (strncmp(entry->d_name, begin, strlen(begin)) == 0) {
+        if (strncmp(entry->d_name, prefix, strlen(prefix)) == 0) {
             snprintf(path, sizeof path, "%s/%s", node->dir, entry->d_name);
-            assert_int_equal(harm(path), 0);
+            assert_int_equal(action(path), 0);
             count++;
         }
     closedir(dir);
     return count;
 }
 
-static void wait_for_the_end(struct raft_cluster *cluster, const char *why)
+static void expect_fatal(struct raft_cluster *cluster, const char *reason)
 {
-    uint64_t until = uv_hrtime() + 20 * 1000000000ull;
-    while (uv_hrtime() < until && atomic_load(&cluster->fatal) == NULL)
-        uv_run(loop_uv(cluster->loop), UV_RUN_ONCE);
-    assert_non_null(atomic_load(&cluster->fatal));
-    assert_string_equal(cluster->words, why);
-    atomic_store(&cluster->fatal, NULL);
+    cluster->expect_fatal = true;
+    raft_cluster_wait(cluster, atomic_load(&cluster->fatal) != NULL);
+    assert_string_equal(cluster->fatal_reason, reason);
 }
 
-/* raft would go on, and leave a hole between its files. */
+/* libraft would continue and leave a gap between its segments. */
 static void test_finalize_failure_is_fatal(void **state)
 {
     (void)state;
     struct raft_cluster cluster;
     raft_cluster_open(&cluster, 1024);
-    assert_true(raft_cluster_wait(&cluster, raft_cluster_has_leader, 0));
+    raft_cluster_elect(&cluster);
     struct raft_cluster_node *leader = raft_cluster_leader(&cluster);
-    assert_true(damage(leader, "open-", unlink) > 0);
-    for (unsigned i = 0; i < 100; i++) /* enough for a snapshot, before which a file is finished */
+    assert_true(for_each_file(leader, "open-", unlink) > 0);
+    for (unsigned i = 0; i < 100; i++) /* triggers a snapshot, which finalizes the segment */
         raft_cluster_propose(&cluster, leader, i);
-    wait_for_the_end(&cluster, "Raft disk failure: could not finalize log segment");
+    expect_fatal(&cluster, "Raft disk failure: could not finalize log segment");
     raft_cluster_close(&cluster);
 }
 
-static int cut_short(const char *path)
+static int truncate_file(const char *path)
 {
     return truncate(path, 16);
 }
@@ -290,24 +273,25 @@ static void test_truncate_failure_is_fatal(void **state)
     struct raft_cluster cluster;
     struct tg_errmsg msg;
     raft_cluster_open(&cluster, 1024 * 1024);
-    assert_true(raft_cluster_wait(&cluster, raft_cluster_has_leader, 0));
-    raft_cluster_propose_many(&cluster, 0, 10);
+    raft_cluster_elect(&cluster);
+    raft_cluster_commit(&cluster, 10);
+    raft_cluster_wait(&cluster, raft_cluster_in_sync(&cluster));
     struct raft_cluster_node *old = raft_cluster_leader(&cluster);
     unsigned gone = (unsigned)(old - cluster.nodes);
     for (unsigned i = 0; i < RAFT_CLUSTER_NODES; i++)
         if (i != gone)
             raft_cluster_node_close(&cluster, i);
-    raft_cluster_propose(&cluster, old, 10); /* nobody else has this */
-    assert_true(raft_cluster_wait(&cluster, raft_cluster_are_done, 11));
+    raft_cluster_propose(&cluster, old, 10); /* never replicated, so it is truncated later */
+    depose_isolated_leader(&cluster, old);
     raft_cluster_node_close(&cluster, gone);
     for (unsigned i = 0; i < RAFT_CLUSTER_NODES; i++)
         if (i != gone)
             assert_int_equal(raft_cluster_node_open(&cluster, i, &msg), 0);
-    assert_true(raft_cluster_wait(&cluster, raft_cluster_has_leader, 0));
-    raft_cluster_propose_many(&cluster, 11, 1);
+    raft_cluster_elect(&cluster);
+    raft_cluster_commit(&cluster, 1);
     assert_int_equal(raft_cluster_node_open(&cluster, gone, &msg), 0);
-    assert_true(damage(old, "0", cut_short) > 0);
-    wait_for_the_end(&cluster, "Raft disk failure: could not truncate log");
+    assert_true(for_each_file(old, "0", truncate_file) > 0);
+    expect_fatal(&cluster, "Raft disk failure: could not truncate log");
     raft_cluster_close(&cluster);
 }
 
@@ -319,13 +303,18 @@ static void hang(uv_work_t *work)
     sem_wait(&released);
 }
 
-static void no_longer_hangs(uv_work_t *work, int status)
+static void on_released(uv_work_t *work, int status)
 {
     *(unsigned *)work->data += 1;
     assert_int_equal(status, 0);
 }
 
-/* The pool's threads stand for a disk that does not answer. */
+static void on_closed(void *data)
+{
+    *(unsigned *)data += 1;
+}
+
+/* Blocking the thread pool simulates a hung disk. */
 static void test_close_times_out(void **state)
 {
     (void)state;
@@ -333,19 +322,21 @@ static void test_close_times_out(void **state)
     uv_work_t works[HANGING];
     unsigned ended = 0;
     raft_cluster_open(&cluster, 1024 * 1024);
-    assert_true(raft_cluster_wait(&cluster, raft_cluster_has_leader, 0));
+    raft_cluster_node_close(&cluster, 0);
+    cluster.options.close_timeout_ms = 50;
+    assert_int_equal(raft_cluster_node_open(&cluster, 0, NULL), 0);
+    raft_cluster_elect(&cluster); /* gives every node a segment to finalize on close */
     assert_int_equal(sem_init(&released, 0, 0), 0);
     for (int i = 0; i < HANGING; i++) {
         works[i].data = &ended;
-        assert_int_equal(uv_queue_work(loop_uv(cluster.loop), &works[i], hang, no_longer_hangs), 0);
+        assert_int_equal(uv_queue_work(loop_uv(cluster.loop), &works[i], hang, on_released), 0);
     }
-    raft_node_close(cluster.nodes[0].raft, NULL, NULL);
+    raft_node_close(cluster.nodes[0].raft, on_closed, &ended);
     cluster.nodes[0].raft = NULL;
-    wait_for_the_end(&cluster, "timed out closing the Raft log; check the disk");
+    expect_fatal(&cluster, "timed out closing the Raft log; check the disk");
     for (int i = 0; i < HANGING; i++)
         sem_post(&released);
-    while (ended < HANGING)
-        uv_run(loop_uv(cluster.loop), UV_RUN_ONCE);
+    raft_cluster_wait(&cluster, ended == HANGING + 1);
     raft_cluster_close(&cluster);
     sem_destroy(&released);
 }

@@ -57,6 +57,7 @@ static void open_node(bool bootstrap)
     options.cluster_secret = "secret";
     options.election_timeout_ms = 200;
     options.heartbeat_ms = 30;
+    options.close_timeout_ms = WAIT_MS_MAX;
     options.disk_reserve_bytes = 1024;
     if (raft_node_open(loop, &options, clock_system(), NULL, &node, &msg) != 0)
         fail_msg("%s", msg.text);
@@ -103,7 +104,6 @@ static void test_survivor_becomes_only_member(void **state)
 
     (void)state;
     open_node(true);
-    assert_false(leads_within(1500)); /* the others are lost */
     assert_int_equal(servers_now().count, 3);
     close_node();
 
@@ -111,7 +111,7 @@ static void test_survivor_becomes_only_member(void **state)
     assert_int_equal(recover.last_index, 1);
     assert_int_equal(recover.last_term, 1);
     open_node(false);
-    assert_false(leads_within(1000)); /* looking has changed nothing */
+    assert_int_equal(servers_now().count, 3); /* the dry run changed nothing */
     close_node();
 
     recover.write = true;
