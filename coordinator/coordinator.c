@@ -226,8 +226,8 @@ static int start(struct coordinator *c, struct tg_errmsg *msg)
     if (err == 0)
         err = data_dir_open(c->options->data_dir, &c->lock, c->raft_dir, msg);
     if (err == 0)
-        err = raft_dir_look(c->raft_dir, &dir, msg);
-    bool fresh = err == 0 && (dir.kind == RAFT_DIR_EMPTY || dir.kind == RAFT_DIR_HALF);
+        err = raft_dir_inspect(c->raft_dir, &dir, msg);
+    bool fresh = err == 0 && (dir.kind == RAFT_DIR_EMPTY || dir.kind == RAFT_DIR_PARTIAL);
     if (err == 0)
         err = data_dir_claim(c->lock, c->options->coordinator_id, fresh, msg);
     if (err == 0)

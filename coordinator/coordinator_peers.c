@@ -238,7 +238,7 @@ static enum consensus_clock clock_state(void *data, uint64_t wall_us, uint64_t m
     case PEER_CLOCK_OK:
         break;
     }
-    return CONSENSUS_CLOCK_GOOD;
+    return CONSENSUS_CLOCK_OK;
 }
 
 static bool peer_can_lead(void *data, uint64_t id)
@@ -274,8 +274,8 @@ static bool any_peer_can_lead(void *data)
 void coordinator_peers_set_callbacks(struct coordinator *c, struct raft_node_options *options)
 {
     options->clock_state = clock_state;
-    options->fit = peer_can_lead;
-    options->others_have_room = all_peers_have_space;
-    options->someone_has_room = any_peer_can_lead;
+    options->can_lead = peer_can_lead;
+    options->peers_have_space = all_peers_have_space;
+    options->has_successor = any_peer_can_lead;
     options->peers_data = c;
 }

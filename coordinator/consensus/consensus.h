@@ -26,7 +26,7 @@ struct consensus_request {
     uint32_t encoded_bytes;
     uint32_t timestamps; /* that the command may consume */
     int err;
-    uint64_t closes_us;
+    uint64_t min_timestamp_us;
     uint64_t due_us;
 };
 
@@ -53,7 +53,7 @@ enum consensus_step {
 
 /* The local wall clock compared with the peers' (docs/transactions.md, rule 14). */
 enum consensus_clock {
-    CONSENSUS_CLOCK_GOOD = 0,
+    CONSENSUS_CLOCK_OK = 0,
     CONSENSUS_CLOCK_UNKNOWN, /* no peer has reported its time yet */
     CONSENSUS_CLOCK_AHEAD    /* must not assign timestamps or lead */
 };
@@ -68,9 +68,9 @@ struct consensus_ops {
     void (*propose)(struct consensus *consensus, const struct command *command,
                     struct consensus_request *request);
     /* Succeeds once this node has confirmed its leadership after the call and applied everything
-     * committed before it. If closes_us is not 0, also waits until a batch with at least that
+     * committed before it. If min_timestamp_us is not 0, also waits until a batch with at least that
      * timestamp is applied. Concurrent barriers share a log entry. result is NULL. */
-    void (*barrier)(struct consensus *consensus, uint64_t closes_us,
+    void (*barrier)(struct consensus *consensus, uint64_t min_timestamp_us,
                     struct consensus_request *request);
     /* True if this node is the leader and has applied an entry of its current term. */
     bool (*is_leader)(const struct consensus *consensus);
@@ -108,10 +108,10 @@ static inline void consensus_propose(struct consensus *c, const struct command *
 {
     c->ops->propose(c, command, request);
 }
-static inline void consensus_barrier(struct consensus *c, uint64_t closes_us,
+static inline void consensus_barrier(struct consensus *c, uint64_t min_timestamp_us,
                                      struct consensus_request *request)
 {
-    c->ops->barrier(c, closes_us, request);
+    c->ops->barrier(c, min_timestamp_us, request);
 }
 static inline bool consensus_is_leader(const struct consensus *c)
 {

@@ -63,7 +63,8 @@ void proposer_close(struct proposer *proposer)
     buf_close(&proposer->waiting_bytes);
 }
 
-void proposer_lead(struct proposer *proposer, uint64_t state_timestamp_us, struct proposer_time now)
+void proposer_become_leader(struct proposer *proposer, uint64_t state_timestamp_us,
+                            struct proposer_time now)
 {
     proposer->leading = true;
     if (proposer->last_us < state_timestamp_us)
@@ -71,7 +72,7 @@ void proposer_lead(struct proposer *proposer, uint64_t state_timestamp_us, struc
     proposer->elapsed_from_us = now.monotonic_us;
 }
 
-void proposer_lose(struct proposer *proposer)
+void proposer_step_down(struct proposer *proposer)
 {
     proposer->leading = false;
     for (uint32_t i = 0; i < PROPOSER_WINDOW_MAX; i++)
@@ -85,9 +86,9 @@ void proposer_lose(struct proposer *proposer)
     buf_clear(&proposer->waiting_bytes);
 }
 
-void proposer_set_room(struct proposer *proposer, enum proposer_room room)
+void proposer_set_disk(struct proposer *proposer, enum proposer_disk disk)
 {
-    proposer->room = room;
+    proposer->disk = disk;
 }
 
 static int proposer_admit(const struct proposer *proposer, const struct command *command)
@@ -97,8 +98,8 @@ static int proposer_admit(const struct proposer *proposer, const struct command 
     if (proposer->feature_level < FEATURE_LEVEL_MAX &&
         command_level(command) > proposer->feature_level)
         return TG_UNSUPPORTED;
-    if (proposer->room == PROPOSER_ROOM_NONE ||
-        (proposer->room == PROPOSER_ROOM_RESERVE && command_is_new_work(command)))
+    if (proposer->disk == PROPOSER_DISK_FULL ||
+        (proposer->disk == PROPOSER_DISK_LOW && command_is_new_work(command)))
         return TG_NOSPACE;
     if (proposer->waiting.count >= PROPOSER_WAITING_MAX ||
         proposer->waiting_bytes.len >= PROPOSER_WAITING_BYTES_MAX)
@@ -142,8 +143,8 @@ void proposer_add_command(struct proposer *proposer, const struct command *comma
     request_list_add(&proposer->waiting, request);
 }
 
-void proposer_add_barrier(struct proposer *proposer, uint64_t closes_us, struct proposer_time now,
-                          struct consensus_request *request)
+void proposer_add_barrier(struct proposer *proposer, uint64_t min_timestamp_us,
+                          struct proposer_time now, struct consensus_request *request)
 {
     TG_CHECK(request->done != NULL);
     uint64_t now_us = proposer_now_us(proposer, 0, now);
@@ -151,7 +152,7 @@ void proposer_add_barrier(struct proposer *proposer, uint64_t closes_us, struct 
         proposer_finish(proposer, request, TG_NOT_LEADER);
         return;
     }
-    if (closes_us > now_us + PROPOSER_CLOSES_AHEAD_US_MAX) {
+    if (min_timestamp_us > now_us + PROPOSER_BARRIER_AHEAD_US_MAX) {
         proposer_finish(proposer, request, TG_FUTURE);
         return;
     }
@@ -159,11 +160,11 @@ void proposer_add_barrier(struct proposer *proposer, uint64_t closes_us, struct 
         proposer_finish(proposer, request, TG_BUSY);
         return;
     }
-    request->closes_us = closes_us;
+    request->min_timestamp_us = min_timestamp_us;
     /* Use the monotonic clock, so that a backward wall clock jump cannot delay a read. */
     request->due_us = now.monotonic_us;
-    if (closes_us > now_us)
-        request->due_us += closes_us - now_us;
+    if (min_timestamp_us > now_us)
+        request->due_us += min_timestamp_us - now_us;
     request_list_add(&proposer->barriers, request);
 }
 
@@ -172,10 +173,10 @@ void proposer_add_barrier(struct proposer *proposer, uint64_t closes_us, struct 
 static bool proposer_barrier_ready(const struct consensus_request *request,
                                    struct proposer_time now, uint64_t *timestamp)
 {
-    if (request->closes_us > *timestamp) {
+    if (request->min_timestamp_us > *timestamp) {
         if (request->due_us > now.monotonic_us)
             return false;
-        *timestamp = request->closes_us;
+        *timestamp = request->min_timestamp_us;
     }
     return true;
 }
@@ -217,7 +218,7 @@ static bool proposer_has_work(const struct proposer *proposer, struct proposer_t
     if (proposer->waiting.first != NULL)
         return true;
     for (const struct consensus_request *r = proposer->barriers.first; r != NULL; r = r->next)
-        if (r->closes_us <= timestamp || r->due_us <= now.monotonic_us)
+        if (r->min_timestamp_us <= timestamp || r->due_us <= now.monotonic_us)
             return true;
     return false;
 }
@@ -261,7 +262,7 @@ struct proposer_batch *proposer_next(struct proposer *proposer, struct proposer_
     TG_CHECK(out->len == 0 && batch->commands.count == 0 && batch->barriers.count == 0);
     size_t bytes = proposer_take_commands(proposer, batch, &times);
     proposer_take_barriers(proposer, batch, now, &timestamp);
-    batch->stamp_us = timestamp;
+    batch->timestamp_us = timestamp;
     batch->elapsed_delta_ms = proposer_elapsed_ms(proposer, now);
     for (uint32_t i = 0; i < PROPOSER_WINDOW_MAX; i++)
         if (proposer->batches[i].state == BATCH_IN_FLIGHT)
@@ -280,7 +281,7 @@ struct proposer_batch *proposer_next(struct proposer *proposer, struct proposer_
     buf_consume(&proposer->waiting_bytes, bytes);
     if (out->err != 0 || !proposer_reserve_results(batch, batch->commands.count)) {
         batch->elapsed_delta_ms = 0;
-        proposer_refused(proposer, batch, TG_NOMEM);
+        proposer_rejected(proposer, batch, TG_NOMEM);
         return NULL;
     }
     TG_CHECK(out->len % 8 == 0);
@@ -316,7 +317,7 @@ void proposer_applied(struct proposer *proposer, struct proposer_batch *batch,
     proposer_end(batch, 0);
 }
 
-void proposer_refused(struct proposer *proposer, struct proposer_batch *batch, int err)
+void proposer_rejected(struct proposer *proposer, struct proposer_batch *batch, int err)
 {
     TG_CHECK(err != 0);
     /* Carry its elapsed time over to the next batch. */
@@ -336,7 +337,8 @@ static struct proposer_batch *proposer_ended_batch(struct proposer *proposer)
     struct proposer_batch *oldest = NULL;
     for (uint32_t i = 0; i < PROPOSER_WINDOW_MAX; i++) {
         struct proposer_batch *batch = &proposer->batches[i];
-        if (batch->state == BATCH_ENDED && (oldest == NULL || batch->stamp_us < oldest->stamp_us))
+        if (batch->state == BATCH_ENDED &&
+            (oldest == NULL || batch->timestamp_us < oldest->timestamp_us))
             oldest = batch;
     }
     return oldest;

@@ -2,7 +2,7 @@
 /* Group commit: batches queued commands, assigns timestamps and tracks batches in flight. Pure: it
  * does not use libraft, and the caller supplies the time.
  *
- *   waiting ──proposer_next──▶ in flight ──applied | refused | failed──▶ finished
+ *   waiting ──proposer_next──▶ in flight ──applied | rejected | failed──▶ finished
  *
  * Only proposer_deliver calls done, so callbacks never run inside a proposing call or libraft. */
 #ifndef TG_COORDINATOR_CONSENSUS_PROPOSER_H
@@ -21,8 +21,8 @@ enum {
     PROPOSER_WINDOW_MAX = 4,          /* entries in flight */
     PROPOSER_WAITING_MAX = 64 * 1024, /* queued requests */
     PROPOSER_WAITING_BYTES_MAX = 16 * 1024 * 1024,
-    /* How far in the future a barrier's closes_us may be. */
-    PROPOSER_CLOSES_AHEAD_US_MAX = 10 * 1000000
+    /* How far in the future a barrier's min_timestamp_us may be. */
+    PROPOSER_BARRIER_AHEAD_US_MAX = 10 * 1000000
 };
 
 struct proposer_time {
@@ -31,10 +31,10 @@ struct proposer_time {
 };
 
 /* Free space on the log disk (docs/transactions.md, rule 19). */
-enum proposer_room {
-    PROPOSER_ROOM_FREE = 0,
-    PROPOSER_ROOM_RESERVE = 1, /* accept only commands that finish existing work */
-    PROPOSER_ROOM_NONE = 2     /* accept no commands */
+enum proposer_disk {
+    PROPOSER_DISK_OK = 0,
+    PROPOSER_DISK_LOW = 1, /* accept only commands that finish existing work */
+    PROPOSER_DISK_FULL = 2 /* accept no commands */
 };
 
 struct request_list {
@@ -46,7 +46,7 @@ enum proposer_batch_state { BATCH_FREE = 0, BATCH_IN_FLIGHT, BATCH_ENDED };
 
 /* One log entry. */
 struct proposer_batch {
-    uint64_t stamp_us;
+    uint64_t timestamp_us;
     uint64_t elapsed_delta_ms;
     uint64_t proposed_us;         /* monotonic */
     struct request_list commands; /* in batch order */
@@ -61,7 +61,7 @@ struct proposer {
     uint32_t window;
     uint32_t batch_commands_max;
     size_t batch_bytes_max;
-    enum proposer_room room;
+    enum proposer_disk disk;
     uint32_t feature_level; /* the cluster's; commands above it fail with TG_UNSUPPORTED */
     bool leading;
     uint64_t last_us;         /* upper bound on the timestamps used by any batch so far */
@@ -81,21 +81,21 @@ void proposer_close(struct proposer *proposer);
 
 /* Starts accepting commands. Call once leadership is confirmed and all earlier entries are applied.
  * state_timestamp_us is the state's last timestamp. */
-void proposer_lead(struct proposer *proposer, uint64_t state_timestamp_us,
-                   struct proposer_time now);
+void proposer_become_leader(struct proposer *proposer, uint64_t state_timestamp_us,
+                            struct proposer_time now);
 /* Stops accepting commands. Queued requests fail with TG_NOT_LEADER, those in flight with
  * TG_UNKNOWN_OUTCOME. Idempotent. */
-void proposer_lose(struct proposer *proposer);
-void proposer_set_room(struct proposer *proposer, enum proposer_room room);
+void proposer_step_down(struct proposer *proposer);
+void proposer_set_disk(struct proposer *proposer, enum proposer_disk disk);
 
 /* Encodes and queues a command. Rejections are reported through done: TG_NOT_LEADER, TG_BUSY,
  * TG_NOSPACE, TG_TOO_LARGE, TG_UNSUPPORTED, TG_NOMEM. */
 void proposer_add_command(struct proposer *proposer, const struct command *command,
                           struct consensus_request *request);
-/* Queues a barrier; see consensus_ops.barrier. It fails with TG_FUTURE if closes_us is more than
- * PROPOSER_CLOSES_AHEAD_US_MAX ahead. */
-void proposer_add_barrier(struct proposer *proposer, uint64_t closes_us, struct proposer_time now,
-                          struct consensus_request *request);
+/* Queues a barrier; see consensus_ops.barrier. It fails with TG_FUTURE if min_timestamp_us is more than
+ * PROPOSER_BARRIER_AHEAD_US_MAX ahead. */
+void proposer_add_barrier(struct proposer *proposer, uint64_t min_timestamp_us,
+                          struct proposer_time now, struct consensus_request *request);
 
 /* Encodes the next batch into out, which must be empty. Returns NULL if nothing is ready or the
  * window is full. The proposer owns the batch. */
@@ -108,7 +108,7 @@ uint64_t proposer_due_us(const struct proposer *proposer);
 void proposer_applied(struct proposer *proposer, struct proposer_batch *batch,
                       uint64_t state_timestamp_us);
 /* The batch is definitely not in the log. */
-void proposer_refused(struct proposer *proposer, struct proposer_batch *batch, int err);
+void proposer_rejected(struct proposer *proposer, struct proposer_batch *batch, int err);
 /* The outcome of the batch is unknown. */
 void proposer_failed(struct proposer *proposer, struct proposer_batch *batch);
 /* Calls done for every finished request; the callbacks may add requests. Returns true if it called

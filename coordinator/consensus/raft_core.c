@@ -48,11 +48,11 @@ static void core_propose(struct consensus *consensus, const struct command *comm
     core_wake(core);
 }
 
-static void core_add_barrier(struct consensus *consensus, uint64_t closes_us,
+static void core_add_barrier(struct consensus *consensus, uint64_t min_timestamp_us,
                              struct consensus_request *request)
 {
     struct raft_core *core = core_of(consensus);
-    proposer_add_barrier(&core->proposer, closes_us, core_time(core), request);
+    proposer_add_barrier(&core->proposer, min_timestamp_us, core_time(core), request);
     core_wake(core);
 }
 
@@ -207,7 +207,7 @@ int raft_core_start(struct raft_core *core, struct tg_errmsg *msg)
 static enum consensus_clock core_clock(const struct raft_core *core, struct proposer_time now)
 {
     return core->options.clock_state != NULL ? core->options.clock_state(core->options.data, now)
-                                             : CONSENSUS_CLOCK_GOOD;
+                                             : CONSENSUS_CLOCK_OK;
 }
 
 void raft_core_step_down(struct raft_core *core, const char *reason)
@@ -227,7 +227,7 @@ static void core_become_follower(struct raft_core *core)
     core->role = CORE_FOLLOWER;
     for (uint32_t i = 0; i < PROPOSER_WINDOW_MAX; i++)
         core->entries[i].batch = NULL;
-    proposer_lose(&core->proposer);
+    proposer_step_down(&core->proposer);
 }
 
 static void core_on_barrier(struct raft_barrier *barrier, int status)
@@ -251,7 +251,7 @@ static void core_become_leader(struct raft_core *core)
     TG_CHECK(core->barrier_applied && core->lead_term == raft_current_term(&core->raft));
     core->role = CORE_LEADER;
     core->times_led++;
-    proposer_lead(&core->proposer, core->state.timestamp_us, core_time(core));
+    proposer_become_leader(&core->proposer, core->state.timestamp_us, core_time(core));
     log_info("raft", "became leader id=%lu term=%lu applied=%lu", (unsigned long)core->options.id,
              (unsigned long)core->lead_term, (unsigned long)raft_last_applied(&core->raft));
 }
@@ -336,7 +336,7 @@ static void core_send(struct raft_core *core, struct raft_core_entry *entry,
     TG_CHECK(!entry->busy && batch->state == BATCH_IN_FLIGHT);
     struct raft_buffer buffer = {.base = raft_malloc(bytes->len), .len = bytes->len};
     if (buffer.base == NULL) {
-        proposer_refused(&core->proposer, batch, TG_NOMEM);
+        proposer_rejected(&core->proposer, batch, TG_NOMEM);
         return;
     }
     memcpy(buffer.base, bytes->data, bytes->len);
@@ -352,7 +352,7 @@ static void core_send(struct raft_core *core, struct raft_core_entry *entry,
     entry->batch = NULL;
     if (core_is_rejection(rc)) {
         raft_free(buffer.base);
-        proposer_refused(&core->proposer, batch, raft_err(rc));
+        proposer_rejected(&core->proposer, batch, raft_err(rc));
         return;
     }
     /* We cannot tell who owns the buffer or whether a peer received the entry. */
@@ -422,9 +422,9 @@ uint64_t raft_core_due_us(const struct raft_core *core)
     return core->role == CORE_LEADER ? proposer_due_us(&core->proposer) : 0;
 }
 
-void raft_core_set_disk(struct raft_core *core, enum proposer_room room)
+void raft_core_set_disk(struct raft_core *core, enum proposer_disk disk)
 {
-    proposer_set_room(&core->proposer, room);
+    proposer_set_disk(&core->proposer, disk);
 }
 
 uint64_t raft_core_oldest_in_flight_us(const struct raft_core *core)
@@ -438,7 +438,7 @@ uint64_t raft_core_oldest_in_flight_us(const struct raft_core *core)
     return oldest == 0 ? 0 : clock_monotonic_us(core->options.clock) - oldest;
 }
 
-void raft_core_shut(struct raft_core *core, raft_close_cb closed)
+void raft_core_shutdown(struct raft_core *core, raft_close_cb closed)
 {
     TG_CHECK(core->attached && !core->closed);
     core->closed = true;
@@ -447,7 +447,7 @@ void raft_core_shut(struct raft_core *core, raft_close_cb closed)
     if (core->role != CORE_FOLLOWER)
         core_become_follower(core);
     else
-        proposer_lose(&core->proposer);
+        proposer_step_down(&core->proposer);
     /* Callbacks may propose again; deliver those rejections too. */
     for (int i = 0; i < CORE_DRAIN_ROUNDS_MAX && !proposer_is_idle(&core->proposer); i++)
         core_notify(core);
@@ -457,7 +457,7 @@ void raft_core_shut(struct raft_core *core, raft_close_cb closed)
 void raft_core_close(struct raft_core *core)
 {
     TG_CHECK(!core->attached || core->closed);
-    proposer_lose(&core->proposer);
+    proposer_step_down(&core->proposer);
     for (int i = 0; i < CORE_DRAIN_ROUNDS_MAX && !proposer_is_idle(&core->proposer); i++)
         proposer_deliver(&core->proposer);
     proposer_close(&core->proposer);

@@ -36,7 +36,7 @@ struct raft_core_options {
     /* Whether the clock may be used for timestamps. NULL means always. */
     enum consensus_clock (*clock_state)(void *data, struct proposer_time now);
     /* Whether another voter is healthy enough to lead. NULL means all are. */
-    bool (*fit)(void *data, uint64_t id);
+    bool (*can_lead)(void *data, uint64_t id);
     void (*wake)(void *data); /* schedules raft_core_turn; may be called from within libraft */
     void (*fatal)(void *data, const char *reason); /* must terminate the process */
     void *data;
@@ -92,7 +92,7 @@ struct raft_core {
 int raft_core_init(struct raft_core *core, const struct raft_core_options *options);
 /* Initializes libraft on a ready backend. On failure nothing is attached. */
 int raft_core_attach(struct raft_core *core, struct raft_io *io, struct tg_errmsg *msg);
-/* Loads the log and starts Raft. Call raft_core_shut even if this fails. */
+/* Loads the log and starts Raft. Call raft_core_shutdown even if this fails. */
 int raft_core_start(struct raft_core *core, struct tg_errmsg *msg);
 void raft_core_turn(struct raft_core *core);
 /* Monotonic time at which a waiting barrier needs a turn, or 0. */
@@ -100,10 +100,10 @@ uint64_t raft_core_due_us(const struct raft_core *core);
 /* Closes libraft; must not be called from one of its callbacks. Pending requests fail with
  * TG_UNKNOWN_OUTCOME or TG_NOT_LEADER before this returns. closed is called once io and the core
  * may be freed. */
-void raft_core_shut(struct raft_core *core, raft_close_cb closed);
+void raft_core_shutdown(struct raft_core *core, raft_close_cb closed);
 /* Frees resources. Call after the closed callback, or if the core was never attached. */
 void raft_core_close(struct raft_core *core);
-void raft_core_set_disk(struct raft_core *core, enum proposer_room room);
+void raft_core_set_disk(struct raft_core *core, enum proposer_disk disk);
 /* Age of the oldest entry in flight, or 0 if there is none. */
 uint64_t raft_core_oldest_in_flight_us(const struct raft_core *core);
 

@@ -121,7 +121,8 @@ static uint64_t members_best_successor(struct raft_core *core)
         const struct consensus_server *server = &servers.list[i];
         if (server->role != CONSENSUS_VOTER || server->id == core->options.id)
             continue;
-        bool fits = core->options.fit == NULL || core->options.fit(core->options.data, server->id);
+        bool fits = core->options.can_lead == NULL ||
+                    core->options.can_lead(core->options.data, server->id);
         if (best == NULL || (fits && !best_fits) ||
             (fits == best_fits && server->match_index > best->match_index)) {
             best = server;

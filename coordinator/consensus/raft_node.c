@@ -55,7 +55,7 @@ struct raft_node {
     uint64_t stalls;
     uint64_t disk_free_bytes;
     uint64_t no_segment_since_ms; /* when libraft ran out of segments, or 0 */
-    enum proposer_room local_disk;
+    enum proposer_disk local_disk;
     bool closing;
     uint64_t close_by_ms; /* deadline for draining writes */
     void (*closed)(void *data);
@@ -109,7 +109,7 @@ static void node_turn(struct loop_turn_hook *hook)
 {
     struct raft_node *node = hook->data;
     if (node->closing) {
-        if (raft_guard_writes(&node->core.guard) &&
+        if (raft_guard_is_writing(&node->core.guard) &&
             clock_monotonic_ms(node->core.options.clock) < node->close_by_ms)
             loop_timer_start(node->due, NODE_DRAIN_POLL_MS, 0);
         else
@@ -127,15 +127,15 @@ static void node_turn(struct loop_turn_hook *hook)
  * rule 19). */
 static void node_update_admission(struct raft_node *node)
 {
-    enum proposer_room room = node->local_disk;
-    if (room == PROPOSER_ROOM_FREE && node->options.others_have_room != NULL &&
-        !node->options.others_have_room(node->options.peers_data))
-        room = PROPOSER_ROOM_RESERVE;
-    if (room != node->core.proposer.room && room == PROPOSER_ROOM_RESERVE &&
-        node->local_disk == PROPOSER_ROOM_FREE)
+    enum proposer_disk disk = node->local_disk;
+    if (disk == PROPOSER_DISK_OK && node->options.peers_have_space != NULL &&
+        !node->options.peers_have_space(node->options.peers_data))
+        disk = PROPOSER_DISK_LOW;
+    if (disk != node->core.proposer.disk && disk == PROPOSER_DISK_LOW &&
+        node->local_disk == PROPOSER_DISK_OK)
         log_warn("raft", "refusing new work reason=%s",
                  log_quote("another coordinator is below its disk reserve"));
-    raft_core_set_disk(&node->core, room);
+    raft_core_set_disk(&node->core, disk);
 }
 
 /* Steps down if log writes stall. A full disk may recover, but one that stalls despite free space
@@ -148,7 +148,7 @@ static void node_watch_append(struct raft_node *node)
         limit_ms = NODE_APPEND_STEP_DOWN_MS;
     if (age_ms > limit_ms)
         raft_core_step_down(&node->core, "Raft log writes are stalled");
-    if (age_ms > NODE_APPEND_FATAL_MS && node->local_disk == PROPOSER_ROOM_FREE)
+    if (age_ms > NODE_APPEND_FATAL_MS && node->local_disk == PROPOSER_DISK_OK)
         node_fatal(node, "Raft log write stalled for 20 s despite free space; check the disk");
 }
 
@@ -156,22 +156,22 @@ static void node_watch_disk(struct raft_node *node)
 {
     uint64_t reserve = node->options.disk_reserve_bytes;
     uint64_t free_bytes = raft_dir_free_bytes(node->dir);
-    enum proposer_room room = PROPOSER_ROOM_FREE;
+    enum proposer_disk disk = PROPOSER_DISK_OK;
     if (free_bytes < reserve / 4)
-        room = PROPOSER_ROOM_NONE;
+        disk = PROPOSER_DISK_FULL;
     else if (free_bytes < reserve)
-        room = PROPOSER_ROOM_RESERVE;
-    if (room != node->local_disk)
+        disk = PROPOSER_DISK_LOW;
+    if (disk != node->local_disk)
         log_warn("raft", "disk %s dir=%s free=%lu reserve=%lu",
-                 room == PROPOSER_ROOM_FREE      ? "has free space again"
-                 : room == PROPOSER_ROOM_RESERVE ? "is below its reserve"
-                                                 : "is full",
+                 disk == PROPOSER_DISK_OK    ? "has free space again"
+                 : disk == PROPOSER_DISK_LOW ? "is below its reserve"
+                                             : "is full",
                  node->dir, (unsigned long)free_bytes, (unsigned long)reserve);
     node->disk_free_bytes = free_bytes;
-    node->local_disk = room;
+    node->local_disk = disk;
     node_update_admission(node);
-    if (room != PROPOSER_ROOM_FREE && node->options.someone_has_room != NULL &&
-        node->options.someone_has_room(node->options.peers_data))
+    if (disk != PROPOSER_DISK_OK && node->options.has_successor != NULL &&
+        node->options.has_successor(node->options.peers_data))
         raft_core_step_down(&node->core, "local disk is low on space");
 }
 
@@ -179,7 +179,7 @@ static void node_watch_disk(struct raft_node *node)
  * removes it. */
 static void node_watch_segments(struct raft_node *node, uint64_t now_ms)
 {
-    if (node->io.capacity > 0 || node->local_disk != PROPOSER_ROOM_FREE) {
+    if (node->io.capacity > 0 || node->local_disk != PROPOSER_DISK_OK) {
         node->no_segment_since_ms = 0;
         return;
     }
@@ -369,14 +369,14 @@ static enum consensus_clock node_clock_state(void *data, struct proposer_time no
 {
     struct raft_node *node = data;
     return node->options.clock_state == NULL
-               ? CONSENSUS_CLOCK_GOOD
+               ? CONSENSUS_CLOCK_OK
                : node->options.clock_state(node->options.peers_data, now.wall_us, now.monotonic_us);
 }
 
 static bool node_can_lead(void *data, uint64_t id)
 {
     struct raft_node *node = data;
-    return node->options.fit == NULL || node->options.fit(node->options.peers_data, id);
+    return node->options.can_lead == NULL || node->options.can_lead(node->options.peers_data, id);
 }
 
 static int node_open_core(struct raft_node *node, struct clock *clock,
@@ -394,7 +394,7 @@ static int node_open_core(struct raft_node *node, struct clock *clock,
         .snapshot_entries = options->snapshot_entries,
         .clock = clock,
         .clock_state = node_clock_state,
-        .fit = node_can_lead,
+        .can_lead = node_can_lead,
         .wake = node_wake,
         .fatal = node_fatal,
         .data = node,
@@ -505,7 +505,7 @@ static void node_shutdown(struct raft_node *node)
     loop_timer_start(node->watch, node->options.close_timeout_ms, 0);
     loop_timer_stop(node->pulse);
     loop_timer_stop(node->due);
-    raft_core_shut(&node->core, node_on_raft_closed);
+    raft_core_shutdown(&node->core, node_on_raft_closed);
 }
 
 void raft_node_close(struct raft_node *node, void (*closed)(void *data), void *data)
@@ -549,7 +549,7 @@ void raft_node_stats(const struct raft_node *node, struct raft_node_stats *stats
     stats->links_refused = links->refused_malformed + links->refused_auth +
                            links->refused_identity + links->refused_timeout + links->refused_limit;
     stats->append_ms = core->closed ? 0 : raft_guard_append_ms(&core->guard);
-    stats->room = node->local_disk;
+    stats->disk = node->local_disk;
     stats->stalls = node->stalls;
     stats->disk_free_bytes = node->disk_free_bytes;
 }

@@ -45,9 +45,9 @@ struct raft_node_options {
     void *fatal_data;
     /* Status of the other coordinators. Each callback may be NULL. */
     enum consensus_clock (*clock_state)(void *data, uint64_t wall_us, uint64_t monotonic_us);
-    bool (*fit)(void *data, uint64_t id); /* alive, with free space and a correct clock */
-    bool (*others_have_room)(void *data); /* no live peer is below its disk reserve */
-    bool (*someone_has_room)(void *data); /* another voter could take over */
+    bool (*can_lead)(void *data, uint64_t id); /* alive, with free space and a correct clock */
+    bool (*peers_have_space)(void *data);      /* no live peer is below its disk reserve */
+    bool (*has_successor)(void *data);         /* another voter could take over */
     void *peers_data;
 };
 
@@ -87,7 +87,7 @@ struct raft_node_stats {
     uint64_t snapshots_taken, snapshots_restored;
     uint64_t links_accepted, links_connected, links_refused;
     uint64_t append_ms;      /* age of the oldest local log write in flight, or 0 */
-    enum proposer_room room; /* local disk */
+    enum proposer_disk disk; /* local disk */
     uint64_t stalls;         /* event loop stalls longer than a heartbeat */
     uint64_t disk_free_bytes;
 };

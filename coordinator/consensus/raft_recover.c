@@ -148,7 +148,7 @@ int raft_recover_alone(struct raft_recover *recover, struct tg_errmsg *msg)
     struct raft_dir dir;
     struct loop *loop = NULL;
     bool closed = false;
-    int err = raft_dir_look(recover->dir, &dir, msg);
+    int err = raft_dir_inspect(recover->dir, &dir, msg);
 
     if (err == 0 && dir.kind != RAFT_DIR_COMPLETE)
         err = tg_fail(msg, TG_REFUSED, "\"%s\" holds no log to recover from", recover->dir);

@@ -75,9 +75,9 @@ void members_infos(const struct coordinators *coordinators, struct coordinator_i
 
 /* ---- responses ---- */
 
-static void finish(struct call *call, int err, const char *message, struct slice head)
+static void finish(struct call *call, int err, const char *message, struct slice header)
 {
-    call->done(call->data, err, message, head);
+    call->done(call->data, err, message, header);
     free(call);
 }
 
@@ -113,7 +113,7 @@ static void respond(struct call *call, bool admitted)
     const struct state *state = consensus_state(calls->consensus);
     struct msg_coordinator_reply reply = {.admitted = admitted, .leader = calls->self};
     struct consensus_servers servers = {0};
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
 
     if (calls->consensus->ops->servers != NULL)
         calls->consensus->ops->servers(calls->consensus, &servers);
@@ -123,9 +123,9 @@ static void respond(struct call *call, bool admitted)
     for (uint32_t i = 0; i < reply.coordinators.count; i++)
         fill_status(calls, &servers, reply.coordinators.list[i].id, &reply.health[i]);
     reply.health_count = reply.coordinators.count;
-    msg_coordinator_reply_encode(&reply, &head);
-    finish(call, head.err, "", slice_of(head.data, head.len));
-    buf_close(&head);
+    msg_coordinator_reply_encode(&reply, &header);
+    finish(call, header.err, "", slice_of(header.data, header.len));
+    buf_close(&header);
 }
 
 static void on_applied(struct consensus_request *request, int err,
@@ -174,8 +174,8 @@ static void on_candidate_status(void *data, const struct rpc_reply *reply)
     if (err != 0)
         err = tg_fail(
             &msg, TG_REFUSED,
-            "could not contact coordinator %lu, which must be running with the join option: %s", (unsigned long)call->message.id,
-            reply->err != 0 ? reply->message : tg_strerror(err));
+            "could not contact coordinator %lu, which must be running with the join option: %s",
+            (unsigned long)call->message.id, reply->err != 0 ? reply->message : tg_strerror(err));
     else if (status.coordinator != call->message.id)
         err = tg_fail(&msg, TG_REFUSED, "the coordinator at %s has id %lu, not %lu",
                       call->message.rpc, (unsigned long)status.coordinator,
@@ -242,7 +242,7 @@ static int check_drop(const struct call *call, struct tg_errmsg *msg)
         if (id == calls->self || peer_table_is_alive(calls->peers, id, now_us))
             alive.ids[alive.count++] = id;
     }
-    return members_may_drop(&servers, &alive, call->message.id, msg);
+    return members_check_drop(&servers, &alive, call->message.id, msg);
 }
 
 static int transfer(const struct call *call, struct tg_errmsg *msg)
@@ -274,18 +274,18 @@ static void on_join_barrier(struct consensus_request *request, int err,
 {
     struct call *call = request->data;
     struct tg_errmsg msg = {{0}};
-    enum members_entry entry = MEMBERS_ENTRY_WAIT;
+    enum members_admission entry = MEMBERS_JOIN_WAIT;
 
     (void)result;
     if (err == 0)
-        entry = members_may_start(&consensus_state(call->calls->consensus)->coordinators,
-                                  call->message.id, call->message.nonce, &msg);
-    if (err == 0 && entry == MEMBERS_ENTRY_REFUSED)
+        entry = members_check_join(&consensus_state(call->calls->consensus)->coordinators,
+                                   call->message.id, call->message.nonce, &msg);
+    if (err == 0 && entry == MEMBERS_JOIN_REFUSED)
         err = TG_REFUSED;
     if (err != 0)
         refuse(call, err, &msg);
     else
-        respond(call, entry == MEMBERS_ENTRY_START);
+        respond(call, entry == MEMBERS_JOIN_ADMITTED);
 }
 
 static int check_addresses(const struct msg_coordinator *message, struct tg_errmsg *msg)

@@ -16,7 +16,7 @@ struct members_calls;
 
 /* Called once, possibly before members_call returns. The arguments are valid only during the
  * call. */
-typedef void members_done(void *data, int err, const char *message, struct slice head);
+typedef void members_done(void *data, int err, const char *message, struct slice header);
 
 /* The caller keeps peers up to date. Errors: TG_TOO_LARGE (secret), TG_NOMEM. */
 int members_calls_open(struct loop *loop, struct consensus *consensus, struct clock *clock,

@@ -116,8 +116,8 @@ void members_daemon_run(struct members_daemon *daemon)
         return;
     consensus->ops->servers(consensus, &servers);
     struct members_plan plan = members_plan(coordinators, &servers, daemon->self);
-    switch (plan.act) {
-    case MEMBERS_REST:
+    switch (plan.action) {
+    case MEMBERS_IDLE:
         return;
     case MEMBERS_PROPOSE:
         propose(daemon, &plan);

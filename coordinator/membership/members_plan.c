@@ -15,17 +15,17 @@ static const struct consensus_server *find_server(const struct consensus_servers
 
 static struct members_plan propose(enum command_type command, uint64_t id)
 {
-    return (struct members_plan){.act = MEMBERS_PROPOSE, .id = id, .command = command};
+    return (struct members_plan){.action = MEMBERS_PROPOSE, .id = id, .command = command};
 }
 
 static struct members_plan step(enum consensus_step which, uint64_t id)
 {
-    return (struct members_plan){.act = MEMBERS_STEP, .id = id, .step = which};
+    return (struct members_plan){.action = MEMBERS_STEP, .id = id, .step = which};
 }
 
 static struct members_plan idle(void)
 {
-    return (struct members_plan){.act = MEMBERS_REST};
+    return (struct members_plan){.action = MEMBERS_IDLE};
 }
 
 static struct members_plan join(const struct consensus_servers *servers,
@@ -61,7 +61,7 @@ static struct members_plan plan_member(const struct coordinator_record *record,
         if (server == NULL)
             return propose(COMMAND_COORDINATOR_GONE, record->id);
         if (record->id == self)
-            return (struct members_plan){.act = MEMBERS_TRANSFER, .id = self};
+            return (struct members_plan){.action = MEMBERS_TRANSFER, .id = self};
         return step(CONSENSUS_STEP_REMOVE, record->id);
     }
     return idle();
@@ -83,7 +83,7 @@ struct members_plan members_plan(const struct coordinators *coordinators,
         return propose(COMMAND_COORDINATOR_BOOTSTRAP, unknown);
     for (uint32_t i = 0; i < coordinators->count; i++) {
         struct members_plan plan = plan_member(&coordinators->list[i], servers, self);
-        if (plan.act != MEMBERS_REST)
+        if (plan.action != MEMBERS_IDLE)
             return plan;
     }
     return idle();
@@ -97,8 +97,8 @@ static bool is_alive(const struct members_alive *alive, uint64_t id)
     return false;
 }
 
-int members_may_drop(const struct consensus_servers *servers, const struct members_alive *alive,
-                     uint64_t id, struct tg_errmsg *msg)
+int members_check_drop(const struct consensus_servers *servers, const struct members_alive *alive,
+                       uint64_t id, struct tg_errmsg *msg)
 {
     uint32_t remaining = 0;
     uint32_t remaining_alive = 0;
@@ -121,21 +121,21 @@ int members_may_drop(const struct consensus_servers *servers, const struct membe
                    (unsigned long)id, remaining_alive, remaining);
 }
 
-enum members_entry members_may_start(const struct coordinators *coordinators, uint64_t id,
-                                     uint64_t nonce, struct tg_errmsg *msg)
+enum members_admission members_check_join(const struct coordinators *coordinators, uint64_t id,
+                                          uint64_t nonce, struct tg_errmsg *msg)
 {
     const struct coordinator_record *record = coordinators_find(coordinators, id);
 
     if (record == NULL && id >= coordinators->next_id)
-        return MEMBERS_ENTRY_WAIT;
+        return MEMBERS_JOIN_WAIT;
     if (record != NULL && record->nonce == nonce && nonce != 0 &&
         record->status == COORDINATOR_JOINING)
-        return MEMBERS_ENTRY_START;
+        return MEMBERS_JOIN_ADMITTED;
     tg_fail(msg, TG_REFUSED,
             "coordinator id %lu has been used before with a different data directory; %sjoin under "
             "a new id (the next free id is %lu)",
             (unsigned long)id,
             record != NULL ? "drop it from the cluster (tidegate coordinator drop) and " : "",
             (unsigned long)coordinators->next_id);
-    return MEMBERS_ENTRY_REFUSED;
+    return MEMBERS_JOIN_REFUSED;
 }

@@ -23,15 +23,15 @@
 /* A standby within this many entries of the leader is promoted; libraft completes the catch-up. */
 enum { MEMBERS_LAG_MAX = 512 };
 
-enum members_act {
-    MEMBERS_REST = 0,
+enum members_action {
+    MEMBERS_IDLE = 0,
     MEMBERS_PROPOSE, /* command */
     MEMBERS_STEP,    /* step */
     MEMBERS_TRANSFER /* the leader itself is leaving */
 };
 
 struct members_plan {
-    enum members_act act;
+    enum members_action action;
     uint64_t id;
     enum command_type command;
     enum consensus_step step;
@@ -47,16 +47,16 @@ struct members_alive {
     uint64_t ids[COORDINATORS_MAX];
 };
 /* Fails with TG_REFUSED if a majority of the remaining voters would not be alive. */
-int members_may_drop(const struct consensus_servers *servers, const struct members_alive *alive,
-                     uint64_t id, struct tg_errmsg *msg);
+int members_check_drop(const struct consensus_servers *servers, const struct members_alive *alive,
+                       uint64_t id, struct tg_errmsg *msg);
 
 /* The response to a join request from a coordinator with an empty directory. */
-enum members_entry {
-    MEMBERS_ENTRY_WAIT = 0, /* the id has not been added yet */
-    MEMBERS_ENTRY_START,    /* admitted */
-    MEMBERS_ENTRY_REFUSED   /* the id was used before (docs/transactions.md, rule 12) */
+enum members_admission {
+    MEMBERS_JOIN_WAIT = 0, /* the id has not been added yet */
+    MEMBERS_JOIN_ADMITTED, /* admitted */
+    MEMBERS_JOIN_REFUSED   /* the id was used before (docs/transactions.md, rule 12) */
 };
-enum members_entry members_may_start(const struct coordinators *coordinators, uint64_t id,
-                                     uint64_t nonce, struct tg_errmsg *msg);
+enum members_admission members_check_join(const struct coordinators *coordinators, uint64_t id,
+                                          uint64_t nonce, struct tg_errmsg *msg);
 
 #endif

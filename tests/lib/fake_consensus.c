@@ -40,11 +40,11 @@ static void fake_propose(struct consensus *consensus, const struct command *comm
     proposer_add_command(&fake_of(consensus)->proposer, command, request);
 }
 
-static void fake_barrier(struct consensus *consensus, uint64_t closes_us,
+static void fake_barrier(struct consensus *consensus, uint64_t min_timestamp_us,
                          struct consensus_request *request)
 {
     struct fake_consensus *fake = fake_of(consensus);
-    proposer_add_barrier(&fake->proposer, closes_us, fake_time(fake), request);
+    proposer_add_barrier(&fake->proposer, min_timestamp_us, fake_time(fake), request);
 }
 
 static bool fake_is_leader(const struct consensus *consensus)
@@ -106,7 +106,7 @@ struct fake_consensus *fake_consensus_open(struct clock *clock)
     TG_CHECK(state_init(&fake->state) == 0);
     proposer_init(&fake->proposer, 1);
     fake->term = 1;
-    proposer_lead(&fake->proposer, fake->state.timestamp_us, fake_time(fake));
+    proposer_become_leader(&fake->proposer, fake->state.timestamp_us, fake_time(fake));
     return fake;
 }
 
@@ -114,7 +114,7 @@ void fake_consensus_close(struct fake_consensus *fake)
 {
     if (fake == NULL)
         return;
-    proposer_lose(&fake->proposer);
+    proposer_step_down(&fake->proposer);
     while (!proposer_is_idle(&fake->proposer))
         proposer_deliver(&fake->proposer);
     proposer_close(&fake->proposer);
@@ -225,7 +225,7 @@ void fake_consensus_set_leader(struct fake_consensus *fake, bool leads)
         return;
     }
     fake->term++;
-    proposer_lead(&fake->proposer, fake->state.timestamp_us, fake_time(fake));
+    proposer_become_leader(&fake->proposer, fake->state.timestamp_us, fake_time(fake));
     fake_notify_leadership(fake, true);
 }
 
@@ -236,7 +236,7 @@ void fake_consensus_lose(struct fake_consensus *fake, bool applied)
     if (batch != NULL && applied)
         fake_apply(fake, batch, &bytes);
     buf_close(&bytes);
-    proposer_lose(&fake->proposer);
+    proposer_step_down(&fake->proposer);
     fake_notify_leadership(fake, false);
     if (batch != NULL && applied && fake->observer.applied != NULL)
         fake->observer.applied(fake->observer.data);

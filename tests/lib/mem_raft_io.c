@@ -276,7 +276,7 @@ void mem_raft_set_turn(struct mem_raft *mem, mem_raft_turn *turn, void *data)
     mem->turn_data = data;
 }
 
-void mem_raft_cut(struct mem_raft *mem, unsigned from, unsigned to, bool cut)
+void mem_raft_partition(struct mem_raft *mem, unsigned from, unsigned to, bool cut)
 {
     mem->cut[from][to] = cut;
 }
@@ -305,7 +305,7 @@ const struct mem_raft_stats *mem_raft_stats(const struct mem_raft *mem)
 
 /* Equivalent to libraft's private LegacyFireCompletedRequests, which every backend must call. The
  * queue is an intrusive circular list of {next, prev} pointer pairs. */
-void mem_raft_fire(struct raft *raft)
+void mem_raft_run_callbacks(struct raft *raft)
 {
     void **head = raft->legacy.requests;
     while (head[0] != (void *)head) {

@@ -48,11 +48,11 @@ void mem_raft_crash(struct mem_raft *mem, unsigned i);
 bool mem_raft_failed(const struct mem_raft *mem, unsigned i);
 
 /* Starts or stops dropping messages in one direction. */
-void mem_raft_cut(struct mem_raft *mem, unsigned from, unsigned to, bool cut);
+void mem_raft_partition(struct mem_raft *mem, unsigned from, unsigned to, bool cut);
 void mem_raft_heal(struct mem_raft *mem); /* removes all partitions */
 
 /* Runs the callbacks of completed requests, as the libuv backend does in each loop iteration. */
-void mem_raft_fire(struct raft *raft);
+void mem_raft_run_callbacks(struct raft *raft);
 
 /* The last durable log index of server i. */
 uint64_t mem_raft_last_index(const struct mem_raft *mem, unsigned i);

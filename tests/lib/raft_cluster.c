@@ -73,7 +73,7 @@ int raft_cluster_node_open(struct raft_cluster *cluster, unsigned i, struct tg_e
     options.fatal = on_fatal;
     options.fatal_data = cluster;
     options.clock_state = clock_state;
-    options.fit = is_fit;
+    options.can_lead = is_fit;
     options.peers_data = node;
     node->closed = false;
     node->leads = false;
@@ -204,7 +204,7 @@ bool raft_cluster_in_sync(struct raft_cluster *cluster)
             continue;
         if ((i != leader - 1 && servers.list[k].match_index != servers.last_index) ||
             raft_cluster_stats(cluster, i).applied_index != servers.last_index ||
-            raft_guard_writes(&core_of(&cluster->nodes[i])->guard))
+            raft_guard_is_writing(&core_of(&cluster->nodes[i])->guard))
             return false;
     }
     return true;

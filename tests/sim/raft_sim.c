@@ -204,7 +204,7 @@ static void on_turn(void *data, unsigned i)
     }
     if (!sim->options->unguarded)
         raft_guard_turn(&server->guard);
-    mem_raft_fire(&server->raft);
+    mem_raft_run_callbacks(&server->raft);
     bool leads = raft_state(&server->raft) == RAFT_LEADER;
     if (leads && !server->led)
         sim->result->elections++;
@@ -336,9 +336,9 @@ static void nemesis_partition(struct sim *sim)
     for (unsigned i = 0; i < n; i++) {
         if (i == victim || sim_world_chance(&sim->world, 300))
             continue;
-        mem_raft_cut(sim->mem, victim, i, true);
+        mem_raft_partition(sim->mem, victim, i, true);
         if (both)
-            mem_raft_cut(sim->mem, i, victim, true);
+            mem_raft_partition(sim->mem, i, victim, true);
     }
     sim_world_trace(&sim->world, "cut server=%u both=%d", victim + 1, both);
 }

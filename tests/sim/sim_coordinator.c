@@ -233,11 +233,11 @@ void sim_coordinator_turn(struct sim_coordinator *coordinator)
         sim_start_timer(coordinator, 0, on_dead);
         return;
     }
-    mem_raft_fire(&coordinator->core.raft);
+    mem_raft_run_callbacks(&coordinator->core.raft);
     for (int i = 0; i < 1000 && (coordinator->wake || i == 0); i++) {
         coordinator->wake = false;
         raft_core_turn(&coordinator->core);
-        mem_raft_fire(&coordinator->core.raft);
+        mem_raft_run_callbacks(&coordinator->core.raft);
     }
 }
 
@@ -419,7 +419,7 @@ void sim_coordinator_crash(struct sim_coordinator *coordinator)
     sim_rpc_end_from((int)coordinator->i);
     query_waits_end(&coordinator->waits);
     health_close(&coordinator->health);
-    raft_core_shut(&coordinator->core, on_raft_closed);
+    raft_core_shutdown(&coordinator->core, on_raft_closed);
 }
 
 static void on_admin_done(struct consensus_request *request, int err,

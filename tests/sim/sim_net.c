@@ -86,7 +86,7 @@ void sim_net_cut(struct sim_net *net, int from, int to, bool cut)
         return;
     net->cuts[from][to] = cut;
     if (from < SIM_COORDINATORS && to < SIM_COORDINATORS)
-        mem_raft_cut(net->mem, (unsigned)from, (unsigned)to, cut);
+        mem_raft_partition(net->mem, (unsigned)from, (unsigned)to, cut);
 }
 
 void sim_net_heal(struct sim_net *net)

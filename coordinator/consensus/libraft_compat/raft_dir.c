@@ -136,7 +136,7 @@ static int raft_dir_read_metadata(int open_dir, struct raft_dir *dir, uint64_t *
     return 0;
 }
 
-int raft_dir_look(const char *path, struct raft_dir *dir, struct tg_errmsg *msg)
+int raft_dir_inspect(const char *path, struct raft_dir *dir, struct tg_errmsg *msg)
 {
     memset(dir, 0, sizeof *dir);
     DIR *open_dir = opendir(path);
@@ -163,7 +163,7 @@ int raft_dir_look(const char *path, struct raft_dir *dir, struct tg_errmsg *msg)
     else if (!has_metadata)
         dir->kind = RAFT_DIR_EMPTY;
     else
-        dir->kind = dir->term <= 1 && vote == 0 ? RAFT_DIR_HALF : RAFT_DIR_LOST;
+        dir->kind = dir->term <= 1 && vote == 0 ? RAFT_DIR_PARTIAL : RAFT_DIR_LOST;
     return 0;
 }
 
@@ -181,7 +181,7 @@ static int raft_dir_remove_metadata(const char *path, struct tg_errmsg *msg)
 int raft_dir_admit(const char *path, bool may_bootstrap, bool *bootstrap, struct tg_errmsg *msg)
 {
     struct raft_dir dir;
-    int err = raft_dir_look(path, &dir, msg);
+    int err = raft_dir_inspect(path, &dir, msg);
     *bootstrap = false;
     if (err != 0)
         return err;
@@ -193,7 +193,7 @@ int raft_dir_admit(const char *path, bool may_bootstrap, bool *bootstrap, struct
                        "Raft log is lost: \"%s\" has a vote or term (%lu) but no log; drop this "
                        "coordinator and add it under a new id",
                        path, (unsigned long)dir.term);
-    case RAFT_DIR_HALF:
+    case RAFT_DIR_PARTIAL:
     case RAFT_DIR_EMPTY:
         break;
     }
@@ -203,7 +203,7 @@ int raft_dir_admit(const char *path, bool may_bootstrap, bool *bootstrap, struct
             "\"%s\" holds no log; if the log was lost, drop this coordinator and add it under a "
             "new id; to form a new cluster, start all coordinators with `bootstrap`",
             path);
-    if (dir.kind == RAFT_DIR_HALF) {
+    if (dir.kind == RAFT_DIR_PARTIAL) {
         log_warn("raft", "restarting interrupted bootstrap dir=%s", path);
         err = raft_dir_remove_metadata(path, msg);
     }

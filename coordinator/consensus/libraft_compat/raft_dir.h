@@ -12,7 +12,7 @@
 
 enum raft_dir_kind {
     RAFT_DIR_EMPTY = 0,   /* no Raft files */
-    RAFT_DIR_HALF = 1,    /* interrupted bootstrap: a term but no configuration */
+    RAFT_DIR_PARTIAL = 1, /* interrupted bootstrap: a term but no configuration */
     RAFT_DIR_LOST = 2,    /* a later term or a vote, but no log or snapshot */
     RAFT_DIR_COMPLETE = 3 /* a log or a snapshot */
 };
@@ -24,7 +24,7 @@ struct raft_dir {
 
 /* Creates the directory if needed and syncs its contents. Errors: TG_IO, TG_TOO_LARGE (path). */
 int raft_dir_prepare(const char *path, struct tg_errmsg *msg);
-int raft_dir_look(const char *path, struct raft_dir *dir, struct tg_errmsg *msg);
+int raft_dir_inspect(const char *path, struct raft_dir *dir, struct tg_errmsg *msg);
 /* Fails with TG_REFUSED if the server must not start. Otherwise sets *bootstrap if the initial
  * configuration must be written, removing the remains of an interrupted bootstrap. */
 int raft_dir_admit(const char *path, bool may_bootstrap, bool *bootstrap, struct tg_errmsg *msg);

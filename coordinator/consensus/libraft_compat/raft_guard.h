@@ -41,7 +41,7 @@ void raft_guard_attach(struct raft_guard *guard, struct raft *raft);
 /* Delivers a deferred snapshot once that is safe. Call after every libraft event. */
 void raft_guard_turn(struct raft_guard *guard);
 /* True if a log write, the truncation preceding it, or a snapshot write is in flight. */
-static inline bool raft_guard_writes(const struct raft_guard *guard)
+static inline bool raft_guard_is_writing(const struct raft_guard *guard)
 {
     return guard->appends != NULL || guard->puts > 0;
 }

@@ -63,7 +63,7 @@ static struct fixture *fixture_open(uint32_t window)
 
 static void fixture_close(struct fixture *fixture)
 {
-    proposer_lose(&fixture->proposer);
+    proposer_step_down(&fixture->proposer);
     while (proposer_deliver(&fixture->proposer))
         ;
     proposer_close(&fixture->proposer);
@@ -74,7 +74,7 @@ static void fixture_close(struct fixture *fixture)
 
 static void lead(struct fixture *fixture)
 {
-    proposer_lead(&fixture->proposer, fixture->state.timestamp_us, fixture->now);
+    proposer_become_leader(&fixture->proposer, fixture->state.timestamp_us, fixture->now);
 }
 
 static struct proposer_batch *next(struct fixture *fixture)
@@ -160,8 +160,8 @@ static void test_timestamps_are_monotonic(void **state)
         snprintf(name, sizeof name, "d%d", i);
         create_db(f, name, &a);
         struct proposer_batch *batch = next(f);
-        assert_true(batch->stamp_us > last);
-        last = batch->stamp_us;
+        assert_true(batch->timestamp_us > last);
+        last = batch->timestamp_us;
         apply(f, batch);
         assert_true(f->state.timestamp_us >= last);
         last = f->state.timestamp_us;
@@ -170,13 +170,13 @@ static void test_timestamps_are_monotonic(void **state)
         f->now.wall_us -= 300000; /* an operator sets the clock back */
     }
     /* An interim leader assigned later timestamps; this one must continue after them. */
-    proposer_lose(&f->proposer);
+    proposer_step_down(&f->proposer);
     struct fixture *other = fixture_open(1);
     other->now.wall_us = 10;
-    proposer_lead(&other->proposer, f->state.timestamp_us, other->now);
+    proposer_become_leader(&other->proposer, f->state.timestamp_us, other->now);
     create_db(other, "x", &a);
     struct proposer_batch *batch = next(other);
-    assert_true(batch->stamp_us > f->state.timestamp_us);
+    assert_true(batch->timestamp_us > f->state.timestamp_us);
     proposer_failed(&other->proposer, batch);
     fixture_close(other);
     fixture_close(f);
@@ -191,14 +191,14 @@ static void test_lost_batch_timestamp_is_not_reused(void **state)
     lead(f);
     create_db(f, "a", &a);
     struct proposer_batch *batch = next(f);
-    uint64_t first = batch->stamp_us;
-    proposer_lose(&f->proposer);
+    uint64_t first = batch->timestamp_us;
+    proposer_step_down(&f->proposer);
     proposer_deliver(&f->proposer);
     assert_int_equal(a.err, TG_UNKNOWN_OUTCOME);
     lead(f);
     create_db(f, "a", &a);
     batch = next(f);
-    assert_true(batch->stamp_us > first);
+    assert_true(batch->timestamp_us > first);
     proposer_failed(&f->proposer, batch);
     fixture_close(f);
 }
@@ -222,7 +222,7 @@ static void test_elapsed_time_is_accounted_for_once(void **state)
         if (i == 1) {
             /* A rejected batch's elapsed time carries over to the next. */
             total -= batch->elapsed_delta_ms;
-            proposer_refused(&f->proposer, batch, TG_NOT_LEADER);
+            proposer_rejected(&f->proposer, batch, TG_NOT_LEADER);
         } else {
             apply(f, batch);
         }
@@ -244,7 +244,7 @@ static void test_leadership_loss_fails_requests(void **state)
     create_db(f, "b", &waits);
     outcome_init(&barrier);
     proposer_add_barrier(&f->proposer, 0, f->now, &barrier.request);
-    proposer_lose(&f->proposer);
+    proposer_step_down(&f->proposer);
     proposer_deliver(&f->proposer);
     assert_int_equal(flies.err, TG_UNKNOWN_OUTCOME);
     assert_int_equal(waits.err, TG_NOT_LEADER);
@@ -341,7 +341,7 @@ static void test_barrier_waits_for_timestamp(void **state)
     f->now.monotonic_us += 3000;
     struct proposer_batch *batch = next(f);
     assert_non_null(batch);
-    assert_int_equal(batch->stamp_us, closes);
+    assert_int_equal(batch->timestamp_us, closes);
     apply(f, batch);
     proposer_deliver(&f->proposer);
     assert_true(soon.done && soon.err == 0);
@@ -368,7 +368,7 @@ static void test_pipelined_batches_complete_in_order(void **state)
     create_db(f, "b", &b);
     struct proposer_batch *two = next(f);
     assert_non_null(two);
-    assert_true(two->stamp_us > one->stamp_us);
+    assert_true(two->timestamp_us > one->timestamp_us);
     struct buf second = BUF_INIT;
     buf_append(&second, f->bytes.data, f->bytes.len);
     create_db(f, "c", &c);
@@ -396,14 +396,14 @@ static void test_low_disk_refuses_new_work(void **state)
     struct outcome begin, abort, later;
     struct command command = {.type = COMMAND_TXN_ABORT};
     lead(f);
-    proposer_set_room(&f->proposer, PROPOSER_ROOM_RESERVE);
+    proposer_set_disk(&f->proposer, PROPOSER_DISK_LOW);
     create_db(f, "a", &begin);
     outcome_init(&abort);
     proposer_add_command(&f->proposer, &command, &abort.request);
     proposer_deliver(&f->proposer);
     assert_int_equal(begin.err, TG_NOSPACE);
     assert_false(abort.done);
-    proposer_set_room(&f->proposer, PROPOSER_ROOM_NONE);
+    proposer_set_disk(&f->proposer, PROPOSER_DISK_FULL);
     outcome_init(&later);
     proposer_add_command(&f->proposer, &command, &later.request);
     proposer_deliver(&f->proposer);

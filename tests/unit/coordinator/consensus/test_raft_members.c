@@ -34,7 +34,7 @@ static void test_leader_with_clock_ahead_steps_down(void **state)
         raft_cluster_wait(&cluster, !old->leads && raft_cluster_in_sync(&cluster));
         assert_ptr_equal(raft_cluster_leader(&cluster),
                          &cluster.nodes[(at + 2) % RAFT_CLUSTER_NODES]);
-        old->clock = CONSENSUS_CLOCK_GOOD;
+        old->clock = CONSENSUS_CLOCK_OK;
         old->unfit = 0;
     }
     raft_cluster_commit(&cluster, 5);

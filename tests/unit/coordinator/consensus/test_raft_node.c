@@ -195,7 +195,7 @@ static void depose_isolated_leader(struct raft_cluster *cluster, struct raft_clu
     struct raft_core *core = (struct raft_core *)consensus;
     uint64_t last = raft_last_index(&core->raft);
     raft_cluster_wait(cluster,
-                      raft_last_index(&core->raft) > last && !raft_guard_writes(&core->guard));
+                      raft_last_index(&core->raft) > last && !raft_guard_is_writing(&core->guard));
     raft_cluster_set_election_timeout(cluster, 100);
     raft_cluster_wait(cluster, !leader->leads);
     assert_int_equal(cluster->unknown, 1);

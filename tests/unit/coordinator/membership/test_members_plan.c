@@ -35,7 +35,7 @@ static void expect(const struct coordinators *list, const struct consensus_serve
 {
     struct members_plan plan = members_plan(list, servers, 1);
 
-    assert_int_equal(plan.act, wanted.act);
+    assert_int_equal(plan.action, wanted.action);
     assert_int_equal(plan.id, wanted.id);
     assert_int_equal(plan.command, wanted.command);
     assert_int_equal(plan.step, wanted.step);
@@ -47,7 +47,7 @@ static void test_converged_membership_needs_no_action(void **state)
     struct consensus_servers servers = voters_of(3);
 
     (void)state;
-    expect(&list, &servers, (struct members_plan){.act = MEMBERS_REST});
+    expect(&list, &servers, (struct members_plan){.action = MEMBERS_IDLE});
 }
 
 static void test_initial_members_are_recorded_in_id_order(void **state)
@@ -76,16 +76,16 @@ static void test_join_sequence(void **state)
     expect(&list, &servers, (struct members_plan){MEMBERS_STEP, 4, 0, CONSENSUS_STEP_STANDBY});
     fourth->role = CONSENSUS_STANDBY;
     expect(&list, &servers,
-           (struct members_plan){.act = MEMBERS_REST}); /* nothing replicated yet */
+           (struct members_plan){.action = MEMBERS_IDLE}); /* nothing replicated yet */
     fourth->match_index = servers.last_index - MEMBERS_LAG_MAX - 1;
-    expect(&list, &servers, (struct members_plan){.act = MEMBERS_REST}); /* still lagging */
+    expect(&list, &servers, (struct members_plan){.action = MEMBERS_IDLE}); /* still lagging */
     fourth->match_index++;
     expect(&list, &servers,
            (struct members_plan){MEMBERS_PROPOSE, 4, COMMAND_COORDINATOR_PROMOTE, 0});
     list.list[3].status = COORDINATOR_VOTING;
     expect(&list, &servers, (struct members_plan){MEMBERS_STEP, 4, 0, CONSENSUS_STEP_VOTER});
     fourth->role = CONSENSUS_VOTER;
-    expect(&list, &servers, (struct members_plan){.act = MEMBERS_REST});
+    expect(&list, &servers, (struct members_plan){.action = MEMBERS_IDLE});
 }
 
 static void test_leave_sequence(void **state)
@@ -107,7 +107,7 @@ static void test_leaving_leader_transfers_first(void **state)
 
     (void)state;
     list.list[0].status = COORDINATOR_LEAVING;
-    expect(&list, &servers, (struct members_plan){.act = MEMBERS_TRANSFER, .id = 1});
+    expect(&list, &servers, (struct members_plan){.action = MEMBERS_TRANSFER, .id = 1});
 }
 
 static void test_waits_for_pending_change(void **state)
@@ -118,7 +118,7 @@ static void test_waits_for_pending_change(void **state)
     (void)state;
     list.list[2].status = COORDINATOR_LEAVING;
     servers.changing = true;
-    expect(&list, &servers, (struct members_plan){.act = MEMBERS_REST});
+    expect(&list, &servers, (struct members_plan){.action = MEMBERS_IDLE});
 }
 
 static void test_member_excluded_by_recovery_is_removed(void **state)
@@ -138,13 +138,13 @@ static void test_drop_that_loses_quorum_is_refused(void **state)
     struct tg_errmsg msg = {{0}};
 
     (void)state;
-    assert_int_equal(members_may_drop(&servers, &two, 3, &msg),
+    assert_int_equal(members_check_drop(&servers, &two, 3, &msg),
                      0); /* the dead one can be dropped */
-    assert_int_equal(members_may_drop(&servers, &two, 2, &msg), TG_REFUSED);
+    assert_int_equal(members_check_drop(&servers, &two, 2, &msg), TG_REFUSED);
     assert_non_null(strstr(msg.text, "only 1 of the 2"));
-    assert_int_equal(members_may_drop(&servers, &three, 2, &msg), 0);
+    assert_int_equal(members_check_drop(&servers, &three, 2, &msg), 0);
     servers.list[2].role = CONSENSUS_STANDBY; /* a non-voter does not affect the quorum */
-    assert_int_equal(members_may_drop(&servers, &two, 3, &msg), 0);
+    assert_int_equal(members_check_drop(&servers, &two, 3, &msg), 0);
 }
 
 static void test_join_requires_admission(void **state)
@@ -153,18 +153,18 @@ static void test_join_requires_admission(void **state)
     struct tg_errmsg msg = {{0}};
 
     (void)state;
-    assert_int_equal(members_may_start(&list, 4, 7, &msg), MEMBERS_ENTRY_WAIT);
-    assert_int_equal(members_may_start(&list, 3, 7, &msg), MEMBERS_ENTRY_REFUSED);
+    assert_int_equal(members_check_join(&list, 4, 7, &msg), MEMBERS_JOIN_WAIT);
+    assert_int_equal(members_check_join(&list, 3, 7, &msg), MEMBERS_JOIN_REFUSED);
     assert_non_null(strstr(msg.text, "the next free id is 4"));
     list = list_of(4);
     list.list[3].status = COORDINATOR_JOINING;
     list.list[3].nonce = 7;
-    assert_int_equal(members_may_start(&list, 4, 7, &msg), MEMBERS_ENTRY_START);
-    assert_int_equal(members_may_start(&list, 4, 8, &msg), MEMBERS_ENTRY_REFUSED);
+    assert_int_equal(members_check_join(&list, 4, 7, &msg), MEMBERS_JOIN_ADMITTED);
+    assert_int_equal(members_check_join(&list, 4, 8, &msg), MEMBERS_JOIN_REFUSED);
     list.list[3].status = COORDINATOR_VOTING; /* it lost its log and may have voted */
-    assert_int_equal(members_may_start(&list, 4, 7, &msg), MEMBERS_ENTRY_REFUSED);
+    assert_int_equal(members_check_join(&list, 4, 7, &msg), MEMBERS_JOIN_REFUSED);
     list.count = 3; /* dropped */
-    assert_int_equal(members_may_start(&list, 4, 7, &msg), MEMBERS_ENTRY_REFUSED);
+    assert_int_equal(members_check_join(&list, 4, 7, &msg), MEMBERS_JOIN_REFUSED);
 }
 
 int main(void)

@@ -28,7 +28,7 @@ static void write_metadata(const struct test_dir *dir, const char *name, uint64_
 static enum raft_dir_kind kind_of(const struct test_dir *dir)
 {
     struct raft_dir found;
-    assert_int_equal(raft_dir_look(dir->path, &found, NULL), 0);
+    assert_int_equal(raft_dir_inspect(dir->path, &found, NULL), 0);
     return found.kind;
 }
 
@@ -99,7 +99,7 @@ static void test_interrupted_bootstrap_restarts(void **state)
     bool bootstrap = false;
     test_dir_make(&dir);
     write_metadata(&dir, "metadata1", 1, 1, 0);
-    assert_int_equal(kind_of(&dir), RAFT_DIR_HALF);
+    assert_int_equal(kind_of(&dir), RAFT_DIR_PARTIAL);
     assert_int_equal(raft_dir_admit(dir.path, false, &bootstrap, NULL), TG_REFUSED);
     assert_int_equal(raft_dir_admit(dir.path, true, &bootstrap, NULL), 0);
     assert_true(bootstrap);

@@ -53,7 +53,7 @@ static void run_once(void)
 
 static void drain(void)
 {
-    run_until(!raft_guard_writes(&f.guard));
+    run_until(!raft_guard_is_writing(&f.guard));
 }
 
 /* ---- libraft's environment ---- */
