@@ -122,7 +122,7 @@ static int fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
 
 /* ---- servers ---- */
 
-static void server_on_fatal(void *data, const char *why);
+static void server_on_fatal(void *data, const char *reason);
 
 static void server_boot(struct server *server)
 {
@@ -186,10 +186,10 @@ static void server_crash(struct server *server)
 }
 
 /* The product exits here. The simulator crashes the server after the current event. */
-static void server_on_fatal(void *data, const char *why)
+static void server_on_fatal(void *data, const char *reason)
 {
     const struct server *server = data;
-    sim_world_trace(&server->sim->world, "fatal server=%u %s", server->i + 1, why);
+    sim_world_trace(&server->sim->world, "fatal server=%u %s", server->i + 1, reason);
 }
 
 static void on_turn(void *data, unsigned i)
@@ -269,7 +269,7 @@ static void on_applied(struct raft_apply *apply, int status, void *result)
     struct sim *sim = request->server->sim;
     (void)result;
     request->server->in_flight--;
-    sim_world_trace(&sim->world, "answer id=%lu status=%d", (unsigned long)request->id, status);
+    sim_world_trace(&sim->world, "result id=%lu status=%d", (unsigned long)request->id, status);
     if (status == 0) {
         sim->acknowledged[request->id] = true;
         sim->result->acknowledged++;

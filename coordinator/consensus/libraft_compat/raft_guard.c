@@ -336,6 +336,8 @@ void raft_guard_attach(struct raft_guard *guard, struct raft *raft)
                                  .raft = raft,
                                  .backend = *io};
     raft->legacy.step_cb = guard->on_step;
+    /* R3: the multiplier is odd, so different ids turn equal seeds into different ones. */
+    raft_seed(raft, raft->random + (unsigned)raft->id * 0x9e3779b9u);
     io->start = guard_start;
     io->send = guard_send;
     io->set_term = guard_set_term;

@@ -496,6 +496,20 @@ static void test_commit_index_never_decreases(void **state)
     assert_int_equal(raft_commit_index(&f.raft), 5);
 }
 
+static void test_seed_depends_on_id(void **state)
+{
+    static struct raft servers[2];
+    static struct raft_io io[2];
+    static struct raft_guard guards[2];
+    (void)state;
+    for (unsigned i = 0; i < 2; i++) {
+        servers[i] = (struct raft){.id = i + 1, .io = &io[i], .data = &guards[i]};
+        raft_seed(&servers[i], 42);
+        raft_guard_attach(&guards[i], &servers[i]);
+    }
+    assert_int_not_equal(servers[0].random, servers[1].random);
+}
+
 static void test_rejected_assign_is_not_pending(void **state)
 {
     static struct raft_change change;
@@ -566,6 +580,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_close_during_truncation_and_install, setup, teardown),
         cmocka_unit_test_setup_teardown(test_append_before_snapshot, setup, teardown),
         cmocka_unit_test_setup_teardown(test_commit_index_never_decreases, setup, teardown),
+        cmocka_unit_test(test_seed_depends_on_id),
         cmocka_unit_test_setup_teardown(test_rejected_assign_is_not_pending, setup, teardown),
         cmocka_unit_test_setup_teardown(test_disk_errors_are_fatal, setup, teardown),
         cmocka_unit_test_setup_teardown(test_write_age_is_tracked, setup, teardown),
