@@ -26,10 +26,10 @@ def test_corruption_events_are_logged():
 
 
 def test_reliability_document():
-    """In a table row, `path/file` is below tests/, and a `some_name` after it is in that file."""
-    text = (tide.SOURCE / "docs/reliability.md").read_text().split("## Figures")[0]
+    """In a row or list item, `path/file` is below tests/ and contains each `some_name` after it."""
+    text = (tide.SOURCE / "docs/reliability.md").read_text().split("## Test coverage")[1]
     missing = []
-    for row in re.findall(r"^\|.*", text, re.M):
+    for row in re.findall(r"^ *[|-].*(?:\n +`.*)*", text, re.M):
         source = None
         for span in re.findall(r"`([^`]+)`", row):
             if re.fullmatch(r"\w+/[\w/]+\.(c|py)", span):

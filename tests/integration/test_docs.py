@@ -10,7 +10,7 @@ import subprocess
 import tide
 
 ERROR_RESPONSE = re.compile(r'"Status": "Fail"|"status": "(?!Success|OK)|"code":[1-9]')
-EXPECTED_FAILURE = re.compile(r"#.*\b(fails|refused)$|_cancel\?label=wednesday")
+EXPECTED_FAILURE = re.compile(r"#.*\b(fails|refused)$")
 
 
 def commands(document):
