@@ -233,7 +233,12 @@ static int check_drop(const struct call *call, struct tg_errmsg *msg)
     uint64_t now_us = clock_monotonic_us(calls->clock);
     struct consensus_servers servers;
     struct members_alive alive = {0};
+    const struct coordinator_record *record =
+        coordinators_find(&consensus_state(calls->consensus)->coordinators, call->message.id);
 
+    /* A joining coordinator has no vote, so its join can be cancelled at any step. */
+    if (record != NULL && record->status == COORDINATOR_JOINING)
+        return 0;
     calls->consensus->ops->servers(calls->consensus, &servers);
     if (servers.changing)
         return tg_fail(msg, TG_REFUSED, "another membership change is in progress; retry later");
@@ -243,6 +248,23 @@ static int check_drop(const struct call *call, struct tg_errmsg *msg)
             alive.ids[alive.count++] = id;
     }
     return members_check_drop(&servers, &alive, call->message.id, msg);
+}
+
+/* A configuration is listed as soon as it is appended. The barrier commits it, so that a change the
+ * operator has seen complete does not block the drop. */
+static void on_drop_barrier(struct consensus_request *request, int err,
+                            const struct apply_result *result)
+{
+    struct call *call = request->data;
+    struct tg_errmsg msg = {{0}};
+
+    (void)result;
+    if (err == 0)
+        err = check_drop(call, &msg);
+    if (err != 0)
+        refuse(call, err, &msg);
+    else
+        propose(call, COMMAND_COORDINATOR_DROP);
 }
 
 static int transfer(const struct call *call, struct tg_errmsg *msg)
@@ -335,9 +357,9 @@ int members_call(struct members_calls *calls, const struct msg_coordinator *mess
             err = probe_candidate(call, &msg);
         break;
     case COORDINATOR_ADMIN_DROP:
-        err = check_drop(call, &msg);
-        if (err == 0)
-            propose(call, COMMAND_COORDINATOR_DROP);
+        call->request.done = on_drop_barrier;
+        call->request.data = call;
+        consensus_barrier(calls->consensus, 0, &call->request);
         break;
     case COORDINATOR_ADMIN_JOIN:
         call->request.done = on_join_barrier;
