@@ -4,7 +4,6 @@
 other requests."""
 
 import gzip
-import gzip
 import json
 from concurrent.futures import ThreadPoolExecutor
 
@@ -88,9 +87,7 @@ def test_label_memory_limit(cluster):
         if response["Status"] != "Success":
             break
         rows += 1
-    assert_load_failed(
-        response, "[ANALYSIS_ERROR]TStatus: errCode = 2, detailMessage = the labels of "
-    )
+    assert_load_failed(response, ANALYSIS + "label memory is full")
     assert "finished transactions (limit 65536 bytes)" in response["Message"], response
     assert len(c.scan("t")) == rows
     assert c.coordinators[0].metric("tidegate_labels_bytes") < 70000

@@ -274,7 +274,7 @@ def test_quorum_loss_and_recovery(cluster):
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
     )
-    assert empty.returncode == 1 and "no log to go on from" in empty.stdout, empty.stdout
+    assert empty.returncode == 1 and "no log to recover from" in empty.stdout, empty.stdout
 
 
 def test_leadership_transfer(cluster):

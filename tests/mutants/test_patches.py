@@ -1,8 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """Finds stale mutant patches without building them; `make mutants` runs them."""
 
-import mutants
 import pytest
+
+import mutants
 
 
 @pytest.mark.parametrize("patch", mutants.PATCHES, ids=lambda patch: patch.stem)
