@@ -341,10 +341,13 @@ bool type_from_instant(struct column_type type, int64_t unix_us, const struct ti
     int64_t unit =
         (int64_t)TYPE_POW10[DATETIME_SCALE_MAX - (type.kind == TYPE_DATE ? 0 : type.scale)];
     int64_t offset = time_zone_offset(zone, calendar_floor_div(unix_us, US_PER_SECOND));
+    int64_t datetime;
 
-    if (!pack_local(calendar_floor_div(unix_us, unit) * unit + offset * US_PER_SECOND, &value->i64))
+    if (!pack_local(calendar_floor_div(unix_us, unit) * unit + offset * US_PER_SECOND, &datetime))
         return false;
     if (type.kind == TYPE_DATE)
-        value->i32 = (int32_t)type_datetime_date(value->i64);
+        value->i32 = (int32_t)type_datetime_date(datetime);
+    else
+        value->i64 = datetime;
     return true;
 }

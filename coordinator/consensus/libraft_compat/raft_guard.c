@@ -11,9 +11,7 @@
 #include "coordinator/consensus/libraft_compat/raft_changes.h"
 #include "coordinator/consensus/libraft_compat/raft_err.h"
 
-#if RAFT_VERSION_NUMBER != 2201
-#error "the libraft workarounds require exactly raft 0.22.1"
-#endif
+_Static_assert(RAFT_VERSION_NUMBER == 2201, "the libraft workarounds require exactly raft 0.22.1");
 
 static struct raft_guard *guard_of(const struct raft_io *io)
 {
