@@ -37,8 +37,8 @@ static bool find_operation(const struct msg_txn_2pc *message, struct txn_2pc_tar
     return false;
 }
 
-/* Leading digits are enough, as with std::stoull, which Doris uses. An id beyond 64 bits, or a
- * negative one, is simply unknown. */
+/* Doris ignores text after the digits, so that "1.2e3" or "1,2" would end transaction 1; here that is
+ * an error. An id beyond 64 bits, or a negative one, is simply unknown. */
 static bool find_id(const struct msg_txn_2pc *message, struct txn_2pc_target *target,
                     struct msg_txn_2pc_reply *reply)
 {
@@ -47,7 +47,7 @@ static bool find_id(const struct msg_txn_2pc *message, struct txn_2pc_target *ta
 
     if (text[0] == '-' && isdigit((unsigned char)text[1]))
         return refuse(reply, "ANALYSIS_ERROR", ANALYSIS "transaction [%s] not found", text);
-    if (!isdigit((unsigned char)text[0]))
+    if (text[0] == '\0' || text[strspn(text, "0123456789")] != '\0')
         return refuse(reply, "INTERNAL_ERROR", "convert txn_id [%s] failed, reason=stoull", text);
     for (const char *p = text; isdigit((unsigned char)*p); p++)
         if (__builtin_mul_overflow(id, (txn_id)10, &id) ||

@@ -71,6 +71,12 @@ static void test_error_messages(void **state)
     refused(b, make("d", "commit", "", ""), "FAILED", "No transaction id or label selected.");
     refused(b, make("d", "commit", "abc", ""), "INTERNAL_ERROR",
             "convert txn_id [abc] failed, reason=stoull");
+    refused(b, make("d", "commit", "123ABC", ""), "INTERNAL_ERROR",
+            "convert txn_id [123ABC] failed, reason=stoull");
+    refused(b, make("d", "commit", "1,2", ""), "INTERNAL_ERROR",
+            "convert txn_id [1,2] failed, reason=stoull");
+    refused(b, make("d", "abort", "1.2e3", ""), "INTERNAL_ERROR",
+            "convert txn_id [1.2e3] failed, reason=stoull");
     refused(b, make("d", "commit", "-1", ""), "ANALYSIS_ERROR", FE "transaction [-1] not found");
     refused(b, make("d", "commit", "99999999999999999999", ""), "ANALYSIS_ERROR",
             FE "transaction [99999999999999999999] not found");
@@ -131,13 +137,13 @@ static void test_retried_abort_spares_reused_label(void **state)
 static void test_id_overrides_label(void **state)
 {
     struct state_builder *b = *state;
-    struct msg_txn_2pc message = make("d", "abort", "12ABC", "nonsense");
+    struct msg_txn_2pc message = make("d", "abort", "12", "nonsense");
     struct txn_2pc_target target;
     struct msg_txn_2pc_reply reply;
 
     assert_true(txn_2pc_resolve(&b->state, &message, &target, &reply));
     assert_true(target.by_id);
-    assert_int_equal(target.txn, 12); /* leading digits are enough, as in Doris */
+    assert_int_equal(target.txn, 12);
 }
 
 static void test_success_messages(void **state)
