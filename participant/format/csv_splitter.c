@@ -449,7 +449,13 @@ static bool read_preamble(struct csv_splitter *s, bool final)
                           unread(s));
             return false;
         }
-        if (s->skip_lines > 0) {
+        bool blank = without_cr(s, s->from, row.end) == s->from;
+        if (s->skip_lines > 0 && blank && f->named_header) {
+            /* With one column, this could also be the header of a column without a name. */
+            if (f->columns - f->last_optional == 1)
+                fail_body(s, "the header line is blank; use format csv with skip_lines",
+                          slice_of(s->data + s->from, 0));
+        } else if (s->skip_lines > 0) {
             struct slice line = slice_of(s->data + s->from, row.end - s->from);
             const char *error = csv_header_error(f, line, row.open);
             uint32_t columns = f->columns - f->last_optional;
@@ -458,7 +464,7 @@ static bool read_preamble(struct csv_splitter *s, bool final)
                 fail_body(s, error, line);
             s->wide_header |= row.found > f->columns && row.found >= 2 * columns - 1;
             s->skip_lines--;
-        } else if (without_cr(s, s->from, row.end) > s->from) {
+        } else if (!blank) {
             f->columns -= row.found == f->columns - 1;
             f->last_optional = false;
             break;

@@ -144,6 +144,7 @@ static int read_format(const struct reader *r)
         if (strcasecmp(FORMATS[i].name, value) == 0) {
             o->format = FORMATS[i].format;
             o->skip_lines = FORMATS[i].skip;
+            o->named_header = FORMATS[i].skip > 0;
             o->dialect = FORMATS[i].dialect;
             return 0;
         }
@@ -280,7 +281,7 @@ static int read_csv(const struct reader *r)
         return err;
     if (lines < 0)
         return tg_fail(r->msg, TG_INVALID, INVALID "Invalid 'skip_lines': %lld", (long long)lines);
-    if (o->skip_lines == 0) /* csv_with_names overrides skip_lines */
+    if (!o->named_header) /* csv_with_names overrides skip_lines */
         o->skip_lines = (uint32_t)lines;
     return 0;
 }

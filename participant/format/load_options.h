@@ -56,6 +56,7 @@ struct load_options {
     bool trim_double_quotes;
     bool empty_field_as_null;
     uint32_t skip_lines;
+    bool named_header; /* csv_with_names or csv_with_names_and_types */
 
     bool by_line;
     bool multi_line; /* by_line is only the default, so a document may span lines */

@@ -154,7 +154,8 @@ struct csv_format row_mapping_csv_format(const struct row_mapping *mapping,
                                .trim_double_quotes = options->trim_double_quotes,
                                .columns = mapping->field_count,
                                .last_optional = mapping->sign_optional,
-                               .skip_lines = options->skip_lines};
+                               .skip_lines = options->skip_lines,
+                               .named_header = options->named_header};
 }
 
 int row_mapping_build(const struct schema *schema, const struct load_options *options,

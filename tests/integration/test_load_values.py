@@ -186,7 +186,11 @@ CASES["headers"] = [
     (KV, NAMES | QUOTE, 'k,5"\n1,a\n2,b', AB),
     (KV, NAMES | {"line_delimiter": "\\r"}, "k,v\r1,a\r2,b\r", AB),
     (KV, {"skip_lines": "1"}, "a,b,c,d\n1,a\n2,b", AB),
-    *[(KV, NAMES, body, []) for body in ("", "k,v", "k,v\r", "k,v\r\n\n")],
+    *[(KV, NAMES, blank + "k,v\n1,a\n2,b", AB) for blank in ("\n", "\r\n\n", "\ufeff\n")],
+    (KV, {"format": "csv_with_names_and_types"}, "\nk,v\n\nINT,STRING\n1,a\n2,b", AB),
+    (KV, {"skip_lines": "2"}, "title\n\n1,a\n2,b", AB),
+    (KV, NAMES | {"columns": "k"}, "\n1\n2\n", Fail("header line is blank")),
+    *[(KV, NAMES, body, []) for body in ("", "\n\n", "k,v", "k,v\r", "k,v\r\n\n")],
 ]
 CASES["encodings"] = [
     *[
