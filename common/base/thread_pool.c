@@ -186,6 +186,24 @@ int thread_pool_try_run(struct thread_pool *pool, struct thread_pool_job *job)
     return enqueue(pool, job, 0);
 }
 
+struct thread_pool_job *thread_pool_steal(struct thread_pool *pool, void (*run)(void *data))
+{
+    struct thread_pool_job **link = &pool->head;
+
+    pthread_mutex_lock(&pool->lock);
+    while (*link != NULL && (*link)->run != run)
+        link = &(*link)->next;
+    struct thread_pool_job *job = *link;
+    if (job != NULL) {
+        *link = job->next;
+        if (*link == NULL)
+            pool->tail = link;
+        pool->jobs--;
+    }
+    pthread_mutex_unlock(&pool->lock);
+    return job;
+}
+
 void thread_pool_set_blocked(struct thread_pool *pool, bool blocked)
 {
     pthread_mutex_lock(&pool->lock);

@@ -46,6 +46,9 @@ void thread_pool_close(struct thread_pool *pool);
 int thread_pool_submit(struct thread_pool *pool, struct thread_pool_job *job);
 /* Like thread_pool_submit, but returns TG_BUSY unless the job can start at once. */
 int thread_pool_try_run(struct thread_pool *pool, struct thread_pool_job *job);
+/* Removes and returns the oldest queued job with this `run` function, or NULL. The pool will not run
+ * it. Takes time linear in the length of the queue. */
+struct thread_pool_job *thread_pool_steal(struct thread_pool *pool, void (*run)(void *data));
 
 /* A running job calls this with true before a long wait, such as for a slow client, and with false
  * afterwards. In between, a spare thread may take its place. */

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Read resolution and scheduling.
  *
- * Slow clients can occupy every thread of the main pool. So that small reads still complete, a read
- * that cannot start at once goes to the express pool, whose threads never wait for a client. If its
- * output exceeds one chunk, it is discarded and the read queues for the main pool. */
+ * Slow clients can occupy every thread of the main pool. So that small reads still complete, the
+ * express pool steals reads from the main pool's queue. Its threads never wait for a client: if the
+ * output exceeds one chunk, it is discarded and the read queues again, for the main pool only. */
 #include "participant/read/read_service.h"
 
 #include "common/base/check.h"
@@ -18,6 +18,8 @@ struct read_service {
     struct table_reader_context context;
     struct thread_pool *main_pool;
     struct thread_pool *express_pool;
+    struct thread_pool_job express_work; /* steals one read */
+    atomic_bool express_queued;
 };
 
 /* Owned by the loop until it is submitted to a pool. */
@@ -46,11 +48,11 @@ static void finish(struct read_job *job, int err, const char *message)
 
 /* ---- Scheduling ---- */
 
-static void enqueue(struct read_job *job, bool express)
+static void enqueue(struct read_job *job, void (*run)(void *data))
 {
-    job->express = express;
-    int err = thread_pool_submit(express ? job->service->express_pool : job->service->main_pool,
-                                 &job->work);
+    job->express = false;
+    job->work.run = run;
+    int err = thread_pool_submit(job->service->main_pool, &job->work);
     if (err != 0)
         finish(job, err, err == TG_BUSY ? "too many reads are waiting; retry later" : "");
 }
@@ -64,9 +66,46 @@ static void execute(void *data)
                               &job->rest, job->express ? &overflow : NULL, &msg);
 
     if (overflow)
-        enqueue(job, false);
+        enqueue(job, execute);
     else
         finish(job, err, msg.text);
+}
+
+/* Marks the queued reads that the express pool has not tried yet. */
+static void execute_stealable(void *data)
+{
+    execute(data);
+}
+
+static void wake_express(struct read_service *service)
+{
+    /* Fails only during close, when the main pool runs whatever is left. */
+    if (!atomic_exchange(&service->express_queued, true))
+        (void)thread_pool_submit(service->express_pool, &service->express_work);
+}
+
+static void run_express(void *data)
+{
+    struct read_service *service = data;
+
+    atomic_store(&service->express_queued, false);
+    struct thread_pool_job *work = thread_pool_steal(service->main_pool, execute_stealable);
+    if (work == NULL)
+        return;
+    wake_express(service); /* more may be waiting */
+    struct read_job *job = work->data;
+    job->express = true;
+    execute(job);
+}
+
+static void schedule(struct read_job *job)
+{
+    struct read_service *service = job->service;
+
+    if (thread_pool_try_run(service->main_pool, &job->work) == 0)
+        return;
+    enqueue(job, execute_stealable);
+    wake_express(service);
 }
 
 bool read_job_set_blocked(struct read_job *job, bool blocked)
@@ -132,8 +171,8 @@ static void on_resolved(void *data, const struct rpc_reply *reply)
                "the token belongs to another table or a dropped one; restart with after=0");
     else if (should_poll(job))
         poll_later(job);
-    else if (thread_pool_try_run(job->service->main_pool, &job->work) != 0)
-        enqueue(job, true);
+    else
+        schedule(job);
 }
 
 static void resolve(struct read_job *job)
@@ -183,6 +222,7 @@ int read_service_open(struct loop *loop, struct leader_client *leader,
     if (s == NULL)
         return TG_NOMEM;
     *s = (struct read_service){.loop = loop, .leader = leader, .context = *context};
+    s->express_work = (struct thread_pool_job){.run = run_express, .data = s};
     int err = thread_pool_open(&options, &s->express_pool);
     options.threads_max = options.spares_max = threads;
     if (err == 0)

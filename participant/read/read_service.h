@@ -10,7 +10,7 @@
 #include "common/leader/leader_client.h"
 #include "participant/read/read_output.h"
 
-enum { READ_QUEUE_MAX = 4096 /* reads waiting in each pool; more fail with TG_BUSY */ };
+enum { READ_QUEUE_MAX = 4096 /* reads waiting for a thread; more fail with TG_BUSY */ };
 
 struct read_service;
 struct read_job;

@@ -81,6 +81,22 @@ static void test_limits(void **state)
     release_and_close(3);
 }
 
+static void test_steal(void **state)
+{
+    (void)state;
+    struct thread_pool_job jobs[] = {{.run = hold}, {.run = hold}, {.run = hold_blocked}};
+
+    open_pool((struct thread_pool_options){.threads_max = 1, .queue_max = 2});
+    for (int i = 0; i < 3; i++)
+        assert_int_equal(thread_pool_submit(pool, &jobs[i]), 0);
+    sem_wait(&started);
+    assert_ptr_equal(thread_pool_steal(pool, hold_blocked), &jobs[2]);
+    assert_null(thread_pool_steal(pool, hold_blocked));
+    assert_int_equal(thread_pool_submit(pool, &jobs[2]), 0);
+    assert_ptr_equal(thread_pool_steal(pool, hold), &jobs[1]);
+    release_and_close(2);
+}
+
 static void test_spares_replace_blocked_threads(void **state)
 {
     (void)state;
@@ -146,6 +162,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_close_runs_queued_jobs_in_order),
         cmocka_unit_test(test_limits),
+        cmocka_unit_test(test_steal),
         cmocka_unit_test(test_spares_replace_blocked_threads),
         cmocka_unit_test(test_on_idle_repeats),
         cmocka_unit_test(test_idle_threads_exit_and_restart),

@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 #include <poll.h>
+#include <semaphore.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -69,10 +70,69 @@ static void test_small_reads_bypass_stalled_clients(void **state)
     test_response_close(&response);
 }
 
+/* A read that keeps its thread until it is released. */
+struct held_read {
+    struct read_request request;
+    atomic_bool stop;
+    sem_t started, release;
+};
+
+static void hold_thread(void *data, const struct msg_read_point_reply *point, const char *token)
+{
+    struct held_read *read = data;
+
+    (void)point, (void)token;
+    sem_post(&read->started);
+    sem_wait(&read->release);
+}
+
+static void ignore_result(void *data, int err, const char *message, struct buf *rest)
+{
+    (void)data, (void)err, (void)message, (void)rest;
+}
+
+static void start_held_read(void *data)
+{
+    struct held_read *read = data;
+    struct read_sink sink = {.describe = hold_thread, .stop = &read->stop, .data = read};
+
+    sem_init(&read->started, 0, 0);
+    sem_init(&read->release, 0, 0);
+    read->request =
+        (struct read_request){.kind = READ_SCAN, .db = "db", .table = "t", .bound.at = READ_LATEST};
+    read_start(api.api, &read->request, &sink, ignore_result);
+}
+
+static void test_waiting_read_takes_first_free_thread(void **state)
+{
+    enum { THREADS = 4 /* two main, then two express */, READS = THREADS + 2 };
+    struct read_api *f = *state;
+    static struct held_read reads[READS];
+    struct test_response response;
+
+    for (unsigned i = 0; i < READS; i++) {
+        loop_thread_call(&f->thread, start_held_read, &reads[i]);
+        if (i < THREADS)
+            sem_wait(&reads[i].started);
+    }
+    /* Reads resolve in order, so once this one has failed, the last two are queued. */
+    test_http(&(struct test_call){.port = f->port, .target = "/api/db/missing/_scan"}, &response);
+    assert_int_equal(response.status, 404);
+    test_response_close(&response);
+
+    sem_post(&reads[0].release);
+    sem_wait(&reads[THREADS].started);
+    sem_post(&reads[THREADS - 1].release);
+    sem_wait(&reads[THREADS + 1].started);
+    for (unsigned i = 0; i < READS; i++)
+        sem_post(&reads[i].release);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_small_reads_bypass_stalled_clients, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_waiting_read_takes_first_free_thread, setup, teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
