@@ -20,8 +20,7 @@ enum { RAFT_TRANSPORT_ACCEPT_RETRY_MS = 100 };
 /* What connections have shown about a known server. */
 struct raft_transport_route {
     uint64_t id;
-    char announced[ADDRESS_BYTES]; /* from its last identity message, or "" */
-    uint32_t failures;             /* of connects; selects the address to try next */
+    uint32_t failures; /* of connects; selects the address to try next */
 };
 
 struct raft_transport {
@@ -109,15 +108,15 @@ static struct raft_transport_route *raft_transport_route(struct raft_transport *
     return unused;
 }
 
-/* After a server has moved, any of its addresses may be stale: the configured one, the replicated
- * one (which cannot change without a quorum) or the announced one. Each failure moves on to the next.
- * A wrong address is harmless, because the other end checks the server id. `name` is the address in
+/* After a server has moved, either its configured or its replicated address may be stale, so each
+ * failure moves on to the next. The address that a peer announces is never used: a stale copy of a
+ * data directory, started anywhere, could then vote in the member's place. `name` is the address in
  * libraft's configuration, which is never updated and is used only for an unknown server. */
 static void raft_transport_pick_address(struct raft_transport *transport, uint64_t id,
                                         const char *name, char address[ADDRESS_BYTES])
 {
     const struct raft_transport_route *route = raft_transport_route(transport, id);
-    const char *candidates[RAFT_TRANSPORT_SERVERS_MAX + 1];
+    const char *candidates[RAFT_TRANSPORT_SERVERS_MAX];
     uint32_t count = 0;
     if (route == NULL) {
         snprintf(address, ADDRESS_BYTES, "%.*s", (int)strcspn(name, "#"), name);
@@ -126,8 +125,6 @@ static void raft_transport_pick_address(struct raft_transport *transport, uint64
     for (uint32_t i = 0; i < transport->server_count; i++)
         if (transport->servers[i].id == id)
             candidates[count++] = transport->servers[i].address;
-    if (route->announced[0] != '\0')
-        candidates[count++] = route->announced;
     TG_CHECK(count > 0);
     memcpy(address, candidates[route->failures % count], ADDRESS_BYTES);
 }
@@ -206,6 +203,21 @@ static void raft_transport_unlink(struct raft_transport *transport, struct raft_
         transport->pending--;
 }
 
+/* Not an error, because the listed address may be an alias or a proxy. */
+static void raft_transport_warn_if_unlisted(const struct raft_transport *transport,
+                                            const struct raft_link *link)
+{
+    for (uint32_t i = 0; i < transport->server_count; i++)
+        if (transport->servers[i].id == link->from &&
+            strcmp(transport->servers[i].address, link->address) == 0)
+            return;
+    if (log_throttle_allow("raft unlisted", link->address, loop_now_ms(transport->loop)))
+        log_warn("raft",
+                 "unlisted address id=%lu address=%s hint=\"if that coordinator has moved, run "
+                 "tidegate coordinator set-address and update the coordinators option\"",
+                 (unsigned long)link->from, log_quote(link->address));
+}
+
 /* Passes the stream to libraft, or reports the failure if it is NULL. */
 static void raft_transport_on_link(struct raft_link *link, struct uv_stream_s *stream)
 {
@@ -214,9 +226,8 @@ static void raft_transport_on_link(struct raft_link *link, struct uv_stream_s *s
     if (link->accepting) {
         if (stream != NULL) {
             const struct raft_transport_server *server = raft_transport_find(transport, link->from);
-            struct raft_transport_route *route = raft_transport_route(transport, link->from);
-            if (route != NULL)
-                memcpy(route->announced, link->address, sizeof route->announced);
+            if (server != NULL)
+                raft_transport_warn_if_unlisted(transport, link);
             transport->stats.accepted++;
             transport->accepted(&transport->uv, link->from,
                                 server != NULL ? server->address : link->address, stream);

@@ -53,17 +53,38 @@ def test_move_one_coordinator(cluster):
     c = start_with_table(cluster)
     first, second, moved = c.coordinators
     move(c, [moved])
-    moved.wait_log(f"tidegate coordinator set-address {entry(moved)}")
 
-    # The second coordinator misses the change, and both others keep their stale options.
-    second.kill()
+    # The others keep their stale options.
     assert "updated" in admin(c, "set-address", entry(moved))
+    second.wait_log("address_mismatch id=3")
     c.make_leader(moved)
-    second.start()
     wait_addresses_known(c)
     first.kill()
     c.load_eventually("t", b"1\n", {"label": "a"})
     c.wait_equal_states()
+
+
+def test_unlisted_address_gets_no_vote(cluster):
+    """The process at that address could be running on a stale copy of the data directory."""
+    c = start_with_table(cluster)
+    first, second, moved = c.coordinators
+    first.kill()
+    second.kill()
+    move(c, [moved])
+    second.set_option("log_level", "debug")
+    second.start(wait=False)
+    second.wait_log("unlisted address id=3")
+    offset = second.log_size()
+    wait_until(
+        "only the listed address is tried",
+        lambda: second.log(offset).count("raft connection failed to=3") >= 6,
+    )
+    assert c.find_leader() is None
+
+    second.kill()
+    second.set_option("coordinators", ",".join(map(entry, c.coordinators)))
+    second.start()
+    moved.wait_log(f"tidegate coordinator set-address {entry(moved)}")
 
 
 def test_move_all_coordinators(cluster):
