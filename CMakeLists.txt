@@ -1,9 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-# Tidegate: one static library per folder ("module"); the link lines below are the arrows of
+# Tidegate: one static library per folder ("module"); USES lists the dependencies shown in
 # ARCHITECTURE.md. Sources are globbed, so a new file needs no edit here.
 cmake_minimum_required(VERSION 3.25)
 
-# Release by default; both single-configuration and named before project() so that it is seen.
+# Default to a release build. This must be set before project().
 if(NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE Release CACHE STRING "Release or Debug" FORCE)
 endif()
@@ -18,11 +18,11 @@ option(BENCH "build the benchmarks" OFF)
 option(TIDEGATE_WERROR "treat warnings as errors" ON)
 
 include(Flags)        # language, warnings, sanitizers
-include(Dependencies) # dep_* targets, one for each foreign library
-include(Modules)        # tidegate_module(), tidegate_program()
+include(Dependencies) # dep_* targets, one per third-party library
+include(Modules)      # tidegate_module(), tidegate_program()
 include(Faults)       # FAILPOINTS
 
-# ---- common: what both programs share; knows neither -------------------------------------------
+# ---- common: shared code; depends on neither server --------------------------------------------
 tidegate_module(common/base  FOREIGN dep_yyjson dep_xxhash dep_lz4 dep_inih)
 tidegate_module(common/codec USES common/base FOREIGN dep_msgpack)
 tidegate_module(common/model USES common/codec FOREIGN dep_xxhash dep_lz4)

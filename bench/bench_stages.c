@@ -163,10 +163,10 @@ static void run(struct pipeline *p, const struct buf *body, size_t chunk)
         struct field_rows rows;
         struct row_batch batch;
         uint8_t *to;
-        size_t room;
+        size_t available;
 
-        check(csv_splitter_buffer(splitter, &to, &room), "room");
-        size_t n = body->len - at < room ? body->len - at : room;
+        check(csv_splitter_buffer(splitter, &to, &available), "buffer");
+        size_t n = body->len - at < available ? body->len - at : available;
         memcpy(to, body->data + at, n);
         csv_splitter_filled(splitter, n);
         at += n;

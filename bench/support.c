@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Time, percentiles, generated rows and results of the benchmarks. */
+/* Timing, percentiles, row generation and result output for the benchmarks. */
 #include "bench/support.h"
 
 #include <stdarg.h>

@@ -4,7 +4,7 @@
 find_package(PkgConfig REQUIRED)
 set(SETUP_HINT "run scripts/setup (it installs what is missing)")
 
-# dep_<name> from the first of the pkg-config modules given that exists.
+# Defines dep_<name> from the first available pkg-config module.
 function(tidegate_pkg name)
   foreach(module IN LISTS ARGN)
     pkg_check_modules(pc_${name} QUIET IMPORTED_TARGET GLOBAL "${module}")
@@ -17,14 +17,14 @@ function(tidegate_pkg name)
   message(FATAL_ERROR "library not found (pkg-config: ${ARGN}); ${SETUP_HINT}")
 endfunction()
 
-# dep_<name> from a static library and headers below TIDEGATE_DEPS.
+# Defines dep_<name> from a static library and headers in TIDEGATE_DEPS.
 function(tidegate_built name)
   add_library(dep_${name} INTERFACE)
   target_include_directories(dep_${name} SYSTEM INTERFACE "${TIDEGATE_DEPS}/include")
   target_link_libraries(dep_${name} INTERFACE "${TIDEGATE_DEPS}/lib/lib${name}.a" ${ARGN})
 endfunction()
 
-# dep_<name> by header and library names, where a package's .pc file is missing or cannot be used.
+# Defines dep_<name> by header and library name, for packages without a usable .pc file.
 function(tidegate_found name header)
   find_path(FOUND_${name}_INCLUDE ${header})
   find_library(FOUND_${name}_LIBRARY NAMES ${ARGN})
@@ -38,7 +38,7 @@ endfunction()
 
 tidegate_pkg(uv libuv)
 tidegate_pkg(lmdb lmdb)
-# Debian 13's msgpack-c.pc names a relative include folder, which CMake refuses.
+# Debian 13's msgpack-c.pc names a relative include directory, which CMake rejects.
 tidegate_found(msgpack msgpack.h msgpack-c msgpackc)
 tidegate_pkg(lz4 liblz4)
 tidegate_pkg(zlib zlib)

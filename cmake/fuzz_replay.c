@@ -12,7 +12,7 @@ enum {
     REPLAY_PATH_MAX = 4096
 };
 
-/* Returns 0, or -1 where the file cannot be read. */
+/* Returns 0, or -1 if the file cannot be read. */
 static int replay_file(const char *path)
 {
     FILE *file = fopen(path, "rb");

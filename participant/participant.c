@@ -44,7 +44,7 @@ struct participant {
     struct peer_clients *peers;
     struct membership *membership;
     struct gc *gc;
-    struct corruption_list damage;
+    struct corruption_list corruption;
     struct cloner *cloner;
     struct clone_source *source;
     struct scrubber *scrubber;
@@ -125,7 +125,7 @@ static int fill_heartbeat(void *data, struct msg_heartbeat *message)
     p->tablets_after = message->tablet_count == HEARTBEAT_TABLETS_MAX
                            ? message->tablets[message->tablet_count - 1]
                            : 0;
-    err = corruption_list_copy(&p->damage, &message->corrupt, &message->corrupt_count);
+    err = corruption_list_copy(&p->corruption, &message->corrupt, &message->corrupt_count);
     if (err != 0)
         return err;
     return store_disk(p->store, &message->disk_free_bytes, &message->disk_total_bytes);
@@ -219,15 +219,15 @@ static int open_clones(struct participant *p)
 {
     struct cloner_options options = {.store = p->store,
                                      .tablets = p->tablets,
-                                     .corruption = &p->damage,
+                                     .corruption = &p->corruption,
                                      .clock = clock_system(),
                                      .bytes_per_s = p->options->clone_bytes_per_s};
 
-    corruption_list_init(&p->damage);
+    corruption_list_init(&p->corruption);
     clone_calls_init(&options.calls, p->peers);
     struct scrubber_options scrub = {.store = p->store,
                                      .tablets = p->tablets,
-                                     .corruption = &p->damage,
+                                     .corruption = &p->corruption,
                                      .clock = clock_system(),
                                      .bytes_per_s = p->options->scrub_bytes_per_s,
                                      .interval_ms = p->options->scrub_interval_s * 1000};

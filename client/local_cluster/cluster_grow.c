@@ -23,13 +23,13 @@ static const struct cluster_node *find_last(const struct cluster *cluster)
 /* Whether the line sets a per-node option or one that `options` overrides. */
 static bool is_replaced(struct slice line, const struct string_list *options)
 {
-    static const char *const own[] = {"participant_id", "data_dir", "http_port", "rpc_port"};
+    static const char *const per_node[] = {"participant_id", "data_dir", "http_port", "rpc_port"};
     size_t name = 0;
 
     while (name < line.len && line.data[name] != ' ' && line.data[name] != '=')
         name++;
-    for (size_t i = 0; i < sizeof own / sizeof own[0]; i++)
-        if (slice_equal_str(slice_of(line.data, name), own[i]))
+    for (size_t i = 0; i < sizeof per_node / sizeof per_node[0]; i++)
+        if (slice_equal_str(slice_of(line.data, name), per_node[i]))
             return true;
     for (size_t i = 0; i < options->count; i++)
         if (strcspn(options->items[i], "=") == name &&

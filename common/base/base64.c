@@ -42,16 +42,16 @@ int base64_decode(struct slice text, struct buf *out)
         if (at + 4 == text.len)
             n = four[3] != '=' ? 4 : four[2] != '=' ? 3 : 2;
         uint32_t group = 0;
-        bool good = true;
+        bool valid = true;
         for (size_t i = 0; i < 4; i++) {
             int value = i < n ? value_of(four[i]) : 0;
-            good = good && value >= 0;
+            valid = valid && value >= 0;
             group = group << 6 | (uint32_t)(value < 0 ? 0 : value);
         }
         uint8_t bytes[3] = {(uint8_t)(group >> 16), (uint8_t)(group >> 8), (uint8_t)group};
         /* A canonical encoding has no trailing bits set. */
-        good = good && (n > 2 || bytes[1] == 0) && (n > 3 || bytes[2] == 0);
-        if (!good) {
+        valid = valid && (n > 2 || bytes[1] == 0) && (n > 3 || bytes[2] == 0);
+        if (!valid) {
             out->len = before;
             return TG_INVALID;
         }

@@ -131,11 +131,11 @@ void buf_vprintf(struct buf *buf, const char *format, va_list args)
         return;
     va_list again;
     va_copy(again, args);
-    size_t room = buf->capacity - buf->len;
-    int n = vsnprintf((char *)buf->data + buf->len, room, format, args);
+    size_t available = buf->capacity - buf->len;
+    int n = vsnprintf((char *)buf->data + buf->len, available, format, args);
     TG_CHECK(n >= 0);
     size_t len = (size_t)n;
-    if (len >= room && buf_reserve(buf, len + 1) == 0)
+    if (len >= available && buf_reserve(buf, len + 1) == 0)
         (void)vsnprintf((char *)buf->data + buf->len, len + 1, format, again);
     va_end(again);
     if (buf->err == 0)

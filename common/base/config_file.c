@@ -83,7 +83,7 @@ static int set_pair(struct file_reader *reader, const char *section, const char 
     return config_set(&reader->options[index], value, reader->into, reader->msg);
 }
 
-/* Debian 13 builds the library with the line number as a further argument. */
+/* Debian 13 builds inih with the line number as an extra argument. */
 #if INI_HANDLER_LINENO
 static int on_pair(void *data, const char *section, const char *name, const char *value, int line)
 {

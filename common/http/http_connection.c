@@ -435,7 +435,7 @@ static void http_connection_notify_drain(struct http_connection *connection)
         exchange->on_drain(exchange->drain_data);
 }
 
-/* One step of the connection; true if there may be more to do in this turn. */
+/* Advances the connection by one step. Returns true if there may be more to do. */
 static bool http_connection_step(struct http_connection *connection)
 {
     struct http_exchange *exchange = connection->exchange;

@@ -22,14 +22,14 @@ enum { LEADER_CALLS_MAX = 65536, LEADER_ATTEMPT_MS = 5000 };
 
 struct leader_client;
 
-typedef void leader_dispatch_done(void *attempt, int err, const char *message, struct slice head);
+typedef void leader_dispatch_done(void *attempt, int err, const char *message, struct slice header);
 
 struct leader_hooks {
     /* Returns the leader's RPC address, "" if this node is the leader, or NULL if none is known. */
     const char *(*leader)(void *data);
     /* Handles a request in this process. Must call done exactly once, even if leadership is lost:
      * local attempts have no timeout. */
-    void (*dispatch)(void *data, uint16_t type, struct slice head, leader_dispatch_done *done,
+    void (*dispatch)(void *data, uint16_t type, struct slice header, leader_dispatch_done *done,
                      void *attempt);
     void *data;
 };
@@ -52,21 +52,21 @@ void leader_client_close(struct leader_client *client);
 bool leader_client_learn(struct leader_client *client, const char (*addresses)[ADDRESS_BYTES],
                          uint32_t count);
 
-/* Sends a request to the leader, retrying for up to timeout_ms. Takes ownership of head. attempt_ms
+/* Sends a request to the leader, retrying for up to timeout_ms. Takes ownership of header. attempt_ms
  * bounds each attempt (0: LEADER_ATTEMPT_MS) and must exceed any wait that the request asks for.
  *
  * done is called exactly once, with the leader's response or:
  *   TG_UNREACHABLE      timed out; the request was not applied
- *   TG_BUSY, TG_NOMEM   too many calls, or head is incomplete; the request was not sent
+ *   TG_BUSY, TG_NOMEM   too many calls, or header is incomplete; the request was not sent
  *   TG_UNKNOWN_OUTCOME  timed out; the request may have been applied
  *   TG_CANCELED         shut down; the request may have been applied
  * It runs before this function returns only if the dispatch hook completes synchronously. */
-void leader_client_call(struct leader_client *client, uint16_t type, struct buf *head,
+void leader_client_call(struct leader_client *client, uint16_t type, struct buf *header,
                         uint64_t timeout_ms, uint64_t attempt_ms, rpc_done *done, void *data);
 
 /* For read-only requests that a follower may be able to serve. Tries each coordinator once, leader
  * first; if none can serve the request, continues as leader_client_call(). */
-void leader_client_call_any(struct leader_client *client, uint16_t type, struct buf *head,
+void leader_client_call_any(struct leader_client *client, uint16_t type, struct buf *header,
                             uint64_t timeout_ms, rpc_done *done, void *data);
 
 #endif

@@ -236,7 +236,7 @@ static uint64_t dictionary_cost(const struct block_encoder *encoder,
     return cost + (uint64_t)codes->count * choice->bits;
 }
 
-/* Appends the bytes of all rows, compressed if that saves an eighth. */
+/* Appends the bytes of all rows, compressed if that saves at least an eighth. */
 static int append_bytes(struct block_encoder *encoder, struct slice bytes, struct buf *out,
                         struct block_encoded *encoded)
 {

@@ -17,12 +17,12 @@
  *   FLOAT, DOUBLE      the bits of the value as a double; -0 is 0, every NaN the same
  *   bytes              XXH3-64 of the bytes
  */
-#define SEED      UINT64_C(0x9E3779B97F4A7C15)
-#define MIX_A     UINT64_C(0xA0761D6478BD642F)
-#define MIX_B     UINT64_C(0xE7037ED1A0B428DB)
-#define STIR      UINT64_C(0x8EBC6AF09C88C6E3)
-#define NULL_WORD UINT64_C(0x6E756C6C6E756C6C)
-#define NAN_WORD  UINT64_C(0x7FF8000000000000)
+#define SEED       UINT64_C(0x9E3779B97F4A7C15)
+#define MIX_A      UINT64_C(0xA0761D6478BD642F)
+#define MIX_B      UINT64_C(0xE7037ED1A0B428DB)
+#define MULTIPLIER UINT64_C(0x8EBC6AF09C88C6E3)
+#define NULL_WORD  UINT64_C(0x6E756C6C6E756C6C)
+#define NAN_WORD   UINT64_C(0x7FF8000000000000)
 
 static inline uint64_t step(uint64_t h, uint64_t word)
 {
@@ -33,7 +33,7 @@ static inline uint64_t step(uint64_t h, uint64_t word)
 static inline uint64_t finalize(uint64_t h)
 {
     h ^= h >> 32;
-    h *= STIR;
+    h *= MULTIPLIER;
     return h ^ h >> 29;
 }
 

@@ -237,8 +237,8 @@ int schema_find(const struct schema *schema, const char *name, size_t len)
     if (len >= NAME_BYTES)
         return -1;
     for (uint32_t i = 0; i < schema->column_count; i++) {
-        const char *own = schema->columns[i].name;
-        if (strncasecmp(own, name, len) == 0 && own[len] == '\0')
+        const char *candidate = schema->columns[i].name;
+        if (strncasecmp(candidate, name, len) == 0 && candidate[len] == '\0')
             return (int)i;
     }
     return -1;

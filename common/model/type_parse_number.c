@@ -205,7 +205,7 @@ static bool real_fast(const struct real_text *real, double *value)
 
 /* Formats the number as an integer and an exponent, so that strtod ignores the locale. Digits
  * beyond REAL_DIGITS_MAX only break ties and are replaced by one sticky digit. */
-static void real_normalise(const struct real_text *real, char out[REAL_DIGITS_MAX + 32])
+static void real_normalize(const struct real_text *real, char out[REAL_DIGITS_MAX + 32])
 {
     size_t n = 0;
     int64_t exponent = real->exponent;
@@ -247,7 +247,7 @@ bool type_parse_double(const char *text, size_t len, double *value)
     double magnitude;
     if (!real_fast(&real, &magnitude)) {
         char digits[REAL_DIGITS_MAX + 32];
-        real_normalise(&real, digits);
+        real_normalize(&real, digits);
         magnitude = strtod(digits, NULL);
     }
     *value = real.negative ? -magnitude : magnitude;
@@ -275,7 +275,7 @@ bool type_parse_float(const char *text, size_t len, float *value)
         magnitude = (float)wide;
     } else {
         char digits[REAL_DIGITS_MAX + 32];
-        real_normalise(&real, digits);
+        real_normalize(&real, digits);
         magnitude = strtof(digits, NULL);
     }
     *value = real.negative ? -magnitude : magnitude;

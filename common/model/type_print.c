@@ -22,7 +22,7 @@ static inline void put_pair(char *to, uint32_t value)
     memcpy(to, PAIRS + (size_t)value * 2, 2);
 }
 
-/* How many digits a number has; 1 for 0. */
+/* Returns the number of decimal digits; 1 for 0. */
 static inline unsigned count_digits(uint64_t value)
 {
     /* 1233 / 4096 approximates log10(2); the estimate is exact or one too low. */

@@ -12,25 +12,25 @@
 /* ---- MSG_CLONE: leader to participant ---- */
 
 /* The first request with a new, higher round starts a clone; repeats poll its progress. */
-#define MSG_CLONE_FIELDS(F)                                                                    \
-    F(UINT(node_id), node)                                                                     \
-    F(UINT(uint64_t), epoch)                                                                   \
-    F(UINT(tablet_id), tablet)                                                                 \
-    F(UINT(table_id), table)                                                                   \
-    F(UINT(uint64_t), round)                                                                   \
-    F(UINT(version_t),                                                                         \
-      check_from)            /* reported corrupt: check local data from here on first, or 0 */ \
-    F(UINT(node_id), source) /* the receiver itself to verify without copying */               \
-    F(BOOL, trusted)         /* the source is healthy, so it wins any conflict */              \
-    F(UINT(version_t), last) /* the tablet's last version in the log */                        \
-    F(UINT(version_t), next) /* first version not yet visible, or 0 */                         \
-    F(UINT(version_t), prev) /* predecessor of next; anything in between was declared lost */  \
-    /* The next four fields apply only to a replica that is catching up. */                    \
-    F(BOOL, catching_up)                                                                       \
-    F(UINT(version_t), missed)    /* last version it must have before verifying */             \
-    F(UINT(version_t), verify_to) /* report the digest chain up to this version */             \
-    F(BOOL, chain_known)                                                                       \
-    F(RAW(struct digest), chain)     /* expected value, if chain_known */                      \
+#define MSG_CLONE_FIELDS(F)                                                                   \
+    F(UINT(node_id), node)                                                                    \
+    F(UINT(uint64_t), epoch)                                                                  \
+    F(UINT(tablet_id), tablet)                                                                \
+    F(UINT(table_id), table)                                                                  \
+    F(UINT(uint64_t), round)                                                                  \
+    /* Reported corrupt: check local data from here on first, or 0. */                        \
+    F(UINT(version_t), check_from)                                                            \
+    F(UINT(node_id), source) /* the receiver itself to verify without copying */              \
+    F(BOOL, trusted)         /* the source is healthy, so it wins any conflict */             \
+    F(UINT(version_t), last) /* the tablet's last version in the log */                       \
+    F(UINT(version_t), next) /* first version not yet visible, or 0 */                        \
+    F(UINT(version_t), prev) /* predecessor of next; anything in between was declared lost */ \
+    /* The next four fields apply only to a replica that is catching up. */                   \
+    F(BOOL, catching_up)                                                                      \
+    F(UINT(version_t), missed)    /* last version it must have before verifying */            \
+    F(UINT(version_t), verify_to) /* report the digest chain up to this version */            \
+    F(BOOL, chain_known)                                                                      \
+    F(RAW(struct digest), chain)     /* expected value, if chain_known */                     \
     F(CHARS(ADDRESS_BYTES), address) /* the source's RPC address */
 MESSAGE_DECLARE(msg_clone, MSG_CLONE_FIELDS);
 

@@ -33,11 +33,11 @@ enum { READ_VERSIONS_MAX = 100000 };
     F(BOOL, local) /* consistency=local: the receiver's applied state is good enough */
 MESSAGE_DECLARE(msg_read_point, MSG_READ_POINT_FIELDS);
 
-#define READ_POINT_TABLET_FIELDS(F)                                                             \
-    F(UINT(tablet_id), tablet)                                                                  \
-    F(UINT(version_t),                                                                          \
-      required_version)      /* last version up to the read's that wrote the tablet (rule 1) */ \
-    F(UINT(uint32_t), ready) /* number of replicas that are not lagging; they come first */     \
+#define READ_POINT_TABLET_FIELDS(F)                                                         \
+    F(UINT(tablet_id), tablet)                                                              \
+    /* Last version up to the read's that wrote the tablet (rule 1). */                     \
+    F(UINT(version_t), required_version)                                                    \
+    F(UINT(uint32_t), ready) /* number of replicas that are not lagging; they come first */ \
     F(ARRAY(UINT(node_id), replica_count, REPLICAS_MAX), replicas)
 RECORD_DECLARE(read_point_tablet, READ_POINT_TABLET_FIELDS);
 

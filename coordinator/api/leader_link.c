@@ -13,10 +13,10 @@ static const char *leader_address(void *data)
     return peer != NULL && peer->rpc[0] != '\0' ? peer->rpc : NULL;
 }
 
-static void dispatch_locally(void *data, uint16_t type, struct slice head,
+static void dispatch_locally(void *data, uint16_t type, struct slice header,
                              leader_dispatch_done *done, void *attempt)
 {
-    dispatch_call(data, type, head, done, attempt);
+    dispatch_call(data, type, header, done, attempt);
 }
 
 int leader_link_open(struct leader_link *link, struct loop *loop, struct dispatch *dispatch,

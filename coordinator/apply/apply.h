@@ -24,7 +24,7 @@ struct apply_result {
 
 /* The only source of time for the commands of a batch. */
 struct batch_header {
-    uint64_t timestamp_us;     /* the i-th timestamp that the batch needs is stamp_us + i */
+    uint64_t timestamp_us;     /* the batch's i-th timestamp is timestamp_us + i */
     uint64_t elapsed_delta_ms; /* the leader's monotonic time since its previous batch (rule 9) */
     uint32_t count;            /* of commands */
 };

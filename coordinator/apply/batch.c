@@ -54,10 +54,10 @@ int batch_decode_end(struct cursor *cursor)
 }
 
 static void skip_batch(struct apply_result *results, uint32_t results_max, uint32_t count,
-                       uint64_t stamp_us)
+                       uint64_t timestamp_us)
 {
     log_error("consensus", "skipped out-of-order batch timestamp=%lu commands=%u",
-              (unsigned long)stamp_us, count);
+              (unsigned long)timestamp_us, count);
     for (uint32_t i = 0; i < count && i < results_max; i++) {
         memset(&results[i], 0, sizeof results[i]);
         results[i].err = TG_STALE;

@@ -187,7 +187,7 @@ RECORD_DECLARE(visible_txn, VISIBLE_TXN_FIELDS);
         X(NODE_DRAIN, 50, node, apply_node_drain, 1)                                               \
         X(NODE_DROP, 51, node, apply_node_drop, 1)                                                 \
     BODY(coordinator, COMMAND_COORDINATOR_FIELDS, )                                                \
-        X(COORDINATOR_BOOTSTRAP, 40, coordinator, apply_coordinator_bootstrap, 1)                          \
+        X(COORDINATOR_BOOTSTRAP, 40, coordinator, apply_coordinator_bootstrap, 1)                  \
         X(COORDINATOR_ADD, 41, coordinator, apply_coordinator_add, 1)                              \
         X(COORDINATOR_PROMOTE, 42, coordinator, apply_coordinator_promote, 1)                      \
         X(COORDINATOR_DROP, 43, coordinator, apply_coordinator_drop, 1)                            \
@@ -215,13 +215,13 @@ RECORD_DECLARE(visible_txn, VISIBLE_TXN_FIELDS);
     BODY(visible, COMMAND_VISIBLE_FIELDS, .bare = true)                                            \
         X(TXN_VISIBLE, 27, visible, apply_txn_visible, 1)                                          \
         X(TXN_CONFIRM, 28, visible, apply_txn_confirm, 1)                                          \
-    BODY(evict, COMMAND_EVICT_FIELDS, .bare = true)                                              \
-        X(TXN_EVICT, 30, evict, apply_txn_evict, 1)                                                     \
-    BODY(lagging, COMMAND_LAGGING_FIELDS, )                                                          \
-        X(REPLICA_LAGGING, 29, lagging, apply_replica_lagging, 1)                                     \
+    BODY(evict, COMMAND_EVICT_FIELDS, .bare = true)                                                \
+        X(TXN_EVICT, 30, evict, apply_txn_evict, 1)                                                \
+    BODY(lagging, COMMAND_LAGGING_FIELDS, )                                                        \
+        X(REPLICA_LAGGING, 29, lagging, apply_replica_lagging, 1)                                  \
     BODY(replica, COMMAND_REPLICA_FIELDS, )                                                        \
         X(REPLICA_LACKS, 31, replica, apply_replica_lacks, 1)                                      \
-        X(REPLICA_CATCH_UP, 32, replica, apply_replica_catch_up, 1)                                      \
+        X(REPLICA_CATCH_UP, 32, replica, apply_replica_catch_up, 1)                                \
     BODY(verify, COMMAND_VERIFY_FIELDS, )                                                          \
         X(REPLICA_VERIFY, 60, verify, apply_replica_verify, 1)                                     \
     BODY(lost, COMMAND_LOST_FIELDS, )                                                              \

@@ -22,7 +22,7 @@ static void copy_addresses(struct coordinator_record *record,
 }
 
 static void insert(struct coordinators *coordinators, const struct command_coordinator *command,
-                   enum coordinator_status standing)
+                   enum coordinator_status status)
 {
     TG_CHECK(coordinators->count < COORDINATORS_MAX);
     TG_CHECK(coordinators_find(coordinators, command->id) == NULL);
@@ -33,7 +33,7 @@ static void insert(struct coordinators *coordinators, const struct command_coord
             (coordinators->count - at) * sizeof coordinators->list[0]);
     struct coordinator_record *record = &coordinators->list[at];
     *record =
-        (struct coordinator_record){.id = command->id, .status = standing, .nonce = command->nonce};
+        (struct coordinator_record){.id = command->id, .status = status, .nonce = command->nonce};
     copy_addresses(record, command);
     coordinators->count++;
     coordinators->changes++;
@@ -182,8 +182,8 @@ int apply_coordinator_gone(struct state *state, const struct command_coordinator
     int err = find(state, command->id, &record, &result->msg);
     if (err != 0)
         return err;
-    size_t behind = (size_t)(coordinators->list + coordinators->count - (record + 1));
-    memmove(record, record + 1, behind * sizeof *record);
+    size_t following = (size_t)(coordinators->list + coordinators->count - (record + 1));
+    memmove(record, record + 1, following * sizeof *record);
     coordinators->count--;
     coordinators->changes++;
     memset(&coordinators->list[coordinators->count], 0, sizeof *record);

@@ -116,11 +116,11 @@ struct corrupt_version *health_take_corrupt(struct health *health, node_id id, u
     *count = 0;
     if (node == NULL)
         return NULL;
-    struct corrupt_version *damaged = node->corrupt;
+    struct corrupt_version *corrupt = node->corrupt;
     *count = node->corrupt_count;
     node->corrupt = NULL;
     node->corrupt_count = 0;
-    return damaged;
+    return corrupt;
 }
 
 uint64_t health_heartbeat_age_ms(const struct health *health, node_id node, uint64_t now_ms)

@@ -353,7 +353,7 @@ static void on_proposed(struct consensus_request *request, int err,
 
 /* The version argument applies to COMMAND_REPLICA_LACKS only. */
 static void propose(struct repair_daemon *d, struct repair *repair, enum command_type type,
-                    version_t damaged)
+                    version_t corrupt)
 {
     struct repair_call *call = new_call(d, &repair->key);
     const struct catalog *catalog = &consensus_state(d->consensus)->catalog;
@@ -374,7 +374,7 @@ static void propose(struct repair_daemon *d, struct repair *repair, enum command
             .placement_epoch = catalog_tablet(catalog, tablet)->table->placement_epoch};
     else
         call->command.replica =
-            (struct command_replica){.tablet = tablet, .node = node, .version = damaged};
+            (struct command_replica){.tablet = tablet, .node = node, .version = corrupt};
     call->request.done = on_proposed;
     call->request.data = call;
     repair->in_flight = true;
@@ -390,24 +390,24 @@ static void propose_corrupt(struct repair_daemon *d)
     for (uint32_t i = 0; i < state->members.count; i++) {
         node_id node = state->members.list[i].node;
         uint32_t count;
-        struct corrupt_version *damaged = health_take_corrupt(d->health, node, &count);
+        struct corrupt_version *corrupt = health_take_corrupt(d->health, node, &count);
 
         for (uint32_t j = 0; j < count; j++) {
-            const struct tablet *tablet = catalog_tablet(&state->catalog, damaged[j].tablet);
+            const struct tablet *tablet = catalog_tablet(&state->catalog, corrupt[j].tablet);
             int slot = tablet != NULL ? tablet_slot(tablet, node) : -1;
 
             if (slot < 0 || (tablet->replicas[slot].lagging &&
-                             tablet->replicas[slot].first_missing <= damaged[j].version))
+                             tablet->replicas[slot].first_missing <= corrupt[j].version))
                 continue;
-            struct repair *repair = repair_of(d, damaged[j].tablet, node);
+            struct repair *repair = repair_of(d, corrupt[j].tablet, node);
             if (repair->in_flight)
                 continue; /* the next heartbeat reports it again */
             log_warn("repair", "corruption_reported tablet=%lu node=%u version=%lu",
-                     damaged[j].tablet, node, damaged[j].version);
+                     corrupt[j].tablet, node, corrupt[j].version);
             repair->active = repair->done = repair->verified = false;
-            propose(d, repair, COMMAND_REPLICA_LACKS, damaged[j].version);
+            propose(d, repair, COMMAND_REPLICA_LACKS, corrupt[j].version);
         }
-        free(damaged);
+        free(corrupt);
     }
 }
 

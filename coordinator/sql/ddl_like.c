@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* SQL LIKE without backtracking over more than the last '%'. */
+/* SQL LIKE matching. Backtracks only to the most recent '%'. */
 #include "coordinator/sql/ddl.h"
 
 bool ddl_like(const char *pattern, const char *text)

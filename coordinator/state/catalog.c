@@ -255,18 +255,18 @@ uint8_t tablet_joining(const struct tablet *tablet)
 
 uint8_t tablet_lagging(const struct tablet *tablet)
 {
-    uint8_t behind = 0;
+    uint8_t mask = 0;
     for (unsigned i = 0; i < tablet->replica_count && i < REPLICAS_MAX; i++)
-        behind |= (uint8_t)((unsigned)tablet->replicas[i].lagging << i);
-    return behind;
+        mask |= (uint8_t)((unsigned)tablet->replicas[i].lagging << i);
+    return mask;
 }
 
 uint8_t tablet_catching_up(const struct tablet *tablet)
 {
-    uint8_t catching = 0;
+    uint8_t slots = 0;
     for (unsigned i = 0; i < tablet->replica_count && i < REPLICAS_MAX; i++)
-        catching |= (uint8_t)((unsigned)tablet->replicas[i].catching_up << i);
-    return catching;
+        slots |= (uint8_t)((unsigned)tablet->replicas[i].catching_up << i);
+    return slots;
 }
 
 uint8_t tablet_awaited(const struct tablet *tablet, version_t version)

@@ -30,7 +30,7 @@ struct replica {
     bool joining;            /* implies lagging; was never healthy, so holds no unique data */
     version_t first_missing; /* first version it lacks; 0 if healthy */
     version_t last_missing;  /* last version it must fetch; 0 unless catching up */
-    /* The tablet's chain up to missed_version, if known; the repaired replica must match it. */
+    /* The tablet's chain up to last_missing, if known; the repaired replica must match it. */
     bool missed_known;
     struct digest missed_chain;
     rowset_id written_from; /* loads with this rowset id or higher have it in their plan */

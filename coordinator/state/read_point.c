@@ -14,13 +14,13 @@ enum { FUTURE_US = 500000 }; /* tolerated skew of a reader's clock */
 /* Prints both times as dates, so that a client that sent seconds for microseconds sees 1970. */
 static int fail_before_creation(const struct table *table, uint64_t us, struct tg_errmsg *msg)
 {
-    char asked[TIME_TEXT_SIZE];
+    char requested[TIME_TEXT_SIZE];
     char created[TIME_TEXT_SIZE];
 
-    time_text_print(us, asked);
+    time_text_print(us, requested);
     time_text_print(table->created_us, created);
     return tg_fail(msg, TG_NOT_FOUND, "table %s did not exist at %s, it was created at %s",
-                   table->name, asked, created);
+                   table->name, requested, created);
 }
 
 /* Resolves one bound of a read to a version. A time before the table's creation is an error, except

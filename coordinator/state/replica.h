@@ -9,11 +9,11 @@
  *     └─────────────────────── REPLICA_VERIFY ────────────────────┘
  *
  * Under steady load a clone never reaches the latest version, because another is always in flight.
- * So loads write to a replica that is catching up, and the clone only has to reach missed_version.
+ * So loads write to a replica that is catching up, and the clone only has to reach last_missing.
  * Later versions are published to it as usual; transactions wait for it, which keeps their publish
  * lists and staged rowsets alive.
  *
- * Loads that began earlier do not write to it and advance missed_version when they commit. There
+ * Loads that began earlier do not write to it and advance last_missing when they commit. There
  * are finitely many, so repair converges. For the same reason a healthy replica that misses such a
  * load goes straight to catching up: if it were merely lagging, new loads would skip it again. A
  * replica that failed a planned write gets no more writes until a clone shows that it is working. */

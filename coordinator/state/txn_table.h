@@ -49,7 +49,7 @@ struct txn_table {
 };
 
 struct txn *txn_table_find(const struct txn_table *txns, txn_id id);
-/* The newest transaction with this label, or NULL. Older ones are linked through same_label. */
+/* The newest transaction with this label, or NULL. Older ones are linked through older_label. */
 struct txn *txn_table_find_label(const struct txn_table *txns, db_id db, const char *label);
 struct txn *txn_table_find_request(const struct txn_table *txns, const struct request_key *key);
 /* The load that this request started, NULL if none. */

@@ -121,7 +121,7 @@ static void get_timeline(void *ctx, struct http_exchange *exchange,
     struct api *api = ctx;
     struct msg_query message = {.kind = QUERY_TIMELINE};
     struct timeline_call *call;
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
 
     if (!may_read(api, exchange))
         return;
@@ -135,13 +135,13 @@ static void get_timeline(void *ctx, struct http_exchange *exchange,
         strcpy(message.table, params->value[1]);
     strcpy(message.user, "root");
     buf_append_str(&message.text, http_exchange_request(exchange)->query);
-    msg_query_encode(&message, &head);
+    msg_query_encode(&message, &header);
     msg_query_close(&message);
     call = calloc(1, sizeof *call);
     TG_CHECK_MEMORY(call != NULL);
     call->exchange = exchange;
     http_exchange_on_close(exchange, timeline_closed, call);
-    leader_client_call(api->coordinators, MSG_QUERY, &head, TIMELINE_TIMEOUT_MS, 0, on_timeline,
+    leader_client_call(api->coordinators, MSG_QUERY, &header, TIMELINE_TIMEOUT_MS, 0, on_timeline,
                        call);
 }
 

@@ -379,7 +379,7 @@ void api_load_2pc(struct api_load *api, struct http_exchange *exchange,
     struct msg_txn_2pc_reply refusal = {0};
     struct tg_errmsg msg = {{0}};
     char user[NAME_BYTES] = "";
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
     struct txn_request *pending = calloc(1, sizeof *pending);
 
     if (pending == NULL) {
@@ -404,10 +404,10 @@ void api_load_2pc(struct api_load *api, struct http_exchange *exchange,
         pending->message.request_lo = random_u64(api->options.random);
     } while (pending->message.request_hi == 0 || pending->message.request_lo == 0);
     pending->message.wait_visible_ms = api->options.commit_visible_wait_ms;
-    msg_txn_2pc_encode(&pending->message, &head);
+    msg_txn_2pc_encode(&pending->message, &header);
     pending->exchange = exchange;
     http_exchange_on_close(exchange, on_2pc_close, pending);
-    leader_client_call(api->options.coordinators, MSG_TXN_2PC, &head, TXN_2PC_TIMEOUT_MS,
+    leader_client_call(api->options.coordinators, MSG_TXN_2PC, &header, TXN_2PC_TIMEOUT_MS,
                        api->options.commit_visible_wait_ms + TXN_2PC_SLACK_MS, on_2pc_reply,
                        pending);
 }

@@ -8,7 +8,7 @@
 
 #include "common/base/json.h"
 
-static int print_tablet(struct tablet_set *tablets, tablet_id tablet, uint64_t *looked_at,
+static int print_tablet(struct tablet_set *tablets, tablet_id tablet, uint64_t *scanned,
                         struct json_writer *json)
 {
     struct version_map map;
@@ -29,7 +29,7 @@ static int print_tablet(struct tablet_set *tablets, tablet_id tablet, uint64_t *
         json_writer_str(json, text);
         json_writer_object_end(json);
     }
-    *looked_at += map.version_count;
+    *scanned += map.version_count;
     version_map_close(&map);
     return err;
 }
@@ -50,7 +50,7 @@ static int take_after(const char *query, tablet_id *after)
 int api_tablets_print(struct tablet_set *tablets, const char *query, struct buf *out)
 {
     tablet_id after;
-    uint64_t looked_at = 0;
+    uint64_t scanned = 0;
     struct json_writer json;
     int err = take_after(query, &after);
     tablet_id *ids = malloc(API_TABLETS_MAX * sizeof *ids);
@@ -71,8 +71,8 @@ int api_tablets_print(struct tablet_set *tablets, const char *query, struct buf 
     json_writer_object(&json);
     json_writer_key(&json, "tablets");
     json_writer_array(&json);
-    while (printed < count && err == 0 && looked_at < API_TABLETS_VERSIONS_MAX)
-        err = print_tablet(tablets, ids[printed++], &looked_at, &json);
+    while (printed < count && err == 0 && scanned < API_TABLETS_VERSIONS_MAX)
+        err = print_tablet(tablets, ids[printed++], &scanned, &json);
     json_writer_array_end(&json);
     json_writer_key(&json, "more");
     json_writer_bool(&json, printed < count || count == API_TABLETS_MAX);

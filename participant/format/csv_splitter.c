@@ -282,7 +282,7 @@ static void add_checked_rows(struct csv_splitter *s, const struct csv_found *fou
     for (uint32_t i = 0; i < found->count && s->bad_count < s->bad_max; i++) {
         if (s->data[s->ends[i]] != s->format.line.bytes[0])
             continue;
-        size_t next = (size_t)s->ends[i] + 1; /* take_row may overwrite ends[i] */
+        size_t next = (size_t)s->ends[i] + 1; /* add_row may overwrite ends[i] */
         add_row(s, first, i + 1 - first, s->from, s->ends[i], check_utf8);
         s->from = next;
         first = i + 1;

@@ -26,7 +26,7 @@ static const char *header(const struct reader *r, const char *name)
     return value != NULL && *value != 0 ? value : NULL;
 }
 
-/* Any case of "true" is true, everything else false. */
+/* Only "true" (case-insensitive) is true. */
 static bool header_bool(const struct reader *r, const char *name)
 {
     const char *value = header(r, name);
@@ -357,7 +357,7 @@ static int refuse_unsupported(const struct reader *r)
 {
     static const struct {
         const char *name;
-        const char *neutral; /* the value that asks for nothing, if there is one */
+        const char *neutral; /* the value that disables the feature, if any */
     } REFUSED[] = {
         {"where", NULL},
         {"partitions", NULL},

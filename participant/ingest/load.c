@@ -84,13 +84,13 @@ static void start_timer(struct load *load, uint64_t ms)
     loop_timer_start(load->timer, ms, 0);
 }
 
-static void call_leader(struct load *load, uint16_t type, struct buf *head, rpc_done *done)
+static void call_leader(struct load *load, uint16_t type, struct buf *header, rpc_done *done)
 {
     const struct load_calls *calls = load->run.context->calls;
 
     /* The timeout must exceed the wait that a publish poll asks for. */
     uint64_t timeout_ms = load->state == PUBLISHING ? CALL_MS : time_left(load, CALL_MS);
-    calls->leader(calls->ctx, type, head, timeout_ms, done, load);
+    calls->leader(calls->ctx, type, header, timeout_ms, done, load);
 }
 
 /* Schedules a retry and returns true if err is transient and the load may keep trying. */
@@ -210,11 +210,11 @@ static void send_abort(struct load *load)
                                       .request_id = run->live.id,
                                       .txn = run->report.txn,
                                       .rowset = run->report.rowset};
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
 
     copy_text(message.reason, sizeof message.reason, run->msg.text);
-    msg_load_failed_encode(&message, &head);
-    call_leader(load, MSG_LOAD_FAILED, &head, on_abort_reply);
+    msg_load_failed_encode(&message, &header);
+    call_leader(load, MSG_LOAD_FAILED, &header, on_abort_reply);
 }
 
 /* ---- BEGINNING: get the transaction, the schema and the tablet placement ---- */
@@ -279,14 +279,14 @@ static void send_begin(struct load *load)
                                     .join = options->join,
                                     .two_phase = options->two_phase_commit,
                                     .timeout_ms = options->timeout_ms};
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
 
     copy_text(message.db, sizeof message.db, load->request.db);
     copy_text(message.table, sizeof message.table, load->request.table);
     copy_text(message.label, sizeof message.label, options->label);
     copy_text(message.user, sizeof message.user, load->request.user);
-    msg_txn_begin_encode(&message, &head);
-    call_leader(load, MSG_TXN_BEGIN, &head, on_begin_reply);
+    msg_txn_begin_encode(&message, &header);
+    call_leader(load, MSG_TXN_BEGIN, &header, on_begin_reply);
 }
 
 /* ---- PREFETCHING and WRITING: turn the input into sealed rowsets ---- */
@@ -379,12 +379,12 @@ static void on_publish_reply(void *data, const struct rpc_reply *reply)
 static void send_report(struct load *load)
 {
     struct msg_load_done *report = &load->run.report;
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
 
     if (report->finish == LOAD_FINISH_COMMIT && load->run.context->publish_wait_ms > 0)
         report->wait_visible_ms = time_left(load, VISIBLE_WAIT_MS);
-    msg_load_done_encode(report, &head);
-    call_leader(load, MSG_LOAD_DONE, &head,
+    msg_load_done_encode(report, &header);
+    call_leader(load, MSG_LOAD_DONE, &header,
                 load->state == REPORTING ? on_report_reply : on_publish_reply);
 }
 

@@ -5,11 +5,11 @@
 #include "common/leader/leader_client.h"
 #include "participant/store/rowset_store.h"
 
-static void call_leader(void *ctx, uint16_t type, struct buf *head, uint64_t timeout_ms,
+static void call_leader(void *ctx, uint16_t type, struct buf *header, uint64_t timeout_ms,
                         rpc_done *done, void *data)
 {
     struct load_services *services = ctx;
-    leader_client_call(services->coordinators, type, head, timeout_ms, timeout_ms, done, data);
+    leader_client_call(services->coordinators, type, header, timeout_ms, timeout_ms, done, data);
 }
 
 static void call_store(void *ctx, const struct msg_replicate *message, struct slice payload,

@@ -13,8 +13,8 @@
 struct load_calls {
     void *ctx;
     /* See leader_client_call(). Called on the loop; must not call done before returning. */
-    void (*leader)(void *ctx, uint16_t type, struct buf *head, uint64_t timeout_ms, rpc_done *done,
-                   void *data);
+    void (*leader)(void *ctx, uint16_t type, struct buf *header, uint64_t timeout_ms,
+                   rpc_done *done, void *data);
     /* Writes to the local replica; see rowset_store_replicate(). Called on the worker. */
     void (*store)(void *ctx, const struct msg_replicate *message, struct slice payload,
                   void (*done)(void *data, int err), void *data);

@@ -240,7 +240,7 @@ static void on_registered(void *data, const struct rpc_reply *reply)
 static void send_registration(struct membership *m)
 {
     struct msg_register message = {.requested_id = m->options.wanted};
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
 
     memcpy(message.node_uuid, m->record.node_uuid, sizeof message.node_uuid);
     memcpy(message.cluster_uuid, m->record.cluster_uuid, sizeof message.cluster_uuid);
@@ -249,10 +249,10 @@ static void send_registration(struct membership *m)
     message.rejoin = m->options.rejoin;
     memcpy(message.http, m->options.http, sizeof message.http);
     memcpy(message.rpc, m->options.rpc, sizeof message.rpc);
-    msg_register_encode(&message, &head);
+    msg_register_encode(&message, &header);
     m->busy = true;
-    leader_client_call(m->coordinators, MSG_REGISTER, &head, REGISTER_TIMEOUT_MS, 0, on_registered,
-                       m);
+    leader_client_call(m->coordinators, MSG_REGISTER, &header, REGISTER_TIMEOUT_MS, 0,
+                       on_registered, m);
 }
 
 void membership_start(struct membership *m)
@@ -313,14 +313,14 @@ static void fill_heartbeat(struct loop_work *work)
 static void heartbeat_filled(struct loop_work *work)
 {
     struct membership *m = work->data;
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
     int err = m->work_err;
 
     if (err == 0)
-        msg_heartbeat_encode(&m->heartbeat, &head);
+        msg_heartbeat_encode(&m->heartbeat, &header);
     msg_heartbeat_close(&m->heartbeat);
     if (end_step(m)) {
-        buf_close(&head);
+        buf_close(&header);
         return;
     }
     if (err != 0) {
@@ -329,7 +329,7 @@ static void heartbeat_filled(struct loop_work *work)
         return;
     }
     m->busy = true;
-    leader_client_call(m->coordinators, MSG_HEARTBEAT, &head, HEARTBEAT_TIMEOUT_MS,
+    leader_client_call(m->coordinators, MSG_HEARTBEAT, &header, HEARTBEAT_TIMEOUT_MS,
                        HEARTBEAT_ATTEMPT_MS, on_heartbeat_reply, m);
 }
 

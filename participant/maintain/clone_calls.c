@@ -5,13 +5,13 @@
 
 enum { CLONE_CALL_MS = 30000 };
 
-static int call_peer(void *ctx, node_id node, const char *address, uint16_t type, struct buf *head,
-                     const atomic_bool *stop, struct buf *reply_head, struct buf *reply_payload,
-                     struct tg_errmsg *msg)
+static int call_peer(void *ctx, node_id node, const char *address, uint16_t type,
+                     struct buf *header, const atomic_bool *stop, struct buf *reply_head,
+                     struct buf *reply_payload, struct tg_errmsg *msg)
 {
     struct peer_clients *peers = ctx;
 
-    return peer_call_wait(peers, node, address, type, head, NULL, CLONE_CALL_MS, stop, reply_head,
+    return peer_call_wait(peers, node, address, type, header, NULL, CLONE_CALL_MS, stop, reply_head,
                           reply_payload, msg);
 }
 

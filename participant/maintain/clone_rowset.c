@@ -66,12 +66,12 @@ static int fetch(struct clone_tablet *clone, rowset_id rowset, uint64_t offset, 
                                      .rowset = rowset,
                                      .offset = offset,
                                      .len = len};
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
     struct buf reply_head = BUF_INIT;
 
-    msg_clone_read_encode(&message, &head);
+    msg_clone_read_encode(&message, &header);
     int err = clone->calls->call(clone->calls->ctx, clone->request.source, clone->request.address,
-                                 MSG_CLONE_READ, &head, clone->stop, &reply_head, payload, msg);
+                                 MSG_CLONE_READ, &header, clone->stop, &reply_head, payload, msg);
     if (err == 0) {
         err = msg_clone_read_reply_decode(slice_of(reply_head.data, reply_head.len), reply);
         if (err != 0)

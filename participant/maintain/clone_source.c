@@ -60,7 +60,7 @@ int clone_source_list(struct tablet_set *tablets, const struct msg_clone_list *m
     return err;
 }
 
-int clone_source_read(struct store *store, const struct msg_clone_read *message, struct buf *head,
+int clone_source_read(struct store *store, const struct msg_clone_read *message, struct buf *header,
                       struct buf *payload)
 {
     struct rowset_reader reader;
@@ -78,11 +78,11 @@ int clone_source_read(struct store *store, const struct msg_clone_read *message,
         struct msg_clone_read_reply reply = {.with_meta = message->offset == 0};
         if (reply.with_meta)
             reply.meta = *reader.meta; /* borrowed */
-        msg_clone_read_reply_encode(&reply, head);
+        msg_clone_read_reply_encode(&reply, header);
         if (len > 0)
             err = rowset_reader_bytes(&reader, message->offset, len, payload);
         if (err == 0)
-            err = head->err;
+            err = header->err;
     }
     rowset_reader_close(&reader);
     return err;
@@ -107,38 +107,39 @@ struct clone_source {
     atomic_bool closing;
 };
 
-static int encode_list(struct clone_source *source, const struct request *request, struct buf *head)
+static int encode_list(struct clone_source *source, const struct request *request,
+                       struct buf *header)
 {
     struct msg_clone_list_reply reply;
     int err = clone_source_list(source->tablets, &request->list, &reply);
 
     if (err != 0)
         return err;
-    msg_clone_list_reply_encode(&reply, head);
+    msg_clone_list_reply_encode(&reply, header);
     msg_clone_list_reply_close(&reply);
-    return head->err;
+    return header->err;
 }
 
 static void handle_request(void *data)
 {
     struct request *request = data;
     struct clone_source *source = request->source;
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
     struct buf payload = BUF_INIT;
     int err = TG_CLOSED;
 
     if (!atomic_load(&source->closing))
         err = request->type == MSG_CLONE_LIST
-                  ? encode_list(source, request, &head)
-                  : clone_source_read(source->store, &request->read, &head, &payload);
+                  ? encode_list(source, request, &header)
+                  : clone_source_read(source->store, &request->read, &header, &payload);
     if (err == TG_CORRUPT)
         tablet_set_suspect(source->tablets, request->read.tablet);
     if (err != 0) {
-        buf_close(&head);
+        buf_close(&header);
         buf_close(&payload);
     }
-    request->done(request->data, err, &head, &payload);
-    buf_close(&head);
+    request->done(request->data, err, &header, &payload);
+    buf_close(&header);
     buf_close(&payload);
     free(request);
 }
@@ -170,8 +171,8 @@ void clone_source_close(struct clone_source *source)
     free(source);
 }
 
-void clone_source_serve(struct clone_source *source, node_id node, uint16_t type, struct slice head,
-                        clone_source_done *done, void *data)
+void clone_source_serve(struct clone_source *source, node_id node, uint16_t type,
+                        struct slice header, clone_source_done *done, void *data)
 {
     TG_CHECK(type == MSG_CLONE_LIST || type == MSG_CLONE_READ);
     struct request *request = calloc(1, sizeof *request);
@@ -184,8 +185,8 @@ void clone_source_serve(struct clone_source *source, node_id node, uint16_t type
         request->type = type;
         request->done = done;
         request->data = data;
-        err = type == MSG_CLONE_LIST ? msg_clone_list_decode(head, &request->list)
-                                     : msg_clone_read_decode(head, &request->read);
+        err = type == MSG_CLONE_LIST ? msg_clone_list_decode(header, &request->list)
+                                     : msg_clone_read_decode(header, &request->read);
         if (err == 0 &&
             (type == MSG_CLONE_LIST ? request->list.source : request->read.source) != node)
             err = TG_FENCED;

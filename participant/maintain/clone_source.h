@@ -17,7 +17,7 @@ int clone_source_list(struct tablet_set *tablets, const struct msg_clone_list *m
                       struct msg_clone_list_reply *reply);
 /* Appends the response header (with the metadata if the offset is 0) and the content. Errors:
  * TG_NOT_FOUND, TG_CORRUPT, TG_IO, TG_INVALID (offset out of range), TG_NOMEM. */
-int clone_source_read(struct store *store, const struct msg_clone_read *message, struct buf *head,
+int clone_source_read(struct store *store, const struct msg_clone_read *message, struct buf *header,
                       struct buf *payload);
 
 /* ---- threads ---- */
@@ -26,7 +26,7 @@ struct clone_source;
 
 /* Called on a worker thread, or synchronously if the request is rejected. The callee may take
  * ownership of the buffers, which are empty on error. */
-typedef void clone_source_done(void *data, int err, struct buf *head, struct buf *payload);
+typedef void clone_source_done(void *data, int err, struct buf *header, struct buf *payload);
 
 int clone_source_open(struct store *store, struct tablet_set *tablets,
                       struct clone_source **source);
@@ -34,7 +34,7 @@ int clone_source_open(struct store *store, struct tablet_set *tablets,
 void clone_source_close(struct clone_source *source);
 /* Decodes and queues a request without blocking. `node` is the local node id; a request addressed
  * to another node fails with TG_FENCED. */
-void clone_source_serve(struct clone_source *source, node_id node, uint16_t type, struct slice head,
-                        clone_source_done *done, void *data);
+void clone_source_serve(struct clone_source *source, node_id node, uint16_t type,
+                        struct slice header, clone_source_done *done, void *data);
 
 #endif

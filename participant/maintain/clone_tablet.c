@@ -289,13 +289,13 @@ static int list_source_versions(struct clone_tablet *clone, version_t after,
 {
     struct msg_clone_list message = {
         .source = clone->request.source, .tablet = clone->request.tablet, .after = after};
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
     struct buf reply_head = BUF_INIT;
     struct buf payload = BUF_INIT;
 
-    msg_clone_list_encode(&message, &head);
+    msg_clone_list_encode(&message, &header);
     int err = clone->calls->call(clone->calls->ctx, clone->request.source, clone->request.address,
-                                 MSG_CLONE_LIST, &head, clone->stop, &reply_head, &payload, msg);
+                                 MSG_CLONE_LIST, &header, clone->stop, &reply_head, &payload, msg);
     if (err == 0) {
         err = msg_clone_list_reply_decode(slice_of(reply_head.data, reply_head.len), reply);
         if (err != 0)

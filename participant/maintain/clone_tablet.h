@@ -16,7 +16,7 @@
  * of the request and the caller closes the response buffers. */
 struct clone_calls {
     void *ctx;
-    int (*call)(void *ctx, node_id node, const char *address, uint16_t type, struct buf *head,
+    int (*call)(void *ctx, node_id node, const char *address, uint16_t type, struct buf *header,
                 const atomic_bool *stop, struct buf *reply_head, struct buf *reply_payload,
                 struct tg_errmsg *msg);
 };

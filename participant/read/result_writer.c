@@ -270,12 +270,12 @@ static size_t max_row_bytes(const struct result_writer *writer, const struct vec
                             uint32_t row, size_t prefix)
 {
     size_t growth = writer->format == RESULT_JSON ? JSON_GROWTH_MAX : CSV_GROWTH_MAX;
-    size_t room = writer->row_bytes + prefix;
+    size_t needed = writer->row_bytes + prefix;
 
     for (uint32_t i = 0; i < writer->column_count; i++)
         if (writer->slots[i].print == NULL && !vector_is_null(&vectors[i], row))
-            room += vector_bytes(&vectors[i], row).len * growth;
-    return room;
+            needed += vector_bytes(&vectors[i], row).len * growth;
+    return needed;
 }
 
 void result_writer_row(struct result_writer *writer, const struct vector *vectors, uint32_t row,

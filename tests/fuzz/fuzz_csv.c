@@ -26,9 +26,9 @@ static struct digest split(const struct csv_format *format, const uint8_t *body,
     TG_CHECK(digest != NULL && csv_splitter_open(format, chunk, &splitter) == 0);
     while (!final) {
         uint8_t *to;
-        size_t room;
-        TG_CHECK(csv_splitter_buffer(splitter, &to, &room) == 0);
-        size_t n = len - at < room ? len - at : room;
+        size_t available;
+        TG_CHECK(csv_splitter_buffer(splitter, &to, &available) == 0);
+        size_t n = len - at < available ? len - at : available;
         if (n > 0)
             memcpy(to, body + at, n);
         csv_splitter_filled(splitter, n);

@@ -42,9 +42,9 @@ static uint64_t parse(const struct row_mapping *mapping, const struct load_optio
     TG_CHECK(json_parser_open(mapping, options, chunk, &parser) == 0);
     while (!final && !*broken) {
         uint8_t *to;
-        size_t room;
-        TG_CHECK(json_parser_buffer(parser, &to, &room) == 0);
-        size_t n = len - at < room ? len - at : room;
+        size_t available;
+        TG_CHECK(json_parser_buffer(parser, &to, &available) == 0);
+        size_t n = len - at < available ? len - at : available;
         if (n > 0)
             memcpy(to, body + at, n);
         json_parser_filled(parser, n);

@@ -43,7 +43,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct http_request http = {0};
     struct tg_errmsg msg = {""};
     char part[256];
-    char stranger[64];
+    char unknown[64];
     size_t count;
     char *query = size <= HTTP_TARGET_BYTES_MAX ? malloc(size + 1) : NULL;
     if (query == NULL)
@@ -55,7 +55,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     http.query = query;
     for (int kind = READ_SCAN; kind <= READ_CHANGES; kind++) {
         const char *const *known = read_request_parameters((enum read_kind)kind, &count);
-        (void)http_request_unknown_parameter(&http, known, count, stranger, sizeof stranger);
+        (void)http_request_unknown_parameter(&http, known, count, unknown, sizeof unknown);
         msg.text[0] = '\0';
         int err = read_request_parse((enum read_kind)kind, "d", "t", lookup, &http, &request, &msg);
         TG_CHECK(err == 0 || msg.text[0] != '\0');

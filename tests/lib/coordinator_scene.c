@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A leading coordinator for unit tests. */
+/* A coordinator in the leader role, for unit tests. */
 #include "tests/lib/coordinator_scene.h"
 
 #include <stdio.h>

@@ -13,16 +13,16 @@
 static void handle_status(struct fake_coordinator *c, struct rpc_request *request)
 {
     struct msg_status_reply reply = {.coordinator = c->id, .term = 1};
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
 
     atomic_fetch_add(&c->probes, 1);
     pthread_mutex_lock(&c->lock);
     reply.leader = c->leader;
     snprintf(reply.leader_rpc, sizeof reply.leader_rpc, "%s", c->leader_address);
     pthread_mutex_unlock(&c->lock);
-    msg_status_reply_encode(&reply, &head);
-    rpc_request_reply(request, 0, slice_of(head.data, head.len), slice_of(NULL, 0));
-    buf_close(&head);
+    msg_status_reply_encode(&reply, &header);
+    rpc_request_reply(request, 0, slice_of(header.data, header.len), slice_of(NULL, 0));
+    buf_close(&header);
 }
 
 static void on_request(void *ctx, struct rpc_request *request)

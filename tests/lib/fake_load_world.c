@@ -74,12 +74,12 @@ static int on_done(struct fake_load_world *w, struct buf *head, struct buf *out)
     static const enum txn_state STATES[] = {[LOAD_FINISH_NONE] = TXN_PREPARE,
                                             [LOAD_FINISH_PRECOMMIT] = TXN_PRECOMMITTED,
                                             [LOAD_FINISH_COMMIT] = TXN_COMMITTED};
-    int err = w->dones == 0 ? w->done_err : w->done_retry_err;
+    int err = w->done_calls == 0 ? w->done_err : w->done_retry_err;
 
     msg_load_done_close(&w->done);
     TG_CHECK(msg_load_done_decode(slice_of(head->data, head->len), &w->done) == 0);
-    w->dones++;
-    if (w->state == TXN_COMMITTED && w->dones == w->visible_at)
+    w->done_calls++;
+    if (w->state == TXN_COMMITTED && w->done_calls == w->visible_at)
         w->state = TXN_VISIBLE;
     if (w->state == TXN_PREPARE && (err == 0 || w->done_applies)) {
         w->state = STATES[w->done.finish];
@@ -296,7 +296,7 @@ void fake_load_world_reset(struct fake_load_world *world)
         world->messages[n] = 0;
     }
     world->state = TXN_UNKNOWN;
-    world->begins = world->dones = world->fails = 0;
+    world->begins = world->done_calls = world->fails = 0;
 }
 
 void fake_load_world_close(struct fake_load_world *world)

@@ -44,7 +44,7 @@ struct fake_load_world {
     struct msg_load_done done; /* the last report */
     struct msg_load_failed failed;
     unsigned begins;
-    unsigned dones;
+    unsigned done_calls;
     unsigned fails;
     unsigned messages[FAKE_NODES_MAX + 1]; /* MSG_REPLICATE by node */
     struct fake_replica tablets[FAKE_NODES_MAX + 1][FAKE_BUCKETS_MAX];

@@ -66,11 +66,11 @@ static void job_on_end(void *data)
                           job->body.data, job->body.len);
 }
 
-static void job_on_abort(void *data, int err, const char *why)
+static void job_on_abort(void *data, int err, const char *reason)
 {
     struct job *job = data;
     assert_true(err == TG_CLOSED || err == TG_CORRUPT);
-    assert_non_null(why);
+    assert_non_null(reason);
     job->fixture->aborts++;
 }
 
@@ -356,14 +356,14 @@ void http_fixture_put_text(int fd, const char *text)
 
 const char *http_fixture_get_until(int fd, struct buf *in, const char *text)
 {
-    size_t looked = 0;
+    size_t searched = 0;
     size_t text_len = text == NULL ? 0 : strlen(text);
     for (;;) {
-        if (text != NULL && in->len >= looked + text_len &&
-            memmem(in->data + looked, in->len - looked, text, text_len) != NULL)
+        if (text != NULL && in->len >= searched + text_len &&
+            memmem(in->data + searched, in->len - searched, text, text_len) != NULL)
             break;
         if (text != NULL && in->len >= text_len)
-            looked = in->len - text_len;
+            searched = in->len - text_len;
         char bytes[16384];
         ssize_t n = recv(fd, bytes, sizeof bytes, 0);
         if (n <= 0)

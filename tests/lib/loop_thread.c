@@ -9,7 +9,7 @@
 
 #include "common/base/check.h"
 
-enum { ANSWER_WAIT_S = 20 };
+enum { RESPONSE_TIMEOUT_S = 20 };
 
 static void *run(void *data)
 {
@@ -27,7 +27,7 @@ void loop_thread_open(struct loop_thread *thread)
     thread->runs = true;
 }
 
-struct doing {
+struct sync_call {
     struct loop_call call;
     void (*run)(void *data);
     void *data;
@@ -38,33 +38,33 @@ struct doing {
 
 static void run_posted(struct loop_call *call)
 {
-    struct doing *doing = call->data;
+    struct sync_call *sync_call = call->data;
 
-    doing->run(doing->data);
-    pthread_mutex_lock(&doing->lock);
-    doing->is_done = true;
-    pthread_cond_signal(&doing->done);
-    pthread_mutex_unlock(&doing->lock);
+    sync_call->run(sync_call->data);
+    pthread_mutex_lock(&sync_call->lock);
+    sync_call->is_done = true;
+    pthread_cond_signal(&sync_call->done);
+    pthread_mutex_unlock(&sync_call->lock);
 }
 
-void loop_thread_call(struct loop_thread *thread, void (*what)(void *data), void *data)
+void loop_thread_call(struct loop_thread *thread, void (*function)(void *data), void *data)
 {
-    struct doing doing = {.run = what, .data = data};
+    struct sync_call sync_call = {.run = function, .data = data};
 
     if (!thread->runs) {
-        what(data);
+        function(data);
         return;
     }
-    doing.call = (struct loop_call){.run = run_posted, .data = &doing};
-    pthread_mutex_init(&doing.lock, NULL);
-    pthread_cond_init(&doing.done, NULL);
-    loop_post(thread->loop, &doing.call);
-    pthread_mutex_lock(&doing.lock);
-    while (!doing.is_done)
-        pthread_cond_wait(&doing.done, &doing.lock);
-    pthread_mutex_unlock(&doing.lock);
-    pthread_cond_destroy(&doing.done);
-    pthread_mutex_destroy(&doing.lock);
+    sync_call.call = (struct loop_call){.run = run_posted, .data = &sync_call};
+    pthread_mutex_init(&sync_call.lock, NULL);
+    pthread_cond_init(&sync_call.done, NULL);
+    loop_post(thread->loop, &sync_call.call);
+    pthread_mutex_lock(&sync_call.lock);
+    while (!sync_call.is_done)
+        pthread_cond_wait(&sync_call.done, &sync_call.lock);
+    pthread_mutex_unlock(&sync_call.lock);
+    pthread_cond_destroy(&sync_call.done);
+    pthread_mutex_destroy(&sync_call.lock);
 }
 
 void loop_thread_stop(struct loop_thread *thread)
@@ -83,53 +83,53 @@ void loop_thread_close(struct loop_thread *thread)
     thread->loop = NULL;
 }
 
-void rpc_result_init(struct rpc_result *answer)
+void rpc_result_init(struct rpc_result *result)
 {
-    memset(answer, 0, sizeof *answer);
-    pthread_mutex_init(&answer->lock, NULL);
-    pthread_cond_init(&answer->came, NULL);
+    memset(result, 0, sizeof *result);
+    pthread_mutex_init(&result->lock, NULL);
+    pthread_cond_init(&result->arrived, NULL);
 }
 
-void rpc_result_close(struct rpc_result *answer)
+void rpc_result_close(struct rpc_result *result)
 {
-    buf_close(&answer->head);
-    pthread_cond_destroy(&answer->came);
-    pthread_mutex_destroy(&answer->lock);
+    buf_close(&result->head);
+    pthread_cond_destroy(&result->arrived);
+    pthread_mutex_destroy(&result->lock);
 }
 
 void rpc_result_done(void *data, const struct rpc_reply *reply)
 {
-    struct rpc_result *answer = data;
+    struct rpc_result *result = data;
 
-    pthread_mutex_lock(&answer->lock);
-    answer->times++;
-    answer->err = reply->err;
-    snprintf(answer->message, sizeof answer->message, "%s", reply->message);
-    buf_clear(&answer->head);
-    buf_append(&answer->head, reply->header.data, reply->header.len);
-    pthread_cond_signal(&answer->came);
-    pthread_mutex_unlock(&answer->lock);
+    pthread_mutex_lock(&result->lock);
+    result->times++;
+    result->err = reply->err;
+    snprintf(result->message, sizeof result->message, "%s", reply->message);
+    buf_clear(&result->head);
+    buf_append(&result->head, reply->header.data, reply->header.len);
+    pthread_cond_signal(&result->arrived);
+    pthread_mutex_unlock(&result->lock);
 }
 
-int rpc_result_wait(struct rpc_result *answer)
+int rpc_result_wait(struct rpc_result *result)
 {
     struct timespec until;
 
     clock_gettime(CLOCK_REALTIME, &until);
-    until.tv_sec += ANSWER_WAIT_S;
-    pthread_mutex_lock(&answer->lock);
-    while (answer->times == 0)
-        TG_CHECK(pthread_cond_timedwait(&answer->came, &answer->lock, &until) != ETIMEDOUT);
-    TG_CHECK(answer->times == 1);
-    int err = answer->err;
-    pthread_mutex_unlock(&answer->lock);
+    until.tv_sec += RESPONSE_TIMEOUT_S;
+    pthread_mutex_lock(&result->lock);
+    while (result->times == 0)
+        TG_CHECK(pthread_cond_timedwait(&result->arrived, &result->lock, &until) != ETIMEDOUT);
+    TG_CHECK(result->times == 1);
+    int err = result->err;
+    pthread_mutex_unlock(&result->lock);
     return err;
 }
 
-bool rpc_result_is_ready(struct rpc_result *answer)
+bool rpc_result_is_ready(struct rpc_result *result)
 {
-    pthread_mutex_lock(&answer->lock);
-    bool there = answer->times > 0;
-    pthread_mutex_unlock(&answer->lock);
-    return there;
+    pthread_mutex_lock(&result->lock);
+    bool ready = result->times > 0;
+    pthread_mutex_unlock(&result->lock);
+    return ready;
 }

@@ -29,18 +29,18 @@ void loop_thread_close(struct loop_thread *thread);
 /* The result of an RPC. */
 struct rpc_result {
     pthread_mutex_t lock;
-    pthread_cond_t came;
+    pthread_cond_t arrived;
     unsigned times;
     int err;
     char message[TG_ERRMSG_MAX];
     struct buf head;
 };
-void rpc_result_init(struct rpc_result *answer);
-void rpc_result_close(struct rpc_result *answer);
+void rpc_result_init(struct rpc_result *result);
+void rpc_result_close(struct rpc_result *result);
 /* An rpc_done callback; data points to the result struct. */
 void rpc_result_done(void *data, const struct rpc_reply *reply);
 /* Waits for the response, asserts that it arrived once, and returns its status. */
-int rpc_result_wait(struct rpc_result *answer);
-bool rpc_result_is_ready(struct rpc_result *answer);
+int rpc_result_wait(struct rpc_result *result);
+bool rpc_result_is_ready(struct rpc_result *result);
 
 #endif

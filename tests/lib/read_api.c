@@ -28,7 +28,7 @@ static int resolve(const struct read_table *table, struct read_bound bound, vers
 }
 
 static int handle_read_point(struct read_api *api, const struct msg_read_point *message,
-                             struct buf *head)
+                             struct buf *header)
 {
     struct msg_read_point_reply reply;
     version_t version;
@@ -43,7 +43,7 @@ static int handle_read_point(struct read_api *api, const struct msg_read_point *
         return err;
     read_table_point(&api->table, version, message->with_changes ? after : version, &reply);
     reply.after = after;
-    msg_read_point_reply_encode(&reply, head);
+    msg_read_point_reply_encode(&reply, header);
     msg_read_point_reply_close(&reply);
     return 0;
 }
@@ -52,7 +52,7 @@ static void on_call(void *data, struct rpc_request *request)
 {
     struct read_api *api = data;
     struct msg_read_point message;
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
 
     TG_CHECK(rpc_request_type(request) == MSG_READ_POINT);
     TG_CHECK(msg_read_point_decode(rpc_request_header(request), &message) == 0);
@@ -63,13 +63,13 @@ static void on_call(void *data, struct rpc_request *request)
         pthread_mutex_unlock(&api->lock);
         return;
     }
-    int err = api->point_err != 0 ? api->point_err : handle_read_point(api, &message, &head);
+    int err = api->point_err != 0 ? api->point_err : handle_read_point(api, &message, &header);
     pthread_mutex_unlock(&api->lock);
     if (err != 0)
         rpc_request_fail(request, err, "so says the coordinator");
     else
-        rpc_request_reply(request, 0, slice_of(head.data, head.len), slice_of(NULL, 0));
-    buf_close(&head);
+        rpc_request_reply(request, 0, slice_of(header.data, header.len), slice_of(NULL, 0));
+    buf_close(&header);
 }
 
 /* ---- HTTP ---- */

@@ -447,7 +447,7 @@ void state_builder_verify(struct state_builder *builder)
 {
     struct state copy;
     uint64_t hash = state_hash(&builder->state);
-    uint32_t behind = builder->state.catalog.lagging_count;
+    uint32_t lagging = builder->state.catalog.lagging_count;
 
     state_builder_check(&builder->state);
     TG_CHECK(state_init(&copy) == 0);
@@ -456,5 +456,5 @@ void state_builder_verify(struct state_builder *builder)
     state_close(&copy);
     state_builder_restore(builder);
     TG_CHECK(state_hash(&builder->state) == hash);
-    TG_CHECK(builder->state.catalog.lagging_count == behind);
+    TG_CHECK(builder->state.catalog.lagging_count == lagging);
 }

@@ -114,14 +114,14 @@ long test_replicas_lagging(const struct test_cluster *cluster)
     return count;
 }
 
-void test_replicas_wait(const struct test_cluster *cluster, bool behind)
+void test_replicas_wait(const struct test_cluster *cluster, bool lagging)
 {
     uint64_t until = test_now_ms() + TEST_WAIT_MS;
 
     for (;;) {
         long count = test_replicas_lagging(cluster);
 
-        if (count >= 0 && (count > 0) == behind)
+        if (count >= 0 && (count > 0) == lagging)
             return;
         if (test_now_ms() > until)
             fail_msg("%ld replicas are lagging after %d s", count, TEST_WAIT_MS / 1000);

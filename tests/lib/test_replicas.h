@@ -33,7 +33,7 @@ void test_replicas_load_big(const struct test_cluster *cluster, const char *tabl
 /* The number of lagging replicas, or -1 if no coordinator responded. */
 long test_replicas_lagging(const struct test_cluster *cluster);
 /* Waits until some replicas are lagging, or until none is. */
-void test_replicas_wait(const struct test_cluster *cluster, bool behind);
+void test_replicas_wait(const struct test_cluster *cluster, bool lagging);
 /* Waits until all participants have identical versions and rowsets. */
 void test_replicas_agree(const struct test_cluster *cluster);
 /* Waits until no replica is lagging and all are identical. */

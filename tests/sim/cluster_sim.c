@@ -191,7 +191,7 @@ static void cluster_settle(struct cluster *cluster)
 static bool cluster_has_corruption(const struct cluster *cluster)
 {
     for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
-        if (cluster->participants[i].damage.count > 0)
+        if (cluster->participants[i].corruption.count > 0)
             return true;
     return false;
 }

@@ -96,17 +96,17 @@ static int open_modules(struct sim_participant *participant)
         err = gc_open(participant->store, participant->tablets, &participant->gc);
     struct cloner_options clone = {.store = participant->store,
                                    .tablets = participant->tablets,
-                                   .corruption = &participant->damage,
+                                   .corruption = &participant->corruption,
                                    .clock = &participant->clock.clock,
                                    .calls = {.ctx = participant, .call = clone_call}};
-    corruption_list_init(&participant->damage);
+    corruption_list_init(&participant->corruption);
     if (err == 0)
         err = cloner_open(&clone, &participant->cloner);
     if (err == 0)
         err = clone_source_open(participant->store, participant->tablets, &participant->source);
     struct scrubber_options scrub = {.store = participant->store,
                                      .tablets = participant->tablets,
-                                     .corruption = &participant->damage,
+                                     .corruption = &participant->corruption,
                                      .clock = &participant->clock.clock,
                                      .interval_ms = SCRUB_INTERVAL_MS};
     if (err == 0 && participant->net->options->seed % 4 == 3 &&
@@ -326,7 +326,7 @@ void sim_participant_fill_heartbeat(struct sim_participant *participant,
                                     : 0;
     message->tablet_count = tablet_set_list(participant->tablets, participant->tablets_after,
                                             message->tablets, HEARTBEAT_TABLETS_MAX);
-    TG_CHECK(corruption_list_copy(&participant->damage, &message->corrupt,
+    TG_CHECK(corruption_list_copy(&participant->corruption, &message->corrupt,
                                   &message->corrupt_count) == 0);
     TG_CHECK(
         store_disk(participant->store, &message->disk_free_bytes, &message->disk_total_bytes) == 0);

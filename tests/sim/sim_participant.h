@@ -42,7 +42,7 @@ struct sim_participant {
     bool replaying; /* completing the previous incarnation's registration */
     struct store *store;
     struct tablet_set *tablets;
-    struct corruption_list damage;
+    struct corruption_list corruption;
     struct gc *gc;
     struct cloner *cloner;
     struct clone_source *source;

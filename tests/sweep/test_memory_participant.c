@@ -55,12 +55,12 @@ static int run_csv(void *data)
         return err;
     while (!final && err == 0) {
         uint8_t *to;
-        size_t room;
+        size_t available;
         struct field_rows rows = {0};
-        err = csv_splitter_buffer(splitter, &to, &room);
+        err = csv_splitter_buffer(splitter, &to, &available);
         if (err != 0)
             break;
-        size_t n = sizeof body - 1 - at < room ? sizeof body - 1 - at : room;
+        size_t n = sizeof body - 1 - at < available ? sizeof body - 1 - at : available;
         memcpy(to, body + at, n);
         csv_splitter_filled(splitter, n);
         at += n;
@@ -101,12 +101,12 @@ static int parse_json(const struct row_mapping *mapping, const struct load_optio
         return err;
     while (!final && err == 0) {
         uint8_t *to;
-        size_t room;
+        size_t available;
         struct field_rows rows = {0};
-        err = json_parser_buffer(parser, &to, &room);
+        err = json_parser_buffer(parser, &to, &available);
         if (err != 0)
             break;
-        size_t n = sizeof body - 1 - at < room ? sizeof body - 1 - at : room;
+        size_t n = sizeof body - 1 - at < available ? sizeof body - 1 - at : available;
         memcpy(to, body + at, n);
         json_parser_filled(parser, n);
         at += n;
@@ -208,13 +208,13 @@ static int put(struct store_sweep *s, rowset_id rowset)
     int err = fixture_send(&s->fixture, rowset, rowset, STORE_TABLET, 0,
                            slice_of(content.data, content.len), &meta);
     at = memory_sweep_pause();
-    int mended = err == 0 ? 0 : clean_up(s, rowset, slice_of(content.data, content.len), &meta);
-    if (mended == 0)
+    int repaired = err == 0 ? 0 : clean_up(s, rowset, slice_of(content.data, content.len), &meta);
+    if (repaired == 0)
         s->shared->sealed[rowset] = true;
     rowset_meta_close(&meta);
     buf_close(&content);
     memory_sweep_go_on(at);
-    return mended == 0 ? err : TG_CORRUPT;
+    return repaired == 0 ? err : TG_CORRUPT;
 }
 
 static int bind(struct store_sweep *s, struct tablet_set *set, version_t version)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Configuration: defaults, files, flags, and errors that name what is wrong. */
+/* Configuration: defaults, files, flags and error messages. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Log lines: level, form, quoting, and whole lines from many threads. */
+/* Logging: levels, format, quoting, and atomic lines under concurrency. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Metrics: the text that Prometheus reads, updates from many threads, a full table. */
+/* Metrics: Prometheus text format, concurrent updates and a full registry. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -32,8 +32,8 @@ static void test_all_code_points(void **state)
     for (uint32_t point = 0; point < 0x120000; point++) {
         char text[4];
         size_t n = encode(point, text);
-        bool good = point <= 0x10FFFF && (point < 0xD800 || point > 0xDFFF);
-        if (utf8_char_len(text, n) != (good ? n : 0) || utf8_valid(text, n) != good)
+        bool valid = point <= 0x10FFFF && (point < 0xD800 || point > 0xDFFF);
+        if (utf8_char_len(text, n) != (valid ? n : 0) || utf8_valid(text, n) != valid)
             fail_msg("code point %x", point);
         if (n > 1 && utf8_valid(text, n - 1))
             fail_msg("cut code point %x", point);

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* UUIDs: version bits, text both ways, strictness. */
+/* UUIDs: version bits, formatting and strict parsing. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

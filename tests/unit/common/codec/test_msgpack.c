@@ -164,21 +164,21 @@ static void test_array_length(void **state)
 static void test_oversized_length(void **state)
 {
     (void)state;
-    static const char *const liars[] = {"\xDD\xFF\xFF\xFF\xFF", "\xDF\xFF\xFF\xFF\xFF",
-                                        "\xC6\xFF\xFF\xFF\xFF", "\xDB\xFF\xFF\xFF\xFF",
-                                        "\xC9\xFF\xFF\xFF\xFF"};
-    for (size_t i = 0; i < sizeof liars / sizeof liars[0]; i++) {
+    static const char *const oversized[] = {"\xDD\xFF\xFF\xFF\xFF", "\xDF\xFF\xFF\xFF\xFF",
+                                            "\xC6\xFF\xFF\xFF\xFF", "\xDB\xFF\xFF\xFF\xFF",
+                                            "\xC9\xFF\xFF\xFF\xFF"};
+    for (size_t i = 0; i < sizeof oversized / sizeof oversized[0]; i++) {
         struct cursor cursor;
-        cursor_init(&cursor, liars[i], 5);
+        cursor_init(&cursor, oversized[i], 5);
         mp_skip(&cursor);
         assert_int_equal(cursor.err, TG_CORRUPT);
-        cursor_init(&cursor, liars[i], 5);
+        cursor_init(&cursor, oversized[i], 5);
         mp_read_array(&cursor, UINT32_MAX);
         assert_int_equal(cursor.err, TG_CORRUPT);
-        cursor_init(&cursor, liars[i], 5);
+        cursor_init(&cursor, oversized[i], 5);
         mp_read_bin(&cursor, SIZE_MAX);
         assert_int_equal(cursor.err, TG_CORRUPT);
-        cursor_init(&cursor, liars[i], 5);
+        cursor_init(&cursor, oversized[i], 5);
         mp_read_str(&cursor, SIZE_MAX);
         assert_int_equal(cursor.err, TG_CORRUPT);
     }

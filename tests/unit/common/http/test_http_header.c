@@ -101,7 +101,7 @@ static void test_smuggling_is_rejected(void **state)
     static const char *const bad[] = {
         G "X:\rContent-Length: 5\r\n\r\n",    /* lone CR ends a header */
         G "\r\rX: 1\r\n\r\n",                 /* CR CR */
-        "GET / HTTP/1.1\r\nHost: h\r\n\rX",   /* CR X ends the head */
+        "GET / HTTP/1.1\r\nHost: h\r\n\rX",   /* CR X ends the headers */
         "GET / HTTP/1.1\nHost: h\n\n",        /* bare LF */
         G "A: b\nContent-Length: 3\r\n\r\n",  /* bare LF inside */
         G "A: b\r\n folded\r\n\r\n",          /* folded line */

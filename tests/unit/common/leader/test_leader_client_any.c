@@ -23,10 +23,10 @@ struct request {
 static void start_call(void *data)
 {
     struct request *request = data;
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
 
-    buf_append_str(&head, "x");
-    leader_client_call(request->fixture->client, MSG_QUERY, &head, CALL_MS, 0, rpc_result_done,
+    buf_append_str(&header, "x");
+    leader_client_call(request->fixture->client, MSG_QUERY, &header, CALL_MS, 0, rpc_result_done,
                        &request->response);
 }
 
@@ -115,10 +115,10 @@ static void test_peer_eviction(void **state)
 static void start_call_any(void *data)
 {
     struct request *request = data;
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
 
-    buf_append_str(&head, "x");
-    leader_client_call_any(request->fixture->client, MSG_READ_POINT, &head, 50, rpc_result_done,
+    buf_append_str(&header, "x");
+    leader_client_call_any(request->fixture->client, MSG_READ_POINT, &header, 50, rpc_result_done,
                            &request->response);
     assert_int_equal(request->response.times, 0);
 }

@@ -108,7 +108,7 @@ static void test_invalid_headers(void **state)
     static const struct {
         size_t at;
         uint32_t value;
-    } lies[] = {
+    } bad_values[] = {
         {BLOCK_AT_ROWS, 0},
         {BLOCK_AT_ROWS, BLOCK_ROWS_MAX + 1},
         {BLOCK_AT_COLUMNS, 0},
@@ -128,10 +128,10 @@ static void test_invalid_headers(void **state)
         {BLOCK_HEADER_BYTES + ENTRY_AT_KIND, TYPE_BOOLEAN + (BLOCK_DICTIONARY << 24)},
         {BLOCK_HEADER_BYTES + ENTRY_AT_KIND, TYPE_STRING + ((uint32_t)BLOCK_FOR << 24)},
     };
-    for (size_t i = 0; i < sizeof lies / sizeof lies[0]; i++) {
+    for (size_t i = 0; i < sizeof bad_values / sizeof bad_values[0]; i++) {
         size_t len;
         uint8_t *bytes = make_block(40, 4, &len);
-        store_u32le(bytes + lies[i].at, lies[i].value);
+        store_u32le(bytes + bad_values[i].at, bad_values[i].value);
         put_checksum(bytes, len);
         assert_int_equal(open_copy(bytes, len), TG_CORRUPT);
         free(bytes);
@@ -200,10 +200,10 @@ static void test_malformed_parameters(void **state)
                 load_u32le(bytes + BLOCK_HEADER_BYTES + i * ENTRY_BYTES + ENTRY_AT_OFFSET);
             for (uint32_t front = 0; front < 110 && at + front < len - BLOCK_TRAILER_BYTES;
                  front++) {
-                static const uint8_t lies[] = {0, 1, 31, 33, 64, 65, 127, 255};
+                static const uint8_t bad_values[] = {0, 1, 31, 33, 64, 65, 127, 255};
                 uint8_t truth = bytes[at + front];
-                for (size_t lie = 0; lie < sizeof lies; lie++) {
-                    bytes[at + front] = lies[lie];
+                for (size_t lie = 0; lie < sizeof bad_values; lie++) {
+                    bytes[at + front] = bad_values[lie];
                     put_checksum(bytes, len);
                     decode_all(decoder, bytes, len);
                 }

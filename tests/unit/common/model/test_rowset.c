@@ -170,7 +170,7 @@ static void test_corrupt_metadata(void **state)
     rowset_meta_encode(&meta, &out);
     for (size_t cut = 0; cut < out.len; cut++)
         assert_int_equal(decode(&out, cut), TG_CORRUPT);
-    for (size_t at = 0; at < out.len; at++) { /* any result but a crash: keys may be anything */
+    for (size_t at = 0; at < out.len; at++) { /* must not crash; may succeed, as any key is valid */
         for (int value = 0; value < 256; value += 5) {
             uint8_t truth = out.data[at];
             out.data[at] = (uint8_t)value;

@@ -17,18 +17,18 @@ static void test_timestamp_must_increase(void **unused)
     (void)unused;
     struct state_builder b;
     state_builder_init(&b);
-    uint64_t stamp = b.state.timestamp_us;
+    uint64_t timestamp = b.state.timestamp_us;
     uint64_t elapsed = b.state.elapsed_ms;
-    const uint64_t bad[] = {stamp, stamp - 1, 0, UINT64_MAX};
+    const uint64_t bad[] = {timestamp, timestamp - 1, 0, UINT64_MAX};
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         struct batch_header header = {.timestamp_us = bad[i], .elapsed_delta_ms = 5};
         assert_int_equal(state_begin_batch(&b.state, &header), TG_INVALID);
-        assert_int_equal(b.state.timestamp_us, stamp);
+        assert_int_equal(b.state.timestamp_us, timestamp);
         assert_int_equal(b.state.elapsed_ms, elapsed);
     }
-    struct batch_header header = {.timestamp_us = stamp + 1, .elapsed_delta_ms = 5};
+    struct batch_header header = {.timestamp_us = timestamp + 1, .elapsed_delta_ms = 5};
     assert_int_equal(state_begin_batch(&b.state, &header), 0);
-    assert_int_equal(b.state.timestamp_us, stamp + 1);
+    assert_int_equal(b.state.timestamp_us, timestamp + 1);
     assert_int_equal(b.state.elapsed_ms, elapsed + 5);
     state_builder_close(&b);
 }

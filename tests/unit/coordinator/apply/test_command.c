@@ -89,8 +89,8 @@ static void test_simple_commands_round_trip(void **state)
     failed.load_failed =
         (struct command_load_failed){.key = KEY, .txn = 1, .rowset = 2, .reason = "sender is gone"};
     check_round_trip(&failed);
-    struct command behind = {.type = COMMAND_REPLICA_LAGGING, .lagging = {1, 2, 3}};
-    check_round_trip(&behind);
+    struct command lagging = {.type = COMMAND_REPLICA_LAGGING, .lagging = {1, 2, 3}};
+    check_round_trip(&lagging);
     const enum command_type coordinators[] = {COMMAND_COORDINATOR_BOOTSTRAP,
                                               COMMAND_COORDINATOR_ADD, COMMAND_COORDINATOR_PROMOTE,
                                               COMMAND_COORDINATOR_DROP, COMMAND_COORDINATOR_GONE};
@@ -108,8 +108,8 @@ static void test_simple_commands_round_trip(void **state)
         struct command replica = {.type = replicas[i], .replica = {1, 2, UINT64_MAX}};
         check_round_trip(&replica);
     }
-    struct command proven = {.type = COMMAND_REPLICA_VERIFY, .verify = {1, 2, 3, 4, {{5, 6}}}};
-    check_round_trip(&proven);
+    struct command verify = {.type = COMMAND_REPLICA_VERIFY, .verify = {1, 2, 3, 4, {{5, 6}}}};
+    check_round_trip(&verify);
     struct command lost = {.type = COMMAND_DECLARE_LOST, .lost = {1, UINT64_MAX}};
     check_round_trip(&lost);
     struct command drain = {.type = COMMAND_NODE_DRAIN, .node = {3, 0, true}};
@@ -172,10 +172,10 @@ static void test_list_commands_round_trip(void **state)
     check_round_trip(&visible);
 
     txn_id ids[] = {1, 2, UINT64_MAX};
-    struct command forget = {.type = COMMAND_TXN_EVICT, .evict = {.count = 3, .txns = ids}};
-    check_round_trip(&forget);
-    forget.evict.count = 0;
-    check_round_trip(&forget);
+    struct command evict = {.type = COMMAND_TXN_EVICT, .evict = {.count = 3, .txns = ids}};
+    check_round_trip(&evict);
+    evict.evict.count = 0;
+    check_round_trip(&evict);
 }
 
 static void test_create_table_round_trip(void **state)
@@ -227,10 +227,10 @@ static void test_batch_padding(void **state)
     struct buf bytes = BUF_INIT;
     struct batch_header header = {
         .timestamp_us = UINT64_C(1) << 50, .elapsed_delta_ms = 17, .count = 1};
-    struct command behind = {.type = COMMAND_REPLICA_LAGGING, .lagging = {1, 2, 3}};
+    struct command lagging = {.type = COMMAND_REPLICA_LAGGING, .lagging = {1, 2, 3}};
     batch_begin(&header, &bytes);
     assert_int_equal(bytes.len, BATCH_HEADER_BYTES);
-    command_encode(&behind, &bytes);
+    command_encode(&lagging, &bytes);
     batch_end(&bytes);
     assert_int_equal(bytes.len % BATCH_ALIGN, 0);
 

@@ -27,7 +27,7 @@ static int apply(enum command_type type, uint64_t id, uint64_t nonce)
     return state_builder_apply(&b, &command);
 }
 
-static enum coordinator_status standing(uint64_t id)
+static enum coordinator_status status_of(uint64_t id)
 {
     const struct coordinator_record *record = coordinators_find(&b.state.coordinators, id);
 
@@ -54,9 +54,9 @@ static void test_add_then_promote(void **state)
 {
     (void)state;
     assert_int_equal(apply(COMMAND_COORDINATOR_ADD, 4, 77), 0);
-    assert_int_equal(standing(4), COORDINATOR_JOINING);
+    assert_int_equal(status_of(4), COORDINATOR_JOINING);
     assert_int_equal(apply(COMMAND_COORDINATOR_PROMOTE, 4, 0), 0);
-    assert_int_equal(standing(4), COORDINATOR_VOTING);
+    assert_int_equal(status_of(4), COORDINATOR_VOTING);
     assert_null(coordinators_changing(&b.state.coordinators));
 }
 
@@ -95,7 +95,7 @@ static void test_concurrent_changes_fail(void **state)
     assert_int_equal(apply(COMMAND_COORDINATOR_DROP, 1, 0), TG_REFUSED);
     assert_int_equal(apply(COMMAND_COORDINATOR_DROP, 4, 0),
                      0); /* a pending join can be cancelled */
-    assert_int_equal(standing(4), COORDINATOR_LEAVING);
+    assert_int_equal(status_of(4), COORDINATOR_LEAVING);
     assert_int_equal(apply(COMMAND_COORDINATOR_ADD, 5, 78), TG_REFUSED);
     assert_int_equal(apply(COMMAND_COORDINATOR_PROMOTE, 4, 0), TG_STALE);
     assert_int_equal(apply(COMMAND_COORDINATOR_GONE, 4, 0), 0);
@@ -162,7 +162,7 @@ static void test_set_address(void **state)
     }
     state_builder_verify(&b);
     assert_true(coordinator_is_at(coordinators_find(list, 2), "h3:1", "h3:2", "h3:3"));
-    assert_int_equal(standing(2), COORDINATOR_VOTING);
+    assert_int_equal(status_of(2), COORDINATOR_VOTING);
     command.coordinator.id = 9;
     assert_int_equal(state_builder_apply(&b, &command), TG_NOT_FOUND);
 }

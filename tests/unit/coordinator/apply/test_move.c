@@ -354,20 +354,20 @@ static void test_drop_only_copy_of_open_transaction_fails(void **state)
 
 int main(void)
 {
-#define STORY(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
+#define TEST(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
     const struct CMUnitTest tests[] = {
-        STORY(test_joining_replica_is_not_in_quorum),
-        STORY(test_invalid_add_fails),
-        STORY(test_remove_needs_healthy_replicas),
-        STORY(test_older_transaction_blocks_remove),
-        STORY(test_newer_transaction_allows_remove),
-        STORY(test_reused_slot_ignores_old_report),
-        STORY(test_remove_clears_confirmations),
-        STORY(test_write_quorum_all_during_move),
-        STORY(test_drain_needs_enough_participants),
-        STORY(test_drop_node_removes_replicas),
-        STORY(test_drop_last_healthy_replica_fails),
-        STORY(test_drop_only_copy_of_open_transaction_fails),
+        TEST(test_joining_replica_is_not_in_quorum),
+        TEST(test_invalid_add_fails),
+        TEST(test_remove_needs_healthy_replicas),
+        TEST(test_older_transaction_blocks_remove),
+        TEST(test_newer_transaction_allows_remove),
+        TEST(test_reused_slot_ignores_old_report),
+        TEST(test_remove_clears_confirmations),
+        TEST(test_write_quorum_all_during_move),
+        TEST(test_drain_needs_enough_participants),
+        TEST(test_drop_node_removes_replicas),
+        TEST(test_drop_last_healthy_replica_fails),
+        TEST(test_drop_only_copy_of_open_transaction_fails),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

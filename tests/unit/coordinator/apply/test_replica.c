@@ -60,11 +60,11 @@ static struct txn *visible(struct state_builder *b, const char *label, uint8_t s
     return txn;
 }
 
-static void assert_status(struct state_builder *b, unsigned slot, bool behind, bool catching)
+static void assert_status(struct state_builder *b, unsigned slot, bool lagging, bool catching_up)
 {
-    assert_int_equal(tablet_of(b)->replicas[slot].lagging, behind);
-    assert_int_equal(tablet_of(b)->replicas[slot].catching_up, catching);
-    assert_int_equal(b->state.catalog.lagging_count, behind);
+    assert_int_equal(tablet_of(b)->replicas[slot].lagging, lagging);
+    assert_int_equal(tablet_of(b)->replicas[slot].catching_up, catching_up);
+    assert_int_equal(b->state.catalog.lagging_count, lagging);
 }
 
 static void test_lag_catch_up_and_verify(void **state)

@@ -166,7 +166,7 @@ static void test_invalid_report_fails(void **state)
     struct state_builder *b = *state;
     struct txn *txn = begin(b, "t", "l", false);
     struct load_report_tablet tablet;
-    struct command good = report(b, txn, &tablet);
+    struct command valid = report(b, txn, &tablet);
     struct load_report_tablet two[2];
     for (int i = 0; i < 10; i++) {
         struct command bad = report(b, txn, &tablet);
@@ -212,8 +212,8 @@ static void test_invalid_report_fails(void **state)
         assert_int_equal(state_builder_apply(b, &bad), expected);
         assert_int_equal(txn->state, TXN_PREPARE);
     }
-    good = report(b, txn, &tablet);
-    assert_int_equal(state_builder_apply(b, &good), 0);
+    valid = report(b, txn, &tablet);
+    assert_int_equal(state_builder_apply(b, &valid), 0);
 }
 
 static void test_report_from_old_epoch_fails(void **state)
@@ -276,10 +276,10 @@ static void test_failed_load_makes_abort_only(void **state)
     assert_int_equal(state_builder_begin(b, 0, "d", NULL, "x", false), 0);
     struct txn *txn = txn_table_find(&b->state.txns, b->last.txn);
     assert_int_equal(state_builder_load_start(b, 1, txn->id, "d", "t"), 0);
-    rowset_id good = b->last.rowset;
+    rowset_id valid = b->last.rowset;
     assert_int_equal(state_builder_load_start(b, 2, txn->id, "d", "t"), 0);
     rowset_id bad = b->last.rowset;
-    assert_int_equal(state_builder_done(b, txn->id, good, 1, 7), 0);
+    assert_int_equal(state_builder_done(b, txn->id, valid, 1, 7), 0);
     assert_int_equal(b->last.txn_state, TXN_PREPARE);
     /* The load has failed, but the transaction stays open until the client aborts it. */
     for (int i = 0; i < 2; i++) {

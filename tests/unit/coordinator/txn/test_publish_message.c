@@ -105,12 +105,12 @@ static void wait_ms(struct fixture *f, uint64_t ms)
  * and together they exceed one log entry. */
 static void test_large_backlog_is_split_into_commands(void **state)
 {
-    enum { VERSIONS = 300, NO_ROOM = VERSIONS * BUCKETS_MAX > BATCH_BYTES_MAX };
+    enum { VERSIONS = 300, EXCEEDS_BATCH = VERSIONS * BUCKETS_MAX > BATCH_BYTES_MAX };
     struct state_builder builder;
     struct fixture f;
 
     (void)state;
-    assert_true(NO_ROOM);
+    assert_true(EXCEEDS_BATCH);
     state_builder_init(&builder);
     state_builder_members(&builder, 1, 1);
     assert_int_equal(state_builder_db(&builder, "d"), 0);

@@ -23,17 +23,17 @@ struct fixture {
 struct response {
     unsigned count;
     int err;
-    char sentence[600];
+    char error_text[600];
     struct buf head;
 };
 
-static void on_done(void *data, int err, const char *sentence, struct slice head)
+static void on_done(void *data, int err, const char *error_text, struct slice head)
 {
     struct response *response = data;
 
     response->count++;
     response->err = err;
-    snprintf(response->sentence, sizeof response->sentence, "%s", sentence);
+    snprintf(response->error_text, sizeof response->error_text, "%s", error_text);
     buf_clear(&response->head);
     buf_append(&response->head, head.data, head.len);
 }
@@ -205,7 +205,7 @@ static void test_duplicate_label_response(void **state)
     assert_int_equal(b.err, TG_LABEL_EXISTS);
     assert_int_equal(second.txn, first.txn);
     assert_int_equal(second.state, TXN_PREPARE);
-    assert_string_equal(b.sentence,
+    assert_string_equal(b.error_text,
                         "Label [l] has already been used, relate to txn [1], status [PREPARE].");
     msg_txn_begin_reply_close(&first);
     msg_txn_begin_reply_close(&second);
@@ -417,23 +417,23 @@ static void test_close_completes_all_calls(void **state)
     struct msg_txn_begin_reply begun;
     struct msg_txn_begin message;
     struct response waits = {0};
-    struct response flies = {0};
+    struct response in_flight = {0};
 
     begin(f, 1, "l", false, &waits, &begun);
     waits.count = 0;
     report(f, 1, &begun, LOAD_FINISH_COMMIT, 1000, &waits);
     coordinator_scene_begin(&f->scene, 1, 2, "m", false, &message);
-    txn_manager_begin(f->txns, &message, on_done, &flies);
+    txn_manager_begin(f->txns, &message, on_done, &in_flight);
     txn_manager_close(f->txns);
     assert_int_equal(waits.err, TG_NOT_LEADER);
-    assert_int_equal(flies.err, TG_UNKNOWN_OUTCOME);
+    assert_int_equal(in_flight.err, TG_UNKNOWN_OUTCOME);
     fake_consensus_set_observer(f->scene.fake, &(struct consensus_observer){0});
     fake_consensus_run(f->scene.fake); /* the proposal completes without a callback */
-    assert_int_equal(flies.count, 1);
+    assert_int_equal(in_flight.count, 1);
     f->txns = NULL;
     msg_txn_begin_reply_close(&begun);
     buf_close(&waits.head);
-    buf_close(&flies.head);
+    buf_close(&in_flight.head);
 }
 
 /* Both are proposed before either is applied, so apply must decide. */
@@ -441,19 +441,19 @@ static void test_concurrent_begins_with_one_label(void **state)
 {
     struct fixture *f = *state;
     struct msg_txn_begin message;
-    struct response answers[2] = {{0}, {0}};
+    struct response responses[2] = {{0}, {0}};
 
     for (unsigned i = 0; i < 2; i++) {
         coordinator_scene_begin(&f->scene, 1, 500 + i, "both", false, &message);
-        txn_manager_begin(f->txns, &message, on_done, &answers[i]);
+        txn_manager_begin(f->txns, &message, on_done, &responses[i]);
     }
     fake_consensus_run(f->scene.fake);
-    assert_int_equal(answers[0].count, 1);
-    assert_int_equal(answers[1].count, 1);
-    assert_int_equal(answers[0].err, 0);
-    assert_int_equal(answers[1].err, TG_LABEL_EXISTS);
+    assert_int_equal(responses[0].count, 1);
+    assert_int_equal(responses[1].count, 1);
+    assert_int_equal(responses[0].err, 0);
+    assert_int_equal(responses[1].err, TG_LABEL_EXISTS);
     for (unsigned i = 0; i < 2; i++)
-        buf_close(&answers[i].head);
+        buf_close(&responses[i].head);
 }
 
 int main(void)

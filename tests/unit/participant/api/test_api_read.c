@@ -293,10 +293,10 @@ static void check_pages(struct read_api *f, unsigned limit)
     char token[64] = "";
 
     get(f, "/api/db/t/_changes?after=0", &whole);
-    for (unsigned asked = 0;; asked++) {
+    for (unsigned attempts = 0;; attempts++) {
         char target[160];
 
-        assert_true(asked < 200);
+        assert_true(attempts < 200);
         if (token[0] == 0)
             snprintf(target, sizeof target, "/api/db/t/_changes?after=0&limit=%u", limit);
         else
@@ -504,7 +504,7 @@ static void send_request(struct read_api *f, int *fd, const char *target)
 static void test_shutdown_with_pending_reads(void **state)
 {
     struct read_api *f = *state;
-    int polling, asking[3], streaming;
+    int polling, scanning[3], streaming;
 
     read_api_load_large(f, 300000);
     send_request(f, &streaming, "/api/db/t/_scan"); /* this client never reads */
@@ -514,7 +514,7 @@ static void test_shutdown_with_pending_reads(void **state)
     f->hold = true;
     pthread_mutex_unlock(&f->lock);
     for (unsigned i = 0; i < 3; i++)
-        send_request(f, &asking[i], "/api/db/t/_scan");
+        send_request(f, &scanning[i], "/api/db/t/_scan");
     for (unsigned held = 0; held < 3; usleep(1000)) {
         pthread_mutex_lock(&f->lock);
         held = f->held_count;
@@ -526,7 +526,7 @@ static void test_shutdown_with_pending_reads(void **state)
     test_socket_close(streaming);
     test_socket_close(polling);
     for (unsigned i = 0; i < 3; i++)
-        test_socket_close(asking[i]);
+        test_socket_close(scanning[i]);
 }
 
 #define TEST(name)           cmocka_unit_test_setup_teardown(name, setup, teardown)

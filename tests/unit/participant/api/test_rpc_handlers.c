@@ -48,15 +48,15 @@ static int teardown(void **state)
     return 0;
 }
 
-/* Consumes head. */
-static int call(struct fixture *f, uint16_t type, struct buf *head, struct slice payload,
+/* Consumes header. */
+static int call(struct fixture *f, uint16_t type, struct buf *header, struct slice payload,
                 struct buf *reply, struct tg_errmsg *msg)
 {
     struct buf copy = BUF_INIT;
     struct buf reply_payload = BUF_INIT;
 
     buf_append(&copy, payload.data, payload.len);
-    int err = peer_call_wait(f->other.peers, NODE, f->node.address, type, head, &copy, CALL_MS,
+    int err = peer_call_wait(f->other.peers, NODE, f->node.address, type, header, &copy, CALL_MS,
                              NULL, reply, &reply_payload, msg);
     buf_close(&reply_payload);
     return err;
@@ -69,19 +69,20 @@ static int publish(struct fixture *f, node_id node, uint64_t epoch, version_t ve
         .tablet = TABLET, .table = 1, .version = version, .prev = prev, .txn = version};
     struct msg_publish message = {.node = node, .epoch = epoch, .bind_count = 1, .binds = &bind};
     struct msg_publish_reply reply;
-    struct buf head = BUF_INIT;
-    struct buf answer = BUF_INIT;
+    struct buf header = BUF_INIT;
+    struct buf response = BUF_INIT;
     struct tg_errmsg msg;
 
-    msg_publish_encode(&message, &head);
-    int err = call(f, MSG_PUBLISH, &head, slice_of(NULL, 0), &answer, &msg);
+    msg_publish_encode(&message, &header);
+    int err = call(f, MSG_PUBLISH, &header, slice_of(NULL, 0), &response, &msg);
     if (err == 0) {
-        assert_int_equal(msg_publish_reply_decode(slice_of(answer.data, answer.len), &reply), 0);
+        assert_int_equal(msg_publish_reply_decode(slice_of(response.data, response.len), &reply),
+                         0);
         assert_int_equal(reply.count, 1);
         *status = reply.status[0];
         msg_publish_reply_close(&reply);
     }
-    buf_close(&answer);
+    buf_close(&response);
     return err;
 }
 
@@ -119,13 +120,13 @@ static int replicate(struct fixture *f, node_id receiver, const char *bytes)
                                     .table = 1,
                                     .piece_count = 1,
                                     .pieces = &piece};
-    struct buf head = BUF_INIT;
-    struct buf answer = BUF_INIT;
+    struct buf header = BUF_INIT;
+    struct buf response = BUF_INIT;
     struct tg_errmsg msg;
 
-    msg_replicate_encode(&message, &head);
-    int err = call(f, MSG_REPLICATE, &head, slice_str(bytes), &answer, &msg);
-    buf_close(&answer);
+    msg_replicate_encode(&message, &header);
+    int err = call(f, MSG_REPLICATE, &header, slice_str(bytes), &response, &msg);
+    buf_close(&response);
     return err;
 }
 
@@ -143,8 +144,8 @@ static void test_read_error_message(void **state)
     static const struct made_row row = {1, "needle-rpc", 0};
     struct msg_read_point_reply point;
     struct msg_read_tablet message = {.tablet = TABLET, .version = 1, .required_version = 1};
-    struct buf head = BUF_INIT;
-    struct buf answer = BUF_INIT;
+    struct buf header = BUF_INIT;
+    struct buf response = BUF_INIT;
     struct tg_errmsg msg = {{0}};
 
     read_table_load(&f->table, &row, 1, 1, 1);
@@ -153,11 +154,12 @@ static void test_read_error_message(void **state)
     message.schema = point.schema;
     message.columns = &point.schema.columns[0].id;
     message.column_count = 1;
-    msg_read_tablet_encode(&message, &head);
-    assert_int_equal(call(f, MSG_READ_TABLET, &head, slice_of(NULL, 0), &answer, &msg), TG_CORRUPT);
+    msg_read_tablet_encode(&message, &header);
+    assert_int_equal(call(f, MSG_READ_TABLET, &header, slice_of(NULL, 0), &response, &msg),
+                     TG_CORRUPT);
     assert_non_null(strstr(msg.text, "rowset 1, block 0"));
     msg_read_point_reply_close(&point);
-    buf_close(&answer);
+    buf_close(&response);
 }
 
 static void stop_readers(void *data)
@@ -173,17 +175,18 @@ static void test_read_during_shutdown(void **state)
     struct tablet_reader_pool *readers = f->node.handlers.readers;
     struct msg_read_tablet message = {.tablet = TABLET};
     uint32_t column = f->table.schema.columns[0].id;
-    struct buf head = BUF_INIT;
-    struct buf answer = BUF_INIT;
+    struct buf header = BUF_INIT;
+    struct buf response = BUF_INIT;
     struct tg_errmsg msg;
 
     loop_thread_call(&f->thread, stop_readers, f);
     message.schema = f->table.schema;
     message.columns = &column;
     message.column_count = 1;
-    msg_read_tablet_encode(&message, &head);
-    assert_int_equal(call(f, MSG_READ_TABLET, &head, slice_of(NULL, 0), &answer, &msg), TG_CLOSED);
-    buf_close(&answer);
+    msg_read_tablet_encode(&message, &header);
+    assert_int_equal(call(f, MSG_READ_TABLET, &header, slice_of(NULL, 0), &response, &msg),
+                     TG_CLOSED);
+    buf_close(&response);
     f->node.handlers.readers = readers;
 }
 
@@ -194,18 +197,18 @@ static void test_invalid_requests(void **state)
     struct tg_errmsg msg;
 
     for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
-        struct buf head = BUF_INIT;
-        struct buf answer = BUF_INIT;
+        struct buf header = BUF_INIT;
+        struct buf response = BUF_INIT;
 
-        buf_append_str(&head, "nonsense");
-        assert_int_not_equal(call(f, types[i], &head, slice_of(NULL, 0), &answer, &msg), 0);
+        buf_append_str(&header, "nonsense");
+        assert_int_not_equal(call(f, types[i], &header, slice_of(NULL, 0), &response, &msg), 0);
         assert_non_null(strstr(msg.text, "malformed"));
-        buf_close(&answer);
+        buf_close(&response);
     }
-    struct buf head = BUF_INIT;
-    struct buf answer = BUF_INIT;
-    assert_int_equal(call(f, 999, &head, slice_of(NULL, 0), &answer, &msg), TG_UNSUPPORTED);
-    buf_close(&answer);
+    struct buf header = BUF_INIT;
+    struct buf response = BUF_INIT;
+    assert_int_equal(call(f, 999, &header, slice_of(NULL, 0), &response, &msg), TG_UNSUPPORTED);
+    buf_close(&response);
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)

@@ -64,15 +64,15 @@ static char *split(const struct csv_format *format, const char *body, size_t len
     assert_int_equal(csv_splitter_open(format, chunk, &splitter), 0);
     while (!final) {
         uint8_t *to;
-        size_t room;
-        assert_int_equal(csv_splitter_buffer(splitter, &to, &room), 0);
-        while (room > 0 && at < len) {
-            size_t n = piece < room ? piece : room;
+        size_t available;
+        assert_int_equal(csv_splitter_buffer(splitter, &to, &available), 0);
+        while (available > 0 && at < len) {
+            size_t n = piece < available ? piece : available;
             n = n < len - at ? n : len - at;
             memcpy(to, body + at, n);
             csv_splitter_filled(splitter, n);
             to += n;
-            room -= n;
+            available -= n;
             at += n;
         }
         final = at == len;
@@ -249,7 +249,7 @@ static bool at_text(const struct load_separator *s, const char *text, size_t at,
     return at + s->len <= len && memcmp(text + at, s->bytes, s->len) == 0;
 }
 
-/* The same rules without enclose, written as simply as can be. */
+/* A minimal reference implementation, without enclose. */
 static char *reference(const struct csv_format *format, const char *body, size_t len)
 {
     struct buf good = BUF_INIT;

@@ -92,13 +92,13 @@ static char *parse(struct fixture *f, const char *body, size_t chunk)
     assert_int_equal(json_parser_open(&f->mapping, &f->options, chunk, &parser), 0);
     while (!final && !broken) {
         uint8_t *to;
-        size_t room;
-        assert_int_equal(json_parser_buffer(parser, &to, &room), 0);
-        size_t n = len - at < room ? len - at : room;
+        size_t available;
+        assert_int_equal(json_parser_buffer(parser, &to, &available), 0);
+        size_t n = len - at < available ? len - at : available;
         memcpy(to, body + at, n);
         json_parser_filled(parser, n);
         at += n;
-        final = at == len && n < room;
+        final = at == len && n < available;
         struct field_rows rows;
         do {
             assert_int_equal(json_parser_split(parser, final, &rows), 0);

@@ -533,7 +533,7 @@ static void test_lost_report_response(void **state)
     f.world.done_applies = true;
     assert_int_equal(load(&f, "", "1\n"), LOAD_SUCCESS);
     check_counts(&f, 1, 1, 0);
-    assert_true(f.world.dones >= 2);
+    assert_true(f.world.done_calls >= 2);
     teardown(&f);
 }
 
@@ -616,7 +616,7 @@ static void test_publish_polling(void **state)
     f.world.committed = TXN_COMMITTED;
     f.world.visible_at = 3;
     assert_int_equal(load(&f, "", "1\n"), LOAD_SUCCESS);
-    assert_int_equal(f.world.dones, 3);
+    assert_int_equal(f.world.done_calls, 3);
     f.world.done_retry_err = TG_UNREACHABLE;
     assert_int_equal(load(&f, "", "1\n"), LOAD_PUBLISH_TIMEOUT);
     assert_int_equal(f.world.fails, 0);

@@ -63,7 +63,7 @@ static inline void handle_register(struct fixture *f, struct rpc_request *reques
 {
     struct msg_register message;
     struct msg_register_reply reply = {.node = 4};
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
 
     assert_int_equal(msg_register_decode(rpc_request_header(request), &message), 0);
     unsigned n = f->registrations++;
@@ -75,16 +75,16 @@ static inline void handle_register(struct fixture *f, struct rpc_request *reques
     }
     reply.epoch = 100 + n;
     strcpy(reply.cluster_uuid, CLUSTER);
-    msg_register_reply_encode(&reply, &head);
-    rpc_request_reply(request, 0, slice_of(head.data, head.len), slice_of(NULL, 0));
-    buf_close(&head);
+    msg_register_reply_encode(&reply, &header);
+    rpc_request_reply(request, 0, slice_of(header.data, header.len), slice_of(NULL, 0));
+    buf_close(&header);
 }
 
 static inline void handle_heartbeat(struct fixture *f, struct rpc_request *request)
 {
     txn_id dead = 55;
     struct msg_heartbeat_reply reply = {.dead = &dead, .dead_count = 1, .txn_low_water = 9};
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
 
     msg_heartbeat_close(&f->beat);
     assert_int_equal(msg_heartbeat_decode(rpc_request_header(request), &f->beat), 0);
@@ -93,9 +93,9 @@ static inline void handle_heartbeat(struct fixture *f, struct rpc_request *reque
         rpc_request_fail(request, f->beat_err, "so the test says");
         return;
     }
-    msg_heartbeat_reply_encode(&reply, &head);
-    rpc_request_reply(request, 0, slice_of(head.data, head.len), slice_of(NULL, 0));
-    buf_close(&head);
+    msg_heartbeat_reply_encode(&reply, &header);
+    rpc_request_reply(request, 0, slice_of(header.data, header.len), slice_of(NULL, 0));
+    buf_close(&header);
 }
 
 static inline void handle(void *data, struct rpc_request *request)

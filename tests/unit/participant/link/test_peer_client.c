@@ -212,12 +212,12 @@ static void test_loop_end_wakes_caller(void **state)
 static void test_posted_calls_are_canceled(void **state)
 {
     struct fixture *f = *state;
-    struct rpc_result answer;
+    struct rpc_result response;
     struct peer_call call = {
         .node = 7, .type = MSG_REPLICATE, .timeout_ms = CALL_MS, .done = rpc_result_done};
 
-    rpc_result_init(&answer);
-    call.data = &answer;
+    rpc_result_init(&response);
+    call.data = &response;
     snprintf(call.address, sizeof call.address, "%s", f->servers[0].address);
     loop_thread_stop(&f->thread);
     buf_append_str(&call.head, "head");
@@ -227,8 +227,8 @@ static void test_posted_calls_are_canceled(void **state)
         fake_coordinator_down(&f->servers[i]);
     loop_close(f->thread.loop);
     f->thread.loop = NULL;
-    assert_int_equal(rpc_result_wait(&answer), TG_CANCELED);
-    rpc_result_close(&answer);
+    assert_int_equal(rpc_result_wait(&response), TG_CANCELED);
+    rpc_result_close(&response);
 }
 
 static void *call_often(void *data)

@@ -19,7 +19,7 @@ struct pair {
     struct fixture *there; /* the source */
     struct tablet_set *here_set;
     struct tablet_set *there_set;
-    struct corruption_list damage;
+    struct corruption_list corruption;
     struct clone_calls calls;
     struct throttle throttle;
     atomic_bool stop;
@@ -35,11 +35,11 @@ struct pair {
 };
 
 static inline int call_source(void *ctx, node_id node, const char *address, uint16_t type,
-                              struct buf *head, const atomic_bool *stop, struct buf *reply_head,
+                              struct buf *header, const atomic_bool *stop, struct buf *reply_head,
                               struct buf *reply_payload, struct tg_errmsg *msg)
 {
     struct pair *pair = ctx;
-    struct slice bytes = slice_of(head->data, head->len);
+    struct slice bytes = slice_of(header->data, header->len);
     int err;
 
     (void)stop;
@@ -68,7 +68,7 @@ static inline int call_source(void *ctx, node_id node, const char *address, uint
                   ? TG_UNREACHABLE
                   : clone_source_read(pair->there->store, &message, reply_head, reply_payload);
     }
-    buf_close(head);
+    buf_close(header);
     return err == 0 ? 0 : tg_fail(msg, err, "%s", tg_strerror(err));
 }
 
@@ -83,7 +83,7 @@ static inline int setup(void **state)
     pair->there = fixture;
     assert_int_equal(tablet_set_open(pair->here->store, &pair->here_set), 0);
     assert_int_equal(tablet_set_open(pair->there->store, &pair->there_set), 0);
-    corruption_list_init(&pair->damage);
+    corruption_list_init(&pair->corruption);
     throttle_init(&pair->throttle, clock_system(), 0);
     pair->calls = (struct clone_calls){.ctx = pair, .call = call_source};
     *state = pair;
@@ -98,7 +98,7 @@ static inline int teardown(void **state)
     tablet_set_close(pair->here_set);
     tablet_set_close(pair->there_set);
     throttle_close(&pair->throttle);
-    corruption_list_close(&pair->damage);
+    corruption_list_close(&pair->corruption);
     fixture_teardown(&fixture);
     fixture = pair->there;
     fixture_teardown(&fixture);

@@ -163,16 +163,16 @@ static void test_corrupt_rowsets_replaced(void **state)
                                  .throttle = &pair->throttle,
                                  .stop = &pair->stop,
                                  .request = {.tablet = TABLET}};
-    version_t damaged;
-    assert_int_equal(clone_tablet_verify(&clone, 0, &damaged, &msg), 0);
-    assert_int_equal(damaged, 2);
+    version_t corrupt;
+    assert_int_equal(clone_tablet_verify(&clone, 0, &corrupt, &msg), 0);
+    assert_int_equal(corrupt, 2);
     /* Only a round that is told of the corruption repairs it. */
     assert_int_equal(run(pair, 0, &bound), 0);
     assert_int_equal(pair->reads, 0);
     assert_int_equal(run(pair, 2, &bound), 0);
     assert_true(pair->reads > 0);
-    assert_int_equal(clone_tablet_verify(&clone, 0, &damaged, &msg), 0);
-    assert_int_equal(damaged, 0);
+    assert_int_equal(clone_tablet_verify(&clone, 0, &corrupt, &msg), 0);
+    assert_int_equal(corrupt, 0);
     is_equal(pair);
     restart_here(pair);
     is_equal(pair);
@@ -219,7 +219,7 @@ static void test_start_and_poll(void **state)
     struct pair *pair = *state;
     struct cloner_options options = {.store = pair->here->store,
                                      .tablets = pair->here_set,
-                                     .corruption = &pair->damage,
+                                     .corruption = &pair->corruption,
                                      .clock = clock_system(),
                                      .calls = pair->calls};
     struct msg_clone order = {
@@ -256,7 +256,7 @@ static void test_start_and_poll(void **state)
     while (tablet_set_take_suspect(pair->here_set) != 0)
         ;
     cloner_close(cloner);
-    assert_int_equal(pair->damage.count, 0);
+    assert_int_equal(pair->corruption.count, 0);
     is_equal(pair);
 }
 
@@ -284,21 +284,21 @@ static void test_first_corrupt_version_reported(void **state)
     struct corrupt_version *list;
     uint32_t count;
 
-    assert_true(corruption_list_add(&pair->damage, 1, 9));
-    assert_true(corruption_list_add(&pair->damage, 1, 4));
-    assert_true(corruption_list_add(&pair->damage, 2, 7));
-    assert_int_equal(corruption_list_copy(&pair->damage, &list, &count), 0);
+    assert_true(corruption_list_add(&pair->corruption, 1, 9));
+    assert_true(corruption_list_add(&pair->corruption, 1, 4));
+    assert_true(corruption_list_add(&pair->corruption, 2, 7));
+    assert_int_equal(corruption_list_copy(&pair->corruption, &list, &count), 0);
     assert_int_equal(count, 2);
     assert_int_equal(list[0].version, 4);
     free(list);
-    corruption_list_remove(&pair->damage, 1);
-    corruption_list_remove(&pair->damage, 2);
-    corruption_list_remove(&pair->damage, 3);
-    assert_int_equal(corruption_list_copy(&pair->damage, &list, &count), 0);
+    corruption_list_remove(&pair->corruption, 1);
+    corruption_list_remove(&pair->corruption, 2);
+    corruption_list_remove(&pair->corruption, 3);
+    assert_int_equal(corruption_list_copy(&pair->corruption, &list, &count), 0);
     assert_int_equal(count, 0);
     for (tablet_id t = 1; t <= HEARTBEAT_CORRUPT_MAX; t++)
-        assert_true(corruption_list_add(&pair->damage, t, 1));
-    assert_false(corruption_list_add(&pair->damage, 1000, 1));
+        assert_true(corruption_list_add(&pair->corruption, t, 1));
+    assert_false(corruption_list_add(&pair->corruption, 1000, 1));
 }
 
 int main(void)

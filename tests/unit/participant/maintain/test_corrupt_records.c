@@ -7,7 +7,7 @@
 
 #include <unistd.h>
 
-enum { VERSIONS = 4, DAMAGED = 3, OTHER = 6, PENDING = 50, WAIT_MS = 20000 };
+enum { VERSIONS = 4, CORRUPT = 3, OTHER = 6, PENDING = 50, WAIT_MS = 20000 };
 
 /* A record's key and its new value. */
 struct record {
@@ -61,8 +61,8 @@ static void find_records(struct pair *pair, struct record *records)
     records[1] = (struct record){.database = store->db_version, .what = "version"};
     records[2] = (struct record){.database = store->db_rowset, .what = "rowset"};
     store_key_tablet(&records[0].key, TABLET);
-    store_key_version(&records[1].key, TABLET, DAMAGED);
-    store_key_rowset(&records[2].key, TABLET, DAMAGED);
+    store_key_version(&records[1].key, TABLET, CORRUPT);
+    store_key_rowset(&records[2].key, TABLET, CORRUPT);
     for (unsigned i = 0; i < 3; i++)
         on_disk(pair, read_record, &records[i]);
 }
@@ -121,10 +121,10 @@ static void test_bit_flips_never_return_wrong_data(void **state)
 
             flip(pair, &records[i], bit);
             reopen_set(pair);
-            assert_int_equal(check_visible(pair), i == 1 ? DAMAGED - 1 : VERSIONS);
+            assert_int_equal(check_visible(pair), i == 1 ? CORRUPT - 1 : VERSIONS);
             if (i == 2)
                 assert_int_equal(
-                    rowset_reader_open_uncached(pair->here->store, TABLET, DAMAGED, &reader),
+                    rowset_reader_open_uncached(pair->here->store, TABLET, CORRUPT, &reader),
                     TG_CORRUPT);
             else
                 assert_int_equal(tablet_set_take_suspect(pair->here_set), TABLET);
@@ -135,7 +135,7 @@ static void test_bit_flips_never_return_wrong_data(void **state)
 }
 
 /* Returns the corrupt version that would be reported to the leader. */
-static version_t damage(struct pair *pair)
+static version_t corruption(struct pair *pair)
 {
     struct corrupt_version *list;
     uint32_t count = 0;
@@ -144,14 +144,14 @@ static version_t damage(struct pair *pair)
     while (count == 0) {
         assert_true(clock_monotonic_ms(clock_system()) < until);
         usleep(1000);
-        assert_int_equal(corruption_list_copy(&pair->damage, &list, &count), 0);
+        assert_int_equal(corruption_list_copy(&pair->corruption, &list, &count), 0);
         if (count == 0)
             free(list);
     }
     version_t version = list[0].version;
     assert_int_equal(list[0].tablet, TABLET);
     free(list);
-    corruption_list_remove(&pair->damage, TABLET);
+    corruption_list_remove(&pair->corruption, TABLET);
     return version;
 }
 
@@ -159,13 +159,13 @@ static version_t scrub(struct pair *pair)
 {
     struct scrubber_options options = {.store = pair->here->store,
                                        .tablets = pair->here_set,
-                                       .corruption = &pair->damage,
+                                       .corruption = &pair->corruption,
                                        .clock = clock_system(),
                                        .interval_ms = 1};
     struct scrubber *scrubber;
 
     assert_int_equal(scrubber_open(&options, &scrubber), 0);
-    version_t version = damage(pair);
+    version_t version = corruption(pair);
     scrubber_close(scrubber);
     return version;
 }
@@ -175,7 +175,7 @@ static version_t start(struct pair *pair)
 {
     struct cloner_options options = {.store = pair->here->store,
                                      .tablets = pair->here_set,
-                                     .corruption = &pair->damage,
+                                     .corruption = &pair->corruption,
                                      .clock = clock_system(),
                                      .calls = pair->calls};
     struct cloner *cloner;
@@ -183,7 +183,7 @@ static version_t start(struct pair *pair)
     reopen_set(pair);
     options.tablets = pair->here_set;
     assert_int_equal(cloner_open(&options, &cloner), 0);
-    version_t version = damage(pair);
+    version_t version = corruption(pair);
     cloner_close(cloner);
     return version;
 }
@@ -218,7 +218,7 @@ static void test_corruption_found_and_repaired(void **state)
         pair->untrusted = i % 2 == 1;
         flip(pair, record, 77);
         version_t lacks = i % 4 < 2 ? scrub(pair) : start(pair);
-        assert_int_equal(lacks, i / 4 == 0 ? 1 : DAMAGED);
+        assert_int_equal(lacks, i / 4 == 0 ? 1 : CORRUPT);
         pair->reads = 0;
         assert_int_equal(run(pair, lacks, &bound), 0);
         assert_int_equal(bound, VERSIONS);
@@ -242,7 +242,7 @@ static void test_all_records_of_version_corrupt(void **state)
         for (unsigned k = 0; k < 3; k++)
             flip(pair, &records[k], 77);
         version_t lacks = i == 0 ? scrub(pair) : start(pair);
-        assert_int_equal(lacks, DAMAGED);
+        assert_int_equal(lacks, CORRUPT);
         assert_int_equal(run(pair, lacks, &bound), 0);
         assert_int_equal(bound, VERSIONS);
         assert_intact(pair);
@@ -273,7 +273,7 @@ static void test_single_replica_repairs_itself(void **state)
     find_records(pair, records);
     flip(pair, &records[1], 77);
     assert_int_equal(run(pair, start(pair), &bound), TG_CORRUPT);
-    assert_int_equal(bound, DAMAGED - 1);
+    assert_int_equal(bound, CORRUPT - 1);
     for (version_t v = 1; v <= VERSIONS; v++)
         assert_int_equal(fixture_check(pair->here, TABLET, v, SMALL), 0);
     /* The version is declared lost, and new versions follow the remaining ones. */
@@ -282,11 +282,11 @@ static void test_single_replica_repairs_itself(void **state)
     assert_int_equal(version_map_chain(&map, UINT64_MAX, &pair->chain), 0);
     version_map_close(&map);
     pair->chain_known = true;
-    pair->missed = DAMAGED - 1;
+    pair->missed = CORRUPT - 1;
     pair->prove = VERSIONS;
     assert_int_equal(run(pair, 0, &bound), 0);
-    assert_int_equal(fixture_check(pair->here, TABLET, DAMAGED, SMALL), TG_NOT_FOUND);
-    assert_int_equal(fixture_check(pair->here, TABLET, DAMAGED - 1, SMALL), 0);
+    assert_int_equal(fixture_check(pair->here, TABLET, CORRUPT, SMALL), TG_NOT_FOUND);
+    assert_int_equal(fixture_check(pair->here, TABLET, CORRUPT - 1, SMALL), 0);
     add_version(pair->here, pair->here_set, VERSIONS + 1, SMALL);
     restart_here(pair);
     assert_int_equal(tablet_set_last(pair->here_set, TABLET), VERSIONS + 1);
@@ -313,7 +313,7 @@ static void test_missing_record_recloned(void **state)
         if (i % 2 == 1)
             on_disk(pair, write_record, &records[1]);
         version_t lacks = i < 2 ? scrub(pair) : start(pair);
-        assert_int_equal(lacks, DAMAGED);
+        assert_int_equal(lacks, CORRUPT);
         pair->untrusted = true;
         assert_int_not_equal(run(pair, lacks, &bound), 0);
         assert_int_equal(fixture_check(pair->here, TABLET, VERSIONS, SMALL), 0);

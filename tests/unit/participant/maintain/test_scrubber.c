@@ -13,7 +13,7 @@ static struct scrubber *begin(struct pair *pair, uint64_t bytes_per_s, uint64_t 
 {
     struct scrubber_options options = {.store = pair->here->store,
                                        .tablets = pair->here_set,
-                                       .corruption = &pair->damage,
+                                       .corruption = &pair->corruption,
                                        .clock = clock_system(),
                                        .bytes_per_s = bytes_per_s,
                                        .interval_ms = interval_ms};
@@ -43,7 +43,7 @@ static uint32_t corruption_count(struct pair *pair, version_t *version)
     struct corrupt_version *list;
     uint32_t count;
 
-    assert_int_equal(corruption_list_copy(&pair->damage, &list, &count), 0);
+    assert_int_equal(corruption_list_copy(&pair->corruption, &list, &count), 0);
     *version = count > 0 ? list[0].version : 0;
     free(list);
     return count;

@@ -30,7 +30,7 @@ static int parse(enum read_kind kind, const char *query, struct read_request *re
 }
 
 /* Returns the parsed request, which the caller closes. */
-static struct read_request good(enum read_kind kind, const char *query)
+static struct read_request parse_ok(enum read_kind kind, const char *query)
 {
     struct read_request request;
     struct tg_errmsg msg;
@@ -54,7 +54,7 @@ static void refused(enum read_kind kind, const char *query, int err, const char 
 
 static void test_defaults(void **state)
 {
-    struct read_request r = good(READ_SCAN, "");
+    struct read_request r = parse_ok(READ_SCAN, "");
 
     (void)state;
     assert_string_equal(r.db, "db");
@@ -69,8 +69,8 @@ static void test_defaults(void **state)
 
 static void test_choices_and_numbers(void **state)
 {
-    struct read_request r = good(READ_SCAN, "columns=a%2Cb&limit=5&order=key&format=csv&"
-                                            "include_deleted=true&consistency=local&unknown=1");
+    struct read_request r = parse_ok(READ_SCAN, "columns=a%2Cb&limit=5&order=key&format=csv&"
+                                                "include_deleted=true&consistency=local&unknown=1");
 
     (void)state;
     assert_string_equal(r.columns, "a,b");
@@ -112,7 +112,7 @@ static void test_versions_and_times(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        struct read_request r = good(READ_SCAN, cases[i].query);
+        struct read_request r = parse_ok(READ_SCAN, cases[i].query);
 
         assert_int_equal(r.bound.at, cases[i].at);
         assert_true(r.bound.value == cases[i].value);
@@ -130,7 +130,7 @@ static void test_versions_and_times(void **state)
 
 static void test_key_parameters(void **state)
 {
-    struct read_request r = good(READ_GET, "key=a%20b&key=&key=3");
+    struct read_request r = parse_ok(READ_GET, "key=a%20b&key=&key=3");
 
     (void)state;
     assert_int_equal(r.from_count, 3);
@@ -138,12 +138,12 @@ static void test_key_parameters(void **state)
     assert_string_equal(buf_cstr(&r.from[1]), "");
     assert_string_equal(buf_cstr(&r.from[2]), "3");
     read_request_close(&r);
-    r = good(READ_RANGE, "from=1&to=2&to=3");
+    r = parse_ok(READ_RANGE, "from=1&to=2&to=3");
     assert_int_equal(r.from_count, 1);
     assert_int_equal(r.to_count, 2);
     assert_true(r.in_key_order);
     read_request_close(&r);
-    r = good(READ_RANGE, "");
+    r = parse_ok(READ_RANGE, "");
     assert_int_equal(r.from_count + r.to_count, 0);
     read_request_close(&r);
     refused(READ_GET, "", TG_INVALID, "needs key=");
@@ -155,7 +155,7 @@ static void test_key_parameters(void **state)
 
 static void test_change_bounds(void **state)
 {
-    struct read_request r = good(READ_CHANGES, "after=3&until=9&wait_ms=100&limit=10");
+    struct read_request r = parse_ok(READ_CHANGES, "after=3&until=9&wait_ms=100&limit=10");
 
     (void)state;
     assert_int_equal(r.after.at, READ_VERSION);
@@ -164,13 +164,13 @@ static void test_change_bounds(void **state)
     assert_int_equal(r.bound.value, 9);
     assert_int_equal(r.wait_ms, 100);
     read_request_close(&r);
-    r = good(READ_CHANGES, "after=1769857200000000&until=2026-01-31T12:00:01+01:00");
+    r = parse_ok(READ_CHANGES, "after=1769857200000000&until=2026-01-31T12:00:01+01:00");
     assert_int_equal(r.after.at, READ_TIME);
     assert_true(r.after.value == AT_2026);
     assert_int_equal(r.bound.at, READ_TIME);
     assert_true(r.bound.value == AT_2026 + 1000000);
     read_request_close(&r);
-    r = good(READ_CHANGES, "token=1.9.12.34");
+    r = parse_ok(READ_CHANGES, "token=1.9.12.34");
     assert_int_equal(r.token_table, 9);
     assert_int_equal(r.after.at, READ_VERSION);
     assert_int_equal(r.after.value, 12);
@@ -197,7 +197,7 @@ static void test_token_round_trip(void **state)
     (void)state;
     read_token_print(UINT64_MAX, UINT64_MAX, UINT64_MAX, token);
     snprintf(query, sizeof query, "token=%s", token);
-    struct read_request r = good(READ_CHANGES, query);
+    struct read_request r = parse_ok(READ_CHANGES, query);
     assert_true(r.token_table == UINT64_MAX);
     assert_true(r.after.value == UINT64_MAX && r.skip == UINT64_MAX);
     read_request_close(&r);
@@ -206,7 +206,7 @@ static void test_token_round_trip(void **state)
 static void test_read_point_request(void **state)
 {
     struct msg_read_point message;
-    struct read_request r = good(READ_CHANGES, "after=3&consistency=local");
+    struct read_request r = parse_ok(READ_CHANGES, "after=3&consistency=local");
 
     (void)state;
     read_request_point(&r, &message);
@@ -215,7 +215,7 @@ static void test_read_point_request(void **state)
     assert_true(message.with_changes && message.local);
     assert_int_equal(message.after.value, 3);
     read_request_close(&r);
-    r = good(READ_SCAN, "version=2");
+    r = parse_ok(READ_SCAN, "version=2");
     read_request_point(&r, &message);
     assert_false(message.with_changes);
     assert_int_equal(message.bound.value, 2);
@@ -244,7 +244,7 @@ static void test_length_limits(void **state)
     query[8 + READ_TEXT_BYTES] = 0;
     refused(READ_SCAN, query, TG_INVALID, "longer than");
     query[8 + READ_TEXT_BYTES - 1] = 0;
-    request = good(READ_SCAN, query);
+    request = parse_ok(READ_SCAN, query);
     assert_int_equal(strlen(request.columns), READ_TEXT_BYTES - 1);
     read_request_close(&request);
     free(query);
