@@ -30,7 +30,7 @@ static void bare_loop(const struct buf *body, const char *dir)
     snprintf(path, sizeof path, "%s/bare-XXXXXX", dir);
     int fd = mkstemp(path);
     if (fd < 0)
-        bench_die("cannot write in %s", dir);
+        bench_die("could not write in %s", dir);
     unlink(path);
     begin = bench_now_s();
     for (size_t at = 0; at < body->len; at += PIECE) {

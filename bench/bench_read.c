@@ -64,7 +64,7 @@ static void gets(const struct bench_cluster *cluster, uint64_t rows, unsigned cl
                                   .rows = rows,
                                   .until = usage.at_s + seconds};
         if (pthread_create(&list[i].thread, NULL, run, &list[i]) != 0)
-            bench_die("cannot create a thread");
+            bench_die("could not create a thread");
     }
     for (unsigned i = 0; i < clients; i++) {
         pthread_join(list[i].thread, NULL);

@@ -81,7 +81,7 @@ static void run_round(const struct bench_cluster *cluster, unsigned clients, uns
                                   .round = round,
                                   .until = usage.at_s + seconds};
         if (pthread_create(&list[i].thread, NULL, run, &list[i]) != 0)
-            bench_die("cannot create a thread");
+            bench_die("could not create a thread");
     }
     for (unsigned i = 0; i < clients; i++) {
         pthread_join(list[i].thread, NULL);

@@ -163,7 +163,7 @@ struct bench_watch *bench_watch_start(long pid)
         bench_die("out of memory");
     w->pid = pid;
     if (pthread_create(&w->thread, NULL, watch, w) != 0)
-        bench_die("cannot create a thread");
+        bench_die("could not create a thread");
     return w;
 }
 

@@ -16,7 +16,7 @@ struct client *bench_connect(const char *address)
     struct client_options client_options = {
         .url = address, .timeout_ms = 600000, .user = "root", .password = ""};
     if (client_open(&client_options, &client, &msg) != 0)
-        bench_die("cannot connect to %s: %s", address, msg.text);
+        bench_die("could not connect to %s: %s", address, msg.text);
     return client;
 }
 

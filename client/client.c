@@ -328,7 +328,7 @@ static int transfer_error(struct client *client, CURLcode code)
     case CURLE_COULDNT_RESOLVE_HOST:
     case CURLE_URL_MALFORMAT:
         curl_easy_getinfo(client->curl, CURLINFO_OS_ERRNO, &os_error);
-        return tg_fail(request->msg, TG_UNREACHABLE, "cannot connect to %s: %s", request->peer,
+        return tg_fail(request->msg, TG_UNREACHABLE, "could not connect to %s: %s", request->peer,
                        os_error != 0 ? strerror((int)os_error) : reason);
     default:
         return tg_fail(request->msg, TG_CLOSED, "incomplete response from %s: %s", request->peer,

@@ -212,7 +212,8 @@ static int start_join(struct coordinator *c, struct tg_errmsg *msg)
 
     if (err != 0)
         return err;
-    log_info("join", "begins id=%" PRIu64 " rpc=%s raft=%s", c->own->id, c->own->rpc, c->own->raft);
+    log_info("join", "pending id=%" PRIu64 " rpc=%s raft=%s", c->own->id, c->own->rpc,
+             c->own->raft);
     c->handlers.phase = STATUS_JOINING;
     return join_start(c->loop, &c->dispatch, c->options->cluster_secret, c->handlers.nonce,
                       join_done, c, &c->join, msg);

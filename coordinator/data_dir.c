@@ -32,7 +32,7 @@ int data_dir_open(const char *data_dir, int *lock, char raft_dir[DATA_DIR_RAFT_B
         close(*lock);
         *lock = -1;
         return tg_fail(msg, TG_BUSY,
-                       "could not lock data_dir \"%s\": another coordinator runs on it", data_dir);
+                       "could not lock data_dir \"%s\": another coordinator is using it", data_dir);
     }
     private_dir_tighten(data_dir, (const char *[]){"lock", "join", "raft", NULL});
     snprintf(raft_dir, DATA_DIR_RAFT_BYTES, "%s/raft", data_dir);

@@ -86,7 +86,7 @@ static void refuse(struct preflight *p, const struct msg_status_reply *status)
 
     tg_fail(
         &msg, TG_REFUSED,
-        "coordinator %lu belongs to cluster %s already, but the local data directory is empty; "
+        "coordinator %lu already belongs to cluster %s, but the local data directory is empty; "
         "restore the directory, or remove this coordinator from the cluster and join with a new id",
         (unsigned long)status->coordinator, status->cluster_uuid);
     finish(p, TG_REFUSED, msg.text);

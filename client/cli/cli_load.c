@@ -70,7 +70,7 @@ static int open_source(const char *path, struct load_source *source)
 
     source->fd = strcmp(path, "-") == 0 ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC);
     if (source->fd < 0) {
-        tg_fail(&msg, TG_IO, "cannot read %s: %s", path, strerror(errno));
+        tg_fail(&msg, TG_IO, "could not read %s: %s", path, strerror(errno));
         return cli_failed(&msg);
     }
     if (fstat(source->fd, &info) == 0 && S_ISREG(info.st_mode))
@@ -128,7 +128,7 @@ static int upload(struct client *client, const char *target, const char *headers
                   : tg_fail(&msg, TG_NOMEM, "out of memory");
 
     if (source->error != 0)
-        tg_fail(&msg, TG_IO, "cannot read the input: %s", strerror(source->error));
+        tg_fail(&msg, TG_IO, "could not read the input: %s", strerror(source->error));
     int rc = err == 0 ? print_result(&reply) : cli_failed(&msg);
     if (err != 0 && err != TG_UNREACHABLE && err != TG_CANCELED)
         fputs("tidegate: the outcome of the load is unknown; check it with: tidegate txn state "

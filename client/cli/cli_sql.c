@@ -38,7 +38,7 @@ static int read_statement(struct buf *out)
     while ((n = fread(chunk, 1, sizeof chunk, stdin)) > 0 && out->len <= STATEMENT_BYTES_MAX)
         buf_append(out, chunk, n);
     if (ferror(stdin) || buf_cstr(out) == NULL) {
-        tg_fail(&msg, TG_IO, "cannot read the statement from standard input");
+        tg_fail(&msg, TG_IO, "could not read the statement from standard input");
         return cli_failed(&msg);
     }
     if (out->len > STATEMENT_BYTES_MAX) {

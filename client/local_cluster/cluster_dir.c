@@ -70,7 +70,7 @@ int cluster_dir_open(const char *path, bool make, struct cluster *cluster, struc
     memset(cluster, 0, sizeof *cluster);
     cluster->lock_fd = -1;
     if (make && mkdir(path, 0700) != 0 && errno != EEXIST)
-        return tg_fail(msg, TG_IO, "cannot create %s: %s", path, strerror(errno));
+        return tg_fail(msg, TG_IO, "could not create %s: %s", path, strerror(errno));
     if (realpath(path, full) == NULL)
         return tg_fail(msg, errno == ENOENT ? TG_NOT_FOUND : TG_IO, "%s: %s", path,
                        strerror(errno));
@@ -313,7 +313,7 @@ static void print_conf(const struct cluster *cluster, const struct cluster_node 
 static int make_directory(const char *path, struct tg_errmsg *msg)
 {
     if (mkdir(path, 0700) != 0 && errno != EEXIST)
-        return tg_fail(msg, TG_IO, "cannot create %s: %s", path, strerror(errno));
+        return tg_fail(msg, TG_IO, "could not create %s: %s", path, strerror(errno));
     return 0;
 }
 

@@ -73,7 +73,7 @@ static int create_files(const struct cluster *cluster, const struct cluster_node
     cluster_dir_conf_path(cluster, last, path);
     int err = cluster_file_read(path, CLUSTER_CONF_BYTES_MAX, &base);
     if (err != 0)
-        err = tg_fail(msg, err, "%s cannot be read", path);
+        err = tg_fail(msg, err, "could not read %s", path);
     print_conf(cluster, node, slice_of(base.data, base.len), options, &conf);
     if (err == 0)
         err = cluster_dir_write_node(cluster, node, &conf, msg);

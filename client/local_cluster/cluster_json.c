@@ -22,7 +22,7 @@ int cluster_file_write(const char *path, struct slice bytes, struct tg_errmsg *m
     snprintf(temporary, sizeof temporary, "%s.new", path);
     fd = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0)
-        return tg_fail(msg, TG_IO, "cannot create %s: %s", temporary, strerror(errno));
+        return tg_fail(msg, TG_IO, "could not create %s: %s", temporary, strerror(errno));
     ssize_t n = write(fd, bytes.data, bytes.len);
     int error = n < 0 ? errno : (size_t)n != bytes.len ? ENOSPC : 0;
     if (close(fd) != 0 && error == 0)
@@ -30,7 +30,7 @@ int cluster_file_write(const char *path, struct slice bytes, struct tg_errmsg *m
     if (error == 0 && rename(temporary, path) != 0)
         error = errno;
     if (error != 0)
-        return tg_fail(msg, error == ENOSPC ? TG_NOSPACE : TG_IO, "cannot write %s: %s", path,
+        return tg_fail(msg, error == ENOSPC ? TG_NOSPACE : TG_IO, "could not write %s: %s", path,
                        strerror(error));
     return 0;
 }
@@ -190,5 +190,5 @@ int cluster_json_read(struct cluster *cluster, struct tg_errmsg *msg)
         return 0;
     if (err == TG_NOT_FOUND || err == TG_IO)
         return tg_fail(msg, err, "%s: %s", path, tg_strerror(err));
-    return tg_fail(msg, TG_CORRUPT, "%s does not describe a cluster", path);
+    return tg_fail(msg, TG_CORRUPT, "%s is not a valid cluster description", path);
 }

@@ -67,7 +67,8 @@ static int choose_ports(const struct cluster *cluster, struct cluster_node *node
         node->rpc_port = (uint16_t)(node->http_port + CLUSTER_RPC_PORT - CLUSTER_HTTP_PORT);
         return cluster_dir_check_ports(node, msg);
     }
-    return tg_fail(msg, TG_LIMIT, "a local cluster has ports for %d coordinators", MEMBER_SLOTS);
+    return tg_fail(msg, TG_LIMIT, "a local cluster has ports for at most %d coordinators",
+                   MEMBER_SLOTS);
 }
 
 static bool is_per_node_option(const char *line)
@@ -121,12 +122,12 @@ static int create_files(const struct cluster *cluster, const struct cluster_node
     for (size_t i = 0; i < sizeof folders / sizeof folders[0] && err == 0; i++) {
         cluster_dir_path(cluster, node, folders[i], path);
         if (mkdir(path, 0700) != 0)
-            err = tg_fail(msg, errno == EEXIST ? TG_EXISTS : TG_IO, "cannot create %s: %s", path,
+            err = tg_fail(msg, errno == EEXIST ? TG_EXISTS : TG_IO, "could not create %s: %s", path,
                           strerror(errno));
     }
     cluster_dir_conf_path(cluster, &cluster->nodes[0], path);
     if (err == 0 && cluster_file_read(path, CLUSTER_CONF_BYTES_MAX, &base) != 0)
-        err = tg_fail(msg, TG_IO, "cannot read %s", path);
+        err = tg_fail(msg, TG_IO, "could not read %s", path);
     if (err == 0) {
         print_conf(cluster, node, buf_cstr(&base), &conf);
         cluster_dir_conf_path(cluster, node, path);

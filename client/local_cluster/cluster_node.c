@@ -190,7 +190,7 @@ int cluster_node_kill(const struct cluster *cluster, struct cluster_node *node,
     if (fd < 0)
         return tg_fail(msg, TG_NOT_FOUND, "%s is not running", node->name);
     if (pidfd_send_signal(fd, SIGKILL, NULL, 0) != 0 || !wait_exit(fd, node, CLUSTER_KILL_MS))
-        err = tg_fail(msg, TG_IO, "cannot kill %s (pid %ld)", node->name, node->pid);
+        err = tg_fail(msg, TG_IO, "could not kill %s (pid %ld)", node->name, node->pid);
     close(fd);
     if (err == 0)
         clear_pid(cluster, node);
@@ -293,7 +293,7 @@ int cluster_node_start(const struct cluster *cluster, struct cluster_node *node,
     int log_fd = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
     pid_t pid = null_fd < 0 || log_fd < 0 ? -1 : spawn(argv, null_fd, log_fd);
     if (pid < 0)
-        err = tg_fail(msg, TG_IO, "cannot start %s: %s", node->name, strerror(errno));
+        err = tg_fail(msg, TG_IO, "could not start %s: %s", node->name, strerror(errno));
     if (null_fd >= 0)
         close(null_fd);
     if (log_fd >= 0)

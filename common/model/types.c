@@ -109,7 +109,7 @@ int type_validate(struct column_type type, struct tg_errmsg *msg)
         return validate_decimal(type, msg);
     case TYPE_DATETIME:
         if (type.scale > DATETIME_SCALE_MAX)
-            return tg_fail(msg, TG_INVALID, "DATETIME: %u digits of fraction are not in 0..%d",
+            return tg_fail(msg, TG_INVALID, "DATETIME: precision %u is not in 0..%d",
                            (unsigned)type.scale, DATETIME_SCALE_MAX);
         return 0;
     case TYPE_CHAR:

@@ -294,7 +294,7 @@ static void rpc_client_on_lost(void *data, int err, const char *reason)
         log_warn("rpc", "connection failed peer=%s error=%s reason=%s", client->address,
                  tg_err_name(err), log_quote(reason));
     else
-        log_debug("rpc", "link lost peer=%s reason=%s", client->address, log_quote(reason));
+        log_debug("rpc", "connection lost peer=%s reason=%s", client->address, log_quote(reason));
     atomic_fetch_add(&client->refcount, 1); /* a callback may close the client */
     rpc_client_fail_all(client, &client->sent, TG_CLOSED,
                         "connection lost before the response arrived");

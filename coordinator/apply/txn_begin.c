@@ -60,7 +60,7 @@ static int check_not_fenced(const struct state *state, const struct request_key 
                             struct tg_errmsg *msg)
 {
     if (txn_table_is_fenced(&state->txns, key))
-        return tg_fail(msg, TG_REFUSED, "the request was cancelled before it arrived");
+        return tg_fail(msg, TG_REFUSED, "the request was canceled before it arrived");
     return 0;
 }
 

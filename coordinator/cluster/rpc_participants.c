@@ -11,7 +11,8 @@
 #include "common/rpc/rpc_pool.h"
 #include "coordinator/cluster/health.h"
 
-_Static_assert((size_t)PUBLISH_BYTES_MAX <= RPC_HEADER_BYTES_MAX, "a publish fits into a frame");
+_Static_assert((size_t)PUBLISH_BYTES_MAX <= RPC_HEADER_BYTES_MAX,
+               "a publish request must fit in a frame");
 
 struct rpc_participants {
     struct participants base; /* must be first */
@@ -82,7 +83,7 @@ static void call(struct rpc_participants *participants, node_id node, const char
     struct rpc_client *client = rpc_pool_client(&participants->pool, node, address, &msg);
 
     if (client == NULL || header->err != 0) {
-        log_warn("participants", "cannot_call node=%u reason=%s", node, log_quote(msg.text));
+        log_warn("participants", "connect_failed node=%u reason=%s", node, log_quote(msg.text));
         buf_close(header);
         pending->later = (struct loop_call){.run = fail_later, .data = pending};
         loop_post(participants->pool.loop, &pending->later);

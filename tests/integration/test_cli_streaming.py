@@ -112,5 +112,5 @@ def test_stdin_load_through_redirect_ignores_proxy(cluster, monkeypatch):
     # The server fails this load while input is still arriving.
     result = shell('yes | "$@"', "load", *flags, "-H", "compress_type:gz", "-")
     assert '"Fail"' in result.stdout, result
-    assert "cannot read the input" in shell('"$@"', "load", *flags, "/").stderr
-    assert "cannot read the input" in shell('"$@" <&-', "load", *flags, "-").stderr
+    assert "could not read the input" in shell('"$@"', "load", *flags, "/").stderr
+    assert "could not read the input" in shell('"$@" <&-', "load", *flags, "-").stderr

@@ -92,7 +92,7 @@ def test_participant_persists_new_coordinators(cluster):
         "it is a voter that is alive",
         lambda: c.members()[3]["alive"] and c.members()[3]["role"] == "voter",
     )
-    assert by_id(c, 3).log().count("join begins") == 1
+    assert by_id(c, 3).log().count("join pending") == 1
     stored = os.path.join(c.participants[0].data, "coordinators")
     wait_until(
         "the participant has stored three coordinators",
@@ -264,7 +264,7 @@ def test_quorum_loss_and_recovery(cluster):
     running = subprocess.run(
         recover, check=False, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
     )
-    assert "another coordinator runs" in running.stdout, running.stdout
+    assert "another coordinator is using it" in running.stdout, running.stdout
     survivor.kill()
     survivor.wipe()
     empty = subprocess.run(

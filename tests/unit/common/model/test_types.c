@@ -72,7 +72,7 @@ static void test_invalid_parameters(void **state)
         {DEC(0, 0), "DECIMAL: precision 0 is not in 1..38"},
         {DEC(39, 0), "DECIMAL: precision 39 is not in 1..38"},
         {DEC(5, 6), "DECIMAL(5,6): scale is larger than precision"},
-        {DTIME(7), "DATETIME: 7 digits of fraction are not in 0..6"},
+        {DTIME(7), "DATETIME: precision 7 is not in 0..6"},
         {TEXT(CHAR, 0), "CHAR: length 0 is not in 1..255 bytes"},
         {TEXT(CHAR, 256), "CHAR: length 256 is not in 1..255 bytes"},
         {TEXT(VARCHAR, 65534), "VARCHAR: length 65534 is not in 1..65533 bytes"},
