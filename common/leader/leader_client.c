@@ -39,7 +39,7 @@ struct call {
     struct leader_client *client;
     struct call *prev, *next;
     uint16_t type;
-    struct buf head;
+    struct buf header;
     uint64_t deadline_ms;
     uint64_t attempt_ms;
     uint64_t backoff_ms;
@@ -179,7 +179,7 @@ static void complete(struct call *call, const struct rpc_reply *reply)
         loop_timer_close(call->timer);
     abandon_attempt(call);
     call->done(call->data, reply);
-    buf_close(&call->head);
+    buf_close(&call->header);
     free(call);
 }
 
@@ -402,15 +402,15 @@ static void on_reply(void *data, const struct rpc_reply *reply)
         handle_leader_reply(call, reply);
 }
 
-static void on_local_reply(void *attempt, int err, const char *message, struct slice head)
+static void on_local_reply(void *attempt, int err, const char *message, struct slice header)
 {
-    on_reply(attempt, &(struct rpc_reply){.err = err, .message = message, .header = head});
+    on_reply(attempt, &(struct rpc_reply){.err = err, .message = message, .header = header});
 }
 
 static void send_to(struct call *call, int target, uint64_t timeout_ms)
 {
     struct leader_client *c = call->client;
-    struct slice head = slice_of(call->head.data, call->head.len);
+    struct slice header = slice_of(call->header.data, call->header.len);
 
     TG_CHECK(call->attempt == NULL);
     call->attempt = tg_must_malloc(sizeof *call->attempt);
@@ -419,10 +419,10 @@ static void send_to(struct call *call, int target, uint64_t timeout_ms)
     if (call->timer != NULL)
         loop_timer_stop(call->timer);
     if (target == LOCAL_PEER)
-        c->hooks.dispatch(c->hooks.data, call->type, head, on_local_reply, call->attempt);
+        c->hooks.dispatch(c->hooks.data, call->type, header, on_local_reply, call->attempt);
     else
-        rpc_client_call(c->peers[target], call->type, head, slice_of(NULL, 0), timeout_ms, on_reply,
-                        call->attempt);
+        rpc_client_call(c->peers[target], call->type, header, slice_of(NULL, 0), timeout_ms,
+                        on_reply, call->attempt);
 }
 
 static void on_call_timer(void *data)
@@ -447,22 +447,22 @@ static void on_call_timer(void *data)
 }
 
 /* Returns NULL if the call must not be sent; its timer then completes it. */
-static struct call *add_call(struct leader_client *c, uint16_t type, struct buf *head,
+static struct call *add_call(struct leader_client *c, uint16_t type, struct buf *header,
                              uint64_t timeout_ms, rpc_done *done, void *data)
 {
     struct call *call = tg_must_malloc(sizeof *call);
 
     *call = (struct call){.client = c,
                           .type = type,
-                          .head = *head,
+                          .header = *header,
                           .timeout_ms = timeout_ms,
                           .attempt_ms = LEADER_ATTEMPT_MS,
                           .backoff_ms = BACKOFF_MS_MIN,
-                          .rejected = c->call_count >= LEADER_CALLS_MAX ? TG_BUSY : head->err,
+                          .rejected = c->call_count >= LEADER_CALLS_MAX ? TG_BUSY : header->err,
                           .target = NO_PEER,
                           .done = done,
                           .data = data};
-    buf_init(head);
+    buf_init(header);
     start_deadline(call);
     DL_APPEND(c->calls, call);
     c->call_count++;
@@ -472,10 +472,10 @@ static struct call *add_call(struct leader_client *c, uint16_t type, struct buf 
     return NULL;
 }
 
-void leader_client_call(struct leader_client *client, uint16_t type, struct buf *head,
+void leader_client_call(struct leader_client *client, uint16_t type, struct buf *header,
                         uint64_t timeout_ms, uint64_t attempt_ms, rpc_done *done, void *data)
 {
-    struct call *call = add_call(client, type, head, timeout_ms, done, data);
+    struct call *call = add_call(client, type, header, timeout_ms, done, data);
 
     if (call == NULL)
         return;
@@ -484,10 +484,10 @@ void leader_client_call(struct leader_client *client, uint16_t type, struct buf 
     send_to_leader(call);
 }
 
-void leader_client_call_any(struct leader_client *client, uint16_t type, struct buf *head,
+void leader_client_call_any(struct leader_client *client, uint16_t type, struct buf *header,
                             uint64_t timeout_ms, rpc_done *done, void *data)
 {
-    struct call *call = add_call(client, type, head, timeout_ms, done, data);
+    struct call *call = add_call(client, type, header, timeout_ms, done, data);
 
     TG_CHECK(client->hooks.leader == NULL);
     if (call == NULL)

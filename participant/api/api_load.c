@@ -41,10 +41,10 @@ static int authenticate(const struct api_load *api, const struct http_request *r
 {
     const char *password = api->options.root_password;
     struct auth_basic basic;
-    struct tg_errmsg why = {{0}};
+    struct tg_errmsg cause = {{0}};
 
-    if (auth_parse_basic(http_request_header(request, "authorization"), &basic, &why) != 0)
-        return tg_fail(msg, TG_DENIED, "[NOT_AUTHORIZED]%s", why.text);
+    if (auth_parse_basic(http_request_header(request, "authorization"), &basic, &cause) != 0)
+        return tg_fail(msg, TG_DENIED, "[NOT_AUTHORIZED]%s", cause.text);
     snprintf(user, NAME_BYTES, "%.*s", NAME_BYTES - 1, basic.user);
     if (strcmp(basic.user, "root") == 0 &&
         auth_equal(basic.password, strlen(basic.password), password, strlen(password)))

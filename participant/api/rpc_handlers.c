@@ -20,7 +20,7 @@ struct response {
     struct rpc_request *request;
     int err;
     char message[TG_ERRMSG_MAX]; /* "" for the error's default message */
-    struct buf head;
+    struct buf header;
     struct buf payload;
 };
 
@@ -38,16 +38,16 @@ static void send_on_loop(struct loop_call *post)
 {
     struct response *response = post->data;
 
-    if (response->err == 0 && (response->head.err != 0 || response->payload.err != 0))
+    if (response->err == 0 && (response->header.err != 0 || response->payload.err != 0))
         response->err = TG_NOMEM;
     if (response->err != 0)
         rpc_request_fail(response->request, response->err,
                          response->message[0] != 0 ? response->message
                                                    : tg_strerror(response->err));
     else
-        rpc_request_reply_take(response->request, response->err, &response->head,
+        rpc_request_reply_take(response->request, response->err, &response->header,
                                &response->payload);
-    buf_close(&response->head);
+    buf_close(&response->header);
     buf_close(&response->payload);
     free(response);
 }
@@ -71,7 +71,7 @@ static void published(void *data, int err, struct msg_publish_reply *reply)
 
     response->err = err;
     if (err == 0)
-        msg_publish_reply_encode(reply, &response->head);
+        msg_publish_reply_encode(reply, &response->header);
     msg_publish_reply_close(reply);
     post_response(response);
 }
@@ -134,7 +134,7 @@ static void tablet_read(void *data, int err, const char *message,
     response->err = err;
     snprintf(response->message, sizeof response->message, "%s", message);
     if (err == 0) {
-        msg_read_tablet_reply_encode(reply, &response->head);
+        msg_read_tablet_reply_encode(reply, &response->header);
         response->payload = *payload;
         buf_init(payload);
     }
@@ -162,7 +162,7 @@ static void handle_clone(struct rpc_handlers *handlers, struct rpc_request *requ
 {
     struct msg_clone message;
     struct msg_clone_reply reply;
-    struct buf head = BUF_INIT;
+    struct buf header = BUF_INIT;
     struct buf payload = BUF_INIT;
     int err = msg_clone_decode(rpc_request_header(request), &message);
 
@@ -178,18 +178,18 @@ static void handle_clone(struct rpc_handlers *handlers, struct rpc_request *requ
         rpc_request_fail(request, err, tg_strerror(err));
         return;
     }
-    msg_clone_reply_encode(&reply, &head);
-    rpc_request_reply_take(request, 0, &head, &payload);
+    msg_clone_reply_encode(&reply, &header);
+    rpc_request_reply_take(request, 0, &header, &payload);
 }
 
-static void on_clone_data(void *data, int err, struct buf *head, struct buf *payload)
+static void on_clone_data(void *data, int err, struct buf *header, struct buf *payload)
 {
     struct response *response = data;
 
     response->err = err;
-    response->head = *head;
+    response->header = *header;
     response->payload = *payload;
-    buf_init(head);
+    buf_init(header);
     buf_init(payload);
     post_response(response);
 }

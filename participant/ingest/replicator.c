@@ -401,10 +401,10 @@ static int send_message(struct replicator *r, uint32_t link_index, const uint32_
                                        .done = on_peer_done,
                                        .data = request};
     memcpy(request->call.address, link->address, sizeof request->call.address);
-    msg_replicate_encode(&message, &request->call.head);
+    msg_replicate_encode(&message, &request->call.header);
     buf_init(&link->payload);
-    if (request->call.head.err != 0) {
-        buf_close(&request->call.head);
+    if (request->call.header.err != 0) {
+        buf_close(&request->call.header);
         buf_close(&request->call.payload);
         complete_request(request, TG_NOMEM);
         return 0;

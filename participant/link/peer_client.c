@@ -55,7 +55,7 @@ static void fail_call(struct peer_call *call, int err, const char *message)
 {
     struct rpc_reply reply = {.err = err, .message = message};
 
-    buf_close(&call->head);
+    buf_close(&call->header);
     buf_close(&call->payload);
     call->done(call->data, &reply);
 }
@@ -72,7 +72,7 @@ static void send_on_loop(struct loop_call *post)
     } else if ((client = rpc_pool_client(&peers->pool, call->node, call->address, &msg)) == NULL) {
         fail_call(call, TG_UNREACHABLE, msg.text);
     } else {
-        rpc_client_call_take(client, call->type, &call->head, &call->payload, call->timeout_ms,
+        rpc_client_call_take(client, call->type, &call->header, &call->payload, call->timeout_ms,
                              call->done, call->data);
     }
     release_peers(peers);
@@ -98,7 +98,7 @@ static void free_blocking_call(struct rpc_wait *wait)
 {
     struct blocking_call *w = (struct blocking_call *)wait;
 
-    buf_close(&w->call.head);
+    buf_close(&w->call.header);
     buf_close(&w->call.payload);
     free(w);
 }
@@ -112,7 +112,7 @@ static void move_buf(struct buf *from, struct buf *to)
 }
 
 int peer_call_wait(struct peer_clients *peers, node_id node, const char *address, uint16_t type,
-                   struct buf *head, struct buf *payload, uint64_t timeout_ms,
+                   struct buf *header, struct buf *payload, uint64_t timeout_ms,
                    const atomic_bool *stop, struct buf *reply_head, struct buf *reply_payload,
                    struct tg_errmsg *msg)
 {
@@ -125,7 +125,7 @@ int peer_call_wait(struct peer_clients *peers, node_id node, const char *address
     w->call.timeout_ms = timeout_ms;
     w->call.done = rpc_wait_reply;
     w->call.data = &w->wait;
-    move_buf(head, &w->call.head);
+    move_buf(header, &w->call.header);
     move_buf(payload, &w->call.payload);
     int err = rpc_wait_begin(&w->wait, peers->loop, free_blocking_call, msg);
     if (err != 0)

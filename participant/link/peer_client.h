@@ -28,7 +28,7 @@ struct peer_call {
     node_id node;
     char address[ADDRESS_BYTES];
     uint16_t type;
-    struct buf head; /* consumed by the call, as is payload */
+    struct buf header; /* consumed by the call, as is payload */
     struct buf payload;
     uint64_t timeout_ms;
     rpc_done *done; /* on the loop */
@@ -42,12 +42,12 @@ enum {
     PEER_FAIL_FAST_MS = 500
 };
 
-/* Sends a request and blocks for the response; must not be called on the loop. Consumes head and
+/* Sends a request and blocks for the response; must not be called on the loop. Consumes header and
  * payload, and replaces the contents of reply_head and reply_payload. The buffers and stop may be
  * NULL. Returns the response's error, or TG_CANCELED if *stop is set, peers is closed or the loop
  * ends. */
 int peer_call_wait(struct peer_clients *peers, node_id node, const char *address, uint16_t type,
-                   struct buf *head, struct buf *payload, uint64_t timeout_ms,
+                   struct buf *header, struct buf *payload, uint64_t timeout_ms,
                    const atomic_bool *stop, struct buf *reply_head, struct buf *reply_payload,
                    struct tg_errmsg *msg);
 

@@ -113,8 +113,8 @@ static inline uint64_t first_bytes(uint64_t word, size_t len)
 {
     if (len >= sizeof word)
         return word;
-    uint64_t behind = ~UINT64_C(0) << (8 * len);
-    return (word & ~behind) | (ONES * 'a' & behind);
+    uint64_t past_end = ~UINT64_C(0) << (8 * len);
+    return (word & ~past_end) | (ONES * 'a' & past_end);
 }
 
 /* Fast path: copies a value and reports whether it needs no escaping. May overrun by COPY_BYTES. */

@@ -195,7 +195,7 @@ static void call_peer(void *ctx, struct peer_call *call)
     struct msg_replicate message;
 
     TG_CHECK(call->type == MSG_REPLICATE);
-    TG_CHECK(msg_replicate_decode(slice_of(call->head.data, call->head.len), &message) == 0);
+    TG_CHECK(msg_replicate_decode(slice_of(call->header.data, call->header.len), &message) == 0);
     TG_CHECK(message.receiver == call->node);
     pthread_mutex_lock(&w->lock);
     struct rpc_reply reply = {.err = take_message(w, call->node, &message,
@@ -206,7 +206,7 @@ static void call_peer(void *ctx, struct peer_call *call)
         w->held[w->held_count++] = (struct held){.peer_done = call->done, .data = call->data};
     pthread_mutex_unlock(&w->lock);
     msg_replicate_close(&message);
-    buf_close(&call->head);
+    buf_close(&call->header);
     buf_close(&call->payload);
     if (!silent)
         call->done(call->data, &reply);

@@ -234,8 +234,8 @@ static void test_batch_padding(void **state)
     batch_end(&bytes);
     assert_int_equal(bytes.len % BATCH_ALIGN, 0);
 
-    for (int damage = 0; damage < 2; damage++) {
-        if (damage)
+    for (int corrupt = 0; corrupt < 2; corrupt++) {
+        if (corrupt)
             bytes.data[bytes.len - 1] = 1;
         struct cursor cursor;
         struct command command;
@@ -246,7 +246,7 @@ static void test_batch_padding(void **state)
         assert_int_equal(got.elapsed_delta_ms, 17);
         assert_int_equal(got.count, 1);
         assert_int_equal(command_decode(&cursor, &command), 0);
-        assert_int_equal(batch_decode_end(&cursor), damage ? TG_CORRUPT : 0);
+        assert_int_equal(batch_decode_end(&cursor), corrupt ? TG_CORRUPT : 0);
     }
     buf_close(&bytes);
 }

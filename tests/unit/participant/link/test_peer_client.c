@@ -220,7 +220,7 @@ static void test_posted_calls_are_canceled(void **state)
     call.data = &response;
     snprintf(call.address, sizeof call.address, "%s", f->servers[0].address);
     loop_thread_stop(&f->thread);
-    buf_append_str(&call.head, "head");
+    buf_append_str(&call.header, "head");
     peer_call_start(f->peers, &call); /* runs only when the loop is closed */
     close_peers(f);
     for (unsigned i = 0; i < PEERS; i++)
