@@ -12,7 +12,7 @@
 
 #include "common/base/address.h"
 #include "common/base/log.h"
-#include "coordinator/consensus/raft_dir.h"
+#include "coordinator/consensus/libraft_compat/raft_dir.h"
 #include "coordinator/coordinator_parts.h"
 #include "coordinator/data_dir.h"
 
@@ -212,7 +212,8 @@ static int start_join(struct coordinator *c, struct tg_errmsg *msg)
 
     if (err != 0)
         return err;
-    log_info("join", "begins id=%" PRIu64 " rpc=%s raft=%s", c->own->id, c->own->rpc, c->own->raft);
+    log_info("join", "pending id=%" PRIu64 " rpc=%s raft=%s", c->own->id, c->own->rpc,
+             c->own->raft);
     c->handlers.phase = STATUS_JOINING;
     return join_start(c->loop, &c->dispatch, c->options->cluster_secret, c->handlers.nonce,
                       join_done, c, &c->join, msg);
@@ -226,8 +227,8 @@ static int start(struct coordinator *c, struct tg_errmsg *msg)
     if (err == 0)
         err = data_dir_open(c->options->data_dir, &c->lock, c->raft_dir, msg);
     if (err == 0)
-        err = raft_dir_look(c->raft_dir, &dir, msg);
-    bool fresh = err == 0 && (dir.kind == RAFT_DIR_EMPTY || dir.kind == RAFT_DIR_HALF);
+        err = raft_dir_inspect(c->raft_dir, &dir, msg);
+    bool fresh = err == 0 && (dir.kind == RAFT_DIR_EMPTY || dir.kind == RAFT_DIR_PARTIAL);
     if (err == 0)
         err = data_dir_claim(c->lock, c->options->coordinator_id, fresh, msg);
     if (err == 0)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Gathers commands into batches, stamps them, and tells proposers how they ended. */
+/* Batches commands, assigns timestamps and reports outcomes. */
 #include "coordinator/consensus/proposer.h"
 
 #include <stdlib.h>
@@ -9,9 +9,9 @@
 #include "coordinator/apply/batch.h"
 
 enum {
-    /* Header and padding of a batch, generously. */
+    /* Upper bound on a batch's header and padding. */
     PROPOSER_BATCH_OVERHEAD_BYTES = 128,
-    PROPOSER_BATCH_TIMES_MIN = 1
+    PROPOSER_TIMESTAMPS_MIN = 1
 };
 
 static void request_list_add(struct request_list *list, struct consensus_request *request)
@@ -63,15 +63,16 @@ void proposer_close(struct proposer *proposer)
     buf_close(&proposer->waiting_bytes);
 }
 
-void proposer_lead(struct proposer *proposer, uint64_t state_stamp_us, struct proposer_time now)
+void proposer_become_leader(struct proposer *proposer, uint64_t state_timestamp_us,
+                            struct proposer_time now)
 {
     proposer->leading = true;
-    if (proposer->last_us < state_stamp_us)
-        proposer->last_us = state_stamp_us;
+    if (proposer->last_us < state_timestamp_us)
+        proposer->last_us = state_timestamp_us;
     proposer->elapsed_from_us = now.monotonic_us;
 }
 
-void proposer_lose(struct proposer *proposer)
+void proposer_step_down(struct proposer *proposer)
 {
     proposer->leading = false;
     for (uint32_t i = 0; i < PROPOSER_WINDOW_MAX; i++)
@@ -85,9 +86,9 @@ void proposer_lose(struct proposer *proposer)
     buf_clear(&proposer->waiting_bytes);
 }
 
-void proposer_set_room(struct proposer *proposer, enum proposer_room room)
+void proposer_set_disk(struct proposer *proposer, enum proposer_disk disk)
 {
-    proposer->room = room;
+    proposer->disk = disk;
 }
 
 static int proposer_admit(const struct proposer *proposer, const struct command *command)
@@ -97,8 +98,8 @@ static int proposer_admit(const struct proposer *proposer, const struct command 
     if (proposer->feature_level < FEATURE_LEVEL_MAX &&
         command_level(command) > proposer->feature_level)
         return TG_UNSUPPORTED;
-    if (proposer->room == PROPOSER_ROOM_NONE ||
-        (proposer->room == PROPOSER_ROOM_RESERVE && command_is_new_work(command)))
+    if (proposer->disk == PROPOSER_DISK_FULL ||
+        (proposer->disk == PROPOSER_DISK_LOW && command_is_new_work(command)))
         return TG_NOSPACE;
     if (proposer->waiting.count >= PROPOSER_WAITING_MAX ||
         proposer->waiting_bytes.len >= PROPOSER_WAITING_BYTES_MAX)
@@ -106,17 +107,18 @@ static int proposer_admit(const struct proposer *proposer, const struct command 
     return 0;
 }
 
-/* How many times of its own the command may need when it is applied. */
-static uint32_t proposer_times(const struct command *command)
+/* Upper bound on the number of timestamps that applying the command consumes. */
+static uint32_t proposer_timestamps_needed(const struct command *command)
 {
     if (command->type == COMMAND_TXN_VISIBLE || command->type == COMMAND_TXN_CONFIRM)
-        return command->visible.count + PROPOSER_BATCH_TIMES_MIN;
-    return PROPOSER_BATCH_TIMES_MIN;
+        return command->visible.count + PROPOSER_TIMESTAMPS_MIN;
+    return PROPOSER_TIMESTAMPS_MIN;
 }
 
 void proposer_add_command(struct proposer *proposer, const struct command *command,
                           struct consensus_request *request)
 {
+    TG_CHECK(request->done != NULL);
     int err = proposer_admit(proposer, command);
     if (err != 0) {
         proposer_finish(proposer, request, err);
@@ -136,20 +138,21 @@ void proposer_add_command(struct proposer *proposer, const struct command *comma
         proposer_finish(proposer, request, err);
         return;
     }
-    request->bytes_at = (uint32_t)size;
-    request->closes_us = proposer_times(command);
+    request->encoded_bytes = (uint32_t)size;
+    request->timestamps = proposer_timestamps_needed(command);
     request_list_add(&proposer->waiting, request);
 }
 
-void proposer_add_barrier(struct proposer *proposer, uint64_t closes_us, struct proposer_time now,
-                          struct consensus_request *request)
+void proposer_add_barrier(struct proposer *proposer, uint64_t min_timestamp_us,
+                          struct proposer_time now, struct consensus_request *request)
 {
+    TG_CHECK(request->done != NULL);
     uint64_t now_us = proposer_now_us(proposer, 0, now);
     if (!proposer->leading) {
         proposer_finish(proposer, request, TG_NOT_LEADER);
         return;
     }
-    if (closes_us > now_us + PROPOSER_CLOSES_AHEAD_US_MAX) {
+    if (min_timestamp_us > now_us + PROPOSER_BARRIER_AHEAD_US_MAX) {
         proposer_finish(proposer, request, TG_FUTURE);
         return;
     }
@@ -157,35 +160,35 @@ void proposer_add_barrier(struct proposer *proposer, uint64_t closes_us, struct 
         proposer_finish(proposer, request, TG_BUSY);
         return;
     }
-    request->closes_us = closes_us;
-    /* Measured on the monotonic clock: a wall clock that was set back must not delay a read. */
+    request->min_timestamp_us = min_timestamp_us;
+    /* Use the monotonic clock, so that a backward wall clock jump cannot delay a read. */
     request->due_us = now.monotonic_us;
-    if (closes_us > now_us)
-        request->due_us += closes_us - now_us;
+    if (min_timestamp_us > now_us)
+        request->due_us += min_timestamp_us - now_us;
     request_list_add(&proposer->barriers, request);
 }
 
-/* True if the barrier can go into a batch stamped *stamp, which may be raised for one whose time
- * has come. */
+/* True if the barrier can join a batch with this timestamp. Raises the timestamp if a due barrier
+ * requires it. */
 static bool proposer_barrier_ready(const struct consensus_request *request,
-                                   struct proposer_time now, uint64_t *stamp)
+                                   struct proposer_time now, uint64_t *timestamp)
 {
-    if (request->closes_us > *stamp) {
+    if (request->min_timestamp_us > *timestamp) {
         if (request->due_us > now.monotonic_us)
             return false;
-        *stamp = request->closes_us;
+        *timestamp = request->min_timestamp_us;
     }
     return true;
 }
 
 static void proposer_take_barriers(struct proposer *proposer, struct proposer_batch *batch,
-                                   struct proposer_time now, uint64_t *stamp)
+                                   struct proposer_time now, uint64_t *timestamp)
 {
     struct request_list waiting = proposer->barriers;
     proposer->barriers = (struct request_list){0};
     struct consensus_request *request;
     while ((request = request_list_take(&waiting)) != NULL) {
-        bool ready = proposer_barrier_ready(request, now, stamp);
+        bool ready = proposer_barrier_ready(request, now, timestamp);
         request_list_add(ready ? &batch->barriers : &proposer->barriers, request);
     }
 }
@@ -198,28 +201,29 @@ static size_t proposer_take_commands(struct proposer *proposer, struct proposer_
     size_t bytes_max = proposer->batch_bytes_max - PROPOSER_BATCH_OVERHEAD_BYTES;
     while (proposer->waiting.first != NULL &&
            batch->commands.count < proposer->batch_commands_max &&
-           bytes + proposer->waiting.first->bytes_at <= bytes_max) {
+           bytes + proposer->waiting.first->encoded_bytes <= bytes_max) {
         struct consensus_request *request = request_list_take(&proposer->waiting);
-        bytes += request->bytes_at;
-        *times += request->closes_us;
+        bytes += request->encoded_bytes;
+        *times += request->timestamps;
         request_list_add(&batch->commands, request);
     }
+    TG_CHECK(bytes <= proposer->waiting_bytes.len);
     return bytes;
 }
 
-/* True if there is a command, or a barrier whose time has come. */
-static bool proposer_has_something(const struct proposer *proposer, struct proposer_time now,
-                                   uint64_t stamp)
+/* True if a command is queued or a barrier is due. */
+static bool proposer_has_work(const struct proposer *proposer, struct proposer_time now,
+                              uint64_t timestamp)
 {
     if (proposer->waiting.first != NULL)
         return true;
     for (const struct consensus_request *r = proposer->barriers.first; r != NULL; r = r->next)
-        if (r->closes_us <= stamp || r->due_us <= now.monotonic_us)
+        if (r->min_timestamp_us <= timestamp || r->due_us <= now.monotonic_us)
             return true;
     return false;
 }
 
-static struct proposer_batch *proposer_free_batch(struct proposer *proposer)
+static struct proposer_batch *proposer_unused_batch(struct proposer *proposer)
 {
     uint32_t used = 0;
     struct proposer_batch *found = NULL;
@@ -247,19 +251,18 @@ static bool proposer_reserve_results(struct proposer_batch *batch, uint32_t coun
 struct proposer_batch *proposer_next(struct proposer *proposer, struct proposer_time now,
                                      struct buf *out)
 {
-    uint64_t stamp = proposer_now_us(proposer, 0, now);
-    if (stamp <= proposer->last_us)
-        stamp = proposer->last_us + 1;
-    struct proposer_batch *batch = proposer_free_batch(proposer);
-    if (!proposer->leading || batch == NULL || !proposer_has_something(proposer, now, stamp))
+    uint64_t timestamp = proposer_now_us(proposer, 0, now);
+    if (timestamp <= proposer->last_us)
+        timestamp = proposer->last_us + 1;
+    struct proposer_batch *batch = proposer_unused_batch(proposer);
+    if (!proposer->leading || batch == NULL || !proposer_has_work(proposer, now, timestamp))
         return NULL;
 
-    uint64_t times = PROPOSER_BATCH_TIMES_MIN;
-    batch->commands = (struct request_list){0};
-    batch->barriers = (struct request_list){0};
+    uint64_t times = PROPOSER_TIMESTAMPS_MIN;
+    TG_CHECK(out->len == 0 && batch->commands.count == 0 && batch->barriers.count == 0);
     size_t bytes = proposer_take_commands(proposer, batch, &times);
-    proposer_take_barriers(proposer, batch, now, &stamp);
-    batch->stamp_us = stamp;
+    proposer_take_barriers(proposer, batch, now, &timestamp);
+    batch->timestamp_us = timestamp;
     batch->elapsed_delta_ms = proposer_elapsed_ms(proposer, now);
     for (uint32_t i = 0; i < PROPOSER_WINDOW_MAX; i++)
         if (proposer->batches[i].state == BATCH_IN_FLIGHT)
@@ -268,7 +271,7 @@ struct proposer_batch *proposer_next(struct proposer *proposer, struct proposer_
     batch->err = 0;
     batch->state = BATCH_IN_FLIGHT;
 
-    struct batch_header header = {.timestamp_us = stamp,
+    struct batch_header header = {.timestamp_us = timestamp,
                                   .elapsed_delta_ms = batch->elapsed_delta_ms,
                                   .count = batch->commands.count};
     batch_begin(&header, out);
@@ -278,12 +281,12 @@ struct proposer_batch *proposer_next(struct proposer *proposer, struct proposer_
     buf_consume(&proposer->waiting_bytes, bytes);
     if (out->err != 0 || !proposer_reserve_results(batch, batch->commands.count)) {
         batch->elapsed_delta_ms = 0;
-        proposer_refused(proposer, batch, TG_NOMEM);
+        proposer_rejected(proposer, batch, TG_NOMEM);
         return NULL;
     }
     TG_CHECK(out->len % 8 == 0);
     proposer->elapsed_from_us += batch->elapsed_delta_ms * 1000;
-    proposer->last_us = stamp + times;
+    proposer->last_us = timestamp + times;
     proposer->batches_proposed++;
     proposer->commands_proposed += batch->commands.count;
     proposer->bytes_proposed += out->len;
@@ -307,16 +310,17 @@ static void proposer_end(struct proposer_batch *batch, int err)
 }
 
 void proposer_applied(struct proposer *proposer, struct proposer_batch *batch,
-                      uint64_t state_stamp_us)
+                      uint64_t state_timestamp_us)
 {
-    if (proposer->last_us < state_stamp_us)
-        proposer->last_us = state_stamp_us;
+    if (proposer->last_us < state_timestamp_us)
+        proposer->last_us = state_timestamp_us;
     proposer_end(batch, 0);
 }
 
-void proposer_refused(struct proposer *proposer, struct proposer_batch *batch, int err)
+void proposer_rejected(struct proposer *proposer, struct proposer_batch *batch, int err)
 {
-    /* The time that it accounted for goes into the next one. */
+    TG_CHECK(err != 0);
+    /* Carry its elapsed time over to the next batch. */
     proposer->elapsed_from_us -= batch->elapsed_delta_ms * 1000;
     proposer_end(batch, err);
 }
@@ -327,13 +331,14 @@ void proposer_failed(struct proposer *proposer, struct proposer_batch *batch)
     proposer_end(batch, TG_UNKNOWN_OUTCOME);
 }
 
-/* The oldest batch that has ended. */
+/* Returns the oldest finished batch, or NULL. */
 static struct proposer_batch *proposer_ended_batch(struct proposer *proposer)
 {
     struct proposer_batch *oldest = NULL;
     for (uint32_t i = 0; i < PROPOSER_WINDOW_MAX; i++) {
         struct proposer_batch *batch = &proposer->batches[i];
-        if (batch->state == BATCH_ENDED && (oldest == NULL || batch->stamp_us < oldest->stamp_us))
+        if (batch->state == BATCH_ENDED &&
+            (oldest == NULL || batch->timestamp_us < oldest->timestamp_us))
             oldest = batch;
     }
     return oldest;
@@ -357,7 +362,7 @@ bool proposer_deliver(struct proposer *proposer)
         proposer_deliver_batch(batch);
         any = true;
     }
-    /* What is refused while these are told waits for the next call, so that this one ends. */
+    /* Requests rejected during these callbacks wait for the next call, which bounds the loop. */
     struct request_list finished = proposer->finished;
     proposer->finished = (struct request_list){0};
     struct consensus_request *request;
@@ -377,10 +382,10 @@ bool proposer_is_idle(const struct proposer *proposer)
            proposer->finished.count == 0;
 }
 
-uint64_t proposer_now_us(const struct proposer *proposer, uint64_t state_stamp_us,
+uint64_t proposer_now_us(const struct proposer *proposer, uint64_t state_timestamp_us,
                          struct proposer_time now)
 {
-    uint64_t last = proposer->last_us > state_stamp_us ? proposer->last_us : state_stamp_us;
+    uint64_t last = proposer->last_us > state_timestamp_us ? proposer->last_us : state_timestamp_us;
     return now.wall_us > last ? now.wall_us : last;
 }
 

@@ -26,7 +26,7 @@ static const char *header(const struct reader *r, const char *name)
     return value != NULL && *value != 0 ? value : NULL;
 }
 
-/* Any case of "true" is true, everything else false. */
+/* Only "true" (case-insensitive) is true. */
 static bool header_bool(const struct reader *r, const char *name)
 {
     const char *value = header(r, name);
@@ -144,6 +144,7 @@ static int read_format(const struct reader *r)
         if (strcasecmp(FORMATS[i].name, value) == 0) {
             o->format = FORMATS[i].format;
             o->skip_lines = FORMATS[i].skip;
+            o->named_header = FORMATS[i].skip > 0;
             o->dialect = FORMATS[i].dialect;
             return 0;
         }
@@ -280,7 +281,7 @@ static int read_csv(const struct reader *r)
         return err;
     if (lines < 0)
         return tg_fail(r->msg, TG_INVALID, INVALID "Invalid 'skip_lines': %lld", (long long)lines);
-    if (o->skip_lines == 0) /* csv_with_names overrides skip_lines */
+    if (!o->named_header) /* csv_with_names overrides skip_lines */
         o->skip_lines = (uint32_t)lines;
     return 0;
 }
@@ -356,7 +357,7 @@ static int refuse_unsupported(const struct reader *r)
 {
     static const struct {
         const char *name;
-        const char *neutral; /* the value that asks for nothing, if there is one */
+        const char *neutral; /* the value that disables the feature, if any */
     } REFUSED[] = {
         {"where", NULL},
         {"partitions", NULL},

@@ -52,7 +52,7 @@ def test_add_replace_and_drop_under_load(cluster):
             lost.set_option("join", join)
             lost.start(wait=False)
             assert lost.wait_exit() == 1
-        assert "was given before" in lost.log_tail(), lost.log_tail()
+        assert "has been used before" in lost.log_tail(), lost.log_tail()
         c.tool("drop-coordinator", "coordinator-2")
         c.tool("add-coordinator")
         loads.wait_progress()
@@ -92,7 +92,7 @@ def test_participant_persists_new_coordinators(cluster):
         "it is a voter that is alive",
         lambda: c.members()[3]["alive"] and c.members()[3]["role"] == "voter",
     )
-    assert by_id(c, 3).log().count("join begins") == 1
+    assert by_id(c, 3).log().count("join pending") == 1
     stored = os.path.join(c.participants[0].data, "coordinators")
     wait_until(
         "the participant has stored three coordinators",
@@ -128,7 +128,7 @@ def test_unsafe_changes_are_rejected(cluster):
     admin(c, "drop", error="no majority", id=other.id)
     admin(c, "drop", error="no majority", id=leader.id)
     admin(c, "drop", error="has no coordinator 9", id=9)
-    admin(c, "transfer", error="does not answer", id=dead.id)
+    admin(c, "transfer", error="is not responding", id=dead.id)
     admin(c, "transfer", error="has no coordinator 9", id=9)
     admin(
         c,
@@ -142,7 +142,7 @@ def test_unsafe_changes_are_rejected(cluster):
     admin(
         c,
         "add",
-        error="is never given again",
+        error="cannot be reused",
         id=2,
         raft="127.0.0.1:1",
         rpc="127.0.0.1:2",
@@ -264,7 +264,7 @@ def test_quorum_loss_and_recovery(cluster):
     running = subprocess.run(
         recover, check=False, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
     )
-    assert "another coordinator runs" in running.stdout, running.stdout
+    assert "another coordinator is using it" in running.stdout, running.stdout
     survivor.kill()
     survivor.wipe()
     empty = subprocess.run(
@@ -274,7 +274,7 @@ def test_quorum_loss_and_recovery(cluster):
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
     )
-    assert empty.returncode == 1 and "no log to go on from" in empty.stdout, empty.stdout
+    assert empty.returncode == 1 and "no log to recover from" in empty.stdout, empty.stdout
 
 
 def test_leadership_transfer(cluster):

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Random trouble for the raft library, and what must hold all the same. */
+/* Injects random faults into libraft and checks safety and liveness. */
 #include "tests/sim/raft_sim.h"
 
 #include <raft.h>
@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
-#include "coordinator/consensus/raft_guard.h"
+#include "coordinator/consensus/libraft_compat/raft_guard.h"
 #include "tests/lib/mem_raft_io.h"
 #include "tests/lib/sim_world.h"
 
@@ -33,8 +33,8 @@ struct server {
     struct raft_guard guard; /* raft.data */
     struct raft raft;
     struct raft_fsm fsm;
-    bool up;            /* raft runs */
-    bool booted;        /* its memory is in use */
+    bool up;            /* running */
+    bool booted;        /* running or still closing */
     uint64_t *sequence; /* ids applied */
     uint64_t count;
     unsigned in_flight;
@@ -54,7 +54,7 @@ struct sim {
     struct sim_world world;
     struct mem_raft *mem;
     struct server servers[MEM_RAFT_SERVERS_MAX];
-    uint64_t *agreed; /* the sequence as the first server to get there applied it */
+    uint64_t *agreed; /* each position as first applied by any server */
     uint64_t agreed_count;
     bool *acknowledged; /* by id */
     uint64_t next_id;
@@ -112,7 +112,7 @@ static int fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
     TG_CHECK(buf->len == 8 + server->count * 8);
     memcpy(server->sequence, (char *)buf->base + 8, server->count * 8);
     if (memcmp(server->sequence, server->sim->agreed, server->count * 8) != 0)
-        sim_fail(server->sim, "a snapshot differs from what was applied", server->i + 1,
+        sim_fail(server->sim, "snapshot differs from the applied sequence", server->i + 1,
                  server->count);
     sim_world_trace(&server->sim->world, "restore server=%u count=%lu", server->i + 1,
                     (unsigned long)server->count);
@@ -122,7 +122,7 @@ static int fsm_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
 
 /* ---- servers ---- */
 
-static void server_on_fatal(void *data, const char *why);
+static void server_on_fatal(void *data, const char *reason);
 
 static void server_boot(struct server *server)
 {
@@ -185,11 +185,11 @@ static void server_crash(struct server *server)
     raft_close(&server->raft, server_on_closed);
 }
 
-/* What the product does is end: here it is seen after the event. */
-static void server_on_fatal(void *data, const char *why)
+/* The product exits here. The simulator crashes the server after the current event. */
+static void server_on_fatal(void *data, const char *reason)
 {
     const struct server *server = data;
-    sim_world_trace(&server->sim->world, "fatal server=%u %s", server->i + 1, why);
+    sim_world_trace(&server->sim->world, "fatal server=%u %s", server->i + 1, reason);
 }
 
 static void on_turn(void *data, unsigned i)
@@ -204,14 +204,14 @@ static void on_turn(void *data, unsigned i)
     }
     if (!sim->options->unguarded)
         raft_guard_turn(&server->guard);
-    mem_raft_fire(&server->raft);
+    mem_raft_run_callbacks(&server->raft);
     bool leads = raft_state(&server->raft) == RAFT_LEADER;
     if (leads && !server->led)
         sim->result->elections++;
     server->led = leads;
 }
 
-/* ---- changes ---- */
+/* ---- configuration changes ---- */
 
 static void on_changed(struct raft_change *change, int status)
 {
@@ -219,7 +219,7 @@ static void on_changed(struct raft_change *change, int status)
     server->sim->result->changes += status == 0;
 }
 
-/* Makes a voter a standby or the reverse, with at least four voters always. */
+/* Toggles a server between voter and standby, keeping at least four voters. */
 static void server_change(struct server *server)
 {
     struct sim *sim = server->sim;
@@ -229,18 +229,16 @@ static void server_change(struct server *server)
         voters += configuration->servers[k].role == RAFT_VOTER;
     uint64_t id = 1 + sim_world_below(&sim->world, sim->options->servers);
     bool votes = configuration->servers[id - 1].role == RAFT_VOTER;
-    if (server->raft.legacy.change != NULL || id == server->i + 1 || (votes && voters < 5))
+    if (raft_changes_pending(&server->raft) || id == server->i + 1 || (votes && voters < 5))
         return;
     server->change.data = server;
-    int rc = raft_assign(&server->raft, &server->change, id, votes ? RAFT_STANDBY : RAFT_VOTER,
-                         on_changed);
-    if (rc != 0)
-        server->raft.legacy.change = NULL;
+    int rc = raft_changes_assign(&server->raft, &server->change, id,
+                                 votes ? RAFT_STANDBY : RAFT_VOTER, on_changed);
     sim_world_trace(&sim->world, "change server=%u id=%lu votes=%d rc=%d", server->i + 1,
                     (unsigned long)id, !votes, rc);
 }
 
-/* When all have applied all, all must know one configuration, and that it is committed. */
+/* After convergence, all servers must have the same committed configuration. */
 static void sim_check_configurations(struct sim *sim)
 {
     struct raft_buffer first = {0};
@@ -256,7 +254,7 @@ static void sim_check_configurations(struct sim *sim)
                 continue;
             }
             if (encoded.len != first.len || memcmp(encoded.base, first.base, first.len) != 0)
-                sim_fail(sim, "two configurations", i + 1, k);
+                sim_fail(sim, "configurations differ", i + 1, k);
             raft_free(encoded.base);
         }
     }
@@ -271,7 +269,7 @@ static void on_applied(struct raft_apply *apply, int status, void *result)
     struct sim *sim = request->server->sim;
     (void)result;
     request->server->in_flight--;
-    sim_world_trace(&sim->world, "answer id=%lu status=%d", (unsigned long)request->id, status);
+    sim_world_trace(&sim->world, "result id=%lu status=%d", (unsigned long)request->id, status);
     if (status == 0) {
         sim->acknowledged[request->id] = true;
         sim->result->acknowledged++;
@@ -320,7 +318,7 @@ static void on_client(void *data)
                         sim, NULL);
 }
 
-/* ---- trouble ---- */
+/* ---- fault injection ---- */
 
 static unsigned sim_up(const struct sim *sim)
 {
@@ -330,7 +328,7 @@ static unsigned sim_up(const struct sim *sim)
     return up;
 }
 
-static void nemesis_cut(struct sim *sim)
+static void nemesis_partition(struct sim *sim)
 {
     unsigned n = sim->options->servers;
     unsigned victim = (unsigned)sim_world_below(&sim->world, n);
@@ -338,14 +336,14 @@ static void nemesis_cut(struct sim *sim)
     for (unsigned i = 0; i < n; i++) {
         if (i == victim || sim_world_chance(&sim->world, 300))
             continue;
-        mem_raft_cut(sim->mem, victim, i, true);
+        mem_raft_partition(sim->mem, victim, i, true);
         if (both)
-            mem_raft_cut(sim->mem, i, victim, true);
+            mem_raft_partition(sim->mem, i, victim, true);
     }
     sim_world_trace(&sim->world, "cut server=%u both=%d", victim + 1, both);
 }
 
-static void nemesis_weather(struct sim *sim)
+static void nemesis_vary_rates(struct sim *sim)
 {
     struct mem_raft_options *options = mem_raft_options(sim->mem);
     options->loss_permille = sim_world_chance(&sim->world, 500) ? 0 : 100;
@@ -371,20 +369,20 @@ static void on_nemesis(void *data)
         return;
     switch (sim_world_below(&sim->world, 5)) {
     case 0:
-        nemesis_cut(sim);
+        nemesis_partition(sim);
         break;
     case 1:
         mem_raft_heal(sim->mem);
         break;
     case 2:
-        nemesis_weather(sim);
+        nemesis_vary_rates(sim);
         break;
     default:
         if (sim->options->crashes)
             nemesis_crash(sim);
         break;
     }
-    /* With too few servers up nothing happens: bring one back. */
+    /* Keep a majority running, so that the run makes progress. */
     for (unsigned i = 0; i < sim->options->servers && sim_up(sim) * 2 <= sim->options->servers; i++)
         if (!sim->servers[i].booted)
             server_boot(&sim->servers[i]);
@@ -392,7 +390,7 @@ static void on_nemesis(void *data)
                     sim, NULL);
 }
 
-/* ---- the whole ---- */
+/* ---- convergence and checks ---- */
 
 static bool sim_agrees(const struct sim *sim)
 {
@@ -414,7 +412,7 @@ static void sim_settle(struct sim *sim)
     for (unsigned i = 0; i < sim->options->servers; i++)
         if (!sim->servers[i].up)
             server_boot(&sim->servers[i]);
-    /* A leader proves itself with a last entry, which commits what its predecessors left. */
+    /* A final entry commits whatever earlier leaders left uncommitted. */
     uint64_t until = sim->world.now_us + QUIET_US_MAX;
     uint64_t before = sim->agreed_count;
     while (sim->world.now_us < until) {
@@ -428,9 +426,9 @@ static void sim_settle(struct sim *sim)
     }
     for (unsigned i = 0; i < sim->options->servers; i++)
         if (sim->servers[i].raft.configuration_uncommitted_index != 0)
-            sim_fail(sim, "a change stays open", i + 1,
+            sim_fail(sim, "configuration change never committed", i + 1,
                      sim->servers[i].raft.configuration_uncommitted_index);
-    sim_fail(sim, "the servers do not agree in quiet time", sim->agreed_count, before);
+    sim_fail(sim, "servers did not converge", sim->agreed_count, before);
 }
 
 static void sim_check(struct sim *sim)
@@ -443,7 +441,7 @@ static void sim_check(struct sim *sim)
         if (times[id] > 1)
             sim_fail(sim, "an entry was applied twice", id, times[id]);
         if (sim->acknowledged[id] && times[id] == 0)
-            sim_fail(sim, "an acknowledged entry is lost", id, 0);
+            sim_fail(sim, "an acknowledged entry was lost", id, 0);
     }
     free(times);
     sim->result->applied = sim->agreed_count;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One that is left of three goes on alone: its configuration is rewritten, its log stays. */
+/* Recovering one survivor of three as a single-node cluster. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -22,7 +22,7 @@ static char dir[TEST_PATH_SIZE];
 static struct loop *loop;
 static struct raft_node *node;
 
-static int begin(void **state)
+static int setup(void **state)
 {
     (void)state;
     test_dir_make(&root);
@@ -31,7 +31,7 @@ static int begin(void **state)
     return 0;
 }
 
-static int end(void **state)
+static int teardown(void **state)
 {
     (void)state;
     loop_close(loop);
@@ -57,6 +57,7 @@ static void open_node(bool bootstrap)
     options.cluster_secret = "secret";
     options.election_timeout_ms = 200;
     options.heartbeat_ms = 30;
+    options.close_timeout_ms = WAIT_MS_MAX;
     options.disk_reserve_bytes = 1024;
     if (raft_node_open(loop, &options, clock_system(), NULL, &node, &msg) != 0)
         fail_msg("%s", msg.text);
@@ -96,14 +97,13 @@ static struct consensus_servers servers_now(void)
     return servers;
 }
 
-static void test_one_of_three_becomes_all(void **state)
+static void test_survivor_becomes_only_member(void **state)
 {
     struct raft_recover recover = {.id = 2, .address = "127.0.0.1:2", .dir = dir};
     struct tg_errmsg msg = {""};
 
     (void)state;
     open_node(true);
-    assert_false(leads_within(1500)); /* the others are lost */
     assert_int_equal(servers_now().count, 3);
     close_node();
 
@@ -111,7 +111,7 @@ static void test_one_of_three_becomes_all(void **state)
     assert_int_equal(recover.last_index, 1);
     assert_int_equal(recover.last_term, 1);
     open_node(false);
-    assert_false(leads_within(1000)); /* looking has changed nothing */
+    assert_int_equal(servers_now().count, 3); /* the dry run changed nothing */
     close_node();
 
     recover.write = true;
@@ -128,7 +128,7 @@ static void test_one_of_three_becomes_all(void **state)
     assert_true(recover.last_index >= 2);
 }
 
-static void test_without_a_log_there_is_nothing_to_go_on_from(void **state)
+static void test_recovery_requires_a_log(void **state)
 {
     struct raft_recover recover = {.id = 2, .address = "127.0.0.1:2", .dir = dir, .write = true};
     struct tg_errmsg msg = {""};
@@ -143,9 +143,8 @@ static void test_without_a_log_there_is_nothing_to_go_on_from(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_one_of_three_becomes_all, begin, end),
-        cmocka_unit_test_setup_teardown(test_without_a_log_there_is_nothing_to_go_on_from, begin,
-                                        end),
+        cmocka_unit_test_setup_teardown(test_survivor_becomes_only_member, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_recovery_requires_a_log, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A table from the raft library's codes to ours. */
-#include "coordinator/consensus/raft_err.h"
+/* Table of libraft error codes. */
+#include "coordinator/consensus/libraft_compat/raft_err.h"
 
 #include <raft.h>
 #include <stddef.h>
