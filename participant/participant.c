@@ -112,8 +112,11 @@ static int fill_heartbeat(void *data, struct msg_heartbeat *message)
         return err;
     message->staged = calloc(HEARTBEAT_STAGED_MAX, sizeof *message->staged);
     message->tablets = calloc(HEARTBEAT_TABLETS_MAX, sizeof *message->tablets);
-    if (message->staged == NULL || message->tablets == NULL)
+    message->backlog = calloc(HEARTBEAT_BACKLOG_MAX, sizeof *message->backlog);
+    if (message->staged == NULL || message->tablets == NULL || message->backlog == NULL)
         return TG_NOMEM;
+    message->backlog_count = compactor_backlog(p->compactor, BACKLOG_TAIL_MIN, BACKLOG_RUNS_MIN,
+                                               message->backlog, HEARTBEAT_BACKLOG_MAX);
     err = rowset_drop_list(p->store, p->staged_after, message->staged, HEARTBEAT_STAGED_MAX,
                            &message->staged_count);
     if (err != 0)

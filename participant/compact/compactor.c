@@ -223,12 +223,12 @@ void compactor_close(struct compactor *c)
 
 /* ---- backlog ---- */
 
-static struct compactor_backlog backlog_of(struct compactor *c, tablet_id tablet)
+static struct tablet_backlog backlog_of(struct compactor *c, tablet_id tablet)
 {
     struct tablet_state state;
 
     tablet_set_state(c->options.tablets, tablet, &state);
-    struct compactor_backlog backlog = {
+    struct tablet_backlog backlog = {
         .tablet = tablet,
         .tail = compaction_tail(&state).count,
         .runs = compaction_plan_merge(&c->options, state.manifest, false).backlog};
@@ -237,7 +237,7 @@ static struct compactor_backlog backlog_of(struct compactor *c, tablet_id tablet
 }
 
 /* The larger of tail / tail_min and runs / runs_min, multiplied by both minimums. */
-static uint64_t severity(struct compactor_backlog backlog, uint64_t tail_min, uint64_t runs_min)
+static uint64_t severity(struct tablet_backlog backlog, uint64_t tail_min, uint64_t runs_min)
 {
     uint64_t tail = backlog.tail * runs_min;
     uint64_t runs = backlog.runs * tail_min;
@@ -246,14 +246,14 @@ static uint64_t severity(struct compactor_backlog backlog, uint64_t tail_min, ui
 }
 
 uint32_t compactor_backlog(struct compactor *c, uint32_t tail_min, uint32_t runs_min,
-                           struct compactor_backlog *list, uint32_t max)
+                           struct tablet_backlog *list, uint32_t max)
 {
     uint32_t count = 0;
 
     pthread_mutex_lock(&c->lock);
     activate_changed(c);
     for (struct active_tablet *tablet = c->active; tablet != NULL; tablet = tablet->hh.next) {
-        struct compactor_backlog backlog = backlog_of(c, tablet->id);
+        struct tablet_backlog backlog = backlog_of(c, tablet->id);
 
         if (tablet->backoff_ms[JOB_FLUSH] != 0 || backlog.tail < c->options.flush_rowsets)
             backlog.tail = 0;
@@ -263,7 +263,7 @@ uint32_t compactor_backlog(struct compactor *c, uint32_t tail_min, uint32_t runs
             continue;
         /* Insertion sort, worst first. */
         for (uint32_t i = 0; i < count; i++) {
-            struct compactor_backlog other = list[i];
+            struct tablet_backlog other = list[i];
 
             if (severity(backlog, tail_min, runs_min) > severity(other, tail_min, runs_min)) {
                 list[i] = backlog;
@@ -283,7 +283,7 @@ void compactor_stats(struct compactor *c, struct compactor_stats *stats)
     activate_changed(c);
     *stats = c->stats;
     for (struct active_tablet *tablet = c->active; tablet != NULL; tablet = tablet->hh.next) {
-        struct compactor_backlog backlog = backlog_of(c, tablet->id);
+        struct tablet_backlog backlog = backlog_of(c, tablet->id);
 
         stats->tablets++;
         stats->tail_max = backlog.tail > stats->tail_max ? backlog.tail : stats->tail_max;

@@ -6,6 +6,7 @@
 #define TG_PARTICIPANT_COMPACT_COMPACTOR_H
 
 #include "common/base/clock.h"
+#include "common/proto/msg_member.h"
 #include "participant/tablet/tablet_set.h"
 
 struct compactor_options {
@@ -26,15 +27,10 @@ int compactor_open(const struct compactor_options *options, struct compactor **c
 /* Cancels running jobs and joins the threads. Accepts NULL. */
 void compactor_close(struct compactor *compactor);
 
-struct compactor_backlog {
-    tablet_id tablet;
-    uint32_t tail; /* visible rowsets that await a flush */
-    uint32_t runs; /* runs that await a merge */
-};
 /* Lists the `max` worst tablets with tail >= tail_min or runs >= runs_min (both positive), and
  * returns their count. Omits work that is failing, which slowing loads would not help. No I/O. */
 uint32_t compactor_backlog(struct compactor *compactor, uint32_t tail_min, uint32_t runs_min,
-                           struct compactor_backlog *list, uint32_t max);
+                           struct tablet_backlog *list, uint32_t max);
 
 struct compactor_stats {
     uint64_t flushes, merges, failures;

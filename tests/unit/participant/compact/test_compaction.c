@@ -687,7 +687,7 @@ static void test_failing_flush_is_not_backlog(void **state)
 {
     struct compactor *compactor;
     struct compactor_stats stats = {0};
-    struct compactor_backlog backlog;
+    struct tablet_backlog backlog;
 
     (void)state;
     open_world(true, false, 1);

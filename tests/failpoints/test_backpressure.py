@@ -1,0 +1,44 @@
+# SPDX-License-Identifier: Apache-2.0
+"""New loads are refused while compaction is stalled, and accepted once it has caught up."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from tide import assert_load_failed, wait_until
+
+TAIL_MAX = 2000  # BACKPRESSURE_TAIL_MAX
+
+
+@pytest.mark.failpoints
+def test_stalled_flush_refuses_only_new_loads(cluster, tmp_path):
+    failpoints = tmp_path / "failpoints"
+    failpoints.write_text("compact.before_swap hold:600000 1\n")
+    c = cluster(1, 1)
+    node = c.participants[0]
+    node.stop()
+    node.start(env={"TIDEGATE_FAILPOINTS": str(failpoints)})
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    c.create_table("other", "k INT")
+
+    def precommit(i):
+        return c.load_ok("t", b"1\n", {"label": f"l{i}", "two_phase_commit": "true"})["TxnId"]
+
+    with ThreadPoolExecutor(16) as pool:
+        last, *txns = pool.map(precommit, range(TAIL_MAX + 1))
+        list(pool.map(c.commit, txns))
+    wait_until("the leader knows the backlog", lambda: c.load("t", b"")["Status"] == "Fail")
+
+    assert_load_failed(c.load("t", b"2\n", {"label": "new"}), "compaction of tablet")
+    assert c.leader().metric("tidegate_loads_refused_total") == 2
+    assert c.load("t", b"1\n", {"label": "l1"})["Status"] == "Label Already Exists"
+    c.commit(last)
+    c.load_ok("other", b"1\n")
+
+    # With no further publishes, only heartbeats can tell the node which versions it may flush.
+    node.kill()
+    node.start()
+    wait_until("the tail is flushed", lambda: node.metric("tidegate_compaction_flushes_total") > 0)
+    c.load_eventually("t", b"2\n", {"label": "new"})
+    assert len(c.scan("t")) == TAIL_MAX + 2
