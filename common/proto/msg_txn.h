@@ -12,6 +12,10 @@
 
 /* ---- MSG_TXN_BEGIN: start a load, in a new or an existing transaction ---- */
 
+/* How long the leader may hold a begin while compaction lags. The caller's timeout must be longer,
+ * or it would retry without ever seeing the refusal. */
+enum { TXN_BEGIN_DELAY_MS_MAX = 1000 };
+
 #define MSG_TXN_BEGIN_FIELDS(F)                                                    \
     /* The idempotency key: the participant, its epoch and a counter within it. */ \
     F(UINT(node_id), node)                                                         \

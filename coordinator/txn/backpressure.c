@@ -28,7 +28,7 @@ static uint64_t delay_for(uint64_t backlog, uint64_t min, uint64_t max)
     if (backlog <= min)
         return 0;
     uint64_t excess = (backlog < max ? backlog : max) - min;
-    return BACKPRESSURE_DELAY_MS_MAX * excess * excess / ((max - min) * (max - min));
+    return TXN_BEGIN_DELAY_MS_MAX * excess * excess / ((max - min) * (max - min));
 }
 
 static struct backpressure plan_replica(const struct tablet_backlog *backlog)
@@ -38,7 +38,7 @@ static struct backpressure plan_replica(const struct tablet_backlog *backlog)
     uint64_t delay_ms = tail_ms > runs_ms ? tail_ms : runs_ms;
 
     return (struct backpressure){
-        .delay_ms = delay_ms, .refuse = delay_ms == BACKPRESSURE_DELAY_MS_MAX, .backlog = *backlog};
+        .delay_ms = delay_ms, .refuse = delay_ms == TXN_BEGIN_DELAY_MS_MAX, .backlog = *backlog};
 }
 
 static struct backpressure plan_tablet(const struct health *health, const struct tablet *tablet,

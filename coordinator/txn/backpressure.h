@@ -11,16 +11,14 @@
 #include "coordinator/cluster/health.h"
 
 enum {
-    /* Delays start at BACKLOG_TAIL_MIN or BACKLOG_RUNS_MIN and grow up to these limits. */
+    /* Delays start at BACKLOG_TAIL_MIN or BACKLOG_RUNS_MIN and reach TXN_BEGIN_DELAY_MS_MAX here. */
     BACKPRESSURE_TAIL_MAX = 2000,
-    BACKPRESSURE_RUNS_MAX = 256,
-    /* Several heartbeats, so that a short stall refuses nothing, but less than LEADER_ATTEMPT_MS. */
-    BACKPRESSURE_DELAY_MS_MAX = 2000
+    BACKPRESSURE_RUNS_MAX = 256
 };
 
 struct backpressure {
     uint64_t delay_ms;             /* counted from the load's arrival; 0 admits it at once */
-    bool refuse;                   /* once the delay has passed */
+    bool refuse;                   /* only after the delay, so a short stall refuses nothing */
     struct tablet_backlog backlog; /* the cause of a delay */
 };
 

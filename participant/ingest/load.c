@@ -27,6 +27,7 @@ enum {
     PREFETCH_MS = 20,
     WORKER_STACK_BYTES = 512 * 1024
 };
+_Static_assert(CALL_MS >= 2 * TXN_BEGIN_DELAY_MS_MAX, "a delayed begin must not time out");
 
 enum load_phase { BEGINNING, PREFETCHING, WRITING, REPORTING, PUBLISHING, ABORTING, DONE };
 

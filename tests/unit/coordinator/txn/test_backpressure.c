@@ -83,12 +83,12 @@ static void test_thresholds(void **state)
         bool refuse;
     } cases[] = {
         {256, 64, 0, false},
-        {1128, 0, 500, false},
-        {300, 160, 500, false},
-        {2000, 0, 2000, true},
-        {1999, 255, 1997, false},
-        {0, 256, 2000, true},
-        {UINT32_MAX, UINT32_MAX, 2000, true},
+        {1128, 0, 250, false},
+        {300, 160, 250, false},
+        {2000, 0, 1000, true},
+        {1999, 255, 998, false},
+        {0, 256, 1000, true},
+        {UINT32_MAX, UINT32_MAX, 1000, true},
     };
     struct fixture *f = *state;
 

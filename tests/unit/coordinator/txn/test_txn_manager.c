@@ -487,7 +487,7 @@ static void begin_delayed(struct fixture *f, uint64_t request, struct response *
     report_backlog(f, BACKPRESSURE_TAIL_MAX);
     coordinator_scene_begin(&f->scene, 1, request, "delayed", false, &message);
     txn_manager_begin(f->txns, &message, on_done, response);
-    elapse(f, BACKPRESSURE_DELAY_MS_MAX / 2);
+    elapse(f, TXN_BEGIN_DELAY_MS_MAX / 2);
     assert_int_equal(response->count, 0);
 }
 
@@ -502,7 +502,7 @@ static void test_backlog_delays_then_refuses(void **state)
     begin_delayed(f, 2, &refused);
     report(f, 1, &plan, LOAD_FINISH_COMMIT, 0, &running);
     assert_int_equal(reply_of(&running).state, TXN_COMMITTED);
-    elapse(f, BACKPRESSURE_DELAY_MS_MAX / 2);
+    elapse(f, TXN_BEGIN_DELAY_MS_MAX / 2);
     assert_int_equal(refused.err, TG_LIMIT);
     snprintf(cause, sizeof cause, "compaction of tablet %lu of table t", plan.tablets[0].tablet);
     assert_non_null(strstr(refused.sentence, cause));
@@ -510,7 +510,7 @@ static void test_backlog_delays_then_refuses(void **state)
     /* The label is still free, and the delay ends early once the backlog has cleared. */
     begin_delayed(f, 3, &retried);
     report_backlog(f, 0);
-    elapse(f, BACKPRESSURE_DELAY_MS_MAX / 4);
+    elapse(f, TXN_BEGIN_DELAY_MS_MAX / 4);
     assert_int_equal(retried.count, 1);
     assert_int_equal(retried.err, 0);
     assert_int_equal(txn_manager_stats(f->txns).delayed, 2);
@@ -528,7 +528,7 @@ static void test_delayed_load_fails_over(void **state)
 
     begin_delayed(f, 1, &response);
     txn_manager_leadership_lost(f->txns);
-    elapse(f, BACKPRESSURE_DELAY_MS_MAX);
+    elapse(f, TXN_BEGIN_DELAY_MS_MAX);
     assert_int_equal(response.count, 1);
     assert_int_equal(response.err, TG_NOT_LEADER);
     buf_close(&response.head);
