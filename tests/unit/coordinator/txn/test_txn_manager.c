@@ -505,7 +505,7 @@ static void test_backlog_delays_then_refuses(void **state)
     elapse(f, TXN_BEGIN_DELAY_MS_MAX / 2);
     assert_int_equal(refused.err, TG_LIMIT);
     snprintf(cause, sizeof cause, "compaction of tablet %lu of table t", plan.tablets[0].tablet);
-    assert_non_null(strstr(refused.sentence, cause));
+    assert_non_null(strstr(refused.error_text, cause));
 
     /* The label is still free, and the delay ends early once the backlog has cleared. */
     begin_delayed(f, 3, &retried);
