@@ -208,6 +208,22 @@ static void cluster_read_all(struct cluster *cluster, bool strict)
         sim_net_fail(&cluster->net, "the final reads did not complete");
 }
 
+/* Waits first: the final reads may have discarded corrupt runs, and cached cursors pin old ones. */
+static void cluster_check_runs(struct cluster *cluster)
+{
+    struct sim_world *world = &cluster->net.world;
+    uint64_t until = world->now_us + SETTLE_US_MAX;
+    for (unsigned i = 0; i < SIM_PARTICIPANTS && cluster->net.result->failure[0] == '\0'; i++) {
+        const char *problem = NULL;
+        while (cluster->net.participant_present[i] &&
+               (problem = sim_check_runs(&cluster->participants[i])) != NULL &&
+               world->now_us < until)
+            sim_world_run(world, SETTLE_STEP_US);
+        if (problem != NULL)
+            sim_net_fail(&cluster->net, "participant %u %s", i + 1, problem);
+    }
+}
+
 static void cluster_finish(struct cluster *cluster)
 {
     struct sim_world *world = &cluster->net.world;
@@ -234,6 +250,7 @@ static void cluster_finish(struct cluster *cluster)
     cluster->net.result->moves = moves;
     cluster_read_all(cluster, true);
     sim_check_leaks(cluster->check);
+    cluster_check_runs(cluster);
 }
 
 static void cluster_close(struct cluster *cluster)
@@ -244,6 +261,8 @@ static void cluster_close(struct cluster *cluster)
         if (sim_coordinator_is_up(cluster->coordinators[i]))
             sim_coordinator_crash(cluster->coordinators[i]);
     sim_world_run(&cluster->net.world, 1000);
+    for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
+        sim_participant_collect_stats(&cluster->participants[i]);
     const struct mem_raft_stats *raft = mem_raft_stats(cluster->net.mem);
     result->snapshots = raft->snapshots;
     result->installs = raft->installs;

@@ -2,9 +2,9 @@
 /* Deterministic simulation of a whole cluster in one process, in virtual time.
  *
  * Coordinators run the real Raft library, state machine and daemons on in-memory disks.
- * Participants run the real store, publishing, garbage collection and cloning on disks that lose
- * unsynced writes. Clients load, read, follow changes and run DDL while faults are injected.
- * Sockets, row parsing and the merging of rows on reads are not covered. */
+ * Participants run the real store, publishing, tablet reads, compaction, garbage collection and
+ * cloning on disks that lose unsynced writes. Clients load, read, follow changes and run DDL while
+ * faults are injected. Sockets, row parsing and merging across tablets are not covered. */
 #ifndef TG_TESTS_SIM_CLUSTER_SIM_H
 #define TG_TESTS_SIM_CLUSTER_SIM_H
 
@@ -59,6 +59,10 @@ struct cluster_sim_result {
     uint64_t partitions, clock_jumps, disk_faults, disks_full, corruptions, corrupt_records, wipes;
     uint64_t snapshots, installs, transfers, joins, leaves;
     uint64_t reads, refused_reads, as_of, pulls, statements, states;
+    uint64_t rows;                     /* compared with the model */
+    uint64_t resumes;                  /* reads that continued on another replica */
+    uint64_t run_reads, history_reads; /* requests within the version range of a run */
+    uint64_t flushes, merges, corrupt_runs, run_discards;
     uint64_t clones; /* completed */
     uint64_t nodes_added, decommissions, recommissions, nodes_dropped, moves;
     uint64_t lost_sectors, syncs;

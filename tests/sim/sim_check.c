@@ -30,6 +30,7 @@ void sim_check_close(struct sim_check *check)
         free(check->tables[i].versions);
         free(check->tables[i].lost);
     }
+    buf_close(&check->loads);
     free(check->as_of);
     free(check->hashes);
     free(check);
@@ -51,16 +52,27 @@ version_t sim_check_visible(const struct sim_check *check, table_id table)
 
 /* ---- building the model from applied state ---- */
 
+void sim_check_load(struct sim_check *check, txn_id txn, table_id table, rowset_id rowset)
+{
+    buf_append(&check->loads, &(struct check_load){txn, table, rowset}, sizeof(struct check_load));
+    TG_CHECK(check->loads.err == 0);
+}
+
 static void record_rowsets(struct sim_check *check, const struct txn *txn, table_id table,
                            struct check_version *version)
 {
-    for (uint32_t i = 0; i < txn->load_count; i++)
-        if (txn->loads[i].table == table) {
-            if (version->rowset != 0)
-                sim_net_fail(check->net, "transaction %lu has two loads into table %lu",
-                             (unsigned long)txn->id, (unsigned long)table);
-            version->rowset = txn->loads[i].rowset;
+    const struct check_load *loads = (const void *)check->loads.data;
+    uint32_t logged = 0;
+    for (size_t i = 0; i < check->loads.len / sizeof *loads; i++)
+        if (loads[i].txn == txn->id && loads[i].table == table) {
+            TG_CHECK(version->rowset_count < SIM_VERSION_LOADS_MAX);
+            version->rowsets[version->rowset_count++] = loads[i].rowset;
         }
+    for (uint32_t i = 0; i < txn->load_count; i++)
+        logged += txn->loads[i].table == table;
+    if (logged != version->rowset_count)
+        sim_net_fail(check->net, "transaction %lu has %u loads into table %lu, expected %u",
+                     txn->id, logged, table, version->rowset_count);
 }
 
 static void record_version(struct sim_check *check, const struct state *state,
@@ -90,6 +102,23 @@ static void record_version(struct sim_check *check, const struct state *state,
     model->count++;
 }
 
+/* Only visible versions may be flushed. Call before the model advances. */
+static void check_flushed(struct sim_check *check, const struct check_table *model)
+{
+    for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
+        for (unsigned bucket = 0; bucket < SIM_BUCKETS && check->participants[i].up; bucket++) {
+            struct tablet_state state;
+            tablet_set_state(check->participants[i].tablets, model->tablets[bucket], &state);
+            if (state.visible > model->count || state.manifest->flushed > model->count)
+                sim_net_fail(check->net,
+                             "participant %u may flush tablet %lu up to version %lu and has "
+                             "reached %lu, but only %lu is visible",
+                             i + 1, state.tablet, state.visible, state.manifest->flushed,
+                             model->count);
+            tablet_state_close(&state);
+        }
+}
+
 static void record_table(struct sim_check *check, const struct state *state,
                          const struct table *table)
 {
@@ -98,11 +127,14 @@ static void record_table(struct sim_check *check, const struct state *state,
         TG_CHECK(check->table_count < CHECK_TABLES_MAX);
         model = &check->tables[check->table_count++];
         model->id = table->id;
+        model->unique = table->schema.key_model == KEY_UNIQUE;
         model->versions = calloc(CHECK_VERSIONS_MAX, sizeof *model->versions);
         model->lost = calloc(CHECK_VERSIONS_MAX, sizeof *model->lost);
         TG_CHECK(model->versions != NULL && model->lost != NULL);
     }
     TG_CHECK(table->committed < CHECK_VERSIONS_MAX);
+    if (model->count < table->visible)
+        check_flushed(check, model);
     while (model->count < table->visible)
         record_version(check, state, table, model, model->count + 1);
     if (!table->dropped)
@@ -228,49 +260,6 @@ void sim_check_as_of(struct sim_check *check, table_id table, uint64_t us, versi
 }
 
 /* ---- read results ---- */
-
-void sim_check_rowsets(struct sim_check *check, const char *who, table_id table, tablet_id tablet,
-                       bool changes, version_t after, version_t version,
-                       const struct version_rowset *rowsets, uint32_t count)
-{
-    const struct check_table *model = sim_check_table(check, table);
-    version_t first = changes ? after : 0;
-    uint32_t at = 0;
-    if (model == NULL || version > model->count) {
-        sim_net_fail(check->net, "%s: read version %lu of table %lu, which was never visible", who,
-                     (unsigned long)version, (unsigned long)table);
-        return;
-    }
-    for (version_t v = version; v > 0 && !changes; v--)
-        if (model->versions[v - 1].truncate) {
-            first = v;
-            break;
-        }
-    for (version_t v = first + 1; v <= version; v++) {
-        const struct check_version *expected = &model->versions[v - 1];
-        if (expected->rowset == 0)
-            continue;
-        /* A replica may return a lost version until it learns of the declaration. */
-        if (sim_check_is_lost(model, tablet, v) &&
-            (check->ended || at == count || rowsets[at].version != v))
-            continue;
-        if (at == count || rowsets[at].version != v || rowsets[at].rowset != expected->rowset) {
-            sim_net_fail(check->net,
-                         "%s: tablet %lu of table %lu at version %lu (after %lu): expected rowset "
-                         "%lu of version %lu, got %lu of %lu",
-                         who, (unsigned long)tablet, (unsigned long)table, (unsigned long)version,
-                         (unsigned long)after, (unsigned long)expected->rowset, (unsigned long)v,
-                         at < count ? (unsigned long)rowsets[at].rowset : 0,
-                         at < count ? (unsigned long)rowsets[at].version : 0);
-            return;
-        }
-        at++;
-    }
-    if (at < count)
-        sim_net_fail(check->net, "%s: tablet %lu of table %lu at version %lu has extra rowset %lu",
-                     who, (unsigned long)tablet, (unsigned long)table, (unsigned long)version,
-                     (unsigned long)rowsets[at].rowset);
-}
 
 void sim_check_versions(struct sim_check *check, const struct msg_read_point_reply *reply)
 {

@@ -7,7 +7,6 @@
 #define TG_TESTS_SIM_SIM_CHECK_H
 
 #include "common/proto/msg_read.h"
-#include "participant/tablet/version_map.h"
 #include "tests/sim/sim_coordinator.h"
 #include "tests/sim/sim_net.h"
 #include "tests/sim/sim_participant.h"
@@ -35,6 +34,8 @@ void sim_check_close(struct sim_check *check);
 void sim_check_applied(struct sim_check *check, unsigned coordinator);
 
 /* ---- client observations ---- */
+/* Records a load. If its transaction commits, its rows must become visible. */
+void sim_check_load(struct sim_check *check, txn_id txn, table_id table, rowset_id rowset);
 /* Records that the transaction was reported as visible. */
 void sim_check_acknowledged(struct sim_check *check, txn_id txn);
 /* Records a read of the latest version. Its transaction and all earlier ones of the table must now
@@ -48,11 +49,6 @@ void sim_check_newest(struct sim_check *check, const struct sim_floors *begun, t
                       version_t version);
 /* Records an as-of read. It is checked at the end, when all timestamps are known. */
 void sim_check_as_of(struct sim_check *check, table_id table, uint64_t us, version_t version);
-/* Checks the rowsets a tablet returned: those visible at `version` or, with `changes`, those
- * written in (after, version]. */
-void sim_check_rowsets(struct sim_check *check, const char *who, table_id table, tablet_id tablet,
-                       bool changes, version_t after, version_t version,
-                       const struct version_rowset *rowsets, uint32_t count);
 /* Checks the version list returned to a change feed consumer. */
 void sim_check_versions(struct sim_check *check, const struct msg_read_point_reply *reply);
 

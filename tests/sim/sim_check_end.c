@@ -297,7 +297,7 @@ static bool is_bound(const struct sim_check *check, struct sim_participant *part
     return found;
 }
 
-/* Every key, prefixed by (tablet, rowset), must belong to a bound rowset. */
+/* Every key, prefixed by (tablet, rowset), must belong to a bound rowset or to a run. */
 static void check_keys(struct sim_check *check, struct sim_participant *participant,
                        struct lmdb_env *env, MDB_dbi database, const char *what)
 {
@@ -308,7 +308,7 @@ static void check_keys(struct sim_check *check, struct sim_participant *particip
         while (lmdb_cursor_next(&cursor)) {
             uint64_t key[2];
             TG_CHECK(store_key_parse(slice_of(cursor.key.data, sizeof key), 2, key) == 0);
-            if (!is_bound(check, participant, key[0], key[1]))
+            if (!is_run_part(key[1]) && !is_bound(check, participant, key[0], key[1]))
                 sim_net_fail(check->net, "participant %u leaked a %s of rowset %lu tablet %lu",
                              participant->node, what, (unsigned long)key[1], (unsigned long)key[0]);
         }
@@ -356,4 +356,55 @@ void sim_check_leaks(struct sim_check *check)
     for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
         if (check->net->participant_present[i])
             check_leaks_of(check, &check->participants[i]);
+}
+
+/* ---- runs ---- */
+
+/* Whether the tablet has a manifest that lists `part`, or any manifest if `part` is 0. */
+static bool is_listed(struct sim_participant *participant, tablet_id tablet, rowset_id part)
+{
+    struct tablet_state state;
+    tablet_set_state(participant->tablets, tablet, &state);
+    const struct manifest *manifest = state.manifest;
+    bool found = part == 0 && manifest != manifest_empty();
+    for (uint32_t i = 0; i < manifest->run_count && !found; i++)
+        found = manifest->runs[i].newest.id == part || manifest->runs[i].history.id == part;
+    tablet_state_close(&state);
+    return found;
+}
+
+/* Keys start with `fields` numbers: the tablet and, if there are two, the part. */
+static bool has_unlisted(struct sim_participant *participant, struct lmdb_env *env,
+                         MDB_dbi database, uint32_t fields)
+{
+    struct lmdb_txn txn;
+    struct lmdb_cursor cursor;
+    uint64_t key[2] = {0};
+    bool found = false;
+    TG_CHECK(lmdb_txn_read(env, &txn) == 0 && lmdb_cursor_open(&cursor, &txn, database));
+    while (!found && lmdb_cursor_next(&cursor)) {
+        TG_CHECK(store_key_parse(slice_of(cursor.key.data, fields * sizeof *key), fields, key) ==
+                 0);
+        found = (fields == 1 || is_run_part(key[1])) && !is_listed(participant, key[0], key[1]);
+    }
+    lmdb_cursor_close(&cursor);
+    lmdb_txn_abort(&txn);
+    return found;
+}
+
+const char *sim_check_runs(struct sim_participant *participant)
+{
+    struct store *store = participant->store;
+    struct compactor_stats stats;
+    compactor_stats(participant->compactor, &stats);
+    if (stats.tablets > 0)
+        return "did not finish compacting";
+    if (has_unlisted(participant, &store->meta, store->db_manifest, 1))
+        return "leaked a manifest";
+    if (has_unlisted(participant, &store->meta, store->db_run, 2))
+        return "leaked a run";
+    for (int i = 0; i < BLOCK_CLASSES; i++)
+        if (has_unlisted(participant, &store->blocks[i], store->db_block[i], 2))
+            return "leaked an extent of a run";
+    return NULL;
 }

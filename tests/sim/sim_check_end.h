@@ -14,5 +14,7 @@ void sim_check_end(struct sim_check *check, const struct sim_clients *clients);
 void sim_check_leaks(struct sim_check *check);
 /* The number of replica move steps so far. */
 uint64_t sim_check_moves(const struct sim_check *check);
+/* Returns NULL if compaction is idle and only current runs are stored, else what is wrong. */
+const char *sim_check_runs(struct sim_participant *participant);
 
 #endif

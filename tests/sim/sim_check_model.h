@@ -14,12 +14,14 @@ enum {
 struct check_version {
     uint64_t time_us;
     txn_id txn;
-    rowset_id rowset; /* 0 if the version wrote no rows */
+    uint32_t rowset_count;
+    rowset_id rowsets[SIM_VERSION_LOADS_MAX]; /* in load order */
     bool truncate;
 };
 
 struct check_table {
     table_id id;
+    bool unique;
     version_t count; /* visible */
     struct check_version *versions;
     tablet_id tablets[SIM_BUCKETS];
@@ -31,6 +33,12 @@ struct check_survivor {
     tablet_id tablet;
     node_id node;
     version_t last;
+};
+
+struct check_load {
+    txn_id txn;
+    table_id table;
+    rowset_id rowset;
 };
 
 struct check_as_of {
@@ -48,6 +56,7 @@ struct sim_check {
     struct check_table tables[CHECK_TABLES_MAX];
     struct sim_floors floors;   /* acknowledged or read */
     struct sim_floors reported; /* acknowledged */
+    struct buf loads;           /* struct check_load, in the order that clients began them */
     uint32_t as_of_count, as_of_capacity;
     struct check_as_of *as_of;
     rowset_id next_rowset; /* maximum over all applied states */

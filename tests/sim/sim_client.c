@@ -20,7 +20,8 @@ enum {
     SIM_THINK_US_MAX = 500 * 1000,
     SIM_SPREAD_US_MAX = 4 * 1000,
     SIM_WRITE_US_MAX = 600 * 1000,
-    SIM_MISSED_PERMILLE = 10, /* replica writes that are skipped */
+    SIM_MISSED_PERMILLE = 10,  /* replica writes that are skipped */
+    SIM_REPEAT_PERMILLE = 350, /* another load into the same table */
     SIM_RETRY_PERMILLE = 600
 };
 
@@ -48,8 +49,13 @@ static bool load_is_alive(const struct sim_load *load)
 
 static void load_drop_plan(struct sim_load *load)
 {
-    if (load->planned)
-        msg_txn_begin_reply_close(&load->plan);
+    if (!load->planned)
+        return;
+    msg_txn_begin_reply_close(&load->plan);
+    for (unsigned i = 0; i < SIM_BUCKETS; i++) {
+        rowset_meta_close(&load->metas[i]);
+        buf_close(&load->contents[i]);
+    }
     load->planned = false;
 }
 
@@ -184,9 +190,15 @@ static void on_load_done(void *data, int err, struct slice header)
             sim_net_fail(load->clients->net, "load %s succeeded in state %s", load->history->label,
                          txn_state_name(reply.state));
         load_end(load);
+    } else if (load->history->kind == SIM_MULTI && load->repeats + 1 < SIM_VERSION_LOADS_MAX &&
+               sim_world_chance(&load->clients->net->world, SIM_REPEAT_PERMILLE)) {
+        load_drop_plan(load);
+        load->repeats++;
+        load_begin(load);
     } else if (load->history->kind == SIM_MULTI && load->table + 1 < SIM_TABLES) {
         load_drop_plan(load);
         load->table++;
+        load->repeats = 0;
         load_begin(load);
     } else {
         load_finish(load);
@@ -211,12 +223,11 @@ static void load_report(struct sim_load *load)
                      : load->history->kind == SIM_MULTI ? LOAD_FINISH_NONE
                                                         : LOAD_FINISH_PRECOMMIT;
     for (unsigned i = 0; i < SIM_BUCKETS; i++)
-        tablets[i] = (struct load_report_tablet){
-            .tablet = load->plan.tablets[i].tablet,
-            .sealed = load->sealed[i],
-            .rows = 1,
-            .bytes = sim_content_bytes(load->plan.rowset),
-            .digest = sim_content_digest(load->plan.tablets[i].tablet, load->plan.rowset)};
+        tablets[i] = (struct load_report_tablet){.tablet = load->plan.tablets[i].tablet,
+                                                 .sealed = load->sealed[i],
+                                                 .rows = load->metas[i].rows,
+                                                 .bytes = load->metas[i].bytes,
+                                                 .digest = load->metas[i].digest};
     struct buf header = BUF_INIT;
     msg_load_done_encode(&message, &header);
     if (load_is_plain(load))
@@ -229,7 +240,6 @@ struct sim_write {
     struct sim_load *load;
     unsigned bucket, slot;
     uint32_t sent;
-    struct buf content;
 };
 
 static void load_on_staged(struct sim_load *load)
@@ -251,7 +261,6 @@ static void write_end(struct sim_write *write, bool sealed)
     struct sim_load *load = write->load;
     if (sealed)
         load->sealed[write->bucket] |= (uint8_t)(1u << write->slot);
-    buf_close(&write->content);
     free(write);
     if (--load->staging == 0)
         load_on_staged(load);
@@ -264,7 +273,7 @@ static void on_written(void *data, int err, struct slice header, struct slice pa
     (void)payload;
     if (err != 0 || !load_is_alive(write->load))
         write_end(write, false);
-    else if (write->sent == write->content.len)
+    else if (write->sent == write->load->contents[write->bucket].len)
         write_end(write, true);
     else
         write_next(write);
@@ -284,8 +293,9 @@ static void write_next(struct sim_write *write)
                                     .table = load->plan.table};
     struct buf header = BUF_INIT;
     struct buf payload = BUF_INIT;
-    write->sent += sim_content_piece(&message, tablet->tablet, &write->content, write->sent,
-                                     &header, &payload);
+    write->sent +=
+        sim_content_piece(&message, &load->metas[write->bucket], &load->contents[write->bucket],
+                          write->sent, &header, &payload);
     sim_rpc_call(clients->net, sim_node(load->ingest), target, MSG_REPLICATE, &header, &payload,
                  SIM_WRITE_US_MAX, on_written, write);
 }
@@ -308,6 +318,12 @@ static void load_stage(struct sim_load *load)
     for (unsigned bucket = 0; bucket < SIM_BUCKETS; bucket++) {
         load->sealed[bucket] = 0;
         const struct load_plan_tablet *tablet = &load->plan.tablets[bucket];
+        load->metas[bucket] = (struct rowset_meta){.tablet = tablet->tablet,
+                                                   .rowset = load->plan.rowset,
+                                                   .table = load->plan.table,
+                                                   .txn = load->plan.txn,
+                                                   .load_no = load->plan.load_no};
+        sim_content_make(&load->plan.schema, &load->metas[bucket], &load->contents[bucket]);
         for (unsigned slot = 0; slot < tablet->replica_count; slot++) {
             if (((tablet->lagging & ~tablet->catching_up) >> slot & 1) != 0)
                 continue; /* skip lagging replicas */
@@ -316,7 +332,6 @@ static void load_stage(struct sim_load *load)
             write->load = load;
             write->bucket = bucket;
             write->slot = slot;
-            sim_content_make(tablet->tablet, load->plan.rowset, &write->content);
             load->staging++;
             sim_world_after(&load->clients->net->world,
                             sim_world_between(&load->clients->net->world, 1, SIM_SPREAD_US_MAX),
@@ -361,6 +376,7 @@ static void on_begun(void *data, int err, struct slice header)
     TG_CHECK(msg_txn_begin_reply_decode(header, &load->plan) == 0);
     load->planned = true;
     load->history->txn = load->plan.txn;
+    sim_check_load(load->clients->check, load->plan.txn, load->plan.table, load->plan.rowset);
     load_stage(load);
 }
 

@@ -19,7 +19,7 @@ enum sim_load_kind {
     SIM_RACE,      /* precommit, then concurrent commit and abort */
     SIM_ABANDONED, /* precommit, then time out */
     SIM_FAILS,     /* fails during ingest */
-    SIM_MULTI,     /* begin, a load into each table, commit */
+    SIM_MULTI,     /* begin, loads into each table, commit */
     SIM_DUPLICATE, /* two concurrent plain loads with the same label */
     SIM_KINDS
 };

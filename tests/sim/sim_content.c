@@ -5,17 +5,20 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "participant/rowset/rowset_writer.h"
 
 enum {
     PIECE_BYTES = 64 * 1024,
-    SMALL_BYTES = 48,
-    SMALL_SPREAD = 300,
+    SMALL_SPREAD = 24,
+    BLOCK_ROWS_SPREAD = 8,
     MIDDLE_BYTES = 17 * 1000,
     MIDDLE_SPREAD = 40 * 1000,
     LARGE_BYTES = 66 * 1000,
-    LARGE_SPREAD = 210 * 1000,
+    LARGE_SPREAD = 100 * 1000,
+    BULK_BYTES = 270 * 1000,
     MIDDLE_FROM = 920, /* per mille */
-    LARGE_FROM = 980
+    LARGE_FROM = 975,
+    BULK_FROM = 985
 };
 
 static uint64_t mix(uint64_t x)
@@ -27,83 +30,184 @@ static uint64_t mix(uint64_t x)
     return x ^ x >> 31;
 }
 
-uint32_t sim_content_bytes(rowset_id rowset)
+/* The size of the filler in a rowset's first row. */
+static uint32_t first_filler_bytes(rowset_id rowset)
 {
     uint64_t hash = mix(rowset + 77);
     uint64_t kind = hash % 1000;
     hash >>= 20;
+    if (kind >= BULK_FROM)
+        return BULK_BYTES;
     if (kind >= LARGE_FROM)
         return (uint32_t)(LARGE_BYTES + hash % LARGE_SPREAD);
     if (kind >= MIDDLE_FROM)
         return (uint32_t)(MIDDLE_BYTES + hash % MIDDLE_SPREAD);
-    return (uint32_t)(SMALL_BYTES + hash % SMALL_SPREAD);
+    return (uint32_t)(hash % SMALL_SPREAD);
 }
 
-void sim_content_make(tablet_id tablet, rowset_id rowset, struct buf *out)
+bool sim_content_is_bulk(rowset_id rowset)
 {
-    uint32_t bytes = sim_content_bytes(rowset);
-    size_t from = out->len;
-    uint64_t seed = mix(tablet * UINT64_C(0x9E3779B97F4A7C15) ^ rowset);
-    buf_append(out, SIM_CONTENT_MAGIC, sizeof SIM_CONTENT_MAGIC - 1);
-    buf_append(out, &tablet, sizeof tablet);
-    buf_append(out, &rowset, sizeof rowset);
-    while (out->len - from < bytes) {
-        seed = seed * UINT64_C(6364136223846793005) + 1;
-        buf_append(out, &seed, sizeof seed);
+    return first_filler_bytes(rowset) == BULK_BYTES;
+}
+
+uint32_t sim_content_rows(tablet_id tablet, rowset_id rowset, bool unique,
+                          struct sim_row rows[SIM_ROWSET_ROWS_MAX])
+{
+    uint64_t id = mix(tablet * UINT64_C(0x9E3779B97F4A7C15) ^ rowset);
+    uint32_t count = 1 + (uint32_t)(id % SIM_ROWSET_ROWS_MAX);
+    uint32_t at = (uint32_t)(id >> 32) % SIM_KEYS;
+    /* Keys ascend, strictly in a UNIQUE table. A new segment starts when they wrap around. */
+    for (uint32_t i = 0; i < count; i++) {
+        id = mix(id + 1);
+        rows[i] = (struct sim_row){.key = (int32_t)(at % SIM_KEYS),
+                                   .deleted = unique && (id >> 8) % 4 == 0,
+                                   .id = id,
+                                   .filler_bytes = i == 0 ? first_filler_bytes(rowset)
+                                                          : (uint32_t)(id >> 32) % SMALL_SPREAD,
+                                   .segment = at / SIM_KEYS};
+        at += unique + (uint32_t)(id % 3);
     }
-    TG_CHECK(out->err == 0);
-    out->len = from + bytes;
+    return count;
 }
 
-bool sim_content_is(tablet_id tablet, rowset_id rowset, struct slice bytes)
+/* Replaces `out` with incompressible bytes. */
+static void make_filler(const struct sim_row *row, struct buf *out)
 {
-    struct buf expected = BUF_INIT;
-    sim_content_make(tablet, rowset, &expected);
-    bool same = bytes.len == expected.len && memcmp(bytes.data, expected.data, bytes.len) == 0;
-    buf_close(&expected);
-    return same;
+    uint64_t word = row->id;
+    buf_clear(out);
+    uint8_t *bytes = buf_extend(out, row->filler_bytes + sizeof word);
+    TG_CHECK(bytes != NULL);
+    for (size_t at = 0; at < row->filler_bytes; at += sizeof word) {
+        word = word * UINT64_C(6364136223846793005) + 1;
+        memcpy(bytes + at, &word, sizeof word);
+    }
+    out->len = row->filler_bytes;
 }
 
-struct digest sim_content_digest(tablet_id tablet, rowset_id rowset)
+static void write_block(struct rowset_writer *writer, struct block_encoder *encoder,
+                        const struct sim_row *rows, uint32_t count, struct buf *out)
 {
-    struct buf content = BUF_INIT;
-    sim_content_make(tablet, rowset, &content);
-    struct digest digest = digest_of(content.data, content.len);
-    buf_close(&content);
-    return digest;
+    uint32_t stored = schema_stored_count(writer->schema);
+    struct vector vectors[SIM_COLUMNS];
+    const struct vector *columns[SIM_COLUMNS];
+    uint32_t ids[SIM_COLUMNS];
+    struct buf filler = BUF_INIT;
+    for (uint32_t i = 0; i < stored; i++) {
+        vector_init(&vectors[i], schema_stored_type(writer->schema, i));
+        columns[i] = &vectors[i];
+        ids[i] = schema_stored_id(writer->schema, i);
+    }
+    for (const struct sim_row *row = rows; row < rows + count; row++) {
+        make_filler(row, &filler);
+        TG_CHECK(vector_append_fixed(&vectors[SIM_KEY], &row->key) == 0);
+        TG_CHECK(vector_append_fixed(&vectors[SIM_ID], &row->id) == 0);
+        if (filler.len == 0)
+            TG_CHECK(vector_append_null(&vectors[SIM_FILLER]) == 0);
+        else
+            TG_CHECK(vector_append_bytes(&vectors[SIM_FILLER], filler.data, filler.len) == 0);
+        if (stored > SIM_DELETE_SIGN)
+            TG_CHECK(vector_append_fixed(&vectors[SIM_DELETE_SIGN], &row->deleted) == 0);
+    }
+    writer->segments = rows->segment;
+    TG_CHECK(rowset_writer_block(writer, encoder, columns, ids, stored, 0, count, out) == 0);
+    for (uint32_t i = 0; i < stored; i++)
+        vector_close(&vectors[i]);
+    buf_close(&filler);
 }
 
-void sim_content_meta(tablet_id tablet, rowset_id rowset, table_id table, txn_id txn,
-                      struct rowset_meta *meta)
+void sim_content_make(const struct schema *schema, struct rowset_meta *meta, struct buf *out)
 {
-    uint32_t bytes = sim_content_bytes(rowset);
-    rowset_meta_init(meta);
-    meta->tablet = tablet;
-    meta->rowset = rowset;
-    meta->table = table;
-    meta->txn = txn;
-    meta->load_no = 1;
-    TG_CHECK(rowset_meta_add_block(meta, 0, bytes, 1, 0, slice_str("k"), slice_str("k")) == 0);
-    meta->rows = 1;
-    meta->bytes = bytes;
-    meta->digest = sim_content_digest(tablet, rowset);
+    struct sim_row rows[SIM_ROWSET_ROWS_MAX];
+    uint32_t count =
+        sim_content_rows(meta->tablet, meta->rowset, schema->key_model == KEY_UNIQUE, rows);
+    uint32_t block_rows = 2 + (uint32_t)(meta->rowset % BLOCK_ROWS_SPREAD);
+    struct block_encoder *encoder = block_encoder_open();
+    struct rowset_writer writer;
+    TG_CHECK(encoder != NULL && rowset_writer_init(&writer, schema) == 0);
+    writer.meta.tablet = meta->tablet;
+    writer.meta.rowset = meta->rowset;
+    writer.meta.table = meta->table;
+    writer.meta.txn = meta->txn;
+    writer.meta.load_no = meta->load_no;
+    writer.meta.schema_id = schema->id;
+    for (uint32_t begin = 0, end = 0; begin < count; begin = end) {
+        while (end < count && end - begin < block_rows && rows[end].segment == rows[begin].segment)
+            end++;
+        write_block(&writer, encoder, rows + begin, end - begin, out);
+    }
+    rowset_writer_finish(&writer);
+    *meta = writer.meta;
+    rowset_meta_init(&writer.meta);
+    rowset_writer_close(&writer);
+    block_encoder_close(encoder);
 }
 
-uint32_t sim_content_piece(struct msg_replicate *message, tablet_id tablet,
+/* Returns an empty vector if the block lacks the column. */
+static struct vector decode_column(struct block_decoder *decoder, const struct block *block,
+                                   uint32_t id)
+{
+    struct vector vector = {.type.kind = TYPE_BIGINT};
+    struct block_column column;
+    int index = block_find(block, id);
+    if (index < 0)
+        return vector;
+    block_column_at(block, (uint32_t)index, &column);
+    vector_init(&vector, column.type);
+    TG_CHECK(block_decode_column(decoder, block, (uint32_t)index, &vector, NULL) == 0);
+    return vector;
+}
+
+static void copy_value(const struct vector *vector, uint32_t row, void *value, size_t bytes)
+{
+    if (vector->rows > 0)
+        memcpy(value, vector_fixed(vector, row), bytes);
+}
+
+bool sim_content_decode(const struct schema *schema, struct slice bytes, struct buf *rows)
+{
+    struct block_decoder *decoder = block_decoder_open();
+    struct vector vectors[SIM_COLUMNS] = {0};
+    struct buf filler = BUF_INIT;
+    struct block block;
+    bool intact = true;
+    TG_CHECK(decoder != NULL && block_open(&block, bytes.data, bytes.len, NULL) == 0);
+    struct vector versions = decode_column(decoder, &block, COLUMN_ID_VERSION);
+    for (uint32_t i = 0; i < schema_stored_count(schema); i++)
+        vectors[i] = decode_column(decoder, &block, schema_stored_id(schema, i));
+    for (uint32_t i = 0; i < block.rows; i++) {
+        struct sim_row row = {0};
+        copy_value(&vectors[SIM_KEY], i, &row.key, sizeof row.key);
+        copy_value(&vectors[SIM_ID], i, &row.id, sizeof row.id);
+        copy_value(&vectors[SIM_DELETE_SIGN], i, &row.deleted, sizeof row.deleted);
+        copy_value(&versions, i, &row.version, sizeof row.version);
+        if (vectors[SIM_FILLER].rows > 0 && !vector_is_null(&vectors[SIM_FILLER], i)) {
+            struct slice got = vector_bytes(&vectors[SIM_FILLER], i);
+            row.filler_bytes = (uint32_t)got.len;
+            make_filler(&row, &filler);
+            intact = intact && got.len > 0 && memcmp(got.data, filler.data, got.len) == 0;
+        }
+        buf_append(rows, &row, sizeof row);
+    }
+    for (uint32_t i = 0; i < schema_stored_count(schema); i++)
+        vector_close(&vectors[i]);
+    vector_close(&versions);
+    buf_close(&filler);
+    block_decoder_close(decoder);
+    return intact;
+}
+
+uint32_t sim_content_piece(struct msg_replicate *message, struct rowset_meta *meta,
                            const struct buf *content, uint32_t sent, struct buf *header,
                            struct buf *payload)
 {
     uint32_t left = (uint32_t)content->len - sent;
     uint32_t len = left < PIECE_BYTES ? left : PIECE_BYTES;
-    struct replicate_piece piece = {.tablet = tablet, .offset = sent, .len = len};
-    struct rowset_meta meta;
-    sim_content_meta(tablet, message->rowset, message->table, message->txn, &meta);
+    struct replicate_piece piece = {.tablet = meta->tablet, .offset = sent, .len = len};
     message->piece_count = 1;
     message->pieces = &piece;
     message->seal_count = len == left;
-    message->seals = &meta;
+    message->seals = meta;
     msg_replicate_encode(message, header);
-    rowset_meta_close(&meta);
     buf_append(payload, content->data + sent, len);
     return len;
 }

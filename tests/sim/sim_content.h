@@ -1,29 +1,46 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rowset contents derived from the tablet and rowset ids, so that any reader can verify them. Most
- * are small; some span extents of both size classes. */
+/* The rows of simulated loads. They derive from the tablet and rowset ids, so the checker can
+ * regenerate them. Most rowsets are small; some span extents of both size classes. */
 #ifndef TG_TESTS_SIM_SIM_CONTENT_H
 #define TG_TESTS_SIM_SIM_CONTENT_H
 
 #include <stdbool.h>
 
 #include "common/base/buf.h"
-#include "common/model/rowset.h"
+#include "common/model/schema.h"
 #include "common/proto/msg_replicate.h"
 
-/* Contents start with this string, then the tablet and rowset ids (8 bytes each). */
-#define SIM_CONTENT_MAGIC "simulated rows: "
+#define SIM_COLUMNS_SQL "k INT NOT NULL, id BIGINT NOT NULL, filler STRING"
+/* Indexes of the stored columns. Only UNIQUE tables have the delete sign. */
+enum { SIM_KEY, SIM_ID, SIM_FILLER, SIM_DELETE_SIGN, SIM_COLUMNS };
 
-uint32_t sim_content_bytes(rowset_id rowset);
-/* Appends the contents to `out`. */
-void sim_content_make(tablet_id tablet, rowset_id rowset, struct buf *out);
-bool sim_content_is(tablet_id tablet, rowset_id rowset, struct slice bytes);
-struct digest sim_content_digest(tablet_id tablet, rowset_id rowset);
-/* Builds the rowset metadata. The caller closes it. */
-void sim_content_meta(tablet_id tablet, rowset_id rowset, table_id table, txn_id txn,
-                      struct rowset_meta *meta);
+enum {
+    SIM_KEYS = 12, /* few, so that loads overwrite each other */
+    SIM_ROWSET_ROWS_MAX = 16
+};
+
+struct sim_row {
+    int32_t key;
+    bool deleted;
+    uint64_t id; /* distinguishes all rows, and determines the filler's bytes */
+    uint32_t filler_bytes;
+    uint32_t segment;
+    version_t version; /* read back only by the change feed */
+};
+
+/* Generates a rowset's rows in stored order and returns their count. */
+uint32_t sim_content_rows(tablet_id tablet, rowset_id rowset, bool unique,
+                          struct sim_row rows[SIM_ROWSET_ROWS_MAX]);
+/* Whether the rowset is large enough for compaction to leave it in a DUPLICATE table's changelog. */
+bool sim_content_is_bulk(rowset_id rowset);
+/* Appends the encoded rowset that `meta` identifies, and completes `meta`. The caller closes it. */
+void sim_content_make(const struct schema *schema, struct rowset_meta *meta, struct buf *out);
+/* Appends a struct sim_row for each row of a block; absent columns are 0. Returns false if a filler
+ * does not belong to its row. */
+bool sim_content_decode(const struct schema *schema, struct slice bytes, struct buf *rows);
 /* Encodes `message` with the piece at offset `sent`, plus the seal if it is the last. The caller
  * fills in the other fields. Returns the piece's length. */
-uint32_t sim_content_piece(struct msg_replicate *message, tablet_id tablet,
+uint32_t sim_content_piece(struct msg_replicate *message, struct rowset_meta *meta,
                            const struct buf *content, uint32_t sent, struct buf *header,
                            struct buf *payload);
 

@@ -3,6 +3,7 @@
 #ifndef TG_TESTS_SIM_SIM_LOAD_H
 #define TG_TESTS_SIM_SIM_LOAD_H
 
+#include "common/model/rowset.h"
 #include "common/proto/msg_txn.h"
 #include "tests/sim/sim_client.h"
 
@@ -12,9 +13,12 @@ struct sim_load {
     unsigned ingest; /* participant */
     uint64_t epoch;
     uint64_t request;
-    unsigned table; /* being loaded */
+    unsigned table;   /* being loaded */
+    unsigned repeats; /* earlier loads of the transaction into that table */
     struct msg_txn_begin_reply plan;
     bool planned;
+    struct rowset_meta metas[SIM_BUCKETS]; /* valid while planned */
+    struct buf contents[SIM_BUCKETS];
     uint8_t sealed[BUCKETS_MAX > 64 ? 64 : BUCKETS_MAX];
     unsigned staging;
     uint64_t request_hi, request_lo; /* the client's request key */

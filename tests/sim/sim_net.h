@@ -19,6 +19,7 @@ enum {
     SIM_CLIENT = -1, /* pseudo node that is never partitioned */
     SIM_TABLES = 3,  /* db.t0 and up; the last is dropped and recreated */
     SIM_BUCKETS = 3,
+    SIM_VERSION_LOADS_MAX = 3, /* of one transaction into one table */
     SIM_LOADS_MAX = 4096
 };
 

@@ -38,6 +38,23 @@ void sim_participant_init(struct sim_participant *participant, struct sim_net *n
     participant->process.data = participant;
 }
 
+void sim_participant_collect_stats(struct sim_participant *participant)
+{
+    struct cluster_sim_result *result = participant->net->result;
+    struct compactor_stats stats;
+    if (!participant->up)
+        return;
+    compactor_stats(participant->compactor, &stats);
+    uint64_t discards = tablet_set_run_stats(participant->tablets).discards;
+    result->flushes += stats.flushes;
+    result->merges += stats.merges;
+    result->run_discards += discards;
+    /* Reads fall back to the changelog, which would hide runs that are malformed or deleted early. */
+    if (discards > 0 && !participant->has_rot)
+        sim_net_fail(participant->net, "participant %u found a corrupt run on an intact disk",
+                     participant->node);
+}
+
 void sim_participant_close(struct sim_participant *participant)
 {
     sim_disk_close(participant->disk);
@@ -79,6 +96,22 @@ static int clone_call(void *ctx, node_id node, const char *address, uint16_t typ
 
 /* ---- lifecycle ---- */
 
+/* Every incarnation draws its own thresholds, so that the layouts of replicas differ. */
+static int open_compactor(struct sim_participant *participant)
+{
+    struct sim_world *world = &participant->net->world;
+    struct compactor_options options = {.store = participant->store,
+                                        .tablets = participant->tablets,
+                                        .clock = &participant->clock.clock};
+    options.flush_rowsets =
+        sim_world_chance(world, 100) ? 0 : (uint32_t)sim_world_between(world, 1, 5);
+    options.merge_runs = (uint32_t)sim_world_between(world, 2, 4);
+    options.block_rows = 2u << sim_world_below(world, 6);
+    options.history_rows = UINT64_C(1) << sim_world_below(world, 8);
+    options.idle_ms = sim_world_between(world, 50, 2000);
+    return compactor_open(&options, &participant->compactor);
+}
+
 static int open_modules(struct sim_participant *participant)
 {
     struct tg_errmsg msg = {{0}};
@@ -86,7 +119,8 @@ static int open_modules(struct sim_participant *participant)
     store_options_init(&options);
     options.meta_map_bytes = META_MAP_BYTES;
     options.blocks_map_bytes = BLOCKS_MAP_BYTES;
-    options.cache_bytes = 1 << 20;
+    /* A cache hides corruption and premature deletion of small rowsets. */
+    options.cache_bytes = sim_world_chance(&participant->net->world, 500) ? 1 << 20 : 0;
     int err = store_open(sim_disk_root(participant->disk), &options, &participant->store, &msg);
     if (err == 0)
         err = tablet_set_open(participant->store, &participant->tablets);
@@ -104,6 +138,11 @@ static int open_modules(struct sim_participant *participant)
         err = cloner_open(&clone, &participant->cloner);
     if (err == 0)
         err = clone_source_open(participant->store, participant->tablets, &participant->source);
+    if (err == 0)
+        err = tablet_reader_pool_open(participant->store, participant->tablets,
+                                      &participant->readers);
+    if (err == 0)
+        err = open_compactor(participant);
     struct scrubber_options scrub = {.store = participant->store,
                                      .tablets = participant->tablets,
                                      .corruption = &participant->corruption,
@@ -167,6 +206,7 @@ void sim_participant_start(struct sim_participant *participant)
 /* Cleans up after the process has died. */
 static void handle_death(struct sim_participant *participant, enum sim_disk_loss loss)
 {
+    sim_participant_collect_stats(participant);
     participant->up = false;
     participant->epoch = 0;
     sim_rpc_end_from(sim_node(participant->node - 1));

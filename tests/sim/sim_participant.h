@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A participant's real store, garbage collector, cloner and scrubber, running on fibers over a
+/* A participant's real store, readers, compactor, garbage collector, cloner and scrubber, running on fibers over a
  * simulated disk. The simulation replaces the event loop: RPCs, registration and heartbeats. */
 #ifndef TG_TESTS_SIM_SIM_PARTICIPANT_H
 #define TG_TESTS_SIM_SIM_PARTICIPANT_H
@@ -8,10 +8,12 @@
 #include <stdint.h>
 
 #include "common/proto/msg_member.h"
+#include "participant/compact/compactor.h"
 #include "participant/maintain/clone_source.h"
 #include "participant/maintain/cloner.h"
 #include "participant/maintain/gc.h"
 #include "participant/maintain/scrubber.h"
+#include "participant/read/tablet_reader.h"
 #include "participant/store/store.h"
 #include "participant/tablet/tablet_set.h"
 #include "tests/sim/fiber.h"
@@ -32,6 +34,7 @@ struct sim_participant {
     struct store_identity old_identity; /* for MUTANT_WIPES_SILENTLY */
     bool rejoins;                       /* register with --rejoin */
     bool auto_restart;                  /* restart automatically after an exit */
+    bool has_rot;                       /* corruption was injected into its disk */
     void (*joined)(void *data, unsigned i);
     void (*opened)(void *data, unsigned i);
     void *data;
@@ -47,6 +50,8 @@ struct sim_participant {
     struct cloner *cloner;
     struct clone_source *source;
     struct scrubber *scrubber;
+    struct compactor *compactor;
+    struct tablet_reader_pool *readers;
     struct clone_calls calls;
     txn_id staged_after;
     tablet_id tablets_after;
@@ -59,6 +64,8 @@ struct sim_participant {
 void sim_participant_init(struct sim_participant *participant, struct sim_net *net, node_id node,
                           struct sim_participant *all);
 void sim_participant_close(struct sim_participant *participant);
+/* Checks the compaction statistics and adds them to the result. Call when an incarnation ends. */
+void sim_participant_collect_stats(struct sim_participant *participant);
 /* Starts a new incarnation and calls `opened` once the store is open. */
 void sim_participant_start(struct sim_participant *participant);
 /* Kills the process and applies `loss` to its unsynced writes. */

@@ -2,6 +2,7 @@
 /* Reads and statements. */
 #include "tests/sim/sim_reader.h"
 
+#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,11 +10,17 @@
 #include "common/base/check.h"
 #include "common/proto/message.h"
 #include "tests/sim/sim_call.h"
+#include "tests/sim/sim_check_rows.h"
+#include "tests/sim/sim_content.h"
 #include "tests/sim/sim_rpc.h"
-#include "tests/sim/sim_serve.h"
 #include "tests/sim/sim_setup.h"
 
-enum { READ_US_MAX = 500 * 1000, TIME_SPREAD_US = 3 * 1000 * 1000 };
+enum {
+    PAGES_MAX = 4,
+    PAGE_ROWS_MAX = 64,
+    READ_US_MAX = 500 * 1000,
+    TIME_SPREAD_US = 3 * 1000 * 1000
+};
 
 enum read_kind { READ_NEWEST, READ_OLD, READ_AS_OF, READ_FOLLOW, READ_KINDS };
 
@@ -48,9 +55,16 @@ struct read {
 };
 
 struct tablet_read {
-    struct read *read;
-    uint32_t bucket;
-    unsigned attempt;
+    struct sim_readers *readers;
+    struct read *read; /* NULL for a final read */
+    struct sim_query query;
+    struct read_point_tablet tablet;
+    struct msg_read_tablet message;
+    unsigned pages;    /* short pages to request before all remaining rows */
+    unsigned slot;     /* of the replica being read */
+    unsigned failures; /* since the last page */
+    node_id previous;  /* the replica that returned it */
+    struct buf rows;   /* struct sim_row */
 };
 
 static void read_free(struct read *read)
@@ -90,52 +104,155 @@ static void read_end(struct read *read)
     read_free(read);
 }
 
+/* ---- tablets ---- */
+
+static void apply_row_mutants(struct sim_net *net, struct buf *rows)
+{
+    unsigned mutant = rows->len > 0 ? net->options->mutant : MUTANT_NONE;
+    if (mutant == MUTANT_CORRUPT_READ && sim_world_chance(&net->world, 5))
+        rows->data[offsetof(struct sim_row, id)] ^= 1;
+    if (mutant == MUTANT_LOSES_MORE && net->result->lost_versions > 0 &&
+        sim_world_chance(&net->world, 100))
+        rows->len -= sizeof(struct sim_row);
+}
+
+static void tablet_read_end(struct tablet_read *part, int err)
+{
+    static const char *const names[READ_KINDS] = {"newest", "old", "as-of", "feed"};
+    struct sim_readers *readers = part->readers;
+    struct read *read = part->read;
+    char who[64];
+    snprintf(who, sizeof who, "%s read on participant %u",
+             read == NULL ? "final" : names[read->kind], part->tablet.replicas[part->slot]);
+    apply_row_mutants(readers->net, &part->rows);
+    if (err == 0)
+        sim_check_rows(readers->check, who, &part->query, &part->rows);
+    else if (read != NULL)
+        read->refused = true;
+    else if (readers->strict)
+        sim_net_fail(readers->net, "%s failed for tablet %lu: %s", who, part->query.tablet,
+                     tg_err_name(err));
+    msg_read_tablet_close(&part->message);
+    buf_close(&part->rows);
+    free(part);
+    if (read == NULL)
+        readers->in_flight--;
+    else if (--read->left == 0)
+        read_end(read);
+}
+
+/* Returns true after the last page. */
+static bool take_page(struct tablet_read *part, struct slice header, struct slice payload)
+{
+    struct sim_net *net = part->readers->net;
+    node_id node = part->tablet.replicas[part->slot];
+    struct msg_read_tablet_reply reply;
+    TG_CHECK(msg_read_tablet_reply_decode(header, &reply) == 0);
+    if (reply.rows > 0 && !sim_content_decode(&part->message.schema, payload, &part->rows))
+        sim_net_fail(net, "participant %u read wrong data from tablet %lu", node,
+                     part->query.tablet);
+    net->result->resumes += part->previous != 0 && part->previous != node;
+    part->previous = node;
+    part->failures = 0;
+    part->pages -= part->pages > 0;
+    buf_close(&part->message.position);
+    part->message.position = reply.position;
+    return reply.done;
+}
+
 static void tablet_read_send(struct tablet_read *part);
 
-static void on_tablet(void *data, int err, struct slice header, struct slice payload)
+static void on_page(void *data, int err, struct slice header, struct slice payload)
 {
     struct tablet_read *part = data;
-    struct read *read = part->read;
-    const struct read_point_tablet *tablet = &read->point.tablets[part->bucket];
-    (void)header;
-    if (err != 0 && ++part->attempt < tablet->replica_count) {
-        tablet_read_send(part);
+    struct sim_world *world = &part->readers->net->world;
+    unsigned count = part->tablet.replica_count;
+    sim_world_trace(world, "read participant=%u tablet=%lu version=%lu required=%lu err=%d",
+                    part->tablet.replicas[part->slot], part->query.tablet, part->query.version,
+                    part->tablet.required_version, err);
+    if (err == 0 ? take_page(part, header, payload) : ++part->failures == count) {
+        tablet_read_end(part, err);
         return;
     }
-    if (err == 0) {
-        static const char *const names[READ_KINDS] = {"newest", "old", "as of", "changes"};
-        struct version_rowset *rowsets = malloc(payload.len + 1);
-        TG_CHECK(rowsets != NULL);
-        if (payload.len > 0)
-            memcpy(rowsets, payload.data, payload.len);
-        sim_check_rowsets(read->readers->check, names[read->kind], read->point.table,
-                          tablet->tablet, read->kind == READ_FOLLOW, read->point.after,
-                          read->point.version, rowsets, (uint32_t)(payload.len / sizeof *rowsets));
-        free(rowsets);
-    } else {
-        read->refused = true;
-    }
-    free(part);
-    if (--read->left == 0)
-        read_end(read);
+    part->slot = err == 0 ? (unsigned)sim_world_below(world, count) : (part->slot + 1) % count;
+    tablet_read_send(part);
 }
 
 static void tablet_read_send(struct tablet_read *part)
 {
-    struct read *read = part->read;
-    struct sim_readers *readers = read->readers;
-    const struct read_point_tablet *tablet = &read->point.tablets[part->bucket];
-    struct sim_read_request request = {.tablet = tablet->tablet,
-                                       .version = read->point.version,
-                                       .need = tablet->required_version,
-                                       .after = read->point.after,
-                                       .changes = read->kind == READ_FOLLOW};
+    struct sim_readers *readers = part->readers;
+    struct sim_world *world = &readers->net->world;
     struct buf header = BUF_INIT;
     struct buf none = BUF_INIT;
-    buf_append(&header, &request, sizeof request);
-    sim_rpc_call(readers->net, read->from,
-                 &readers->participants[tablet->replicas[part->attempt] - 1], SIM_MSG_READ, &header,
-                 &none, READ_US_MAX, on_tablet, part);
+    part->message.row_limit =
+        part->pages == 0 ? 0
+                         : sim_world_between(world, 1, PAGE_ROWS_MAX >> sim_world_below(world, 6));
+    msg_read_tablet_encode(&part->message, &header);
+    sim_rpc_call(readers->net, part->read == NULL ? SIM_CLIENT : part->read->from,
+                 &readers->participants[part->tablet.replicas[part->slot] - 1], MSG_READ_TABLET,
+                 &header, &none, part->read == NULL ? 10 * READ_US_MAX : READ_US_MAX, on_page,
+                 part);
+}
+
+static void encode_key(int32_t key, struct buf *out)
+{
+    struct vector vector;
+    const struct vector *column = &vector;
+    vector_init(&vector, (struct column_type){.kind = TYPE_INT});
+    TG_CHECK(vector_append_fixed(&vector, &key) == 0);
+    row_key_encode(&column, 1, 0, out);
+    vector_close(&vector);
+}
+
+static void make_request(struct tablet_read *part, const struct schema *schema)
+{
+    const struct sim_query *query = &part->query;
+    struct msg_read_tablet *message = &part->message;
+    *message =
+        (struct msg_read_tablet){.tablet = query->tablet,
+                                 .version = query->version,
+                                 .required_version = part->tablet.required_version,
+                                 .after = query->after,
+                                 .mode = query->changes ? READ_TABLET_CHANGES : READ_TABLET_ROWS,
+                                 .columns = calloc(SIM_COLUMNS, sizeof *message->columns),
+                                 .include_deleted = query->include_deleted,
+                                 .in_key_order = query->in_key_order};
+    TG_CHECK(message->columns != NULL && schema_copy(schema, &message->schema) == 0);
+    for (uint32_t i = 0; i < schema_stored_count(schema); i++)
+        if ((i != SIM_FILLER || query->with_filler) &&
+            (i != SIM_DELETE_SIGN || query->changes || query->include_deleted))
+            message->columns[message->column_count++] = schema_stored_id(schema, i);
+    if (query->from > 0)
+        encode_key(query->from, &message->from);
+    if (query->to < SIM_KEYS)
+        encode_key(query->to, &message->to);
+}
+
+/* Completes the query with random options and runs it. Final reads cover all keys in one page. */
+static void tablet_read_start(struct sim_readers *readers, struct read *read,
+                              const struct schema *schema, const struct read_point_tablet *tablet,
+                              struct sim_query query)
+{
+    struct sim_world *world = &readers->net->world;
+    struct tablet_read *part = malloc(sizeof *part);
+    TG_CHECK(part != NULL);
+    query.tablet = tablet->tablet;
+    query.in_key_order = !query.changes && sim_world_chance(world, 400);
+    query.include_deleted = !query.changes && sim_world_chance(world, 250);
+    query.with_filler = query.with_filler || sim_world_chance(world, 250);
+    query.to = SIM_KEYS;
+    if (read != NULL && !query.changes && sim_world_chance(world, 250)) {
+        query.from = (int32_t)sim_world_below(world, SIM_KEYS);
+        query.to = (int32_t)sim_world_between(world, (uint64_t)query.from + 1, SIM_KEYS);
+    }
+    *part =
+        (struct tablet_read){.readers = readers, .read = read, .query = query, .tablet = *tablet};
+    if (read != NULL)
+        part->pages = (unsigned)sim_world_below(world, PAGES_MAX + 1);
+    else
+        readers->in_flight++;
+    make_request(part, schema);
+    tablet_read_send(part);
 }
 
 /* ---- read points ---- */
@@ -184,13 +301,12 @@ static void on_point(void *data, int err, struct slice header)
     }
     check_point(read);
     read->left = read->point.tablet_count;
-    for (uint32_t i = 0; i < read->point.tablet_count; i++) {
-        struct tablet_read *part = calloc(1, sizeof *part);
-        TG_CHECK(part != NULL);
-        part->read = read;
-        part->bucket = i;
-        tablet_read_send(part);
-    }
+    struct sim_query query = {.table = read->point.table,
+                              .version = read->point.version,
+                              .changes = read->kind == READ_FOLLOW,
+                              .after = read->point.after};
+    for (uint32_t i = 0; i < read->point.tablet_count; i++)
+        tablet_read_start(readers, read, &read->point.schema, &read->point.tablets[i], query);
 }
 
 static bool fill_message(struct read *read, struct msg_read_point *message)
@@ -314,57 +430,29 @@ void sim_readers_statement(struct sim_readers *readers)
 
 /* ---- final reads ---- */
 
-struct final_read {
-    struct sim_readers *readers;
-    table_id table;
-    tablet_id tablet;
-    version_t version;
-    node_id node;
-};
-
-static void on_final_read(void *data, int err, struct slice header, struct slice payload)
+static void read_replicas(struct sim_readers *readers, const struct tablet *tablet,
+                          version_t version, bool changes)
 {
-    struct final_read *last = data;
-    struct sim_readers *readers = last->readers;
-    char who[64];
-    (void)header;
-    snprintf(who, sizeof who, "final read on participant %u", last->node);
-    if (err != 0 && readers->strict)
-        sim_net_fail(readers->net, "%s failed for tablet %lu: %s", who, (unsigned long)last->tablet,
-                     tg_err_name(err));
-    struct version_rowset *rowsets = malloc(payload.len + 1);
-    TG_CHECK(rowsets != NULL);
-    if (payload.len > 0)
-        memcpy(rowsets, payload.data, payload.len);
-    if (err == 0)
-        sim_check_rowsets(readers->check, who, last->table, last->tablet, true, 0, last->version,
-                          rowsets, (uint32_t)(payload.len / sizeof *rowsets));
-    free(rowsets);
-    readers->in_flight--;
-    free(last);
+    const struct table *table = tablet->table;
+    struct sim_query query = {.table = table->id,
+                              .version = version,
+                              .changes = changes,
+                              .with_filler = version == table->visible};
+    struct read_point_tablet replica = {.tablet = tablet->id,
+                                        .required_version =
+                                            tablet_required_version(tablet, version),
+                                        .replica_count = 1};
+    for (unsigned i = 0; i < tablet->replica_count; i++)
+        if ((replica.replicas[0] = tablet->replicas[i].node) != 0)
+            tablet_read_start(readers, NULL, &table->schema, &replica, query);
 }
 
 static void finish_tablet(struct sim_readers *readers, const struct table *table,
                           const struct tablet *tablet)
 {
-    for (unsigned i = 0; i < tablet->replica_count; i++) {
-        if (tablet->replicas[i].node == 0)
-            continue;
-        struct final_read *last = malloc(sizeof *last);
-        struct sim_read_request request = {.tablet = tablet->id,
-                                           .version = table->visible,
-                                           .need = tablet_required_version(tablet, table->visible),
-                                           .changes = true};
-        struct buf header = BUF_INIT;
-        struct buf none = BUF_INIT;
-        TG_CHECK(last != NULL);
-        *last = (struct final_read){readers, table->id, tablet->id, table->visible,
-                                    tablet->replicas[i].node};
-        buf_append(&header, &request, sizeof request);
-        readers->in_flight++;
-        sim_rpc_call(readers->net, SIM_CLIENT, &readers->participants[last->node - 1], SIM_MSG_READ,
-                     &header, &none, 10 * READ_US_MAX, on_final_read, last);
-    }
+    read_replicas(readers, tablet, table->visible, true);
+    for (version_t version = 0; readers->strict && version <= table->visible; version++)
+        read_replicas(readers, tablet, version, false);
 }
 
 void sim_readers_finish(struct sim_readers *readers, bool strict)

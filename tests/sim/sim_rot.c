@@ -4,22 +4,43 @@
 #include "tests/sim/sim_rot.h"
 
 #include "common/base/check.h"
+#include "participant/store/rowset_reader.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
 #include "participant/store/version_store.h"
-#include "tests/sim/sim_content.h"
 
 enum {
-    CONTENT_BYTES = 64,
-    RECORD_PREFIX_BYTES = 40, /* no larger than the smallest record */
-    RECORD_FLAG_BIT = 9 * 8,  /* state or flags; only the checksum detects this */
+    CONTENT_BYTES = 256,
+    RECORD_PREFIX_BYTES = 40,
+    RECORD_FLAG_BIT = 9 * 8, /* state or flags; only the checksum detects this */
     RECORDS_PERMILLE = 400,
-    RECORDS = 10 /* per injection */
+    RECORDS = 15 /* per injection */
 };
 
 static unsigned below(struct sim_participant *participant, unsigned bound)
 {
     return (unsigned)sim_world_below(&participant->net->world, bound);
+}
+
+/* Corrupts one block of a rowset or run part that is still intact. */
+static unsigned rot_block(struct sim_participant *participant, tablet_id tablet, rowset_id rowset)
+{
+    struct rowset_reader reader;
+    struct buf scratch = BUF_INIT;
+    struct slice block;
+    unsigned flipped = 0;
+    if (rowset_reader_open_uncached(participant->store, tablet, rowset, &reader) == 0 &&
+        rowset_reader_verify(&reader) == 0 &&
+        rowset_reader_block(&reader, below(participant, reader.meta->block_count), &scratch,
+                            &block) == 0) {
+        unsigned len = block.len < CONTENT_BYTES ? (unsigned)block.len : CONTENT_BYTES;
+        flipped = sim_disk_rot(participant->disk, block.data, len, below(participant, len * 8));
+        sim_world_trace(&participant->net->world, "rot participant=%u tablet=%lu rowset=%lu",
+                        participant->node, tablet, rowset);
+    }
+    rowset_reader_close(&reader);
+    buf_close(&scratch);
+    return flipped;
 }
 
 static unsigned rot_content(struct sim_participant *participant, tablet_id tablet)
@@ -29,17 +50,25 @@ static unsigned rot_content(struct sim_participant *participant, tablet_id table
     unsigned flipped = 0;
     tablet_set_snapshot(participant->tablets, tablet, &map);
     version_t last = version_map_last(&map);
-    if (last > 0 && version_map_between(&map, 0, last, 0, &view) == 0 && view.count > 0) {
-        rowset_id rowset = view.rowsets[below(participant, view.count)].rowset;
-        struct buf content = BUF_INIT;
-        sim_content_make(tablet, rowset, &content);
-        size_t len = content.len < CONTENT_BYTES ? content.len : CONTENT_BYTES;
-        flipped = sim_disk_rot(participant->disk, content.data, len, len * 8 - 4);
-        buf_close(&content);
-        sim_world_trace(&participant->net->world, "rot participant=%u tablet=%lu rowset=%lu",
-                        participant->node, (unsigned long)tablet, (unsigned long)rowset);
-    }
+    if (last > 0 && version_map_between(&map, 0, last, 0, &view) == 0 && view.count > 0)
+        flipped =
+            rot_block(participant, tablet, view.rowsets[below(participant, view.count)].rowset);
     version_map_close(&map);
+    return flipped;
+}
+
+static unsigned rot_run(struct sim_participant *participant, tablet_id tablet)
+{
+    struct tablet_state state;
+    unsigned flipped = 0;
+    tablet_set_state(participant->tablets, tablet, &state);
+    if (state.manifest->run_count > 0) {
+        const struct run *run =
+            &state.manifest->runs[below(participant, state.manifest->run_count)];
+        bool history = run->history.id != 0 && below(participant, 2) == 0;
+        flipped = rot_block(participant, tablet, history ? run->history.id : run->newest.id);
+    }
+    tablet_state_close(&state);
     return flipped;
 }
 
@@ -50,6 +79,9 @@ static bool is_intact(const struct store *store, MDB_dbi database, const struct 
     struct staged_value staged;
     struct version_value version;
     struct rowset_value rowset;
+    struct slice manifest;
+    if (database == store->db_manifest)
+        return record_value_decode(at->key, at->value, &manifest) == 0;
     if (database == store->db_tablet)
         return tablet_value_decode(at->key, at->value, &tablet) == 0;
     if (database == store->db_staged)
@@ -64,8 +96,8 @@ static unsigned rot_record(struct sim_participant *participant, tablet_id tablet
 {
     struct store *store = participant->store;
     const MDB_dbi databases[] = {store->db_tablet, store->db_staged, store->db_version,
-                                 store->db_rowset};
-    unsigned kind = below(participant, 4);
+                                 store->db_rowset, store->db_run,    store->db_manifest};
+    unsigned kind = below(participant, sizeof databases / sizeof *databases);
     unsigned skip = below(participant, 8);
     unsigned bit = sim_world_chance(&participant->net->world, 500)
                        ? RECORD_FLAG_BIT
@@ -91,7 +123,7 @@ static unsigned rot_record(struct sim_participant *participant, tablet_id tablet
     }
     lmdb_txn_abort(&txn);
     unsigned flipped = 0;
-    if (bytes.len > 0)
+    if (bytes.len > value_at + bit / 8)
         flipped = sim_disk_rot(participant->disk, bytes.data, bytes.len, value_at * 8 + bit);
     buf_close(&bytes);
     sim_world_trace(&participant->net->world, "rot participant=%u tablet=%lu record=%u bit=%u",
@@ -109,6 +141,10 @@ void sim_rot(struct sim_participant *participant)
         return;
     tablet_id tablet = tablets[below(participant, count)];
     struct cluster_sim_result *result = participant->net->result;
+    participant->has_rot = true;
+    for (uint32_t i = 0; i < count; i++)
+        if (below(participant, 2) == 0)
+            result->corrupt_runs += rot_run(participant, tablets[i]);
     if (!sim_world_chance(&participant->net->world, RECORDS_PERMILLE)) {
         result->corruptions += rot_content(participant, tablet);
         return;

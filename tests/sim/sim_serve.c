@@ -9,10 +9,8 @@
 #include "common/base/err.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_replicate.h"
-#include "participant/store/rowset_reader.h"
 #include "participant/store/rowset_store.h"
 #include "participant/tablet/publish.h"
-#include "tests/sim/sim_content.h"
 #include "tests/sim/sim_participant.h"
 
 static void respond(struct sim_request *request, int err)
@@ -164,52 +162,43 @@ static void on_cloned_from(void *data, int err, struct buf *header, struct buf *
 
 /* ---- reads ---- */
 
-/* Reads a rowset and verifies its contents. */
-static int read_rowset(struct sim_participant *participant, tablet_id tablet, rowset_id rowset)
+static void on_read(void *data, int err, const char *message, struct msg_read_tablet_reply *reply,
+                    struct buf *payload)
 {
-    struct rowset_reader reader;
-    struct buf bytes = BUF_INIT;
-    int err = rowset_reader_open(participant->store, tablet, rowset, &reader);
-    /* Real reads verify every block. */
-    if (err == 0)
-        err = rowset_reader_verify(&reader);
-    if (err == 0)
-        err = rowset_reader_bytes(&reader, 0, reader.meta->bytes, &bytes);
-    if (err == 0 && participant->net->options->mutant == MUTANT_CORRUPT_READ && bytes.len > 0 &&
-        sim_world_chance(&participant->net->world, 2))
-        bytes.data[bytes.len / 2] ^= 1;
-    if (err == 0 && !sim_content_is(tablet, rowset, slice_of(bytes.data, bytes.len)))
-        sim_net_fail(participant->net, "participant %u read wrong data from rowset %lu tablet %lu",
-                     participant->node, (unsigned long)rowset, (unsigned long)tablet);
-    rowset_reader_close(&reader);
-    buf_close(&bytes);
-    return err;
+    struct sim_request *request = data;
+    (void)message;
+    if (err == 0) {
+        msg_read_tablet_reply_encode(reply, &request->response_header);
+        request->response_payload = *payload;
+        buf_init(payload);
+    }
+    respond(request, err);
+}
+
+/* Counts the requests for versions that a run covers. */
+static void count_run_read(struct sim_participant *participant,
+                           const struct msg_read_tablet *message)
+{
+    struct cluster_sim_result *result = participant->net->result;
+    struct tablet_state state;
+    tablet_set_state(participant->tablets, message->tablet, &state);
+    uint32_t count = manifest_count_runs(state.manifest, message->version);
+    if (message->mode == READ_TABLET_ROWS && count > 0) {
+        const struct run *run = &state.manifest->runs[count - 1];
+        result->run_reads += message->version <= run->last;
+        result->history_reads += message->version < run->last && run->history.id != 0;
+    }
+    tablet_state_close(&state);
 }
 
 static void serve_read(struct sim_participant *participant, struct sim_request *request)
 {
-    struct sim_read_request query;
-    struct version_map map;
-    struct version_view view = {0};
-    memcpy(&query, request->header.data, sizeof query);
+    struct msg_read_tablet message;
+    TG_CHECK(msg_read_tablet_decode(request_header(request), &message) == 0);
     if (participant->net->options->mutant == MUTANT_STALE_REPLICA)
-        query.need = 0;
-    tablet_set_snapshot(participant->tablets, query.tablet, &map);
-    int err = query.changes
-                  ? version_map_between(&map, query.after, query.version, query.need, &view)
-                  : version_map_at(&map, query.version, query.need, &view);
-    for (uint32_t i = 0; i < view.count && err == 0; i++) {
-        err = read_rowset(participant, query.tablet, view.rowsets[i].rowset);
-        if (err == TG_CORRUPT || err == TG_NOT_FOUND)
-            tablet_set_suspect(participant->tablets, query.tablet);
-    }
-    if (participant->net->result->lost_versions > 0 && view.count > 0 &&
-        mutant_fires(request, MUTANT_LOSES_MORE, 100))
-        view.count--;
-    if (err == 0)
-        buf_append(&request->response_payload, view.rowsets, view.count * sizeof *view.rowsets);
-    version_map_close(&map);
-    respond(request, err);
+        message.required_version = 0;
+    count_run_read(participant, &message);
+    tablet_reader_serve(participant->readers, &message, on_read, request);
 }
 
 /* ---- dispatch ---- */
@@ -232,7 +221,7 @@ static void serve(struct sim_participant *participant, void *data)
         clone_source_serve(participant->source, id_of(participant), request->type,
                            request_header(request), on_cloned_from, request);
         break;
-    case SIM_MSG_READ:
+    case MSG_READ_TABLET:
         serve_read(participant, request);
         break;
     default:

@@ -10,6 +10,7 @@
 #include "common/proto/message.h"
 #include "common/proto/msg_admin.h"
 #include "common/proto/msg_query.h"
+#include "tests/sim/sim_content.h"
 
 enum {
     HEARTBEAT_US = 300 * 1000,
@@ -269,9 +270,11 @@ void sim_setup_create_text(const struct sim_net *net, unsigned number, struct bu
     bool all = number == 1 && net->options->seed % 4 == 0;
     bool single = number == 0 && sim_net_has_single_copies(net);
     buf_printf(text,
-               "CREATE TABLE IF NOT EXISTS t%u (k INT) DUPLICATE KEY(k) DISTRIBUTED BY HASH(k) "
+               "CREATE TABLE IF NOT EXISTS t%u (%s) %s KEY(k) DISTRIBUTED BY HASH(k) "
                "BUCKETS %d PROPERTIES (\"replication_num\" = \"%d\"%s)",
-               number, SIM_BUCKETS, single ? 1 : 3, all ? ", \"write_quorum\" = \"all\"" : "");
+               number, SIM_COLUMNS_SQL,
+               (net->options->seed / 3 + number) % 2 == 0 ? "UNIQUE" : "DUPLICATE", SIM_BUCKETS,
+               single ? 1 : 3, all ? ", \"write_quorum\" = \"all\"" : "");
 }
 
 static void on_statement(void *data, int err, struct slice header)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Cluster simulation: acknowledged commits are durable, aborted rows stay invisible, transactions
- * are atomic, versions are contiguous and coordinators agree. SEEDS=1-1000 runs more seeds;
+ * are atomic, versions are contiguous, coordinators agree and reads match a row-level model. SEEDS=1-1000 runs more seeds;
  * SIM_TRACE=1 prints the trace. */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -54,6 +54,9 @@ static void test_with_faults(void **state)
         sum.installs += result.installs;
         sum.reads += result.reads;
         sum.refused_reads += result.refused_reads;
+        sum.merges += result.merges;
+        sum.history_reads += result.history_reads;
+        sum.resumes += result.resumes;
         sum.clones += result.clones;
     }
     print_message(
@@ -66,6 +69,7 @@ static void test_with_faults(void **state)
         (unsigned long)sum.restarts, (unsigned long)sum.snapshots, (unsigned long)sum.installs,
         (unsigned long)sum.reads, (unsigned long)sum.refused_reads, (unsigned long)sum.clones);
     assert_true(sum.clones > 0);
+    assert_true(sum.merges > 0 && sum.history_reads > 0 && sum.resumes > 0);
     assert_true(sum.committed > 0 && sum.aborted > 0 && sum.reads > 0);
     assert_true(sum.leaders > seeds.last - seeds.first + 1);
 }

@@ -92,6 +92,14 @@ static void add(struct sum *sum, const struct report *report)
     all->pulls += one->pulls;
     all->statements += one->statements;
     all->states += one->states;
+    all->rows += one->rows;
+    all->resumes += one->resumes;
+    all->run_reads += one->run_reads;
+    all->history_reads += one->history_reads;
+    all->flushes += one->flushes;
+    all->merges += one->merges;
+    all->corrupt_runs += one->corrupt_runs;
+    all->run_discards += one->run_discards;
     all->clones += one->clones;
     all->nodes_added += one->nodes_added;
     all->decommissions += one->decommissions;
@@ -178,6 +186,10 @@ static void print_sum(const struct sum *sum, double seconds)
            all->loads, all->committed, all->aborted, all->refused, all->unknown, all->abandoned,
            all->visible, all->reads, all->as_of, all->pulls, all->refused_reads, all->states,
            all->statements);
+    printf("compaction: %lu flushes, %lu merges, %lu corrupt runs (%lu discards); %lu rows "
+           "checked, %lu requests read runs (%lu history), %lu resumed on another replica\n",
+           all->flushes, all->merges, all->corrupt_runs, all->run_discards, all->rows,
+           all->run_reads, all->history_reads, all->resumes);
     printf("cluster: %lu elections (%lu transfers requested), %lu coordinators joined, %lu left, "
            "%lu snapshots (%lu installed), %lu clones, %lu syncs\n",
            all->leaders, all->transfers, all->joins, all->leaves, all->snapshots, all->installs,
@@ -203,8 +215,9 @@ int main(void)
         seed =
             fork_batch(&sum, seed, seed + BATCH - 1 < seeds.last ? seed + BATCH - 1 : seeds.last);
     print_sum(&sum, now_s() - begun);
-    bool worked = sum.all.committed > 0 && sum.all.aborted > 0 && sum.all.reads > 0;
+    bool worked =
+        sum.all.committed > 0 && sum.all.aborted > 0 && sum.all.reads > 0 && sum.all.run_reads > 0;
     if (!worked)
-        printf("the run is inconclusive: it had no commits, no aborts or no reads\n");
+        printf("the run is inconclusive: it had no commits, no aborts or no reads of runs\n");
     return sum.failed > 0 || !worked;
 }

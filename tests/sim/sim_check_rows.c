@@ -1,0 +1,129 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Computes the expected result of a tablet read. */
+#include "tests/sim/sim_check_rows.h"
+
+#include "common/base/check.h"
+#include "tests/sim/sim_check_lost.h"
+#include "tests/sim/sim_check_model.h"
+#include "tests/sim/sim_content.h"
+
+static size_t count_of(const struct buf *rows)
+{
+    TG_CHECK(rows->err == 0);
+    return rows->len / sizeof(struct sim_row);
+}
+
+/* Past the end, returns a row with key -1. */
+static const struct sim_row *row_at(const struct buf *rows, size_t i)
+{
+    static const struct sim_row end = {.key = -1};
+    return i < count_of(rows) ? (const struct sim_row *)(const void *)rows->data + i : &end;
+}
+
+static bool is_bulk(const struct check_version *version)
+{
+    for (uint32_t i = 0; i < version->rowset_count; i++)
+        if (sim_content_is_bulk(version->rowsets[i]))
+            return true;
+    return false;
+}
+
+static void append_version(const struct check_table *model, const struct sim_query *query,
+                           version_t number, struct buf *out)
+{
+    const struct check_version *version = &model->versions[number - 1];
+    for (uint32_t i = 0; i < version->rowset_count; i++) {
+        struct sim_row rows[SIM_ROWSET_ROWS_MAX];
+        uint32_t count = sim_content_rows(query->tablet, version->rowsets[i], model->unique, rows);
+        for (struct sim_row *row = rows; row < rows + count; row++) {
+            row->version = number;
+            if (row->key >= query->from && row->key < query->to)
+                buf_append(out, row, sizeof *row);
+        }
+    }
+}
+
+static void append_by_key(const struct check_table *model, const struct sim_query *query,
+                          const struct buf *log, struct buf *out)
+{
+    for (int32_t key = query->from; key < query->to; key++) {
+        const struct sim_row *last = NULL;
+        for (size_t i = 0, count = count_of(log); i < count; i++) {
+            if (row_at(log, i)->key != key)
+                continue;
+            last = row_at(log, i);
+            if (!model->unique)
+                buf_append(out, last, sizeof *last);
+        }
+        if (model->unique && last != NULL && (!last->deleted || query->include_deleted))
+            buf_append(out, last, sizeof *last);
+    }
+}
+
+/* Versions that were declared lost count only up to `lost_kept`. */
+static void expect_rows(const struct check_table *model, const struct sim_query *query,
+                        version_t lost_kept, struct buf *out)
+{
+    struct buf log = BUF_INIT;
+    bool unordered = !model->unique && !query->in_key_order;
+    for (version_t v = query->after + 1; v <= query->version; v++) {
+        const struct check_version *version = &model->versions[v - 1];
+        if (version->truncate && !query->changes) {
+            buf_clear(&log);
+            buf_clear(out);
+        }
+        if (v <= lost_kept || !sim_check_is_lost(model, query->tablet, v))
+            append_version(model, query, v,
+                           query->changes || (unordered && is_bulk(version)) ? out : &log);
+    }
+    append_by_key(model, query, &log, out);
+    buf_close(&log);
+}
+
+struct mismatch {
+    size_t at;
+    struct sim_row expected;
+};
+
+static bool matches(const struct check_table *model, const struct sim_query *query,
+                    version_t lost_kept, const struct buf *rows, struct mismatch *mismatch)
+{
+    struct buf expected = BUF_INIT;
+    bool same = true;
+    expect_rows(model, query, lost_kept, &expected);
+    for (size_t i = 0; same && i <= count_of(rows); i++) {
+        const struct sim_row *a = row_at(&expected, i), *b = row_at(rows, i);
+        same = a->key == b->key && a->id == b->id && a->deleted == b->deleted &&
+               (!query->with_filler || a->filler_bytes == b->filler_bytes) &&
+               (!query->changes || a->version == b->version);
+        *mismatch = (struct mismatch){i, *a};
+    }
+    buf_close(&expected);
+    return same;
+}
+
+void sim_check_rows(struct sim_check *check, const char *who, const struct sim_query *query,
+                    const struct buf *rows)
+{
+    const struct check_table *model = sim_check_table(check, query->table);
+    struct mismatch first, ignored;
+    if (model == NULL || query->version > model->count) {
+        sim_net_fail(check->net, "%s: read version %lu of table %lu, which was never visible", who,
+                     query->version, query->table);
+        return;
+    }
+    check->net->result->rows += count_of(rows);
+    if (matches(model, query, 0, rows, &first))
+        return;
+    /* A replica may return the lost versions that it has until it learns of the declaration. */
+    for (version_t v = 1; v <= query->version && !check->ended; v++)
+        if (sim_check_is_lost(model, query->tablet, v) && matches(model, query, v, rows, &ignored))
+            return;
+    const struct sim_row *got = row_at(rows, first.at);
+    sim_net_fail(check->net,
+                 "%s: %s of %s tablet %lu at version %lu (after %lu), row %zu: expected key %d id "
+                 "%lx of version %lu, got key %d id %lx",
+                 who, query->changes ? "changes" : "rows", model->unique ? "UNIQUE" : "DUPLICATE",
+                 query->tablet, query->version, query->after, first.at, first.expected.key,
+                 first.expected.id, first.expected.version, got->key, got->id);
+}

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The row-level model: what a tablet must return, in which order, whatever a replica has compacted.
+ * It replays the loads and shares no code with the product's merge. */
+#ifndef TG_TESTS_SIM_SIM_CHECK_ROWS_H
+#define TG_TESTS_SIM_SIM_CHECK_ROWS_H
+
+#include "tests/sim/sim_check.h"
+
+struct sim_query {
+    table_id table;
+    tablet_id tablet;
+    version_t version;
+    bool changes; /* the rows written in (after, version], else those visible at version */
+    version_t after;
+    bool in_key_order, include_deleted, with_filler;
+    int32_t from, to; /* keys in [from, to) */
+};
+
+/* Checks the complete result of a query, an array of struct sim_row. */
+void sim_check_rows(struct sim_check *check, const char *who, const struct sim_query *query,
+                    const struct buf *rows);
+
+#endif
