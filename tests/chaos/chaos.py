@@ -201,6 +201,9 @@ def stop_all(cluster):
             violations.append(f"{node} exited with status {node.child.returncode}")
         if bug := node.bug_report():
             violations.append(f"{node} reported: {bug}")
+        # Reads fall back to the changelog, which would hide a run that was written incorrectly.
+        if "runs_discarded" in node.log():
+            violations.append(f"{node} found a corrupt run")
     for violation in violations:
         print("VIOLATION", violation)
     return len(violations)

@@ -43,24 +43,31 @@ def inspect(data):
     for environment in ("blocks-64k", "blocks-256k"):
         for key, _ in dump(os.path.join(data, environment), "block"):
             blocks.add(tuple(numbers(key)[:2]))
+    manifests = dict(dump(meta, "manifest"))
+    parts = [key for key, _ in dump(meta, "run")]
     return {
         "staged": [numbers(key) for key, _ in dump(meta, "staged")],
         "rowsets": sorted(tuple(numbers(key)) for key, _ in dump(meta, "rowset")),
         "bound": sorted(bound),
         "blocks": sorted(blocks),
+        "manifests": [numbers(key)[0] for key in manifests],
+        "parts": [numbers(key) for key in parts],
+        # A part id has its top bit set, so msgpack stores the same 8 bytes as the key.
+        "listed": [numbers(key) for key in parts if key[8:] in manifests.get(key[:8], b"")],
         "strays": sorted(set(os.listdir(data)) - FILES),
     }
 
 
 def check_stores(facts):
     """Versions, rowsets and blocks must reference each other, and be the same on every
-    participant."""
+    participant. Runs differ between participants, but each must be in a manifest."""
     violations = []
     first = None
     for fact in facts:
         node, val = fact["node"], fact["val"]
-        rowsets, bound, blocks = (
-            {tuple(pair) for pair in val[what]} for what in ("rowsets", "bound", "blocks")
+        rowsets, bound, blocks, parts, listed = (
+            {tuple(pair) for pair in val[what]}
+            for what in ("rowsets", "bound", "blocks", "parts", "listed")
         )
         if val["staged"]:
             violations.append(f"{node}: staged and never collected: {val['staged'][:5]}")
@@ -71,8 +78,12 @@ def check_stores(facts):
             violations.append(
                 f"{node}: versions without their rowsets: {sorted(bound - rowsets)[:5]}"
             )
-        if blocks - rowsets - staged:
-            violations.append(f"{node}: orphaned blocks: {sorted(blocks - rowsets)[:5]}")
+        if orphans := blocks - rowsets - staged - parts:
+            violations.append(f"{node}: orphaned blocks: {sorted(orphans)[:5]}")
+        if orphans := parts - listed:
+            violations.append(f"{node}: orphaned run parts: {sorted(orphans)[:5]}")
+        if orphans := set(val["manifests"]) - {tablet for tablet, _ in bound}:
+            violations.append(f"{node}: orphaned manifests: {sorted(orphans)[:5]}")
         if val["strays"]:
             violations.append(f"{node}: unexpected files: {val['strays']}")
         first = first or (node, bound)

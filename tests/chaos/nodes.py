@@ -21,7 +21,7 @@ STARTUP_S = 15
 STOP_S = 30
 DEFAULTS = {
     "coordinator": {"bootstrap": "true", "snapshot_bytes": "1m", "participant_lease_ms": 3000},
-    "participant": {},
+    "participant": dict(option.split("=") for option in tide.AGGRESSIVE_COMPACTION),
 }
 STORM = {"coordinator": {"snapshot_bytes": "64k"}, "participant": {"heartbeat_ms": 50}}
 

@@ -214,7 +214,10 @@ class Replicas(Case):
                 "staged": [],
                 "rowsets": [[1, 7]],
                 "bound": [[1, 7]],
-                "blocks": [[1, 7]],
+                "blocks": [[1, 7], [1, 1 << 63]],
+                "manifests": [1],
+                "parts": [[1, 1 << 63]],
+                "listed": [[1, 1 << 63]],
                 "strays": [],
                 **changed,
             }
@@ -226,8 +229,12 @@ class Replicas(Case):
         self.assert_violation(leaks.check_stores([store(rowsets=[[1, 7], [1, 8]])]))
         self.assert_violation(leaks.check_stores([store(rowsets=[], blocks=[])]))
         self.assert_violation(leaks.check_stores([store(blocks=[[1, 9]])]))
+        self.assert_violation(leaks.check_stores([store(listed=[])]))
+        self.assert_violation(leaks.check_stores([store(parts=[], listed=[])]))
+        self.assert_violation(leaks.check_stores([store(manifests=[1, 2])]))
         self.assert_violation(leaks.check_stores([store(strays=["core"])]))
-        self.assert_violation(leaks.check_stores([store(), store(bound=[], rowsets=[], blocks=[])]))
+        empty = store(bound=[], rowsets=[], blocks=[], manifests=[])
+        self.assert_violation(leaks.check_stores([store(), empty]))
 
 
 class Commits(Case):

@@ -18,6 +18,7 @@ import pytest
 import tide
 import wire
 from failpoints import NONFATAL, POINTS
+from ledger import corruption_reports
 from tide import wait_until
 
 DB = "fp"
@@ -241,6 +242,7 @@ class Run:
             )
             rows = [json.loads(line) for line in response.body.splitlines()]
             compare(f"scan of {node.name}", rows, self.loads)
+            assert not corruption_reports(node.log())
             newest = int(response.headers["x-tidegate-version"])
 
         wait_until("the change feed is drained", lambda: consumer.pull(1000) == 0)
@@ -314,7 +316,7 @@ KILLS = int(os.environ.get("FAILPOINT_KILLS", len(POINTS)))
 @pytest.mark.failpoints
 @pytest.mark.timeout(600 + 30 * KILLS)
 def test_kill_at_every_failpoint(cluster):
-    run = Run(cluster(3, 3, coordinator=["snapshot_bytes=64k"], start=False))
+    run = Run(cluster(3, 3, ["snapshot_bytes=64k"], tide.AGGRESSIVE_COMPACTION, start=False))
     names = [name for name in POINTS if os.environ.get("FAILPOINT_ONLY", "") in name]
     names = [names[i % len(names)] for i in range(KILLS)]
     if KILLS > len(POINTS):

@@ -80,7 +80,8 @@ def load_some(c, first, loads, lines, node):
 
 
 def test_eio_is_fatal(cluster):
-    c = cluster(1, 3)
+    # A background flush could hit the error, and end the node, while strace is still attaching.
+    c = cluster(1, 3, participant=["compaction_flush_rowsets=0"])
     c.sql("CREATE DATABASE d")
     c.create_table("t", "k INT, v STRING", buckets=2)
     node, other = c.participants[0], c.participants[1]

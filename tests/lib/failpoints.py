@@ -10,6 +10,10 @@ POINTS = {
     "part.bind_after_commit_before_reply": ("participant", 5, "kill"),
     "gc.after_scan": ("participant", 2, "kill"),
     "gc.mid_delete": ("participant", 2, "kill"),
+    "compact.mid_write": ("participant", 5, "kill"),
+    "compact.before_swap": ("participant", 5, "kill"),
+    "compact.after_swap": ("participant", 5, "kill"),
+    "compact.mid_delete": ("participant", 5, "kill"),
     "feed.cursor_saved": ("participant", 3, "kill"),
     "coord.precommit_applied": ("leader", 4, "kill"),
     "coord.commit_proposed": ("leader", 9, "kill"),
@@ -22,5 +26,8 @@ POINTS = {
 NONFATAL = [
     ("part.rowset_written_before_fsync", "error", "participant"),
     ("part.bind_before_commit", "hold:1500", "participant"),
+    ("compact.mid_write", "error", "participant"),
+    ("compact.before_swap", "error", "participant"),
+    ("compact.after_swap", "hold:1500", "participant"),
     ("coord.commit_proposed", "hold:1500", "leader"),  # longer than an election takes
 ]

@@ -40,6 +40,14 @@ FULL = bool(os.environ.get("TIDEGATE_TEST_FULL"))
 DEADLINE_S = 120  # detects hangs; a passing test never waits this long
 NETWORK_ERRORS = (OSError, http.client.HTTPException)
 BUG_REPORT = re.compile("Sanitizer|runtime error:|check failed:")
+# Participant options under which a few small loads cause flushes and merges.
+AGGRESSIVE_COMPACTION = (
+    "compaction_flush_rowsets=2",
+    "compaction_merge_runs=2",
+    "compaction_block_rows=16",
+    "compaction_history_rows=8",
+    "compaction_idle_ms=100",
+)
 
 # Runs when its stdin closes, so the cluster is removed even if the test process is killed. The
 # cluster's processes are those with its unique directory on their command line.

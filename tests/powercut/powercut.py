@@ -223,7 +223,8 @@ def main():
         sys.exit("mounting loop devices needs root")
     begin = time.monotonic()
     reserve = ["disk_reserve_bytes=8m"]
-    with tide.Cluster(options.coordinators, 3, reserve, reserve) as cluster:
+    participant = [*reserve, *tide.AGGRESSIVE_COMPACTION]
+    with tide.Cluster(options.coordinators, 3, reserve, participant) as cluster:
         rig = PowerCuts(options, cluster)
         try:
             rig.run()

@@ -130,7 +130,7 @@ class Sweep:
 
 def main():
     options = parse_options(__doc__, "16")
-    with tide.Cluster(3, 3) as cluster:
+    with tide.Cluster(3, 3, participant=tide.AGGRESSIVE_COMPACTION) as cluster:
         sweep = Sweep(options, cluster)
         sweep.run()
         if sweep.failed:

@@ -517,7 +517,7 @@ def work(options, points):
     """Runs `points` on a new cluster, or surveys if None. Returns (points, failures, outcomes)."""
     disable_aslr()
     coordinator = ["participant_lease_ms=1000", "snapshot_bytes=64k"]
-    participant = ["heartbeat_ms=200", "scrub_interval_s=1"]
+    participant = ["heartbeat_ms=200", "scrub_interval_s=1", *tide.AGGRESSIVE_COMPACTION]
     with tide.Cluster(options.coordinators, 3, coordinator, participant) as cluster:
         sweep = Sweep(options, cluster)
         if points is None:

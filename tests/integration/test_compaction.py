@@ -1,0 +1,131 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Every version of a table equals a model, whatever its replicas have compacted."""
+
+import json
+
+import pytest
+
+import tide
+from tide import wait_until
+
+KEYS = 40
+LOADS = tide.scale(8, 20, 100)  # per phase
+
+
+class Table:
+    """A table and its model."""
+
+    def __init__(self, cluster, key_model):
+        self.cluster = cluster
+        self.unique = key_model == "UNIQUE"
+        self.random = tide.seeded_random()
+        self.versions = [[]]  # the (k, v) rows of each version, in load order
+        cluster.sql("CREATE DATABASE d")
+        cluster.create_table("t", "k INT, v STRING", key_model, buckets=2)
+
+    def load(self):
+        rows, body = list(self.versions[-1]), ""
+        for _ in range(self.random.randint(1, 12)):
+            k = self.random.randrange(KEYS)
+            # Some values are long, so that runs outgrow their records and need extents.
+            v = self.random.randbytes(self.random.choices([4, 8000], [25, 1])[0]).hex()
+            deleted = self.unique and self.random.random() < 0.25
+            body += f"{k}\t{v}\t{deleted:d}\n" if self.unique else f"{k}\t{v}\n"
+            rows = [row for row in rows if not self.unique or row[0] != k]
+            rows += [] if deleted else [(k, v)]
+        headers = {"label": f"v{len(self.versions)}"}
+        if self.unique:
+            headers["columns"] = "k,v,__DORIS_DELETE_SIGN__"
+        self.cluster.load_eventually("t", body.encode(), headers)
+        self.versions.append(rows)
+
+    def load_many(self):
+        for _ in range(LOADS):
+            self.load()
+
+    def truncate(self):
+        self.cluster.sql("TRUNCATE TABLE t", "d")
+        self.versions.append([])
+
+    def check(self):
+        """Each participant has all tablets and, once repaired, reads its own replicas."""
+        self.cluster.wait_healthy()
+        self.cluster.wait_equal_tablets()
+        for node in self.cluster.participants:
+            for version, rows in enumerate(self.versions):
+                by_key = sorted(rows, key=lambda row: row[0])
+                assert read(node, f"_scan?version={version}&order=key") == by_key, (node, version)
+                assert sorted(read(node, f"_scan?version={version}")) == sorted(rows)
+                k = self.random.randrange(KEYS)
+                found = read(node, f"_get?version={version}&key={k}")
+                assert found == [row for row in rows if row[0] == k], (node, version)
+            assert "runs_discarded" not in node.log()
+
+
+def get(node, route):
+    response = node.get(f"/api/d/t/{route}")
+    assert response.status == 200, response.text()
+    return response.body
+
+
+def read(node, route):
+    return [(row["k"], row["v"]) for row in map(json.loads, get(node, route).splitlines())]
+
+
+def wait_compacted(node):
+    def compacted():
+        metrics = node.metrics()
+        return metrics["tidegate_run_bytes"] > 0 and metrics["tidegate_compaction_tablets"] == 0
+
+    wait_until(f"{node} has compacted its tablets", compacted)
+
+
+@pytest.mark.parametrize("key_model", ["UNIQUE", "DUPLICATE"])
+def test_all_versions_match_model(cluster, key_model):
+    options = [*tide.AGGRESSIVE_COMPACTION, "compaction_flush_rowsets=0", "heartbeat_ms=100"]
+    c = cluster(1, 3, participant=options)
+    first, second, _ = c.participants
+    table = Table(c, key_model)
+    table.load_many()
+    table.check()
+    assert first.metric("tidegate_run_bytes") == 0
+    feed = get(first, "_changes?after=0")
+
+    # Each replica gets its own threshold, and so its own layout.
+    for node in c.participants:
+        node.stop()
+        node.set_option("compaction_flush_rowsets", node.id)
+        node.start()
+        wait_compacted(node)
+        assert get(node, "_changes?after=0") == feed
+    table.check()
+
+    table.load_many()
+    table.truncate()
+    table.load_many()
+    wait_until(
+        "runs merge", lambda: table.load() or first.metric("tidegate_compaction_merges_total")
+    )
+    for node in c.participants:
+        node.kill()
+    first.set_option("compaction_flush_rowsets", 0)  # any runs that it has survived the crash
+    c.start_stopped()
+    table.check()
+    assert first.metric("tidegate_run_bytes") > 0
+
+    # One replica rejoins with its old runs, then another with an empty disk.
+    for node in (first, second):
+        node.kill()
+        if node is second:
+            node.wipe()
+        c.tool("restart", node.name, "--rejoin")
+        c.wait_healthy()
+        table.load_many()
+        c.wait_equal_tablets()
+    wait_compacted(second)
+    table.check()
+
+    c.sql("DROP TABLE t FORCE", "d")
+    for node in c.participants:
+        for gauge in ("tidegate_run_bytes", "tidegate_run_garbage_parts"):
+            wait_until(f"{gauge} is 0 on {node}", lambda: node.metric(gauge) == 0)
