@@ -52,6 +52,8 @@ static int build_and_commit(struct compaction *job, const struct merge_input *in
 
     if (err == 0)
         err = tablet_set_commit(build.tablets, &job->state, edit);
+    for (size_t i = 0; i < count && err == 0; i++)
+        rowset_reader_evict(build.store, build.tablet, inputs[i].rowset);
     job->read_bytes = cost.bytes;
     job->written_bytes = edit->run.newest.bytes + edit->run.history.bytes;
     run_release(&edit->run);

@@ -634,10 +634,9 @@ static int compare_keys(const struct merge_cursor *c, uint32_t a, uint32_t b)
                            c->runs[b].row, c->plan.key_count);
 }
 
-static bool comes_before(const struct merge_cursor *c, uint32_t a, uint32_t b)
+/* Orders two runs with equal prefixes. */
+static bool wins_tie(const struct merge_cursor *c, uint32_t a, uint32_t b)
 {
-    if (c->prefixes[a] != c->prefixes[b])
-        return c->prefixes[a] < c->prefixes[b];
     /* An unloaded run goes first, because its real key is needed to break the tie. */
     if (!c->runs[a].loaded || !c->runs[b].loaded)
         return c->runs[a].loaded == c->runs[b].loaded ? a < b : !c->runs[a].loaded;
@@ -652,21 +651,23 @@ static bool comes_before(const struct merge_cursor *c, uint32_t a, uint32_t b)
     return older != c->options.newest_wins;
 }
 
+static inline bool comes_before(const struct merge_cursor *c, uint32_t a, uint32_t b)
+{
+    return c->prefixes[a] != c->prefixes[b] ? c->prefixes[a] < c->prefixes[b] : wins_tie(c, a, b);
+}
+
 static void sift_down(struct merge_cursor *c, uint32_t at)
 {
-    for (;;) {
-        uint32_t least = at;
+    uint32_t run = c->heap[at];
 
-        for (uint32_t child = 2 * at + 1; child <= 2 * at + 2 && child < c->heap_count; child++)
-            if (comes_before(c, c->heap[child], c->heap[least]))
-                least = child;
-        if (least == at)
-            return;
-        uint32_t run = c->heap[at];
-        c->heap[at] = c->heap[least];
-        c->heap[least] = run;
-        at = least;
+    for (uint32_t child; (child = 2 * at + 1) < c->heap_count; at = child) {
+        if (child + 1 < c->heap_count)
+            child += comes_before(c, c->heap[child + 1], c->heap[child]);
+        if (!comes_before(c, c->heap[child], run))
+            break;
+        c->heap[at] = c->heap[child];
     }
+    c->heap[at] = run;
 }
 
 static void push(struct merge_cursor *c, uint32_t run)

@@ -116,6 +116,11 @@ void rowset_reader_close(struct rowset_reader *reader)
     memset(reader, 0, sizeof *reader);
 }
 
+void rowset_reader_evict(struct store *store, tablet_id tablet, rowset_id rowset)
+{
+    rowset_cache_remove(store->cache, tablet, rowset);
+}
+
 /* Finds the extent that covers `offset` and returns its bytes from that offset onward. */
 static bool find_extent(struct rowset_reader *reader, struct lmdb_txn *txn, MDB_dbi database,
                         uint64_t offset, struct slice *bytes)

@@ -31,6 +31,8 @@ int rowset_reader_open(struct store *store, tablet_id tablet, rowset_id rowset,
 int rowset_reader_open_uncached(struct store *store, tablet_id tablet, rowset_id rowset,
                                 struct rowset_reader *reader);
 void rowset_reader_close(struct rowset_reader *reader);
+/* Removes a rowset that is unlikely to be read again from the cache. Open readers are unaffected. */
+void rowset_reader_evict(struct store *store, tablet_id tablet, rowset_id rowset);
 
 /* Returns block `index`. *bytes is valid until `scratch` is reused or the reader is closed. The
  * bytes are unverified; block_open checks their checksum. Errors: TG_CORRUPT (missing or short
