@@ -10,9 +10,8 @@ enum {
     /* Limits on the input of one job, and so on its duration and temporary disk space. */
     JOB_ROWS_MAX = 16 * 1024 * 1024,
     JOB_BYTES_MAX = 1024 * 1024 * 1024,
-    FLUSH_MEMORY_MAX = 64 * 1024 * 1024,
     FLUSH_ROWSETS_MAX = 1024,
-    MERGE_INPUT_RUNS_MAX = 32,
+    MERGE_INPUT_RUNS_MAX = 32, /* bounds memory, since a run's blocks are small */
 
     DECODED_EXPANSION = 4,  /* estimated size of a decoded block: this many times its length... */
     DECODED_ROW_BYTES = 16, /* ...and this much per row */
@@ -30,10 +29,9 @@ static struct cost add_cost(struct cost a, struct cost b)
     return (struct cost){a.rows + b.rows, a.bytes + b.bytes, a.memory + b.memory};
 }
 
-static bool fits(struct cost cost)
+static bool fits(struct cost cost, uint64_t memory_max)
 {
-    return cost.rows <= JOB_ROWS_MAX && cost.bytes <= JOB_BYTES_MAX &&
-           cost.memory <= FLUSH_MEMORY_MAX;
+    return cost.rows <= JOB_ROWS_MAX && cost.bytes <= JOB_BYTES_MAX && cost.memory <= memory_max;
 }
 
 static int build_and_commit(struct compaction *job, const struct merge_input *inputs, size_t count,
@@ -100,7 +98,8 @@ static int measure_version(struct compaction *job, struct version_view rowsets, 
                 cost->memory +=
                     (uint64_t)block->len * DECODED_EXPANSION + block->rows * DECODED_ROW_BYTES;
         }
-        *bulk = *bulk || (meta->key_model == KEY_DUPLICATE ? rowset_is_bulk(meta) : !fits(*cost));
+        *bulk = *bulk || (meta->key_model == KEY_DUPLICATE ? rowset_is_bulk(meta)
+                                                           : !fits(*cost, job->flush_memory));
         bool intact = digest_equal(&meta->digest, &rowsets.rowsets[i].digest);
         rowset_reader_close(&reader);
         if (!intact)
@@ -136,7 +135,7 @@ int compaction_flush(struct compaction *job)
         if (bulk) {
             buf_append(&spans, &(struct bulk_span){edit.flushed, version}, sizeof *edit.spans);
             edit.span_count++;
-        } else if (at == 0 || fits(add_cost(total, cost))) {
+        } else if (at == 0 || fits(add_cost(total, cost), job->flush_memory)) {
             total = add_cost(total, cost);
             for (uint32_t i = 0; i < rowsets.count; i++)
                 buf_append(&inputs, &(struct merge_input){version, rowsets.rowsets[i].rowset},
@@ -190,7 +189,7 @@ static struct merge_plan plan_from(const struct compactor_options *options,
            later.rows < own.rows * options->merge_runs + options->history_rows) {
         struct cost more = add_cost(later, run_cost(&runs[plan.count], false));
 
-        if (!fits(add_cost(own, more)))
+        if (!fits(add_cost(own, more), UINT64_MAX))
             break;
         later = more;
         later_keys += runs[plan.count++].newest.rows;
@@ -203,7 +202,7 @@ static struct merge_plan plan_from(const struct compactor_options *options,
 }
 
 struct merge_plan compaction_plan_merge(const struct compactor_options *options,
-                                        const struct manifest *manifest, bool idle)
+                                        const struct manifest *manifest, bool idle, version_t after)
 {
     /* Each base starts a group of runs. The newest group serves current reads, so it goes first. */
     for (uint32_t end = manifest->run_count, base = end; base-- > 0;) {
@@ -212,7 +211,7 @@ struct merge_plan compaction_plan_merge(const struct compactor_options *options,
         for (uint32_t first = base; first + 1 < end; first++) {
             struct merge_plan plan = plan_from(options, manifest, first, end, idle);
 
-            if (plan.count == 0)
+            if (plan.count == 0 || manifest->runs[first].first <= after)
                 continue;
             if (end < manifest->run_count)
                 plan.backlog = 0;

@@ -14,13 +14,15 @@ struct merge_plan {
     bool frozen;           /* the first run stays in the manifest, and its history is not read */
     uint32_t backlog;      /* runs from the first onward, if current reads use them */
 };
-/* Pure. An idle tablet is merged more eagerly. */
+/* Pure. An idle tablet is merged more eagerly. Runs that start at or before `after` are left alone. */
 struct merge_plan compaction_plan_merge(const struct compactor_options *options,
-                                        const struct manifest *manifest, bool idle);
+                                        const struct manifest *manifest, bool idle,
+                                        version_t after);
 
 struct compaction {
     const struct compactor_options *options;
     const atomic_bool *stop;
+    uint64_t flush_memory; /* limit on the estimated bytes of a flush's input blocks */
     struct tablet_state state;
     /* Results. */
     uint64_t read_bytes, written_bytes;

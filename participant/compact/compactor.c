@@ -13,6 +13,7 @@
 
 enum {
     POLL_MS = 50, /* also batches the flushes of a very busy tablet */
+    FLUSH_MEMORY_BYTES = 64 * 1024 * 1024,
     RETRY_MIN_MS = 500,
     RETRY_MAX_MS = 30000,
     IDLE_FLUSH_ROWSETS = 4 /* a shorter tail is cheap to read and not worth a copy */
@@ -26,6 +27,7 @@ struct active_tablet {
     bool flushed; /* idle, with no flush due or running; only then may it be removed */
     uint64_t backoff_ms[JOB_KINDS]; /* 0 unless the last job failed */
     uint64_t retry_at_ms[JOB_KINDS];
+    version_t failed_merge; /* its first version; later runs are merged during the backoff */
     UT_hash_handle hh;
 };
 
@@ -62,13 +64,20 @@ static void activate_changed(struct compactor *c)
     buf_close(&changed);
 }
 
+static bool in_backoff(const struct compactor *c, const struct active_tablet *tablet,
+                       enum job_kind kind)
+{
+    return clock_monotonic_ms(c->options.clock) < tablet->retry_at_ms[kind];
+}
+
 /* Requires the lock. */
 static void record_result(struct compactor *c, struct active_tablet *tablet, enum job_kind kind,
                           const struct compaction *job, int err)
 {
     uint64_t backoff = tablet->backoff_ms[kind] * 2 + RETRY_MIN_MS;
 
-    tablet->backoff_ms[kind] = 0;
+    if (!in_backoff(c, tablet, kind))
+        tablet->backoff_ms[kind] = 0;
     if (err == 0) {
         c->stats.flushes += kind == JOB_FLUSH;
         c->stats.merges += kind == JOB_MERGE;
@@ -98,7 +107,7 @@ static bool visit_to_flush(struct compactor *c, struct active_tablet *tablet,
     bool due = tail.count >= c->options.flush_rowsets || (idle && tail.count >= IDLE_FLUSH_ROWSETS);
 
     tablet->flushed = idle && !due;
-    if (!due)
+    if (!due || in_backoff(c, tablet, JOB_FLUSH))
         return false;
     version_t last = tail.rowsets[tail.count - 1].version;
     pthread_mutex_unlock(&c->lock);
@@ -125,16 +134,20 @@ static bool visit_to_merge(struct compactor *c, struct active_tablet *tablet,
                            struct compaction *job)
 {
     struct merge_plan plan =
-        compaction_plan_merge(&c->options, job->state.manifest, tablet->flushed);
+        compaction_plan_merge(&c->options, job->state.manifest, tablet->flushed,
+                              in_backoff(c, tablet, JOB_MERGE) ? tablet->failed_merge : 0);
 
     if (plan.count == 0)
         return false;
     pthread_mutex_unlock(&c->lock);
+    version_t first = job->state.manifest->runs[plan.first].first;
     int err = compaction_merge(job, plan);
     tablet_state_close(&job->state);
     collect_garbage(c);
     pthread_mutex_lock(&c->lock);
     record_result(c, tablet, JOB_MERGE, job, err);
+    if (err != 0)
+        tablet->failed_merge = first;
     return true;
 }
 
@@ -147,11 +160,10 @@ static uint64_t run_round(struct compactor *c, enum job_kind kind)
     activate_changed(c);
     for (struct active_tablet *tablet = c->active, *next; tablet != NULL && !atomic_load(&c->stop);
          tablet = next) {
-        struct compaction job = {.options = &c->options, .stop = &c->stop};
+        struct compaction job = {
+            .options = &c->options, .stop = &c->stop, .flush_memory = FLUSH_MEMORY_BYTES};
 
-        next = tablet->hh.next;
-        if (clock_monotonic_ms(c->options.clock) < tablet->retry_at_ms[kind])
-            continue;
+        bool waiting = in_backoff(c, tablet, kind);
         tablet_set_state(c->options.tablets, tablet->id, &job.state);
         bool more =
             kind == JOB_FLUSH ? visit_to_flush(c, tablet, &job) : visit_to_merge(c, tablet, &job);
@@ -159,7 +171,7 @@ static uint64_t run_round(struct compactor *c, enum job_kind kind)
         next = tablet->hh.next; /* the list may have changed during a job */
         if (more) {
             wait_ms = 0;
-        } else if (kind == JOB_MERGE && tablet->flushed) {
+        } else if (kind == JOB_MERGE && tablet->flushed && !waiting) {
             HASH_DEL(c->active, tablet);
             free(tablet);
         }
@@ -231,7 +243,7 @@ static struct tablet_backlog backlog_of(struct compactor *c, tablet_id tablet)
     struct tablet_backlog backlog = {
         .tablet = tablet,
         .tail = compaction_tail(&state).count,
-        .runs = compaction_plan_merge(&c->options, state.manifest, false).backlog};
+        .runs = compaction_plan_merge(&c->options, state.manifest, false, 0).backlog};
     tablet_state_close(&state);
     return backlog;
 }

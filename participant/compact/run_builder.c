@@ -11,7 +11,7 @@
 
 enum {
     PART_BLOCKS = 16 * 1024, /* larger parts get larger blocks, which bounds their metadata */
-    BLOCK_STRING_BYTES = 1024 * 1024, /* ends a block early */
+    BLOCK_DECODED_BYTES = 1024 * 1024, /* wide rows end a block early */
     BATCH_ROWS = 1024,
     VECTORS_MAX = COLUMNS_MAX + 3
 };
@@ -189,15 +189,28 @@ static int write_block(struct builder *b, struct part_writer *w)
     return err;
 }
 
+static size_t decoded_bytes(const struct rows *rows, uint32_t column_count)
+{
+    size_t bytes = 0;
+
+    for (uint32_t i = 0; i < column_count; i++)
+        bytes +=
+            rows->vectors[i].bytes_len + (size_t)rows->vectors[i].rows * rows->vectors[i].width;
+    return bytes;
+}
+
 static int append_selected(struct builder *b, struct part_writer *w)
 {
+    /* Copy about a quarter of the byte limit at a time. */
+    size_t step = 1 + (size_t)b->batch.vectors[0].rows * (BLOCK_DECODED_BYTES / 4) /
+                          (1 + decoded_bytes(&b->batch, w->column_count));
     int err = 0;
 
     for (uint32_t at = 0, count; at < w->selected_count && err == 0; at += count) {
         uint32_t space = b->block_rows - w->block.vectors[0].rows;
-        size_t bytes = 0;
 
         count = w->selected_count - at < space ? w->selected_count - at : space;
+        count = count < step ? count : (uint32_t)step;
         for (uint32_t i = 0; i < w->column_count && err == 0; i++) {
             const struct vector *from = b->batch.columns[i];
 
@@ -207,9 +220,9 @@ static int append_selected(struct builder *b, struct part_writer *w)
                     w->selected[j]++;
             }
             err = vector_gather(&w->block.vectors[i], from, w->selected + at, count);
-            bytes += w->block.vectors[i].bytes_len;
         }
-        if (err == 0 && (count == space || bytes >= BLOCK_STRING_BYTES))
+        if (err == 0 &&
+            (count == space || decoded_bytes(&w->block, w->column_count) >= BLOCK_DECODED_BYTES))
             err = write_block(b, w);
     }
     w->selected_count = 0;

@@ -195,6 +195,7 @@ static int load_manifest(struct tablet_set *set, const struct stored_parts *stor
     bool usable = err == 0 && tablet != NULL &&
                   version_map_chain(&tablet->map, manifest->flushed, &chain) == 0 &&
                   digest_equal(&chain, &manifest->chain);
+    bool obsolete = err == 0 && !usable;
     for (uint32_t i = 0; usable && i < manifest->run_count; i++)
         usable = pin_part(stored, id, &manifest->runs[i].newest) &&
                  pin_part(stored, id, &manifest->runs[i].history);
@@ -204,8 +205,8 @@ static int load_manifest(struct tablet_set *set, const struct stored_parts *stor
     if (usable)
         return 0;
     log_warn("tablet", "manifest_discarded tablet=%lu reason=%s", id,
-             err != 0 ? "corrupt" : "obsolete");
-    set->stats.discards += err != 0;
+             obsolete ? "obsolete" : "corrupt");
+    set->stats.discards += !obsolete;
     return run_store_set_manifest(set->store, id, slice_of(NULL, 0));
 }
 

@@ -34,6 +34,7 @@ struct row {
 
 struct replica {
     struct test_dir dir;
+    uint64_t flush_memory;
     struct compactor_options options;
 };
 
@@ -84,6 +85,7 @@ static void open_world(bool unique, bool text_keys, uint64_t seed)
                                                                .block_rows = i == 0 ? 3 : 600,
                                                                .history_rows = 8,
                                                                .idle_ms = 20};
+        world.replicas[i].flush_memory = UINT64_MAX;
         test_dir_make(&world.replicas[i].dir);
         restart(&world.replicas[i]);
     }
@@ -198,7 +200,8 @@ static void load_random(bool bulk)
 
 static struct compaction begin_job(struct replica *r)
 {
-    struct compaction job = {.options = &r->options, .stop = &stop};
+    struct compaction job = {
+        .options = &r->options, .stop = &stop, .flush_memory = r->flush_memory};
 
     tablet_set_state(r->options.tablets, TABLET, &job.state);
     return job;
@@ -217,7 +220,7 @@ static int flush(struct replica *r)
 static struct merge_plan merge(struct replica *r, bool idle, bool overlap)
 {
     struct compaction job = begin_job(r);
-    struct merge_plan plan = compaction_plan_merge(&r->options, job.state.manifest, idle);
+    struct merge_plan plan = compaction_plan_merge(&r->options, job.state.manifest, idle, 0);
 
     if (overlap)
         assert_int_equal(flush(r), 0);
@@ -406,6 +409,8 @@ static void test_random_histories(void **state)
         for (int step = 0; step < 80; step++) {
             load_random(!unique && (step == 68 || step == 73 || step == 74));
             for (struct replica *r = first; r < first + REPLICAS; r++) {
+                /* Little memory splits flushes and leaves some UNIQUE versions uncopied. */
+                r->flush_memory = below(4) == 0 ? 1500 : UINT64_MAX;
                 if (below(r == first ? 2 : 7) == 0)
                     assert_int_equal(flush(r), 0);
                 if (below(3) == 0)
@@ -421,6 +426,7 @@ static void test_random_histories(void **state)
                 assert_int_equal(tablet_set_run_stats(world.replicas[i].options.tablets).discards,
                                  0);
         }
+        assert_true(manifest()->span_count > 0);
         uint64_t bytes = manifest_bytes(manifest());
         restart(first);
         assert_true(bytes > 0 && tablet_set_run_stats(local->tablets).bytes == bytes);
@@ -504,6 +510,19 @@ static void test_every_version_needs_few_rows_and_runs(void **state)
         runs = (run->base ? 0 : runs) + 1;
         assert_true(rows + run->history.rows <= 6 * 40 && runs <= 4);
     }
+}
+
+static void test_plan_skips_failed_merge(void **state)
+{
+    (void)state;
+    open_world(false, false, 1);
+    for (int i = 0; i < 3; i++) {
+        load_keys(5);
+        assert_int_equal(flush(first), 0);
+    }
+    assert_int_equal(compaction_plan_merge(local, manifest(), false, 0).count, 3);
+    assert_int_equal(compaction_plan_merge(local, manifest(), false, 1).first, 1);
+    assert_int_equal(compaction_plan_merge(local, manifest(), false, 2).count, 0);
 }
 
 static void test_reader_keeps_replaced_runs(void **state)
@@ -711,6 +730,7 @@ int main(void)
         cmocka_unit_test_teardown(test_only_visible_versions_are_flushed, close_world),
         cmocka_unit_test_teardown(test_bulk_versions_are_not_copied, close_world),
         cmocka_unit_test_teardown(test_every_version_needs_few_rows_and_runs, close_world),
+        cmocka_unit_test_teardown(test_plan_skips_failed_merge, close_world),
         cmocka_unit_test_teardown(test_reader_keeps_replaced_runs, close_world),
         cmocka_unit_test_teardown(test_unfinished_output_is_deleted_after_restart, close_world),
         cmocka_unit_test_teardown(test_replaced_versions_invalidate_runs, close_world),
