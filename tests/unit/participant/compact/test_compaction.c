@@ -588,6 +588,24 @@ static void test_replaced_versions_invalidate_runs(void **state)
     assert_int_equal(stored_parts(), 0);
 }
 
+static void test_job_on_truncated_tablet_is_rejected(void **state)
+{
+    (void)state;
+    open_world(true, false, 1);
+    for (int i = 0; i < 2; i++) {
+        load_keys(5);
+        assert_int_equal(flush(first), 0);
+    }
+    struct compaction job = begin_job(first);
+    lose_last_version(5);
+    load_keys(2);
+    assert_int_equal(flush(first), 0);
+    assert_int_equal(compaction_merge(&job, (struct merge_plan){.count = 2}), TG_STALE);
+    tablet_state_close(&job.state);
+    check_local_scans();
+    assert_no_garbage();
+}
+
 static void test_job_on_removed_tablet_is_rejected(void **state)
 {
     struct buf record = BUF_INIT;
@@ -734,6 +752,7 @@ int main(void)
         cmocka_unit_test_teardown(test_reader_keeps_replaced_runs, close_world),
         cmocka_unit_test_teardown(test_unfinished_output_is_deleted_after_restart, close_world),
         cmocka_unit_test_teardown(test_replaced_versions_invalidate_runs, close_world),
+        cmocka_unit_test_teardown(test_job_on_truncated_tablet_is_rejected, close_world),
         cmocka_unit_test_teardown(test_job_on_removed_tablet_is_rejected, close_world),
         cmocka_unit_test_teardown(test_read_survives_corrupt_run, close_world),
         cmocka_unit_test_teardown(test_scrubber_discards_corrupt_run, close_world),
