@@ -76,7 +76,7 @@ int cluster_dir_open(const char *path, bool make, struct cluster *cluster, struc
                        strerror(errno));
     if (strlen(full) >= sizeof cluster->dir)
         return tg_fail(msg, TG_TOO_LARGE, "the path of %s is too long", path);
-    snprintf(cluster->dir, sizeof cluster->dir, "%s", full);
+    memcpy(cluster->dir, full, strlen(full) + 1);
     /* Do not create a lock file in an unrelated directory. */
     snprintf(json, sizeof json, "%s/" CLUSTER_JSON_NAME, cluster->dir);
     if (access(json, F_OK) != 0 && !make)
