@@ -33,7 +33,8 @@
 const struct config_option coordinator_option_table[] = {
     NUMBER(coordinator_id, 1, UINT32_MAX, "1",
            "Id of this coordinator. Never reuse an id with an empty data directory.", "Node"),
-    TEXT(data_dir, "", "Data directory; created if its parent exists. Required.", NULL),
+    {"data_dir", CONFIG_PATH, FIELD(data_dir), OPTION_PATH_BYTES, 0, 0, "",
+     "Data directory; created if its parent exists. Required.", NULL},
     TEXT(log_level, "info", "Minimum log level: debug, info, warn or error.", NULL),
 
     TEXT(host, "127.0.0.1",

@@ -31,7 +31,8 @@
 const struct config_option participant_option_table[] = {
     NUMBER(participant_id, 0, NODE_ID_MAX, "0",
            "Id of this participant; 0 assigns the next free id at the first start.", "Node"),
-    TEXT(data_dir, "", "Data directory; must exist. Required.", NULL),
+    {"data_dir", CONFIG_PATH, FIELD(data_dir), OPTION_PATH_BYTES, 0, 0, "",
+     "Data directory; must exist. Required.", NULL},
     FLAG(rejoin, "false",
          "Set for one start, with participant_id, if the data directory was lost or restored from "
          "an old copy. Missing data is fetched from other participants.",

@@ -296,13 +296,11 @@ static void print_extra(const struct string_list *options, struct buf *out)
 static void print_conf(const struct cluster *cluster, const struct cluster_node *node,
                        const struct cluster_plan *plan, const char *secret, struct buf *out)
 {
-    char path[CLUSTER_PATH_BYTES];
-
-    cluster_dir_path(cluster, node, "data", path);
     buf_append_str(out, "# Written by `tidegate cluster start`; read again at every start.\n");
-    buf_printf(out, "%s_id = %u\ndata_dir = %s\nhost = 127.0.0.1\nhttp_port = %u\nrpc_port = %u\n",
-               node->is_coordinator ? "coordinator" : "participant", node->id, path,
-               node->http_port, node->rpc_port);
+    buf_printf(out,
+               "%s_id = %u\ndata_dir = data\nhost = 127.0.0.1\nhttp_port = %u\nrpc_port = %u\n",
+               node->is_coordinator ? "coordinator" : "participant", node->id, node->http_port,
+               node->rpc_port);
     if (node->is_coordinator)
         buf_printf(out, "raft_port = %u\n", node->raft_port);
     print_coordinators(cluster, node->is_coordinator, out);

@@ -38,12 +38,9 @@ static bool is_replaced(struct slice line, const struct string_list *options)
     return false;
 }
 
-static void print_conf(const struct cluster *cluster, const struct cluster_node *node,
-                       struct slice base, const struct string_list *options, struct buf *out)
+static void print_conf(const struct cluster_node *node, struct slice base,
+                       const struct string_list *options, struct buf *out)
 {
-    char path[CLUSTER_PATH_BYTES];
-
-    cluster_dir_path(cluster, node, "data", path);
     while (base.len > 0) {
         const uint8_t *end = memchr(base.data, '\n', base.len);
         size_t len = end != NULL ? (size_t)(end - base.data) : base.len;
@@ -53,8 +50,8 @@ static void print_conf(const struct cluster *cluster, const struct cluster_node 
             buf_printf(out, "%.*s\n", (int)len, (const char *)base.data);
         base = slice_of(base.data + step, base.len - step);
     }
-    buf_printf(out, "participant_id = %u\ndata_dir = %s\nhttp_port = %u\nrpc_port = %u\n", node->id,
-               path, node->http_port, node->rpc_port);
+    buf_printf(out, "participant_id = %u\ndata_dir = data\nhttp_port = %u\nrpc_port = %u\n",
+               node->id, node->http_port, node->rpc_port);
     for (size_t i = 0; i < options->count; i++) {
         int name = (int)strcspn(options->items[i], "=");
 
@@ -74,7 +71,7 @@ static int create_files(const struct cluster *cluster, const struct cluster_node
     int err = cluster_file_read(path, CLUSTER_CONF_BYTES_MAX, &base);
     if (err != 0)
         err = tg_fail(msg, err, "could not read %s", path);
-    print_conf(cluster, node, slice_of(base.data, base.len), options, &conf);
+    print_conf(node, slice_of(base.data, base.len), options, &conf);
     if (err == 0)
         err = cluster_dir_write_node(cluster, node, &conf, msg);
     buf_close(&base);

@@ -86,9 +86,6 @@ static bool is_per_node_option(const char *line)
 static void print_conf(const struct cluster *cluster, const struct cluster_node *node,
                        const char *base, struct buf *out)
 {
-    char path[CLUSTER_PATH_BYTES];
-
-    cluster_dir_path(cluster, node, "data", path);
     for (const char *line = base; *line != '\0';) {
         size_t len = strcspn(line, "\n");
 
@@ -96,8 +93,8 @@ static void print_conf(const struct cluster *cluster, const struct cluster_node 
             buf_printf(out, "%.*s\n", (int)len, line);
         line += len + (line[len] == '\n');
     }
-    buf_printf(out, "coordinator_id = %u\ndata_dir = %s\nhttp_port = %u\nrpc_port = %u\n", node->id,
-               path, node->http_port, node->rpc_port);
+    buf_printf(out, "coordinator_id = %u\ndata_dir = data\nhttp_port = %u\nrpc_port = %u\n",
+               node->id, node->http_port, node->rpc_port);
     buf_printf(out, "raft_port = %u\njoin = true\ncoordinators = ", node->raft_port);
     for (unsigned i = 0; i < cluster->count; i++) {
         const struct cluster_node *other = &cluster->nodes[i];

@@ -13,6 +13,7 @@
 
 enum config_kind {
     CONFIG_STRING, /* char[size] at offset */
+    CONFIG_PATH,   /* like CONFIG_STRING; in a file, relative to that file */
     CONFIG_UINT,   /* uint64_t at offset, min..max */
     CONFIG_BYTES,  /* uint64_t at offset; accepts binary suffixes k, m, g */
     CONFIG_BOOL    /* bool at offset; true/false/1/0 */

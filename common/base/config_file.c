@@ -80,6 +80,16 @@ static int set_pair(struct file_reader *reader, const char *section, const char 
         return tg_fail(reader->msg, TG_INVALID, "%s is already set on line %d",
                        reader->options[index].name, reader->seen[index]);
     reader->seen[index] = reader->line;
+
+    char resolved[CONFIG_LINE_MAX];
+    const char *slash = strrchr(reader->path, '/');
+    if (reader->options[index].kind == CONFIG_PATH && slash != NULL && *value != '/' &&
+        *value != '\0') {
+        if (snprintf(resolved, sizeof resolved, "%.*s/%s", (int)(slash - reader->path),
+                     reader->path, value) >= (int)sizeof resolved)
+            return tg_fail(reader->msg, TG_INVALID, "%s: the path is too long", name);
+        value = resolved;
+    }
     return config_set(&reader->options[index], value, reader->into, reader->msg);
 }
 
