@@ -11,7 +11,8 @@
 
 #include "common/base/buf.h"
 
-#define TIME_ZONE_DIR "/usr/share/zoneinfo"
+#define TIME_ZONE_DIR     "/usr/share/zoneinfo"
+#define TIME_ZONE_DEFAULT "+08:00" /* of loads and reads, as in Doris */
 
 /* A yearly transition: "Mmonth.week.weekday/time" in a POSIX TZ string. */
 struct time_zone_rule {

@@ -214,7 +214,7 @@ static int read_time_zone(const struct reader *r)
     const char *name = aliased_header(r, "timezone");
 
     if (name == NULL)
-        name = "+08:00";
+        name = TIME_ZONE_DEFAULT;
     int err = time_zone_open(name, &r->options->zone);
     if (err == TG_NOT_FOUND || err == TG_CORRUPT)
         return tg_fail(r->msg, TG_INVALID,

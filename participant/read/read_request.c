@@ -242,6 +242,22 @@ static int get_limit(struct parser *p, struct read_request *request)
     return err;
 }
 
+static int get_time_zone(struct parser *p, struct time_zone *zone)
+{
+    int err = get(p, "timezone");
+
+    if (err != 0)
+        return err == TG_NOT_FOUND ? time_zone_open(TIME_ZONE_DEFAULT, zone) : err;
+    char *space = strchr(p->text, ' ');
+    if (space != NULL)
+        *space = '+'; /* it was not escaped in the URL */
+    err = time_zone_open(p->text, zone);
+    if (err == TG_NOT_FOUND || err == TG_CORRUPT)
+        return tg_fail(p->msg, TG_INVALID,
+                       "parameter timezone must be an offset such as +08:00 or a tz name");
+    return err != 0 ? tg_fail(p->msg, err, "could not read time zone '%.64s'", p->text) : 0;
+}
+
 static int get_all(struct parser *p, struct read_request *request)
 {
     bool csv = false;
@@ -260,8 +276,8 @@ static int get_all(struct parser *p, struct read_request *request)
         err = get_limit(p, request);
     if (err == 0)
         err = get_bool(p, "include_deleted", &request->include_deleted);
-    if (err == 0 && get(p, "where") != TG_NOT_FOUND)
-        err = tg_fail(p->msg, TG_UNSUPPORTED, "where= is not supported");
+    if (err == 0)
+        err = get_time_zone(p, &request->zone);
     if (err == 0 && (err = get(p, "columns")) == 0)
         memcpy(request->columns, p->text, sizeof request->columns);
     err = err == TG_NOT_FOUND ? 0 : err;
@@ -286,9 +302,9 @@ static int get_all(struct parser *p, struct read_request *request)
 
 const char *const *read_request_parameters(enum read_kind kind, size_t *count)
 {
-    static const char *const scan[] = {COMMON_PARAMETERS, "order", "where"};
-    static const char *const get[] = {COMMON_PARAMETERS, "order", "where", "key"};
-    static const char *const range[] = {COMMON_PARAMETERS, "order", "where", "from", "to"};
+    static const char *const scan[] = {COMMON_PARAMETERS, "order"};
+    static const char *const get[] = {COMMON_PARAMETERS, "order", "timezone", "key"};
+    static const char *const range[] = {COMMON_PARAMETERS, "order", "timezone", "from", "to"};
     static const char *const changes[] = {COMMON_PARAMETERS, "after", "until", "token", "wait_ms"};
 
     switch (kind) {
@@ -325,6 +341,7 @@ int read_request_parse(enum read_kind kind, const char *db, const char *table,
 
 void read_request_close(struct read_request *request)
 {
+    time_zone_close(&request->zone);
     for (uint32_t i = 0; i < READ_KEYS_MAX; i++) {
         buf_close(&request->from[i]);
         buf_close(&request->to[i]);

@@ -9,6 +9,7 @@
 #include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/model/ids.h"
+#include "common/model/time_zone.h"
 #include "common/proto/msg_read.h"
 #include "participant/read/result_writer.h"
 
@@ -41,6 +42,7 @@ struct read_request {
     uint32_t to_count;
     struct buf from[READ_KEYS_MAX]; /* unparsed values; owned */
     struct buf to[READ_KEYS_MAX];
+    struct time_zone zone; /* keys with an offset are converted to it; owned */
 };
 
 /* Fetches the nth value of a query parameter: 0, TG_NOT_FOUND, TG_INVALID, TG_TOO_LARGE. */

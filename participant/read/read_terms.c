@@ -61,10 +61,10 @@ static int select_columns(const struct read_request *request, const struct schem
 }
 
 /* Unlike in a load, a value is never rounded or truncated: that would select different rows. */
-static int append_value(const struct schema_column *column, const struct buf *text,
-                        struct vector *vector, struct tg_errmsg *msg)
+static int append_value(const struct schema_column *column, const struct time_zone *zone,
+                        const struct buf *text, struct vector *vector, struct tg_errmsg *msg)
 {
-    static const struct type_rules rules = {.strict = true, .exact = true};
+    const struct type_rules rules = {.zone = zone, .strict = true, .exact = true};
     const char *bytes = text->len > 0 ? (const char *)text->data : "";
     union type_value value;
 
@@ -76,7 +76,7 @@ static int append_value(const struct schema_column *column, const struct buf *te
     if (result != TYPE_PARSED)
         return tg_fail(msg, TG_INVALID, "'%.*s' is not a valid value for key column %s%s",
                        (int)(text->len < 64 ? text->len : 64), bytes, column->name,
-                       result == TYPE_INEXACT ? ": it is more precise than the column's type" : "");
+                       result == TYPE_INEXACT ? ": the column cannot hold it exactly" : "");
     return vector_append_fixed(vector, &value);
 }
 
@@ -104,8 +104,8 @@ static void key_close(struct key *key)
     free(key->columns);
 }
 
-static int key_open(const struct schema *schema, const struct buf *texts, uint32_t count,
-                    struct key *key, struct tg_errmsg *msg)
+static int key_open(const struct schema *schema, const struct time_zone *zone,
+                    const struct buf *texts, uint32_t count, struct key *key, struct tg_errmsg *msg)
 {
     int err = 0;
 
@@ -121,16 +121,17 @@ static int key_open(const struct schema *schema, const struct buf *texts, uint32
         vector_init(&key->vectors[i], schema->columns[i].type);
         key->columns[i] = &key->vectors[i];
         key->count++;
-        err = append_value(&schema->columns[i], &texts[i], &key->vectors[i], msg);
+        err = append_value(&schema->columns[i], zone, &texts[i], &key->vectors[i], msg);
     }
     return err;
 }
 
-static int encode_key(const struct schema *schema, const struct buf *texts, uint32_t count,
-                      struct buf *out, struct tg_errmsg *msg)
+static int encode_key(const struct schema *schema, const struct time_zone *zone,
+                      const struct buf *texts, uint32_t count, struct buf *out,
+                      struct tg_errmsg *msg)
 {
     struct key key;
-    int err = key_open(schema, texts, count, &key, msg);
+    int err = key_open(schema, zone, texts, count, &key, msg);
 
     if (err == 0) {
         row_key_encode(key.columns, count, 0, out);
@@ -149,7 +150,7 @@ static int make_get(const struct read_request *request, const struct msg_read_po
     const struct vector *distribution[READ_KEYS_MAX];
     struct key key;
     uint64_t hash;
-    int err = key_open(schema, request->from, request->from_count, &key, msg);
+    int err = key_open(schema, &request->zone, request->from, request->from_count, &key, msg);
 
     if (err == 0) {
         row_key_encode(key.columns, key.count, 0, &terms->from);
@@ -210,9 +211,10 @@ int read_terms_resolve(const struct read_request *request, const struct msg_read
     if (request->kind == READ_GET)
         return make_get(request, point, terms, msg);
     if (request->from_count > 0)
-        err = encode_key(schema, request->from, request->from_count, &terms->from, msg);
+        err = encode_key(schema, &request->zone, request->from, request->from_count, &terms->from,
+                         msg);
     if (err == 0 && request->to_count > 0)
-        err = encode_key(schema, request->to, request->to_count, &terms->to, msg);
+        err = encode_key(schema, &request->zone, request->to, request->to_count, &terms->to, msg);
     return err;
 }
 

@@ -17,10 +17,10 @@ def table():
     with tide.Cluster(1, 1) as c:
         c.sql("CREATE DATABASE d")
 
-        def create(columns, row):
+        def create(columns, row, headers=None):
             name = f"t{next(table_numbers)}"
             c.create_table(name, columns, key="UNIQUE", buckets=2)
-            c.load_ok(name, row.encode())
+            c.load_ok(name, row.encode(), headers)
             return lambda route: c.participants[0].get(f"/api/d/{name}/{route}")
 
         yield create
@@ -53,7 +53,7 @@ def rows(response):
                 "24:01:02",
             ],
         ),
-        ("DATETIME", "2024-01-02 01:00:00", "2024-01-02T00:00:00-01:00", ["2024-01-02T01:00:00.4"]),
+        ("DATETIME", "2024-01-02 09:00:00", "2024-01-02T00:00:00-01:00", ["2024-01-02T01:00:00.4"]),
         ("DATETIME(6)", "2024-01-02 00:00:00", "2024-01-02", ["2024-01-02T00:00:00.0000001"]),
     ],
 )
@@ -119,3 +119,20 @@ def test_column_named_like_metadata(table, name, route):
 def test_quoted_column_with_comma(table):
     read = table("a INT, b INT, `a,b` INT", "1\t2\t3")
     assert read("_scan?columns=%60a,b%60,a").json() == {"a,b": 3, "a": 1}
+
+
+@pytest.mark.parametrize("zone", [None, "UTC", "+05:30", "America/New_York"])
+def test_keys_with_offset_are_converted_as_in_loads(table, zone):
+    key = "2024-03-01T20:00:00Z"
+    read = table("k DATETIME", key, {"timezone": zone} if zone else None)
+    suffix = f"&timezone={zone}" if zone else ""
+    for route, count in (("_get?key", 1), ("_range?from", 1), ("_range?to", 0)):
+        assert len(rows(read(f"{route}={key}{suffix}"))) == count
+    assert len(rows(read(f"_get?key=2024-03-01T21:00:00%2B01:00{suffix}"))) == 1
+    assert read(f"_get?key=2024-03-01T21:00:00+01:00{suffix}").status == 400
+    assert rows(read(f"_get?key={key}&timezone=-01:00")) == []
+
+
+def test_unknown_parameter_lists_only_supported_ones(table):
+    text = table("k INT", "1")("_scan?colour=red").text()
+    assert "as_of" in text and "where" not in text

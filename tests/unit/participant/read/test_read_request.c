@@ -85,8 +85,7 @@ static void test_choices_and_numbers(void **state)
     refused(READ_SCAN, "order=descending", TG_INVALID, "order must be none or key");
     refused(READ_SCAN, "format=xml", TG_INVALID, "format must be json or csv");
     refused(READ_SCAN, "include_deleted=maybe", TG_INVALID, "true or false");
-    refused(READ_SCAN, "where=a%3D1", TG_UNSUPPORTED, "where");
-    refused(READ_SCAN, "where=%zz", TG_UNSUPPORTED, "where");
+    refused(READ_GET, "key=1&timezone=Nowhere", TG_INVALID, "timezone");
     refused(READ_SCAN, "columns=%zz", TG_INVALID, "malformed percent escape");
 }
 
