@@ -16,6 +16,7 @@
 #include "common/base/check.h"
 #include "common/base/clock.h"
 
+enum { CONNECT_TIMEOUT_MS = 10000 };
 enum { DOWNLOAD_BUFFER_BYTES = 64 * 1024, UPLOAD_BUFFER_BYTES = 256 * 1024 };
 
 struct request {
@@ -30,6 +31,7 @@ struct request {
 
     char peer[ADDRESS_BYTES]; /* host:port of the current hop, for error messages */
     bool source_used;
+    bool connected; /* the current hop may have received the request */
     bool headers_complete;
     bool streaming; /* the response body goes to the sink */
     curl_off_t transferred;
@@ -39,7 +41,9 @@ struct request {
 
 struct client {
     CURL *curl;
-    char address[ADDRESS_BYTES];
+    char addresses[CLIENT_ADDRESSES_MAX][ADDRESS_BYTES];
+    unsigned address_count;
+    unsigned current; /* the address to try first */
     uint64_t timeout_ms;
     bool no_redirects;
     char curl_error[CURL_ERROR_SIZE];
@@ -144,6 +148,19 @@ static size_t append_bounded(struct request *request, struct buf *out, size_t ma
     return request->err == 0 ? len : 0;
 }
 
+/* NOLINTNEXTLINE(readability-non-const-parameter): libcurl defines the signature. */
+static int on_connected(void *data, char *peer_ip, char *local_ip, int peer_port, int local_port)
+{
+    struct request *request = data;
+
+    (void)peer_ip;
+    (void)local_ip;
+    (void)peer_port;
+    (void)local_port;
+    request->connected = true;
+    return CURL_PREREQFUNC_OK;
+}
+
 static size_t on_header(char *line, size_t size, size_t count, void *data)
 {
     struct client *client = data;
@@ -229,7 +246,8 @@ static bool configure(struct client *client, const struct client_options *option
            SET(client, WRITEFUNCTION, on_download) && SET(client, WRITEDATA, &client->request) &&
            SET(client, READFUNCTION, on_upload) && SET(client, READDATA, &client->request) &&
            SET(client, XFERINFOFUNCTION, on_progress) && SET(client, XFERINFODATA, client) &&
-           SET(client, NOPROGRESS, 0L);
+           SET(client, PREREQFUNCTION, on_connected) && SET(client, PREREQDATA, &client->request) &&
+           SET(client, CONNECTTIMEOUT_MS, (long)CONNECT_TIMEOUT_MS) && SET(client, NOPROGRESS, 0L);
 }
 
 /* Extracts host:port from [http://][user:password@]host:port[/path]. Returns the path, or NULL if
@@ -251,15 +269,31 @@ static const char *split_url(const char *url, char address[ADDRESS_BYTES])
     return path;
 }
 
+static int parse_addresses(const char *list, struct client *client, struct tg_errmsg *msg)
+{
+    do {
+        char url[ADDRESS_BYTES + sizeof "http:///"];
+        int len = (int)strcspn(list, ",");
+
+        if (client->address_count == CLIENT_ADDRESSES_MAX)
+            return tg_fail(msg, TG_INVALID, "more than %d addresses", CLIENT_ADDRESSES_MAX);
+        bool fits = snprintf(url, sizeof url, "%.*s", len, list) < (int)sizeof url;
+        const char *path = split_url(url, client->addresses[client->address_count++]);
+        if (!fits || path == NULL || path[*path == '/'] != '\0' || strchr(url, '@') != NULL)
+            return tg_fail(msg, TG_INVALID, "'%s' is not host:port or [IPv6 address]:port", url);
+        list += len;
+    } while (*list++ == ',');
+    return 0;
+}
+
 int client_open(const struct client_options *options, struct client **out, struct tg_errmsg *msg)
 {
     struct client initial = {.timeout_ms = options->timeout_ms,
                              .no_redirects = options->no_redirects};
-    const char *path = split_url(options->url, initial.address);
+    int err = parse_addresses(options->url, &initial, msg);
 
-    if (path == NULL || path[*path == '/'] != '\0' || strchr(options->url, '@') != NULL)
-        return tg_fail(msg, TG_INVALID, "'%s' is not host:port or [IPv6 address]:port",
-                       options->url);
+    if (err != 0)
+        return err;
     struct client *client = malloc(sizeof *client);
     if (client == NULL)
         return out_of_memory(msg);
@@ -325,6 +359,7 @@ static int transfer_error(struct client *client, CURLcode code)
     case CURLE_OUT_OF_MEMORY:
         return out_of_memory(request->msg);
     case CURLE_COULDNT_CONNECT:
+    case CURLE_OPERATION_TIMEDOUT:
     case CURLE_COULDNT_RESOLVE_HOST:
     case CURLE_URL_MALFORMAT:
         curl_easy_getinfo(client->curl, CURLINFO_OS_ERRNO, &os_error);
@@ -349,6 +384,7 @@ static int transfer(struct client *client, const char *target)
     if (!ready)
         return out_of_memory(request->msg);
     http_reply_close(request->reply);
+    request->connected = false;
     request->headers_complete = false;
     request->active_ms = now_ms();
     CURLcode code = curl_easy_perform(client->curl);
@@ -377,6 +413,46 @@ static int follow_redirect(struct client *client)
     return transfer(client, target);
 }
 
+/* The error alone does not tell: libcurl reconnects if a reused connection closes, which can
+ * happen after the request was sent. */
+static bool nothing_sent(const struct client *client, int err)
+{
+    return (err == TG_UNREACHABLE || err == TG_TIMEOUT) && !client->request.connected;
+}
+
+static int transfer_to_any(struct client *client, const char *target)
+{
+    for (unsigned tried = 1;; tried++) {
+        memcpy(client->request.peer, client->addresses[client->current], ADDRESS_BYTES);
+        client->request.err = 0;
+        int err = transfer(client, target);
+        if (!nothing_sent(client, err) || tried == client->address_count)
+            return err;
+        client->current = (client->current + 1) % client->address_count;
+    }
+}
+
+/* A coordinator keeps redirecting some requests to a dead participant until its lease expires,
+ * so ask again if the target is unreachable. */
+static int route(struct client *client, const char *target)
+{
+    const struct request *request = &client->request;
+
+    for (int attempt = 1;; attempt++) {
+        int err = transfer_to_any(client, target);
+
+        if (err != 0 || client->no_redirects)
+            return err;
+        for (int hops = 0; err == 0 && request->reply->status == 307; hops++)
+            err = hops < CLIENT_REDIRECTS_MAX
+                      ? follow_redirect(client)
+                      : tg_fail(request->msg, TG_LIMIT, "too many redirects from %s",
+                                client->addresses[client->current]);
+        if (!nothing_sent(client, err) || attempt == CLIENT_REDIRECT_ATTEMPTS)
+            return err;
+    }
+}
+
 static int perform(struct client *client, const struct request *request, const char *target,
                    const char *headers)
 {
@@ -387,14 +463,9 @@ static int perform(struct client *client, const struct request *request, const c
 
     *request->reply = (struct http_reply){0};
     client->request = *request;
-    memcpy(client->request.peer, client->address, ADDRESS_BYTES);
     bool ready = append_headers(&list, headers) && append_headers(&list, defaults) &&
                  SET(client, HTTPHEADER, list) && set_method(client, request);
-    int err = ready ? transfer(client, target) : out_of_memory(request->msg);
-    for (int hops = 0; err == 0 && request->reply->status == 307 && !client->no_redirects; hops++)
-        err = hops < CLIENT_REDIRECTS_MAX
-                  ? follow_redirect(client)
-                  : tg_fail(request->msg, TG_LIMIT, "too many redirects from %s", client->address);
+    int err = ready ? route(client, target) : out_of_memory(request->msg);
     curl_slist_free_all(list);
     return err;
 }

@@ -13,7 +13,9 @@
 #include "common/base/json.h"
 
 enum {
+    CLIENT_ADDRESSES_MAX = 16,
     CLIENT_REDIRECTS_MAX = 3,
+    CLIENT_REDIRECT_ATTEMPTS = 16, /* of a request that is redirected to unreachable nodes */
     CLIENT_HEADER_BYTES_MAX = 64 * 1024,
     CLIENT_BODY_BYTES_MAX = 1024 * 1024 * 1024 /* buffered responses; streams have no limit */
 };
@@ -21,7 +23,9 @@ enum {
 struct client;
 
 struct client_options {
-    const char *url;  /* [http://]host:port of any node; an IPv6 address goes in brackets */
+    /* Comma-separated [http://]host:port of any nodes; an IPv6 address goes in brackets. A request
+     * moves on to the next only if it could not connect, so it is never applied twice. */
+    const char *url;
     const char *user; /* NULL sends no credentials */
     const char *password;
     uint64_t timeout_ms; /* idle timeout, checked once a second; time in callbacks is excluded */

@@ -290,10 +290,10 @@ static void print_status_line(const struct cluster *cluster, unsigned i,
         snprintf(pid, sizeof pid, "%ld", node->pid);
     if (is_dropped(cluster, node, view))
         status = "dropped";
-    else if (view->leader != 0 && node->is_coordinator)
-        status = view->leader == node->id ? "leader" : running ? "follower" : "-";
-    else if (view->leader != 0)
-        status = view->alive[node->id] ? "alive" : "dead";
+    else if (running && view->leader != 0 && node->is_coordinator)
+        status = view->leader == node->id ? "leader" : "follower";
+    else if (view->leader != 0 && !node->is_coordinator)
+        status = running && view->alive[node->id] ? "alive" : "dead";
     printf("%-16s %-8s %-8s %-17u %-8s %s\n", node->name, running ? "running" : "stopped", pid,
            node->http_port, view->responds[i] ? "yes" : "no", status);
 }
@@ -310,6 +310,8 @@ static int run_status(struct cluster_call *call, struct cluster_node *node)
     for (unsigned i = 0; i < cluster->count; i++) {
         if (node != NULL && node != &cluster->nodes[i])
             continue;
+        /* Another cluster, such as the original of a copy, may be using the same ports. */
+        view.responds[i] = view.responds[i] && cluster_node_is_running(cluster, &cluster->nodes[i]);
         print_status_line(cluster, i, &view);
         healthy = healthy && (view.responds[i] || is_dropped(cluster, &cluster->nodes[i], &view));
     }

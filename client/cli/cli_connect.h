@@ -29,7 +29,7 @@ struct cli_connect {
      &(connect).url,                                                                            \
      0,                                                                                         \
      "HOST:PORT",                                                                               \
-     "a coordinator; any node for loads and reads (default 127.0.0.1:8030)"},                   \
+     "coordinators to try, separated by commas (default 127.0.0.1:8030)"},                      \
         {"db", 'D', CLI_TEXT, &(connect).db, 0, "NAME", "database"},                            \
         {"user", 'u', CLI_TEXT, &(connect).user, 0, "NAME", "user (default root)"},             \
         {"password", 'p', CLI_TEXT, &(connect).password, 0, "TEXT", "password (default none)"}, \

@@ -153,7 +153,7 @@ int cli_load(int argc, char **argv)
         CLI_CONNECT_TABLE(connect),
         {"table", 't', CLI_TEXT, &table, 0, "NAME", "table"},
         {"label", 'l', CLI_TEXT, &label, 0, "TEXT", "label; a label is loaded at most once"},
-        {"format", 'f', CLI_TEXT, &format, 0, "csv|json", "format of the file (default csv)"},
+        {"format", 'f', CLI_TEXT, &format, 0, "FORMAT", "format of the file (default csv)"},
         {"separator", 's', CLI_TEXT, &separator, 0, "TEXT", "column separator (default tab)"},
         {"two-phase", 0, CLI_BOOL, &two_phase, 0, NULL, "precommit only; commit it with txn"},
         {"txn", 0, CLI_TEXT, &txn, 0, "ID", "add the load to an open transaction"},
@@ -161,8 +161,12 @@ int cli_load(int argc, char **argv)
         {"quiet", 'q', CLI_BOOL, &quiet, 0, NULL, "no progress"}};
     const struct cli_usage usage = {
         "tidegate load --db NAME --table NAME [FLAGS] FILE",
-        "Loads FILE ('-' for standard input) and prints the server's response.", flags,
-        sizeof flags / sizeof flags[0]};
+        "Loads FILE ('-' for standard input) and prints the server's response.\n\n"
+        "FORMAT is csv, csv_with_names, csv_with_names_and_types, json, postgres_text\n"
+        "or mysql_text. As in Doris, the defaults are lenient. Consider:\n\n"
+        "  -H strict_mode:true   fail on invalid values instead of storing NULL\n"
+        "  -H 'enclose:\"'        parse quoted CSV fields",
+        flags, sizeof flags / sizeof flags[0]};
     struct load_source source = {.fd = -1};
     struct buf lines = BUF_INIT;
     struct buf target = BUF_INIT;

@@ -17,6 +17,7 @@ struct read_flags {
     bool deleted;
     struct string_list from; /* also the key of a get */
     struct string_list to;
+    const char *zone;
     const char *after;
     const char *until;
     const char *token;
@@ -46,6 +47,12 @@ struct read_flags {
         "key-order", 'o', CLI_BOOL, &(read).in_order, 0, NULL, "rows in key order"       \
     }
 
+#define ZONE_FLAG(read)                                   \
+    {                                                     \
+        "timezone", 0, CLI_TEXT, &(read).zone, 0, "ZONE", \
+            "for keys with an offset (default +08:00)"    \
+    }
+
 static void add_list(struct buf *target, const char *name, const struct string_list *list)
 {
     for (size_t i = 0; i < list->count; i++)
@@ -72,6 +79,7 @@ static int run(struct read_flags *read, const char *route, const char *from_name
     cli_parameter(&target, "until", read->until);
     cli_parameter(&target, "token", read->token);
     cli_parameter(&target, "wait_ms", read->wait_ms);
+    cli_parameter(&target, "timezone", read->zone);
     add_list(&target, from_name, &read->from);
     add_list(&target, "to", &read->to);
     rc = cli_print_get(client, &target);
@@ -111,7 +119,7 @@ int cli_scan(int argc, char **argv)
 int cli_get(int argc, char **argv)
 {
     struct read_flags read = {.connect = CLI_CONNECT_INIT};
-    const struct cli_flag flags[] = {READ_FLAGS(read), POINT_FLAGS(read)};
+    const struct cli_flag flags[] = {READ_FLAGS(read), POINT_FLAGS(read), ZONE_FLAG(read)};
     const struct cli_usage usage = {"tidegate get --db NAME --table NAME [FLAGS] KEY…",
                                     "Prints one row; KEY is the value of each key column.", flags,
                                     sizeof flags / sizeof flags[0]};
@@ -128,6 +136,7 @@ int cli_range(int argc, char **argv)
     const struct cli_flag flags[] = {
         READ_FLAGS(read),
         POINT_FLAGS(read),
+        ZONE_FLAG(read),
         {"from", 0, CLI_LIST, &read.from, 0, "KEY", "inclusive lower bound; repeat per key column"},
         {"to", 0, CLI_LIST, &read.to, 0, "KEY", "exclusive upper bound; repeat per key column"}};
     const struct cli_usage usage = {"tidegate range --db NAME --table NAME --from KEY --to KEY",

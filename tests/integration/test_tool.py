@@ -3,11 +3,13 @@
 """The command-line tool. In particular, a node that was dropped or failed to start must not prevent
 the next `tidegate cluster start`."""
 
+import http.server
 import json
 import os
 import shutil
 import signal
 import subprocess
+import threading
 
 import pytest
 
@@ -122,3 +124,70 @@ def test_start_immediately_after_kill(cluster, role):
         node.signal(signal.SIGKILL)
         c.tool(*command)
         assert node.pid != killed and node.ready()
+
+
+def test_copied_cluster_is_independent(cluster):
+    c = cluster(1, 1)
+    c.add_participant()
+    c.tool("add-coordinator")
+    c.tool("stop")
+    copy = os.path.join(c.top, "copy")
+    subprocess.run(["cp", "-a", c.folder, copy], check=True)
+    c.tool("start")
+    c.sql("CREATE DATABASE only_in_original")
+
+    shutil.copy(c.manifest, copy)  # with the original's process ids
+    assert "alive" not in tool("cluster", "status", "--dir", copy, good=False)
+    tool("cluster", "kill", "participant-1", "--dir", copy, good=False)
+    tool("cluster", "stop", "--dir", copy)
+    assert all(node.alive() for node in c.nodes())
+
+    c.tool("stop")
+    for node in c.nodes():
+        shutil.rmtree(node.data)
+    try:
+        tool("cluster", "start", "--dir", copy)
+        assert "only_in_original" not in tool(
+            "sql", "--url", c.coordinators[0].http, "SHOW DATABASES"
+        )
+        assert not any(os.path.exists(node.data) for node in c.nodes())
+    finally:
+        tool("cluster", "stop", "--dir", copy)
+
+
+def test_unreachable_nodes_are_skipped(cluster, tmp_path):
+    c = cluster(1, 3)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k DATETIME")
+    file = tmp_path / "rows"
+    file.write_text("2024-03-01 20:00:00\n")
+    unused = f"127.0.0.1:{c.ports.spare[0]}"
+    flags = ["--url", f"{unused},{c.address()}", "-D", "d", "-t", "t"]
+    c.participants[0].kill()
+    assert "alive" not in c.tool("status", "participant-1", status=1)
+    for _ in c.participants:  # redirects go to each in turn
+        tool("load", *flags, file)
+    found = tool("get", *flags, "--timezone", "UTC", "2024-03-01T20:00:00Z")
+    assert len(found.splitlines()) == 3
+    assert "could not connect" in tool("sql", "--url", f"{unused},{unused}", "x", good=False)
+    assert "is not host:port" in tool("sql", "--url", f"{unused},", "x", good=False)
+
+
+def test_redirect_retries_are_bounded(cluster):
+    unused = cluster(start=False).ports.spare[0]
+    requests = []
+
+    class Redirect(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            requests.append(self.path)
+            self.send_response(307)
+            self.send_header("Location", f"http://127.0.0.1:{unused}/")
+            self.end_headers()
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Redirect) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        url = f"127.0.0.1:{server.server_port}"
+        output = tool("scan", "--url", url, "-D", "d", "-t", "t", good=False)
+        server.shutdown()
+    assert f"could not connect to 127.0.0.1:{unused}" in output
+    assert len(requests) == 16
