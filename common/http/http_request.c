@@ -37,6 +37,25 @@ const char *http_request_conflicting_header(const struct http_request *request,
     return NULL;
 }
 
+static bool is_hyphenated(const char *sent, const char *name)
+{
+    size_t i = 0;
+
+    while (name[i] != 0 && (sent[i] == '-' ? '_' : sent[i]) == name[i])
+        i++;
+    return name[i] == 0 && sent[i] == 0 && strcmp(sent, name) != 0;
+}
+
+const char *http_request_misspelled_header(const struct http_request *request,
+                                           const char *const *names, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        for (size_t h = 0; h < request->header_count; h++)
+            if (is_hyphenated(request->headers[h].name, names[i]))
+                return names[i];
+    return NULL;
+}
+
 static int http_hex(uint8_t byte)
 {
     if (byte >= '0' && byte <= '9')

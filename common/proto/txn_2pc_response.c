@@ -76,6 +76,9 @@ bool txn_2pc_request(const char *db, const char *user, const struct txn_2pc_head
     bool is_begin = headers->operation != NULL && strcmp(headers->operation, "begin") == 0;
 
     memset(message, 0, sizeof *message);
+    if (headers->misspelled != NULL)
+        return refuse(reply, "INVALID_ARGUMENT", "header '%s' must be spelled with '_', not '-'",
+                      headers->misspelled);
     if (headers->conflicting != NULL)
         return refuse(reply, "INVALID_ARGUMENT", "header '%s' was sent twice with different values",
                       headers->conflicting);

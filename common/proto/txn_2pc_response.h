@@ -22,6 +22,7 @@ struct txn_2pc_headers {
     const char *label;
     const char *timeout;     /* in seconds; begin only */
     const char *conflicting; /* name of a header sent with conflicting values */
+    const char *misspelled;  /* name of a header sent with '-' for '_' */
 };
 
 /* Fills message and returns true, or fills reply with the error and returns false. The caller sets

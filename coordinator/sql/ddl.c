@@ -178,6 +178,7 @@ static int parse_show(struct ddl_lexer *lexer, struct ddl *ddl)
 
 static int parse_statement(struct ddl_lexer *lexer, struct ddl *ddl)
 {
+    ddl_lexer_reject(lexer, "the statement", (const char *const[]){"SELECT", "INSERT", NULL});
     if (ddl_lexer_take(lexer, "CREATE"))
         return parse_create(lexer, ddl);
     if (ddl_lexer_take(lexer, "DROP"))

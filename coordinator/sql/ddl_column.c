@@ -227,6 +227,10 @@ int ddl_column_parse(struct ddl_lexer *lexer, struct schema *schema)
     struct ddl_token start = lexer->token;
 
     ddl_lexer_name(lexer, "a column name", column.name, sizeof column.name);
+    if (strcasecmp(column.name, "PRIMARY") == 0 && ddl_lexer_is(lexer, "KEY"))
+        ddl_lexer_fail_at(
+            lexer, TG_UNSUPPORTED,
+            "PRIMARY KEY is not supported; use UNIQUE KEY(...) after the column list");
     parse_type(lexer, &column.type);
     parse_attributes(lexer, &column);
     int err = lexer->err == 0 ? add_column(schema, &column, &reason) : 0;

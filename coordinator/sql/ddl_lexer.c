@@ -246,6 +246,21 @@ int ddl_lexer_expect(struct ddl_lexer *lexer, const char *what)
     return ddl_lexer_fail(lexer, quoted);
 }
 
+static const char *hint_for(const char *feature)
+{
+    static const char *const hints[][2] = {
+        {"TIMESTAMP", "; use DATETIME"},
+        {"TIMESTAMPTZ", "; use DATETIME"},
+        {"PRIMARY KEY", "; use UNIQUE KEY(...) after the column list"},
+        {"SELECT", "; use tidegate scan or GET /api/DB/TABLE/_scan"},
+        {"INSERT", "; use tidegate load or PUT /api/DB/TABLE/_stream_load"}};
+
+    for (size_t i = 0; i < sizeof hints / sizeof hints[0]; i++)
+        if (strcmp(hints[i][0], feature) == 0)
+            return hints[i][1];
+    return "";
+}
+
 void ddl_lexer_reject(struct ddl_lexer *lexer, const char *what, const char *const *features)
 {
     const struct ddl_token *token = &lexer->token;
@@ -253,7 +268,8 @@ void ddl_lexer_reject(struct ddl_lexer *lexer, const char *what, const char *con
     for (; token->kind == DDL_WORD && *features != NULL; features++)
         if (strcspn(*features, " ") == token->len &&
             strncasecmp(*features, token->text, token->len) == 0)
-            ddl_lexer_fail_at(lexer, TG_UNSUPPORTED, "%s %s is not supported", what, *features);
+            ddl_lexer_fail_at(lexer, TG_UNSUPPORTED, "%s %s is not supported%s", what, *features,
+                              hint_for(*features));
 }
 
 int ddl_lexer_name(struct ddl_lexer *lexer, const char *what, char *out, size_t cap)

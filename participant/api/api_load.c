@@ -70,6 +70,7 @@ static int check_framing(const struct http_request *request, struct tg_errmsg *m
 struct header_lookup {
     const struct http_request *request;
     const char *contradicted; /* first header with conflicting values, or NULL */
+    const char *misspelled;   /* first header sent with '-' for '_', or NULL */
 };
 
 static const char *lookup(void *ctx, const char *name)
@@ -78,16 +79,21 @@ static const char *lookup(void *ctx, const char *name)
 
     if (headers->contradicted == NULL)
         headers->contradicted = http_request_conflicting_header(headers->request, &name, 1);
+    if (headers->misspelled == NULL)
+        headers->misspelled = http_request_misspelled_header(headers->request, &name, 1);
     return http_request_header(headers->request, name);
 }
 
-/* Conflicting duplicates are an error only for headers that the load uses. */
+/* Misspellings and conflicting duplicates are errors only for headers that the load uses. */
 static int read_options(const struct http_request *request, const char *default_label,
                         struct load_options *options, struct tg_errmsg *msg)
 {
     struct header_lookup headers = {.request = request};
     int err = load_options_parse(lookup, &headers, default_label, options, msg);
 
+    if (headers.misspelled != NULL)
+        return tg_fail(msg, TG_INVALID, INVALID "header '%s' must be spelled with '_', not '-'",
+                       headers.misspelled);
     if (headers.contradicted == NULL)
         return err;
     return tg_fail(msg, TG_INVALID, INVALID "header '%s' was sent twice with different values",
@@ -374,6 +380,8 @@ void api_load_2pc(struct api_load *api, struct http_exchange *exchange,
                                       .txn_id = http_request_header(http, "txn_id"),
                                       .label = http_request_header(http, "label"),
                                       .timeout = http_request_header(http, "timeout"),
+                                      .misspelled = http_request_misspelled_header(
+                                          http, txn_2pc_header_names, TXN_2PC_HEADER_COUNT),
                                       .conflicting = http_request_conflicting_header(
                                           http, txn_2pc_header_names, TXN_2PC_HEADER_COUNT)};
     struct msg_txn_2pc_reply refusal = {0};

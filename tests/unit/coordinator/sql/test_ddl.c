@@ -119,8 +119,8 @@ static void test_error_positions(void **state)
         {"", TG_SYNTAX,
          "line 1, column 1: expected CREATE, DROP, TRUNCATE, SHOW or DESCRIBE, "
          "found the end of the statement"},
-        {"SELECT 1", TG_SYNTAX,
-         "line 1, column 1: expected CREATE, DROP, TRUNCATE, SHOW or DESCRIBE, found 'SELECT'"},
+        {"GRANT 1", TG_SYNTAX,
+         "line 1, column 1: expected CREATE, DROP, TRUNCATE, SHOW or DESCRIBE, found 'GRANT'"},
         {"CREATE TABLE t (a INT,\n b WRONG) DISTRIBUTED BY HASH(a)", TG_SYNTAX,
          "line 2, column 4: expected a column type, found 'WRONG'"},
         {"CREATE TABLE t (a INT,\n b ARRAY<INT>) DISTRIBUTED BY HASH(a)", TG_UNSUPPORTED,

@@ -1,0 +1,52 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Mistakes that new users make, and the errors that point to the fix."""
+
+import pytest
+
+import tide
+
+
+@pytest.fixture(scope="module")
+def c():
+    with tide.Cluster(1, 1) as cluster:
+        cluster.sql("CREATE DATABASE d")
+        cluster.create_table("t", "k INT")
+        yield cluster
+
+
+@pytest.mark.parametrize(
+    "name", ["two-phase-commit", "Two_Phase-Commit", "strict-mode", "txn-id", "time-zone"]
+)
+def test_hyphenated_load_header(c, name):
+    correct = name.lower().replace("-", "_")
+    tide.assert_load_failed(c.load("t", b"1\n", {name: "true"}), f"'{correct}' must be spelled")
+    assert c.scan("t") == []
+
+
+def test_hyphenated_2pc_header(c):
+    headers = {"txn_operation": "commit", "txn-id": "1", "label": "a"}
+    for node in c.nodes():
+        response = tide.request(node.http, "PUT", "/api/d/_stream_load_2pc", b"", headers)
+        assert "'txn_id' must be spelled" in response.json()["msg"]
+
+
+def test_json_keys_are_case_sensitive(c):
+    c.create_table("j", "ts INT, user_id INT DEFAULT '0'")
+    c.load_ok("j", b'{"ts":1,"USER_ID":2}', {"format": "json"})
+    c.load_ok("j", b'{"ts":2,"USER_ID":2}', {"format": "json", "columns": "ts,USER_ID"})
+    assert sorted(c.scan("j")) == [["1", "0"], ["2", "2"]]
+
+
+@pytest.mark.parametrize(
+    ("statement", "hint"),
+    [
+        ("CREATE TABLE x (k timestamp)", "use DATETIME"),
+        ("CREATE TABLE x (k INT PRIMARY KEY)", "use UNIQUE KEY"),
+        ("CREATE TABLE x (k INT, PRIMARY KEY (k))", "use UNIQUE KEY"),
+        ("CREATE TABLE x (k INT) PRIMARY KEY (k)", "use UNIQUE KEY"),
+        ("select * from t", "use tidegate scan"),
+        ("INSERT INTO t VALUES (1)", "use tidegate load"),
+    ],
+)
+def test_sql_hints(c, statement, hint):
+    assert hint in c.sql(statement, "d", fails=True)
