@@ -76,7 +76,7 @@ int cluster_dir_open(const char *path, bool make, struct cluster *cluster, struc
                        strerror(errno));
     if (strlen(full) >= sizeof cluster->dir)
         return tg_fail(msg, TG_TOO_LARGE, "the path of %s is too long", path);
-    snprintf(cluster->dir, sizeof cluster->dir, "%s", full);
+    memcpy(cluster->dir, full, strlen(full) + 1);
     /* Do not create a lock file in an unrelated directory. */
     snprintf(json, sizeof json, "%s/" CLUSTER_JSON_NAME, cluster->dir);
     if (access(json, F_OK) != 0 && !make)
@@ -296,13 +296,11 @@ static void print_extra(const struct string_list *options, struct buf *out)
 static void print_conf(const struct cluster *cluster, const struct cluster_node *node,
                        const struct cluster_plan *plan, const char *secret, struct buf *out)
 {
-    char path[CLUSTER_PATH_BYTES];
-
-    cluster_dir_path(cluster, node, "data", path);
     buf_append_str(out, "# Written by `tidegate cluster start`; read again at every start.\n");
-    buf_printf(out, "%s_id = %u\ndata_dir = %s\nhost = 127.0.0.1\nhttp_port = %u\nrpc_port = %u\n",
-               node->is_coordinator ? "coordinator" : "participant", node->id, path,
-               node->http_port, node->rpc_port);
+    buf_printf(out,
+               "%s_id = %u\ndata_dir = data\nhost = 127.0.0.1\nhttp_port = %u\nrpc_port = %u\n",
+               node->is_coordinator ? "coordinator" : "participant", node->id, node->http_port,
+               node->rpc_port);
     if (node->is_coordinator)
         buf_printf(out, "raft_port = %u\n", node->raft_port);
     print_coordinators(cluster, node->is_coordinator, out);
