@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* One HTTP connection: reading requests, writing responses, and lingering close. */
-#include "common/http/http_connection.h"
+#include "common/http/http_internal.h"
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/http/http_connection.h"
+#include "common/http/http_internal.h"
 #include "common/http/http_response.h"
 
 const struct http_request *http_exchange_request(const struct http_exchange *exchange)

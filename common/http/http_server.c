@@ -6,7 +6,7 @@
 #include <uv.h>
 
 #include "common/base/log.h"
-#include "common/http/http_connection.h"
+#include "common/http/http_internal.h"
 #include "common/net/tcp.h"
 
 static void http_server_listener_closed(uv_handle_t *handle)

@@ -11,7 +11,7 @@
 #include "common/base/check.h"
 #include "common/base/json.h"
 #include "common/model/type_fast.h"
-#include "common/model/type_parse.h"
+#include "common/model/type_internal.h"
 
 enum {
     COPY_SHORT = 16, /* strings up to this length are copied with one move */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Parses and validates single values. For whole columns see type_convert.h. */
-#include "common/model/type_parse.h"
+#include "common/model/type_internal.h"
 
 #include <string.h>
 

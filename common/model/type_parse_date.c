@@ -7,7 +7,7 @@
 #include "common/model/calendar.h"
 #include "common/model/time_zone.h"
 #include "common/model/type_fast.h"
-#include "common/model/type_parse.h"
+#include "common/model/type_internal.h"
 
 #define US_PER_SECOND INT64_C(1000000)
 #define US_PER_DAY    (INT64_C(86400) * US_PER_SECOND)

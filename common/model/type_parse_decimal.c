@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Parses DECIMAL with any number of digits and an optional exponent. Rounds half away from zero. */
 #include "common/model/type_fast.h"
-#include "common/model/type_parse.h"
+#include "common/model/type_internal.h"
 
 /* Iterates over digits, skipping the decimal point. */
 struct digit_reader {

@@ -8,7 +8,7 @@
 #include <strings.h>
 
 #include "common/model/type_fast.h"
-#include "common/model/type_parse.h"
+#include "common/model/type_internal.h"
 
 const uint64_t TYPE_POW10[FAST_POW10_MAX + 1] = {
     UINT64_C(1),

@@ -19,7 +19,6 @@
 #include "common/model/row_key.h"
 #include "participant/rowset/run_cursor.h"
 #include "participant/store/rowset_reader.h"
-#include "participant/store/run_store.h"
 
 /* row_key_prefix in the upper half. The lower half holds a leading 8-byte column's last byte, which
  * row_key_prefix has no room for; without it, 256 consecutive BIGINT keys would tie. */

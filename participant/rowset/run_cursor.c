@@ -11,7 +11,6 @@
 
 #include "common/base/check.h"
 #include "common/model/row_key.h"
-#include "participant/store/run_store.h"
 
 void run_cursor_open(struct run_cursor *run, struct rowset_reader *reader,
                      const struct run_plan *plan, version_t version, uint32_t load,

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "participant/store/run_store.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
 

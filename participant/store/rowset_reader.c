@@ -6,7 +6,6 @@
 
 #include "common/base/log.h"
 #include "participant/store/rowset_cache.h"
-#include "participant/store/run_store.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
 

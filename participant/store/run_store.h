@@ -9,13 +9,6 @@
 #include "common/model/rowset.h"
 #include "participant/store/store.h"
 
-/* Part ids are local to a store and never collide with the ids of load rowsets. */
-#define RUN_PART_ID_MIN (UINT64_C(1) << 63)
-static inline bool is_run_part(rowset_id id)
-{
-    return id >= RUN_PART_ID_MIN;
-}
-
 enum { RUN_WRITE_BYTES = 2 * 1024 * 1024 /* per transaction, so that loads wait only briefly */ };
 
 /* Returns TG_NOSPACE unless `bytes` can be written with ample space left for loads. */

@@ -63,4 +63,11 @@ struct store_usage {
 };
 int store_measure(struct store *store, struct store_usage *usage);
 
+/* Ids of run parts (run_store.h) are local to a store and never collide with load rowsets. */
+#define RUN_PART_ID_MIN (UINT64_C(1) << 63)
+static inline bool is_run_part(rowset_id id)
+{
+    return id >= RUN_PART_ID_MIN;
+}
+
 #endif

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The complete parsers for each family of types. They never read past the text. Private to the
  * type_* files. */
-#ifndef TG_COMMON_MODEL_TYPE_PARSE_H
-#define TG_COMMON_MODEL_TYPE_PARSE_H
+#ifndef TG_COMMON_MODEL_TYPE_INTERNAL_H
+#define TG_COMMON_MODEL_TYPE_INTERNAL_H
 
 #include <stdbool.h>
 #include <stddef.h>

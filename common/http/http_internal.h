@@ -11,8 +11,8 @@
  * Handler callbacks may re-enter the exchange, so nothing is freed while they run. Responding only
  * queues bytes and arms the connection's hook, which writes them and advances the state at the end
  * of the loop turn. */
-#ifndef TG_COMMON_HTTP_HTTP_CONNECTION_H
-#define TG_COMMON_HTTP_HTTP_CONNECTION_H
+#ifndef TG_COMMON_HTTP_HTTP_INTERNAL_H
+#define TG_COMMON_HTTP_HTTP_INTERNAL_H
 
 #include <uv.h>
 
