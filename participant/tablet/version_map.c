@@ -205,9 +205,13 @@ static int grow_log(struct version_map *map, uint32_t versions, uint32_t rowsets
     rowsets = next_capacity(map->rowset_count, rowsets, VERSION_MAP_ROWSETS_MAX);
     size_t bytes = sizeof *old + versions * sizeof *old->versions + rowsets * sizeof *old->rowsets +
                    checkpoint_count(versions) * sizeof *old->checkpoints;
-    struct version_log *log = bytes > LOG_HEAP_BYTES_MAX ? mmap(NULL, bytes, PROT_READ | PROT_WRITE,
-                                                                MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)
-                                                         : malloc(bytes);
+    struct version_log *log;
+    if (bytes > LOG_HEAP_BYTES_MAX) {
+        /* cppcheck-suppress invalidFunctionArg ; -1 is the descriptor of an anonymous mapping */
+        log = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    } else {
+        log = malloc(bytes);
+    }
     if (log == NULL || log == MAP_FAILED)
         return TG_NOMEM;
     *log = (struct version_log){
