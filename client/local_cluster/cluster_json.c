@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "client/client.h"
 #include "common/base/json.h"
 
 /* ---- files ---- */
@@ -110,18 +111,6 @@ int cluster_json_write(const struct cluster *cluster, struct tg_errmsg *msg)
 
 /* ---- reading ---- */
 
-static long take_number(const struct json_value *object, const char *key)
-{
-    struct slice text = json_value_text(json_value_get(object, key));
-    char number[24];
-
-    if (text.len == 0 || text.len >= sizeof number)
-        return 0;
-    memcpy(number, text.data, text.len);
-    number[text.len] = '\0';
-    return strtol(number, NULL, 10);
-}
-
 static uint16_t parse_port(const struct json_value *object, const char *key)
 {
     struct slice text = json_value_text(json_value_get(object, key));
@@ -146,14 +135,14 @@ static int parse_nodes(const struct json_value *root, const char *key, bool coor
     json_iter_init(&iter, json_value_get(root, key));
     while (json_iter_element(&iter, &value)) {
         struct cluster_node *node = &cluster->nodes[cluster->count];
-        long id = take_number(value, "id");
+        long id = (long)client_json_uint(value, "id");
 
         if (cluster->count == CLUSTER_NODES_MAX || id < 1 || id > CLUSTER_NODES_MAX)
             return TG_CORRUPT;
         *node = (struct cluster_node){
             .is_coordinator = coordinators,
             .id = (unsigned)id,
-            .pid = take_number(value, "pid"),
+            .pid = (long)client_json_uint(value, "pid"),
             .http_port = parse_port(value, "http"),
             .rpc_port = parse_port(value, "rpc"),
             .raft_port = coordinators ? parse_port(value, "raft") : 0,

@@ -21,7 +21,7 @@
 #include "participant/store/rowset_reader.h"
 
 /* row_key_prefix in the upper half. The lower half holds a leading 8-byte column's last byte, which
- * row_key_prefix has no room for; without it, 256 consecutive BIGINT keys would tie. */
+ * does not fit in the prefix; without it, 256 consecutive BIGINT keys would tie. */
 typedef unsigned __int128 key_prefix;
 
 /* Rows of a run that are selected but not yet copied out. */

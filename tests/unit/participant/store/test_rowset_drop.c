@@ -330,7 +330,7 @@ static void test_bind_after_scan_is_kept(void **state)
     assert_int_equal(fixture_check(fixture, 1, 2, LARGE), 0);
 #else
     (void)state;
-    skip();
+    skip(); /* needs failpoints; `make failpoints` runs it */
 #endif
 }
 
