@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A retention record says which versions of a table must remain readable. The leader issues records,
+ * and replicas delete by them. A later record keeps a subset of what an earlier one keeps, so acting
+ * on an old record is always safe. The zero record keeps everything. All functions are pure. */
+#ifndef TG_COMMON_MODEL_RETENTION_H
+#define TG_COMMON_MODEL_RETENTION_H
+
+#include "common/codec/record.h"
+#include "common/model/ids.h"
+
+enum { RETENTION_KEPT_MAX = 1024 };
+
+#define RETENTION_FIELDS(F)                                                           \
+    F(UINT(uint64_t), seq) /* increases with each record of a table */                \
+    /* Versions >= horizon are readable, and so are the changes after any of them. */ \
+    F(UINT(version_t), horizon)                                                       \
+    /* Other readable versions: strictly ascending, below the horizon. Owned. */      \
+    F(LIST(UINT(version_t), kept_count, RETENTION_KEPT_MAX), kept)
+RECORD_DECLARE(retention, RETENTION_FIELDS);
+
+/* The first version at or after `from` that is kept. */
+version_t retention_next(const struct retention *retention, version_t from);
+bool retention_keeps(const struct retention *retention, version_t version);
+/* Whether any version in [from, to] is kept. Both ends are included; false if from > to. */
+bool retention_keeps_any(const struct retention *retention, version_t from, version_t to);
+/* Whether `earlier` keeps every version and every change that `later` keeps. Ignores seq. */
+bool retention_is_subset(const struct retention *later, const struct retention *earlier);
+
+/* Copies into uninitialized memory. Returns 0, or TG_NOMEM and the zero record. */
+int retention_copy(struct retention *to, const struct retention *from);
+/* Leaves the zero record. */
+void retention_close(struct retention *retention);
+
+#endif
