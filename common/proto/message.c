@@ -176,6 +176,14 @@ static bool validate_replicate(void *record)
 PART_DEFINE(replicate_piece, REPLICATE_PIECE_FIELDS);
 MESSAGE_DEFINE(msg_replicate, MSG_REPLICATE_FIELDS, .validate = validate_replicate);
 
+/* ---- msg_retention.h ---- */
+
+PART_DEFINE(read_pin, READ_PIN_FIELDS);
+PART_DEFINE(work_totals, WORK_TOTALS_FIELDS);
+PART_DEFINE(history_span, HISTORY_SPAN_FIELDS);
+PART_DEFINE(replica_report, REPLICA_REPORT_FIELDS);
+PART_DEFINE(replica_order, REPLICA_ORDER_FIELDS);
+
 /* ---- msg_status.h ---- */
 
 PART_DEFINE(coordinator_info, COORDINATOR_INFO_FIELDS);

@@ -6,6 +6,7 @@
 
 #include "common/model/ids.h"
 #include "common/proto/message.h"
+#include "common/proto/msg_retention.h"
 
 enum { UUID_BYTES = 37 };
 
@@ -36,6 +37,7 @@ enum {
     HEARTBEAT_STAGED_MAX = 4096,
     HEARTBEAT_TABLETS_MAX = 4096,
     HEARTBEAT_BACKLOG_MAX = 1024,
+    HEARTBEAT_PINS_MAX = 8192,
     HEARTBEAT_CORRUPT_MAX = 64
 };
 
@@ -55,21 +57,26 @@ RECORD_DECLARE(tablet_backlog, TABLET_BACKLOG_FIELDS);
 /* A backlog below both is normal and is not reported. */
 enum { BACKLOG_TAIL_MIN = 256, BACKLOG_RUNS_MIN = 64 };
 
-#define MSG_HEARTBEAT_FIELDS(F)                                                         \
-    F(UINT(node_id), node)                                                              \
-    F(UINT(uint64_t), epoch)                                                            \
-    F(UINT(uint64_t), request_high) /* highest request id issued in this epoch */       \
-    /* Request ids of the loads in flight (rule 7). */                                  \
-    F(LIST(UINT(uint64_t), live_count, HEARTBEAT_LIVE_MAX), live)                       \
-    /* Rotating subsets of the transactions with staged rowsets, and of the tablets. */ \
-    F(LIST(UINT(txn_id), staged_count, HEARTBEAT_STAGED_MAX), staged)                   \
-    F(LIST(UINT(tablet_id), tablet_count, HEARTBEAT_TABLETS_MAX), tablets)              \
-    F(UINT(uint64_t), disk_free_bytes)                                                  \
-    F(UINT(uint64_t), disk_total_bytes)                                                 \
-    /* Bound versions whose data is corrupt. */                                         \
-    F(LIST(RECORD(corrupt_version), corrupt_count, HEARTBEAT_CORRUPT_MAX), corrupt)     \
-    /* The largest backlogs, in any order. Replaces the previous report. */             \
-    F(ADDED(LIST(RECORD(tablet_backlog), backlog_count, HEARTBEAT_BACKLOG_MAX)), backlog)
+#define MSG_HEARTBEAT_FIELDS(F)                                                           \
+    F(UINT(node_id), node)                                                                \
+    F(UINT(uint64_t), epoch)                                                              \
+    F(UINT(uint64_t), request_high) /* highest request id issued in this epoch */         \
+    /* Request ids of the loads in flight (rule 7). */                                    \
+    F(LIST(UINT(uint64_t), live_count, HEARTBEAT_LIVE_MAX), live)                         \
+    /* Rotating subsets of the transactions with staged rowsets, and of the tablets. */   \
+    F(LIST(UINT(txn_id), staged_count, HEARTBEAT_STAGED_MAX), staged)                     \
+    F(LIST(UINT(tablet_id), tablet_count, HEARTBEAT_TABLETS_MAX), tablets)                \
+    F(UINT(uint64_t), disk_free_bytes)                                                    \
+    F(UINT(uint64_t), disk_total_bytes)                                                   \
+    /* Bound versions whose data is corrupt. */                                           \
+    F(LIST(RECORD(corrupt_version), corrupt_count, HEARTBEAT_CORRUPT_MAX), corrupt)       \
+    /* The largest backlogs, in any order. Replaces the previous report. */               \
+    F(ADDED(LIST(RECORD(tablet_backlog), backlog_count, HEARTBEAT_BACKLOG_MAX)), backlog) \
+    /* The newest read epoch seen, and the pins of all reads running then or later. */    \
+    F(ADDED(UINT(uint64_t)), read_epoch)                                                  \
+    F(ADDED(LIST(RECORD(read_pin), pin_count, HEARTBEAT_PINS_MAX)), pins)                 \
+    /* The state of the replicas in `tablets`, in any order. */                           \
+    F(ADDED(LIST(RECORD(replica_report), report_count, HEARTBEAT_TABLETS_MAX)), reports)
 MESSAGE_DECLARE(msg_heartbeat, MSG_HEARTBEAT_FIELDS);
 
 #define VISIBLE_VERSION_FIELDS(F) \
@@ -90,7 +97,10 @@ RECORD_DECLARE(visible_version, VISIBLE_VERSION_FIELDS);
     /* RPC addresses of the coordinators; empty if the log does not record them. */           \
     F(ARRAY(CHARS(ADDRESS_BYTES), coordinator_count, COORDINATORS_MAX), coordinators)         \
     /* For each tablet of the heartbeat, its table's latest visible version. */               \
-    F(ADDED(LIST(RECORD(visible_version), visible_count, HEARTBEAT_TABLETS_MAX)), visible)
+    F(ADDED(LIST(RECORD(visible_version), visible_count, HEARTBEAT_TABLETS_MAX)), visible)    \
+    F(ADDED(UINT(uint64_t)), read_epoch) /* read points of earlier epochs must be rejected */ \
+    /* For the reported replicas that have something to do. */                                \
+    F(ADDED(LIST(RECORD(replica_order), order_count, HEARTBEAT_TABLETS_MAX)), orders)
 MESSAGE_DECLARE(msg_heartbeat_reply, MSG_HEARTBEAT_REPLY_FIELDS);
 
 #endif

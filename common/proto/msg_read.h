@@ -14,23 +14,28 @@
 enum read_at {
     READ_LATEST = 0,
     READ_VERSION = 1,
-    READ_TIME = 2 /* the newest version completed at or before the time */
+    READ_TIME = 2, /* the newest version completed at or before the time */
+    READ_SAVEPOINT = 3,
+    READ_EARLIEST = 4 /* the horizon: the oldest version from which all later ones are retained */
 };
 
-#define READ_BOUND_FIELDS(F)                 \
-    F(RANGE(enum read_at, 0, READ_TIME), at) \
-    F(UINT(uint64_t), value) /* a version, or microseconds since the epoch */
+#define READ_BOUND_FIELDS(F)                                                  \
+    F(RANGE(enum read_at, 0, READ_EARLIEST), at)                              \
+    F(UINT(uint64_t), value) /* a version, or microseconds since the epoch */ \
+    F(ADDED(CHARS(NAME_BYTES)), savepoint)
 RECORD_DECLARE(read_bound, READ_BOUND_FIELDS);
 
 enum { READ_VERSIONS_MAX = 100000 };
 
-#define MSG_READ_POINT_FIELDS(F)                                         \
-    F(CHARS(NAME_BYTES), db)                                             \
-    F(CHARS(NAME_BYTES), table)                                          \
-    F(RECORD(read_bound), bound)                                         \
-    F(BOOL, with_changes) /* also list the versions in (after, bound] */ \
-    F(RECORD(read_bound), after)                                         \
-    F(BOOL, local) /* consistency=local: the receiver's applied state is good enough */
+#define MSG_READ_POINT_FIELDS(F)                                                            \
+    F(CHARS(NAME_BYTES), db)                                                                \
+    F(CHARS(NAME_BYTES), table)                                                             \
+    F(RECORD(read_bound), bound)                                                            \
+    F(BOOL, with_changes) /* also list the versions in (after, bound] */                    \
+    F(RECORD(read_bound), after)                                                            \
+    F(BOOL, local) /* consistency=local: the receiver's applied state is good enough */     \
+    /* The newest read epoch the sender has seen; the reply has this one or a later one. */ \
+    F(ADDED(UINT(uint64_t)), read_epoch)
 MESSAGE_DECLARE(msg_read_point, MSG_READ_POINT_FIELDS);
 
 #define READ_POINT_TABLET_FIELDS(F)                                                         \
@@ -55,7 +60,7 @@ RECORD_DECLARE(read_point_node, READ_POINT_NODE_FIELDS);
 RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
 
 /* Errors: TG_NOT_FOUND, TG_NOT_YET (no such version yet), TG_FUTURE (more than 500 ms ahead),
- * TG_EXPIRED. */
+ * TG_EXPIRED (the message ends with "the earliest version is N"). */
 #define MSG_READ_POINT_REPLY_FIELDS(F)                                                    \
     F(UINT(table_id), table)                                                              \
     F(UINT(version_t), version)                                                           \
@@ -67,7 +72,9 @@ RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
     F(LIST(RECORD(read_point_tablet), tablet_count, BUCKETS_MAX), tablets)                \
     F(LIST(RECORD(read_point_node), node_count, NODES_MAX), nodes)                        \
     /* with_changes only. If the list is truncated, `version` is its last entry. */       \
-    F(LIST(RECORD(read_point_version), version_count, READ_VERSIONS_MAX), versions)
+    F(LIST(RECORD(read_point_version), version_count, READ_VERSIONS_MAX), versions)       \
+    /* Raised by whatever invalidates a read point. */                                    \
+    F(ADDED(UINT(uint64_t)), read_epoch)
 MESSAGE_DECLARE(msg_read_point_reply, MSG_READ_POINT_REPLY_FIELDS);
 
 /* Required before encoding: a zeroed schema is not a valid one. */

@@ -63,6 +63,8 @@ static bool is_immutable(const struct state *state, const struct table *table,
     case READ_VERSION:
         return bound->value <= table->visible;
     case READ_LATEST:
+    case READ_SAVEPOINT:
+    case READ_EARLIEST:
         break;
     }
     return false;

@@ -32,6 +32,12 @@ static int resolve(const struct state *state, const struct table *table, struct 
     case READ_LATEST:
         *version = table->visible;
         return 0;
+    case READ_EARLIEST:
+        *version = 0;
+        return 0;
+    case READ_SAVEPOINT:
+        return tg_fail(msg, TG_NOT_FOUND, "table %s has no savepoint %s", table->name,
+                       bound.savepoint);
     case READ_VERSION:
         if (bound.value > table->visible)
             return tg_fail(msg, TG_NOT_YET,

@@ -39,6 +39,7 @@ struct state {
     uint64_t timestamp_us;  /* last timestamp used; also the closed timestamp */
     uint64_t batch_next_us; /* next timestamp to assign in the current batch */
     uint64_t elapsed_ms;    /* sum of the batches' deltas; measures ages (rule 9) */
+    uint64_t read_epoch;    /* raised by whatever invalidates a resolved read point */
     txn_id txn_low_water;   /* all lower transactions are finished and may be evicted */
     uint64_t next_db, next_table, next_partition, next_tablet, next_txn, next_rowset;
     struct state_limits limits;

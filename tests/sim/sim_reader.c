@@ -321,13 +321,13 @@ static bool fill_message(struct read *read, struct msg_read_point *message)
     case READ_OLD: {
         version_t visible = sim_check_visible(readers->check, consumer->table);
         read->requested = visible == 0 ? 0 : sim_world_between(world, 0, visible);
-        message->bound = (struct read_bound){READ_VERSION, read->requested};
+        message->bound = (struct read_bound){.at = READ_VERSION, .value = read->requested};
         break;
     }
     case READ_AS_OF:
         read->requested = (uint64_t)SIM_CLOCK_EPOCH_S * 1000000 + world->now_us +
                           TIME_SPREAD_US / 8 - sim_world_below(world, TIME_SPREAD_US);
-        message->bound = (struct read_bound){READ_TIME, read->requested};
+        message->bound = (struct read_bound){.at = READ_TIME, .value = read->requested};
         if (readers->net->options->mutant == MUTANT_AS_OF_NOW)
             message->bound.at = READ_LATEST;
         break;
@@ -337,13 +337,14 @@ static bool fill_message(struct read *read, struct msg_read_point *message)
         consumer->busy = true;
         message->with_changes = true;
         message->after = (struct read_bound){
-            READ_VERSION, (uint64_t)((int64_t)consumer->cursor + consumer->skew)};
+            .at = READ_VERSION, .value = (uint64_t)((int64_t)consumer->cursor + consumer->skew)};
         break;
     default:
         if (readers->net->options->mutant == MUTANT_READS_LAST_ACKED && consumer->table != 0 &&
             sim_world_chance(world, 300))
             message->bound = (struct read_bound){
-                READ_VERSION, sim_check_last_acknowledged(readers->check, consumer->table)};
+                .at = READ_VERSION,
+                .value = sim_check_last_acknowledged(readers->check, consumer->table)};
         message->local = readers->net->options->mutant == MUTANT_STALE_READ_POINT;
         break;
     }

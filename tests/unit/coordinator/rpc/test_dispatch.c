@@ -250,7 +250,7 @@ static void test_read_waits_for_barrier(void **state)
     struct fixture *f = *state;
     struct msg_read_point_reply reply;
 
-    read_at(f, (struct read_bound){READ_LATEST, 0}, false);
+    read_at(f, (struct read_bound){.at = READ_LATEST, .value = 0}, false);
     assert_int_equal(f->responses, 0);
     fake_consensus_run(f->scene.fake);
     assert_int_equal(f->responses, 1);
@@ -261,7 +261,7 @@ static void test_read_waits_for_barrier(void **state)
     assert_int_equal(reply.tablet_count, 2);
     assert_int_equal(reply.node_count, 3);
     msg_read_point_reply_close(&reply);
-    read_at(f, (struct read_bound){READ_VERSION, 7}, false);
+    read_at(f, (struct read_bound){.at = READ_VERSION, .value = 7}, false);
     fake_consensus_run(f->scene.fake);
     assert_int_equal(f->err, TG_NOT_YET);
 }
@@ -271,7 +271,7 @@ static void test_local_read_skips_barrier(void **state)
     struct fixture *f = *state;
 
     fake_consensus_set_leader(f->scene.fake, false);
-    read_at(f, (struct read_bound){READ_LATEST, 0}, true);
+    read_at(f, (struct read_bound){.at = READ_LATEST, .value = 0}, true);
     assert_int_equal(f->responses, 1);
     assert_int_equal(f->err, 0);
 }
@@ -281,17 +281,17 @@ static void test_historical_read_skips_barrier(void **state)
     struct fixture *f = *state;
     uint64_t closed = coordinator_scene_state(&f->scene)->timestamp_us;
 
-    read_at(f, (struct read_bound){READ_VERSION, 0}, false);
+    read_at(f, (struct read_bound){.at = READ_VERSION, .value = 0}, false);
     assert_int_equal(f->responses, 1);
     assert_int_equal(f->err, 0);
-    read_at(f, (struct read_bound){READ_TIME, closed}, false);
+    read_at(f, (struct read_bound){.at = READ_TIME, .value = closed}, false);
     assert_int_equal(f->responses, 1);
     assert_int_equal(f->err, 0);
-    read_at(f, (struct read_bound){READ_TIME, closed + 1}, false);
+    read_at(f, (struct read_bound){.at = READ_TIME, .value = closed + 1}, false);
     assert_int_equal(f->responses, 0);
     fake_consensus_run(f->scene.fake);
     assert_int_equal(f->responses, 1);
-    read_at(f, (struct read_bound){READ_VERSION, 1}, false);
+    read_at(f, (struct read_bound){.at = READ_VERSION, .value = 1}, false);
     assert_int_equal(f->responses, 0);
     fake_consensus_run(f->scene.fake);
     assert_int_equal(f->err, TG_NOT_YET);
@@ -303,7 +303,7 @@ static void test_read_closes_timestamp(void **state)
     uint64_t now = clock_wall_us(&f->scene.clock.clock);
 
     fake_clock_advance_ms(&f->scene.clock, 5);
-    read_at(f, (struct read_bound){READ_TIME, now + 3000}, false);
+    read_at(f, (struct read_bound){.at = READ_TIME, .value = now + 3000}, false);
     fake_consensus_run(f->scene.fake);
     assert_int_equal(f->responses, 1);
     assert_int_equal(f->err, 0);
@@ -315,7 +315,7 @@ static void test_near_future_read_waits(void **state)
     struct fixture *f = *state;
     uint64_t now = clock_wall_us(&f->scene.clock.clock);
 
-    read_at(f, (struct read_bound){READ_TIME, now + 300000}, false);
+    read_at(f, (struct read_bound){.at = READ_TIME, .value = now + 300000}, false);
     fake_consensus_run(f->scene.fake);
     assert_int_equal(f->responses, 0);
     fake_clock_advance_ms(&f->scene.clock, 301);
@@ -328,7 +328,9 @@ static void test_far_future_read_fails(void **state)
 {
     struct fixture *f = *state;
 
-    read_at(f, (struct read_bound){READ_TIME, clock_wall_us(&f->scene.clock.clock) + 600000},
+    read_at(f,
+            (struct read_bound){.at = READ_TIME,
+                                .value = clock_wall_us(&f->scene.clock.clock) + 600000},
             false);
     assert_int_equal(f->responses, 1);
     assert_int_equal(f->err, TG_FUTURE);
@@ -338,7 +340,7 @@ static void test_read_fails_with_barrier(void **state)
 {
     struct fixture *f = *state;
 
-    read_at(f, (struct read_bound){READ_LATEST, 0}, false);
+    read_at(f, (struct read_bound){.at = READ_LATEST, .value = 0}, false);
     fake_consensus_set_leader(f->scene.fake, false);
     assert_int_equal(f->responses, 1);
     assert_true(f->err == TG_NOT_LEADER || f->err == TG_UNKNOWN_OUTCOME);

@@ -71,7 +71,7 @@ static struct answer resolve(struct state_builder *b, struct read_bound bound,
 
 static struct answer resolve_time(struct state_builder *b, uint64_t us)
 {
-    return resolve(b, (struct read_bound){READ_TIME, us}, NULL);
+    return resolve(b, (struct read_bound){.at = READ_TIME, .value = us}, NULL);
 }
 
 static struct txn *precommitted(struct state_builder *b, const char *label)
@@ -109,12 +109,13 @@ static void test_as_of_time_resolves_one_version(void **state)
     assert_int_equal(early.err, TG_NOT_FOUND);
     assert_non_null(strstr(early.text, "did not exist"));
     /* A range that starts before the first version includes it. */
-    struct read_bound after = {READ_TIME, t1 - 1};
-    struct answer changes = resolve(b, (struct read_bound){READ_TIME, t2}, &after);
+    struct read_bound after = {.at = READ_TIME, .value = t1 - 1};
+    struct answer changes = resolve(b, (struct read_bound){.at = READ_TIME, .value = t2}, &after);
     assert_int_equal(changes.after, 0);
     assert_int_equal(changes.version_count, 2);
     after.value = 0;
-    assert_int_equal(resolve(b, (struct read_bound){READ_TIME, t2}, &after).version_count, 2);
+    assert_int_equal(
+        resolve(b, (struct read_bound){.at = READ_TIME, .value = t2}, &after).version_count, 2);
 }
 
 /* Changes are ordered by completion, so a consumer's checkpoint never skips a slow writer. */
@@ -124,18 +125,18 @@ static void test_changes_are_in_completion_order(void **state)
     struct txn *slow = precommitted(b, "slow");
     struct txn *fast = precommitted(b, "fast");
     publish(b, fast);
-    struct read_bound from = {READ_VERSION, 0};
-    struct answer first = resolve(b, (struct read_bound){READ_LATEST, 0}, &from);
+    struct read_bound from = {.at = READ_VERSION, .value = 0};
+    struct answer first = resolve(b, (struct read_bound){.at = READ_LATEST, .value = 0}, &from);
     assert_int_equal(first.version, 1);
     assert_int_equal(first.version_count, 1);
     uint64_t checkpoint = b->state.timestamp_us;
     publish(b, slow);
     from.value = first.version;
-    struct answer second = resolve(b, (struct read_bound){READ_LATEST, 0}, &from);
+    struct answer second = resolve(b, (struct read_bound){.at = READ_LATEST, .value = 0}, &from);
     assert_int_equal(second.version, 2);
     assert_int_equal(second.version_count, 1);
     from.value = 0;
-    struct answer both = resolve(b, (struct read_bound){READ_LATEST, 0}, &from);
+    struct answer both = resolve(b, (struct read_bound){.at = READ_LATEST, .value = 0}, &from);
     assert_int_equal(both.version_count, 2);
     assert_int_equal(both.first_txns[0], fast->id);
     assert_int_equal(both.first_txns[1], slow->id);
@@ -151,18 +152,24 @@ static void test_future_bounds_fail(void **state)
     struct txn *txn = precommitted(b, "b");
     assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, txn->id), 0);
     /* COMMITTED is not visible. */
-    assert_int_equal(resolve(b, (struct read_bound){READ_VERSION, 2}, NULL).err, TG_NOT_YET);
-    assert_int_equal(resolve(b, (struct read_bound){READ_VERSION, 1}, NULL).version, 1);
-    assert_int_equal(resolve(b, (struct read_bound){READ_VERSION, 0}, NULL).version, 0);
-    assert_int_equal(resolve(b, (struct read_bound){READ_LATEST, 0}, NULL).version, 1);
+    assert_int_equal(resolve(b, (struct read_bound){.at = READ_VERSION, .value = 2}, NULL).err,
+                     TG_NOT_YET);
+    assert_int_equal(resolve(b, (struct read_bound){.at = READ_VERSION, .value = 1}, NULL).version,
+                     1);
+    assert_int_equal(resolve(b, (struct read_bound){.at = READ_VERSION, .value = 0}, NULL).version,
+                     0);
+    assert_int_equal(resolve(b, (struct read_bound){.at = READ_LATEST, .value = 0}, NULL).version,
+                     1);
     uint64_t now = b->state.timestamp_us;
     assert_int_equal(resolve_time(b, now).err, 0);
     assert_int_equal(resolve_time(b, now + 1).err, TG_NOT_YET);
     assert_int_equal(resolve_time(b, now + 500000).err, TG_NOT_YET);
     assert_int_equal(resolve_time(b, now + 500001).err, TG_FUTURE);
-    struct read_bound after = {READ_VERSION, 1};
-    assert_int_equal(resolve(b, (struct read_bound){READ_VERSION, 0}, &after).err, TG_INVALID);
-    assert_int_equal(resolve(b, (struct read_bound){READ_VERSION, 1}, &after).version_count, 0);
+    struct read_bound after = {.at = READ_VERSION, .value = 1};
+    assert_int_equal(resolve(b, (struct read_bound){.at = READ_VERSION, .value = 0}, &after).err,
+                     TG_INVALID);
+    assert_int_equal(
+        resolve(b, (struct read_bound){.at = READ_VERSION, .value = 1}, &after).version_count, 0);
 }
 
 static void test_unknown_names_fail(void **state)
@@ -195,11 +202,11 @@ static void test_required_versions_and_replica_order(void **state)
         assert_int_equal(state_builder_done(b, txn, b->last.rowset, buckets[i], sealed), 0);
         assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, txn, 7), 0);
     }
-    struct answer answer = resolve(b, (struct read_bound){READ_LATEST, 0}, NULL);
+    struct answer answer = resolve(b, (struct read_bound){.at = READ_LATEST, .value = 0}, NULL);
     const version_t newest[] = {1, 2, 0, 3};
     const version_t second[] = {1, 2, 0, 0};
     assert_memory_equal(answer.needs, newest, sizeof newest);
-    answer = resolve(b, (struct read_bound){READ_VERSION, 2}, NULL);
+    answer = resolve(b, (struct read_bound){.at = READ_VERSION, .value = 2}, NULL);
     assert_memory_equal(answer.needs, second, sizeof second);
 
     struct msg_read_point message = {.db = "d", .table = "t"};
@@ -216,7 +223,7 @@ static void test_required_versions_and_replica_order(void **state)
     msg_read_point_reply_close(&reply);
     /* The replica lags from version 3, so it can still serve earlier versions. */
     msg_read_point_reply_init(&reply);
-    message.bound = (struct read_bound){READ_VERSION, 2};
+    message.bound = (struct read_bound){.at = READ_VERSION, .value = 2};
     assert_int_equal(catalog_read_point(&b->state, &message, b->now_us, &reply, NULL), 0);
     assert_int_equal(reply.tablets[3].ready, 3);
     msg_read_point_reply_close(&reply);
@@ -229,7 +236,7 @@ static void test_truncate_keeps_history(void **state)
     assert_int_equal(state_builder_name(b, COMMAND_TRUNCATE_TABLE, "d", "t", false, false), 0);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, b->last.txn, 7), 0);
     struct msg_read_point message = {
-        .db = "d", .table = "t", .with_changes = true, .after = {READ_VERSION, 0}};
+        .db = "d", .table = "t", .with_changes = true, .after = {.at = READ_VERSION, .value = 0}};
     struct msg_read_point_reply reply;
     msg_read_point_reply_init(&reply);
     assert_int_equal(catalog_read_point(&b->state, &message, b->now_us, &reply, NULL), 0);
@@ -238,7 +245,8 @@ static void test_truncate_keeps_history(void **state)
     assert_true(reply.versions[1].replace);
     assert_int_equal(reply.versions[1].version, 2);
     msg_read_point_reply_close(&reply);
-    assert_int_equal(resolve(b, (struct read_bound){READ_VERSION, 1}, NULL).version, 1);
+    assert_int_equal(resolve(b, (struct read_bound){.at = READ_VERSION, .value = 1}, NULL).version,
+                     1);
 }
 
 static void test_long_change_range_is_truncated(void **state)
@@ -253,8 +261,8 @@ static void test_long_change_range_is_truncated(void **state)
     table->versions = versions;
     table->version_capacity = table->committed = table->visible = count;
     b->state.timestamp_us = table->created_us + count + 1;
-    struct read_bound after = {READ_VERSION, 5};
-    struct answer answer = resolve(b, (struct read_bound){READ_LATEST, 0}, &after);
+    struct read_bound after = {.at = READ_VERSION, .value = 5};
+    struct answer answer = resolve(b, (struct read_bound){.at = READ_LATEST, .value = 0}, &after);
     assert_int_equal(answer.version_count, READ_VERSIONS_MAX);
     assert_int_equal(answer.version, READ_VERSIONS_MAX + 5);
     for (uint64_t i = 0; i < count; i += 997)

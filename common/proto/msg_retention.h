@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The parts of a heartbeat that drive clean and requested compaction (docs/retention.md).
+ *
+ * Delivery is level-triggered: a participant reports the state of a replica, and the response has an
+ * order for as long as that report is behind. Orders may be repeated, and a deposed leader may send
+ * an old one. */
+#ifndef TG_COMMON_PROTO_MSG_RETENTION_H
+#define TG_COMMON_PROTO_MSG_RETENTION_H
+
+#include "common/model/ids.h"
+#include "common/model/retention.h"
+#include "common/proto/message.h"
+
+/* What a running read needs. Pins of one table may be combined into an onward pin at the lowest. */
+#define READ_PIN_FIELDS(F)      \
+    F(UINT(table_id), table)    \
+    F(UINT(version_t), version) \
+    F(BOOL, onward) /* also all later versions and their changelog, as for a change feed */
+RECORD_DECLARE(read_pin, READ_PIN_FIELDS);
+
+/* Work done on a replica since the participant started. */
+#define WORK_TOTALS_FIELDS(F)                                 \
+    F(UINT(uint64_t), jobs)                                   \
+    F(UINT(uint64_t), bytes_in)  /* rewritten or discarded */ \
+    F(UINT(uint64_t), bytes_out) /* written */
+RECORD_DECLARE(work_totals, WORK_TOTALS_FIELDS);
+
+/* An estimate of the bytes that are needed only to read the versions first..last, or the changes
+ * that follow each of them. The leader assumes that the retained ones share them evenly. */
+#define HISTORY_SPAN_FIELDS(F) \
+    F(UINT(version_t), first)  \
+    F(UINT(version_t), last)   \
+    F(UINT(uint64_t), bytes)
+RECORD_DECLARE(history_span, HISTORY_SPAN_FIELDS);
+
+enum { REPORT_SPANS_MAX = 16 };
+
+#define REPLICA_REPORT_FIELDS(F)                                                                \
+    F(UINT(tablet_id), tablet)                                                                  \
+    F(UINT(uint64_t), retention_seq) /* of the adopted record */                                \
+    /* The last orders of each kind that it finished; 0 after a restart. */                     \
+    F(UINT(uint64_t), compact_job)                                                              \
+    F(UINT(uint64_t), clean_job)                                                                \
+    F(UINT(uint64_t), live_bytes)        /* needed by a retained version; includes the spans */ \
+    F(UINT(uint64_t), reclaimable_bytes) /* needed by none, but still stored */                 \
+    F(LIST(RECORD(history_span), span_count, REPORT_SPANS_MAX), spans) /* may overlap */        \
+    F(RECORD(work_totals), compaction)                                                          \
+    F(RECORD(work_totals), logcompaction)                                                       \
+    F(RECORD(work_totals), clean)
+RECORD_DECLARE(replica_report, REPLICA_REPORT_FIELDS);
+
+/* Job numbers increase; 0 is no job. */
+#define REPLICA_ORDER_FIELDS(F)                                                                  \
+    F(UINT(tablet_id), tablet)                                                                   \
+    F(RECORD(retention), retention)                                                              \
+    /* The tablet's required version at the horizon: flush it before adopting the record. */     \
+    F(UINT(version_t), required_version)                                                         \
+    /* Flush the versions that are visible on receipt, and merge the runs as far as possible. */ \
+    F(UINT(uint64_t), compact_job)                                                               \
+    /* Adopt the record and remove all garbage, however little. */                               \
+    F(UINT(uint64_t), clean_job)
+RECORD_DECLARE(replica_order, REPLICA_ORDER_FIELDS);
+
+#endif
