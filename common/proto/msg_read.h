@@ -40,7 +40,7 @@ MESSAGE_DECLARE(msg_read_point, MSG_READ_POINT_FIELDS);
 
 #define READ_POINT_TABLET_FIELDS(F)                                                         \
     F(UINT(tablet_id), tablet)                                                              \
-    /* Last version up to the read's that wrote the tablet (rule 1). */                     \
+    /* A replica's last bound version must be at least this (rule 1). */                    \
     F(UINT(version_t), required_version)                                                    \
     F(UINT(uint32_t), ready) /* number of replicas that are not lagging; they come first */ \
     F(ARRAY(UINT(node_id), replica_count, REPLICAS_MAX), replicas)
@@ -55,8 +55,7 @@ RECORD_DECLARE(read_point_node, READ_POINT_NODE_FIELDS);
 #define READ_POINT_VERSION_FIELDS(F)                 \
     F(UINT(version_t), version)                      \
     F(UINT(uint64_t), time_us) /* completion time */ \
-    F(UINT(txn_id), txn)                             \
-    F(BOOL, replace) /* TRUNCATE: hides all earlier versions */
+    F(BOOL, replace)           /* TRUNCATE: hides all earlier versions */
 RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
 
 /* Errors: TG_NOT_FOUND, TG_NOT_YET (no such version yet), TG_FUTURE (more than 500 ms ahead),

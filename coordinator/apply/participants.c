@@ -173,7 +173,7 @@ static void invalidate_replicas(struct state *state, node_id node)
             continue;
         if (tablet->touched_count > 0)
             replica_mark_lagging(&state->catalog, tablet, &tablet->replicas[slot],
-                                 tablet->touched[0]);
+                                 tablet->first_touched);
         else
             tablet->replicas[slot].written_from = state->next_rowset;
     }

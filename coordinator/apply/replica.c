@@ -60,10 +60,9 @@ int apply_replica_lacks(struct state *state, const struct command_replica *comma
     int err = find_replica(state, command->tablet, command->node, &tablet, &replica, &result->msg);
     if (err != 0)
         return err;
-    if (command->version == 0 ||
-        tablet_required_version(tablet, command->version) != command->version)
+    if (command->version == 0 || command->version > tablet_last_touched(tablet))
         return tg_fail(&result->msg, TG_NOT_FOUND,
-                       "version %" PRIu64 " did not touch tablet %" PRIu64, command->version,
+                       "version %" PRIu64 " does not exist in tablet %" PRIu64, command->version,
                        tablet->id);
     report_missing(state, tablet, replica, command->version, result);
     return 0;
@@ -140,21 +139,25 @@ static uint32_t remove_lost_versions(struct state *state, struct tablet *tablet,
         end++;
     for (uint32_t i = end; i < tablet->touched_count; i++) {
         version_t version = tablet->touched[i];
-        struct version_record *record = &tablet->table->versions[version - 1];
-        struct txn *txn = txn_table_find(&state->txns, record->txn);
+        version_t prev = end > 0 ? tablet->touched[end - 1] : kept;
+        struct txn *txn = table_publishing_txn(state, tablet->table, version);
         struct txn_publish_tablet *publish = publish_of(txn, tablet->id);
         if (publish != NULL && txn_can_be_bound(txn, tablet->id)) {
-            publish->prev = end > 0 ? tablet->touched[end - 1] : 0;
+            publish->prev = prev;
             tablet->touched[end++] = version;
             txn_chain_add(txn, publish, tablet);
             continue;
         }
-        record->lost = true;
+        tablet_add_loss(tablet, (struct lost_versions){.after = prev, .last = version});
+        if (end == 0 && kept > 0) /* it had been forgotten */
+            tablet->touched[end++] = kept;
         lost++;
         if (publish != NULL)
             publish->lost = true;
     }
     tablet->touched_count = end;
+    if (kept == 0)
+        tablet->first_touched = tablet_next_touched(tablet, 0);
     return lost;
 }
 

@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "coordinator/state/replica.h"
 
 void txn_report(const struct txn *txn, struct apply_result *result)
 {
@@ -86,11 +87,12 @@ int txn_check_unpublished(const struct state *state, const struct table *table,
     version_t waiting = table->committed - table->visible;
     if (waiting == 0 || waiting < state->limits.unpublished_per_table_max)
         return 0;
+    const struct txn *oldest = table_publishing_txn(state, table, table->visible + 1);
     return tg_fail(msg, TG_LIMIT,
                    "table %s has %" PRIu64 " committed transactions that are not visible yet "
                    "(limit %u); they are waiting for transaction [%" PRIu64 "]",
                    table->name, waiting, state->limits.unpublished_per_table_max,
-                   table->versions[table->visible].txn);
+                   oldest != NULL ? oldest->id : 0);
 }
 
 /* The table's visible version when the transaction first started a load into it. */
@@ -125,18 +127,15 @@ int txn_check_conflicts(const struct state *state, const struct txn *txn, struct
 }
 
 uint32_t txn_summarize_writes(const struct state *state, const struct txn *txn,
-                              const struct table *table, struct bucket_writes *written,
-                              uint64_t *rows)
+                              const struct table *table, struct bucket_writes *written)
 {
     uint32_t count = 0;
-    *rows = 0;
     memset(written, 0, table->bucket_count * sizeof *written);
     for (uint32_t i = 0; i < txn->load_count; i++) {
         const struct txn_load *load = &txn->loads[i];
         if (load->table != table->id)
             continue;
         TG_CHECK(load->state == LOAD_DONE);
-        *rows += load->rows;
         for (uint32_t j = 0; j < load->tablet_count; j++) {
             const struct tablet *tablet = catalog_tablet(&state->catalog, load->tablets[j].tablet);
             TG_CHECK(tablet != NULL && tablet->table == table);
@@ -156,8 +155,7 @@ int txn_check_quorum(const struct state *state, const struct txn *txn, struct tg
     for (uint32_t i = 0; i < txn->table_count; i++) {
         const struct table *table = catalog_table_by_id(&state->catalog, txn->tables[i].table);
         struct bucket_writes written[BUCKETS_MAX];
-        uint64_t rows;
-        txn_summarize_writes(state, txn, table, written, &rows);
+        txn_summarize_writes(state, txn, table, written);
         for (uint32_t j = 0; j < table->bucket_count; j++) {
             const struct tablet *tablet = table->tablets[j];
             uint8_t healthy = (uint8_t)(written[j].sealed & ~tablet_lagging(tablet));

@@ -31,9 +31,8 @@ struct bucket_writes {
     uint8_t sealed;  /* slots that hold every load's rowset */
     uint8_t planned; /* slots that were in some load's plan but do not hold its rowset */
 };
-/* Fills written[bucket] and *rows for one table. Returns the number of buckets that received rows. */
+/* Fills written[bucket] for one table. Returns the number of buckets that received rows. */
 uint32_t txn_summarize_writes(const struct state *state, const struct txn *txn,
-                              const struct table *table, struct bucket_writes *written,
-                              uint64_t *rows);
+                              const struct table *table, struct bucket_writes *written);
 
 #endif

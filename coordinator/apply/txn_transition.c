@@ -69,10 +69,8 @@ static bool commit_table(struct state *state, struct txn *txn, uint32_t table_in
     struct txn_table_ref *ref = &txn->tables[table_index];
     struct table *table = catalog_table_by_id(&state->catalog, ref->table);
     struct bucket_writes buckets[BUCKETS_MAX];
-    uint64_t rows;
-    uint32_t written = txn_summarize_writes(state, txn, table, buckets, &rows);
-    ref->version = table_add_version(
-        table, &(struct version_record){.txn = txn->id, .rows = rows, .action = VERSION_LOAD});
+    uint32_t written = txn_summarize_writes(state, txn, table, buckets);
+    ref->version = table_add_version(table, false);
     bool marked = false;
     txn->publish =
         state_realloc(txn->publish, txn->publish_count + (size_t)written, sizeof *txn->publish);
@@ -116,8 +114,7 @@ void txn_commit_truncate(struct state *state, struct txn *txn, struct table *tab
     txn->tables = state_alloc(1, sizeof *txn->tables);
     txn->table_count = 1;
     catalog_table_ref(table);
-    version_t version = table_add_version(
-        table, &(struct version_record){.txn = txn->id, .action = VERSION_TRUNCATE});
+    version_t version = table_add_version(table, true);
     txn->tables[0] =
         (struct txn_table_ref){.table = table->id, .version = version, .truncate = true};
     txn->publish = state_alloc(table->bucket_count, sizeof *txn->publish);
@@ -140,12 +137,16 @@ void txn_set_visible(struct state *state, struct txn *txn)
             continue;
         struct table *table = catalog_table_by_id(&state->catalog, ref->table);
         TG_CHECK(ref->version == table->visible + 1 && ref->version <= table->committed);
-        struct version_record *record = &table->versions[ref->version - 1];
-        TG_CHECK(record->txn == txn->id && table->times.count == table->visible);
+        TG_CHECK(table->times.count == table->visible);
         time_index_append(&table->times, txn->visible_us);
         table->visible = ref->version;
-        table->row_estimate = ref->truncate ? 0 : table->row_estimate + record->rows;
+        if (ref->truncate)
+            table->row_estimate = 0;
+        for (uint32_t j = 0; j < txn->load_count; j++)
+            table->row_estimate += txn->loads[j].table == table->id ? txn->loads[j].rows : 0;
     }
+    for (uint32_t i = 0; i < txn->publish_count; i++)
+        tablet_forget_touches(catalog_tablet(&state->catalog, txn->publish[i].tablet));
     struct database *database = catalog_database_by_id(&state->catalog, txn->db);
     TG_CHECK(database == NULL || database->running_txns > 0);
     if (database != NULL)

@@ -154,55 +154,21 @@ static struct instant txn_instant(const struct txn *txn, table_id table)
     return instant;
 }
 
-static struct instant version_instant(const struct state *state, const struct table *table,
-                                      version_t version)
-{
-    const struct version_record *record = &table->versions[version - 1];
-    const struct txn *txn = txn_table_find(&state->txns, record->txn);
-
-    return (struct instant){
-        .txn = record->txn,
-        .action = record->action == VERSION_TRUNCATE ? "replacecommit" : "deltacommit",
-        .state = version <= table->visible ? "COMPLETED" : "INFLIGHT",
-        .requested_us = txn != NULL ? txn->begin_us : 0,
-        .completed_us = version <= table->visible ? table_version_time(table, version) : 0,
-        .version = version,
-        .lost = record->lost,
-        .rows = record->rows,
-        .record = txn,
-    };
-}
-
 static int collect_table(const struct state *state, const struct table *table,
                          const struct filter *filter, struct instants *out)
 {
-    struct instant instant;
+    const struct txn *lists[] = {state->txns.open.last, state->txns.publishing.last,
+                                 state->txns.finished.last};
     int err = 0;
 
-    for (const struct txn *txn = state->txns.open.first; txn != NULL && err == 0; txn = txn->next)
-        if (has_table(txn, table->id)) {
-            instant = txn_instant(txn, table->id);
-            err = add_instant(out, filter, &instant);
-        }
-    size_t open = out->count;
-    for (version_t v = table->committed; v > 0 && err == 0 && out->count - open <= filter->limit;
-         v--) {
-        if (v == table->visible) /* skip the versions that completed after the range */
-            v = table_version_at(table, filter->to_us);
-        if (v == 0)
-            break;
-        instant = version_instant(state, table, v);
-        err = add_instant(out, filter, &instant);
-        if (instant.completed_us != 0 && instant.completed_us < filter->from_us)
-            break; /* completion times ascend with the version */
-    }
-    size_t before = out->count;
-    for (const struct txn *txn = state->txns.finished.last;
-         txn != NULL && err == 0 && out->count - before <= filter->limit; txn = txn->prev)
-        if (txn->state == TXN_ABORTED && has_table(txn, table->id)) {
-            instant = txn_instant(txn, table->id);
-            err = add_instant(out, filter, &instant);
-        }
+    for (unsigned i = 0; i < 3; i++)
+        for (const struct txn *txn = lists[i]; txn != NULL && err == 0; txn = txn->prev)
+            if (has_table(txn, table->id)) {
+                struct instant instant = txn_instant(txn, table->id);
+                instant.version = txn_table_version(txn, table->id);
+                instant.lost = table_version_is_lost(table, instant.version);
+                err = add_instant(out, filter, &instant);
+            }
     return err;
 }
 

@@ -4,11 +4,7 @@
 
 #include <inttypes.h>
 
-static const struct txn *txn_of(const struct state *state, const struct tablet *tablet,
-                                version_t version)
-{
-    return txn_table_find(&state->txns, tablet->table->versions[version - 1].txn);
-}
+#include "coordinator/state/replica.h"
 
 /* `next` is the first version to discard. If it is still being published, a replica may have a copy
  * that the Raft log does not know of, sealed before its participant re-registered. */
@@ -16,7 +12,7 @@ static int check_next(const struct state *state, const struct repair_daemon *rep
                       const struct publish_daemon *publisher, const struct tablet *tablet,
                       version_t next, struct tg_errmsg *msg)
 {
-    const struct txn *txn = txn_of(state, tablet, next);
+    const struct txn *txn = table_publishing_txn(state, tablet->table, next);
 
     if (txn == NULL || txn->state != TXN_COMMITTED)
         return 0;
@@ -41,16 +37,17 @@ int lost_plan(const struct state *state, const struct repair_daemon *repairs,
     int err = repair_daemon_last_readable(repairs, tablet, force, kept, msg);
     version_t next = 0;
 
+    if (*kept < table_last_truncation(tablet->table, tablet->table->visible))
+        *kept = 0;
+
     for (uint32_t i = tablet->touched_count; err == 0 && i > 0 && tablet->touched[i - 1] > *kept;
          i--) {
         version_t version = tablet->touched[i - 1];
-        const struct txn *txn = txn_of(state, tablet, version);
+        const struct txn *txn = table_publishing_txn(state, tablet->table, version);
 
         if (txn != NULL && txn_can_be_bound(txn, tablet->id))
             continue; /* it can still be published */
         next = version;
-        if (tablet->table->versions[version - 1].action == VERSION_TRUNCATE)
-            *kept = 0;
     }
     return err != 0 || next == 0 ? err : check_next(state, repairs, publisher, tablet, next, msg);
 }

@@ -101,6 +101,20 @@ static void decode_chain(struct cursor *cursor, void *record)
 
 static const struct record_hooks chain_hooks = {.encode = encode_chain, .decode = decode_chain};
 
+#define LOST_VERSIONS_FIELDS(F) \
+    F(UINT(version_t), after)   \
+    F(UINT(version_t), last)
+static RECORD_DEFINE(lost_versions, LOST_VERSIONS_FIELDS, );
+
+static bool is_ascending(const version_t *list, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (list[i] <= (i > 0 ? list[i - 1] : 0))
+            return false;
+    }
+    return true;
+}
+
 /* Replicas are on distinct nodes, and versions ascend. */
 static bool validate_tablet(void *record)
 {
@@ -110,17 +124,22 @@ static bool validate_tablet(void *record)
         if (tablet->replicas[i].node != 0 && tablet_slot(tablet, tablet->replicas[i].node) != i)
             return false;
     }
-    for (uint32_t i = 0; i < tablet->touched_count; i++) {
-        if (tablet->touched[i] <= (i > 0 ? tablet->touched[i - 1] : 0))
+    for (uint32_t i = 0; i < tablet->loss_count; i++) {
+        if (tablet->losses[i].after >= tablet->losses[i].last ||
+            (i > 0 && tablet->losses[i - 1].last > tablet->losses[i].after))
             return false;
     }
-    return tablet->replica_count > 0;
+    return tablet->replica_count > 0 && is_ascending(tablet->touched, tablet->touched_count) &&
+           (tablet->first_touched == 0) == (tablet->touched_count == 0) &&
+           tablet->first_touched <= tablet_next_touched(tablet, 0);
 }
 
-#define TABLET_FIELDS(F)                                             \
-    F(UINT(tablet_id), id)                                           \
-    F(ARRAY(RECORD(replica), replica_count, REPLICAS_MAX), replicas) \
-    F(LIST(UINT(version_t), touched_count, UINT32_MAX), touched)     \
+#define TABLET_FIELDS(F)                                                  \
+    F(UINT(tablet_id), id)                                                \
+    F(ARRAY(RECORD(replica), replica_count, REPLICAS_MAX), replicas)      \
+    F(UINT(version_t), first_touched)                                     \
+    F(LIST(UINT(version_t), touched_count, UINT32_MAX), touched)          \
+    F(LIST(RECORD(lost_versions), loss_count, TABLET_LOSSES_MAX), losses) \
     F(COMPUTED(struct digest, chain_hooks), chain)
 static RECORD_DEFINE(tablet, TABLET_FIELDS, .validate = validate_tablet);
 
@@ -140,13 +159,6 @@ static void decode_tablet(struct cursor *cursor, void *pointer)
 
 static const struct record_hooks tablet_hooks = {.encode = encode_tablet, .decode = decode_tablet};
 
-#define VERSION_FIELDS(F)                          \
-    F(UINT(txn_id), txn)                           \
-    F(UINT(uint64_t), rows)                        \
-    F(RANGE(uint8_t, 0, VERSION_TRUNCATE), action) \
-    F(BOOL, lost)
-static RECORD_DEFINE(version_record, VERSION_FIELDS, );
-
 static void encode_times(const void *index, struct buf *out)
 {
     time_index_encode(index, out);
@@ -162,11 +174,11 @@ static const struct record_hooks times_hooks = {.encode = encode_times, .decode 
 static bool validate_table(void *record)
 {
     struct table *table = record;
-    /* bucket_count and committed are also fields, so they can be nonzero beside an empty list. */
-    if (table->tablets == NULL || (table->committed > 0 && table->versions == NULL) ||
+    /* bucket_count is also a field, so it can be nonzero beside an empty list. */
+    if (table->tablets == NULL || !is_ascending(table->truncations, table->truncation_count) ||
+        table_last_truncation(table, UINT64_MAX) > table->committed ||
         table->visible > table->committed || table->times.count != table->visible)
         return false;
-    table->version_capacity = table->committed;
     if (table->distribution == NULL) /* readers pass it to memcpy */
         table->distribution = state_alloc(0, sizeof *table->distribution);
     for (uint32_t i = 0; i < table->distribution_count; i++) {
@@ -205,7 +217,7 @@ static bool validate_table(void *record)
     F(UINT(version_t), committed)                                                      \
     F(UINT(version_t), visible)                                                        \
     F(UINT(uint64_t), row_estimate)                                                    \
-    F(LIST(RECORD(version_record), committed, UINT32_MAX), versions)                   \
+    F(LIST(UINT(version_t), truncation_count, UINT32_MAX), truncations)                \
     F(CUSTOM(struct time_index, times_hooks), times)
 static RECORD_DEFINE(table, TABLE_FIELDS, .validate = validate_table);
 

@@ -104,12 +104,14 @@ void catalog_update_lagging(struct catalog *catalog, struct tablet *tablet)
 void table_free(struct table *table)
 {
     for (uint32_t i = 0; table->tablets != NULL && i < table->bucket_count; i++) {
-        if (table->tablets[i] != NULL)
-            free(table->tablets[i]->touched);
+        if (table->tablets[i] == NULL)
+            continue;
+        free(table->tablets[i]->touched);
+        free(table->tablets[i]->losses);
         free(table->tablets[i]);
     }
     free(table->tablets);
-    free(table->versions);
+    free(table->truncations);
     time_index_close(&table->times);
     free(table->distribution);
     free(table->comment);
@@ -182,25 +184,63 @@ uint64_t catalog_bytes(const struct catalog *catalog)
     uint64_t bytes = 0;
     for (const struct table *table = catalog->tables; table != NULL; table = table->hh.next) {
         bytes += sizeof *table + (table->comment != NULL ? strlen(table->comment) : 0) +
-                 table->committed * sizeof *table->versions + time_index_bytes(&table->times);
+                 table->truncation_count * sizeof(version_t) + time_index_bytes(&table->times);
         for (uint32_t i = 0; i < table->bucket_count; i++)
-            bytes += sizeof(struct tablet) + table->tablets[i]->touched_count * sizeof(version_t);
+            bytes += sizeof(struct tablet) + table->tablets[i]->touched_count * sizeof(version_t) +
+                     table->tablets[i]->loss_count * sizeof(struct lost_versions);
     }
     return bytes;
 }
 
 /* ---- Versions ---- */
 
-version_t table_add_version(struct table *table, const struct version_record *record)
+/* The number of entries <= at in an ascending list. */
+static uint32_t count_up_to(const version_t *list, uint32_t count, version_t at)
+{
+    uint32_t low = 0; /* list[..low) <= at < list[high..) */
+    uint32_t high = count;
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (list[middle] <= at)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+/* Removes the entries before the last one that is <= at. */
+static void remove_superseded(version_t *list, uint32_t *count, version_t at)
+{
+    uint32_t up_to = count_up_to(list, *count, at);
+    if (up_to <= 1)
+        return;
+    *count -= up_to - 1;
+    memmove(list, list + up_to - 1, *count * sizeof *list);
+}
+
+version_t table_add_version(struct table *table, bool truncate)
 {
     TG_CHECK(!table->dropped && table->visible <= table->committed);
-    if (table->committed == table->version_capacity) {
-        uint64_t capacity = table->version_capacity > 0 ? table->version_capacity * 2 : 8;
-        table->versions = state_realloc(table->versions, capacity, sizeof *table->versions);
-        table->version_capacity = capacity;
+    table->committed++;
+    if (truncate) {
+        table->truncations = state_realloc(table->truncations, table->truncation_count + (size_t)1,
+                                           sizeof *table->truncations);
+        table->truncations[table->truncation_count++] = table->committed;
     }
-    table->versions[table->committed] = *record;
-    return ++table->committed;
+    return table->committed;
+}
+
+version_t table_last_truncation(const struct table *table, version_t at)
+{
+    uint32_t count = count_up_to(table->truncations, table->truncation_count, at);
+    return count > 0 ? table->truncations[count - 1] : 0;
+}
+
+void table_forget_before(struct table *table, version_t horizon)
+{
+    TG_CHECK(horizon <= table->visible);
+    remove_superseded(table->truncations, &table->truncation_count, horizon);
 }
 
 void tablet_touch(struct tablet *tablet, version_t version)
@@ -212,21 +252,74 @@ void tablet_touch(struct tablet *tablet, version_t version)
         tablet->touched_capacity = capacity;
     }
     TG_CHECK(tablet_last_touched(tablet) < version);
+    if (tablet->touched_count == 0)
+        tablet->first_touched = version;
     tablet->touched[tablet->touched_count++] = version;
+}
+
+void tablet_forget_touches(struct tablet *tablet)
+{
+    version_t needed = tablet->table->visible;
+    for (unsigned i = 0; i < tablet->replica_count; i++) {
+        if (tablet->replicas[i].catching_up && tablet->replicas[i].last_missing < needed)
+            needed = tablet->replicas[i].last_missing;
+    }
+    remove_superseded(tablet->touched, &tablet->touched_count, needed);
 }
 
 version_t tablet_required_version(const struct tablet *tablet, version_t at)
 {
-    uint32_t low = 0; /* touched[..low) <= at < touched[high..) */
-    uint32_t high = tablet->touched_count;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        if (tablet->touched[middle] <= at)
-            low = middle + 1;
-        else
-            high = middle;
+    uint32_t count = count_up_to(tablet->touched, tablet->touched_count, at);
+    if (count > 0)
+        return tablet->touched[count - 1];
+    if (tablet->first_touched == 0 || at < tablet->first_touched)
+        return 0;
+    const struct lost_versions *loss = tablet_find_loss(tablet, at);
+    return loss != NULL ? loss->after : at;
+}
+
+version_t tablet_next_touched(const struct tablet *tablet, version_t after)
+{
+    uint32_t count = count_up_to(tablet->touched, tablet->touched_count, after);
+    return count < tablet->touched_count ? tablet->touched[count] : 0;
+}
+
+void tablet_add_loss(struct tablet *tablet, struct lost_versions loss)
+{
+    struct lost_versions *list =
+        state_realloc(tablet->losses, tablet->loss_count + (size_t)1, sizeof *list);
+    uint32_t first = 0; /* list[first..end) overlap or adjoin the new loss */
+    while (first < tablet->loss_count && list[first].last < loss.after)
+        first++;
+    uint32_t end = first;
+    for (; end < tablet->loss_count && list[end].after <= loss.last; end++) {
+        loss.after = list[end].after < loss.after ? list[end].after : loss.after;
+        loss.last = list[end].last > loss.last ? list[end].last : loss.last;
     }
-    return low == 0 ? 0 : tablet->touched[low - 1];
+    memmove(list + first + 1, list + end, (tablet->loss_count - end) * sizeof *list);
+    list[first] = loss;
+    tablet->loss_count = first + 1 + (tablet->loss_count - end);
+    if (tablet->loss_count > TABLET_LOSSES_MAX)
+        memmove(list, list + 1, --tablet->loss_count * sizeof *list);
+    tablet->losses = list;
+}
+
+const struct lost_versions *tablet_find_loss(const struct tablet *tablet, version_t version)
+{
+    for (uint32_t i = 0; i < tablet->loss_count; i++) {
+        if (tablet->losses[i].after < version && version <= tablet->losses[i].last)
+            return &tablet->losses[i];
+    }
+    return NULL;
+}
+
+bool table_version_is_lost(const struct table *table, version_t version)
+{
+    for (uint32_t i = 0; i < table->bucket_count; i++) {
+        if (tablet_find_loss(table->tablets[i], version) != NULL)
+            return true;
+    }
+    return false;
 }
 
 version_t table_version_at(const struct table *table, uint64_t us)

@@ -38,15 +38,27 @@ struct replica {
 };
 enum { REPLICA_CATCH_UP_VERSIONS_MAX = 4096 /* backlog at which catching up is abandoned */ };
 
+/* Whatever the versions in (after, last] wrote to a tablet was declared lost. */
+struct lost_versions {
+    version_t after; /* a version of the tablet, or 0 */
+    version_t last;
+};
+enum { TABLET_LOSSES_MAX = 256 /* older ones are forgotten */ };
+
 struct tablet {
     tablet_id id;
     struct table *table;
     uint32_t bucket;
     uint8_t replica_count;                 /* number of slots, including free ones */
     struct replica replicas[REPLICAS_MAX]; /* a replica never changes its slot */
-    version_t *touched; /* committed versions that wrote this tablet, ascending (rule 1); owned */
+    /* The committed versions that wrote this tablet (rule 1): the first one, or 0, and the recent
+     * ones, ascending and owned. See tablet_forget_touches. */
+    version_t first_touched;
+    version_t *touched;
     uint32_t touched_count, touched_capacity;
-    /* Digest of those versions and their rowsets (common/model/version_chain.h). Unknown from
+    struct lost_versions *losses; /* ascending and disjoint; owned */
+    uint32_t loss_count;
+    /* Digest of all its versions and their rowsets (common/model/version_chain.h). Unknown from
      * DECLARE_LOST until a replica is verified. */
     bool chain_known;
     struct digest chain;
@@ -55,15 +67,6 @@ struct tablet {
     uint32_t generation;
     struct tablet *lagging_prev, *lagging_next; /* catalog's list of lagging tablets */
     UT_hash_handle hh;                          /* catalog.tablets by id */
-};
-
-enum version_action { VERSION_LOAD = 1, VERSION_TRUNCATE = 2 };
-
-struct version_record {
-    txn_id txn;     /* TRUNCATE also runs as a transaction */
-    uint64_t rows;  /* rows loaded */
-    uint8_t action; /* enum version_action */
-    bool lost;      /* an operator declared the rows of some tablet lost */
 };
 
 struct table {
@@ -82,11 +85,12 @@ struct table {
     partition_id partition; /* the one implicit partition */
     uint64_t created_us;
     uint64_t placement_epoch;
-    struct tablet **tablets;         /* bucket order, owned */
-    version_t committed;             /* latest committed version */
-    version_t visible;               /* latest visible version; all earlier ones are visible */
-    struct version_record *versions; /* versions[v - 1]: owned */
-    uint64_t version_capacity;
+    struct tablet **tablets; /* bucket order, owned */
+    version_t committed;     /* latest committed version */
+    version_t visible;       /* latest visible version; all earlier ones are visible */
+    /* The TRUNCATE versions above the horizon and the last one before; ascending; owned. */
+    version_t *truncations;
+    uint32_t truncation_count;
     struct time_index times; /* completion times of the visible versions, in microseconds */
     /* Unfinished transactions that reference it. A dropped table is freed when this reaches 0. */
     uint32_t txn_refs;
@@ -159,8 +163,18 @@ int tablet_slot(const struct tablet *tablet, node_id node);
 /* Slots to publish to: the healthy ones, or all if none is healthy, because a version must be bound
  * somewhere before it can be cloned. */
 uint8_t tablet_publish_targets(const struct tablet *tablet);
-/* The version required for a read at `at`: the latest one <= at that touched the tablet, or 0. */
+/* A replica can serve a read at `at` once its last bound version is at least this. It is the latest
+ * version <= at that touched the tablet, or 0. If that has been forgotten it is `at` itself, which a
+ * later visible version of the tablet exceeds. */
 version_t tablet_required_version(const struct tablet *tablet, version_t at);
+/* The first version above `after` that touched the tablet and is not forgotten, or 0. */
+version_t tablet_next_touched(const struct tablet *tablet, version_t after);
+/* The loss that includes the version, or NULL. */
+const struct lost_versions *tablet_find_loss(const struct tablet *tablet, version_t version);
+/* True if a loss of any tablet includes the version. */
+bool table_version_is_lost(const struct table *table, version_t version);
+/* The latest TRUNCATE at or before `at`, or 0. `at` must not be below the horizon. */
+version_t table_last_truncation(const struct table *table, version_t at);
 /* The latest visible version that completed at or before `us`, or 0. */
 version_t table_version_at(const struct table *table, uint64_t us);
 /* The completion time of a visible version; for version 0, the table's creation time. */
@@ -186,7 +200,14 @@ void catalog_update_lagging(struct catalog *catalog, struct tablet *tablet);
 /* Frees a table that is not indexed. */
 void table_free(struct table *table);
 /* Appends a committed version and returns its number. */
-version_t table_add_version(struct table *table, const struct version_record *record);
+version_t table_add_version(struct table *table, bool truncate);
+/* Forgets the truncations that only versions below the horizon need. */
+void table_forget_before(struct table *table, version_t horizon);
 void tablet_touch(struct tablet *tablet, version_t version);
+/* Forgets the touches before the last visible one, except those that a replica that is catching up
+ * is verified against. */
+void tablet_forget_touches(struct tablet *tablet);
+/* Records a loss, merging it with those it overlaps. */
+void tablet_add_loss(struct tablet *tablet, struct lost_versions loss);
 
 #endif

@@ -96,12 +96,11 @@ static int fill_versions(const struct table *table, struct msg_read_point_reply 
     if (reply->versions == NULL)
         return TG_NOMEM;
     for (uint64_t i = 0; i < count; i++) {
-        const struct version_record *record = &table->versions[reply->after + i];
-        reply->versions[i] =
-            (struct read_point_version){.version = reply->after + i + 1,
-                                        .time_us = table_version_time(table, reply->after + i + 1),
-                                        .txn = record->txn,
-                                        .replace = record->action == VERSION_TRUNCATE};
+        version_t version = reply->after + i + 1;
+        reply->versions[i] = (struct read_point_version){
+            .version = version,
+            .time_us = table_version_time(table, version),
+            .replace = table_last_truncation(table, version) == version};
     }
     reply->version_count = (uint32_t)count;
     return 0;

@@ -84,3 +84,45 @@ bool replica_missed(struct catalog *catalog, struct tablet *tablet, uint8_t seal
     }
     return changed;
 }
+
+static version_t tablet_horizon_limit(const struct tablet *tablet, version_t limit)
+{
+    /* The replicas may have to complete each other from their changelogs. */
+    if (tablet_healthy(tablet) == 0)
+        return 0;
+    /* A replica must present its chain as of last_missing. It stops catching up when it misses a
+     * write, or after REPLICA_CATCH_UP_VERSIONS_MAX versions. */
+    for (unsigned i = 0; i < tablet->replica_count; i++) {
+        const struct replica *replica = &tablet->replicas[i];
+        version_t next =
+            replica->catching_up ? tablet_next_touched(tablet, replica->last_missing) : 0;
+        if (next != 0 && next <= limit)
+            limit = next - 1;
+    }
+    return limit;
+}
+
+version_t table_horizon_limit(const struct state *state, const struct table *table)
+{
+    version_t limit = table->visible;
+    for (uint32_t i = 0; i < table->bucket_count; i++)
+        limit = tablet_horizon_limit(table->tablets[i], limit);
+    /* An unconfirmed version may be published again. The list is in commit order. */
+    for (const struct txn *txn = state->txns.publishing.first; txn != NULL && table->txn_refs > 0;
+         txn = txn->next) {
+        version_t version = txn_table_version(txn, table->id);
+        if (version != 0)
+            return version <= limit ? version - 1 : limit;
+    }
+    return limit;
+}
+
+struct txn *table_publishing_txn(const struct state *state, const struct table *table,
+                                 version_t version)
+{
+    TG_CHECK(version > 0);
+    struct txn *txn = state->txns.publishing.first;
+    while (txn != NULL && txn_table_version(txn, table->id) != version)
+        txn = txn->next;
+    return txn;
+}

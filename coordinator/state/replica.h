@@ -20,7 +20,7 @@
 #ifndef TG_COORDINATOR_STATE_REPLICA_H
 #define TG_COORDINATOR_STATE_REPLICA_H
 
-#include "coordinator/state/catalog.h"
+#include "coordinator/state/state.h"
 
 /* Marks the replica as lagging from `version` on, unless it already lacks an earlier one. */
 void replica_mark_lagging(struct catalog *catalog, struct tablet *tablet, struct replica *replica,
@@ -32,5 +32,13 @@ void replica_mark_healthy(struct catalog *catalog, struct tablet *tablet, struct
  * rowsets, `planned` those that failed a planned write. Returns true if any status changed. */
 bool replica_missed(struct catalog *catalog, struct tablet *tablet, uint8_t sealed, uint8_t planned,
                     version_t version);
+
+/* The highest horizon at which every repair of the table can still finish; at most its visible
+ * version. A replica that is merely lagging does not limit it, because it can clone a snapshot.
+ * Visits the table's tablets and the transactions being published. */
+version_t table_horizon_limit(const struct state *state, const struct table *table);
+/* The transaction that committed a version, while it is being published; otherwise NULL. */
+struct txn *table_publishing_txn(const struct state *state, const struct table *table,
+                                 version_t version);
 
 #endif

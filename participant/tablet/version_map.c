@@ -307,7 +307,7 @@ int version_map_at(const struct version_map *map, version_t version, version_t r
     *view = (struct version_view){NULL, 0};
     if (required > version)
         return TG_INVALID;
-    if (required != 0 && !version_map_has(map, required))
+    if (version_map_last(map) < required)
         return TG_BEHIND;
     uint32_t end = version_map_count(map, version);
     set_view(map, end == 0 ? 0 : map->log->versions[end - 1].era, end, view);
@@ -320,7 +320,7 @@ int version_map_between(const struct version_map *map, version_t after, version_
     *view = (struct version_view){NULL, 0};
     if (required > version)
         return TG_INVALID;
-    if (required != 0 && !version_map_has(map, required))
+    if (version_map_last(map) < required)
         return TG_BEHIND;
     set_view(map, version_map_count(map, after), version_map_count(map, version), view);
     return 0;

@@ -336,9 +336,6 @@ void read_table_point(const struct read_table *table, version_t version, version
         snprintf(node->rpc, sizeof node->rpc, "%s", table->nodes[n]->address);
     }
     for (version_t v = after + 1; v <= version; v++)
-        reply->versions[reply->version_count++] =
-            (struct read_point_version){.version = v,
-                                        .time_us = read_table_time(v),
-                                        .txn = v,
-                                        .replace = table->versions[v - 1].replace};
+        reply->versions[reply->version_count++] = (struct read_point_version){
+            .version = v, .time_us = read_table_time(v), .replace = table->versions[v - 1].replace};
 }

@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "coordinator/apply/batch.h"
+#include "coordinator/state/replica.h"
 
 #define BUILDER_START_US UINT64_C(1700000000000000)
 
@@ -334,14 +335,13 @@ static void check_table(const struct state *state, const struct table *table)
     TG_CHECK(table->visible <= table->committed && table->times.count == table->visible);
     uint64_t last_us = 0;
     for (version_t v = 1; v <= table->committed; v++) {
-        const struct version_record *record = &table->versions[v - 1];
         if (v <= table->visible) {
             uint64_t time_us = table_version_time(table, v);
             TG_CHECK(time_us > last_us && time_us <= state->timestamp_us);
             last_us = time_us;
         } else {
             /* A committed version that is not visible has a matching COMMITTED transaction. */
-            const struct txn *txn = txn_table_find(&state->txns, record->txn);
+            const struct txn *txn = table_publishing_txn(state, table, v);
             TG_CHECK(table->dropped || (txn != NULL && txn->state == TXN_COMMITTED &&
                                         txn_table_version(txn, table->id) == v));
         }

@@ -78,22 +78,21 @@ static void record_rowsets(struct sim_check *check, const struct txn *txn, table
 static void record_version(struct sim_check *check, const struct state *state,
                            const struct table *table, struct check_table *model, version_t number)
 {
-    const struct version_record *record = &table->versions[number - 1];
     struct check_version *version = &model->versions[model->count];
-    const struct txn *txn = txn_table_find(&state->txns, record->txn);
+    const struct txn *txn = sim_check_version_txn(state, table, number);
     *version = (struct check_version){
         .time_us = table_version_time(table, number),
-        .txn = record->txn,
-        .truncate = record->action == VERSION_TRUNCATE,
+        .txn = txn != NULL ? txn->id : 0,
+        .truncate = txn != NULL && txn->tables[0].truncate,
     };
-    if (version->time_us == 0 || record->txn == 0 ||
+    if (version->time_us == 0 ||
         (model->count > 0 && version->time_us <= model->versions[model->count - 1].time_us))
         sim_net_fail(check->net, "%s: the timestamp of version %lu is out of order", table->name,
                      (unsigned long)number);
     for (version_t v = 0; v < model->count; v++)
-        if (model->versions[v].txn == record->txn)
+        if (model->versions[v].txn == version->txn)
             sim_net_fail(check->net, "%s: transaction %lu has two versions", table->name,
-                         (unsigned long)record->txn);
+                         (unsigned long)version->txn);
     if (txn == NULL)
         sim_net_fail(check->net, "%s: version %lu has no transaction", table->name,
                      (unsigned long)number);
@@ -274,8 +273,8 @@ void sim_check_versions(struct sim_check *check, const struct msg_read_point_rep
     for (uint32_t i = 0; i < reply->version_count; i++) {
         const struct read_point_version *reported = &reply->versions[i];
         const struct check_version *expected = &model->versions[reply->after + i];
-        if (reported->version != reply->after + i + 1 || reported->txn != expected->txn ||
-            reported->time_us != expected->time_us || reported->replace != expected->truncate)
+        if (reported->version != reply->after + i + 1 || reported->time_us != expected->time_us ||
+            reported->replace != expected->truncate)
             sim_net_fail(check->net, "changes of table %lu: version %lu does not match the log",
                          (unsigned long)reply->table, (unsigned long)reported->version);
     }

@@ -2,6 +2,8 @@
 /* Validates declare-lost decisions. */
 #include "tests/sim/sim_check_lost.h"
 
+#include "coordinator/state/replica.h"
+
 static const struct state *newest_state(const struct sim_check *check)
 {
     struct sim_coordinator *newest = sim_coordinator_newest(check->coordinators);
@@ -44,10 +46,18 @@ struct lost_version {
     bool replaced;
 };
 
+const struct txn *sim_check_version_txn(const struct state *state, const struct table *table,
+                                        version_t version)
+{
+    for (const struct txn *txn = state->txns.finished.last; txn != NULL; txn = txn->prev)
+        if (txn_table_version(txn, table->id) == version)
+            return txn;
+    return table_publishing_txn(state, table, version);
+}
+
 static rowset_id rowset_of(const struct state *state, const struct lost_version *lost)
 {
-    const struct txn *txn =
-        txn_table_find(&state->txns, lost->table->versions[lost->version - 1].txn);
+    const struct txn *txn = sim_check_version_txn(state, lost->table, lost->version);
     for (uint32_t i = 0; txn != NULL && i < txn->load_count; i++)
         if (txn->loads[i].table == lost->table->id)
             return txn->loads[i].rowset;
@@ -107,15 +117,15 @@ void sim_check_record_lost(struct sim_check *check, const struct state *state,
         model->tablets[bucket] = lost.tablet->id;
         drop_moved_survivors(check, lost.tablet);
         for (lost.version = table->committed; lost.version > 0; lost.version--) {
-            const struct version_record *record = &table->versions[lost.version - 1];
-            if (!record->lost || tablet_required_version(lost.tablet, lost.version) == lost.version)
+            if (tablet_find_loss(lost.tablet, lost.version) == NULL)
                 continue;
             if ((model->lost[lost.version - 1] & bit) == 0) {
                 model->lost[lost.version - 1] |= bit;
                 check->net->result->lost_versions++;
                 check_lost_version(check, state, &lost);
             }
-            lost.replaced = lost.replaced || record->action == VERSION_TRUNCATE;
+            lost.replaced = lost.replaced || (lost.version <= model->count &&
+                                              model->versions[lost.version - 1].truncate);
         }
     }
 }

@@ -76,8 +76,8 @@ static void test_replay_with_abort(void **unused)
     struct database *database = catalog_database(&follower.catalog, "d");
     const struct table *t = catalog_table(database, "t");
     assert_int_equal(t->visible, 2);
-    assert_int_equal(t->versions[0].txn, a);
-    assert_int_equal(t->versions[1].txn, c);
+    assert_int_equal(txn_table_version(txn_table_find(&follower.txns, a), t->id), 1);
+    assert_int_equal(txn_table_version(txn_table_find(&follower.txns, c), t->id), 2);
     assert_int_equal(txn_table_find_label(&follower.txns, database->id, "B")->state, TXN_ABORTED);
     assert_int_equal(state_builder_begin(&b, 1, "d", "t", "B", false), 0);
     assert_int_equal(state_builder_begin(&b, 1, "d", "t", "A", false), TG_LABEL_EXISTS);

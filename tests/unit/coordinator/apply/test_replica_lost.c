@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "coordinator/state/replica.h"
 #include "tests/lib/state_builder.h"
 
 static struct tablet *tablet_of(struct state_builder *b)
@@ -261,7 +262,7 @@ static void test_declare_lost_unblocks_later_transactions(void **state)
     assert_int_equal(declare_lost(b, 7), TG_NOT_FOUND);
     assert_int_equal(declare_lost(b, 0), 0);
     const struct table *table = tablet_of(b)->table;
-    assert_true(table->versions[0].lost && table->versions[1].lost);
+    assert_true(table_version_is_lost(table, 1) && table_version_is_lost(table, 2));
     assert_int_equal(tablet_of(b)->touched_count, 0);
     assert_int_equal(table->committed, 2);
     /* The transaction becomes visible without the lost rows. */
@@ -290,9 +291,9 @@ static void test_declare_lost_keeps_sealed_versions(void **state)
     const struct tablet *tablet = tablet_of(b);
     assert_int_equal(tablet->touched_count, 2);
     assert_int_equal(tablet->touched[1], 3);
-    assert_false(tablet->table->versions[0].lost);
-    assert_true(tablet->table->versions[1].lost);
-    assert_false(tablet->table->versions[2].lost);
+    assert_false(table_version_is_lost(tablet->table, 1));
+    assert_true(table_version_is_lost(tablet->table, 2));
+    assert_false(table_version_is_lost(tablet->table, 3));
     assert_false(tablet->chain_known); /* the chain at version 1 is not stored */
     const struct txn *txn = txn_table_find(&b->state.txns, kept);
     assert_int_equal(txn->publish[0].prev, 1);
@@ -310,6 +311,78 @@ static void test_declare_lost_keeps_sealed_versions(void **state)
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, kept, 6), 0);
 }
 
+/* ---- Forgotten versions and the horizon ---- */
+
+static void load_many(struct state_builder *b, unsigned count, uint8_t sealed)
+{
+    while (count-- > 0) {
+        char label[32];
+        snprintf(label, sizeof label, "v%lu", tablet_of(b)->table->committed + 1);
+        visible(b, label, sealed);
+    }
+}
+
+static void test_old_touches_are_forgotten(void **state)
+{
+    struct state_builder *b = *state;
+    const struct tablet *tablet = tablet_of(b);
+    load_many(b, 20, 3);
+    assert_int_equal(tablet->touched_count, 1);
+    for (version_t v = 0; v <= 20; v++)
+        assert_int_equal(tablet_required_version(tablet, v), v);
+    assert_int_equal(on_replica(b, COMMAND_REPLICA_CATCH_UP, 2, 0), 0);
+    struct digest chain = tablet->chain;
+    load_many(b, 5, 7);
+    assert_int_equal(tablet_next_touched(tablet, 20), 21);
+    assert_int_equal(verify(b, 2, 25, 20, &chain), 0);
+    load_many(b, 1, 7);
+    assert_int_equal(tablet->touched_count, 1);
+}
+
+static void test_losses_of_forgotten_versions(void **state)
+{
+    struct state_builder *b = *state;
+    const struct tablet *tablet = tablet_of(b);
+    const version_t kept[] = {4, 15, 2};
+    const char *const lost[] = {"....xxxxxx", "....xxxxxx.....xxxxx",
+                                "..xxxxxxxxxxxxxxxxxxxxxxxxxxxx"};
+    for (unsigned i = 0; i < 3; i++) {
+        load_many(b, 10, 1);
+        assert_int_equal(rejoin(b, node_of(b, 0), "new", 900 + i), 0);
+        if (i > 0) /* a stale replica cannot bring a lost version back */
+            assert_int_equal(declare_lost(b, 7), TG_NOT_FOUND);
+        assert_int_equal(declare_lost(b, kept[i]), 0);
+        for (version_t v = 1, required = 0; v <= tablet->table->visible; v++) {
+            required = lost[i][v - 1] == 'x' ? required : v;
+            assert_int_equal(table_version_is_lost(tablet->table, v), required != v);
+            assert_int_equal(tablet_required_version(tablet, v), required);
+        }
+        assert_int_equal(on_replica(b, COMMAND_REPLICA_CATCH_UP, 0, 0), 0);
+        assert_int_equal(verify(b, 0, kept[i], kept[i], &(struct digest){{1}}), 0);
+    }
+}
+
+static void test_repair_limits_horizon(void **state)
+{
+    struct state_builder *b = *state;
+    const struct table *table = tablet_of(b)->table;
+    load_many(b, 3, 3);
+    assert_int_equal(table_horizon_limit(&b->state, table), 3); /* despite a lagging replica */
+    assert_int_equal(on_replica(b, COMMAND_REPLICA_CATCH_UP, 2, 0), 0);
+    struct digest chain = tablet_of(b)->chain;
+    load_many(b, 2, 7);
+    assert_int_equal(table_horizon_limit(&b->state, table), 3);
+    assert_int_equal(verify(b, 2, 5, 3, &chain), 0);
+    txn_id unconfirmed = loaded(b, "unconfirmed", false, 7);
+    assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, unconfirmed, 3), 0);
+    assert_int_equal(table_horizon_limit(&b->state, table), 5);
+    assert_int_equal(state_builder_publish(b, COMMAND_TXN_CONFIRM, unconfirmed, 7), 0);
+    assert_int_equal(table_horizon_limit(&b->state, table), 6);
+    for (unsigned slot = 0; slot < 3; slot++)
+        assert_int_equal(on_replica(b, COMMAND_REPLICA_LACKS, slot, 6), 0);
+    assert_int_equal(table_horizon_limit(&b->state, table), 0);
+}
+
 int main(void)
 {
 #define TEST(name)        cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -325,6 +398,9 @@ int main(void)
         TEST(test_declare_lost_with_healthy_replica_fails),
         TEST_SINGLE(test_declare_lost_unblocks_later_transactions),
         TEST(test_declare_lost_keeps_sealed_versions),
+        TEST(test_old_touches_are_forgotten),
+        TEST_SINGLE(test_losses_of_forgotten_versions),
+        TEST(test_repair_limits_horizon),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -86,8 +86,8 @@ static void test_one_version_per_table(void **state)
     assert_int_equal(txn->tables[0].version, 1);
     assert_int_equal(txn->tables[1].version, 1);
     assert_int_equal(txn->publish_count, 3 + 4);
-    assert_int_equal(u->versions[0].rows, 30);
     assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, txn->id, 7), 0);
+    assert_int_equal(u->row_estimate, 30);
     /* Both tables at the same instant. */
     assert_int_equal(table_version_time(t, 1), table_version_time(u, 1));
     assert_int_equal(t->visible, 1);
@@ -254,7 +254,7 @@ static void test_truncate_creates_version(void **state)
     assert_true(txn->tables[0].truncate);
     assert_int_equal(txn->publish_count, 4);
     assert_int_equal(txn->publish[3].prev, 1);
-    assert_int_equal(table->versions[1].action, VERSION_TRUNCATE);
+    assert_int_equal(table_last_truncation(table, 2), 2);
     assert_int_equal(table->committed, 2);
     char label[40];
     snprintf(label, sizeof label, "truncate_%llu", (unsigned long long)txn->id);

@@ -247,8 +247,7 @@ static void test_truncate_waits_for_visibility(void **state)
 
     start(f, QUERY_STATEMENT, "", "", "TRUNCATE TABLE t", &response);
     assert_int_equal(response.count, 0);
-    const struct table *table = coordinator_scene_table(&f->scene, "t");
-    make_visible(f, table->versions[0].txn);
+    make_visible(f, coordinator_scene_state(&f->scene)->txns.publishing.first->id);
     assert_int_equal(response.count, 1);
     assert_int_equal(response.err, 0);
     free(response.data);

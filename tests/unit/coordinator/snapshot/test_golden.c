@@ -158,7 +158,7 @@ static void run_data_loss(struct state_builder *b)
     command = (struct command){.type = COMMAND_DECLARE_LOST};
     command.lost = (struct command_lost){.tablet = tablet->id, .kept = 4};
     assert_int_equal(state_builder_apply(b, &command), 0);
-    assert_true(tablet->table->versions[4].lost);
+    assert_true(table_version_is_lost(tablet->table, 5));
     command = (struct command){.type = COMMAND_REPLICA_CATCH_UP};
     command.replica = (struct command_replica){.tablet = tablet->id, .node = 1};
     assert_int_equal(state_builder_apply(b, &command), 0);

@@ -38,7 +38,7 @@ struct answer {
     uint64_t time_us;
     uint32_t version_count;
     version_t needs[4];
-    txn_id first_txns[2]; /* first two of the change range */
+    uint64_t first_times[2]; /* first two of the change range */
     char text[TG_ERRMSG_MAX];
 };
 
@@ -61,7 +61,7 @@ static struct answer resolve(struct state_builder *b, struct read_bound bound,
     answer.time_us = reply.time_us;
     answer.version_count = reply.version_count;
     for (uint32_t i = 0; i < reply.version_count && i < 2; i++)
-        answer.first_txns[i] = reply.versions[i].txn;
+        answer.first_times[i] = reply.versions[i].time_us;
     for (uint32_t i = 0; i < reply.tablet_count; i++)
         answer.needs[i] = reply.tablets[i].required_version;
     memcpy(answer.text, msg.text, sizeof msg.text);
@@ -138,8 +138,8 @@ static void test_changes_are_in_completion_order(void **state)
     from.value = 0;
     struct answer both = resolve(b, (struct read_bound){.at = READ_LATEST, .value = 0}, &from);
     assert_int_equal(both.version_count, 2);
-    assert_int_equal(both.first_txns[0], fast->id);
-    assert_int_equal(both.first_txns[1], slow->id);
+    assert_int_equal(both.first_times[0], fast->visible_us);
+    assert_int_equal(both.first_times[1], slow->visible_us);
     /* The slow writer also completes after every closed timestamp. */
     assert_true(slow->visible_us > checkpoint);
     assert_int_equal(resolve_time(b, checkpoint).version, 1);
@@ -255,11 +255,9 @@ static void test_long_change_range_is_truncated(void **state)
     struct table *table = state_builder_find(b, "d", "t");
     /* Fabricate more versions than one response can hold. */
     uint64_t count = READ_VERSIONS_MAX + 10;
-    struct version_record *versions = calloc(count, sizeof *versions);
     for (uint64_t i = 0; i < count; i++)
         time_index_append(&table->times, table->created_us + 1 + i);
-    table->versions = versions;
-    table->version_capacity = table->committed = table->visible = count;
+    table->committed = table->visible = count;
     b->state.timestamp_us = table->created_us + count + 1;
     struct read_bound after = {.at = READ_VERSION, .value = 5};
     struct answer answer = resolve(b, (struct read_bound){.at = READ_LATEST, .value = 0}, &after);

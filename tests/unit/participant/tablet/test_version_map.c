@@ -90,7 +90,7 @@ static void test_missing_version_is_not_stale_read(void **state)
     assert_int_equal(append(*state, 2, 0), 0);
     assert_int_equal(version_map_at(*state, 7, 5, &view), TG_BEHIND);
     assert_int_equal(view.count, 0);
-    assert_int_equal(version_map_at(*state, 1, 1, &view), TG_BEHIND);
+    assert_int_equal(version_map_at(*state, 1, 1, &view), 0);
     assert_int_equal(version_map_between(*state, 0, 7, 5, &view), TG_BEHIND);
     assert_int_equal(version_map_at(*state, 2, 5, &view), TG_INVALID);
 }
