@@ -51,6 +51,7 @@ struct participant {
     struct scrubber *scrubber;
     struct compactor *compactor;
     struct tablet_reader_pool *readers;
+    struct read_pins pins;
     struct rpc_handlers handlers;
     struct rpc_server *rpc;
     struct http_server *http;
@@ -131,6 +132,8 @@ static int fill_heartbeat(void *data, struct msg_heartbeat *message)
                            ? message->tablets[message->tablet_count - 1]
                            : 0;
     err = corruption_list_copy(&p->corruption, &message->corrupt, &message->corrupt_count);
+    if (err == 0)
+        err = read_pins_report(&p->pins, message);
     if (err != 0)
         return err;
     return store_disk(p->store, &message->disk_free_bytes, &message->disk_total_bytes);
@@ -151,6 +154,7 @@ static void on_heartbeat_response(void *data, struct msg_heartbeat_reply *reply)
             gc_drop_tablet(p->gc, reply->dropped[i]);
     for (uint32_t i = 0; i < reply->visible_count && !p->stopping; i++)
         tablet_set_note_visible(p->tablets, reply->visible[i].tablet, reply->visible[i].version);
+    read_pins_set_epoch(&p->pins, reply->read_epoch);
     rowset_store_set_low_water(p->store, reply->txn_low_water);
     if (reply->coordinator_count > 0)
         known_coordinators_set(&p->known, reply->coordinators, reply->coordinator_count);
@@ -275,8 +279,8 @@ static int open_workers(struct participant *p, struct tg_errmsg *msg)
     if (err == 0)
         err = tablet_reader_pool_open(p->store, p->tablets, &p->readers);
     if (err == 0)
-        err = read_service_open(p->loop, p->coordinators, &context, (unsigned)p->options->scans_max,
-                                &p->api.read);
+        err = read_service_open(p->loop, p->coordinators, &context, &p->pins,
+                                (unsigned)p->options->scans_max, &p->api.read);
     if (err != 0)
         tg_fail(msg, err, "could not start worker threads: %s", tg_strerror(err));
     return err;
@@ -368,6 +372,9 @@ static void refresh_metrics(void *data)
     metric_set_count(metric_counter("tidegate_loads_memory_refused_total",
                                     "loads rejected by the memory limit", NULL, 0),
                      atomic_load(&memory->rejected));
+    metric_set(
+        metric_gauge("tidegate_read_pins", "reads that protect a version from clean", NULL, 0),
+        read_pins_count(&p->pins));
     uint64_t open_rowsets;
     uint64_t open_bytes;
     rowset_store_open_count(p->store, &open_rowsets, &open_bytes);
@@ -560,6 +567,7 @@ int participant_run(const struct participant_options *options)
     mallopt(M_MMAP_THRESHOLD, 64 << 20);
     mallopt(M_TRIM_THRESHOLD, 128 << 20);
     p.options = options;
+    p.pins = READ_PINS_INIT;
     p.api.root_password = options->root_password;
     err = loop_open(&p.loop, &msg);
     if (err == 0)

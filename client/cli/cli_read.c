@@ -10,6 +10,7 @@ struct read_flags {
     const char *table;
     const char *version;
     const char *as_of;
+    const char *savepoint;
     const char *columns;
     const char *limit;
     const char *format;
@@ -34,17 +35,18 @@ struct read_flags {
         "deleted", 0, CLI_BOOL, &(read).deleted, 0, NULL, "include deleted rows, marked _deleted" \
     }
 
-#define POINT_FLAGS(read)                                                                \
-    {"version", 'v', CLI_TEXT, &(read).version, 0, "N", "as of that version"},           \
-        {"as-of",                                                                        \
-         'a',                                                                            \
-         CLI_TEXT,                                                                       \
-         &(read).as_of,                                                                  \
-         0,                                                                              \
-         "TIME",                                                                         \
-         "as of that time: microseconds since the epoch, or 2026-01-31T12:00:00+01:00"}, \
-    {                                                                                    \
-        "key-order", 'o', CLI_BOOL, &(read).in_order, 0, NULL, "rows in key order"       \
+#define POINT_FLAGS(read)                                                                 \
+    {"version", 'v', CLI_TEXT, &(read).version, 0, "N", "as of that version"},            \
+        {"savepoint", 0, CLI_TEXT, &(read).savepoint, 0, "NAME", "as of that savepoint"}, \
+        {"as-of",                                                                         \
+         'a',                                                                             \
+         CLI_TEXT,                                                                        \
+         &(read).as_of,                                                                   \
+         0,                                                                               \
+         "TIME",                                                                          \
+         "as of that time: microseconds since the epoch, or 2026-01-31T12:00:00+01:00"},  \
+    {                                                                                     \
+        "key-order", 'o', CLI_BOOL, &(read).in_order, 0, NULL, "rows in key order"        \
     }
 
 #define ZONE_FLAG(read)                                   \
@@ -73,6 +75,7 @@ static int run(struct read_flags *read, const char *route, const char *from_name
     cli_parameter(&target, "format", read->format);
     cli_parameter(&target, "version", read->version);
     cli_parameter(&target, "as_of", read->as_of);
+    cli_parameter(&target, "savepoint", read->savepoint);
     cli_parameter(&target, "order", read->in_order ? "key" : NULL);
     cli_parameter(&target, "include_deleted", read->deleted ? "true" : NULL);
     cli_parameter(&target, "after", read->after);
@@ -152,17 +155,17 @@ int cli_changes(int argc, char **argv)
     struct read_flags read = {.connect = CLI_CONNECT_INIT};
     const struct cli_flag flags[] = {
         READ_FLAGS(read),
-        {"after", 0, CLI_TEXT, &read.after, 0, "BOUND", "version or time; 0 = from the start"},
+        {"after", 0, CLI_TEXT, &read.after, 0, "BOUND", "version or time (default earliest)"},
         {"until", 0, CLI_TEXT, &read.until, 0, "BOUND", "version or time (default now)"},
         {"token", 0, CLI_TEXT, &read.token, 0, "TEXT", "resume from a continuation token"},
         {"wait-ms", 0, CLI_TEXT, &read.wait_ms, 0, "MS", "time to wait for new changes"}};
-    const struct cli_usage usage = {"tidegate changes --db NAME --table NAME --after BOUND",
+    const struct cli_usage usage = {"tidegate changes --db NAME --table NAME [FLAGS]",
                                     "Prints the changes in (--after, --until], in version order.",
                                     flags, sizeof flags / sizeof flags[0]};
     int rc = parse(&usage, argc, argv, &read, NULL);
 
     if (rc == CLI_OK && read.after == NULL && read.token == NULL)
-        read.after = "0";
+        read.after = "earliest";
     return rc != CLI_OK ? rc : run(&read, "_changes", "from");
 }
 

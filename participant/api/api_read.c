@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/base/json.h"
 #include "participant/api/read_stream.h"
@@ -18,10 +19,16 @@ struct http_read {
 
 static void print_error(int err, const char *message, struct buf *out)
 {
-    buf_printf(out,
-               "{\"msg\":\"%s\",\"code\":%d,\"data\":", err == TG_NOT_FOUND ? "Not Found" : "Error",
-               tg_err_http_status(err));
+    /* An RPC error has only a message, so TG_EXPIRED names the version in it (msg_read.h). */
+    static const char phrase[] = "the earliest version is ";
+    const char *earliest = err == TG_EXPIRED ? strstr(message, phrase) : NULL;
+    const char *title = err == TG_NOT_FOUND ? "Not Found" : err == TG_EXPIRED ? "EXPIRED" : "Error";
+
+    buf_printf(out, "{\"msg\":\"%s\",\"code\":%d,\"data\":", title, tg_err_http_status(err));
     json_append_cstr(out, message);
+    if (earliest != NULL)
+        buf_printf(out, ",\"earliest_version\":%llu",
+                   strtoull(earliest + strlen(phrase), NULL, 10));
     buf_append_str(out, ",\"count\":0}\n");
 }
 

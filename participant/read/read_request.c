@@ -136,7 +136,24 @@ static int get_version(struct parser *p, const char *name, struct read_bound *bo
     return 0;
 }
 
-/* after= and until=: a version or a time. */
+static int get_savepoint(struct parser *p, struct read_bound *bound)
+{
+    int err = get(p, "savepoint");
+
+    if (err != 0)
+        return err == TG_NOT_FOUND ? 0 : err;
+    if (bound->at != READ_LATEST)
+        return tg_fail(p->msg, TG_INVALID, "savepoint cannot be combined with version or as_of");
+    size_t len = strlen(p->text);
+    if (len == 0 || len >= sizeof bound->savepoint)
+        return tg_fail(p->msg, TG_INVALID, "parameter savepoint must be a name of 1 to %zu bytes",
+                       sizeof bound->savepoint - 1);
+    bound->at = READ_SAVEPOINT;
+    memcpy(bound->savepoint, p->text, len + 1);
+    return 0;
+}
+
+/* after= and until=: a version, a time or "earliest". */
 static int get_bound(struct parser *p, const char *name, struct read_bound *bound, bool *given)
 {
     int err = get(p, name);
@@ -145,7 +162,12 @@ static int get_bound(struct parser *p, const char *name, struct read_bound *boun
     if (err != 0)
         return err == TG_NOT_FOUND ? 0 : err;
     if (bound->at != READ_LATEST)
-        return tg_fail(p->msg, TG_INVALID, "%s cannot be combined with version or as_of", name);
+        return tg_fail(p->msg, TG_INVALID, "%s cannot be combined with version, as_of or savepoint",
+                       name);
+    if (strcmp(p->text, "earliest") == 0) {
+        bound->at = READ_EARLIEST;
+        return 0;
+    }
     if (parse_number(p->text, &bound->value) && bound->value < FIRST_TIME_US) {
         bound->at = READ_VERSION;
         return 0;
@@ -207,7 +229,7 @@ static int get_changes(struct parser *p, struct read_request *request)
         err = get_number(p, "wait_ms", READ_WAIT_MS_MAX, &request->wait_ms);
     if (err == 0 && !has_token && !has_after)
         return tg_fail(p->msg, TG_INVALID,
-                       "_changes needs after= (a version, 0 for all, or a time) or token=");
+                       "_changes needs after= (a version, a time or earliest) or token=");
     if (err == 0 && has_token && has_after)
         return tg_fail(p->msg, TG_INVALID, "after and token are mutually exclusive");
     if (err == 0 && request->limit > READ_CHANGES_LIMIT_MAX)
@@ -266,6 +288,8 @@ static int get_all(struct parser *p, struct read_request *request)
     if (err == 0)
         err = get_time(p, "as_of", &request->bound);
     if (err == 0)
+        err = get_savepoint(p, &request->bound);
+    if (err == 0)
         err = get_choice(p, "consistency", "strong", "local", &request->local);
     if (err == 0)
         err = get_choice(p, "format", "json", "csv", &csv);
@@ -298,7 +322,7 @@ static int get_all(struct parser *p, struct read_request *request)
 }
 
 #define COMMON_PARAMETERS \
-    "version", "as_of", "columns", "limit", "format", "consistency", "include_deleted"
+    "version", "as_of", "savepoint", "columns", "limit", "format", "consistency", "include_deleted"
 
 const char *const *read_request_parameters(enum read_kind kind, size_t *count)
 {

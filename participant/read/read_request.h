@@ -27,7 +27,7 @@ struct read_request {
     enum read_kind kind;
     char db[NAME_BYTES];
     char table[NAME_BYTES];
-    struct read_bound bound;       /* version=, as_of=, until= */
+    struct read_bound bound;       /* version=, as_of=, savepoint=, until= */
     struct read_bound after;       /* _changes */
     table_id token_table;          /* _changes: table id in the token, or 0 without one */
     uint64_t skip;                 /* _changes: rows of version after+1 already returned */

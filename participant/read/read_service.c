@@ -10,12 +10,19 @@
 #include "common/base/thread_pool.h"
 #include "common/proto/message.h"
 
-enum { RESOLVE_TIMEOUT_MS = 10000, POLL_MS = 100, EXPRESS_THREADS = 2, STACK_BYTES = 1024 * 1024 };
+enum {
+    RESOLVE_TIMEOUT_MS = 10000,
+    STALE_POINTS_MAX = 8,
+    POLL_MS = 100,
+    EXPRESS_THREADS = 2,
+    STACK_BYTES = 1024 * 1024
+};
 
 struct read_service {
     struct loop *loop;
     struct leader_client *leader;
     struct table_reader_context context;
+    struct read_pins *pins;
     struct thread_pool *main_pool;
     struct thread_pool *express_pool;
     struct thread_pool_job express_work; /* steals one read */
@@ -29,6 +36,8 @@ struct read_job {
     struct read_sink sink;
     read_done *done;
     struct msg_read_point_reply point;
+    struct read_pins_entry pin;
+    unsigned stale_points;
     struct loop_timer *poll_timer; /* exists only between polls */
     uint64_t poll_deadline_ms;
     struct thread_pool_job work;
@@ -40,6 +49,7 @@ struct read_job {
 static void finish(struct read_job *job, int err, const char *message)
 {
     TG_CHECK(job->poll_timer == NULL && !job->blocked);
+    read_pins_release(&job->pin);
     job->done(job->sink.data, err, message[0] != 0 ? message : tg_strerror(err), &job->rest);
     buf_close(&job->rest);
     msg_read_point_reply_close(&job->point);
@@ -140,15 +150,36 @@ static bool should_poll(const struct read_job *job)
            loop_now_ms(job->service->loop) < job->poll_deadline_ms;
 }
 
-static void poll_later(struct read_job *job)
+static void discard_point(struct read_job *job)
 {
     msg_read_point_reply_close(&job->point);
     msg_read_point_reply_init(&job->point);
+}
+
+static void poll_later(struct read_job *job)
+{
+    discard_point(job);
     job->poll_timer = loop_timer_open(job->service->loop, on_poll_timer, job);
     if (job->poll_timer == NULL)
         finish(job, TG_NOMEM, "");
     else
         loop_timer_start(job->poll_timer, POLL_MS, 0);
+}
+
+/* A point is stale only if a heartbeat response with a later epoch overtook it. */
+static void pin_and_schedule(struct read_job *job)
+{
+    bool with_history = job->request->kind == READ_CHANGES || job->request->include_deleted;
+
+    if (read_pins_acquire(job->service->pins, &job->point, with_history, &job->pin)) {
+        schedule(job);
+    } else if (++job->stale_points < STALE_POINTS_MAX) {
+        discard_point(job);
+        resolve(job);
+    } else {
+        finish(job, TG_STALE,
+               "could not pin the version: the coordinator's responses are stale; retry later");
+    }
 }
 
 static void on_resolved(void *data, const struct rpc_reply *reply)
@@ -168,11 +199,11 @@ static void on_resolved(void *data, const struct rpc_reply *reply)
         finish(job, err, reply->message);
     else if (token_table != 0 && token_table != job->point.table)
         finish(job, TG_INVALID,
-               "the token belongs to another table or a dropped one; restart with after=0");
+               "the token belongs to another table or a dropped one; restart with after=earliest");
     else if (should_poll(job))
         poll_later(job);
     else
-        schedule(job);
+        pin_and_schedule(job);
 }
 
 static void resolve(struct read_job *job)
@@ -183,6 +214,7 @@ static void resolve(struct read_job *job)
 
     TG_CHECK(loop_is_current_thread(job->service->loop));
     read_request_point(job->request, &message);
+    message.read_epoch = read_pins_epoch(job->service->pins);
     msg_read_point_encode(&message, &head);
     /* Followers can resolve historical and local reads, which therefore survive an election. */
     if (message.local || message.bound.at != READ_LATEST)
@@ -210,8 +242,8 @@ struct read_job *read_start(struct read_service *service, const struct read_requ
 /* ---- Lifecycle ---- */
 
 int read_service_open(struct loop *loop, struct leader_client *leader,
-                      const struct table_reader_context *context, unsigned threads,
-                      struct read_service **service)
+                      const struct table_reader_context *context, struct read_pins *pins,
+                      unsigned threads, struct read_service **service)
 {
     struct thread_pool_options options = {.threads_min = 1,
                                           .threads_max = EXPRESS_THREADS,
@@ -221,7 +253,7 @@ int read_service_open(struct loop *loop, struct leader_client *leader,
 
     if (s == NULL)
         return TG_NOMEM;
-    *s = (struct read_service){.loop = loop, .leader = leader, .context = *context};
+    *s = (struct read_service){.loop = loop, .leader = leader, .context = *context, .pins = pins};
     s->express_work = (struct thread_pool_job){.run = run_express, .data = s};
     int err = thread_pool_open(&options, &s->express_pool);
     options.threads_max = options.spares_max = threads;

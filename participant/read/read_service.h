@@ -2,13 +2,14 @@
 /* Resolves and schedules reads, independently of the protocol that carries them.
  *
  * On the event loop, a read first asks a coordinator for its read point: the version, schema and
- * tablet placement. A long poll repeats this until there is a new version. The read then runs on a
- * worker thread. */
+ * tablet placement. A long poll repeats this until there is a new version. The read then pins the
+ * version and runs on a worker thread. */
 #ifndef TG_PARTICIPANT_READ_READ_SERVICE_H
 #define TG_PARTICIPANT_READ_READ_SERVICE_H
 
 #include "common/leader/leader_client.h"
 #include "participant/read/read_output.h"
+#include "participant/read/read_pins.h"
 
 enum { READ_QUEUE_MAX = 4096 /* reads waiting for a thread; more fail with TG_BUSY */ };
 
@@ -20,10 +21,10 @@ struct read_job;
 typedef void read_done(void *data, int err, const char *message, struct buf *rest);
 
 /* threads limits the reads running at once; as many again may be blocked on their sinks. Copies
- * context. Returns 0 or TG_NOMEM. */
+ * context and borrows pins. Returns 0 or TG_NOMEM. */
 int read_service_open(struct loop *loop, struct leader_client *leader,
-                      const struct table_reader_context *context, unsigned threads,
-                      struct read_service **service);
+                      const struct table_reader_context *context, struct read_pins *pins,
+                      unsigned threads, struct read_service **service);
 /* Waits for running reads and frees the service. Every read's stop flag must be set first. Reads
  * still on the loop complete later without using the service. Any thread; accepts NULL. */
 void read_service_close(struct read_service *service);

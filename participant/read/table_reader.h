@@ -50,7 +50,7 @@ typedef int table_reader_rows(void *data, const struct vector *columns,
                               const struct vector *versions, uint32_t rows);
 
 /* Returns 0 after the last row. Errors: TG_UNREACHABLE (no replica could serve a tablet),
- * TG_CORRUPT, TG_CANCELED, or the callback's. Rows delivered before an error are a partial result
+ * TG_CORRUPT, TG_EXPIRED, TG_CANCELED, or the callback's. Rows delivered before an error are a partial result
  * and must not be presented as complete. */
 int table_reader_run(const struct table_reader_context *context, const struct table_read *read,
                      table_reader_rows *rows, void *data, struct tg_errmsg *msg);

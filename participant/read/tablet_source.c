@@ -204,6 +204,8 @@ int tablet_source_next(struct tablet_source *source, uint32_t max, struct vector
 {
     node_id self = atomic_load(&source->context->identity->node);
     struct tg_errmsg reason = {{0}};
+    struct tg_errmsg expired = {{0}};
+    bool is_expired = false;
     int err = TG_UNREACHABLE;
 
     TG_CHECK(max > 0); /* zero rows would be taken for the end of the tablet */
@@ -233,10 +235,16 @@ int tablet_source_next(struct tablet_source *source, uint32_t max, struct vector
                  source->tablet->tablet, node, tg_err_name(err), log_quote(reason.text));
         if (is_final(err))
             break;
+        if (err == TG_EXPIRED) { /* the pin was lost, but other replicas may not have cleaned yet */
+            is_expired = true;
+            expired = reason;
+        }
         if (err == TG_UNREACHABLE || tg_err_may_have_applied(err))
             mark_unresponsive(source->unresponsive, node); /* no response arrived */
         source->replica = (uint8_t)((source->replica + 1) % source->tablet->ready);
     }
+    if (is_expired) /* whatever the others said, a retry cannot succeed */
+        return tg_fail(msg, TG_EXPIRED, "%s", expired.text);
     if (err != TG_CORRUPT && err != TG_CANCELED && !is_final(err))
         err = TG_UNREACHABLE;
     return tg_fail(msg, err, "tablet %lu: %s", source->tablet->tablet,

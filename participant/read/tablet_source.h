@@ -35,7 +35,7 @@ int tablet_source_open(struct tablet_source *source, const struct table_reader_c
                        struct unresponsive_nodes *unresponsive);
 void tablet_source_close(struct tablet_source *source);
 /* Replaces out with up to max rows; *rows is 0 at the end. Errors: TG_UNREACHABLE (no replica could
- * serve it), TG_CORRUPT (from the last replica tried), TG_CANCELED, or one that failover cannot
+ * serve it), TG_CORRUPT (from the last replica tried), TG_EXPIRED (from any), TG_CANCELED, or one that failover cannot
  * fix, such as TG_INVALID or TG_NOMEM. */
 int tablet_source_next(struct tablet_source *source, uint32_t max, struct vector *out,
                        struct vector *versions, uint32_t *rows, struct tg_errmsg *msg);

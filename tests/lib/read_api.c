@@ -43,6 +43,11 @@ static int handle_read_point(struct read_api *api, const struct msg_read_point *
         return err;
     read_table_point(&api->table, version, message->with_changes ? after : version, &reply);
     reply.after = after;
+    reply.read_epoch = message->read_epoch;
+    if (api->stale_points > 0) {
+        api->stale_points--;
+        reply.read_epoch--;
+    }
     msg_read_point_reply_encode(&reply, header);
     msg_read_point_reply_close(&reply);
     return 0;
@@ -132,6 +137,7 @@ void read_api_open(struct read_api *api, bool unique, uint32_t tablets, unsigned
 
     memset(api, 0, sizeof *api);
     pthread_mutex_init(&api->lock, NULL);
+    api->pins = READ_PINS_INIT;
     loop_thread_open(&api->thread);
     for (node_id i = 0; i < 2; i++)
         read_node_open(&api->nodes[i], &api->thread, i + 1);
@@ -140,8 +146,8 @@ void read_api_open(struct read_api *api, bool unique, uint32_t tablets, unsigned
     fake_coordinator_handle(&api->coordinator, on_call, api);
     fake_coordinator_follow(&api->coordinator, &api->coordinator);
     loop_thread_call(&api->thread, open_on_loop, api);
-    TG_CHECK(read_service_open(api->thread.loop, api->client, &api->nodes[0].context, threads,
-                               &api->api) == 0);
+    TG_CHECK(read_service_open(api->thread.loop, api->client, &api->nodes[0].context, &api->pins,
+                               threads, &api->api) == 0);
 }
 
 struct closing {

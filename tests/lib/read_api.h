@@ -15,6 +15,7 @@ struct read_api {
     struct fake_coordinator coordinator;
     struct leader_client *client;
     struct read_node nodes[2];
+    struct read_pins pins;
     struct read_service *api;
     struct http_server *server;
     uint16_t port;
@@ -26,7 +27,8 @@ struct read_api {
     bool hold;     /* withhold read point responses */
     struct rpc_request *held[READ_API_HELD_MAX];
     unsigned held_count;
-    unsigned points; /* read point requests received */
+    unsigned stale_points; /* how many more get a response from an earlier epoch */
+    unsigned points;       /* read point requests received */
 };
 
 /* Database "db", table "t". */

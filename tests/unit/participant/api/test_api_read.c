@@ -97,6 +97,29 @@ static void test_small_response(void **state)
     test_response_close(&response);
 }
 
+static void respond_stale(struct read_api *f, unsigned times)
+{
+    pthread_mutex_lock(&f->lock);
+    f->stale_points = times;
+    pthread_mutex_unlock(&f->lock);
+}
+
+static void test_stale_point_is_resolved_again(void **state)
+{
+    struct read_api *f = *state;
+    struct test_response response;
+
+    load_three(f);
+    read_pins_set_epoch(&f->pins, 5);
+    respond_stale(f, 2);
+    expect(f, "/api/db/t/_get?key=2&format=csv", 200, "2,B\n");
+    respond_stale(f, 1000);
+    get(f, "/api/db/t/_get?key=2", &response);
+    assert_int_equal(response.status, 503);
+    test_response_close(&response);
+    assert_int_equal(read_pins_count(&f->pins), 0);
+}
+
 static void test_read_at_version_or_time(void **state)
 {
     struct read_api *f = *state;
@@ -536,6 +559,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_small_response),
+        TEST(test_stale_point_is_resolved_again),
         TEST(test_read_at_version_or_time),
         TEST(test_error_before_first_row),
         TEST(test_corrupt_table_fails),

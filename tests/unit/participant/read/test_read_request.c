@@ -120,6 +120,9 @@ static void test_versions_and_times(void **state)
     refused(READ_SCAN, "version=x", TG_INVALID, "version number");
     refused(READ_SCAN, "version=18446744073709551616", TG_INVALID, "version number");
     refused(READ_SCAN, "version=1&as_of=2", TG_INVALID, "mutually exclusive");
+    refused(READ_SCAN, "version=1&savepoint=a", TG_INVALID, "cannot be combined");
+    refused(READ_CHANGES, "after=0&until=1&savepoint=a", TG_INVALID, "cannot be combined");
+    refused(READ_SCAN, "savepoint=", TG_INVALID, "must be a name");
     refused(READ_SCAN, "as_of=2026-01-31T12:00:00", TG_INVALID, "as_of");
     refused(READ_SCAN, "as_of=2026-01-31 10:00", TG_INVALID, "as_of");
     refused(READ_SCAN, "version=1&version=2", TG_INVALID, "version is given twice");
