@@ -91,6 +91,12 @@ static int open_txns(struct coordinator *c, struct tg_errmsg *msg)
         err = move_daemon_open(consensus, &c->health, clock, &move, &c->mover);
     if (err == 0)
         rpc_participants_watch(c->participants, &c->health);
+    if (err == 0)
+        c->comparer =
+            (struct compare_daemon){.consensus = consensus,
+                                    .participants = rpc_participants_calls(c->participants),
+                                    .clock = clock,
+                                    .interval_ms = c->options->compare_interval_s * 1000};
     c->dispatch.consensus = consensus;
     c->dispatch.txns = c->txns;
     c->dispatch.health = &c->health;

@@ -14,6 +14,7 @@
 #include "coordinator/membership/members_daemon.h"
 #include "coordinator/options.h"
 #include "coordinator/preflight.h"
+#include "coordinator/replica/compare_daemon.h"
 #include "coordinator/replica/move_daemon.h"
 #include "coordinator/replica/repair_daemon.h"
 #include "coordinator/rpc/rpc_handlers.h"
@@ -58,6 +59,7 @@ struct coordinator {
     struct rpc_participants *participants;
     struct publish_daemon *publisher;
     struct sweep_daemon *sweeper;
+    struct compare_daemon comparer;
     struct repair_daemon *repairer;
     struct move_daemon *mover;
     struct leader_link link;

@@ -48,6 +48,7 @@ static void close_raft(struct coordinator *c)
     query_waits_end(&c->waits);
     sweep_daemon_close(c->sweeper);
     publish_daemon_close(c->publisher);
+    compare_daemon_reset(&c->comparer);
     repair_daemon_close(c->repairer);
     members_daemon_close(c->members);
     move_daemon_close(c->mover);

@@ -89,6 +89,7 @@ void coordinator_watch_leadership(void *data, bool leads)
     log_info("coordinator", "%s term=%" PRIu64, leads ? "became_leader" : "lost_leadership",
              consensus->ops->term(consensus));
     publish_daemon_reset(c->publisher);
+    compare_daemon_reset(&c->comparer);
     repair_daemon_reset(c->repairer);
     move_daemon_reset(c->mover);
     if (leads) {
@@ -161,8 +162,10 @@ void coordinator_watch_tick(void *data)
     struct coordinator *c = data;
 
     coordinator_watch_applied(c);
-    if (c->repairer != NULL)
+    if (c->repairer != NULL) {
+        compare_daemon_run(&c->comparer);
         repair_daemon_run(c->repairer);
+    }
     if (c->mover != NULL)
         move_daemon_run(c->mover);
     log_leader(c);
@@ -212,6 +215,22 @@ static void set_count(const char *name, const char *help, uint64_t value)
     metric_set_count(metric_counter(name, help, NULL, 0), value);
 }
 
+static void set_comparison_metrics(const struct compare_daemon *daemon,
+                                   const struct catalog *catalog)
+{
+    uint64_t disputed = 0;
+
+    for (const struct tablet *tablet = catalog->tablets; tablet != NULL; tablet = tablet->hh.next)
+        disputed += tablet->disputed;
+    set("tidegate_tablets_disputed", "tablets whose replicas differ without a majority", disputed);
+    set_count("tidegate_comparisons_total", "tablets whose replicas were compared",
+              daemon->compared);
+    set_count("tidegate_comparisons_skipped_total", "comparisons that could not finish",
+              daemon->skipped);
+    set_count("tidegate_comparison_mismatches_total", "comparisons that found different rows",
+              daemon->mismatches);
+}
+
 void coordinator_watch_metrics(void *data)
 {
     struct coordinator *c = data;
@@ -254,6 +273,7 @@ void coordinator_watch_metrics(void *data)
     }
     set("tidegate_replicas_behind", "lagging replicas, under repair or waiting for it",
         state->catalog.lagging_count);
+    set_comparison_metrics(&c->comparer, &state->catalog);
     set("tidegate_clones", "clones in flight (leader only)",
         c->repairer != NULL ? repair_daemon_active(c->repairer) : 0);
     set_count("tidegate_clock_jumps_total", "jumps of this machine's wall clock",

@@ -82,6 +82,9 @@ const struct config_option coordinator_option_table[] = {
            "nodes; 0 disables replacement.",
            NULL),
     FLAG(balance, "true", "Move tablets to spread them evenly across participants.", NULL),
+    NUMBER(compare_interval_s, 0, 31536000, "86400",
+           "Seconds between comparisons of the rows of a tablet's replicas; 0 disables them.",
+           NULL),
 
     NUMBER(precommit_timeout_s, 1, 31536000, "3600",
            "Seconds before a precommitted transaction is aborted unless it is committed.",

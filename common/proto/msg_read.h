@@ -91,28 +91,30 @@ enum read_tablet_mode {
     READ_TABLET_CHANGES = 1 /* every row written in (after, version], in version order */
 };
 
-#define MSG_READ_TABLET_FIELDS(F)                                                        \
-    F(UINT(tablet_id), tablet)                                                           \
-    F(UINT(version_t), version)                                                          \
-    F(UINT(version_t), required_version)                                                 \
-    F(UINT(version_t), after)                                                            \
-    F(RANGE(enum read_tablet_mode, 0, READ_TABLET_CHANGES), mode)                        \
-    F(RECORD(schema), schema)                                                            \
-    /* Ids of the columns to return, in order. */                                        \
-    F(LIST(UINT(uint32_t), column_count, READ_TABLET_COLUMNS_MAX), columns)              \
-    F(BOOL, include_deleted)            /* ROWS: include rows with the delete sign */    \
-    F(BOOL, in_key_order)               /* ROWS: sort a DUPLICATE table too */           \
-    F(BUF(ROW_KEY_BYTES_MAX), from)     /* encoded key, inclusive; empty for no bound */ \
-    F(BUF(ROW_KEY_BYTES_MAX), to)       /* encoded key, exclusive; empty for no bound */ \
-    F(UINT(uint64_t), row_limit)        /* 0 for as many as fit in one reply */          \
+#define MSG_READ_TABLET_FIELDS(F)                                                         \
+    F(UINT(tablet_id), tablet)                                                            \
+    F(UINT(version_t), version)                                                           \
+    F(UINT(version_t), required_version)                                                  \
+    F(UINT(version_t), after)                                                             \
+    F(RANGE(enum read_tablet_mode, 0, READ_TABLET_CHANGES), mode)                         \
+    F(RECORD(schema), schema)                                                             \
+    /* Ids of the columns to return, in order. */                                         \
+    F(LIST(UINT(uint32_t), column_count, READ_TABLET_COLUMNS_MAX), columns)               \
+    F(BOOL, include_deleted)            /* ROWS: include rows with the delete sign */     \
+    F(BOOL, in_key_order)               /* ROWS: sort a DUPLICATE table too */            \
+    F(BOOL, digest)                     /* return the rows' digest instead of the rows */ \
+    F(BUF(ROW_KEY_BYTES_MAX), from)     /* encoded key, inclusive; empty for no bound */  \
+    F(BUF(ROW_KEY_BYTES_MAX), to)       /* encoded key, exclusive; empty for no bound */  \
+    F(UINT(uint64_t), row_limit)        /* 0 for as many as fit in one reply */           \
     F(BUF(READ_POSITION_MAX), position) /* from the previous reply; empty at first */
 MESSAGE_DECLARE(msg_read_tablet, MSG_READ_TABLET_FIELDS);
 
 /* The payload is one block (rowset_block.h), or empty if no rows remain. Errors: TG_BEHIND (the
  * replica has not bound the required version), TG_CORRUPT, TG_NOT_FOUND. */
-#define MSG_READ_TABLET_REPLY_FIELDS(F) \
-    F(UINT(uint64_t), rows)             \
-    F(BOOL, done)                       \
+#define MSG_READ_TABLET_REPLY_FIELDS(F)                                       \
+    F(UINT(uint64_t), rows)                                                   \
+    F(UINT(uint64_t), digest) /* if requested: the sum of the rows' hashes */ \
+    F(BOOL, done)                                                             \
     F(BUF(READ_POSITION_MAX), position)
 MESSAGE_DECLARE(msg_read_tablet_reply, MSG_READ_TABLET_REPLY_FIELDS);
 

@@ -155,6 +155,13 @@ RECORD_DECLARE(visible_txn, VISIBLE_TXN_FIELDS);
     F(UINT(version_t), version) /* the chain covers versions up to this one */ \
     F(RAW(struct digest), chain)
 
+/* The result of comparing the rows of a tablet's healthy replicas. Both are slot masks. */
+#define COMMAND_COMPARED_FIELDS(F)     \
+    F(UINT(tablet_id), tablet)         \
+    F(UINT(uint64_t), placement_epoch) \
+    F(UINT(uint8_t), compared)         \
+    F(UINT(uint8_t), equal) /* the largest group with the same rows */
+
 /* An operator declares that no copy of a tablet's latest versions is left. */
 #define COMMAND_LOST_FIELDS(F) \
     F(UINT(tablet_id), tablet) \
@@ -224,6 +231,8 @@ RECORD_DECLARE(visible_txn, VISIBLE_TXN_FIELDS);
         X(REPLICA_CATCH_UP, 32, replica, apply_replica_catch_up, 1)                                \
     BODY(verify, COMMAND_VERIFY_FIELDS, )                                                          \
         X(REPLICA_VERIFY, 60, verify, apply_replica_verify, 1)                                     \
+    BODY(compared, COMMAND_COMPARED_FIELDS, )                                                      \
+        X(REPLICAS_COMPARED, 63, compared, apply_replicas_compared, 1)                             \
     BODY(lost, COMMAND_LOST_FIELDS, )                                                              \
         X(DECLARE_LOST, 62, lost, apply_declare_lost, 1)                                           \
     BODY(move, COMMAND_MOVE_FIELDS, )                                                              \

@@ -118,6 +118,27 @@ int apply_replica_verify(struct state *state, const struct command_verify *comma
     return 0;
 }
 
+/* Replicas that a majority contradicts are repaired. Without a majority none can be trusted more
+ * than another, so all stay as they are. */
+int apply_replicas_compared(struct state *state, const struct command_compared *command,
+                            struct apply_result *result)
+{
+    struct tablet *tablet = catalog_tablet(&state->catalog, command->tablet);
+    if (tablet == NULL || tablet->table->placement_epoch != command->placement_epoch ||
+        tablet_healthy(tablet) != command->compared)
+        return tg_fail(&result->msg, TG_STALE,
+                       "the replicas of tablet %" PRIu64 " changed while they were compared",
+                       command->tablet);
+    unsigned different = command->compared & (unsigned)~command->equal;
+    tablet->disputed = 2 * __builtin_popcount(different) >= __builtin_popcount(command->compared);
+    for (unsigned i = 0; i < tablet->replica_count && !tablet->disputed; i++) {
+        if ((different >> i & 1) != 0)
+            replica_mark_diverged(&state->catalog, tablet, &tablet->replicas[i]);
+    }
+    txn_finish_all_complete(state);
+    return 0;
+}
+
 /* ---- Versions with no copy left (rule 4) ---- */
 
 static struct txn_publish_tablet *publish_of(struct txn *txn, tablet_id tablet)

@@ -9,12 +9,16 @@
 #include "common/model/ids.h"
 #include "common/proto/msg_clone.h"
 #include "common/proto/msg_publish.h"
+#include "common/proto/msg_read.h"
 
 /* reply is NULL unless err is 0. After any error the publish may still have been applied. */
 typedef void participants_publish_done(void *data, int err, const struct msg_publish_reply *reply);
 
 /* Likewise for a clone. */
 typedef void participants_clone_done(void *data, int err, const struct msg_clone_reply *reply);
+
+/* Likewise for a read, whose payload is discarded. */
+typedef void participants_read_done(void *data, int err, const struct msg_read_tablet_reply *reply);
 
 struct participants {
     const struct participants_ops *ops;
@@ -28,6 +32,9 @@ struct participants_ops {
     void (*clone)(struct participants *participants, node_id node, const char *address,
                   const struct msg_clone *message, uint64_t timeout_ms,
                   participants_clone_done *done, void *data);
+    void (*read)(struct participants *participants, node_id node, const char *address,
+                 const struct msg_read_tablet *message, uint64_t timeout_ms,
+                 participants_read_done *done, void *data);
 };
 
 #endif

@@ -26,6 +26,7 @@ struct pending {
     struct loop_call later; /* reports an immediate failure asynchronously */
     participants_publish_done *published;
     participants_clone_done *cloned;
+    participants_read_done *read;
     void *data;
     struct rpc_participants *participants;
     node_id node;
@@ -62,6 +63,17 @@ static void on_cloned(void *data, const struct rpc_reply *reply)
     free(pending);
 }
 
+static void on_read(void *data, const struct rpc_reply *reply)
+{
+    struct pending *pending = data;
+    struct msg_read_tablet_reply response = {0};
+    int err = reply->err != 0 ? reply->err : msg_read_tablet_reply_decode(reply->header, &response);
+
+    pending->read(pending->data, err, err == 0 ? &response : NULL);
+    msg_read_tablet_reply_close(&response);
+    free(pending);
+}
+
 static void fail_later(struct loop_call *later)
 {
     struct pending *pending = later->data;
@@ -70,6 +82,8 @@ static void fail_later(struct loop_call *later)
         pending->published(pending->data, TG_UNREACHABLE, NULL);
     else if (pending->cloned != NULL)
         pending->cloned(pending->data, TG_UNREACHABLE, NULL);
+    else if (pending->read != NULL)
+        pending->read(pending->data, TG_UNREACHABLE, NULL);
     free(pending);
 }
 
@@ -129,6 +143,19 @@ static void clone_tablet(struct participants *base, node_id node, const char *ad
          pending);
 }
 
+static void read_tablet(struct participants *base, node_id node, const char *address,
+                        const struct msg_read_tablet *message, uint64_t timeout_ms,
+                        participants_read_done *done, void *data)
+{
+    struct pending *pending = new_pending(base, node, data);
+    struct buf header = BUF_INIT;
+
+    pending->read = done;
+    msg_read_tablet_encode(message, &header);
+    call((struct rpc_participants *)base, node, address, MSG_READ_TABLET, &header, timeout_ms,
+         on_read, pending);
+}
+
 static void on_probed(void *data, const struct rpc_reply *reply)
 {
     struct pending *pending = data;
@@ -170,7 +197,8 @@ void rpc_participants_probe(struct rpc_participants *participants, const struct 
     }
 }
 
-static const struct participants_ops ops = {.publish = publish, .clone = clone_tablet};
+static const struct participants_ops ops = {
+    .publish = publish, .clone = clone_tablet, .read = read_tablet};
 
 int rpc_participants_open(struct loop *loop, const char *secret,
                           struct rpc_participants **participants, struct tg_errmsg *msg)

@@ -28,6 +28,8 @@ static void print_tablet(const struct table *table, const struct tablet *tablet,
     json_member_uint(out, "bucket", tablet->bucket);
     json_member_uint(out, "version", tablet_required_version(tablet, UINT64_MAX));
     print_digest(tablet, out);
+    if (tablet->disputed)
+        json_member_bool(out, "disputed", true);
     json_writer_key(out, "replicas");
     json_writer_array(out);
     for (unsigned i = 0; i < tablet->replica_count; i++) {

@@ -74,6 +74,8 @@ static const struct record_hooks missed_chain_hooks = {.encode = encode_missed_c
 static bool validate_replica(void *record)
 {
     const struct replica *replica = record;
+    if (replica->diverged && !replica->lagging)
+        return false;
     return replica->node != 0 || (!replica->lagging && replica->first_missing == 0 &&
                                   replica->last_missing == 0 && replica->written_from == 0);
 }
@@ -81,6 +83,7 @@ static bool validate_replica(void *record)
 #define REPLICA_FIELDS(F)                    \
     F(UINT(node_id), node)                   \
     F(COMPUTED(bool, status_hooks), lagging) \
+    F(BOOL, diverged)                        \
     F(UINT(version_t), first_missing)        \
     F(UINT(version_t), last_missing)         \
     F(UINT(rowset_id), written_from)         \
@@ -140,6 +143,7 @@ static bool validate_tablet(void *record)
     F(UINT(version_t), first_touched)                                     \
     F(LIST(UINT(version_t), touched_count, UINT32_MAX), touched)          \
     F(LIST(RECORD(lost_versions), loss_count, TABLET_LOSSES_MAX), losses) \
+    F(BOOL, disputed)                                                     \
     F(COMPUTED(struct digest, chain_hooks), chain)
 static RECORD_DEFINE(tablet, TABLET_FIELDS, .validate = validate_tablet);
 

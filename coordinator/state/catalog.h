@@ -29,6 +29,7 @@ struct replica {
     bool lagging;
     bool catching_up;        /* implies lagging */
     bool joining;            /* implies lagging; was never healthy, so holds no unique data */
+    bool diverged;           /* implies lagging; its rows are wrong even if its chain is right */
     version_t first_missing; /* first version it lacks; 0 if healthy */
     version_t last_missing;  /* last version it must fetch; 0 unless catching up */
     /* The tablet's chain up to last_missing, if known; the repaired replica must match it. */
@@ -58,12 +59,13 @@ struct tablet {
     uint32_t touched_count, touched_capacity;
     struct lost_versions *losses; /* ascending and disjoint; owned */
     uint32_t loss_count;
+    bool disputed; /* its replicas have different rows, and no majority agrees */
     /* Digest of all its versions and their rowsets (common/model/version_chain.h). Unknown from
      * DECLARE_LOST until a replica is verified. */
     bool chain_known;
     struct digest chain;
-    /* Incremented by DECLARE_LOST and REPLICA_ADD, to invalidate what the leader has cached about
-     * the replicas. Local to this process; not in snapshots. */
+    /* Incremented when data is lost or a replica is added or diverges, to invalidate what the
+     * leader has cached about the replicas. Local to this process; not in snapshots. */
     uint32_t generation;
     struct tablet *lagging_prev, *lagging_next; /* catalog's list of lagging tablets */
     UT_hash_handle hh;                          /* catalog.tablets by id */

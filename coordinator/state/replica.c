@@ -21,6 +21,13 @@ void replica_mark_lagging(struct catalog *catalog, struct tablet *tablet, struct
     catalog_update_lagging(catalog, tablet);
 }
 
+void replica_mark_diverged(struct catalog *catalog, struct tablet *tablet, struct replica *replica)
+{
+    replica_mark_lagging(catalog, tablet, replica, 1);
+    replica->diverged = true;
+    tablet->generation++;
+}
+
 void replica_start_catch_up(const struct tablet *tablet, struct replica *replica)
 {
     TG_CHECK(replica->lagging && !replica->catching_up);
@@ -38,6 +45,7 @@ void replica_mark_healthy(struct catalog *catalog, struct tablet *tablet, struct
     replica->lagging = false;
     replica->catching_up = false;
     replica->joining = false;
+    replica->diverged = false;
     replica->first_missing = 0;
     replica->last_missing = 0;
     replica->missed_known = false;
@@ -87,8 +95,8 @@ bool replica_missed(struct catalog *catalog, struct tablet *tablet, uint8_t seal
 
 static version_t tablet_horizon_limit(const struct tablet *tablet, version_t limit)
 {
-    /* The replicas may have to complete each other from their changelogs. */
-    if (tablet_healthy(tablet) == 0)
+    /* The changelogs may be needed to complete a replica, or to tell which one is right. */
+    if (tablet_healthy(tablet) == 0 || tablet->disputed)
         return 0;
     /* A replica must present its chain as of last_missing. It stops catching up when it misses a
      * write, or after REPLICA_CATCH_UP_VERSIONS_MAX versions. */

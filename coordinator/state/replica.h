@@ -25,6 +25,8 @@
 /* Marks the replica as lagging from `version` on, unless it already lacks an earlier one. */
 void replica_mark_lagging(struct catalog *catalog, struct tablet *tablet, struct replica *replica,
                           version_t version);
+/* The replica serves nothing until it has been replaced with a snapshot of a healthy one. */
+void replica_mark_diverged(struct catalog *catalog, struct tablet *tablet, struct replica *replica);
 /* Marks a lagging replica as catching up: it must fetch the versions committed so far. */
 void replica_start_catch_up(const struct tablet *tablet, struct replica *replica);
 void replica_mark_healthy(struct catalog *catalog, struct tablet *tablet, struct replica *replica);

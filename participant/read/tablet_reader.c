@@ -135,9 +135,27 @@ static uint64_t cache_expire(void *data)
 
 /* ---- Reading one block ---- */
 
+/* A sum depends neither on the order of the rows nor on how they are split into blocks. */
+static uint64_t sum_hashes(const struct vector *const *columns, uint32_t count, uint32_t rows)
+{
+    enum { BATCH = 512 };
+    uint64_t hashes[BATCH];
+    uint64_t sum = 0;
+
+    for (uint32_t begin = 0; begin < rows; begin += BATCH) {
+        uint32_t batch = rows - begin < BATCH ? rows - begin : BATCH;
+
+        row_key_hash(columns, count, begin, batch, hashes);
+        for (uint32_t i = 0; i < batch; i++)
+            sum += hashes[i];
+    }
+    return sum;
+}
+
 static int encode_rows(struct tablet_cursor *cursor, const struct msg_read_tablet *message,
                        uint32_t max, struct block_encoder *encoder, struct vector *vectors,
-                       uint32_t *ids, uint32_t *rows, struct buf *payload, struct tg_errmsg *msg)
+                       uint32_t *ids, uint32_t *rows, uint64_t *digest, struct buf *payload,
+                       struct tg_errmsg *msg)
 {
     bool changes = message->mode == READ_TABLET_CHANGES;
     uint32_t count = message->column_count;
@@ -152,7 +170,10 @@ static int encode_rows(struct tablet_cursor *cursor, const struct msg_read_table
         ids[count++] = COLUMN_ID_VERSION;
     for (uint32_t i = 0; i < count; i++)
         columns[i] = &vectors[i];
-    err = block_encode(encoder, columns, ids, count, 0, *rows, payload);
+    if (message->digest)
+        *digest = sum_hashes(columns, count, *rows);
+    else
+        err = block_encode(encoder, columns, ids, count, 0, *rows, payload);
     return err == 0 ? 0 : tg_fail(msg, err, "could not encode rows");
 }
 
@@ -173,7 +194,8 @@ static int read_block(struct tablet_cursor *cursor, const struct msg_read_tablet
         for (uint32_t i = 0; i < columns; i++)
             vector_init(&vectors[i], tablet_cursor_type(cursor, i));
         vector_init(&vectors[columns], (struct column_type){.kind = TYPE_BIGINT});
-        err = encode_rows(cursor, message, max, encoder, vectors, ids, &rows, payload, msg);
+        err = encode_rows(cursor, message, max, encoder, vectors, ids, &rows, &reply->digest,
+                          payload, msg);
         for (uint32_t i = 0; i <= columns; i++)
             vector_close(&vectors[i]);
     }

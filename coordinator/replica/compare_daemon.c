@@ -1,0 +1,258 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Compares the content digests of replicas. */
+#include "coordinator/replica/compare_daemon.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <utlist.h>
+
+#include "common/base/check.h"
+#include "common/base/log.h"
+
+/* The progress of one replica. */
+struct replica_read {
+    struct comparison *comparison;
+    struct buf position;
+    uint64_t rows, digest;
+    bool done;
+};
+
+struct comparison {
+    struct comparison *next;
+    unsigned refs;          /* one for the daemon's list and one for each call in flight */
+    struct command command; /* names the tablet and the slots from the start */
+    struct consensus_request request;
+    uint32_t generation;
+    version_t version;
+    int err; /* of the last requests */
+    unsigned errors;
+    uint64_t not_before_ms;
+    struct replica_read reads[REPLICAS_MAX];
+};
+
+static void release(struct comparison *c)
+{
+    if (--c->refs > 0)
+        return;
+    for (unsigned i = 0; i < REPLICAS_MAX; i++)
+        buf_close(&c->reads[i].position);
+    free(c);
+}
+
+void compare_daemon_reset(struct compare_daemon *d)
+{
+    while (d->running != NULL) {
+        struct comparison *c = d->running;
+
+        d->running = c->next;
+        release(c);
+    }
+    buf_close(&d->due);
+    d->scanned_ms = 0;
+}
+
+/* ---- one tablet ---- */
+
+static void on_read(void *data, int err, const struct msg_read_tablet_reply *reply)
+{
+    struct replica_read *read = data;
+
+    if (err != 0) {
+        read->comparison->err = err;
+    } else {
+        read->rows += reply->rows;
+        read->digest += reply->digest;
+        read->done = reply->done;
+        buf_clear(&read->position);
+        buf_append(&read->position, reply->position.data, reply->position.len);
+        TG_CHECK_MEMORY(read->position.err == 0);
+    }
+    release(read->comparison);
+}
+
+/* Returns false if every replica has been read to the end. */
+static bool read_blocks(struct compare_daemon *d, struct comparison *c, const struct tablet *tablet)
+{
+    const struct schema *schema = &tablet->table->schema;
+    uint32_t columns[COLUMNS_MAX] = {0};
+    struct msg_read_tablet message = {.tablet = tablet->id,
+                                      .version = c->version,
+                                      .required_version =
+                                          tablet_required_version(tablet, c->version),
+                                      .schema = *schema,
+                                      .column_count = schema->column_count,
+                                      .columns = columns,
+                                      .digest = true};
+
+    for (uint32_t i = 0; i < schema->column_count; i++)
+        columns[i] = schema_stored_id(schema, i);
+    for (unsigned i = 0; i < tablet->replica_count; i++) {
+        if ((c->command.compared.compared >> i & 1) == 0 || c->reads[i].done)
+            continue;
+        const struct member *member =
+            members_find(&consensus_state(d->consensus)->members, tablet->replicas[i].node);
+        TG_CHECK(member != NULL);
+        message.position = c->reads[i].position;
+        c->refs++;
+        d->participants->ops->read(d->participants, member->node, member->rpc, &message,
+                                   COMPARE_RPC_MS, on_read, &c->reads[i]);
+    }
+    return c->refs > 1;
+}
+
+static uint8_t largest_equal_group(const struct replica_read *reads)
+{
+    unsigned largest = 0;
+
+    for (unsigned i = 0; i < REPLICAS_MAX; i++) {
+        unsigned group = 0;
+
+        for (unsigned j = 0; j < REPLICAS_MAX; j++)
+            if (reads[j].done && reads[j].rows == reads[i].rows &&
+                reads[j].digest == reads[i].digest)
+                group |= 1u << j;
+        if (__builtin_popcount(group) > __builtin_popcount(largest))
+            largest = group;
+    }
+    return (uint8_t)largest;
+}
+
+/* After a failure, the tablet's next comparison proposes it again. */
+static void on_proposed(struct consensus_request *request, int err,
+                        const struct apply_result *result)
+{
+    (void)err;
+    (void)result;
+    release(request->data);
+}
+
+static void conclude(struct compare_daemon *d, struct comparison *c, const struct tablet *tablet)
+{
+    struct command_compared *result = &c->command.compared;
+
+    result->equal = largest_equal_group(c->reads);
+    bool differ = result->equal != result->compared;
+    d->compared++;
+    d->mismatches += differ;
+    for (unsigned i = 0; differ && i < tablet->replica_count; i++)
+        if (c->reads[i].done)
+            log_error("compare",
+                      "replicas_differ tablet=%lu version=%lu node=%u rows=%lu digest=%016lx",
+                      tablet->id, c->version, tablet->replicas[i].node, c->reads[i].rows,
+                      c->reads[i].digest);
+    if (!differ && !tablet->disputed)
+        return;
+    c->refs++;
+    c->request = (struct consensus_request){.done = on_proposed, .data = c};
+    consensus_propose(d->consensus, &c->command, &c->request);
+}
+
+/* A comparison does not hold back clean; it starts again if its version expires. */
+static void start_reading(struct comparison *c, const struct tablet *tablet)
+{
+    c->version = tablet->table->visible;
+    for (unsigned i = 0; i < REPLICAS_MAX; i++) {
+        buf_close(&c->reads[i].position);
+        c->reads[i] = (struct replica_read){.comparison = c};
+    }
+}
+
+/* Returns false once the comparison has ended. */
+static bool advance(struct compare_daemon *d, struct comparison *c)
+{
+    struct command_compared *result = &c->command.compared;
+    const struct tablet *tablet =
+        catalog_tablet(&consensus_state(d->consensus)->catalog, result->tablet);
+    uint64_t now = clock_monotonic_ms(d->clock);
+
+    if (c->refs > 1 || now < c->not_before_ms)
+        return true;
+    if (tablet == NULL || tablet->generation != c->generation ||
+        tablet_healthy(tablet) != result->compared || c->errors == COMPARE_ERRORS_MAX) {
+        d->skipped++;
+        return false;
+    }
+    if (c->err != 0) {
+        if (c->err == TG_EXPIRED)
+            start_reading(c, tablet);
+        c->err = 0;
+        c->errors++;
+        c->not_before_ms = now + COMPARE_RETRY_MS;
+        return true;
+    }
+    if (read_blocks(d, c, tablet))
+        return true;
+    result->placement_epoch = tablet->table->placement_epoch;
+    conclude(d, c, tablet);
+    return false;
+}
+
+/* ---- scheduling ---- */
+
+static void queue_due(struct compare_daemon *d)
+{
+    uint64_t now = clock_wall_us(d->clock) / 1000;
+
+    if (d->scanned_ms == 0 || now < d->scanned_ms)
+        d->scanned_ms = now;
+    if (now - d->scanned_ms < COMPARE_SCAN_MS && now - d->scanned_ms < d->interval_ms)
+        return;
+    for (const struct tablet *tablet = consensus_state(d->consensus)->catalog.tablets;
+         tablet != NULL; tablet = tablet->hh.next) {
+        uint64_t offset = checksum64(&tablet->id, sizeof tablet->id) % d->interval_ms;
+
+        if (tablet->disputed ||
+            (d->scanned_ms + offset) / d->interval_ms != (now + offset) / d->interval_ms)
+            buf_append(&d->due, &tablet->id, sizeof tablet->id);
+    }
+    TG_CHECK_MEMORY(d->due.err == 0);
+    d->scanned_ms = now;
+}
+
+/* Takes a tablet from the queue. Returns false if it needs no comparison. */
+static bool start_next(struct compare_daemon *d)
+{
+    struct comparison *c;
+    tablet_id id;
+
+    d->due.len -= sizeof id;
+    memcpy(&id, d->due.data + d->due.len, sizeof id);
+    const struct tablet *tablet = catalog_tablet(&consensus_state(d->consensus)->catalog, id);
+    LL_SEARCH_SCALAR(d->running, c, command.compared.tablet, id);
+    if (c != NULL || tablet == NULL || tablet->table->dropped ||
+        (tablet->first_touched == 0 && !tablet->disputed) ||
+        __builtin_popcount(tablet_healthy(tablet)) < 2)
+        return false;
+    c = tg_must_calloc(1, sizeof *c);
+    c->refs = 1;
+    c->command.type = COMMAND_REPLICAS_COMPARED;
+    c->command.compared =
+        (struct command_compared){.tablet = id, .compared = tablet_healthy(tablet)};
+    c->generation = tablet->generation;
+    start_reading(c, tablet);
+    LL_PREPEND(d->running, c);
+    return true;
+}
+
+void compare_daemon_run(struct compare_daemon *d)
+{
+    uint32_t running = 0;
+
+    if (d->interval_ms == 0 || !consensus_is_leader(d->consensus))
+        return;
+    for (struct comparison **at = &d->running, *c; (c = *at) != NULL;) {
+        if (advance(d, c)) {
+            running++;
+            at = &c->next;
+        } else {
+            *at = c->next;
+            release(c);
+        }
+    }
+    if (d->due.len == 0)
+        queue_due(d);
+    /* About one replica per participant is read at a time. */
+    while (d->due.len > 0 &&
+           running * REPLICATION_MAX < consensus_state(d->consensus)->members.count)
+        running += start_next(d);
+}
