@@ -61,6 +61,21 @@ static int open_raft(struct coordinator *c, struct tg_errmsg *msg)
     return raft_node_open(c->loop, &options, clock_system(), &observer, &c->raft, msg);
 }
 
+static int open_timeline(struct coordinator *c, struct tg_errmsg *msg)
+{
+    struct consensus *consensus = raft_node_consensus(c->raft);
+    struct timeline_daemon_options options = {.sealed_bytes = c->options->timeline_memory,
+                                              .summary_ms = c->options->timeline_summary_s * 1000};
+    int err = rpc_archive_open(c->loop, c->options->cluster_secret, consensus, &c->health,
+                               &c->archive_store, msg);
+
+    if (err == 0)
+        err = timeline_daemon_open(consensus, c->archive_store, clock_system(), &options,
+                                   &c->timeline);
+    c->dispatch.archive = c->archive_store;
+    return err;
+}
+
 static int open_txns(struct coordinator *c, struct tg_errmsg *msg)
 {
     struct consensus *consensus = raft_node_consensus(c->raft);
@@ -165,6 +180,8 @@ static void serve(struct coordinator *c)
 
     if (err == 0)
         err = coordinator_peers_open(c, &msg);
+    if (err == 0)
+        err = open_timeline(c, &msg);
     if (err == 0)
         err = open_txns(c, &msg);
     if (err == 0)

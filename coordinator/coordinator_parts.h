@@ -18,6 +18,8 @@
 #include "coordinator/replica/move_daemon.h"
 #include "coordinator/replica/repair_daemon.h"
 #include "coordinator/rpc/rpc_handlers.h"
+#include "coordinator/timeline/rpc_archive.h"
+#include "coordinator/timeline/timeline_daemon.h"
 #include "coordinator/txn/publish_daemon.h"
 #include "coordinator/txn/sweep_daemon.h"
 
@@ -55,6 +57,8 @@ struct coordinator {
     struct raft_node *raft;
     struct health health;
     struct query_waits waits;
+    struct archive_store *archive_store;
+    struct timeline_daemon *timeline;
     struct txn_manager *txns;
     struct rpc_participants *participants;
     struct publish_daemon *publisher;

@@ -19,6 +19,7 @@ static void close_rest(void *data)
 
     leader_link_close(&c->link);
     rpc_participants_close(c->participants);
+    rpc_archive_close(c->archive_store);
     api_close(c->api);
     preflight_close(c->preflight);
     join_close(c->join);
@@ -45,6 +46,9 @@ static void close_raft(struct coordinator *c)
     /* A retried call would be dispatched locally, to the components freed below. */
     if (c->link.client != NULL)
         leader_client_shutdown(c->link.client);
+    rpc_archive_shutdown(c->archive_store);
+    timeline_daemon_close(c->timeline);
+    c->timeline = NULL;
     query_waits_end(&c->waits);
     sweep_daemon_close(c->sweeper);
     publish_daemon_close(c->publisher);

@@ -166,6 +166,8 @@ void coordinator_watch_tick(void *data)
         compare_daemon_run(&c->comparer);
         repair_daemon_run(c->repairer);
     }
+    if (c->timeline != NULL)
+        timeline_daemon_run(c->timeline);
     if (c->mover != NULL)
         move_daemon_run(c->mover);
     log_leader(c);
@@ -271,6 +273,10 @@ void coordinator_watch_metrics(void *data)
         set_count("tidegate_loads_refused_total", "loads refused because compaction lagged",
                   txn_manager_stats(c->txns).refused);
     }
+    set("tidegate_timeline_bytes", "memory of the completed instants that are not archived",
+        state->timeline.bytes);
+    set_count("tidegate_timeline_archived_pages_total", "timeline pages moved to the archive",
+              state->timeline.archived_pages);
     set("tidegate_replicas_behind", "lagging replicas, under repair or waiting for it",
         state->catalog.lagging_count);
     set_comparison_metrics(&c->comparer, &state->catalog);

@@ -110,6 +110,10 @@ const struct config_option coordinator_option_table[] = {
 
     BYTES(snapshot_bytes, 64 * 1024, 16 * GIB, "32m",
           "Bytes of Raft log between snapshots; grows with a large state.", "Storage"),
+    BYTES(timeline_memory, 1, 16 * 1024 * 1024, "1m",
+          "Bytes of full timeline pages at which they move to the archive.", NULL),
+    NUMBER(timeline_summary_s, 1, 86400, "600",
+           "Seconds of background work that one instant of a table's timeline summarizes.", NULL),
     BYTES(disk_reserve_bytes, 0, 1024 * GIB, "256m",
           "Free disk space below which new work is rejected.", NULL),
 };

@@ -46,6 +46,8 @@ struct coordinator_options {
     uint64_t label_memory_max;
 
     uint64_t snapshot_bytes;
+    uint64_t timeline_memory;
+    uint64_t timeline_summary_s;
     uint64_t disk_reserve_bytes;
 };
 

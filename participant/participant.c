@@ -366,7 +366,7 @@ static void refresh_metrics(void *data)
                      cloner_rounds(p->cloner));
     metric_set_count(metric_counter("tidegate_clone_bytes", "bytes fetched by clones", NULL, 0),
                      cloner_bytes(p->cloner));
-    struct load_memory *memory = api_load_memory(p->api.load);
+    struct load_memory *memory = &api_load_context(p->api.load)->memory;
     metric_set(metric_gauge("tidegate_loads_memory_bytes", "memory used by loads", NULL, 0),
                (int64_t)atomic_load(&memory->used));
     metric_set_count(metric_counter("tidegate_loads_memory_refused_total",
@@ -420,6 +420,8 @@ static int open_servers(struct participant *p, struct tg_errmsg *msg)
     struct http_server_handlers handlers = {.on_request = api_on_request, .ctx = &p->api};
 
     p->handlers = (struct rpc_handlers){
+        .loads = api_load_context(p->api.load),
+        .reads = p->api.read,
         .loop = p->loop,
         .clock = clock_system(),
         .store = p->store,
@@ -535,6 +537,7 @@ static void stop(void *data)
     if (p->stopping)
         return;
     p->stopping = true;
+    atomic_store(&p->handlers.stopping, true);
     if (p->clock_timer != NULL)
         loop_timer_close(p->clock_timer);
     p->clock_timer = NULL;

@@ -3,6 +3,7 @@
 #include "common/proto/message.h"
 
 #include "common/proto/msg_admin.h"
+#include "common/proto/msg_archive.h"
 #include "common/proto/msg_clone.h"
 #include "common/proto/msg_coordinator.h"
 #include "common/proto/msg_member.h"
@@ -56,6 +57,11 @@ PART_DEFINE(lost_tablet, LOST_TABLET_FIELDS);
 MESSAGE_DEFINE(msg_declare_lost_reply, MSG_DECLARE_LOST_REPLY_FIELDS);
 PART_DEFINE(backend, BACKEND_FIELDS);
 MESSAGE_DEFINE(msg_backends_reply, MSG_BACKENDS_REPLY_FIELDS);
+
+/* ---- msg_archive.h ---- */
+
+MESSAGE_DEFINE(msg_archive_put, MSG_ARCHIVE_PUT_FIELDS);
+MESSAGE_DEFINE(msg_archive_range, MSG_ARCHIVE_RANGE_FIELDS);
 
 /* ---- msg_clone.h ---- */
 

@@ -33,6 +33,8 @@ enum { MESSAGE_VERSION = 2 };
     /* From the leader to a participant. */                                     \
     X(PUBLISH, 50, msg_publish_record, msg_publish_reply_record)                \
     X(CLONE, 51, msg_clone_record, msg_clone_reply_record)                      \
+    X(ARCHIVE_PUT, 55, msg_archive_put_record, NULL)                            \
+    X(ARCHIVE_RANGE, 56, msg_archive_range_record, NULL)                        \
     /* Between participants. */                                                 \
     X(REPLICATE, 60, msg_replicate_record, NULL)                                \
     X(READ_TABLET, 61, msg_read_tablet_record, msg_read_tablet_reply_record)    \

@@ -4,6 +4,7 @@
 
 #include "common/base/check.h"
 #include "coordinator/apply/handlers.h"
+#include "coordinator/state/archive_table.h"
 
 /* Sanity limits for batch headers. Timestamps must fit the upper 52 bits of a clock reading. */
 #define TIMESTAMP_MAX        (UINT64_C(1) << 52)
@@ -62,4 +63,5 @@ void state_apply(struct state *state, const struct command *command, struct appl
         *statements_add(&state->statements) = (struct applied_statement){
             .key = *key, .table = result->table, .txn = result->txn, .time_us = result->time_us};
     state_raise_low_water(state);
+    archive_table_adjust_replication(state);
 }

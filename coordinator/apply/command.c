@@ -41,6 +41,7 @@ static RECORD_DEFINE_AS(logged_report, struct load_report_tablet, LOGGED_REPORT_
     F(LIST(INLINE_AS(load_report_tablet, logged_report), tablet_count, BATCH_BYTES_MAX), tablets)
 static RECORD_DEFINE_AS(logged_load_done, struct msg_load_done, LOGGED_LOAD_DONE_FIELDS, );
 
+RECORD_DEFINE(work_summary, WORK_SUMMARY_FIELDS, );
 RECORD_DEFINE(limits, LIMITS_FIELDS, );
 RECORD_DEFINE(visible_txn, VISIBLE_TXN_FIELDS, );
 

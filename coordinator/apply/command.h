@@ -17,6 +17,7 @@
 #include "common/proto/msg_member.h"
 #include "common/proto/msg_txn.h"
 #include "coordinator/state/catalog.h"
+#include "coordinator/state/instant.h"
 #include "coordinator/state/request_key.h"
 
 enum {
@@ -133,6 +134,25 @@ RECORD_DECLARE(visible_txn, VISIBLE_TXN_FIELDS);
 /* Evicts finished transactions whose labels have expired. */
 #define COMMAND_EVICT_FIELDS(F) F(LIST(UINT(txn_id), count, BATCH_BYTES_MAX), txns)
 
+/* ---- Timelines and the archive ---- */
+
+/* Creates the archive table, with a replica on each of the nodes, unless it exists. */
+#define COMMAND_ARCHIVE_CREATE_FIELDS(F) F(ARRAY(UINT(node_id), count, REPLICATION_MAX), nodes)
+
+/* The first `pages` timeline pages ever sealed are visible in the archive, and leave memory. */
+#define COMMAND_TIMELINE_EVICT_FIELDS(F) F(UINT(uint64_t), pages)
+
+/* TIMELINE_SUMMARIZE records background work as completed instants. */
+#define WORK_SUMMARY_FIELDS(F)                                                 \
+    F(UINT(table_id), table)                                                   \
+    F(RANGE(enum instant_action, INSTANT_COMPACTION, INSTANT_ARCHIVE), action) \
+    F(UINT(uint64_t), since_us)                                                \
+    F(RECORD(instant_stats), stats)
+RECORD_DECLARE(work_summary, WORK_SUMMARY_FIELDS);
+enum { COMMAND_SUMMARIES_MAX = 256 };
+#define COMMAND_SUMMARIZE_FIELDS(F) \
+    F(LIST(RECORD(work_summary), count, COMMAND_SUMMARIES_MAX), summaries)
+
 /* ---- Replicas (see coordinator/state/replica.h) ---- */
 
 /* A replica could not bind a transaction. */
@@ -207,6 +227,12 @@ RECORD_DECLARE(visible_txn, VISIBLE_TXN_FIELDS);
         X(TRUNCATE_TABLE, 14, name, apply_truncate_table, 1, STATEMENT(name))                      \
     BODY(create_table, COMMAND_CREATE_TABLE_FIELDS, )                                              \
         X(CREATE_TABLE, 12, create_table, apply_create_table, 1, STATEMENT(create_table), NEW_WORK)\
+    BODY(archive_create, COMMAND_ARCHIVE_CREATE_FIELDS, )                                          \
+        X(ARCHIVE_CREATE, 90, archive_create, apply_archive_create, 1)                             \
+    BODY(timeline_evict, COMMAND_TIMELINE_EVICT_FIELDS, )                                          \
+        X(TIMELINE_EVICT, 91, timeline_evict, apply_timeline_evict, 1)                             \
+    BODY(summarize, COMMAND_SUMMARIZE_FIELDS, )                                                    \
+        X(TIMELINE_SUMMARIZE, 92, summarize, apply_timeline_summarize, 1)                          \
     BODY(begin, COMMAND_BEGIN_FIELDS, )                                                            \
         X(TXN_BEGIN, 20, begin, apply_txn_begin, 1, NEW_WORK)                                      \
     BODY(load_start, COMMAND_LOAD_START_FIELDS, )                                                  \

@@ -11,6 +11,7 @@
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_transition.h"
 #include "coordinator/state/alloc.h"
+#include "coordinator/state/archive_table.h"
 
 int apply_create_db(struct state *state, const struct command_name *command,
                     struct apply_result *result)
@@ -18,6 +19,8 @@ int apply_create_db(struct state *state, const struct command_name *command,
     struct catalog *catalog = &state->catalog;
     if (command->db[0] == '\0')
         return tg_fail(&result->msg, TG_INVALID, "database name must not be empty");
+    if (catalog_check_user_db(command->db, &result->msg) != 0)
+        return TG_REFUSED;
     if (catalog_database(catalog, command->db) != NULL) {
         result->repeated = true;
         if (command->if_exists)
@@ -40,6 +43,7 @@ static void drop_table(struct state *state, struct database *database, struct ta
 {
     HASH_DELETE(hh_name, database->tables, table);
     table->dropped = true;
+    timeline_drop(&state->timeline, timeline_of_table(table->id));
     catalog_table_ref(table); /* keeps the table alive while transactions release it */
     txn_skip_dropped_table(state, table);
     catalog_table_unref(&state->catalog, table);
@@ -49,6 +53,8 @@ int apply_drop_db(struct state *state, const struct command_name *command,
                   struct apply_result *result)
 {
     struct catalog *catalog = &state->catalog;
+    if (catalog_check_user_db(command->db, &result->msg) != 0)
+        return TG_REFUSED;
     struct database *database = catalog_database(catalog, command->db);
     if (database == NULL) {
         result->repeated = true;
@@ -70,6 +76,7 @@ int apply_drop_db(struct state *state, const struct command_name *command,
     drop_table(state, database, table);
     HASH_DELETE(hh_id, catalog->databases_by_id, database);
     HASH_DELETE(hh, catalog->databases, database);
+    timeline_drop(&state->timeline, timeline_of_db(database->id));
     free(database);
     return 0;
 }
@@ -177,6 +184,15 @@ static struct table *build_table(struct state *state, const struct database *dat
     return table;
 }
 
+static void add_table(struct state *state, struct table *table, const node_id *candidates,
+                      uint32_t count)
+{
+    place_replicas(&state->members.placement_cursor, candidates, count, table);
+    catalog_add_table(&state->catalog, table);
+    for (uint32_t i = 0; i < table->bucket_count; i++)
+        catalog_add_tablet(&state->catalog, table->tablets[i]);
+}
+
 int apply_create_table(struct state *state, const struct command_create_table *command,
                        struct apply_result *result)
 {
@@ -199,12 +215,49 @@ int apply_create_table(struct state *state, const struct command_create_table *c
         return err;
 
     table = build_table(state, database, command);
-    place_replicas(&state->members.placement_cursor, candidates, available, table);
-    catalog_add_table(&state->catalog, table);
-    for (uint32_t i = 0; i < table->bucket_count; i++)
-        catalog_add_tablet(&state->catalog, table->tablets[i]);
+    add_table(state, table, candidates, available);
     result->table = table->id;
     result->time_us = table->created_us;
+    return 0;
+}
+
+/* The columns hold text of up to two bytes per byte; see participant/format/archive_text.h. */
+static void init_archive_schema(struct schema *schema)
+{
+    static const struct schema_column columns[] = {
+        {.name = "k",
+         .type = {.kind = TYPE_VARCHAR, .length = 4 * ARCHIVE_KEY_BYTES_MAX},
+         .is_key = true},
+        {.name = "v", .type = {.kind = TYPE_STRING}}};
+    schema_init(schema);
+    schema->key_model = KEY_UNIQUE;
+    for (size_t i = 0; i < sizeof columns / sizeof columns[0]; i++)
+        TG_CHECK_MEMORY(schema_add_column(schema, &columns[i], NULL) == 0);
+}
+
+int apply_archive_create(struct state *state, const struct command_archive_create *command,
+                         struct apply_result *result)
+{
+    result->repeated = archive_table(state) != NULL;
+    if (result->repeated)
+        return 0;
+    struct command_create_table create = {.table = ARCHIVE_TABLE,
+                                          .distribution_count = 1,
+                                          .bucket_count = 1,
+                                          .candidate_count = command->count};
+    memcpy(create.candidates, command->nodes, sizeof command->nodes);
+    node_id candidates[NODES_MAX];
+    create.replication = (uint8_t)eligible_candidates(state, &create, candidates);
+    if (create.replication == 0)
+        return tg_fail(&result->msg, TG_REFUSED, "no participant can hold the archive");
+
+    struct database *database = state_alloc(1, sizeof *database);
+    *database =
+        (struct database){.id = SYSTEM_DB_ID, .name = SYSTEM_DB, .created_us = state->timestamp_us};
+    catalog_add_database(&state->catalog, database);
+    init_archive_schema(&create.schema);
+    add_table(state, build_table(state, database, &create), candidates, create.replication);
+    schema_close(&create.schema);
     return 0;
 }
 

@@ -106,14 +106,16 @@ int apply_txn_begin(struct state *state, const struct command_begin *command,
     struct database *database = NULL;
     struct table *table = NULL;
     if (err == 0)
-        err = catalog_find_db(&state->catalog, command->db, &database, msg);
+        err = catalog_find_any_db(&state->catalog, command->db, &database, msg);
+    if (err == 0 && strcmp(command->user, SYSTEM_USER) != 0)
+        err = catalog_check_user_db(command->db, msg);
     if (err == 0 && command->table[0] != '\0')
         err = catalog_find_table(database, command->table, &table, msg);
     if (err == 0 && command->label[0] == '\0')
         err = tg_fail(msg, TG_INVALID, "transaction label must not be empty");
     if (err == 0)
         err = check_label(state, database->id, command->label, result);
-    if (err == 0)
+    if (err == 0 && database->id != SYSTEM_DB_ID) /* archiving is what frees memory */
         err = check_limits(state, database, msg);
     if (err == 0 && table != NULL)
         err = txn_check_unpublished(state, table, msg);

@@ -7,6 +7,7 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/model/version_chain.h"
+#include "coordinator/apply/instants.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/state/alloc.h"
 #include "coordinator/state/replica.h"
@@ -131,6 +132,7 @@ void txn_set_visible(struct state *state, struct txn *txn)
     txn->state_seq = state->seq;
     txn->visible_us = state_take_time(state);
     txn->final_elapsed_ms = state->elapsed_ms;
+    instant_add_txn(state, txn);
     for (uint32_t i = 0; i < txn->table_count; i++) {
         const struct txn_table_ref *ref = &txn->tables[i];
         if (ref->dropped)
@@ -190,6 +192,7 @@ void txn_set_aborted(struct state *state, struct txn *txn, const struct request_
         txn->finish_key = *key;
     free(txn->reason);
     txn->reason = state_strdup(reason);
+    instant_add_txn(state, txn);
     txn_list_remove(&state->txns.open, txn);
     set_finished(state, txn);
 }

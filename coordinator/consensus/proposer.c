@@ -112,6 +112,8 @@ static uint32_t proposer_timestamps_needed(const struct command *command)
 {
     if (command->type == COMMAND_TXN_VISIBLE || command->type == COMMAND_TXN_CONFIRM)
         return command->visible.count + PROPOSER_TIMESTAMPS_MIN;
+    if (command->type == COMMAND_TIMELINE_SUMMARIZE)
+        return 2 * command->summarize.count + PROPOSER_TIMESTAMPS_MIN;
     return PROPOSER_TIMESTAMPS_MIN;
 }
 

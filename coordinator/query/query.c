@@ -67,9 +67,9 @@ static void cancel(struct consensus_request *request, int err, const struct appl
 
 static query_printer *const printers[QUERY_KIND_END] = {
     [QUERY_LOAD_STATE] = query_print_load_state, [QUERY_SCHEMA] = query_print_schema,
-    [QUERY_COUNT] = query_print_count,           [QUERY_TIMELINE] = query_print_timeline,
-    [QUERY_HEALTH] = query_print_health,         [QUERY_CLUSTER] = query_print_cluster,
-    [QUERY_NODES] = query_print_nodes,           [QUERY_REPLICAS] = query_print_replicas,
+    [QUERY_COUNT] = query_print_count,           [QUERY_HEALTH] = query_print_health,
+    [QUERY_CLUSTER] = query_print_cluster,       [QUERY_NODES] = query_print_nodes,
+    [QUERY_REPLICAS] = query_print_replicas,
 };
 
 void query_run(const struct query_context *context, const struct msg_query *message,
@@ -92,6 +92,8 @@ void query_run(const struct query_context *context, const struct msg_query *mess
         query_fail(call, TG_NOMEM, "");
     } else if (message->kind == QUERY_STATEMENT) {
         query_statement(call);
+    } else if (message->kind == QUERY_TIMELINE) {
+        query_timeline(call);
     } else if (message->kind == QUERY_CANCEL) {
         call->request.done = cancel;
         consensus_barrier(context->consensus, 0, &call->request);

@@ -7,6 +7,7 @@
 #include "common/base/buf.h"
 #include "common/base/clock.h"
 #include "common/proto/msg_query.h"
+#include "coordinator/cluster/archive_store.h"
 #include "coordinator/cluster/health.h"
 #include "coordinator/consensus/consensus.h"
 #include "coordinator/query/query_waits.h"
@@ -15,6 +16,7 @@ struct query_context {
     struct consensus *consensus;
     const struct health *health;
     struct clock *clock;
+    struct archive_store *archive;
     struct query_waits *waits; /* for TRUNCATE; if NULL, it completes at commit */
     uint64_t self;             /* this coordinator's id */
 };

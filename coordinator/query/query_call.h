@@ -63,6 +63,11 @@ int query_check_size(const struct json_writer *out, struct tg_errmsg *msg);
 
 /* Parses and executes call->text. */
 void query_statement(struct query_call *call);
+/* Lists the instants that the query string in call->text selects. */
+void query_timeline(struct query_call *call);
+/* Prints an instant as it appears in the table's timeline. */
+void query_print_instant(const struct state *state, const struct instant *instant,
+                         const struct table *table, struct json_writer *out);
 
 query_printer query_print_load_state;
 query_printer query_print_schema;
@@ -71,7 +76,6 @@ query_printer query_print_health;
 query_printer query_print_replicas;
 query_printer query_print_cluster;
 query_printer query_print_nodes;
-query_printer query_print_timeline;
 query_printer query_print_databases;
 query_printer query_print_tables;
 query_printer query_print_create_table;

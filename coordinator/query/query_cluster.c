@@ -85,7 +85,7 @@ static int print_tables(const struct query_call *call, struct json_writer *out,
     for (const struct database *db = catalog->databases; db != NULL; db = db->hh.next)
         for (const struct table *table = db->tables; table != NULL && err == 0;
              table = table->hh_name.next) {
-            if (count++ < QUERY_ROWS_MAX)
+            if (db->id != SYSTEM_DB_ID && count++ < QUERY_ROWS_MAX)
                 print_table(db, table, out);
             err = query_check_size(out, msg);
         }

@@ -45,7 +45,8 @@ int query_print_databases(const struct query_call *call, struct json_writer *out
     if (names == NULL)
         return TG_NOMEM;
     for (const struct database *db = catalog->databases; db != NULL; db = db->hh.next)
-        names[count++] = db->name;
+        if (db->id != SYSTEM_DB_ID)
+            names[count++] = db->name;
     return print_names(call, "Database", names, count, out, msg);
 }
 

@@ -1,8 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The timeline of a table or database: each action with its request and completion time.
- * A table's completed instants are its versions, which go back to its creation; a version's label
- * and request time are known only until its transaction is evicted. A database's instants are its
- * transactions. */
+/* The timeline of a table or database: its incomplete instants by descending request time, then its
+ * completed instants by descending completion time. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,8 +9,22 @@
 #include "common/base/time_text.h"
 #include "common/http/http_query.h"
 #include "coordinator/query/query_call.h"
+#include "coordinator/timeline/timeline_scan.h"
 
-enum { TIMELINE_LIMIT_DEFAULT = 100, TIMELINE_KEY_BYTES = 24, TIMELINE_TIME_BYTES = 80 };
+enum {
+    TIMELINE_LIMIT_DEFAULT = 100,
+    TIMELINE_KEY_BYTES = 24,
+    TIMELINE_TIME_BYTES = 80,
+    TIMELINE_SCAN_MS = 3000, /* a longer search responds with what it has, and a cursor */
+    TIMELINE_DATA_MAX = QUERY_DATA_MAX - 64 * 1024 /* leaves room for any one instant */
+};
+
+/* Where a response starts: at the newest instant of this part that is not later than `us`. */
+enum { PART_INCOMPLETE = 'i', PART_COMPLETED = 'c' };
+struct position {
+    char part;
+    uint64_t us;
+};
 
 struct filter {
     uint64_t from_us;
@@ -21,24 +33,17 @@ struct filter {
     const char *state;             /* NULL = all */
     char label[DDL_PATTERN_BYTES]; /* LIKE pattern, "" = all */
     uint64_t limit;
+    struct position cursor;
 };
 
-struct instant {
-    txn_id txn;
-    const char *action;
-    const char *state;
-    uint64_t requested_us; /* 0 = no longer known */
-    uint64_t completed_us; /* 0 = not completed */
-    version_t version;     /* 0 = none, or several tables */
-    uint64_t rows;
-    bool lost;                /* part of it was declared lost */
-    const struct txn *record; /* NULL once evicted */
-};
-
-struct instants {
-    struct instant *list;
-    size_t count;
-    size_t capacity;
+struct listing {
+    struct query_call *call;
+    struct filter filter;
+    table_id table; /* 0 for a database */
+    uint64_t count;
+    struct buf json;
+    struct json_writer out;
+    struct timeline_scan scan;
 };
 
 /* ---- Filter ---- */
@@ -52,286 +57,349 @@ static void parse_time(struct http_query *query, const char *name, uint64_t *us)
         http_query_fail(query, "parameter %s: %s", name, msg.text);
 }
 
+static void parse_cursor(struct http_query *query, struct filter *filter)
+{
+    char text[TIMELINE_KEY_BYTES];
+    struct tg_errmsg msg;
+
+    if (!http_query_text(query, "cursor", text, sizeof text))
+        return;
+    filter->cursor.part = text[0];
+    if ((text[0] != PART_INCOMPLETE && text[0] != PART_COMPLETED) ||
+        time_text_parse(text + 1, &filter->cursor.us, &msg) != 0)
+        http_query_fail(query, "invalid cursor '%s'; pass the next_cursor of a response", text);
+}
+
 static int parse_filter(const struct query_call *call, struct filter *filter, struct tg_errmsg *msg)
 {
     /* Apache Hudi's names, including actions that never occur here. */
     static const char *const actions[] = {
         "commit",     "deltacommit",   "rollback",   "clean",         "savepoint", "restore",
-        "compaction", "logcompaction", "clustering", "replacecommit", "indexing",  NULL};
+        "compaction", "logcompaction", "clustering", "replacecommit", "indexing",  "archive",
+        NULL};
     static const char *const states[] = {"REQUESTED", "INFLIGHT", "COMPLETED", NULL};
     struct http_query query = {.text = call->text.len > 0 ? (const char *)call->text.data : ""};
 
-    *filter = (struct filter){.to_us = UINT64_MAX};
+    *filter = (struct filter){.to_us = UINT64_MAX, .cursor = {PART_INCOMPLETE, UINT64_MAX}};
     parse_time(&query, "from", &filter->from_us);
     parse_time(&query, "to", &filter->to_us);
     filter->action = http_query_choice(&query, "action", actions);
     filter->state = http_query_choice(&query, "state", states);
     http_query_text(&query, "label", filter->label, sizeof filter->label);
     filter->limit = http_query_uint(&query, "limit", 1, QUERY_ROWS_MAX, TIMELINE_LIMIT_DEFAULT);
+    parse_cursor(&query, filter);
     return http_query_finish(&query) == 0 ? 0 : tg_fail(msg, query.err, "%s", query.msg.text);
 }
 
-/* The completion time, or the request time while incomplete. */
-static uint64_t instant_time(const struct instant *instant)
+static bool is_wanted(const char *wanted, const char *name)
 {
-    return instant->completed_us != 0 ? instant->completed_us : instant->requested_us;
+    return wanted == NULL || strcmp(wanted, name) == 0;
 }
 
 static bool filter_matches(const struct filter *filter, const struct instant *instant)
 {
-    uint64_t at = instant_time(instant);
+    uint64_t at = instant->completed_us != 0 ? instant->completed_us : instant->requested_us;
 
-    if (at < filter->from_us || at > filter->to_us)
-        return false;
-    if (filter->action != NULL && strcmp(filter->action, instant->action) != 0)
-        return false;
-    if (filter->state != NULL && strcmp(filter->state, instant->state) != 0)
-        return false;
-    return filter->label[0] == '\0' ||
-           (instant->record != NULL && ddl_like(filter->label, instant->record->label));
-}
-
-/* ---- Collecting instants ---- */
-
-static int add_instant(struct instants *instants, const struct filter *filter,
-                       const struct instant *instant)
-{
-    if (!filter_matches(filter, instant))
-        return 0;
-    if (instants->count == instants->capacity) {
-        size_t capacity = instants->capacity > 0 ? instants->capacity * 2 : 128;
-        struct instant *list = realloc(instants->list, capacity * sizeof *list);
-
-        if (list == NULL)
-            return TG_NOMEM;
-        instants->list = list;
-        instants->capacity = capacity;
-    }
-    instants->list[instants->count++] = *instant;
-    return 0;
-}
-
-static bool has_table(const struct txn *txn, table_id table)
-{
-    for (uint32_t i = 0; i < txn->table_count; i++)
-        if (txn->tables[i].table == table)
-            return true;
-    return false;
-}
-
-/* A table id of 0 counts all tables. */
-static uint64_t loaded_rows(const struct txn *txn, table_id table)
-{
-    uint64_t rows = 0;
-
-    for (uint32_t i = 0; i < txn->load_count; i++)
-        if (table == 0 || txn->loads[i].table == table)
-            rows += txn->loads[i].rows;
-    return rows;
-}
-
-static struct instant txn_instant(const struct txn *txn, table_id table)
-{
-    struct instant instant = {.txn = txn->id,
-                              .action = "deltacommit",
-                              .state = "INFLIGHT",
-                              .requested_us = txn->begin_us,
-                              .rows = loaded_rows(txn, table),
-                              .record = txn};
-
-    if (txn->table_count == 1)
-        instant.version = txn->tables[0].version;
-    if (txn->table_count == 1 && txn->tables[0].truncate)
-        instant.action = "replacecommit";
-    if (txn->state == TXN_VISIBLE || txn->state == TXN_ABORTED) {
-        instant.state = "COMPLETED";
-        instant.completed_us = txn->visible_us;
-    }
-    if (txn->state == TXN_ABORTED)
-        instant.action = "rollback";
-    else if (txn->state == TXN_PREPARE && txn->load_count == 0)
-        instant.state = "REQUESTED";
-    return instant;
-}
-
-static int collect_table(const struct state *state, const struct table *table,
-                         const struct filter *filter, struct instants *out)
-{
-    const struct txn *lists[] = {state->txns.open.last, state->txns.publishing.last,
-                                 state->txns.finished.last};
-    int err = 0;
-
-    for (unsigned i = 0; i < 3; i++)
-        for (const struct txn *txn = lists[i]; txn != NULL && err == 0; txn = txn->prev)
-            if (has_table(txn, table->id)) {
-                struct instant instant = txn_instant(txn, table->id);
-                instant.version = txn_table_version(txn, table->id);
-                instant.lost = table_version_is_lost(table, instant.version);
-                err = add_instant(out, filter, &instant);
-            }
-    return err;
-}
-
-static int collect_db(const struct state *state, const struct database *db,
-                      const struct filter *filter, struct instants *out)
-{
-    const struct txn_ids *ids = &state->txns.by_id;
-    int err = 0;
-
-    for (uint32_t p = ids->page_count; p-- > 0 && err == 0 && out->count <= QUERY_ROWS_MAX;)
-        for (uint32_t i = TXN_PAGE; ids->pages[p] != NULL && i-- > 0 && err == 0;) {
-            const struct txn *txn = ids->pages[p]->txns[i];
-
-            if (txn == NULL || txn->db != db->id)
-                continue;
-            struct instant instant = txn_instant(txn, 0);
-            err = add_instant(out, filter, &instant);
-        }
-    return err;
-}
-
-/* Incomplete instants first, then by descending completion time. */
-static int newest_first(const void *a, const void *b)
-{
-    const struct instant *x = a;
-    const struct instant *y = b;
-    uint64_t x_us = x->completed_us != 0 ? x->completed_us : UINT64_MAX;
-    uint64_t y_us = y->completed_us != 0 ? y->completed_us : UINT64_MAX;
-
-    if (x_us != y_us)
-        return x_us > y_us ? -1 : 1;
-    if (x->version != y->version)
-        return x->version > y->version ? -1 : 1;
-    return x->txn > y->txn ? -1 : x->txn < y->txn;
+    return at >= filter->from_us && at <= filter->to_us &&
+           is_wanted(filter->action, instant_action_name(instant->action)) &&
+           is_wanted(filter->state, instant_state_name(instant->state)) &&
+           (filter->label[0] == '\0' ||
+            (instant->label[0] != '\0' && ddl_like(filter->label, instant->label)));
 }
 
 /* ---- Output ---- */
 
+static void print_uint_or_null(struct json_writer *out, const char *name, uint64_t value)
+{
+    json_writer_key(out, name);
+    if (value != 0)
+        json_writer_uint(out, value);
+    else
+        json_writer_null(out);
+}
+
+static void print_str_or_null(struct json_writer *out, const char *name, const char *text)
+{
+    json_writer_key(out, name);
+    if (text[0] != '\0')
+        json_writer_str(out, text);
+    else
+        json_writer_null(out);
+}
+
 static void print_time(struct json_writer *out, const char *name, uint64_t us)
 {
-    char text[TIME_TEXT_SIZE];
+    char text[TIME_TEXT_SIZE] = "";
     char key[TIMELINE_KEY_BYTES];
 
     snprintf(key, sizeof key, "%s_us", name);
-    json_writer_key(out, key);
+    print_uint_or_null(out, key, us);
     if (us != 0)
-        json_writer_uint(out, us);
-    else
-        json_writer_null(out);
-    json_writer_key(out, name);
-    if (us != 0) {
         time_text_print(us, text);
-        json_writer_str(out, text);
-    } else {
-        json_writer_null(out);
-    }
+    print_str_or_null(out, name, text);
 }
 
-/* Uncommitted and aborted transactions have no version. */
-static void print_version(struct json_writer *out, version_t version)
+/* table is NULL if it has been dropped. */
+static void print_entry(const struct table *table, const struct instant *instant,
+                        const struct instant_table *entry, struct json_writer *out)
 {
-    json_writer_key(out, "version");
-    if (version != 0)
-        json_writer_uint(out, version);
-    else
-        json_writer_null(out);
+    print_uint_or_null(out, "version", entry->version);
+    if (table != NULL && instant->txn != 0 && entry->version != 0 &&
+        table_version_is_lost(table, entry->version))
+        json_member_bool(out, "lost", true);
+    json_member_uint(out, "rows", entry->rows);
 }
 
-static void print_txn_tables(const struct state *state, const struct txn *txn,
-                             struct json_writer *out)
+static void print_all_entries(const struct state *state, const struct instant *instant,
+                              struct json_writer *out)
 {
+    uint64_t rows = 0;
+
     json_writer_key(out, "tables");
     json_writer_array(out);
-    for (uint32_t i = 0; i < txn->table_count; i++) {
-        const struct table *table = catalog_table_by_id(&state->catalog, txn->tables[i].table);
+    for (uint32_t i = 0; i < instant->table_count; i++) {
+        const struct table *table = catalog_table_by_id(&state->catalog, instant->tables[i].table);
 
         json_writer_object(out);
         json_member_str(out, "table", table != NULL ? table->name : "");
-        print_version(out, txn->tables[i].version);
-        json_member_uint(out, "rows", loaded_rows(txn, txn->tables[i].table));
+        print_entry(table, instant, &instant->tables[i], out);
         json_writer_object_end(out);
+        rows += instant->tables[i].rows;
     }
     json_writer_array_end(out);
+    json_member_uint(out, "rows", rows);
 }
 
-static void print_instant(const struct state *state, const struct instant *instant, bool whole_db,
+static void print_instant(const struct state *state, const struct instant *instant, table_id table,
                           struct json_writer *out)
 {
-    const struct txn *txn = instant->record;
-
     json_writer_object(out);
-    json_member_uint(out, "txn", instant->txn);
-    json_member_str(out, "action", instant->action);
-    json_member_str(out, "state", instant->state);
+    print_uint_or_null(out, "txn", instant->txn);
+    json_member_str(out, "action", instant_action_name(instant->action));
+    json_member_str(out, "state", instant_state_name(instant->state));
     print_time(out, "requested", instant->requested_us);
     print_time(out, "completed", instant->completed_us);
-    if (whole_db) {
-        print_txn_tables(state, txn, out);
-    } else {
-        print_version(out, instant->version);
-        if (instant->lost) {
-            json_member_bool(out, "lost", true);
-        }
-    }
-    json_member_uint(out, "rows", instant->rows);
-    json_writer_key(out, "label");
-    if (txn != NULL)
-        json_writer_str(out, txn->label);
+    if (table == 0)
+        print_all_entries(state, instant, out);
     else
-        json_writer_null(out);
-    if (txn != NULL) {
-        json_member_str(out, "transaction_state", txn_state_name((enum txn_state)txn->state));
+        print_entry(catalog_table_by_id(&state->catalog, table), instant,
+                    instant_find_table(instant, table), out);
+    print_str_or_null(out, "label", instant->label);
+    if (instant->txn != 0) {
+        json_member_str(out, "transaction_state",
+                        txn_state_name((enum txn_state)instant->txn_state));
+    } else {
+        json_member_bool(out, "automatic", instant->automatic);
+        json_writer_key(out, "statistics");
+        json_writer_object(out);
+#define PRINT_STAT(type, name) json_member_uint(out, #name, instant->stats.name);
+        INSTANT_STATS_FIELDS(PRINT_STAT)
+        json_writer_object_end(out);
     }
-    if (txn != NULL && txn->reason != NULL) {
-        json_member_str(out, "reason", txn->reason);
-    }
+    if (instant->reason[0] != '\0')
+        json_member_str(out, "reason", instant->reason);
     json_writer_object_end(out);
 }
 
-static void print_summary(const struct state *state, const struct table *table,
-                          struct json_writer *out)
+void query_print_instant(const struct state *state, const struct instant *instant,
+                         const struct table *table, struct json_writer *out)
 {
+    print_instant(state, instant, table->id, out);
+}
+
+static void begin_response(struct listing *listing, const struct table *table)
+{
+    struct json_writer *out = &listing->out;
+
+    json_writer_init(out, &listing->json, 0);
+    json_writer_object(out);
     if (table != NULL) {
         json_member_uint(out, "version", table->visible);
         json_member_uint(out, "committed", table->committed);
         print_time(out, "created", table->created_us);
     }
-    print_time(out, "closed", state->timestamp_us);
-}
-
-int query_print_timeline(const struct query_call *call, struct json_writer *out,
-                         struct tg_errmsg *msg)
-{
-    const struct state *state = query_state(call);
-    const struct database *db = NULL;
-    const struct table *table = NULL;
-    struct instants instants = {0};
-    struct filter filter;
-    int err = parse_filter(call, &filter, msg);
-
-    if (err == 0)
-        err = call->table[0] != '\0' ? query_find_table(call, &table, msg)
-                                     : query_find_db(call, &db, msg);
-    if (err == 0)
-        err = table != NULL ? collect_table(state, table, &filter, &instants)
-                            : collect_db(state, db, &filter, &instants);
-    if (err != 0) {
-        free(instants.list);
-        return err;
-    }
-    if (instants.count > 0)
-        qsort(instants.list, instants.count, sizeof *instants.list, newest_first);
-    json_writer_object(out);
-    print_summary(state, table, out);
+    print_time(out, "closed", query_state(listing->call)->timestamp_us);
     json_writer_key(out, "instants");
     json_writer_array(out);
-    for (size_t i = 0; i < instants.count && i < filter.limit && err == 0; i++) {
-        print_instant(state, &instants.list[i], table == NULL, out);
-        err = query_check_size(out, msg);
+}
+
+/* Returns false if the instant belongs to the next response. */
+static bool add_instant(void *data, const struct instant *instant)
+{
+    struct listing *listing = data;
+
+    if (!filter_matches(&listing->filter, instant))
+        return true;
+    if (listing->count == listing->filter.limit || listing->json.len > TIMELINE_DATA_MAX)
+        return false;
+    print_instant(query_state(listing->call), instant, listing->table, &listing->out);
+    listing->count++;
+    return true;
+}
+
+/* next.us is 0 if nothing is left. */
+static void end_response(struct listing *listing, struct position next)
+{
+    char cursor[TIMELINE_KEY_BYTES];
+
+    json_writer_array_end(&listing->out);
+    json_member_bool(&listing->out, "left_off", next.us != 0);
+    if (next.us != 0) {
+        snprintf(cursor, sizeof cursor, "%c%" PRIu64, next.part, next.us);
+        json_member_str(&listing->out, "next_cursor", cursor);
     }
-    json_writer_array_end(out);
-    json_member_bool(out, "left_off", instants.count > filter.limit);
-    json_writer_object_end(out);
-    free(instants.list);
-    return err;
+    json_writer_object_end(&listing->out);
+    query_respond(listing->call, &listing->json);
+    free(listing);
+}
+
+/* ---- Incomplete instants ---- */
+
+/* A transaction or a requested action. */
+struct incomplete {
+    uint64_t requested_us;
+    const struct txn *txn;
+    const struct instant *action;
+};
+
+static void collect_txns(const struct txn_list *list, db_id db, table_id table, struct buf *found)
+{
+    for (const struct txn *txn = list->first; txn != NULL; txn = txn->next) {
+        struct incomplete item = {.requested_us = txn->begin_us, .txn = txn};
+        bool wanted = table == 0 && txn->db == db;
+
+        for (uint32_t i = 0; i < txn->table_count; i++)
+            wanted = wanted || txn->tables[i].table == table;
+        if (wanted && txn->state != TXN_VISIBLE)
+            buf_append(found, &item, sizeof item);
+    }
+}
+
+static void collect_actions(const struct state *state, table_id table, struct buf *found)
+{
+    const struct timeline_log *log = timeline_log(&state->timeline, timeline_of_table(table));
+
+    for (uint32_t i = 0; log != NULL && i < log->pending_count; i++) {
+        struct incomplete item = {.requested_us = log->pending[i]->requested_us,
+                                  .action = log->pending[i]};
+
+        buf_append(found, &item, sizeof item);
+    }
+}
+
+static int newest_first(const void *a, const void *b)
+{
+    uint64_t x = ((const struct incomplete *)a)->requested_us;
+    uint64_t y = ((const struct incomplete *)b)->requested_us;
+
+    return (x < y) - (x > y);
+}
+
+/* Returns the request time of the first instant that did not fit, or 0. */
+static uint64_t add_incomplete(struct listing *listing, const struct database *db)
+{
+    const struct state *state = query_state(listing->call);
+    struct buf found = BUF_INIT;
+    uint64_t next_us = 0;
+
+    collect_txns(&state->txns.open, db->id, listing->table, &found);
+    collect_txns(&state->txns.publishing, db->id, listing->table, &found);
+    if (listing->table != 0)
+        collect_actions(state, listing->table, &found);
+    else
+        for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next)
+            collect_actions(state, table->id, &found);
+    TG_CHECK_MEMORY(found.err == 0);
+
+    struct incomplete *items = (void *)found.data;
+    size_t count = found.len / sizeof *items;
+    if (count > 0)
+        qsort(items, count, sizeof *items, newest_first);
+    for (size_t i = 0; i < count && next_us == 0; i++) {
+        struct instant instant;
+
+        if (items[i].requested_us > listing->filter.cursor.us)
+            continue;
+        if (items[i].txn != NULL)
+            instant_of_txn(items[i].txn, &instant);
+        else
+            instant = *items[i].action;
+        if (!add_instant(listing, &instant))
+            next_us = instant.requested_us;
+    }
+    buf_close(&found);
+    return next_us;
+}
+
+/* ---- Completed instants ---- */
+
+static void on_scanned(void *data, int err, const char *error)
+{
+    struct listing *listing = data;
+
+    if (err == 0) {
+        end_response(listing, (struct position){PART_COMPLETED, listing->scan.to_us});
+        return;
+    }
+    query_fail(listing->call, err, error);
+    buf_close(&listing->json);
+    free(listing);
+}
+
+static void add_completed(struct listing *listing, db_id db)
+{
+    const struct query_call *call = listing->call;
+    const struct filter *filter = &listing->filter;
+
+    listing->scan = (struct timeline_scan){
+        .timeline = listing->table != 0 ? timeline_of_table(listing->table) : timeline_of_db(db),
+        .from_us = filter->from_us,
+        .to_us = filter->to_us,
+        .archive = call->context.archive,
+        .clock = call->context.clock,
+        .deadline_ms = query_now_ms(call) + TIMELINE_SCAN_MS,
+        .visit = add_instant,
+        .done = on_scanned,
+        .data = listing};
+    if (filter->cursor.part == PART_COMPLETED && filter->cursor.us < filter->to_us)
+        listing->scan.to_us = filter->cursor.us;
+    timeline_scan_start(&listing->scan, &query_state(call)->timeline);
+}
+
+static void barrier_passed(struct consensus_request *request, int err,
+                           const struct apply_result *result)
+{
+    struct query_call *call = request->data;
+    const struct database *db = NULL;
+    const struct table *table = NULL;
+    struct tg_errmsg msg = {{0}};
+    struct filter filter;
+
+    (void)result;
+    if (err == 0)
+        err = parse_filter(call, &filter, &msg);
+    if (err == 0)
+        err = query_find_db(call, &db, &msg);
+    if (err == 0 && call->table[0] != '\0')
+        err = query_find_table(call, &table, &msg);
+    if (err != 0) {
+        query_fail(call, err, msg.text);
+        return;
+    }
+    struct listing *listing = tg_must_calloc(1, sizeof *listing);
+    listing->call = call;
+    listing->filter = filter;
+    listing->table = table != NULL ? table->id : 0;
+    begin_response(listing, table);
+    uint64_t next_us = filter.cursor.part == PART_INCOMPLETE ? add_incomplete(listing, db) : 0;
+    if (next_us == 0 && is_wanted(filter.state, instant_state_name(INSTANT_COMPLETED)))
+        add_completed(listing, db->id);
+    else
+        end_response(listing, (struct position){PART_INCOMPLETE, next_us});
+}
+
+void query_timeline(struct query_call *call)
+{
+    call->request.done = barrier_passed;
+    consensus_barrier(call->context.consensus, 0, &call->request);
 }

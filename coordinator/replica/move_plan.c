@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "coordinator/state/archive_table.h"
 #include "coordinator/state/move.h"
 
 /* The arrays are indexed like state->members.list. */
@@ -212,8 +213,10 @@ static bool has_source(const struct plan *p, const struct tablet *tablet)
 static enum move_reason find_reason(const struct plan *p, const struct tablet *tablet)
 {
     enum move_reason reason = 0;
+    unsigned wanted = tablet->table->db == SYSTEM_DB_ID ? archive_table_wanted_replicas(p->state)
+                                                        : tablet->table->replication;
 
-    if (count_of(tablet_all(tablet)) < tablet->table->replication)
+    if (count_of(tablet_all(tablet)) < wanted)
         return MOVE_MISSING;
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         int index = member_index(p, tablet->replicas[i].node);

@@ -73,6 +73,7 @@ static void handle_query(struct dispatch_request *request)
     struct query_context context = {.consensus = dispatch->consensus,
                                     .health = dispatch->health,
                                     .clock = dispatch->clock,
+                                    .archive = dispatch->archive,
                                     .waits = dispatch->waits,
                                     .self = dispatch->self};
 

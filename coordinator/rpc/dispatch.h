@@ -11,6 +11,7 @@
 #include "common/base/buf.h"
 #include "common/base/clock.h"
 #include "common/proto/msg_admin.h"
+#include "coordinator/cluster/archive_store.h"
 #include "coordinator/cluster/health.h"
 #include "coordinator/consensus/consensus.h"
 #include "coordinator/membership/members_call.h"
@@ -32,6 +33,7 @@ struct dispatch {
     struct txn_manager *txns;
     struct health *health;
     struct clock *clock;
+    struct archive_store *archive;
     struct query_waits *waits;
     struct publish_daemon *publisher;
     struct repair_daemon *repairs; /* NULL disables MSG_DECLARE_LOST */

@@ -10,7 +10,7 @@
 #include "coordinator/snapshot/snapshot_catalog.h"
 #include "coordinator/snapshot/snapshot_txn.h"
 
-enum { SNAPSHOT_PARTS = 7 };
+enum { SNAPSHOT_PARTS = 8 };
 
 static bool validate_header(void *record)
 {
@@ -157,6 +157,7 @@ void state_encode(const struct state *state, struct buf *out)
     txn_table_encode(&state->txns, out);
     record_encode(statements_record, &state->statements, out);
     encode_coordinators(&state->coordinators, out);
+    timeline_encode(&state->timeline, out);
 }
 
 /* Apply relies on the next completion time being later than all recorded ones. */
@@ -210,6 +211,7 @@ int state_decode(struct state *state, struct slice bytes, struct tg_errmsg *msg)
     txn_table_decode(&cursor, state);
     record_read(statements_record, &cursor, &state->statements);
     decode_coordinators(&cursor, &state->coordinators);
+    timeline_decode(&cursor, &state->timeline, state->timestamp_us);
     err = cursor_finish(&cursor);
     if (err != 0)
         return tg_fail(msg, err, "could not decode the snapshot at byte %zu: %s", cursor.at,

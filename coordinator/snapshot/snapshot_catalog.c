@@ -289,10 +289,10 @@ static void decode_table(struct cursor *cursor, struct catalog *catalog)
 void catalog_decode(struct cursor *cursor, struct catalog *catalog)
 {
     mp_expect_array(cursor, 2);
-    uint32_t databases = mp_read_array(cursor, DATABASES_MAX);
+    uint32_t databases = mp_read_array(cursor, DATABASES_MAX + 1); /* the archive is exempt */
     for (uint32_t i = 0; cursor->err == 0 && i < databases; i++)
         decode_database(cursor, catalog);
-    uint32_t tables = mp_read_array(cursor, TABLES_MAX);
+    uint32_t tables = mp_read_array(cursor, TABLES_MAX + 1);
     for (uint32_t i = 0; cursor->err == 0 && i < tables; i++)
         decode_table(cursor, catalog);
 }

@@ -45,13 +45,28 @@ struct tablet *catalog_tablet(const struct catalog *catalog, tablet_id id)
     return found;
 }
 
-int catalog_find_db(const struct catalog *catalog, const char *name, struct database **found,
-                    struct tg_errmsg *msg)
+int catalog_find_any_db(const struct catalog *catalog, const char *name, struct database **found,
+                        struct tg_errmsg *msg)
 {
     *found = catalog_database(catalog, name);
     if (*found == NULL)
         return tg_fail(msg, TG_NOT_FOUND, "unknown database, database=%s", name);
     return 0;
+}
+
+int catalog_check_user_db(const char *name, struct tg_errmsg *msg)
+{
+    if (strcmp(name, SYSTEM_DB) == 0)
+        return tg_fail(msg, TG_REFUSED,
+                       "database '%s' is reserved for the archive; use another database", name);
+    return 0;
+}
+
+int catalog_find_db(const struct catalog *catalog, const char *name, struct database **found,
+                    struct tg_errmsg *msg)
+{
+    int err = catalog_check_user_db(name, msg);
+    return err != 0 ? err : catalog_find_any_db(catalog, name, found, msg);
 }
 
 int catalog_find_table(const struct database *database, const char *name, struct table **found,

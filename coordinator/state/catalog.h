@@ -10,6 +10,7 @@
 #include "common/base/hash.h"
 #include "common/model/ids.h"
 #include "common/model/schema.h"
+#include "common/proto/msg_archive.h"
 #include "common/proto/msg_read.h"
 #include "coordinator/state/time_index.h"
 
@@ -101,6 +102,9 @@ struct table {
     UT_hash_handle hh_name; /* database.tables by name */
 };
 
+/* The id of SYSTEM_DB, beyond the reach of the id counter. */
+#define SYSTEM_DB_ID (UINT64_C(1) << 48)
+
 struct database {
     db_id id;
     char name[NAME_BYTES];
@@ -133,6 +137,11 @@ int catalog_find_db(const struct catalog *catalog, const char *name, struct data
                     struct tg_errmsg *msg);
 int catalog_find_table(const struct database *database, const char *name, struct table **found,
                        struct tg_errmsg *msg);
+/* Fails with TG_REFUSED for SYSTEM_DB, which users may not change. catalog_find_db includes this
+ * check; catalog_find_any_db does not. */
+int catalog_check_user_db(const char *name, struct tg_errmsg *msg);
+int catalog_find_any_db(const struct catalog *catalog, const char *name, struct database **found,
+                        struct tg_errmsg *msg);
 
 /* Memory of the tables, tablets and versions, excluding schemas. Visits every tablet. */
 uint64_t catalog_bytes(const struct catalog *catalog);

@@ -45,7 +45,7 @@ int move_check_drain(const struct state *state, node_id node, uint32_t left, str
         return tg_fail(msg, TG_REFUSED, "no participant would be left without participant %u",
                        node);
     for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
-        if (!table->dropped && table->replication > left)
+        if (!table->dropped && table->db != SYSTEM_DB_ID && table->replication > left)
             return tg_fail(msg, TG_REFUSED,
                            "table %s has replication_num %u, and only %u participants would be "
                            "left without participant %u",

@@ -130,7 +130,7 @@ int catalog_read_point(const struct state *state, const struct msg_read_point *m
 {
     struct database *database;
     struct table *table;
-    int err = catalog_find_db(&state->catalog, message->db, &database, msg);
+    int err = catalog_find_any_db(&state->catalog, message->db, &database, msg);
     if (err == 0)
         err = catalog_find_table(database, message->table, &table, msg);
     if (err == 0)

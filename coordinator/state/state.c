@@ -30,6 +30,7 @@ void state_close(struct state *state)
 {
     txn_table_close(&state->txns);
     catalog_close(&state->catalog);
+    timeline_close(&state->timeline);
     memset(state, 0, sizeof *state);
 }
 

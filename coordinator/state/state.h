@@ -16,6 +16,7 @@
 #include "coordinator/state/coordinators.h"
 #include "coordinator/state/participants.h"
 #include "coordinator/state/statements.h"
+#include "coordinator/state/timeline.h"
 #include "coordinator/state/txn_table.h"
 
 /* The highest feature level that this build understands. See "Records" in docs/formats.md. */
@@ -48,6 +49,7 @@ struct state {
     struct catalog catalog;
     struct txn_table txns;
     struct statements statements;
+    struct timeline timeline;
 };
 
 int state_init(struct state *state); /* 0 or TG_NOMEM */

@@ -466,9 +466,9 @@ void api_load_close(struct api_load *api)
     free(api);
 }
 
-struct load_memory *api_load_memory(struct api_load *api)
+struct load_context *api_load_context(struct api_load *api)
 {
-    return &api->context.memory;
+    return &api->context;
 }
 
 void api_load_set_address(struct api_load *api, const char *address)

@@ -17,7 +17,7 @@
 #include "participant/store/store.h"
 
 struct api_load;
-struct load_memory;
+struct load_context;
 
 /* All pointers must outlive the api_load. */
 struct api_load_options {
@@ -48,8 +48,8 @@ void api_load_close(struct api_load *api);
 /* Sets the "host:port" used in ErrorURL, which defaults to the request's Host header. Loop only. */
 void api_load_set_address(struct api_load *api, const char *address);
 
-/* For metrics. */
-struct load_memory *api_load_memory(struct api_load *api);
+/* For metrics, and for loads from other sources. */
+struct load_context *api_load_context(struct api_load *api);
 
 /* Route handlers. They do their own authentication. */
 /* params: database, table. */

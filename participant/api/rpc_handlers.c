@@ -205,6 +205,40 @@ static void handle_clone_fetch(struct rpc_handlers *handlers, struct rpc_request
                        new_response(handlers, request));
 }
 
+/* Fails the request and returns false if it cannot be served. err is the result of decoding it. */
+static bool accept_archive_call(const struct rpc_handlers *handlers, struct rpc_request *request,
+                                int err, node_id node, uint64_t epoch)
+{
+    if (err != 0)
+        rpc_request_fail(request, err, "malformed archive request");
+    else if (!is_current_identity(handlers, node, epoch))
+        rpc_request_fail(request, TG_FENCED, "request is for another participant or epoch");
+    else if (atomic_load(&handlers->stopping))
+        rpc_request_fail(request, TG_CLOSED, "node is shutting down");
+    else
+        return true;
+    return false;
+}
+
+static void handle_archive_put(struct rpc_handlers *handlers, struct rpc_request *request)
+{
+    struct msg_archive_put message;
+    int err = msg_archive_put_decode(rpc_request_header(request), &message);
+
+    if (accept_archive_call(handlers, request, err, message.node, message.epoch))
+        archive_call_put(handlers->loads, request);
+}
+
+static void handle_archive_range(struct rpc_handlers *handlers, struct rpc_request *request)
+{
+    struct msg_archive_range message;
+    int err = msg_archive_range_decode(rpc_request_header(request), &message);
+
+    if (accept_archive_call(handlers, request, err, message.node, message.epoch))
+        archive_call_range(handlers->loop, handlers->reads, &handlers->stopping, &message, request);
+    msg_archive_range_close(&message);
+}
+
 void rpc_handlers_dispatch(void *ctx, struct rpc_request *request)
 {
     struct rpc_handlers *handlers = ctx;
@@ -212,6 +246,12 @@ void rpc_handlers_dispatch(void *ctx, struct rpc_request *request)
     switch (rpc_request_type(request)) {
     case MSG_PUBLISH:
         handle_publish(handlers, request);
+        break;
+    case MSG_ARCHIVE_PUT:
+        handle_archive_put(handlers, request);
+        break;
+    case MSG_ARCHIVE_RANGE:
+        handle_archive_range(handlers, request);
         break;
     case MSG_REPLICATE:
         handle_replicate(handlers, request);

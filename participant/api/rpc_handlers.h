@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The participant's RPC handlers: publish and clone from the leader; replication, reads and clone
+/* The participant's RPC handlers: publish, clone and archive from the leader; replication, reads and clone
  * data requests from other participants. */
 #ifndef TG_PARTICIPANT_API_RPC_HANDLERS_H
 #define TG_PARTICIPANT_API_RPC_HANDLERS_H
@@ -7,6 +7,7 @@
 #include "common/base/clock.h"
 #include "common/net/loop.h"
 #include "common/rpc/rpc.h"
+#include "participant/api/archive_calls.h"
 #include "participant/link/node_identity.h"
 #include "participant/maintain/clone_source.h"
 #include "participant/maintain/cloner.h"
@@ -24,6 +25,9 @@ struct rpc_handlers {
     struct cloner *cloner;              /* likewise */
     struct clone_source *source;        /* likewise */
     struct gc *gc;
+    struct load_context *loads;
+    struct read_service *reads;
+    atomic_bool stopping; /* set before those two are closed */
     const struct node_identity *identity;
 };
 

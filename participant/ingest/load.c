@@ -473,7 +473,8 @@ static int admit(struct load *load)
 
     if (run->node == 0)
         return tg_fail(&run->msg, TG_BUSY, "[INTERNAL_ERROR]node has not joined the cluster yet");
-    int err = atomic_load(&context->active) > context->loads_max
+    int err = atomic_load(&context->active) >
+                      context->loads_max + (request->system ? SYSTEM_LOADS_MAX : 0u)
                   ? TG_LIMIT
                   : live_requests_begin(context->live, &run->live);
     if (err == TG_CLOSED)
@@ -541,8 +542,8 @@ int load_context_open(struct load_context *context)
 {
     /* One thread per load, so that a slow sender delays no other load. The queue covers the moment
      * between a worker's last post and its return to the pool. */
-    struct thread_pool_options options = {.threads_max = context->loads_max,
-                                          .queue_max = context->loads_max,
+    struct thread_pool_options options = {.threads_max = context->loads_max + SYSTEM_LOADS_MAX,
+                                          .queue_max = context->loads_max + SYSTEM_LOADS_MAX,
                                           .stack_bytes = WORKER_STACK_BYTES};
     int err = thread_pool_open(&options, &context->workers);
 

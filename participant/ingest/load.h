@@ -27,6 +27,8 @@
 #include "participant/link/live_requests.h"
 #include "participant/link/node_identity.h"
 
+enum { SYSTEM_LOADS_MAX = 4 /* system loads that may exceed loads_max */ };
+
 /* Shared by all loads on a node. The pointers are borrowed. */
 struct load_context {
     struct loop *loop;
@@ -86,6 +88,7 @@ struct load_request {
     const struct load_options *options;
     struct load_source *source; /* read by the worker */
     uint64_t size_hint;         /* input bytes, or 0 if unknown */
+    bool system;                /* an archive load: exempt from loads_max and body_bytes_max */
 
     /* Optional; called on the loop after begin. Asks the caller to buffer the input and then call
      * load_input_ready(), which saves a small load the cost of a worker blocking for it. */

@@ -178,7 +178,9 @@ static int fill(struct load_run *run, struct load_source *source, struct reader 
     }
     run->result->read_ms += clock_monotonic_ms(run->context->clock) - began;
     uint64_t bytes = reader->bytes > source->received ? reader->bytes : source->received;
-    return err != 0 ? err : load_check_size(run->context, run->options, bytes, &run->msg);
+    if (err != 0 || run->request->system)
+        return err;
+    return load_check_size(run->context, run->options, bytes, &run->msg);
 }
 
 /* Enforces max_filter_ratio. Before the end of input, only a ratio of 0 can be decided. */

@@ -406,14 +406,15 @@ static void test_timeline_filters(void **state)
                 "\"tables\":[{\"table\":\"t\",\"version\":1,\"rows\":20}]");
     expect_error(f, QUERY_TIMELINE, "t", "", "limit=0", TG_INVALID,
                  "invalid limit '0'; expected an integer in 1..10000");
-    expect_error(f, QUERY_TIMELINE, "t", "", "limt=1", TG_INVALID,
-                 "unknown parameter 'limt'; expected one of from, to, action, state, label, limit");
+    expect_error(
+        f, QUERY_TIMELINE, "t", "", "limt=1", TG_INVALID,
+        "unknown parameter 'limt'; expected one of from, to, action, state, label, limit, cursor");
     expect_error(f, QUERY_TIMELINE, "t", "", "state=done", TG_INVALID,
                  "invalid state 'done'; expected one of REQUESTED, INFLIGHT, COMPLETED");
     expect_error(f, QUERY_TIMELINE, "", "", "action=delta", TG_INVALID,
                  "invalid action 'delta'; expected one of commit, deltacommit, rollback, clean, "
                  "savepoint, restore, "
-                 "compaction, logcompaction, clustering, replacecommit, indexing");
+                 "compaction, logcompaction, clustering, replacecommit, indexing, archive");
     expect_error(
         f, QUERY_TIMELINE, "t", "", "from=yesterday", TG_INVALID,
         "parameter from: time 'yesterday' is neither RFC 3339 (2026-01-31T12:00:00.123456Z) "

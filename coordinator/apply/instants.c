@@ -1,0 +1,85 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Records instants in the timelines of their tables and database. */
+#include "coordinator/apply/instants.h"
+
+#include "coordinator/apply/handlers.h"
+
+static const struct table *find_live_table(const struct state *state, table_id id)
+{
+    const struct table *table = catalog_table_by_id(&state->catalog, id);
+    return table != NULL && !table->dropped ? table : NULL;
+}
+
+/* The archive has no timeline, or archiving would create more to archive. */
+static void append(struct state *state, db_id db, const struct instant *instant)
+{
+    if (db == SYSTEM_DB_ID || catalog_database_by_id(&state->catalog, db) == NULL)
+        return;
+    struct buf bytes = BUF_INIT;
+    record_encode(instant_record, instant, &bytes);
+    TG_CHECK_MEMORY(bytes.err == 0);
+    struct slice encoded = slice_of(bytes.data, bytes.len);
+    timeline_append(&state->timeline, timeline_of_db(db), instant->completed_us, encoded);
+    for (uint32_t i = 0; i < instant->table_count; i++)
+        if (find_live_table(state, instant->tables[i].table) != NULL)
+            timeline_append(&state->timeline, timeline_of_table(instant->tables[i].table),
+                            instant->completed_us, encoded);
+    buf_close(&bytes);
+}
+
+void instant_add_txn(struct state *state, const struct txn *txn)
+{
+    struct instant instant;
+    instant_of_txn(txn, &instant);
+    append(state, txn->db, &instant);
+}
+
+struct instant *instant_request(struct state *state, const struct table *table,
+                                enum instant_action action, version_t version)
+{
+    TG_CHECK(!table->dropped);
+    struct instant *instant = timeline_add_pending(&state->timeline, table->id);
+    instant->action = (uint8_t)action;
+    instant->state = INSTANT_REQUESTED;
+    instant->requested_us = state_take_time(state);
+    instant->table_count = 1;
+    instant->tables[0] = (struct instant_table){.table = table->id, .version = version};
+    return instant;
+}
+
+void instant_complete(struct state *state, struct instant *instant)
+{
+    const struct table *table = find_live_table(state, instant->tables[0].table);
+    TG_CHECK(table != NULL);
+    instant->state = INSTANT_COMPLETED;
+    instant->completed_us = state_take_time(state);
+    append(state, table->db, instant);
+    timeline_remove_pending(&state->timeline, instant);
+}
+
+int apply_timeline_summarize(struct state *state, const struct command_summarize *command,
+                             struct apply_result *result)
+{
+    (void)result;
+    for (uint32_t i = 0; i < command->count; i++) {
+        const struct work_summary *summary = &command->summaries[i];
+        const struct table *table = find_live_table(state, summary->table);
+        if (table == NULL)
+            continue;
+        struct instant *instant = instant_request(state, table, summary->action, 0);
+        if (summary->since_us < instant->requested_us)
+            instant->requested_us = summary->since_us;
+        instant->automatic = true;
+        instant->stats = summary->stats;
+        instant_complete(state, instant);
+    }
+    return 0;
+}
+
+int apply_timeline_evict(struct state *state, const struct command_timeline_evict *command,
+                         struct apply_result *result)
+{
+    result->repeated = command->pages <= state->timeline.archived_pages;
+    timeline_evict(&state->timeline, command->pages);
+    return 0;
+}

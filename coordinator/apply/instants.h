@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* How commands record instants. Requesting and completing a maintenance action take one
+ * timestamp each, which proposer_timestamps_needed() must allow for. */
+#ifndef TG_COORDINATOR_APPLY_INSTANTS_H
+#define TG_COORDINATOR_APPLY_INSTANTS_H
+
+#include "coordinator/state/state.h"
+
+/* Records a transaction that has just become VISIBLE or ABORTED. */
+void instant_add_txn(struct state *state, const struct txn *txn);
+
+/* Adds a REQUESTED instant. The caller may set its label, reason, version and statistics and make it
+ * INFLIGHT, now or after finding it again with timeline_pending(). The caller also bounds the number
+ * of pending instants. Dropping the table discards them. */
+struct instant *instant_request(struct state *state, const struct table *table,
+                                enum instant_action action, version_t version);
+/* Completes a pending instant and frees it. */
+void instant_complete(struct state *state, struct instant *instant);
+
+#endif

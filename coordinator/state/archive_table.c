@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Finds the archive table and sets its replication. */
+#include "coordinator/state/archive_table.h"
+
+struct table *archive_table(const struct state *state)
+{
+    const struct database *database = catalog_database_by_id(&state->catalog, SYSTEM_DB_ID);
+    return database != NULL ? catalog_table(database, ARCHIVE_TABLE) : NULL;
+}
+
+uint8_t archive_table_wanted_replicas(const struct state *state)
+{
+    uint32_t active = members_active(&state->members, 0);
+    return (uint8_t)(active == 0 ? 1 : active < REPLICATION_MAX ? active : REPLICATION_MAX);
+}
+
+/* Healthy replicas on participants that are not draining. */
+static unsigned staying_replicas(const struct state *state, const struct tablet *tablet)
+{
+    unsigned count = 0;
+    for (unsigned i = 0; i < tablet->replica_count; i++) {
+        const struct member *member = members_find(&state->members, tablet->replicas[i].node);
+        count += member != NULL && !member->draining && !tablet->replicas[i].lagging;
+    }
+    return count;
+}
+
+/* A tablet may have only one replica more than its table's replication, hence the single steps. */
+void archive_table_adjust_replication(struct state *state)
+{
+    struct table *table = archive_table(state);
+    if (table == NULL)
+        return;
+    const struct tablet *tablet = table->tablets[0];
+    uint8_t wanted = archive_table_wanted_replicas(state);
+    if (table->replication < wanted && staying_replicas(state, tablet) > table->replication)
+        table->replication++;
+    while (table->replication > wanted &&
+           __builtin_popcount(tablet_all(tablet)) <= table->replication)
+        table->replication--;
+}

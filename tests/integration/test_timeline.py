@@ -1,0 +1,101 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The timeline beyond the coordinators' memory, and the system table that holds it."""
+
+import json
+
+import tide
+
+ARCHIVE_EVERY_PAGE = ["timeline_memory=1"]
+LOADS = 60  # with long labels, more than two pages
+
+
+def load_and_archive(c, labels):
+    """Appends the new labels to `labels`, and waits until only the two open pages are in memory."""
+    for _ in range(LOADS):
+        labels.append(f"{len(labels):0128}")
+        c.load_eventually("t", b"1\n", {"label": labels[-1]})
+    tide.wait_until(
+        "the full pages are archived",
+        lambda: c.leader().metric("tidegate_timeline_bytes") <= 2 * 4096,
+    )
+
+
+def start(cluster, coordinators, participants):
+    c = cluster(coordinators, participants, coordinator=ARCHIVE_EVERY_PAGE)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    labels = []
+    load_and_archive(c, labels)
+    return c, labels
+
+
+def listed_labels(c, path="d/t"):
+    labels, cursor = [], ""
+    while True:
+        page = c.status(f"/api/{path}/_timeline?action=deltacommit&limit=17{cursor}")
+        labels += [instant["label"] for instant in page["instants"]]
+        if not page["left_off"]:
+            return labels[::-1]
+        cursor = f"&cursor={page['next_cursor']}"
+
+
+def wait_replication(c, count):
+    def reached():
+        text = json.dumps(c.sql("SHOW CREATE TABLE archive", "__tidegate"))
+        return f'\\"replication_num\\" = \\"{count}\\"' in text
+
+    tide.wait_until(f"the archive has replication {count}", reached)
+
+
+def test_archived_instants_survive_failures(cluster):
+    c, labels = start(cluster, 3, 3)
+    assert listed_labels(c) == listed_labels(c, "d") == labels
+    c.wait_equal_states()
+
+    c.leader().kill()
+    c.participants[0].kill()
+    assert listed_labels(c) == labels
+    load_and_archive(c, labels)
+    assert listed_labels(c) == labels
+
+    for node in c.participants:
+        node.kill()
+    assert c.status("/api/d/t/_timeline?limit=1&state=INFLIGHT")["version"] == len(labels)
+    tide.wait_until(
+        "a listing that needs the archive fails",
+        lambda: "from the archive" in c.leader().get("/api/d/t/_timeline?limit=999").text(),
+    )
+
+
+def test_archive_follows_the_size_of_the_cluster(cluster):
+    c, labels = start(cluster, 1, 1)
+    first, second, _ = c.participants[0], c.add_participant(), c.add_participant()
+    wait_replication(c, 3)
+    load_and_archive(c, labels)
+
+    for node in first, second:
+        response = tide.request(c.address(), "POST", f"/api/nodes/{node.id}/decommission").json()
+        assert response["code"] == 0, response
+    tide.wait_until(
+        "both are decommissioned",
+        lambda: [n["state"] for n in c.status("/api/nodes")["nodes"]].count("decommissioned") == 2,
+    )
+    wait_replication(c, 1)
+    first.kill()
+    second.kill()
+    assert listed_labels(c) == labels
+
+
+def test_users_cannot_change_the_archive(cluster):
+    c, labels = start(cluster, 1, 1)
+    assert "__tidegate" not in json.dumps([c.sql("SHOW DATABASES"), c.status("/api/cluster")])
+    for statement in (
+        "CREATE DATABASE __tidegate",
+        "DROP DATABASE __tidegate FORCE",
+        "DROP TABLE archive",
+        "TRUNCATE TABLE archive",
+        "CREATE TABLE u (k INT) DUPLICATE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1",
+    ):
+        assert "reserved" in json.dumps(c.sql(statement, "__tidegate", fails=True)), statement
+    tide.assert_load_failed(c.load("archive", b"=a\t=b\n", db="__tidegate"), "reserved")
+    assert listed_labels(c) == labels
