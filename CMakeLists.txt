@@ -57,7 +57,7 @@ set(RAFT_SYNC_WRAP -Wl,--wrap=fsync,--wrap=fdatasync,--wrap=uv_fs_fsync,--wrap=u
 target_link_options(tidegate-coordinator PRIVATE ${RAFT_SYNC_WRAP})
 
 # ---- participant -------------------------------------------------------------------------------
-tidegate_module(participant/store    USES ${COMMON} FOREIGN dep_lmdb)
+tidegate_module(participant/store    USES ${COMMON} FOREIGN dep_lmdb dep_zstd)
 tidegate_module(participant/rowset   USES participant/store)
 tidegate_module(participant/tablet   USES participant/rowset)
 tidegate_module(participant/compact  USES participant/tablet)

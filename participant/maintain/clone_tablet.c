@@ -23,6 +23,7 @@
 #include "participant/maintain/clone_rowset.h"
 #include "participant/store/rowset_drop.h"
 #include "participant/store/rowset_store.h"
+#include "participant/tablet/changelog_edit.h"
 #include "participant/tablet/publish.h"
 
 enum { CLONE_BIND_TRIES = 3, CLONE_PAGES_MAX = 1 << 20 };
@@ -446,9 +447,7 @@ static int truncate_lost(struct clone_tablet *clone, struct tg_errmsg *msg)
     if (err == 0 && !has_more)
         return 0;
     if (err == 0)
-        err = rowset_drop_above(clone->store, request->tablet, keep);
-    if (err == 0)
-        err = tablet_set_truncate(clone->tablets, request->tablet, keep);
+        err = changelog_truncate(clone->tablets, request->tablet, keep, NULL);
     return err == 0
                ? 0
                : tg_fail(msg, err, "could not remove versions declared lost: %s", tg_strerror(err));

@@ -164,7 +164,7 @@ static uint32_t load_of(const struct merge_cursor *c, uint32_t input)
 static int open_reader(struct merge_cursor *c, uint32_t input, struct rowset_reader *reader,
                        struct tg_errmsg *msg)
 {
-    int err = rowset_reader_open(c->store, c->tablet, c->inputs[input].rowset, reader);
+    int err = rowset_reader_open_version(c->store, c->tablet, c->inputs[input].version, c->inputs[input].rowset, reader);
 
     if (err != 0 && is_run_part(c->inputs[input].rowset) && c->plan.part_failed != NULL)
         *c->plan.part_failed = true;
@@ -287,6 +287,13 @@ bool merge_position_is_merged(struct slice position)
     struct position at;
 
     return parse_position(position, &at) == 0 && at.key.len > 0;
+}
+
+version_t merge_position_version(struct slice position)
+{
+    struct position at;
+
+    return parse_position(position, &at) == 0 ? at.version : 0;
 }
 
 /* Whether a segment of a load rowset precedes (< 0), contains (0) or follows the position. */

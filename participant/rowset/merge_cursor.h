@@ -61,6 +61,8 @@ bool merge_cursor_is_done(const struct merge_cursor *cursor);
 void merge_cursor_position(const struct merge_cursor *cursor, struct buf *out);
 /* Whether a position comes from a merged cursor. */
 bool merge_position_is_merged(struct slice position);
+/* The version in which a sequential read resumes; 0 if the position is empty or malformed. */
+version_t merge_position_version(struct slice position);
 /* The type of an output column. */
 struct column_type merge_cursor_type(const struct merge_cursor *cursor, uint32_t column);
 

@@ -12,7 +12,7 @@
 
 enum {
     LMDB_READERS_MAX = 512, /* concurrent read transactions */
-    LMDB_DATABASES_MAX = 8  /* named databases per environment */
+    LMDB_DATABASES_MAX = 16 /* named databases per environment */
 };
 
 struct disk_reserve;

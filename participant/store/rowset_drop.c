@@ -17,32 +17,24 @@
 
 enum {
     DROP_ROWSETS = 256,        /* per meta transaction */
-    DROP_EXTENTS = 64,         /* per block transaction */
-    DROP_RECORDS = 4096,       /* version records per transaction */
+    DROP_EXTENTS = 256,        /* per block transaction */
+    DROP_RECORDS = 4096,       /* changelog records per transaction */
     DROP_JOB_BYTES = 64 * 1024 /* estimated write size of one step */
-};
-
-/* A rowset to drop. */
-struct victim {
-    txn_id txn;
-    tablet_id tablet;
-    rowset_id rowset;
-    bool extents;
-    uint64_t from; /* drop extents starting at or after this offset */
 };
 
 struct drop {
     struct store *store;
     uint32_t count;
-    struct victim victims[DROP_ROWSETS];
+    struct dropped_rowset victims[DROP_ROWSETS];
 };
 
 /* ---- extents ---- */
 struct extent_drop {
     struct store *store;
     enum block_class class;
-    const struct victim *victim;
-    bool more;
+    const struct dropped_rowset *victims;
+    uint32_t count;
+    uint32_t finished; /* by the last transaction */
 };
 
 static int apply_extents(void *data, struct lmdb_txn *txn)
@@ -51,44 +43,46 @@ static int apply_extents(void *data, struct lmdb_txn *txn)
     struct lmdb_cursor cursor;
     struct store_key key;
     uint64_t numbers[3];
-    self->more = false;
-    store_key_block(&key, self->victim->tablet, self->victim->rowset, self->victim->from);
-    if (!lmdb_cursor_open(&cursor, txn, self->store->db_block[self->class]))
-        return 0;
     uint32_t deleted = 0;
-    bool found = lmdb_cursor_seek(&cursor, store_key_slice(&key));
-    while (found && store_key_parse(cursor.key, 3, numbers) == 0 &&
-           numbers[0] == self->victim->tablet && numbers[1] == self->victim->rowset) {
-        if (deleted == DROP_EXTENTS) {
-            self->more = true;
-            break;
+    if (!lmdb_cursor_open(&cursor, txn, self->store->db_block[self->class]))
+        return txn->err;
+    for (self->finished = 0; self->finished < self->count; self->finished++) {
+        const struct dropped_rowset *victim = &self->victims[self->finished];
+        store_key_block(&key, victim->tablet, victim->rowset, victim->from);
+        bool found = victim->extents && lmdb_cursor_seek(&cursor, store_key_slice(&key));
+        while (found && deleted < DROP_EXTENTS && store_key_parse(cursor.key, 3, numbers) == 0 &&
+               numbers[0] == victim->tablet && numbers[1] == victim->rowset) {
+            lmdb_cursor_delete(&cursor);
+            deleted++;
+            found = lmdb_cursor_next(&cursor);
         }
-        lmdb_cursor_delete(&cursor);
-        deleted++;
-        found = lmdb_cursor_next(&cursor);
+        if (deleted == DROP_EXTENTS)
+            break;
     }
     lmdb_cursor_close(&cursor);
-    return 0;
+    return txn->err;
 }
 
-static int drop_extents(struct store *store, const struct victim *victim)
+static int drop_extents(struct store *store, const struct dropped_rowset *victims, uint32_t count)
 {
     int err = 0;
-    for (int i = 0; i < BLOCK_CLASSES && err == 0 && victim->extents; i++) {
-        struct extent_drop self = {.store = store, .class = (enum block_class)i, .victim = victim};
-        do {
+    for (int i = 0; i < BLOCK_CLASSES; i++) {
+        struct extent_drop self = {.store = store, .class = (enum block_class)i, .victims = victims, .count = count};
+        while (err == 0 && self.count > 0) {
             err = store_writer_run(store->block_writer[i], true, DROP_JOB_BYTES, apply_extents,
                                    &self);
-        } while (err == 0 && self.more);
+            self.victims += self.finished;
+            self.count -= self.finished;
+        }
     }
     return err;
 }
 
 int rowset_drop_extents(struct store *store, tablet_id tablet, rowset_id rowset, uint64_t from)
 {
-    const struct victim victim = {
+    const struct dropped_rowset victim = {
         .tablet = tablet, .rowset = rowset, .extents = true, .from = from};
-    return drop_extents(store, &victim);
+    return drop_extents(store, &victim, 1);
 }
 
 /* ---- a transaction's staged rowsets ---- */
@@ -115,7 +109,7 @@ static int find_staged(struct store *store, txn_id txn_number, struct drop *drop
             if (staged_value_decode(cursor.key, cursor.value, &value) != 0)
                 value.extents = true; /* corrupt record: assume it has extents */
             if (!open_table_is_held(store->open, numbers[2]))
-                drop->victims[drop->count++] = (struct victim){.txn = numbers[0],
+                drop->victims[drop->count++] = (struct dropped_rowset){.txn = numbers[0],
                                                                .rowset = numbers[1],
                                                                .tablet = numbers[2],
                                                                .extents = value.extents};
@@ -131,7 +125,7 @@ static int find_staged(struct store *store, txn_id txn_number, struct drop *drop
 
 /* The key of a corrupt staged record may be wrong too and point to another transaction's rowset. */
 static bool belongs_to_other_txn(struct store *store, struct lmdb_txn *txn,
-                                 const struct victim *victim)
+                                 const struct dropped_rowset *victim)
 {
     struct store_key key;
     struct slice bytes;
@@ -148,7 +142,7 @@ static int apply_mark(void *data, struct lmdb_txn *txn)
     struct drop *drop = data;
     struct store *store = drop->store;
     for (uint32_t i = 0; i < drop->count; i++) {
-        const struct victim *victim = &drop->victims[i];
+        const struct dropped_rowset *victim = &drop->victims[i];
         struct store_key staged_key;
         struct store_key rowset_key;
         struct slice bytes;
@@ -182,7 +176,7 @@ static int apply_delete_marked(void *data, struct lmdb_txn *txn)
 {
     struct drop *drop = data;
     for (uint32_t i = 0; i < drop->count; i++) {
-        const struct victim *victim = &drop->victims[i];
+        const struct dropped_rowset *victim = &drop->victims[i];
         struct store_key key;
         struct slice bytes;
         struct staged_value value;
@@ -207,7 +201,7 @@ static int filter_marked(struct drop *drop)
         struct store_key key;
         struct slice bytes;
         struct staged_value value;
-        const struct victim victim = drop->victims[i];
+        const struct dropped_rowset victim = drop->victims[i];
         store_key_staged(&key, victim.txn, victim.rowset, victim.tablet);
         if (lmdb_txn_get(&txn, drop->store->db_staged, store_key_slice(&key), &bytes) &&
             staged_value_decode(store_key_slice(&key), bytes, &value) == 0 &&
@@ -220,6 +214,32 @@ static int filter_marked(struct drop *drop)
     return err;
 }
 
+/* Requires drop_lock. */
+static int delete_marked(struct drop *drop)
+{
+    int err = filter_marked(drop);
+    FAILPOINT("gc.mid_delete");
+    if (err == 0)
+        err = drop_extents(drop->store, drop->victims, drop->count);
+    if (err == 0 && drop->count > 0)
+        err = store_writer_run(drop->store->meta_writer, true, DROP_JOB_BYTES, apply_delete_marked, drop);
+    return err;
+}
+
+int rowset_drop_marked(struct store *store, const struct dropped_rowset *victims, size_t count)
+{
+    struct drop drop = {.store = store};
+    int err = 0;
+    for (size_t at = 0; at < count && err == 0; at += DROP_ROWSETS) {
+        drop.count = count - at < DROP_ROWSETS ? (uint32_t)(count - at) : DROP_ROWSETS;
+        memcpy(drop.victims, victims + at, drop.count * sizeof *victims);
+        pthread_mutex_lock(&store->drop_lock);
+        err = delete_marked(&drop);
+        pthread_mutex_unlock(&store->drop_lock);
+    }
+    return err;
+}
+
 static int drop_batch(struct drop *drop)
 {
     struct store *store = drop->store;
@@ -228,13 +248,7 @@ static int drop_batch(struct drop *drop)
         return err;
     for (uint32_t i = 0; i < drop->count; i++)
         rowset_cache_remove(store->cache, drop->victims[i].tablet, drop->victims[i].rowset);
-    err = filter_marked(drop);
-    FAILPOINT("gc.mid_delete");
-    for (uint32_t i = 0; i < drop->count && err == 0; i++)
-        err = drop_extents(store, &drop->victims[i]);
-    if (err == 0 && drop->count > 0)
-        err = store_writer_run(store->meta_writer, true, DROP_JOB_BYTES, apply_delete_marked, drop);
-    return err;
+    return delete_marked(drop);
 }
 
 static int apply_barrier(void *data, struct lmdb_txn *txn)
@@ -275,7 +289,7 @@ int rowset_drop_txn(struct store *store, txn_id txn)
 
 /* STAGED_DROPPING makes this crash-safe: leftover extents can be found, and the rowset cannot be
  * mistaken for a sealed one. */
-static void mark_dropping(struct store *store, struct lmdb_txn *txn, const struct victim *victim)
+void rowset_drop_mark(struct store *store, struct lmdb_txn *txn, const struct dropped_rowset *victim)
 {
     struct staged_value value = {.state = STAGED_DROPPING, .extents = true};
     struct store_key key;
@@ -290,7 +304,7 @@ static void mark_dropping(struct store *store, struct lmdb_txn *txn, const struc
 static int apply_mark_one(void *data, struct lmdb_txn *txn)
 {
     const struct drop *drop = data;
-    mark_dropping(drop->store, txn, &drop->victims[0]);
+    rowset_drop_mark(drop->store, txn, &drop->victims[0]);
     return txn->err;
 }
 
@@ -302,7 +316,7 @@ int rowset_drop_one(struct store *store, txn_id txn, tablet_id tablet, rowset_id
     drop->store = store;
     drop->count = 1;
     drop->victims[0] =
-        (struct victim){.txn = txn, .tablet = tablet, .rowset = rowset, .extents = true};
+        (struct dropped_rowset){.txn = txn, .tablet = tablet, .rowset = rowset, .extents = true};
     struct open_rowset *open = open_table_find(store->open, tablet, rowset);
     if (open != NULL) {
         open_table_remove(store->open, open, TG_STALE);
@@ -312,7 +326,7 @@ int rowset_drop_one(struct store *store, txn_id txn, tablet_id tablet, rowset_id
     int err = store_writer_run(store->meta_writer, true, DROP_JOB_BYTES, apply_mark_one, drop);
     rowset_cache_remove(store->cache, tablet, rowset);
     if (err == 0)
-        err = drop_extents(store, &drop->victims[0]);
+        err = drop_extents(store, drop->victims, 1);
     if (err == 0)
         err = store_writer_run(store->meta_writer, true, DROP_JOB_BYTES, apply_delete_marked, drop);
     pthread_mutex_unlock(&store->drop_lock);
@@ -376,7 +390,7 @@ static int find_rowsets(struct tablet_drop *self)
             }
             if (err != 0)
                 break;
-            drop->victims[drop->count++] = (struct victim){.txn = value.txn,
+            drop->victims[drop->count++] = (struct dropped_rowset){.txn = value.txn,
                                                            .tablet = numbers[0],
                                                            .rowset = numbers[1],
                                                            .extents = !value.is_inline};
@@ -394,7 +408,7 @@ static int apply_drop_rowsets(void *data, struct lmdb_txn *txn)
 {
     struct drop *drop = data;
     for (uint32_t i = 0; i < drop->count; i++) {
-        const struct victim *victim = &drop->victims[i];
+        const struct dropped_rowset *victim = &drop->victims[i];
         struct store_key key;
         store_key_staged(&key, victim->txn, victim->rowset, victim->tablet);
         lmdb_txn_delete(txn, drop->store->db_staged, store_key_slice(&key));
@@ -404,30 +418,29 @@ static int apply_drop_rowsets(void *data, struct lmdb_txn *txn)
     return txn->err;
 }
 
-/* Deletes a batch of version records, and the tablet record with the last batch. */
+/* Deletes a batch of changelog records, and the tablet record with the last batch. */
 static int apply_drop_versions(void *data, struct lmdb_txn *txn)
 {
     struct tablet_drop *self = data;
     struct store *store = self->drop->store;
     struct lmdb_cursor cursor;
     struct store_key key;
-    uint64_t numbers[2];
-    self->more = false;
-    if (!lmdb_cursor_open(&cursor, txn, store->db_version))
-        return txn->err;
-    store_key_version(&key, self->tablet, 0);
+    const MDB_dbi databases[] = {store->db_pack, store->db_external, store->db_version, store->db_checkpoint};
     uint32_t deleted = 0;
-    bool found = lmdb_cursor_seek(&cursor, store_key_slice(&key));
-    while (found && store_key_parse(cursor.key, 2, numbers) == 0 && numbers[0] == self->tablet) {
-        if (deleted++ == DROP_RECORDS) {
-            self->more = true;
-            break;
-        }
-        lmdb_cursor_delete(&cursor);
-        found = lmdb_cursor_next(&cursor);
-    }
-    lmdb_cursor_close(&cursor);
     store_key_tablet(&key, self->tablet);
+    for (size_t i = 0; i < sizeof databases / sizeof *databases; i++) {
+        if (!lmdb_cursor_open(&cursor, txn, databases[i]))
+            return txn->err;
+        bool found = lmdb_cursor_seek(&cursor, store_key_slice(&key));
+        while (found && deleted < DROP_RECORDS && cursor.key.len >= key.len &&
+               memcmp(cursor.key.data, key.bytes, key.len) == 0) {
+            lmdb_cursor_delete(&cursor);
+            deleted++;
+            found = lmdb_cursor_next(&cursor);
+        }
+        lmdb_cursor_close(&cursor);
+    }
+    self->more = deleted == DROP_RECORDS;
     if (!self->more)
         lmdb_txn_delete(txn, store->db_tablet, store_key_slice(&key));
     return txn->err;
@@ -441,8 +454,7 @@ static int drop_rowsets(struct tablet_drop *self)
     while (err == 0 && drop->count > 0) {
         for (uint32_t i = 0; i < drop->count; i++)
             rowset_cache_remove(store->cache, drop->victims[i].tablet, drop->victims[i].rowset);
-        for (uint32_t i = 0; i < drop->count && err == 0; i++)
-            err = drop_extents(store, &drop->victims[i]);
+        err = drop_extents(store, drop->victims, drop->count);
         if (err == 0)
             err = store_writer_run(store->meta_writer, true, DROP_JOB_BYTES, apply_drop_rowsets,
                                    drop);
@@ -496,94 +508,7 @@ int rowset_drop_tablet_unfinished(struct store *store, tablet_id tablet, bool *u
     return err;
 }
 
-/* ---- truncating a tablet's versions ---- */
-
-struct truncation {
-    struct store *store;
-    tablet_id tablet;
-    version_t keep;
-    uint64_t count; /* versions removed */
-    bool done;
-    bool may_leak; /* a corrupt version record hid its rowsets */
-};
-
-/* Updates the tablet record after its last version was removed. */
-static int update_last_version(struct truncation *truncation, struct lmdb_txn *txn)
-{
-    struct tablet_value value;
-    struct store_key key;
-    struct slice bytes;
-    struct buf encoded = BUF_INIT;
-
-    store_key_tablet(&key, truncation->tablet);
-    if (!lmdb_txn_get(txn, truncation->store->db_tablet, store_key_slice(&key), &bytes))
-        return txn->err;
-    if (tablet_value_decode(store_key_slice(&key), bytes, &value) != 0) {
-        /* The next bind rewrites it. */
-        lmdb_txn_delete(txn, truncation->store->db_tablet, store_key_slice(&key));
-        return txn->err;
-    }
-    value.last = version_last_recorded(truncation->store, txn, truncation->tablet);
-    tablet_value_encode(store_key_slice(&key), &value, &encoded);
-    lmdb_txn_put_buf(txn, truncation->store->db_tablet, store_key_slice(&key), &encoded);
-    return txn->err;
-}
-
-/* Removes the last version if it is above `keep`. The record is copied because the first write
- * invalidates pointers into the map. */
-static int apply_remove_last(void *data, struct lmdb_txn *txn)
-{
-    struct truncation *truncation = data;
-    struct lmdb_cursor cursor;
-    struct store_key key;
-    struct version_value value = {0};
-    struct buf copy = BUF_INIT;
-    uint64_t numbers[2] = {0};
-    bool decoded = true;
-    int err = 0;
-
-    truncation->done = true;
-    if (!lmdb_cursor_open(&cursor, txn, truncation->store->db_version))
-        return txn->err;
-    store_key_version(&key, truncation->tablet, UINT64_MAX);
-    if (lmdb_cursor_seek_back(&cursor, store_key_slice(&key)) &&
-        (err = store_key_parse(cursor.key, 2, numbers)) == 0 && numbers[0] == truncation->tablet &&
-        numbers[1] > truncation->keep) {
-        buf_append(&copy, cursor.value.data, cursor.value.len);
-        truncation->done = false;
-    }
-    lmdb_cursor_close(&cursor);
-    if (err == 0)
-        err = copy.err;
-    store_key_version(&key, truncation->tablet, numbers[1]);
-    if (err == 0 && !truncation->done &&
-        version_value_decode(store_key_slice(&key), slice_of(copy.data, copy.len), &value) != 0) {
-        value.rowset_count = 0;
-        decoded = false;
-        truncation->may_leak = true;
-    }
-    for (uint32_t i = 0; err == 0 && !truncation->done && i < value.rowset_count; i++) {
-        struct publish_rowset rowset;
-
-        version_value_rowset(&value, i, &rowset);
-        struct victim victim = {
-            .txn = value.txn, .tablet = truncation->tablet, .rowset = rowset.rowset};
-        mark_dropping(truncation->store, txn, &victim);
-        rowset_cache_remove(truncation->store->cache, victim.tablet, victim.rowset);
-    }
-    if (err == 0 && !truncation->done) {
-        lmdb_txn_delete(txn, truncation->store->db_version, store_key_slice(&key));
-        err = update_last_version(truncation, txn);
-        /* Stop here: a new version may be bound from now on and must not be removed. */
-        truncation->done = decoded && value.prev <= truncation->keep;
-        truncation->count++;
-    }
-    buf_close(&copy);
-    return err != 0 ? err : txn->err;
-}
-
-/* Drops the tablet's rowsets that no record references. */
-static int drop_leaked(struct store *store, tablet_id tablet)
+int rowset_drop_leaked(struct store *store, tablet_id tablet)
 {
     struct rowset_listed *list;
     uint32_t count;
@@ -593,23 +518,6 @@ static int drop_leaked(struct store *store, tablet_id tablet)
         if (list[i].tablet == tablet && list[i].status == ROWSET_STATUS_LEAKED)
             err = rowset_drop_one(store, list[i].txn, tablet, list[i].rowset);
     free(list);
-    return err;
-}
-
-int rowset_drop_above(struct store *store, tablet_id tablet, version_t keep)
-{
-    struct truncation truncation = {.store = store, .tablet = tablet, .keep = keep};
-    int err = 0;
-
-    pthread_mutex_lock(&store->drop_lock);
-    while (err == 0 && !truncation.done)
-        err = store_writer_run(store->meta_writer, true, DROP_JOB_BYTES, apply_remove_last,
-                               &truncation);
-    pthread_mutex_unlock(&store->drop_lock);
-    if (err == 0 && truncation.may_leak)
-        err = drop_leaked(store, tablet);
-    log_warn("store", "truncated tablet=%lu kept=%lu versions=%lu result=%s", tablet, keep,
-             truncation.count, tg_err_name(err));
     return err;
 }
 

@@ -6,6 +6,7 @@
 #define TG_PARTICIPANT_STORE_ROWSET_DROP_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 #include "participant/store/store.h"
 
@@ -20,11 +21,7 @@ int rowset_drop_one(struct store *store, txn_id txn, tablet_id tablet, rowset_id
 /* Drops a rowset's extents from offset `from` onward. */
 int rowset_drop_extents(struct store *store, tablet_id tablet, rowset_id rowset, uint64_t from);
 
-/* Removes the tablet's versions above `keep`, newest first and one per transaction, so that a crash
- * leaves a valid chain. Their rowsets become staged again and are garbage-collected. */
-int rowset_drop_above(struct store *store, tablet_id tablet, version_t keep);
-
-/* Drops a tablet's versions and sealed rowsets. */
+/* Drops a tablet's changelog and sealed rowsets. */
 int rowset_drop_tablet(struct store *store, tablet_id tablet);
 /* Whether rowset_drop_tablet was interrupted. No version can be bound until it is repeated. */
 int rowset_drop_tablet_unfinished(struct store *store, tablet_id tablet, bool *unfinished);
@@ -33,5 +30,22 @@ int rowset_drop_tablet_unfinished(struct store *store, tablet_id tablet, bool *u
  * *count < max means there are no more. */
 int rowset_drop_list(struct store *store, txn_id after, txn_id *txns, uint32_t max,
                      uint32_t *count);
+
+/* ---- for this module ---- */
+struct lmdb_txn;
+
+struct dropped_rowset {
+    txn_id txn;
+    tablet_id tablet;
+    rowset_id rowset;
+    bool extents;
+    uint64_t from; /* drop extents starting at or after this offset */
+};
+/* Replaces a rowset's record with a staged one that marks its extents for deletion. */
+void rowset_drop_mark(struct store *store, struct lmdb_txn *txn, const struct dropped_rowset *victim);
+/* Deletes those of the rowsets that are still marked. */
+int rowset_drop_marked(struct store *store, const struct dropped_rowset *victims, size_t count);
+/* Drops the tablet's rowsets that no record references. Scans the whole store. */
+int rowset_drop_leaked(struct store *store, tablet_id tablet);
 
 #endif

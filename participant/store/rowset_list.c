@@ -158,6 +158,8 @@ static int collect_meta(struct store *store, struct facts *facts)
         err = scan_database(&txn, store->db_staged, collect_staged, facts);
     if (err == 0)
         err = scan_database(&txn, store->db_version, collect_version, facts);
+    if (err == 0)
+        err = scan_database(&txn, store->db_external, collect_version, facts);
     lmdb_txn_abort(&txn);
     return err;
 }

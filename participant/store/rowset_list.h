@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lists every rowset in the store with its status, for operators and leak checks. Scans all
+/* Lists every rowset outside packs with its status, for operators and leak checks. Scans all
  * metadata, so do not call it on an event loop. */
 #ifndef TG_PARTICIPANT_STORE_ROWSET_LIST_H
 #define TG_PARTICIPANT_STORE_ROWSET_LIST_H

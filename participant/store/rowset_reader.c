@@ -5,22 +5,18 @@
 #include <string.h>
 
 #include "common/base/log.h"
+#include "participant/store/pack_store.h"
 #include "participant/store/rowset_cache.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
 
 enum { VERIFY_STEP_BYTES = 1024 * 1024 };
 
-static int fill_cached(struct slice key, struct slice bytes, tablet_id tablet, rowset_id rowset,
-                       struct rowset_cached *cached)
+static int fill_cached(struct rowset_value value, tablet_id tablet, rowset_id rowset, struct rowset_cached *cached)
 {
-    struct rowset_value value;
     struct cursor cursor;
-    int err = rowset_value_decode(key, bytes, &value);
-    if (err != 0)
-        return err;
     cursor_init(&cursor, value.meta.data, value.meta.len);
-    err = rowset_meta_decode(&cursor, &cached->meta);
+    int err = rowset_meta_decode(&cursor, &cached->meta);
     if (err == 0)
         err = cursor_finish(&cursor);
     if (err != 0)
@@ -39,15 +35,18 @@ static int load(struct store *store, tablet_id tablet, rowset_id rowset,
     struct lmdb_txn txn;
     struct store_key key;
     struct slice bytes;
+    struct rowset_value value;
     int err = lmdb_txn_read(&store->meta, &txn);
     if (err != 0)
         return err;
     store_key_rowset(&key, tablet, rowset);
     MDB_dbi database = is_run_part(rowset) ? store->db_run : store->db_rowset;
     if (lmdb_txn_get(&txn, database, store_key_slice(&key), &bytes))
-        err = fill_cached(store_key_slice(&key), bytes, tablet, rowset, cached);
+        err = rowset_value_decode(store_key_slice(&key), bytes, &value);
     else
         err = txn.err != 0 ? txn.err : TG_NOT_FOUND;
+    if (err == 0)
+        err = fill_cached(value, tablet, rowset, cached);
     lmdb_txn_abort(&txn);
     if (err == TG_CORRUPT)
         log_error("store", "corrupt rowset metadata tablet=%lu rowset=%lu", tablet, rowset);
@@ -72,6 +71,48 @@ int rowset_reader_open(struct store *store, tablet_id tablet, rowset_id rowset,
     }
     *reader = (struct rowset_reader){.store = store, .meta = &cached->meta, .cached = cached};
     return 0;
+}
+
+/* Caches the entry's embedded rowsets, and opens the wanted one if it is among them. */
+static int unpack(struct store *store, const struct pack_entry *entry, rowset_id wanted, struct rowset_reader *reader)
+{
+    int err = 0;
+    for (uint32_t i = 0; i < entry->embedded_count && err == 0; i++) {
+        const struct pack_rowset *packed = &entry->embedded[i];
+        struct rowset_value value = {.is_inline = true,
+                                     .meta = slice_of(packed->meta.data, packed->meta.len),
+                                     .content = slice_of(packed->content.data, packed->content.len)};
+        struct rowset_cached *cached = rowset_cached_new();
+        if (cached == NULL)
+            return TG_NOMEM;
+        err = fill_cached(value, entry->bind.tablet, entry->bind.rowsets[i].rowset, cached);
+        if (err == 0)
+            rowset_cache_put(store->cache, cached);
+        if (err == 0 && cached->meta.rowset == wanted && reader->cached == NULL)
+            *reader = (struct rowset_reader){.store = store, .meta = &cached->meta, .cached = cached};
+        else
+            rowset_cached_release(cached);
+    }
+    return err;
+}
+
+int rowset_reader_open_version(struct store *store, tablet_id tablet, version_t version,
+                               rowset_id rowset, struct rowset_reader *reader)
+{
+    struct pack pack;
+    version_t unused;
+    int err = rowset_reader_open(store, tablet, rowset, reader);
+    if (err != TG_NOT_FOUND || version == 0)
+        return err;
+    /* Versions are read in order, so the rest of the pack is cached too. */
+    err = pack_store_read(store, tablet, version - 1, &pack, &unused);
+    for (uint32_t i = 0; i < pack.count && err == 0; i++)
+        if (pack.entries[i].bind.version >= version)
+            err = unpack(store, &pack.entries[i], rowset, reader);
+    pack_close(&pack);
+    if (reader->cached != NULL)
+        return 0;
+    return err == 0 || err == TG_EXPIRED ? TG_NOT_FOUND : err;
 }
 
 /* A cached copy that differs from the disk was corrupted in memory or by one bad read. Evict it, or

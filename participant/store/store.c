@@ -124,6 +124,12 @@ static int open_databases(struct store *store)
     if (err == 0)
         err = lmdb_env_database(&store->meta, "version", &store->db_version);
     if (err == 0)
+        err = lmdb_env_database(&store->meta, "external", &store->db_external);
+    if (err == 0)
+        err = lmdb_env_database(&store->meta, "checkpoint", &store->db_checkpoint);
+    if (err == 0)
+        err = lmdb_env_database(&store->meta, "pack", &store->db_pack);
+    if (err == 0)
         err = lmdb_env_database(&store->meta, "run", &store->db_run);
     if (err == 0)
         err = lmdb_env_database(&store->meta, "manifest", &store->db_manifest);

@@ -27,6 +27,9 @@ struct store {
     MDB_dbi db_staged;
     MDB_dbi db_rowset;
     MDB_dbi db_version;
+    MDB_dbi db_external;
+    MDB_dbi db_checkpoint;
+    MDB_dbi db_pack;
     MDB_dbi db_run;
     MDB_dbi db_manifest;
     MDB_dbi db_block[BLOCK_CLASSES];
@@ -38,7 +41,7 @@ struct store {
     atomic_ullong disk_checked_until_ms; /* the free-space check is cached until then */
 };
 
-/* The tablet's highest version that has a record, even a corrupt one; 0 if none. */
+/* The tablet's highest version that has a record, even a corrupt one, or is in the checkpoint; 0 if none. */
 version_t version_last_recorded(struct store *store, struct lmdb_txn *txn, tablet_id tablet);
 
 #endif

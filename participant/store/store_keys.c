@@ -61,6 +61,15 @@ void store_key_block(struct store_key *key, tablet_id tablet, rowset_id rowset, 
     add_number(key, offset);
 }
 
+void store_key_pack(struct store_key *key, tablet_id tablet, uint64_t series, version_t last, uint64_t offset)
+{
+    key->len = 0;
+    add_number(key, tablet);
+    add_number(key, series);
+    add_number(key, last);
+    add_number(key, offset);
+}
+
 int store_key_parse(struct slice key, uint32_t count, uint64_t *numbers)
 {
     if (key.len != (size_t)count * NUMBER_BYTES)

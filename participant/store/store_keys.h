@@ -11,6 +11,9 @@
  *     staged   │ txn 8 │ rowset 8 │ tablet 8 │   → struct staged_value; deleted when bound
  *     rowset   │ tablet 8 │ rowset 8 │           → struct rowset_value; sealed rowsets only
  *     version  │ tablet 8 │ version 8 │          → struct version_value
+ *     external │ tablet 8 │ version 8 │          → the same, for an ENTRY_EXTERNAL (pack.h)
+ *     checkpoint │ tablet 8 │                    → a record (pack_store.h)
+ *     pack     │ tablet 8 │ series 8 │ last version 8 │ offset 8 │ → a chunk of a pack
  *     run      │ tablet 8 │ part 8 │             → struct rowset_value; empty while unfinished
  *     manifest │ tablet 8 │                      → a record (tablet/manifest.h)
  *   environments blocks-64k and blocks-256k
@@ -31,8 +34,8 @@
 #include "participant/store/store.h"
 
 enum {
-    STORE_FORMAT = 3, /* stored under meta "format" */
-    STORE_KEY_MAX = 24,
+    STORE_FORMAT = 4, /* stored under meta "format" */
+    STORE_KEY_MAX = 32,
     EXTENT_64K_BYTES = 65520,   /* 16 pages minus LMDB's 16-byte header */
     EXTENT_256K_BYTES = 262128, /* 64 pages minus the header */
     STORE_PARTITION = 1         /* every table has one implicit partition */
@@ -52,6 +55,7 @@ void store_key_staged(struct store_key *key, txn_id txn, rowset_id rowset, table
 void store_key_rowset(struct store_key *key, tablet_id tablet, rowset_id rowset);
 void store_key_version(struct store_key *key, tablet_id tablet, version_t version);
 void store_key_block(struct store_key *key, tablet_id tablet, rowset_id rowset, uint64_t offset);
+void store_key_pack(struct store_key *key, tablet_id tablet, uint64_t series, version_t last, uint64_t offset);
 
 /* Splits a key into `count` numbers. Returns TG_CORRUPT if its length does not match. */
 int store_key_parse(struct slice key, uint32_t count, uint64_t *numbers);

@@ -24,6 +24,7 @@ struct bind_job {
     uint8_t *status;
     version_store_done done;
     void *data;
+    MDB_dbi database; /* of the current bind's record */
     struct bind_staged staged[LOADS_PER_TXN_MAX]; /* scratch for the current bind */
 };
 
@@ -89,6 +90,24 @@ static void read_staged(struct bind_job *self, struct lmdb_txn *txn,
         self->staged[i] = (struct bind_staged){true, value.digest};
 }
 
+/* Whether a bind repeats an entry that is only in a pack. A trimmed entry cannot be compared, but it
+ * was visible, and the log never assigns a version twice. */
+static bool same_packed(struct store *store, struct lmdb_txn *txn, const struct publish_bind *bind)
+{
+    struct pack pack;
+    version_t unused;
+    int err = pack_get(store, txn, bind->tablet, bind->version - 1, &pack, &unused);
+    const struct pack_entry *entry = pack_next(&pack, bind->version - 1);
+    bool same = entry != NULL && entry->bind.version == bind->version && entry->bind.txn == bind->txn &&
+                entry->bind.prev == bind->prev && entry->bind.replace == bind->replace &&
+                entry->bind.rowset_count == bind->rowset_count &&
+                (bind->rowset_count == 0 || memcmp(entry->bind.rowsets, bind->rowsets, bind->rowset_count * sizeof *bind->rowsets) == 0);
+    pack_close(&pack);
+    if (err == TG_NOMEM)
+        txn->err = err;
+    return same || err == TG_EXPIRED;
+}
+
 static int read_facts(struct bind_job *self, struct lmdb_txn *txn, const struct publish_bind *bind,
                       struct bind_facts *facts)
 {
@@ -96,18 +115,31 @@ static int read_facts(struct bind_job *self, struct lmdb_txn *txn, const struct 
     struct store_key key;
     struct slice bytes;
     struct version_value version;
+    struct checkpoint checkpoint;
+    bool packed = bind->version <= facts->last && checkpoint_get(self->store, txn, bind->tablet, &checkpoint) == 0 &&
+                  bind->version <= checkpoint.version;
+    facts->staged = self->staged;
     store_key_version(&key, bind->tablet, bind->version);
-    if (lmdb_txn_get(txn, self->store->db_version, store_key_slice(&key), &bytes)) {
+    self->database = packed && lmdb_txn_get(txn, self->store->db_external, store_key_slice(&key), &bytes)
+                         ? self->store->db_external : self->store->db_version;
+    if (lmdb_txn_get(txn, self->database, store_key_slice(&key), &bytes)) {
         facts->bound = version_value_decode(store_key_slice(&key), bytes, &version) == 0;
         facts->corrupt = !facts->bound;
+        if (packed) /* the predecessors of resident entries are not kept */
+            version.prev = bind->prev;
         facts->bound_same = facts->bound && same_version(&version, bind);
+    } else if (packed) {
+        /* No record would own rowsets that were staged again, so they are left as garbage. */
+        memset(self->staged, 0, bind->rowset_count * sizeof *self->staged);
+        facts->bound = true;
+        facts->bound_same = same_packed(self->store, txn, bind);
+        return txn->err;
     }
     if (facts->corrupt)
         log_error("store", "corrupt version record tablet=%lu version=%lu", bind->tablet,
                   bind->version);
     for (uint32_t i = 0; i < bind->rowset_count; i++)
         read_staged(self, txn, bind, i, facts->corrupt);
-    facts->staged = self->staged;
     return txn->err;
 }
 
@@ -141,7 +173,7 @@ static int write_version(struct bind_job *self, struct lmdb_txn *txn,
     struct store_key key;
     store_key_version(&key, bind->tablet, bind->version);
     version_value_encode(store_key_slice(&key), &version, bind->rowsets, &bytes);
-    lmdb_txn_put_buf(txn, self->store->db_version, store_key_slice(&key), &bytes);
+    lmdb_txn_put_buf(txn, self->database, store_key_slice(&key), &bytes);
     return txn->err;
 }
 
@@ -237,6 +269,8 @@ int version_store_bind(struct store *store, const struct publish_bind *binds, ui
 
 /* A merge join of two cursors, since either the tablet record or its versions may be missing. */
 struct walk {
+    struct store *store;
+    bool unusable; /* of the current tablet; see version_store_each */
     struct lmdb_txn txn;
     struct lmdb_cursor tablets;
     struct lmdb_cursor versions;
@@ -282,7 +316,31 @@ static int visit_version(struct walk *walk, const struct version_value *value)
     return walk->fn(walk->data, &record);
 }
 
-/* Visits a tablet's versions up to the first corrupt or missing one. */
+/* Visits the checkpoint and the resident versions. Reads need all of these, and only their count
+ * shows that one is missing. */
+static int walk_checkpoint(struct walk *walk, tablet_id tablet, version_t *last, version_t *first_missing)
+{
+    struct checkpoint checkpoint;
+    uint32_t count = 0;
+    int err = 0;
+    bool intact = checkpoint_get(walk->store, &walk->txn, tablet, &checkpoint) == 0;
+    if (walk->fn != NULL && (checkpoint.version | checkpoint.trimmed | checkpoint.series) != 0)
+        err = walk->fn(walk->data, &(struct version_record){.tablet = tablet, .checkpoint = &checkpoint});
+    while (err == 0 && intact && walk->version_valid && walk->version[0] == tablet &&
+           walk->version[1] <= checkpoint.version) {
+        struct version_value value;
+        intact = count++ < checkpoint.resident && version_value_decode(walk->versions.key, walk->versions.value, &value) == 0;
+        if (intact)
+            err = visit_version(walk, &value);
+        parse_version_key(walk, lmdb_cursor_next(&walk->versions));
+    }
+    *last = checkpoint.version;
+    walk->unusable = err == 0 && (!intact || count != checkpoint.resident);
+    *first_missing = walk->unusable ? 1 : 0;
+    return err;
+}
+
+/* Visits a tablet's later versions up to the first corrupt or missing one. */
 static int walk_versions(struct walk *walk, tablet_id tablet, version_t *first, version_t *last,
                          version_t *first_missing)
 {
@@ -316,11 +374,13 @@ static int walk_tablet(struct walk *walk, tablet_id tablet, version_t *first_mis
                  tablet_value_decode(walk->tablets.key, walk->tablets.value, &value) == 0;
     bool dropping = known && value.state == TABLET_DROPPING;
     *first_missing = dropping ? UINT64_MAX : 0; /* skip the versions of a partly dropped tablet */
-    int err = walk_versions(walk, tablet, &first, &last, first_missing);
+    int err = dropping ? 0 : walk_checkpoint(walk, tablet, &last, first_missing);
+    if (err == 0)
+        err = walk_versions(walk, tablet, &first, &last, first_missing);
     if (dropping)
         *first_missing = 0;
     else if (*first_missing == 0 && !known)
-        *first_missing = first;
+        *first_missing = first != 0 ? first : last;
     else if (*first_missing == 0 && value.last != last)
         *first_missing = value.last > last ? value.last : last;
     if (walk->tablet_valid && walk->tablet == tablet)
@@ -336,12 +396,13 @@ version_t version_last_recorded(struct store *store, struct lmdb_txn *txn, table
     struct lmdb_cursor cursor;
     struct store_key key;
     uint64_t numbers[2];
-    version_t last = 0;
+    struct checkpoint checkpoint;
+    version_t last = checkpoint_get(store, txn, tablet, &checkpoint) == 0 ? checkpoint.version : 0;
     if (!lmdb_cursor_open(&cursor, txn, store->db_version))
         return 0;
     store_key_version(&key, tablet, UINT64_MAX);
     if (lmdb_cursor_seek_back(&cursor, store_key_slice(&key)) &&
-        store_key_parse(cursor.key, 2, numbers) == 0 && numbers[0] == tablet)
+        store_key_parse(cursor.key, 2, numbers) == 0 && numbers[0] == tablet && numbers[1] > last)
         last = numbers[1];
     lmdb_cursor_close(&cursor);
     return last;
@@ -352,6 +413,7 @@ static int walk_open(struct store *store, struct walk **walk)
     struct walk *self = calloc(1, sizeof *self);
     if (self == NULL)
         return TG_NOMEM;
+    self->store = store;
     int err = lmdb_txn_read(&store->meta, &self->txn);
     if (err == 0 && !lmdb_cursor_open(&self->tablets, &self->txn, store->db_tablet)) {
         err = self->txn.err;
@@ -396,6 +458,7 @@ int version_store_each(struct store *store, int (*fn)(void *data, const struct v
                          ? walk->tablet
                          : walk->version[0];
         err = walk_tablet(walk, gap.tablet, &gap.first_missing);
+        gap.unusable = walk->unusable;
         if (err == 0 && gap.first_missing != 0)
             err = fn(data, &gap);
     }

@@ -8,7 +8,7 @@
 #include <stdbool.h>
 
 #include "common/proto/msg_publish.h"
-#include "participant/store/store.h"
+#include "participant/store/pack_store.h"
 
 /* The local state of a rowset named by a bind. */
 struct bind_staged {
@@ -29,7 +29,9 @@ typedef enum publish_status (*bind_decide)(const struct publish_bind *bind,
 /* A stored version of a tablet. */
 struct version_record {
     tablet_id tablet;
+    const struct checkpoint *checkpoint; /* see version_store_each */
     version_t first_missing;
+    bool unusable;
     table_id table;
     version_t version;
     version_t prev;
@@ -50,14 +52,14 @@ int version_store_bind(struct store *store, const struct publish_bind *binds, ui
                        uint64_t now_us, bind_decide decide, uint8_t *status,
                        version_store_done done, void *data);
 
-/* Calls fn for every version, ordered by tablet and version, until it returns nonzero. A tablet's
- * chain ends at a corrupt or missing record. fn is then called once more with only `tablet` and
- * `first_missing` set, the first unusable version (or the first version if the tablet record is
- * corrupt). */
+/* Calls fn for each tablet's checkpoint, if any, and then for its resident and unpacked versions in
+ * order, until it returns nonzero. A tablet's chain ends at a corrupt or missing record. fn is then
+ * called once more with `first_missing` set to a lower bound of the affected versions, and with
+ * `unusable` if the checkpoint or a resident version is affected. */
 int version_store_each(struct store *store, int (*fn)(void *data, const struct version_record *),
                        void *data);
 
-/* Verifies one tablet's records. Sets *first_missing as above, or to 0 if they are intact. */
+/* Verifies one tablet's records, but not its packs. Sets *first_missing as above, or to 0 if they are intact. */
 int version_store_check(struct store *store, tablet_id tablet, version_t *first_missing);
 
 #endif

@@ -6,6 +6,7 @@
 
 #include <stdatomic.h>
 
+#include "common/model/retention.h"
 #include "participant/store/run_store.h"
 
 /* Tracks the parts of one store. */
@@ -61,6 +62,7 @@ struct manifest {
     version_t flushed;   /* later versions are the tail */
     struct digest chain; /* of the versions up to `flushed`; valid only while those are bound */
     bool keyed;          /* rows replace earlier ones with the same key */
+    struct retention retention; /* versions that it does not keep may lack rows */
     uint32_t run_count, span_count;
     struct run *runs; /* both ascending and disjoint */
     struct bulk_span *spans;

@@ -13,11 +13,36 @@
 
 enum { TABLETS_MIN = 16, GARBAGE_BATCH = 64 };
 
+/* The states of a tablet that were taken during one period. Trimming starts a new period and waits
+ * for the previous group to close, like an RCU grace period. */
+struct reader_group {
+    atomic_uint refs;          /* the states, and the tablet */
+    struct manifest *manifest; /* at the end of the period */
+    uint64_t generation;
+};
+
+static struct reader_group *reader_group_new(void)
+{
+    struct reader_group *group = malloc(sizeof *group);
+    if (group != NULL)
+        *group = (struct reader_group){.refs = 1};
+    return group;
+}
+
+static void reader_group_release(struct reader_group *group)
+{
+    if (group == NULL || atomic_fetch_sub(&group->refs, 1) != 1)
+        return;
+    manifest_release(group->manifest);
+    free(group);
+}
+
 struct tablet {
     tablet_id id;
     bool suspect;
     bool changed; /* listed in set->changed */
     version_t visible;
+    struct reader_group *readers, *earlier_readers; /* the latter may be NULL */
     struct version_map map;
     struct manifest *manifest;
     uint64_t generation;
@@ -68,14 +93,30 @@ static struct tablet *insert(struct tablet_set *set, tablet_id id)
         set->tablets = tablets;
         set->capacity = capacity;
     }
+    struct reader_group *readers = reader_group_new();
+    if (readers == NULL)
+        return NULL;
     uint32_t at = lower_bound(set, id);
     TG_CHECK(at == set->count || set->tablets[at].id > id);
     memmove(&set->tablets[at + 1], &set->tablets[at], (set->count - at) * sizeof *set->tablets);
     set->tablets[at] =
         (struct tablet){.id = id, .manifest = manifest_empty(), .generation = ++set->generation};
-    version_map_init(&set->tablets[at].map);
+    set->tablets[at].readers = readers;
     set->count++;
     return &set->tablets[at];
+}
+
+static struct tablet *find_or_insert(struct tablet_set *set, tablet_id id)
+{
+    struct tablet *tablet = find(set, id);
+    return tablet != NULL ? tablet : insert(set, id);
+}
+
+static void close_changelog(struct tablet *tablet)
+{
+    version_map_close(&tablet->map);
+    reader_group_release(tablet->readers);
+    reader_group_release(tablet->earlier_readers);
 }
 
 /* If memory runs out, the tablet is listed at its next change. */
@@ -114,9 +155,7 @@ static void discard_runs(struct tablet_set *set, struct tablet *tablet)
 int tablet_set_append(struct tablet_set *set, const struct publish_bind *bind)
 {
     pthread_rwlock_wrlock(&set->lock);
-    struct tablet *tablet = find(set, bind->tablet);
-    if (tablet == NULL)
-        tablet = insert(set, bind->tablet);
+    struct tablet *tablet = find_or_insert(set, bind->tablet);
     int err = tablet == NULL ? TG_NOMEM : version_map_append(&tablet->map, bind);
     if (err == 0 && bind->version <= tablet->visible)
         mark_changed(set, tablet);
@@ -135,13 +174,19 @@ static void suspect(struct tablet_set *set, struct tablet *tablet)
 static int load_version(void *data, const struct version_record *record)
 {
     struct tablet_set *set = data;
+    struct tablet *tablet = find_or_insert(set, record->tablet);
+    if (tablet == NULL)
+        return TG_NOMEM;
+    if (record->checkpoint != NULL) {
+        tablet->map.checkpoint = *record->checkpoint;
+        return 0;
+    }
     if (record->first_missing != 0) {
-        struct tablet *tablet = find(set, record->tablet);
-        if (tablet == NULL)
-            tablet = insert(set, record->tablet);
-        if (tablet != NULL)
-            suspect(set, tablet);
-        return tablet == NULL ? TG_NOMEM : 0;
+        if (record->unusable)
+            version_map_close(&tablet->map);
+        tablet->map.unusable = record->unusable;
+        suspect(set, tablet);
+        return 0;
     }
     struct publish_bind bind = {.tablet = record->tablet,
                                 .table = record->table,
@@ -181,6 +226,14 @@ static bool pin_part(const struct stored_parts *stored, tablet_id tablet, struct
     return true;
 }
 
+/* Packed versions change only in the same transaction as the manifest, so they need no comparison. */
+static bool matches_changelog(const struct version_map *map, const struct manifest *manifest)
+{
+    struct digest chain;
+    return version_map_chain(map, manifest->flushed, &chain) == 0 ? digest_equal(&chain, &manifest->chain)
+        : manifest->flushed >= map->checkpoint.trimmed;
+}
+
 /* Comparing the chain makes every removal or replacement of versions crash-safe: runs that were
  * derived from other versions than the bound ones are never used. */
 static int load_manifest(struct tablet_set *set, const struct stored_parts *stored, tablet_id id,
@@ -188,13 +241,11 @@ static int load_manifest(struct tablet_set *set, const struct stored_parts *stor
 {
     struct tablet *tablet = find(set, id);
     struct manifest *manifest = NULL;
-    struct digest chain;
     int err = manifest_decode(record, &manifest);
     if (err == TG_NOMEM)
         return err;
     bool usable = err == 0 && tablet != NULL &&
-                  version_map_chain(&tablet->map, manifest->flushed, &chain) == 0 &&
-                  digest_equal(&chain, &manifest->chain);
+                  matches_changelog(&tablet->map, manifest);
     bool obsolete = err == 0 && !usable;
     for (uint32_t i = 0; usable && i < manifest->run_count; i++)
         usable = pin_part(stored, id, &manifest->runs[i].newest) &&
@@ -250,6 +301,8 @@ int tablet_set_open(struct store *store, struct tablet_set **set)
     int err = store == NULL ? 0 : version_store_each(store, load_version, self);
     if (err == 0 && store != NULL)
         err = load_runs(self);
+    if (err == 0 && store != NULL && pack_store_drop_staged(store) != 0)
+        log_warn("tablet", "could not delete the packs of interrupted clones");
     if (err != 0) {
         tablet_set_close(self);
         return err;
@@ -265,7 +318,7 @@ void tablet_set_close(struct tablet_set *set)
     if (set == NULL)
         return;
     for (uint32_t i = 0; i < set->count; i++) {
-        version_map_close(&set->tablets[i].map);
+        close_changelog(&set->tablets[i]);
         manifest_release(set->tablets[i].manifest);
     }
     for (struct part_pin *pin = atomic_load(&set->parts.garbage), *next; pin != NULL; pin = next) {
@@ -289,44 +342,6 @@ void tablet_set_snapshot(struct tablet_set *set, tablet_id tablet, struct versio
     pthread_rwlock_unlock(&set->lock);
 }
 
-static int copy_until(const struct version_map *map, version_t keep, struct version_map *copy)
-{
-    int err = 0;
-
-    version_map_init(copy);
-    for (uint32_t i = 0; err == 0 && i < version_map_count(map, keep); i++) {
-        struct publish_bind bind;
-
-        err = version_map_entry(map, i, &bind);
-        if (err == 0)
-            err = version_map_append(copy, &bind);
-        free(bind.rowsets);
-    }
-    if (err != 0)
-        version_map_close(copy);
-    return err;
-}
-
-int tablet_set_truncate(struct tablet_set *set, tablet_id tablet, version_t keep)
-{
-    int err = 0;
-    pthread_rwlock_wrlock(&set->lock);
-    struct tablet *found = find(set, tablet);
-    if (found != NULL && version_map_last(&found->map) > keep) {
-        struct version_map copy;
-        err = copy_until(&found->map, keep, &copy);
-        if (err == 0) {
-            version_map_close(&found->map);
-            found->map = copy;
-            /* Even runs below `keep` go, so that a concurrent flush cannot leave a manifest on disk that
-             * differs from the one in memory. */
-            discard_runs(set, found);
-        }
-    }
-    pthread_rwlock_unlock(&set->lock);
-    return err;
-}
-
 void tablet_set_remove(struct tablet_set *set, tablet_id tablet)
 {
     pthread_rwlock_wrlock(&set->lock);
@@ -334,7 +349,7 @@ void tablet_set_remove(struct tablet_set *set, tablet_id tablet)
     if (found != NULL) {
         set->suspects -= found->suspect;
         discard_runs(set, found);
-        version_map_close(&found->map);
+        close_changelog(found);
         size_t following = set->count - (size_t)(found - set->tablets) - 1;
         memmove(found, found + 1, following * sizeof *found);
         set->count--;
@@ -412,12 +427,14 @@ tablet_id tablet_set_take_suspect(struct tablet_set *set)
 
 void tablet_set_state(struct tablet_set *set, tablet_id tablet, struct tablet_state *state)
 {
-    *state = (struct tablet_state){.tablet = tablet, .manifest = manifest_empty()};
+    *state = (struct tablet_state){.store = set->store, .tablet = tablet, .manifest = manifest_empty()};
     pthread_rwlock_rdlock(&set->lock);
     const struct tablet *found = find(set, tablet);
     if (found != NULL) {
         version_map_snapshot(&found->map, &state->map);
         state->manifest = manifest_acquire(found->manifest);
+        state->readers = found->readers;
+        atomic_fetch_add(&state->readers->refs, 1);
         state->visible = found->visible;
         state->generation = found->generation;
     }
@@ -426,6 +443,8 @@ void tablet_set_state(struct tablet_set *set, tablet_id tablet, struct tablet_st
 
 void tablet_state_close(struct tablet_state *state)
 {
+    reader_group_release(state->readers);
+    state->readers = NULL;
     version_map_close(&state->map);
     manifest_release(state->manifest);
     state->manifest = manifest_empty();
@@ -564,4 +583,107 @@ struct run_stats tablet_set_run_stats(struct tablet_set *set)
     pthread_rwlock_unlock(&set->lock);
     stats.garbage_parts = atomic_load(&set->parts.garbage_count);
     return stats;
+}
+
+/* ---- changes to the changelog ---- */
+
+int tablet_set_oldest_state(struct tablet_set *set, tablet_id tablet, struct tablet_state *state)
+{
+    struct reader_group *next = reader_group_new();
+    struct reader_group *closed = NULL;
+
+    if (next == NULL)
+        return TG_NOMEM;
+    pthread_rwlock_wrlock(&set->lock);
+    struct tablet *found = find(set, tablet);
+    if (found != NULL && found->earlier_readers == NULL) {
+        found->readers->manifest = manifest_acquire(found->manifest);
+        found->readers->generation = found->generation;
+        found->earlier_readers = found->readers;
+        found->readers = next;
+        next = NULL;
+    }
+    if (found != NULL && atomic_load(&found->earlier_readers->refs) == 1) {
+        closed = found->earlier_readers;
+        found->earlier_readers = NULL;
+    }
+    pthread_rwlock_unlock(&set->lock);
+    reader_group_release(next);
+    if (closed == NULL)
+        return found != NULL ? TG_BUSY : TG_STALE;
+    tablet_set_state(set, tablet, state);
+    manifest_release(state->manifest);
+    state->manifest = manifest_acquire(closed->manifest);
+    int err = state->generation == closed->generation ? 0 : TG_BUSY;
+    if (err != 0)
+        tablet_state_close(state);
+    reader_group_release(closed);
+    return err;
+}
+
+/* Builds the map that results from a change, up to its checkpoint, and counts the entries. */
+static int build_resident(const struct version_map *old, struct changelog_change *change, struct version_map *map)
+{
+    const struct pack_entry *kept = (const void *)change->kept.data;
+    version_t last = change->checkpoint.version;
+
+    *map = (struct version_map){.checkpoint = {.version = last, .resident = UINT32_MAX}};
+    int err = version_map_copy(map, old, 0, change->after < last ? change->after : last);
+    for (size_t i = 0; i < change->kept.len / sizeof *kept && err == 0; i++)
+        if (kept[i].kind == ENTRY_RESIDENT)
+            err = version_map_append(map, &kept[i].bind);
+    if (err == 0)
+        err = version_map_copy(map, old, change->until, last);
+    change->checkpoint.resident = map->version_count;
+    return err;
+}
+
+/* Exposes a durable change, completing `map` with the versions that are bound by now. Requires the
+ * lock. If they cannot be copied the replica lags, and repair binds them again. */
+static void expose_change(struct tablet_set *set, struct tablet *tablet, const struct changelog_change *change,
+                          struct version_map *map, struct manifest *manifest)
+{
+    map->checkpoint = change->checkpoint;
+    int err = version_map_copy(map, &tablet->map, map->checkpoint.version,
+                               change->until == UINT64_MAX ? change->after : UINT64_MAX);
+    if (err != 0)
+        log_error("tablet", "bound but not readable tablet=%lu reason=%s", tablet->id, log_quote(tg_strerror(err)));
+    version_map_close(&tablet->map);
+    tablet->map = *map;
+    version_map_init(map);
+    if (manifest == NULL)
+        return;
+    tablet->generation = ++set->generation;
+    set_manifest(set, tablet, manifest);
+    mark_changed(set, tablet);
+}
+
+int tablet_set_change(struct tablet_set *set, const struct tablet_state *state,
+                      struct changelog_change *change, struct manifest *manifest)
+{
+    TG_CHECK((manifest != NULL) == (change->kind >= CHANGE_TRUNCATE));
+    struct version_map map;
+    int err = build_resident(&state->map, change, &map);
+
+    if (manifest != NULL && manifest != manifest_empty())
+        manifest_encode(manifest, &change->manifest);
+    pthread_mutex_lock(&set->commit_lock);
+    pthread_rwlock_wrlock(&set->lock);
+    struct tablet *found = manifest != NULL ? find_or_insert(set, state->tablet) : find_generation(set, state);
+    if (found == NULL || found->map.checkpoint.version != state->map.checkpoint.version)
+        err = TG_STALE;
+    pthread_rwlock_unlock(&set->lock);
+    if (err == 0)
+        err = changelog_store_apply(set->store, change);
+    pthread_rwlock_wrlock(&set->lock);
+    found = find(set, state->tablet);
+    /* The tablet may have been dropped meanwhile, and even created again. */
+    if (err == 0 && found != NULL && (manifest != NULL || version_map_last(&found->map) >= change->checkpoint.version))
+        expose_change(set, found, change, &map, manifest);
+    pthread_rwlock_unlock(&set->lock);
+    pthread_mutex_unlock(&set->commit_lock);
+    version_map_close(&map);
+    if (err == 0)
+        changelog_store_finish(set->store, change);
+    return err;
 }

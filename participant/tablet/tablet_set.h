@@ -4,7 +4,7 @@
 #ifndef TG_PARTICIPANT_TABLET_TABLET_SET_H
 #define TG_PARTICIPANT_TABLET_TABLET_SET_H
 
-#include "participant/store/store.h"
+#include "participant/store/changelog_store.h"
 #include "participant/tablet/manifest.h"
 #include "participant/tablet/version_map.h"
 
@@ -21,9 +21,6 @@ void tablet_set_snapshot(struct tablet_set *set, tablet_id tablet, struct versio
 
 /* Appends a durably bound version. Errors as for version_map_append. */
 int tablet_set_append(struct tablet_set *set, const struct publish_bind *bind);
-
-/* Removes the versions above `keep`, and with them all runs. Snapshots stay valid. Returns 0 or TG_NOMEM. */
-int tablet_set_truncate(struct tablet_set *set, tablet_id tablet, version_t keep);
 
 /* Removes a dropped tablet. Snapshots stay valid. */
 void tablet_set_remove(struct tablet_set *set, tablet_id tablet);
@@ -48,8 +45,10 @@ version_t tablet_set_visible(struct tablet_set *set, tablet_id tablet);
 
 /* ---- runs ---- */
 
-/* A consistent snapshot of a tablet. An unknown tablet is empty. */
+/* A consistent snapshot of a tablet, which keeps its runs and its changelog on disk. An unknown tablet is empty. */
 struct tablet_state {
+    struct store *store;
+    struct reader_group *readers; /* private */
     tablet_id tablet;
     struct version_map map;
     struct manifest *manifest; /* never NULL */
@@ -82,5 +81,15 @@ struct run_stats {
     uint64_t discards;      /* caused by corruption */
 };
 struct run_stats tablet_set_run_stats(struct tablet_set *set);
+
+/* ---- for changelog_edit.c ---- */
+
+/* Like tablet_set_state, but no open state has an older manifest than the one returned. Until there
+ * is such a manifest, returns TG_BUSY and no state. */
+int tablet_set_oldest_state(struct tablet_set *set, tablet_id tablet, struct tablet_state *state);
+/* Applies a change that was computed from `state` to the store and to the version map. `manifest` is
+ * NULL unless the kind of change replaces it, which starts a new generation. Blocks. */
+int tablet_set_change(struct tablet_set *set, const struct tablet_state *state,
+                      struct changelog_change *change, struct manifest *manifest);
 
 #endif

@@ -5,7 +5,6 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 
 #include "common/base/check.h"
 #include "common/base/err.h"
@@ -13,12 +12,10 @@
 
 enum {
     LOG_ITEMS_MIN = 4,
-    CHECKPOINT_VERSIONS = 256, /* versions between saved chain digests */
-    /* Larger logs bypass malloc, which would keep every outgrown copy resident. */
-    LOG_HEAP_BYTES_MAX = 1024 * 1024
+    CHAIN_INTERVAL = 256, /* versions between saved chain digests */
 };
 
-/* There are millions of these, so whatever follows from the previous entry is left out. */
+/* Whatever follows from the previous entry is left out. */
 struct version_entry {
     version_t version;
     txn_id txn;
@@ -33,10 +30,9 @@ struct version_log {
     atomic_uint refs;
     uint32_t version_capacity;
     uint32_t rowset_capacity;
-    size_t bytes; /* of this struct and the arrays that follow it */
     struct version_entry *versions;
     struct version_rowset *rowsets;
-    struct digest *checkpoints; /* [i]: the chain of the first i * CHECKPOINT_VERSIONS entries */
+    struct digest *chains; /* [i]: i * CHAIN_INTERVAL entries past the checkpoint */
 };
 
 static uint32_t first_rowset(const struct version_map *map, uint32_t index)
@@ -44,11 +40,19 @@ static uint32_t first_rowset(const struct version_map *map, uint32_t index)
     return index == 0 ? 0 : map->log->versions[index - 1].rowset_end;
 }
 
+/* The last bound version before the index-th entry; 0 for a resident one. */
+static version_t prev_of(const struct version_map *map, uint32_t index)
+{
+    if (index > map->checkpoint.resident)
+        return map->log->versions[index - 1].version;
+    return index == map->checkpoint.resident ? map->checkpoint.version : 0;
+}
+
 static struct chain_version describe(const struct version_map *map, uint32_t index)
 {
     const struct version_entry *entry = &map->log->versions[index];
     return (struct chain_version){.version = entry->version,
-                                  .prev = index == 0 ? 0 : entry[-1].version,
+                                  .prev = prev_of(map, index),
                                   .txn = entry->txn,
                                   .replace = entry->replace,
                                   .rowset_count = entry->rowset_end - first_rowset(map, index)};
@@ -61,11 +65,7 @@ void version_map_init(struct version_map *map)
 
 static void release(struct version_log *log)
 {
-    if (log == NULL || atomic_fetch_sub(&log->refs, 1) != 1)
-        return;
-    if (log->bytes > LOG_HEAP_BYTES_MAX)
-        munmap(log, log->bytes);
-    else
+    if (log != NULL && atomic_fetch_sub(&log->refs, 1) == 1)
         free(log);
 }
 
@@ -85,7 +85,7 @@ void version_map_snapshot(const struct version_map *map, struct version_map *sna
 
 version_t version_map_last(const struct version_map *map)
 {
-    return map->version_count == 0 ? 0 : map->log->versions[map->version_count - 1].version;
+    return prev_of(map, map->version_count);
 }
 
 uint32_t version_map_count(const struct version_map *map, version_t version)
@@ -100,6 +100,12 @@ uint32_t version_map_count(const struct version_map *map, version_t version)
             high = middle;
     }
     return low;
+}
+
+version_t version_map_floor(const struct version_map *map, version_t version)
+{
+    TG_CHECK(version >= map->checkpoint.version);
+    return prev_of(map, version_map_count(map, version));
 }
 
 static const struct version_entry *find(const struct version_map *map, version_t version)
@@ -134,7 +140,7 @@ enum publish_status version_map_bind_check(const struct version_map *map,
                                            const struct publish_bind *bind, bool *already)
 {
     const struct version_entry *entry = find(map, bind->version);
-    *already = entry != NULL && is_same(map, (uint32_t)(entry - map->log->versions), bind);
+    *already = (bind->version > 0 && bind->version <= map->checkpoint.version) || (entry != NULL && is_same(map, (uint32_t)(entry - map->log->versions), bind));
     if (*already)
         return PUBLISH_BOUND;
     if (entry != NULL || bind->prev != version_map_last(map) || bind->version <= bind->prev)
@@ -161,14 +167,15 @@ int version_map_entry(const struct version_map *map, uint32_t index, struct publ
     return 0;
 }
 
-/* The chain of the first `count` entries, continued from the last checkpoint before them. */
+/* The chain of the first `count` entries, continued from the last saved one before them. */
 static struct digest chain_of(const struct version_map *map, uint32_t count)
 {
-    if (count == 0)
-        return (struct digest){0};
-    uint32_t checkpoint = (count - 1) / CHECKPOINT_VERSIONS;
-    struct digest chain = map->log->checkpoints[checkpoint];
-    for (uint32_t i = checkpoint * CHECKPOINT_VERSIONS; i < count; i++) {
+    uint32_t resident = map->checkpoint.resident;
+    if (count == resident)
+        return map->checkpoint.chain;
+    uint32_t saved = (count - resident - 1) / CHAIN_INTERVAL;
+    struct digest chain = map->log->chains[saved];
+    for (uint32_t i = resident + saved * CHAIN_INTERVAL; i < count; i++) {
         struct chain_version entry = describe(map, i);
         const struct version_rowset *rowsets = map->log->rowsets + first_rowset(map, i);
         version_chain_add(&chain, &entry);
@@ -180,13 +187,16 @@ static struct digest chain_of(const struct version_map *map, uint32_t count)
 
 int version_map_chain(const struct version_map *map, version_t version, struct digest *chain)
 {
+    *chain = (struct digest){0};
+    if (version < map->checkpoint.version)
+        return TG_EXPIRED;
     *chain = chain_of(map, version_map_count(map, version));
     return 0;
 }
 
-static uint32_t checkpoint_count(uint32_t versions)
+static uint32_t chain_count(uint32_t versions)
 {
-    return (versions + CHECKPOINT_VERSIONS - 1) / CHECKPOINT_VERSIONS;
+    return (versions + CHAIN_INTERVAL - 1) / CHAIN_INTERVAL;
 }
 
 static uint32_t next_capacity(uint32_t capacity, uint32_t needed, uint32_t max)
@@ -204,26 +214,20 @@ static int grow_log(struct version_map *map, uint32_t versions, uint32_t rowsets
     versions = next_capacity(map->version_count, versions, VERSION_MAP_VERSIONS_MAX);
     rowsets = next_capacity(map->rowset_count, rowsets, VERSION_MAP_ROWSETS_MAX);
     size_t bytes = sizeof *old + versions * sizeof *old->versions + rowsets * sizeof *old->rowsets +
-                   checkpoint_count(versions) * sizeof *old->checkpoints;
-    struct version_log *log;
-    if (bytes > LOG_HEAP_BYTES_MAX) {
-        /* cppcheck-suppress invalidFunctionArg ; -1 is the descriptor of an anonymous mapping */
-        log = mmap(NULL, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-    } else {
-        log = malloc(bytes);
-    }
-    if (log == NULL || log == MAP_FAILED)
+                   chain_count(versions) * sizeof *old->chains;
+    struct version_log *log = malloc(bytes);
+    if (log == NULL)
         return TG_NOMEM;
     *log = (struct version_log){
-        .refs = 1, .version_capacity = versions, .rowset_capacity = rowsets, .bytes = bytes};
+        .refs = 1, .version_capacity = versions, .rowset_capacity = rowsets};
     log->versions = (void *)(log + 1);
     log->rowsets = (void *)(log->versions + versions);
-    log->checkpoints = (void *)(log->rowsets + rowsets);
+    log->chains = (void *)(log->rowsets + rowsets);
     if (old != NULL) {
         memcpy(log->versions, old->versions, map->version_count * sizeof *log->versions);
         memcpy(log->rowsets, old->rowsets, map->rowset_count * sizeof *log->rowsets);
-        memcpy(log->checkpoints, old->checkpoints,
-               checkpoint_count(map->version_count) * sizeof *log->checkpoints);
+        memcpy(log->chains, old->chains,
+               chain_count(map->version_count) * sizeof *log->chains);
     }
     release(old);
     map->log = log;
@@ -233,7 +237,12 @@ static int grow_log(struct version_map *map, uint32_t versions, uint32_t rowsets
 int version_map_append(struct version_map *map, const struct publish_bind *bind)
 {
     TG_CHECK(!map->is_snapshot);
-    if (bind->prev != version_map_last(map) || bind->version <= bind->prev)
+    uint32_t index = map->version_count;
+    uint32_t resident = map->checkpoint.resident;
+    bool follows = index < resident
+        ? bind->version <= map->checkpoint.version && version_map_count(map, bind->version - 1) == index
+        : bind->prev == version_map_last(map) && bind->version > bind->prev;
+    if (!follows || map->unusable)
         return TG_INVALID;
     if (map->version_count >= VERSION_MAP_VERSIONS_MAX ||
         bind->rowset_count > VERSION_MAP_ROWSETS_MAX - map->rowset_count)
@@ -246,10 +255,9 @@ int version_map_append(struct version_map *map, const struct publish_bind *bind)
         if (err != 0)
             return err;
     }
-    uint32_t index = map->version_count;
     uint32_t era = bind->replace || index == 0 ? index : map->log->versions[index - 1].era;
-    if (index % CHECKPOINT_VERSIONS == 0)
-        map->log->checkpoints[index / CHECKPOINT_VERSIONS] = chain_of(map, index);
+    if (index >= resident && (index - resident) % CHAIN_INTERVAL == 0)
+        map->log->chains[(index - resident) / CHAIN_INTERVAL] = chain_of(map, index);
     map->log->versions[index] = (struct version_entry){.version = bind->version,
                                                        .txn = bind->txn,
                                                        .rowset_end = rowsets,
@@ -264,6 +272,20 @@ int version_map_append(struct version_map *map, const struct publish_bind *bind)
     map->version_count = versions;
     map->rowset_count = rowsets;
     return 0;
+}
+
+int version_map_copy(struct version_map *map, const struct version_map *from, version_t after, version_t until)
+{
+    uint32_t end = version_map_count(from, until);
+    int err = 0;
+    for (uint32_t i = version_map_count(from, after); i < end && err == 0; i++) {
+        struct publish_bind bind;
+        err = version_map_entry(from, i, &bind);
+        if (err == 0)
+            err = version_map_append(map, &bind);
+        free(bind.rowsets);
+    }
+    return err;
 }
 
 /* The rowsets of entries [first, end). */

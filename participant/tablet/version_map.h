@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The in-memory chain of a tablet's bound versions, which determines the rowsets that a read sees.
- * Does no I/O and no locking. */
+/* The part of a tablet's changelog that is in memory, which is all that reads need besides runs: the
+ * versions above the checkpoint, preceded by the resident (bulk) ones up to it. changelog.h has the
+ * others. Does no I/O and no locking. */
 #ifndef TG_PARTICIPANT_TABLET_VERSION_MAP_H
 #define TG_PARTICIPANT_TABLET_VERSION_MAP_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "common/proto/msg_publish.h"
+#include "participant/store/pack_store.h"
 
 enum { VERSION_MAP_VERSIONS_MAX = 1 << 26, VERSION_MAP_ROWSETS_MAX = 1 << 26 };
 
@@ -21,10 +22,12 @@ struct version_rowset {
 struct version_log; /* append-only; shared by a map and its snapshots */
 
 struct version_map {
+    struct checkpoint checkpoint; /* set before the first append */
     struct version_log *log;
     uint32_t version_count; /* the prefix of the log that this map sees */
     uint32_t rowset_count;
     bool is_snapshot;
+    bool unusable; /* could not be loaded; stays empty until the tablet is replaced */
 };
 
 void version_map_init(struct version_map *map);
@@ -34,10 +37,12 @@ void version_map_close(struct version_map *map);
 void version_map_snapshot(const struct version_map *map, struct version_map *snapshot);
 
 version_t version_map_last(const struct version_map *map); /* 0 if none */
-/* Whether `version` is bound. */
+/* The last version up to `version`, which must not be below the checkpoint. */
+version_t version_map_floor(const struct version_map *map, version_t version);
+/* Whether the map has an entry for `version`. */
 bool version_map_has(const struct version_map *map, version_t version);
 
-/* Returns PUBLISH_BOUND if the bind extends the chain, or is identical to a bound version (which
+/* Returns PUBLISH_BOUND if the bind extends the chain, or is identical to a bound version or within the checkpoint (which
  * sets *already). Otherwise returns PUBLISH_LAGGING. */
 enum publish_status version_map_bind_check(const struct version_map *map,
                                            const struct publish_bind *bind, bool *already);
@@ -48,11 +53,13 @@ uint32_t version_map_count(const struct version_map *map, version_t version);
  * Returns 0 or TG_NOMEM. */
 int version_map_entry(const struct version_map *map, uint32_t index, struct publish_bind *bind);
 /* Computes the digest of all versions up to `version` (version_chain.h), for comparison with other
- * replicas and the Raft log. Takes logarithmic time. Returns 0. */
+ * replicas and the Raft log. Takes logarithmic time. Returns TG_EXPIRED below the checkpoint. */
 int version_map_chain(const struct version_map *map, version_t version, struct digest *chain);
 
 /* Errors: TG_INVALID (the bind does not extend the chain), TG_LIMIT, TG_NOMEM. */
 int version_map_append(struct version_map *map, const struct publish_bind *bind);
+/* Appends the entries of `from` in (after, until]. Errors as above. */
+int version_map_copy(struct version_map *map, const struct version_map *from, version_t after, version_t until);
 
 /* A range of the map's rowsets, ordered by (version, rowset). Valid while the map is open. */
 struct version_view {
@@ -64,9 +71,8 @@ struct version_view {
 struct version_view version_view_between(struct version_view view, version_t after,
                                          version_t version);
 
-/* Returns the rowsets visible at `version`, starting at the latest replacing version. `required` is
- * the last version <= `version` that touched this tablet, or 0. If it is not bound here, the result
- * is TG_BEHIND and never stale data (rule 1 in docs/transactions.md). */
+/* Returns the rowsets visible at `version`, starting at the latest replacing version. If the last bound version is below `required`, the result is TG_BEHIND
+ * and never stale data (rule 1 in docs/transactions.md). */
 int version_map_at(const struct version_map *map, version_t version, version_t required,
                    struct version_view *view);
 

@@ -17,6 +17,7 @@
 #include "participant/store/rowset_drop.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
+#include "participant/tablet/changelog_edit.h"
 #include "participant/tablet/tablet_cursor.h"
 #include "tests/lib/rowset_maker.h"
 #include "tests/lib/test_dir.h"
@@ -566,10 +567,8 @@ static void lose_last_version(uint32_t rows)
     world.version--;
     world.row_count -= rows;
     for (int i = 0; i < REPLICAS; i++) {
-        assert_int_equal(rowset_drop_above(world.replicas[i].options.store, TABLET, world.version),
-                         0);
         assert_int_equal(
-            tablet_set_truncate(world.replicas[i].options.tablets, TABLET, world.version), 0);
+            changelog_truncate(world.replicas[i].options.tablets, TABLET, world.version, NULL), 0);
     }
 }
 

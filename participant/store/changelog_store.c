@@ -1,0 +1,356 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Every bound rowset outside a pack belongs to one record, in `version` if the version map has the
+ * entry and in `external` otherwise. Deleting a range therefore never reads a pack. */
+#include "participant/store/changelog_store.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/base/check.h"
+#include "common/base/failpoint.h"
+#include "common/base/log.h"
+#include "participant/store/rowset_cache.h"
+#include "participant/store/rowset_drop.h"
+#include "participant/store/rowset_open.h"
+#include "participant/store/store_internal.h"
+#include "participant/store/store_keys.h"
+
+enum { RECORD_BYTES = 160 };
+
+int changelog_change_keep(struct changelog_change *change, const struct publish_bind *bind,
+                          enum entry_kind kind)
+{
+    TG_CHECK(kind != ENTRY_EMBEDDED);
+    struct pack_entry entry = {.bind = *bind, .kind = kind};
+    struct buf rowsets = BUF_INIT;
+
+    buf_append(&rowsets, bind->rowsets, bind->rowset_count * sizeof *bind->rowsets);
+    if (rowsets.err != 0 || buf_reserve(&change->kept, sizeof entry) != 0) {
+        buf_close(&rowsets);
+        return change->kept.err = TG_NOMEM;
+    }
+    entry.bind.rowsets = (void *)rowsets.data;
+    buf_append(&change->kept, &entry, sizeof entry);
+    return 0;
+}
+
+void changelog_change_close(struct changelog_change *change)
+{
+    struct pack_entry *kept = (void *)change->kept.data;
+    struct encoded_pack *packs = (void *)change->packs.data;
+
+    for (size_t i = 0; i < change->kept.len / sizeof *kept; i++)
+        free(kept[i].bind.rowsets);
+    for (size_t i = 0; i < change->packs.len / sizeof *packs; i++)
+        buf_close(&packs[i].bytes);
+    buf_close(&change->kept);
+    buf_close(&change->packs);
+    buf_close(&change->manifest);
+    buf_close(&change->marked);
+}
+
+struct job {
+    struct store *store;
+    struct changelog_change *change;
+    const struct pack_entry *kept;
+    size_t kept_count;
+    /* Reset by each attempt. */
+    struct lmdb_txn *txn;
+    struct tablet_value tablet;
+    struct checkpoint checkpoint;
+};
+
+static void subtract_bytes(struct job *job, uint64_t bytes)
+{
+    job->checkpoint.bytes -= bytes < job->checkpoint.bytes ? bytes : job->checkpoint.bytes;
+}
+
+/* ---- rowsets ---- */
+
+/* Yields a zeroed value if the record is missing or corrupt. */
+static struct rowset_value get_rowset(const struct job *job, rowset_id rowset)
+{
+    struct store_key key;
+    struct slice bytes;
+    struct rowset_value value;
+
+    store_key_rowset(&key, job->change->tablet, rowset);
+    if (lmdb_txn_get(job->txn, job->store->db_rowset, store_key_slice(&key), &bytes) &&
+        rowset_value_peek(store_key_slice(&key), bytes, &value) == 0)
+        return value;
+    return (struct rowset_value){0};
+}
+
+static uint64_t content_bytes(struct rowset_value value)
+{
+    struct rowset_meta meta;
+    struct cursor cursor;
+
+    if (value.is_inline)
+        return value.content.len;
+    rowset_meta_init(&meta);
+    cursor_init(&cursor, value.meta.data, value.meta.len);
+    uint64_t bytes = rowset_meta_decode(&cursor, &meta) == 0 ? meta.bytes : 0;
+    rowset_meta_close(&meta);
+    return bytes;
+}
+
+/* Returns the rowset's size. */
+static uint64_t delete_rowset(struct job *job, txn_id txn, rowset_id rowset)
+{
+    struct dropped_rowset dropped = {
+        .txn = txn, .tablet = job->change->tablet, .rowset = rowset, .extents = true};
+    struct rowset_value value = get_rowset(job, rowset);
+    uint64_t bytes = content_bytes(value);
+    struct store_key key;
+
+    if (value.is_inline) {
+        store_key_rowset(&key, dropped.tablet, rowset);
+        lmdb_txn_delete(job->txn, job->store->db_rowset, store_key_slice(&key));
+        /* An interrupted repair may have staged it again. */
+        store_key_staged(&key, txn, rowset, dropped.tablet);
+        lmdb_txn_delete(job->txn, job->store->db_staged, store_key_slice(&key));
+    } else {
+        rowset_drop_mark(job->store, job->txn, &dropped);
+        buf_append(&job->change->marked, &dropped, sizeof dropped);
+    }
+    rowset_cache_remove(job->store->cache, dropped.tablet, rowset);
+    job->change->freed_bytes += bytes;
+    return bytes;
+}
+
+/* ---- version records ---- */
+
+static MDB_dbi database_of(const struct job *job, enum entry_kind kind)
+{
+    return kind == ENTRY_EXTERNAL ? job->store->db_external : job->store->db_version;
+}
+
+static int compare_version(const void *key, const void *item)
+{
+    version_t a = *(const version_t *)key;
+    version_t b = ((const struct pack_entry *)item)->bind.version;
+
+    return (a > b) - (a < b);
+}
+
+static bool has_rowset(const struct pack_entry *entry, rowset_id rowset)
+{
+    for (uint32_t i = 0; entry != NULL && i < entry->bind.rowset_count; i++)
+        if (entry->bind.rowsets[i].rowset == rowset)
+            return true;
+    return false;
+}
+
+/* Deletes the record at the cursor and its rowsets, as far as they are not kept. */
+static void delete_record(struct job *job, struct lmdb_cursor *cursor, version_t version,
+                          enum entry_kind kind)
+{
+    const struct pack_entry *kept =
+        job->kept_count == 0
+            ? NULL
+            : bsearch(&version, job->kept, job->kept_count, sizeof *kept, compare_version);
+    struct publish_rowset rowsets[LOADS_PER_TXN_MAX]; /* a write invalidates the value */
+    struct version_value value;
+
+    if (version_value_decode(cursor->key, cursor->value, &value) != 0) {
+        value.rowset_count = 0;
+        job->change->may_leak = true;
+    } else if (kept != NULL && kept->kind == kind && job->change->kind != CHANGE_REPLACE) {
+        return;
+    }
+    for (uint32_t i = 0; i < value.rowset_count; i++)
+        version_value_rowset(&value, i, &rowsets[i]);
+    lmdb_cursor_delete(cursor);
+    for (uint32_t i = 0; i < value.rowset_count; i++) {
+        if (has_rowset(kept, rowsets[i].rowset))
+            continue;
+        uint64_t bytes = delete_rowset(job, value.txn, rowsets[i].rowset);
+        if (kind == ENTRY_EXTERNAL && job->change->kind != CHANGE_REPLACE)
+            subtract_bytes(job, bytes);
+    }
+}
+
+static void delete_records(struct job *job, enum entry_kind kind)
+{
+    const struct changelog_change *change = job->change;
+    struct lmdb_cursor cursor;
+    struct store_key key;
+    uint64_t at[2];
+
+    if (!lmdb_cursor_open(&cursor, job->txn, database_of(job, kind)))
+        return;
+    store_key_version(&key, change->tablet, change->after);
+    for (bool found = lmdb_cursor_seek(&cursor, store_key_slice(&key));
+         found && store_key_parse(cursor.key, 2, at) == 0 && at[0] == change->tablet &&
+         at[1] <= change->until;
+         found = lmdb_cursor_next(&cursor))
+        if (at[1] > change->after)
+            delete_record(job, &cursor, at[1], kind);
+    lmdb_cursor_close(&cursor);
+}
+
+static void put_record(struct job *job, const struct pack_entry *entry)
+{
+    const struct publish_bind *bind = &entry->bind;
+    const struct version_value value = {.replace = bind->replace,
+                                        .prev = bind->prev,
+                                        .txn = bind->txn,
+                                        .table = job->tablet.table,
+                                        .rowset_count = bind->rowset_count};
+    MDB_dbi database = database_of(job, entry->kind);
+    struct store_key key;
+    struct slice present;
+    struct buf bytes = BUF_INIT;
+
+    TG_CHECK(bind->version > job->change->after && bind->version <= job->checkpoint.version);
+    store_key_version(&key, job->change->tablet, bind->version);
+    if (lmdb_txn_get(job->txn, database, store_key_slice(&key), &present))
+        return;
+    version_value_encode(store_key_slice(&key), &value, bind->rowsets, &bytes);
+    lmdb_txn_put_buf(job->txn, database, store_key_slice(&key), &bytes);
+    for (uint32_t i = 0; i < bind->rowset_count; i++) {
+        struct rowset_value rowset = get_rowset(job, bind->rowsets[i].rowset);
+
+        if (!digest_equal(&rowset.digest, &bind->rowsets[i].digest) && job->txn->err == 0)
+            job->txn->err = TG_NOT_FOUND;
+        if (entry->kind == ENTRY_EXTERNAL)
+            job->checkpoint.bytes += content_bytes(rowset);
+        store_key_staged(&key, bind->txn, bind->rowsets[i].rowset, job->change->tablet);
+        lmdb_txn_delete(job->txn, job->store->db_staged, store_key_slice(&key));
+    }
+}
+
+/* ---- the transaction ---- */
+
+/* Reads job->tablet and checks the change's conditions. Writes nothing. */
+static int check(struct job *job)
+{
+    const struct changelog_change *change = job->change;
+    const struct checkpoint *before = &change->before;
+    struct checkpoint stored;
+    struct store_key key;
+    struct slice bytes;
+
+    store_key_tablet(&key, change->tablet);
+    bool exists = lmdb_txn_get(job->txn, job->store->db_tablet, store_key_slice(&key), &bytes);
+    if (!exists || tablet_value_decode(store_key_slice(&key), bytes, &job->tablet) != 0)
+        job->tablet = (struct tablet_value){.state = TABLET_LIVE,
+                                            .table = change->table,
+                                            .partition = STORE_PARTITION,
+                                            .schema = 1};
+    if (job->tablet.state == TABLET_DROPPING || (!exists && change->kind < CHANGE_TRUNCATE))
+        return TG_STALE;
+    if (change->kind == CHANGE_MAINTAIN && open_table_is_held(job->store->open, change->tablet))
+        return TG_BUSY;
+    if (change->kind == CHANGE_REPLACE)
+        return 0;
+    /* A corrupt checkpoint is rewritten from memory, unless it was already corrupt at startup. */
+    if (checkpoint_get(job->store, job->txn, change->tablet, &stored) != 0)
+        return before->version == 0 ? TG_CORRUPT : 0;
+    return stored.version == before->version && stored.trimmed == before->trimmed &&
+                   stored.resident == before->resident && stored.series == before->series
+               ? 0
+               : TG_STALE;
+}
+
+static void delete_packs(struct job *job, version_t after, version_t until)
+{
+    uint64_t bytes = pack_delete(job->store, job->txn, job->change->tablet, job->checkpoint.series,
+                                 after, until);
+
+    subtract_bytes(job, bytes);
+    job->change->freed_bytes += bytes;
+}
+
+static void update_packs(struct job *job)
+{
+    const struct changelog_change *change = job->change;
+    const struct encoded_pack *packs = (const void *)change->packs.data;
+    uint64_t series = job->checkpoint.series;
+
+    /* Staged packs are missing if the tablet was dropped meanwhile. */
+    if (change->kind == CHANGE_REPLACE &&
+        pack_switch_series(job->store, job->txn, change->tablet, series) != job->checkpoint.bytes &&
+        job->txn->err == 0)
+        job->txn->err = TG_STALE;
+    for (size_t i = 0; i < change->packs.len / sizeof *packs; i++) {
+        delete_packs(job, packs[i].prev, packs[i].last);
+        job->checkpoint.bytes += pack_put(job->store, job->txn, change->tablet, series, &packs[i]);
+    }
+    delete_packs(job, 0, job->checkpoint.trimmed);
+    delete_packs(job, job->checkpoint.version, UINT64_MAX);
+}
+
+static void put_tablet_and_manifest(struct job *job)
+{
+    const struct buf *manifest = &job->change->manifest;
+    struct store_key key;
+    struct buf bytes = BUF_INIT;
+
+    store_key_tablet(&key, job->change->tablet);
+    job->tablet.last = version_last_recorded(job->store, job->txn, job->change->tablet);
+    tablet_value_encode(store_key_slice(&key), &job->tablet, &bytes);
+    lmdb_txn_put_buf(job->txn, job->store->db_tablet, store_key_slice(&key), &bytes);
+    if (manifest->len == 0) {
+        lmdb_txn_delete(job->txn, job->store->db_manifest, store_key_slice(&key));
+        return;
+    }
+    record_value_encode(store_key_slice(&key), slice_of(manifest->data, manifest->len), &bytes);
+    lmdb_txn_put_buf(job->txn, job->store->db_manifest, store_key_slice(&key), &bytes);
+}
+
+static int apply_change(void *data, struct lmdb_txn *txn)
+{
+    struct job *job = data;
+
+    job->txn = txn;
+    job->checkpoint = job->change->checkpoint;
+    job->change->freed_bytes = 0;
+    buf_clear(&job->change->marked);
+    int err = check(job);
+    if (err != 0)
+        return err;
+    update_packs(job);
+    delete_records(job, ENTRY_EXTERNAL);
+    delete_records(job, ENTRY_RESIDENT);
+    for (size_t i = 0; i < job->kept_count; i++)
+        put_record(job, &job->kept[i]);
+    checkpoint_put(job->store, txn, job->change->tablet, &job->checkpoint);
+    if (job->change->kind >= CHANGE_TRUNCATE)
+        put_tablet_and_manifest(job);
+    FAILPOINT("changelog.before_commit");
+    return txn->err;
+}
+
+int changelog_store_apply(struct store *store, struct changelog_change *change)
+{
+    const struct encoded_pack *packs = (const void *)change->packs.data;
+    struct job job = {.store = store,
+                      .change = change,
+                      .kept = (const void *)change->kept.data,
+                      .kept_count = change->kept.len / sizeof(struct pack_entry)};
+    size_t bytes = change->manifest.len + RECORD_BYTES;
+
+    if (change->kept.err != 0 || change->packs.err != 0 || change->manifest.err != 0)
+        return TG_NOMEM;
+    for (size_t i = 0; i < change->packs.len / sizeof *packs; i++)
+        bytes += packs[i].bytes.len;
+    int err =
+        store_writer_run(store->meta_writer, change->packs.len == 0, bytes, apply_change, &job);
+    if (err == 0)
+        change->checkpoint = job.checkpoint;
+    return err;
+}
+
+void changelog_store_finish(struct store *store, const struct changelog_change *change)
+{
+    FAILPOINT("changelog.after_commit");
+    int err = rowset_drop_marked(store, (const void *)change->marked.data,
+                                 change->marked.len / sizeof(struct dropped_rowset));
+
+    if (err == 0 && change->may_leak)
+        err = rowset_drop_leaked(store, change->tablet);
+    if (err != 0)
+        log_warn("store", "delete_failed tablet=%lu error=%s", change->tablet, tg_err_name(err));
+}
