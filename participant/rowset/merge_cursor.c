@@ -164,7 +164,8 @@ static uint32_t load_of(const struct merge_cursor *c, uint32_t input)
 static int open_reader(struct merge_cursor *c, uint32_t input, struct rowset_reader *reader,
                        struct tg_errmsg *msg)
 {
-    int err = rowset_reader_open_version(c->store, c->tablet, c->inputs[input].version, c->inputs[input].rowset, reader);
+    int err = rowset_reader_open_version(c->store, c->tablet, c->inputs[input].version,
+                                         c->inputs[input].rowset, reader);
 
     if (err != 0 && is_run_part(c->inputs[input].rowset) && c->plan.part_failed != NULL)
         *c->plan.part_failed = true;

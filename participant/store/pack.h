@@ -33,10 +33,10 @@ RECORD_DECLARE(pack_entry, PACK_ENTRY_FIELDS);
 
 /* The entries are the consecutive successors of `prev`. The exception is an exported pack with
  * `trimmed` set, which lists resident entries, if any, up to that version. */
-#define PACK_FIELDS(F)                                                  \
+#define PACK_FIELDS(F)                                                 \
     F(UINT(version_t), prev)     /* with trimmed: the last up to it */ \
-    F(RAW(struct digest), chain) /* up to prev */                       \
-    F(UINT(version_t), trimmed)                                         \
+    F(RAW(struct digest), chain) /* up to prev */                      \
+    F(UINT(version_t), trimmed)                                        \
     F(LIST(RECORD(pack_entry), count, PACK_ENTRIES_MAX), entries)
 RECORD_DECLARE(pack, PACK_FIELDS);
 

@@ -145,9 +145,9 @@ uint64_t pack_put(struct store *store, struct lmdb_txn *txn, tablet_id tablet, u
         struct buf value = BUF_INIT;
 
         store_key_pack(&key, tablet, series, pack->last, at);
-        record_value_encode(store_key_slice(&key),
-                            slice_of(pack->bytes.data + at, left < CHUNK_BYTES ? left : CHUNK_BYTES),
-                            &value);
+        record_value_encode(
+            store_key_slice(&key),
+            slice_of(pack->bytes.data + at, left < CHUNK_BYTES ? left : CHUNK_BYTES), &value);
         bytes += value.len;
         lmdb_txn_put_buf(txn, store->db_pack, store_key_slice(&key), &value);
     }
@@ -155,8 +155,8 @@ uint64_t pack_put(struct store *store, struct lmdb_txn *txn, tablet_id tablet, u
 }
 
 /* Returns the size of the chunks in [from, to). */
-static uint64_t visit_chunks(struct store *store, struct lmdb_txn *txn, const struct store_key *from,
-                             const struct store_key *to, bool remove)
+static uint64_t visit_chunks(struct store *store, struct lmdb_txn *txn,
+                             const struct store_key *from, const struct store_key *to, bool remove)
 {
     struct lmdb_cursor cursor;
     uint64_t bytes = 0;

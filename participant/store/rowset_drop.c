@@ -67,7 +67,8 @@ static int drop_extents(struct store *store, const struct dropped_rowset *victim
 {
     int err = 0;
     for (int i = 0; i < BLOCK_CLASSES; i++) {
-        struct extent_drop self = {.store = store, .class = (enum block_class)i, .victims = victims, .count = count};
+        struct extent_drop self = {
+            .store = store, .class = (enum block_class)i, .victims = victims, .count = count};
         while (err == 0 && self.count > 0) {
             err = store_writer_run(store->block_writer[i], true, DROP_JOB_BYTES, apply_extents,
                                    &self);
@@ -110,9 +111,9 @@ static int find_staged(struct store *store, txn_id txn_number, struct drop *drop
                 value.extents = true; /* corrupt record: assume it has extents */
             if (!open_table_is_held(store->open, numbers[2]))
                 drop->victims[drop->count++] = (struct dropped_rowset){.txn = numbers[0],
-                                                               .rowset = numbers[1],
-                                                               .tablet = numbers[2],
-                                                               .extents = value.extents};
+                                                                       .rowset = numbers[1],
+                                                                       .tablet = numbers[2],
+                                                                       .extents = value.extents};
             found = lmdb_cursor_next(&cursor);
         }
         lmdb_cursor_close(&cursor);
@@ -222,7 +223,8 @@ static int delete_marked(struct drop *drop)
     if (err == 0)
         err = drop_extents(drop->store, drop->victims, drop->count);
     if (err == 0 && drop->count > 0)
-        err = store_writer_run(drop->store->meta_writer, true, DROP_JOB_BYTES, apply_delete_marked, drop);
+        err = store_writer_run(drop->store->meta_writer, true, DROP_JOB_BYTES, apply_delete_marked,
+                               drop);
     return err;
 }
 
@@ -289,7 +291,8 @@ int rowset_drop_txn(struct store *store, txn_id txn)
 
 /* STAGED_DROPPING makes this crash-safe: leftover extents can be found, and the rowset cannot be
  * mistaken for a sealed one. */
-void rowset_drop_mark(struct store *store, struct lmdb_txn *txn, const struct dropped_rowset *victim)
+void rowset_drop_mark(struct store *store, struct lmdb_txn *txn,
+                      const struct dropped_rowset *victim)
 {
     struct staged_value value = {.state = STAGED_DROPPING, .extents = true};
     struct store_key key;
@@ -391,9 +394,9 @@ static int find_rowsets(struct tablet_drop *self)
             if (err != 0)
                 break;
             drop->victims[drop->count++] = (struct dropped_rowset){.txn = value.txn,
-                                                           .tablet = numbers[0],
-                                                           .rowset = numbers[1],
-                                                           .extents = !value.is_inline};
+                                                                   .tablet = numbers[0],
+                                                                   .rowset = numbers[1],
+                                                                   .extents = !value.is_inline};
             found = lmdb_cursor_next(&cursor);
         }
         lmdb_cursor_close(&cursor);
@@ -425,7 +428,8 @@ static int apply_drop_versions(void *data, struct lmdb_txn *txn)
     struct store *store = self->drop->store;
     struct lmdb_cursor cursor;
     struct store_key key;
-    const MDB_dbi databases[] = {store->db_pack, store->db_external, store->db_version, store->db_checkpoint};
+    const MDB_dbi databases[] = {store->db_pack, store->db_external, store->db_version,
+                                 store->db_checkpoint};
     uint32_t deleted = 0;
     store_key_tablet(&key, self->tablet);
     for (size_t i = 0; i < sizeof databases / sizeof *databases; i++) {

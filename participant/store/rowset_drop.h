@@ -42,7 +42,8 @@ struct dropped_rowset {
     uint64_t from; /* drop extents starting at or after this offset */
 };
 /* Replaces a rowset's record with a staged one that marks its extents for deletion. */
-void rowset_drop_mark(struct store *store, struct lmdb_txn *txn, const struct dropped_rowset *victim);
+void rowset_drop_mark(struct store *store, struct lmdb_txn *txn,
+                      const struct dropped_rowset *victim);
 /* Deletes those of the rowsets that are still marked. */
 int rowset_drop_marked(struct store *store, const struct dropped_rowset *victims, size_t count);
 /* Drops the tablet's rowsets that no record references. Scans the whole store. */

@@ -12,7 +12,8 @@
 
 enum { VERIFY_STEP_BYTES = 1024 * 1024 };
 
-static int fill_cached(struct rowset_value value, tablet_id tablet, rowset_id rowset, struct rowset_cached *cached)
+static int fill_cached(struct rowset_value value, tablet_id tablet, rowset_id rowset,
+                       struct rowset_cached *cached)
 {
     struct cursor cursor;
     cursor_init(&cursor, value.meta.data, value.meta.len);
@@ -74,14 +75,16 @@ int rowset_reader_open(struct store *store, tablet_id tablet, rowset_id rowset,
 }
 
 /* Caches the entry's embedded rowsets, and opens the wanted one if it is among them. */
-static int unpack(struct store *store, const struct pack_entry *entry, rowset_id wanted, struct rowset_reader *reader)
+static int unpack(struct store *store, const struct pack_entry *entry, rowset_id wanted,
+                  struct rowset_reader *reader)
 {
     int err = 0;
     for (uint32_t i = 0; i < entry->embedded_count && err == 0; i++) {
         const struct pack_rowset *packed = &entry->embedded[i];
         struct rowset_value value = {.is_inline = true,
                                      .meta = slice_of(packed->meta.data, packed->meta.len),
-                                     .content = slice_of(packed->content.data, packed->content.len)};
+                                     .content =
+                                         slice_of(packed->content.data, packed->content.len)};
         struct rowset_cached *cached = rowset_cached_new();
         if (cached == NULL)
             return TG_NOMEM;
@@ -89,7 +92,8 @@ static int unpack(struct store *store, const struct pack_entry *entry, rowset_id
         if (err == 0)
             rowset_cache_put(store->cache, cached);
         if (err == 0 && cached->meta.rowset == wanted && reader->cached == NULL)
-            *reader = (struct rowset_reader){.store = store, .meta = &cached->meta, .cached = cached};
+            *reader =
+                (struct rowset_reader){.store = store, .meta = &cached->meta, .cached = cached};
         else
             rowset_cached_release(cached);
     }

@@ -61,7 +61,8 @@ void store_key_block(struct store_key *key, tablet_id tablet, rowset_id rowset, 
     add_number(key, offset);
 }
 
-void store_key_pack(struct store_key *key, tablet_id tablet, uint64_t series, version_t last, uint64_t offset)
+void store_key_pack(struct store_key *key, tablet_id tablet, uint64_t series, version_t last,
+                    uint64_t offset)
 {
     key->len = 0;
     add_number(key, tablet);

@@ -55,7 +55,8 @@ void store_key_staged(struct store_key *key, txn_id txn, rowset_id rowset, table
 void store_key_rowset(struct store_key *key, tablet_id tablet, rowset_id rowset);
 void store_key_version(struct store_key *key, tablet_id tablet, version_t version);
 void store_key_block(struct store_key *key, tablet_id tablet, rowset_id rowset, uint64_t offset);
-void store_key_pack(struct store_key *key, tablet_id tablet, uint64_t series, version_t last, uint64_t offset);
+void store_key_pack(struct store_key *key, tablet_id tablet, uint64_t series, version_t last,
+                    uint64_t offset);
 
 /* Splits a key into `count` numbers. Returns TG_CORRUPT if its length does not match. */
 int store_key_parse(struct slice key, uint32_t count, uint64_t *numbers);

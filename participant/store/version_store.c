@@ -24,7 +24,7 @@ struct bind_job {
     uint8_t *status;
     version_store_done done;
     void *data;
-    MDB_dbi database; /* of the current bind's record */
+    MDB_dbi database;                             /* of the current bind's record */
     struct bind_staged staged[LOADS_PER_TXN_MAX]; /* scratch for the current bind */
 };
 
@@ -98,10 +98,12 @@ static bool same_packed(struct store *store, struct lmdb_txn *txn, const struct 
     version_t unused;
     int err = pack_get(store, txn, bind->tablet, bind->version - 1, &pack, &unused);
     const struct pack_entry *entry = pack_next(&pack, bind->version - 1);
-    bool same = entry != NULL && entry->bind.version == bind->version && entry->bind.txn == bind->txn &&
-                entry->bind.prev == bind->prev && entry->bind.replace == bind->replace &&
-                entry->bind.rowset_count == bind->rowset_count &&
-                (bind->rowset_count == 0 || memcmp(entry->bind.rowsets, bind->rowsets, bind->rowset_count * sizeof *bind->rowsets) == 0);
+    bool same =
+        entry != NULL && entry->bind.version == bind->version && entry->bind.txn == bind->txn &&
+        entry->bind.prev == bind->prev && entry->bind.replace == bind->replace &&
+        entry->bind.rowset_count == bind->rowset_count &&
+        (bind->rowset_count == 0 || memcmp(entry->bind.rowsets, bind->rowsets,
+                                           bind->rowset_count * sizeof *bind->rowsets) == 0);
     pack_close(&pack);
     if (err == TG_NOMEM)
         txn->err = err;
@@ -116,12 +118,15 @@ static int read_facts(struct bind_job *self, struct lmdb_txn *txn, const struct 
     struct slice bytes;
     struct version_value version;
     struct checkpoint checkpoint;
-    bool packed = bind->version <= facts->last && checkpoint_get(self->store, txn, bind->tablet, &checkpoint) == 0 &&
+    bool packed = bind->version <= facts->last &&
+                  checkpoint_get(self->store, txn, bind->tablet, &checkpoint) == 0 &&
                   bind->version <= checkpoint.version;
     facts->staged = self->staged;
     store_key_version(&key, bind->tablet, bind->version);
-    self->database = packed && lmdb_txn_get(txn, self->store->db_external, store_key_slice(&key), &bytes)
-                         ? self->store->db_external : self->store->db_version;
+    self->database =
+        packed && lmdb_txn_get(txn, self->store->db_external, store_key_slice(&key), &bytes)
+            ? self->store->db_external
+            : self->store->db_version;
     if (lmdb_txn_get(txn, self->database, store_key_slice(&key), &bytes)) {
         facts->bound = version_value_decode(store_key_slice(&key), bytes, &version) == 0;
         facts->corrupt = !facts->bound;
@@ -318,18 +323,21 @@ static int visit_version(struct walk *walk, const struct version_value *value)
 
 /* Visits the checkpoint and the resident versions. Reads need all of these, and only their count
  * shows that one is missing. */
-static int walk_checkpoint(struct walk *walk, tablet_id tablet, version_t *last, version_t *first_missing)
+static int walk_checkpoint(struct walk *walk, tablet_id tablet, version_t *last,
+                           version_t *first_missing)
 {
     struct checkpoint checkpoint;
     uint32_t count = 0;
     int err = 0;
     bool intact = checkpoint_get(walk->store, &walk->txn, tablet, &checkpoint) == 0;
     if (walk->fn != NULL && (checkpoint.version | checkpoint.trimmed | checkpoint.series) != 0)
-        err = walk->fn(walk->data, &(struct version_record){.tablet = tablet, .checkpoint = &checkpoint});
+        err = walk->fn(walk->data,
+                       &(struct version_record){.tablet = tablet, .checkpoint = &checkpoint});
     while (err == 0 && intact && walk->version_valid && walk->version[0] == tablet &&
            walk->version[1] <= checkpoint.version) {
         struct version_value value;
-        intact = count++ < checkpoint.resident && version_value_decode(walk->versions.key, walk->versions.value, &value) == 0;
+        intact = count++ < checkpoint.resident &&
+                 version_value_decode(walk->versions.key, walk->versions.value, &value) == 0;
         if (intact)
             err = visit_version(walk, &value);
         parse_version_key(walk, lmdb_cursor_next(&walk->versions));

@@ -60,7 +60,8 @@ bool changelog_is_referenced(const struct manifest *manifest, version_t version)
 void changelog_open_stored(struct changelog_cursor *c, const struct tablet_state *state,
                            version_t after, version_t until)
 {
-    *c = (struct changelog_cursor){.state = state, .start = changelog_start(state), .after = after, .until = until};
+    *c = (struct changelog_cursor){
+        .state = state, .start = changelog_start(state), .after = after, .until = until};
 }
 
 void changelog_open(struct changelog_cursor *c, const struct tablet_state *state, version_t after,
@@ -91,8 +92,8 @@ static bool next_in_packs(struct changelog_cursor *c)
 {
     if (pack_last(&c->pack) <= c->after) {
         pack_close(&c->pack);
-        c->err =
-            pack_store_read(c->state->store, c->state->tablet, c->after, &c->pack, &c->corrupt_last);
+        c->err = pack_store_read(c->state->store, c->state->tablet, c->after, &c->pack,
+                                 &c->corrupt_last);
         c->corrupt_last = min_version(c->corrupt_last, c->state->map.checkpoint.version);
     }
     c->packed = pack_next(&c->pack, c->after);
@@ -137,7 +138,8 @@ int changelog_verify(struct changelog_cursor *c, uint32_t index,
     int err = TG_NOT_FOUND;
 
     if (packed == NULL || packed->kind != ENTRY_EMBEDDED)
-        err = rowset_reader_open_uncached(c->state->store, c->state->tablet, rowset->rowset, &reader);
+        err =
+            rowset_reader_open_uncached(c->state->store, c->state->tablet, rowset->rowset, &reader);
     if (err == 0) {
         err = digest_equal(&reader.meta->digest, &rowset->digest)
                   ? rowset_reader_verify_progress(&reader, progress, data)
@@ -234,7 +236,8 @@ static int classify(const struct tablet_state *state, struct pack_entry *entry)
         else if (reader.meta->bytes > ROWSET_INLINE_BYTES_MAX)
             entry->kind = ENTRY_EXTERNAL;
         if (entry->kind == ENTRY_EMBEDDED)
-            err = embed(&reader, &bind->rowsets[i].digest, &entry->embedded[entry->embedded_count++]);
+            err =
+                embed(&reader, &bind->rowsets[i].digest, &entry->embedded[entry->embedded_count++]);
         rowset_reader_close(&reader);
         rowset_reader_evict(state->store, state->tablet, bind->rowsets[i].rowset);
     }

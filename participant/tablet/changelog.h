@@ -20,7 +20,8 @@ version_t changelog_start(const struct tablet_state *state);
  * TG_CORRUPT, TG_NOMEM, TG_IO. */
 int changelog_chain(const struct tablet_state *state, version_t version, struct digest *chain);
 /* Like changelog_chain, and also finds the last of those versions. */
-int changelog_find(const struct tablet_state *state, version_t version, version_t *last, struct digest *chain);
+int changelog_find(const struct tablet_state *state, version_t version, version_t *last,
+                   struct digest *chain);
 
 /* Whether `version` is in one of the manifest's bulk spans. */
 bool changelog_is_referenced(const struct manifest *manifest, version_t version);

@@ -128,7 +128,8 @@ bool changelog_trim_is_due(const struct tablet_state *state)
     version_t trimmed = state->map.checkpoint.trimmed;
 
     /* A replica that lost its manifest cannot tell which bulk versions it needs. */
-    return state->manifest->flushed >= trimmed && state->manifest->flushed <= version_map_last(&state->map) &&
+    return state->manifest->flushed >= trimmed &&
+           state->manifest->flushed <= version_map_last(&state->map) &&
            (changelog_start(state) > trimmed || referenced_prefix(state) < trimmed);
 }
 

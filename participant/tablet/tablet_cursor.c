@@ -9,6 +9,9 @@
 
 #include "participant/rowset/merge_cursor.h"
 #include "participant/store/rowset_reader.h"
+#include "participant/tablet/changelog.h"
+
+enum { CHANGES_PHASE_ROWSETS = 256, PACKED_TAIL_MAX = 16 * 1024 /* versions */ };
 
 struct tablet_cursor {
     struct store *store;
@@ -18,6 +21,8 @@ struct tablet_cursor {
     struct buf sequential, merged;  /* struct merge_input of the phases not yet opened */
     struct merge_cursor *phase;
     bool part_failed;
+    struct changelog_cursor changes;
+    bool more_changes; /* after the current phase */
 };
 
 static void add_input(struct buf *inputs, version_t version, rowset_id rowset)
@@ -57,7 +62,8 @@ static int split_tail(struct tablet_cursor *c, struct version_view tail, struct 
 
     for (uint32_t i = 0; i < tail.count; i++) {
         struct rowset_reader reader;
-        int err = rowset_reader_open(c->store, c->state.tablet, tail.rowsets[i].rowset, &reader);
+        int err = rowset_reader_open_version(c->store, c->state.tablet, tail.rowsets[i].version,
+                                             tail.rowsets[i].rowset, &reader);
 
         if (err != 0)
             return tg_fail(msg, err, "could not read tablet %lu, rowset %lu: %s", c->state.tablet,
@@ -74,6 +80,56 @@ static int split_tail(struct tablet_cursor *c, struct version_view tail, struct 
     return 0;
 }
 
+static int changelog_failed(const struct tablet_cursor *c, int err, struct tg_errmsg *msg)
+{
+    if (err == TG_EXPIRED)
+        return tg_fail(msg, err, "changes of tablet %lu have expired; the earliest version is %lu",
+                       c->state.tablet, changelog_start(&c->state));
+    return tg_fail(msg, err, "could not read the changelog of tablet %lu: %s", c->state.tablet,
+                   tg_strerror(err));
+}
+
+/* Changes are read in phases, since there can be millions of versions. */
+static int add_changes(struct tablet_cursor *c, struct tg_errmsg *msg)
+{
+    const struct publish_bind *entry = &c->changes.entry;
+
+    while (c->sequential.len < CHANGES_PHASE_ROWSETS * sizeof(struct merge_input) &&
+           (c->more_changes = changelog_next(&c->changes)))
+        for (uint32_t i = 0; i < entry->rowset_count; i++)
+            add_input(&c->sequential, entry->version, entry->rowsets[i].rowset);
+    if (c->changes.err != 0 && c->sequential.len == 0)
+        return changelog_failed(c, c->changes.err, msg);
+    /* Fail only once the position has reached the error, as another replica may fail earlier. */
+    c->more_changes = c->more_changes || c->changes.err != 0;
+    return c->sequential.err;
+}
+
+static int open_changes(struct tablet_cursor *c, struct tg_errmsg *msg)
+{
+    const struct msg_read_tablet *r = &c->request;
+    version_t resume = merge_position_version(slice_of(r->position.data, r->position.len));
+
+    changelog_open(&c->changes, &c->state, resume > r->after ? resume - 1 : r->after, r->version);
+    return add_changes(c, msg);
+}
+
+/* While runs are being rebuilt, the tail reaches back into the packs. Updates the view if so. */
+static int load_tail(struct tablet_cursor *c, struct version_view *view, struct tg_errmsg *msg)
+{
+    const struct version_map *map = &c->state.map;
+
+    if (!changelog_tail_is_packed(&c->state) || c->request.version <= c->state.manifest->flushed)
+        return 0;
+    int err = changelog_load_tail(&c->state, c->request.version, PACKED_TAIL_MAX);
+    if (err != 0)
+        return changelog_failed(c, err, msg);
+    if (map->version_count - map->checkpoint.resident == PACKED_TAIL_MAX)
+        return tg_fail(msg, TG_BUSY, "tablet %lu is rebuilding its runs; retry later",
+                       c->state.tablet);
+    return version_map_at(map, c->request.version, 0, view);
+}
+
 static int choose_inputs(struct tablet_cursor *c, struct tg_errmsg *msg)
 {
     const struct msg_read_tablet *r = &c->request;
@@ -81,17 +137,15 @@ static int choose_inputs(struct tablet_cursor *c, struct tg_errmsg *msg)
     bool changes = r->mode == READ_TABLET_CHANGES;
     bool ordered = r->in_key_order || r->schema.key_model != KEY_DUPLICATE;
     struct version_view view;
-    int err = changes ? version_map_between(&c->state.map, r->after, r->version,
-                                            r->required_version, &view)
-                      : version_map_at(&c->state.map, r->version, r->required_version, &view);
+    int err = version_map_at(&c->state.map, r->version, r->required_version, &view);
 
     if (err != 0)
         return tg_fail(msg, err, "local replica of tablet %lu does not have version %lu", r->tablet,
                        r->required_version);
-    if (changes || view.count == 0) {
-        add_rowsets(&c->sequential, view);
-        return 0;
-    }
+    if (changes)
+        return open_changes(c, msg);
+    if ((err = load_tail(c, &view, msg)) != 0 || view.count == 0)
+        return err;
     add_runs(c, view.rowsets[0].version);
     for (uint32_t i = 0; i < manifest->span_count; i++)
         add_rowsets(ordered ? &c->merged : &c->sequential,
@@ -184,6 +238,7 @@ void tablet_cursor_close(struct tablet_cursor *c)
     if (c == NULL)
         return;
     merge_cursor_close(c->phase);
+    changelog_close(&c->changes);
     tablet_state_close(&c->state);
     buf_close(&c->sequential);
     buf_close(&c->merged);
@@ -200,10 +255,12 @@ int tablet_cursor_next(struct tablet_cursor *c, uint32_t max, struct vector *out
         if (versions != NULL)
             vector_clear(versions);
         int err = merge_cursor_next(c->phase, max, out, versions, rows, msg);
-        if (err == 0 && (*rows > 0 || c->merged.len == 0))
+        if (err == 0 && (*rows > 0 || (c->merged.len == 0 && !c->more_changes)))
             break;
+        if (err == 0 && c->more_changes)
+            err = add_changes(c, msg);
         if (err == 0)
-            err = open_phase(c, true, slice_of(NULL, 0), msg);
+            err = open_phase(c, c->merged.len > 0, slice_of(NULL, 0), msg);
         if ((err = recover(c, err, msg)) != 0)
             return err;
     }
@@ -216,7 +273,7 @@ int tablet_cursor_next(struct tablet_cursor *c, uint32_t max, struct vector *out
 
 bool tablet_cursor_is_done(const struct tablet_cursor *c)
 {
-    return c->merged.len == 0 && merge_cursor_is_done(c->phase);
+    return c->merged.len == 0 && !c->more_changes && merge_cursor_is_done(c->phase);
 }
 
 void tablet_cursor_position(const struct tablet_cursor *c, struct buf *out)

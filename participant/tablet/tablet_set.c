@@ -230,8 +230,9 @@ static bool pin_part(const struct stored_parts *stored, tablet_id tablet, struct
 static bool matches_changelog(const struct version_map *map, const struct manifest *manifest)
 {
     struct digest chain;
-    return version_map_chain(map, manifest->flushed, &chain) == 0 ? digest_equal(&chain, &manifest->chain)
-        : manifest->flushed >= map->checkpoint.trimmed;
+    return version_map_chain(map, manifest->flushed, &chain) == 0
+               ? digest_equal(&chain, &manifest->chain)
+               : manifest->flushed >= map->checkpoint.trimmed;
 }
 
 /* Comparing the chain makes every removal or replacement of versions crash-safe: runs that were
@@ -244,8 +245,7 @@ static int load_manifest(struct tablet_set *set, const struct stored_parts *stor
     int err = manifest_decode(record, &manifest);
     if (err == TG_NOMEM)
         return err;
-    bool usable = err == 0 && tablet != NULL &&
-                  matches_changelog(&tablet->map, manifest);
+    bool usable = err == 0 && tablet != NULL && matches_changelog(&tablet->map, manifest);
     bool obsolete = err == 0 && !usable;
     for (uint32_t i = 0; usable && i < manifest->run_count; i++)
         usable = pin_part(stored, id, &manifest->runs[i].newest) &&
@@ -427,7 +427,8 @@ tablet_id tablet_set_take_suspect(struct tablet_set *set)
 
 void tablet_set_state(struct tablet_set *set, tablet_id tablet, struct tablet_state *state)
 {
-    *state = (struct tablet_state){.store = set->store, .tablet = tablet, .manifest = manifest_empty()};
+    *state =
+        (struct tablet_state){.store = set->store, .tablet = tablet, .manifest = manifest_empty()};
     pthread_rwlock_rdlock(&set->lock);
     const struct tablet *found = find(set, tablet);
     if (found != NULL) {
@@ -622,7 +623,8 @@ int tablet_set_oldest_state(struct tablet_set *set, tablet_id tablet, struct tab
 }
 
 /* Builds the map that results from a change, up to its checkpoint, and counts the entries. */
-static int build_resident(const struct version_map *old, struct changelog_change *change, struct version_map *map)
+static int build_resident(const struct version_map *old, struct changelog_change *change,
+                          struct version_map *map)
 {
     const struct pack_entry *kept = (const void *)change->kept.data;
     version_t last = change->checkpoint.version;
@@ -640,14 +642,16 @@ static int build_resident(const struct version_map *old, struct changelog_change
 
 /* Exposes a durable change, completing `map` with the versions that are bound by now. Requires the
  * lock. If they cannot be copied the replica lags, and repair binds them again. */
-static void expose_change(struct tablet_set *set, struct tablet *tablet, const struct changelog_change *change,
-                          struct version_map *map, struct manifest *manifest)
+static void expose_change(struct tablet_set *set, struct tablet *tablet,
+                          const struct changelog_change *change, struct version_map *map,
+                          struct manifest *manifest)
 {
     map->checkpoint = change->checkpoint;
     int err = version_map_copy(map, &tablet->map, map->checkpoint.version,
                                change->until == UINT64_MAX ? change->after : UINT64_MAX);
     if (err != 0)
-        log_error("tablet", "bound but not readable tablet=%lu reason=%s", tablet->id, log_quote(tg_strerror(err)));
+        log_error("tablet", "bound but not readable tablet=%lu reason=%s", tablet->id,
+                  log_quote(tg_strerror(err)));
     version_map_close(&tablet->map);
     tablet->map = *map;
     version_map_init(map);
@@ -669,7 +673,8 @@ int tablet_set_change(struct tablet_set *set, const struct tablet_state *state,
         manifest_encode(manifest, &change->manifest);
     pthread_mutex_lock(&set->commit_lock);
     pthread_rwlock_wrlock(&set->lock);
-    struct tablet *found = manifest != NULL ? find_or_insert(set, state->tablet) : find_generation(set, state);
+    struct tablet *found =
+        manifest != NULL ? find_or_insert(set, state->tablet) : find_generation(set, state);
     if (found == NULL || found->map.checkpoint.version != state->map.checkpoint.version)
         err = TG_STALE;
     pthread_rwlock_unlock(&set->lock);
@@ -678,7 +683,8 @@ int tablet_set_change(struct tablet_set *set, const struct tablet_state *state,
     pthread_rwlock_wrlock(&set->lock);
     found = find(set, state->tablet);
     /* The tablet may have been dropped meanwhile, and even created again. */
-    if (err == 0 && found != NULL && (manifest != NULL || version_map_last(&found->map) >= change->checkpoint.version))
+    if (err == 0 && found != NULL &&
+        (manifest != NULL || version_map_last(&found->map) >= change->checkpoint.version))
         expose_change(set, found, change, &map, manifest);
     pthread_rwlock_unlock(&set->lock);
     pthread_mutex_unlock(&set->commit_lock);

@@ -140,7 +140,8 @@ enum publish_status version_map_bind_check(const struct version_map *map,
                                            const struct publish_bind *bind, bool *already)
 {
     const struct version_entry *entry = find(map, bind->version);
-    *already = (bind->version > 0 && bind->version <= map->checkpoint.version) || (entry != NULL && is_same(map, (uint32_t)(entry - map->log->versions), bind));
+    *already = (bind->version > 0 && bind->version <= map->checkpoint.version) ||
+               (entry != NULL && is_same(map, (uint32_t)(entry - map->log->versions), bind));
     if (*already)
         return PUBLISH_BOUND;
     if (entry != NULL || bind->prev != version_map_last(map) || bind->version <= bind->prev)
@@ -218,16 +219,15 @@ static int grow_log(struct version_map *map, uint32_t versions, uint32_t rowsets
     struct version_log *log = malloc(bytes);
     if (log == NULL)
         return TG_NOMEM;
-    *log = (struct version_log){
-        .refs = 1, .version_capacity = versions, .rowset_capacity = rowsets};
+    *log =
+        (struct version_log){.refs = 1, .version_capacity = versions, .rowset_capacity = rowsets};
     log->versions = (void *)(log + 1);
     log->rowsets = (void *)(log->versions + versions);
     log->chains = (void *)(log->rowsets + rowsets);
     if (old != NULL) {
         memcpy(log->versions, old->versions, map->version_count * sizeof *log->versions);
         memcpy(log->rowsets, old->rowsets, map->rowset_count * sizeof *log->rowsets);
-        memcpy(log->chains, old->chains,
-               chain_count(map->version_count) * sizeof *log->chains);
+        memcpy(log->chains, old->chains, chain_count(map->version_count) * sizeof *log->chains);
     }
     release(old);
     map->log = log;
@@ -240,8 +240,9 @@ int version_map_append(struct version_map *map, const struct publish_bind *bind)
     uint32_t index = map->version_count;
     uint32_t resident = map->checkpoint.resident;
     bool follows = index < resident
-        ? bind->version <= map->checkpoint.version && version_map_count(map, bind->version - 1) == index
-        : bind->prev == version_map_last(map) && bind->version > bind->prev;
+                       ? bind->version <= map->checkpoint.version &&
+                             version_map_count(map, bind->version - 1) == index
+                       : bind->prev == version_map_last(map) && bind->version > bind->prev;
     if (!follows || map->unusable)
         return TG_INVALID;
     if (map->version_count >= VERSION_MAP_VERSIONS_MAX ||
@@ -274,7 +275,8 @@ int version_map_append(struct version_map *map, const struct publish_bind *bind)
     return 0;
 }
 
-int version_map_copy(struct version_map *map, const struct version_map *from, version_t after, version_t until)
+int version_map_copy(struct version_map *map, const struct version_map *from, version_t after,
+                     version_t until)
 {
     uint32_t end = version_map_count(from, until);
     int err = 0;

@@ -59,7 +59,8 @@ int version_map_chain(const struct version_map *map, version_t version, struct d
 /* Errors: TG_INVALID (the bind does not extend the chain), TG_LIMIT, TG_NOMEM. */
 int version_map_append(struct version_map *map, const struct publish_bind *bind);
 /* Appends the entries of `from` in (after, until]. Errors as above. */
-int version_map_copy(struct version_map *map, const struct version_map *from, version_t after, version_t until);
+int version_map_copy(struct version_map *map, const struct version_map *from, version_t after,
+                     version_t until);
 
 /* A range of the map's rowsets, ordered by (version, rowset). Valid while the map is open. */
 struct version_view {
