@@ -105,6 +105,9 @@ static int open_txns(struct coordinator *c, struct tg_errmsg *msg)
     if (err == 0)
         err = move_daemon_open(consensus, &c->health, clock, &move, &c->mover);
     if (err == 0)
+        err = clean_daemon_open(consensus, &c->health, clock, c->options->clean_interval_ms,
+                                &c->cleaner);
+    if (err == 0)
         rpc_participants_watch(c->participants, &c->health);
     if (err == 0)
         c->comparer =

@@ -17,6 +17,7 @@
 #include "coordinator/replica/compare_daemon.h"
 #include "coordinator/replica/move_daemon.h"
 #include "coordinator/replica/repair_daemon.h"
+#include "coordinator/retention/clean_daemon.h"
 #include "coordinator/rpc/rpc_handlers.h"
 #include "coordinator/timeline/rpc_archive.h"
 #include "coordinator/timeline/timeline_daemon.h"
@@ -66,6 +67,7 @@ struct coordinator {
     struct compare_daemon comparer;
     struct repair_daemon *repairer;
     struct move_daemon *mover;
+    struct clean_daemon *cleaner;
     struct leader_link link;
     struct api *api;
     struct http_server *http;

@@ -55,10 +55,12 @@ static void close_raft(struct coordinator *c)
     compare_daemon_reset(&c->comparer);
     repair_daemon_close(c->repairer);
     members_daemon_close(c->members);
+    clean_daemon_close(c->cleaner);
     move_daemon_close(c->mover);
     txn_manager_close(c->txns);
     c->publisher = NULL;
     c->repairer = NULL;
+    c->cleaner = NULL;
     c->mover = NULL;
     c->txns = NULL;
     if (c->raft != NULL)

@@ -114,8 +114,7 @@ void coordinator_watch_applied(void *data)
     publish_daemon_run(c->publisher);
     members_daemon_run(c->members);
     txn_manager_run(c->txns);
-    query_waits_run(&c->waits, consensus_state(c->dispatch.consensus),
-                    clock_monotonic_ms(c->dispatch.clock));
+    query_waits_run(&c->waits, clock_monotonic_ms(c->dispatch.clock));
 }
 
 /* ---- timers ---- */
@@ -168,6 +167,8 @@ void coordinator_watch_tick(void *data)
     }
     if (c->timeline != NULL)
         timeline_daemon_run(c->timeline);
+    if (c->cleaner != NULL)
+        clean_daemon_run(c->cleaner);
     if (c->mover != NULL)
         move_daemon_run(c->mover);
     log_leader(c);

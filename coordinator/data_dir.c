@@ -16,6 +16,9 @@
 #include "common/base/private_dir.h"
 #include "coordinator/consensus/libraft_compat/raft_dir.h"
 #include "coordinator/consensus/raft_fsm.h"
+#include "coordinator/snapshot/snapshot.h"
+
+enum { OWNER_BYTES = 48 };
 
 /* Reads the first bytes of the newest snapshot-TERM-INDEX-TIME file. Returns their number, 0 if there
  * is no snapshot, or -1 with errno set. */
@@ -58,6 +61,23 @@ static int check_snapshot_format(const char *raft_dir, struct tg_errmsg *msg)
     return err != 0 ? tg_wrap(msg, err, "could not read \"%s\"", raft_dir) : 0;
 }
 
+/* The lock file has one line: the owner's id and the snapshot format, which also identifies a log
+ * that has no snapshot yet. *id is 0 if the file is empty or was torn by a crash. */
+static int read_owner(int lock, uint64_t *id, struct tg_errmsg *msg)
+{
+    char text[OWNER_BYTES] = {0};
+    uint64_t format = 0;
+
+    *id = 0;
+    if (pread(lock, text, sizeof text - 1, 0) < 0)
+        return tg_fail(msg, TG_IO, "could not read lock file in data_dir: %s", strerror(errno));
+    if (strchr(text, '\n') == NULL || sscanf(text, "%20" SCNu64 " %20" SCNu64, id, &format) < 1 ||
+        format == SNAPSHOT_FORMAT)
+        return 0;
+    return tg_fail(msg, TG_UNSUPPORTED, "the format of data_dir is not supported; %s",
+                   state_format_advice(format));
+}
+
 int data_dir_open(const char *data_dir, int *lock, char raft_dir[DATA_DIR_RAFT_BYTES],
                   struct tg_errmsg *msg)
 {
@@ -77,30 +97,20 @@ int data_dir_open(const char *data_dir, int *lock, char raft_dir[DATA_DIR_RAFT_B
         return tg_fail(msg, TG_BUSY,
                        "could not lock data_dir \"%s\": another coordinator is using it", data_dir);
     }
+    uint64_t owner;
+    int err = read_owner(*lock, &owner, msg);
+    if (err != 0)
+        return err;
     private_dir_tighten(data_dir, (const char *[]){"lock", "join", "raft", NULL});
     snprintf(raft_dir, DATA_DIR_RAFT_BYTES, "%s/raft", data_dir);
-    int err = check_snapshot_format(raft_dir, msg);
+    err = check_snapshot_format(raft_dir, msg);
     return err != 0 ? err : raft_dir_prepare(raft_dir, msg);
-}
-
-/* Reads the owner's id from the lock file. *id is 0 if the file is empty or was torn by a crash. */
-static int read_owner(int lock, uint64_t *id, struct tg_errmsg *msg)
-{
-    char text[24] = {0};
-    char end;
-
-    *id = 0;
-    if (pread(lock, text, sizeof text - 1, 0) < 0)
-        return tg_fail(msg, TG_IO, "could not read lock file in data_dir: %s", strerror(errno));
-    if (sscanf(text, "%20" SCNu64 "%c", id, &end) != 2 || end != '\n')
-        *id = 0;
-    return 0;
 }
 
 int data_dir_claim(int lock, uint64_t id, bool fresh, struct tg_errmsg *msg)
 {
     uint64_t owner;
-    char text[24];
+    char text[OWNER_BYTES];
     int err = read_owner(lock, &owner, msg);
 
     if (err != 0 || owner == id)
@@ -110,7 +120,7 @@ int data_dir_claim(int lock, uint64_t id, bool fresh, struct tg_errmsg *msg)
                        "data directory belongs to coordinator %" PRIu64 ", not to %" PRIu64
                        "; check coordinator_id and data_dir",
                        owner, id);
-    int len = snprintf(text, sizeof text, "%" PRIu64 "\n", id);
+    int len = snprintf(text, sizeof text, "%" PRIu64 " %d\n", id, SNAPSHOT_FORMAT);
     if (ftruncate(lock, 0) == 0 && pwrite(lock, text, (size_t)len, 0) == len &&
         fdatasync(lock) == 0)
         return 0;

@@ -72,6 +72,8 @@ const struct config_option coordinator_option_table[] = {
            "Failure detection"),
     NUMBER(heartbeat_ms, 5, 10000, "60",
            "Milliseconds between leader heartbeats; at most a third of election_timeout_ms.", NULL),
+    NUMBER(clean_interval_ms, 50, 3600000, "2000",
+           "Milliseconds between checks for expired versions and holds.", NULL),
     NUMBER(participant_lease_ms, 200, 600000, "5000",
            "Milliseconds without a heartbeat before a participant is considered dead and its "
            "unfinished loads are aborted.",

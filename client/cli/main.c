@@ -20,7 +20,7 @@ static const struct {
     {"coordinator", cli_coordinator, "list, add or drop coordinators, or transfer leadership"},
     {"node", cli_node, "list participants; add, decommission, recommission or drop one"},
     {"declare-lost", cli_declare_lost, "accept the loss of data that has no remaining replica"},
-    {"sql", cli_sql, "run a statement: CREATE, DROP, TRUNCATE, SHOW, DESCRIBE"},
+    {"sql", cli_sql, "run a statement: CREATE, ALTER, DROP, TRUNCATE, SHOW, DESCRIBE"},
     {"load", cli_load, "load a file or standard input into a table"},
     {"txn", cli_txn, "begin, precommit, commit, abort or inspect a transaction"},
     {"scan", cli_scan, "print the rows of a table, now or as of a version or time"},
@@ -28,6 +28,10 @@ static const struct {
     {"range", cli_range, "print the rows in a key range"},
     {"changes", cli_changes, "print the changes between two versions or times"},
     {"timeline", cli_timeline, "print the history of a table or database"},
+    {"savepoint", cli_savepoint, "create, drop or list named versions that never expire"},
+    {"hold", cli_hold, "keep changes for a consumer that has yet to read them"},
+    {"clean", cli_clean, "delete old versions now, or show what keeps them"},
+    {"compact", cli_compact, "merge a table's data now"},
 };
 
 static void print_help(FILE *out)

@@ -18,6 +18,15 @@ enum query_kind {
     QUERY_CLUSTER = 8,
     QUERY_NODES = 9,
     QUERY_REPLICAS = 10, /* db, table; "" matches all */
+    /* db, table; text: the HTTP query string */
+    QUERY_COMPACT = 11,
+    QUERY_CLEAN = 12,
+    QUERY_SAVEPOINT_CREATE = 13,
+    QUERY_SAVEPOINT_DROP = 14,
+    QUERY_SAVEPOINT_LIST = 15,
+    QUERY_HOLD_SET = 16,
+    QUERY_HOLD_DROP = 17,
+    QUERY_HOLD_LIST = 18,
     QUERY_KIND_END
 };
 enum { QUERY_TEXT_MAX = 1024 * 1024, QUERY_REPLY_MAX = 8 * 1024 * 1024 };

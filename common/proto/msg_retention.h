@@ -53,8 +53,6 @@ RECORD_DECLARE(replica_report, REPLICA_REPORT_FIELDS);
 #define REPLICA_ORDER_FIELDS(F)                                                                  \
     F(UINT(tablet_id), tablet)                                                                   \
     F(RECORD(retention), retention)                                                              \
-    /* The tablet's required version at the horizon: flush it before adopting the record. */     \
-    F(UINT(version_t), required_version)                                                         \
     /* Flush the versions that are visible on receipt, and merge the runs as far as possible. */ \
     F(UINT(uint64_t), compact_job)                                                               \
     /* Adopt the record and remove all garbage, however little. */                               \

@@ -13,6 +13,7 @@
 #include "coordinator/api/api_cluster.h"
 #include "coordinator/api/api_redirect.h"
 #include "coordinator/api/api_request.h"
+#include "coordinator/api/api_retention.h"
 #include "coordinator/api/api_txn.h"
 #include "coordinator/snapshot/snapshot.h"
 
@@ -265,6 +266,14 @@ static const struct http_route routes[] = {
     {"GET", "/api/cluster", get_cluster},
     {"GET", "/api/_replicas", get_replicas},
     {"POST", "/api/{db}/{table}/_declare_lost", api_declare_lost},
+    {"POST", "/api/{db}/{table}/_compact", api_compact},
+    {"POST", "/api/{db}/{table}/_clean", api_clean},
+    {"POST", "/api/{db}/{table}/_savepoint", api_savepoint},
+    {"DELETE", "/api/{db}/{table}/_savepoint", api_savepoint},
+    {"GET", "/api/{db}/{table}/_savepoint", api_savepoint},
+    {"POST", "/api/{db}/{table}/_hold", api_hold},
+    {"DELETE", "/api/{db}/{table}/_hold", api_hold},
+    {"GET", "/api/{db}/{table}/_hold", api_hold},
     {"POST", "/api/{db}/_cancel", post_cancel},
     {"GET", "/api/coordinators", api_coordinators},
     {"GET", "/api/state", get_state},

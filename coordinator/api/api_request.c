@@ -251,6 +251,16 @@ void api_respond_status(struct api_request *request, int status, const char *tex
     respond_error(request, status, status, text);
 }
 
+void api_respond_failure(struct api_request *request, int err, const char *text)
+{
+    int status = tg_err_http_status(err);
+    struct buf data = BUF_INIT;
+
+    json_append_cstr(&data, text);
+    respond_envelope(request, status, tg_err_name(err), status, slice_of(data.data, data.len));
+    buf_close(&data);
+}
+
 bool api_decode_reply(struct api_request *request, const struct rpc_reply *response,
                       record_type *type, void *reply)
 {

@@ -78,6 +78,8 @@ void api_respond_json(struct api_request *request, struct buf *json);
 void api_respond_error(struct api_request *request, int code, const char *text);
 /* Responds with a real HTTP error status, for reads: a client would take a 200 body for rows. */
 void api_respond_status(struct api_request *request, int status, const char *text);
+/* Responds with the HTTP status and the name of an error code. */
+void api_respond_failure(struct api_request *request, int err, const char *text);
 /* Responds with {"status":"FAILED","msg":...}, the error format of the load endpoints. */
 void api_respond_load_error(struct api_request *request, const char *text);
 

@@ -15,6 +15,8 @@ int state_begin_batch(struct state *state, const struct batch_header *header)
     if (header->timestamp_us <= state->timestamp_us || header->timestamp_us >= TIMESTAMP_MAX ||
         header->elapsed_delta_ms > ELAPSED_DELTA_MAX_MS)
         return TG_INVALID;
+    age_map_advance(&state->ages, (struct age_sample){state->elapsed_ms, state->timestamp_us},
+                    state->elapsed_ms + header->elapsed_delta_ms);
     state->timestamp_us = header->timestamp_us;
     state->batch_next_us = header->timestamp_us;
     state->elapsed_ms += header->elapsed_delta_ms;

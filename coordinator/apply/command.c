@@ -43,6 +43,7 @@ static RECORD_DEFINE_AS(logged_load_done, struct msg_load_done, LOGGED_LOAD_DONE
 
 RECORD_DEFINE(work_summary, WORK_SUMMARY_FIELDS, );
 RECORD_DEFINE(limits, LIMITS_FIELDS, );
+RECORD_DEFINE(retention_change, RETENTION_CHANGE_FIELDS, );
 RECORD_DEFINE(visible_txn, VISIBLE_TXN_FIELDS, );
 
 #define DEFINE_BODY(body, FIELDS, ...) RECORD_DEFINE(command_##body, FIELDS, __VA_ARGS__);

@@ -69,6 +69,19 @@ RECORD_DECLARE(limits, LIMITS_FIELDS);
     F(BOOL, force)                                        \
     F(INLINE(request_key), key)
 
+/* Changes to a table's retention properties. The zero value changes nothing. */
+#define RETENTION_CHANGE_FIELDS(F) \
+    F(BOOL, has_seconds)           \
+    F(UINT(uint64_t), seconds)     \
+    F(UINT(uint64_t), versions)
+RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
+
+#define COMMAND_ALTER_TABLE_FIELDS(F) \
+    F(CHARS(NAME_BYTES), db)          \
+    F(CHARS(NAME_BYTES), table)       \
+    F(INLINE(request_key), key)       \
+    F(RECORD(retention_change), retention)
+
 /* The candidates are the live participants, in the leader's order of preference. */
 #define COMMAND_CREATE_TABLE_FIELDS(F)                                                   \
     F(CHARS(NAME_BYTES), db)                                                             \
@@ -82,7 +95,40 @@ RECORD_DECLARE(limits, LIMITS_FIELDS);
     F(BOOL, occ)       /* concurrency = occ */                                           \
     F(TEXT(TABLE_COMMENT_MAX), comment)                                                  \
     F(ARRAY(UINT(node_id), candidate_count, NODES_MAX), candidates)                      \
+    F(INLINE(request_key), key)                                                          \
+    F(ADDED(RECORD(retention_change)), retention)
+
+/* ---- Retention (see coordinator/state/table_retention.h) ---- */
+
+/* Sets or drops a savepoint or a hold. HOLD_EXPIRE is refused if the hold has been renewed. */
+#define COMMAND_KEEP_FIELDS(F)                                                                 \
+    F(UINT(table_id), table)                                                                   \
+    F(CHARS(NAME_BYTES), name)                                                                 \
+    F(BOOL, has_version) /* else the latest, or the one that the hold already has */           \
+    F(UINT(version_t), version)                                                                \
+    F(UINT(uint32_t), ttl_s) /* HOLD_SET; 0 for the default, or the one that it already has */ \
     F(INLINE(request_key), key)
+
+/* Raises the horizon as far as the properties or a requested clean ask, and holds and repair allow. */
+#define COMMAND_CLEAN_BEGIN_FIELDS(F) \
+    F(UINT(table_id), table)          \
+    F(UINT(uint64_t), job) /* 0 for an automatic clean */
+
+/* Issues the next record by which replicas delete. */
+#define COMMAND_CLEAN_END_FIELDS(F) \
+    F(UINT(table_id), table)        \
+    F(RECORD(retention), record)
+
+#define COMMAND_JOB_REQUEST_FIELDS(F)                                                         \
+    F(UINT(table_id), table)                                                                  \
+    F(RANGE(enum job_kind, 0, JOB_KINDS - 1), kind)                                           \
+    F(UINT(uint64_t), keep) /* versions that a clean keeps; 0 for what the properties keep */ \
+    F(INLINE(request_key), key)
+
+#define COMMAND_JOB_FIELDS(F) \
+    F(UINT(table_id), table)  \
+    F(UINT(uint64_t), id)     \
+    F(RECORD(instant_stats), stats) /* JOB_END: the work of the replicas */
 
 /* ---- Transactions ---- */
 
@@ -233,6 +279,23 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(TIMELINE_EVICT, 91, timeline_evict, apply_timeline_evict, 1)                             \
     BODY(summarize, COMMAND_SUMMARIZE_FIELDS, )                                                    \
         X(TIMELINE_SUMMARIZE, 92, summarize, apply_timeline_summarize, 1)                          \
+    BODY(alter_table, COMMAND_ALTER_TABLE_FIELDS, )                                                \
+        X(ALTER_TABLE, 15, alter_table, apply_alter_table, 1, STATEMENT(alter_table))              \
+    BODY(keep, COMMAND_KEEP_FIELDS, )                                                              \
+        X(SAVEPOINT_CREATE, 80, keep, apply_savepoint_create, 1, STATEMENT(keep))                  \
+        X(SAVEPOINT_DROP, 81, keep, apply_savepoint_drop, 1, STATEMENT(keep))                      \
+        X(HOLD_SET, 82, keep, apply_hold_set, 1)                                                   \
+        X(HOLD_DROP, 83, keep, apply_hold_drop, 1, STATEMENT(keep))                                \
+        X(HOLD_EXPIRE, 84, keep, apply_hold_expire, 1)                                             \
+    BODY(clean_begin, COMMAND_CLEAN_BEGIN_FIELDS, )                                                \
+        X(CLEAN_BEGIN, 85, clean_begin, apply_clean_begin, 1)                                      \
+    BODY(clean_end, COMMAND_CLEAN_END_FIELDS, )                                                    \
+        X(CLEAN_END, 86, clean_end, apply_clean_end, 1)                                            \
+    BODY(job_request, COMMAND_JOB_REQUEST_FIELDS, )                                                \
+        X(JOB_REQUEST, 87, job_request, apply_job_request, 1, STATEMENT(job_request))              \
+    BODY(job, COMMAND_JOB_FIELDS, )                                                                \
+        X(JOB_START, 88, job, apply_job_start, 1)                                                  \
+        X(JOB_END, 89, job, apply_job_end, 1)                                                      \
     BODY(begin, COMMAND_BEGIN_FIELDS, )                                                            \
         X(TXN_BEGIN, 20, begin, apply_txn_begin, 1, NEW_WORK)                                      \
     BODY(load_start, COMMAND_LOAD_START_FIELDS, )                                                  \

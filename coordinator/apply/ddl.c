@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* DDL statements: creating, dropping and truncating databases and tables. */
+/* DDL statements: creating, altering, dropping and truncating databases and tables. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -44,6 +44,7 @@ static void drop_table(struct state *state, struct database *database, struct ta
     HASH_DELETE(hh_name, database->tables, table);
     table->dropped = true;
     timeline_drop(&state->timeline, timeline_of_table(table->id));
+    state->read_epoch++;
     catalog_table_ref(table); /* keeps the table alive while transactions release it */
     txn_skip_dropped_table(state, table);
     catalog_table_unref(&state->catalog, table);
@@ -151,6 +152,14 @@ static int check_table(const struct state *state, const struct command_create_ta
     return 0;
 }
 
+static void change_retention(struct table *table, const struct retention_change *change)
+{
+    if (change->has_seconds)
+        table->retention.seconds = change->seconds;
+    if (change->versions > 0)
+        table->retention.versions = change->versions;
+}
+
 static struct table *build_table(struct state *state, const struct database *database,
                                  const struct command_create_table *command)
 {
@@ -169,6 +178,9 @@ static struct table *build_table(struct state *state, const struct database *dat
     table->replication = command->replication;
     table->write_all = command->write_all;
     table->occ = command->occ;
+    table->retention =
+        (struct table_retention){.seconds = RETENTION_SECONDS_DEFAULT, .versions = 1};
+    change_retention(table, &command->retention);
     table->partition = state->next_partition++;
     table->created_us = state_take_time(state);
     table->placement_epoch = 1;
@@ -244,6 +256,7 @@ int apply_archive_create(struct state *state, const struct command_archive_creat
     struct command_create_table create = {.table = ARCHIVE_TABLE,
                                           .distribution_count = 1,
                                           .bucket_count = 1,
+                                          .retention = {.has_seconds = true, .seconds = 0},
                                           .candidate_count = command->count};
     memcpy(create.candidates, command->nodes, sizeof command->nodes);
     node_id candidates[NODES_MAX];
@@ -259,6 +272,19 @@ int apply_archive_create(struct state *state, const struct command_archive_creat
     add_table(state, build_table(state, database, &create), candidates, create.replication);
     schema_close(&create.schema);
     return 0;
+}
+
+int apply_alter_table(struct state *state, const struct command_alter_table *command,
+                      struct apply_result *result)
+{
+    struct database *database;
+    struct table *table;
+    int err = catalog_find_db(&state->catalog, command->db, &database, &result->msg);
+    if (err == 0)
+        err = catalog_find_table(database, command->table, &table, &result->msg);
+    if (err == 0)
+        change_retention(table, &command->retention);
+    return err;
 }
 
 int apply_drop_table(struct state *state, const struct command_name *command,

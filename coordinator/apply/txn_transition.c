@@ -139,7 +139,7 @@ void txn_set_visible(struct state *state, struct txn *txn)
             continue;
         struct table *table = catalog_table_by_id(&state->catalog, ref->table);
         TG_CHECK(ref->version == table->visible + 1 && ref->version <= table->committed);
-        TG_CHECK(table->times.count == table->visible);
+        TG_CHECK(table->times_dropped + table->times.count == table->visible);
         time_index_append(&table->times, txn->visible_us);
         table->visible = ref->version;
         if (ref->truncate)

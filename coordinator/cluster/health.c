@@ -22,13 +22,19 @@ void health_init(struct health *health, uint64_t lease_ms, uint64_t now_ms)
     health->since_ms = now_ms;
 }
 
+static void close_node(struct health_node *node)
+{
+    free(node->live);
+    free(node->corrupt);
+    free(node->backlog);
+    free(node->pins);
+}
+
 void health_close(struct health *health)
 {
-    for (uint32_t i = 0; i < health->count; i++) {
-        free(health->nodes[i].live);
-        free(health->nodes[i].corrupt);
-        free(health->nodes[i].backlog);
-    }
+    for (uint32_t i = 0; i < health->count; i++)
+        close_node(&health->nodes[i]);
+    replica_reports_close(&health->reports);
     health->count = 0;
 }
 
@@ -55,9 +61,7 @@ void health_evict_non_members(struct health *health, const struct members *membe
             i++;
             continue;
         }
-        free(node->live);
-        free(node->corrupt);
-        free(node->backlog);
+        close_node(node);
         *node = health->nodes[--health->count];
     }
 }
@@ -87,6 +91,16 @@ static void take_backlog(struct health_node *node, struct msg_heartbeat *message
         qsort(node->backlog, node->backlog_count, sizeof *node->backlog, by_tablet);
 }
 
+static void take_pins(struct health_node *node, struct msg_heartbeat *message)
+{
+    free(node->pins);
+    node->read_epoch = message->read_epoch;
+    node->pins = message->pins;
+    node->pin_count = message->pin_count;
+    message->pins = NULL;
+    message->pin_count = 0;
+}
+
 int health_record_heartbeat(struct health *health, struct msg_heartbeat *message, uint64_t now_ms)
 {
     struct health_node *node = (struct health_node *)health_find(health, message->node);
@@ -111,6 +125,7 @@ int health_record_heartbeat(struct health *health, struct msg_heartbeat *message
     message->corrupt = NULL;
     message->corrupt_count = 0;
     take_backlog(node, message);
+    take_pins(node, message);
     if (node->epoch != message->epoch || !health_is_alive(health, node->node, now_ms)) {
         node->unreachable = false;
         node->reached_ms = now_ms;
@@ -118,6 +133,7 @@ int health_record_heartbeat(struct health *health, struct msg_heartbeat *message
     if (node->epoch != message->epoch)
         node->excluded_until_ms = 0;
     node->epoch = message->epoch;
+    node->previous_heartbeat_ms = node->heartbeat_ms;
     node->heartbeat_ms = now_ms;
     node->suspect = false;
     node->request_high = message->request_high;
@@ -278,7 +294,7 @@ int health_build_response(const struct state *state, const struct msg_heartbeat 
     reply->dropped = calloc(message->tablet_count + 1, sizeof *reply->dropped);
     reply->visible = calloc(message->tablet_count + 1, sizeof *reply->visible);
     if (reply->dead == NULL || reply->stopped == NULL || reply->dropped == NULL ||
-        reply->visible == NULL) {
+        reply->visible == NULL || replica_orders_build(state, message, reply) != 0) {
         msg_heartbeat_reply_close(reply);
         return TG_NOMEM;
     }
@@ -296,6 +312,7 @@ int health_build_response(const struct state *state, const struct msg_heartbeat 
             reply->dropped[reply->dropped_count++] = message->tablets[i];
     list_visible(state, message, reply);
     reply->txn_low_water = state->txn_low_water;
+    reply->read_epoch = state->read_epoch;
     reply->closed_us = state->timestamp_us;
     for (uint32_t i = 0; i < state->coordinators.count; i++)
         if (state->coordinators.list[i].status == COORDINATOR_VOTING)

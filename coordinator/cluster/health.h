@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "common/proto/msg_member.h"
+#include "coordinator/cluster/replica_reports.h"
 #include "coordinator/state/state.h"
 
 enum {
@@ -40,6 +41,11 @@ struct health_node {
     uint32_t corrupt_count;
     struct tablet_backlog *backlog; /* from the last heartbeat, ascending by tablet; owned */
     uint32_t backlog_count;
+    /* When the last heartbeat but one arrived. The last one describes a later moment. */
+    uint64_t previous_heartbeat_ms;
+    uint64_t read_epoch;   /* from the last heartbeat, like the pins */
+    struct read_pin *pins; /* owned */
+    uint32_t pin_count;
 };
 
 struct health {
@@ -47,13 +53,14 @@ struct health {
     uint64_t lease_ms;
     uint32_t count;
     struct health_node nodes[NODES_MAX];
+    struct replica_reports reports;
 };
 
 void health_init(struct health *health, uint64_t lease_ms, uint64_t now_ms);
 void health_close(struct health *health);
 /* Call on becoming leader. Every participant starts with a full lease. */
 void health_reset(struct health *health, uint64_t now_ms);
-/* Records a heartbeat, taking ownership of its live load, corruption and backlog lists. Returns
+/* Records a heartbeat, taking ownership of its live load, corruption, backlog and pin lists. Returns
  * TG_LIMIT if the table is full. */
 int health_record_heartbeat(struct health *health, struct msg_heartbeat *message, uint64_t now_ms);
 /* Evicts nodes that are no longer members. */

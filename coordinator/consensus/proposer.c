@@ -114,6 +114,9 @@ static uint32_t proposer_timestamps_needed(const struct command *command)
         return command->visible.count + PROPOSER_TIMESTAMPS_MIN;
     if (command->type == COMMAND_TIMELINE_SUMMARIZE)
         return 2 * command->summarize.count + PROPOSER_TIMESTAMPS_MIN;
+    if (command->type == COMMAND_SAVEPOINT_CREATE || command->type == COMMAND_SAVEPOINT_DROP ||
+        command->type == COMMAND_HOLD_EXPIRE)
+        return 2;
     return PROPOSER_TIMESTAMPS_MIN;
 }
 

@@ -94,6 +94,8 @@ void query_run(const struct query_context *context, const struct msg_query *mess
         query_statement(call);
     } else if (message->kind == QUERY_TIMELINE) {
         query_timeline(call);
+    } else if (query_is_retention(message->kind)) {
+        query_retention(call, message->kind);
     } else if (message->kind == QUERY_CANCEL) {
         call->request.done = cancel;
         consensus_barrier(context->consensus, 0, &call->request);

@@ -17,7 +17,7 @@ struct query_context {
     const struct health *health;
     struct clock *clock;
     struct archive_store *archive;
-    struct query_waits *waits; /* for TRUNCATE; if NULL, it completes at commit */
+    struct query_waits *waits; /* if NULL, a change responds once it is in the log */
     uint64_t self;             /* this coordinator's id */
 };
 

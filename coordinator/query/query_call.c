@@ -68,21 +68,18 @@ int query_check_size(const struct json_writer *out, struct tg_errmsg *msg)
 
 /* ---- Reads ---- */
 
-static void barrier_passed(struct consensus_request *request, int err,
-                           const struct apply_result *result)
+void query_finish(struct query_call *call)
 {
-    struct query_call *call = request->data;
     struct tg_errmsg msg = {{0}};
     struct buf json = BUF_INIT;
     struct json_writer out;
 
-    (void)result;
-    if (err != 0) {
-        query_fail(call, err, "");
+    if (call->print == NULL) {
+        query_respond_ok(call);
         return;
     }
     json_writer_init(&out, &json, 0);
-    err = call->print(call, &out, &msg);
+    int err = call->print(call, &out, &msg);
     if (err == 0)
         err = query_check_size(&out, &msg);
     if (err == 0) {
@@ -91,6 +88,16 @@ static void barrier_passed(struct consensus_request *request, int err,
     }
     buf_close(&json);
     query_fail(call, err, msg.text);
+}
+
+static void barrier_passed(struct consensus_request *request, int err,
+                           const struct apply_result *result)
+{
+    (void)result;
+    if (err != 0)
+        query_fail(request->data, err, "");
+    else
+        query_finish(request->data);
 }
 
 void query_read(struct query_call *call, query_printer *print)

@@ -17,6 +17,17 @@ enum {
 typedef int query_printer(const struct query_call *call, struct json_writer *out,
                           struct tg_errmsg *msg);
 
+typedef bool query_condition(const struct query_call *call);
+
+/* The parameters of _compact, _clean, _savepoint and _hold. */
+struct retention_query {
+    enum query_kind kind;
+    struct command_keep target;
+    uint64_t keep;
+    uint64_t wait_ms;
+    bool dry_run;
+};
+
 struct query_call {
     struct consensus_request request;
     struct query_context context;
@@ -27,11 +38,13 @@ struct query_call {
     struct buf text;        /* NUL-terminated */
     struct ddl ddl;
     bool has_ddl;
-    query_printer *print;
+    struct retention_query retention;
+    query_printer *print; /* NULL for a mutating statement */
     query_done *done;
     void *data;
     uint64_t started_ms;
-    txn_id waits_for; /* set while on the query_waits list */
+    query_condition *is_pending; /* this and the following: while on the query_waits list */
+    uint64_t waits_for;          /* a transaction or a job */
     uint64_t until_ms;
     struct query_call *prev, *next;
 };
@@ -48,10 +61,12 @@ void query_respond(struct query_call *call, struct buf *json); /* takes ownershi
 /* Responds to a successful mutating statement with {"type":"exec_status", ...}. */
 void query_respond_ok(struct query_call *call);
 
+/* Responds with the output of call->print, or like query_respond_ok if there is none. */
+void query_finish(struct query_call *call);
 /* Waits for a barrier, then responds with the printer's output. */
 void query_read(struct query_call *call, query_printer *print);
-/* Calls query_respond_ok once the transaction is visible. */
-void query_wait_visible(struct query_call *call, txn_id txn);
+/* Calls query_finish once the condition is false, the timeout passes or leadership ends. */
+void query_wait(struct query_call *call, query_condition *is_pending, uint64_t timeout_ms);
 
 /* Resolve the names in the statement or, failing that, the request. Return TG_NOT_FOUND or
  * TG_INVALID with Doris's message. */
@@ -68,6 +83,9 @@ void query_timeline(struct query_call *call);
 /* Prints an instant as it appears in the table's timeline. */
 void query_print_instant(const struct state *state, const struct instant *instant,
                          const struct table *table, struct json_writer *out);
+/* Executes one of the kinds of struct retention_query. */
+bool query_is_retention(enum query_kind kind);
+void query_retention(struct query_call *call, enum query_kind kind);
 
 query_printer query_print_load_state;
 query_printer query_print_schema;

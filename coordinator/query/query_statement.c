@@ -6,6 +6,19 @@
 #include "common/base/check.h"
 #include "coordinator/query/query_call.h"
 
+static bool is_publishing(const struct query_call *call)
+{
+    const struct txn *txn = txn_table_find(&query_state(call)->txns, call->waits_for);
+
+    return txn != NULL && txn->state == TXN_COMMITTED;
+}
+
+static void wait_visible(struct query_call *call, txn_id txn)
+{
+    call->waits_for = txn;
+    query_wait(call, is_publishing, QUERY_VISIBLE_WAIT_MS);
+}
+
 static void statement_applied(struct consensus_request *request, int err,
                               const struct apply_result *result)
 {
@@ -16,7 +29,7 @@ static void statement_applied(struct consensus_request *request, int err,
     else if (result->err != 0)
         query_fail(call, result->err, result->msg.text);
     else if (call->ddl.kind == DDL_TRUNCATE_TABLE && result->txn != 0)
-        query_wait_visible(call, result->txn);
+        wait_visible(call, result->txn);
     else
         query_respond_ok(call);
 }
@@ -39,6 +52,13 @@ static uint32_t find_candidates(const struct query_call *call, node_id out[NODES
                 out[count++] = node;
         }
     return count;
+}
+
+static struct retention_change retention_of(const struct ddl *ddl)
+{
+    return (struct retention_change){.has_seconds = ddl->has_retention_seconds,
+                                     .seconds = ddl->retention_seconds,
+                                     .versions = ddl->retention_versions};
 }
 
 static void build_create_table(const struct query_call *call, const char *db,
@@ -65,8 +85,20 @@ static void build_create_table(const struct query_call *call, const char *db,
     }
     create->write_all = ddl->write_all;
     create->occ = ddl->occ;
+    create->retention = retention_of(ddl);
     create->comment = ddl->comment;
     create->candidate_count = find_candidates(call, create->candidates);
+}
+
+static void build_alter_table(const struct query_call *call, const char *db,
+                              struct command *command)
+{
+    struct command_alter_table *alter = &command->alter_table;
+
+    alter->key = call->key;
+    snprintf(alter->db, sizeof alter->db, "%s", db);
+    memcpy(alter->table, call->ddl.table, sizeof alter->table);
+    alter->retention = retention_of(&call->ddl);
 }
 
 static void build_name(const struct query_call *call, const char *db, struct command *command)
@@ -87,6 +119,7 @@ static const struct statement_handler {
     [DDL_CREATE_DATABASE] = {.command = COMMAND_CREATE_DB, .build = build_name},
     [DDL_DROP_DATABASE] = {.command = COMMAND_DROP_DB, .build = build_name},
     [DDL_CREATE_TABLE] = {.command = COMMAND_CREATE_TABLE, .build = build_create_table},
+    [DDL_ALTER_TABLE] = {.command = COMMAND_ALTER_TABLE, .build = build_alter_table},
     [DDL_DROP_TABLE] = {.command = COMMAND_DROP_TABLE, .build = build_name},
     [DDL_TRUNCATE_TABLE] = {.command = COMMAND_TRUNCATE_TABLE, .build = build_name},
     [DDL_SHOW_DATABASES] = {.print = query_print_databases},

@@ -1,13 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Committed statements (TRUNCATE) whose response waits for their transaction to become visible. */
+/* Queries whose response waits for their effect, such as TRUNCATE and _clean. */
 #ifndef TG_COORDINATOR_QUERY_QUERY_WAITS_H
 #define TG_COORDINATOR_QUERY_QUERY_WAITS_H
 
 #include <stdint.h>
 
-#include "coordinator/state/state.h"
-
-enum { QUERY_VISIBLE_WAIT_MS = 10000 }; /* then the statement succeeds anyway */
+enum { QUERY_VISIBLE_WAIT_MS = 10000 }; /* then a TRUNCATE succeeds anyway */
 
 struct query_call;
 
@@ -15,11 +13,11 @@ struct query_waits {
     struct query_call *first;
 };
 
-/* Completes the statements that are visible or have timed out. Call after every applied batch and
+/* Completes the queries that are done or have timed out. Call after every applied batch and
  * on a timer. */
-void query_waits_run(struct query_waits *waits, const struct state *state, uint64_t now_ms);
-/* Completes all statements, on loss of leadership or shutdown. They succeed: any later leader will
- * publish a committed transaction. */
+void query_waits_run(struct query_waits *waits, uint64_t now_ms);
+/* Completes all queries, on loss of leadership or shutdown. They succeed: any later leader will
+ * finish what is in the log. */
 void query_waits_end(struct query_waits *waits);
 
 #endif

@@ -2,6 +2,8 @@
 /* Renders a table definition for SHOW CREATE TABLE. */
 #include "coordinator/query/table_text.h"
 
+#include <inttypes.h>
+
 #include "coordinator/sql/ddl.h"
 
 static void print_name(struct buf *out, const char *name)
@@ -61,7 +63,9 @@ static void print_properties(const struct table *table, struct buf *out)
 {
     buf_printf(out, "PROPERTIES (\n\"replication_num\" = \"%u\",\n\"write_quorum\" = \"%s\"",
                table->replication, table->write_all ? "all" : "majority");
-    buf_printf(out, ",\n\"concurrency\" = \"%s\"\n)", table->occ ? "occ" : "nbcc");
+    buf_printf(out, ",\n\"concurrency\" = \"%s\"", table->occ ? "occ" : "nbcc");
+    buf_printf(out, ",\n\"retention_seconds\" = \"%" PRIu64 "\"", table->retention.seconds);
+    buf_printf(out, ",\n\"retention_versions\" = \"%" PRIu64 "\"\n)", table->retention.versions);
 }
 
 void table_text_print(const struct table *table, struct buf *out)

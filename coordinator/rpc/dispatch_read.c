@@ -53,7 +53,7 @@ static uint64_t latest_time(const struct msg_read_point *message)
     return us;
 }
 
-/* Whether the bound will resolve the same way forever: a closed time or a visible version. */
+/* Whether the bound will resolve the same way until it expires: a closed time or a visible version. */
 static bool is_immutable(const struct state *state, const struct table *table,
                          const struct read_bound *bound)
 {
@@ -83,7 +83,8 @@ void handle_read_point(struct dispatch_request *request)
 {
     const struct consensus *consensus = request->dispatch->consensus;
     const struct msg_read_point *message = request->message;
-    bool needs_barrier = !message->local && !reads_history(request->state, message);
+    bool needs_barrier = message->read_epoch > request->state->read_epoch ||
+                         (!message->local && !reads_history(request->state, message));
     uint64_t closes_us = latest_time(message);
 
     if (needs_barrier && !consensus_is_leader(consensus))

@@ -25,6 +25,8 @@ static bool validate_header(void *record)
     F(UINT(uint64_t), timestamp_us)                     \
     F(UINT(uint64_t), batch_next_us)                    \
     F(UINT(uint64_t), elapsed_ms)                       \
+    F(RECORD(age_map), ages)                            \
+    F(UINT(uint64_t), read_epoch)                       \
     F(UINT(txn_id), txn_low_water)                      \
     F(UINT(uint64_t), next_db)                          \
     F(UINT(uint64_t), next_table)                       \
@@ -170,6 +172,13 @@ static bool times_are_closed(const struct state *state)
     return true;
 }
 
+const char *state_format_advice(uint64_t format)
+{
+    return format > SNAPSHOT_FORMAT ? "upgrade this coordinator"
+                                    : "it was written by a pre-release build: export the tables "
+                                      "with that build and load them into a new cluster";
+}
+
 int state_check_format(struct slice prefix, struct tg_errmsg *msg)
 {
     struct cursor cursor;
@@ -177,12 +186,9 @@ int state_check_format(struct slice prefix, struct tg_errmsg *msg)
     mp_read_array(&cursor, UINT16_MAX);
     uint64_t format = mp_read_uint(&cursor);
     if (cursor.err == 0 && format != SNAPSHOT_FORMAT)
-        return tg_fail(
-            msg, TG_UNSUPPORTED, "snapshot format %" PRIu64 " is not supported (expected %d); %s",
-            format, SNAPSHOT_FORMAT,
-            format > SNAPSHOT_FORMAT ? "upgrade this coordinator"
-                                     : "it was written by a pre-release build: export the tables "
-                                       "with that build and load them into a new cluster");
+        return tg_fail(msg, TG_UNSUPPORTED,
+                       "snapshot format %" PRIu64 " is not supported (expected %d); %s", format,
+                       SNAPSHOT_FORMAT, state_format_advice(format));
     return 0;
 }
 

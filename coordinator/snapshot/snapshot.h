@@ -5,7 +5,7 @@
 
 #include "coordinator/state/state.h"
 
-enum { SNAPSHOT_FORMAT = 8 };
+enum { SNAPSHOT_FORMAT = 9 };
 
 /* Appends the state to out. Equal states give equal bytes. Errors are sticky in out->err. */
 void state_encode(const struct state *state, struct buf *out);
@@ -14,6 +14,8 @@ void state_encode(const struct state *state, struct buf *out);
 int state_decode(struct state *state, struct slice bytes, struct tg_errmsg *msg);
 /* Returns TG_UNSUPPORTED if the first bytes of an encoded state name another format, else 0. */
 int state_check_format(struct slice prefix, struct tg_errmsg *msg);
+/* What an operator can do about data of another format. */
+const char *state_format_advice(uint64_t format);
 /* XXH3 of the encoding, for comparing coordinators at the same applied index. */
 uint64_t state_hash(const struct state *state);
 

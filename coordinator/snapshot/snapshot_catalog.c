@@ -175,13 +175,26 @@ static void decode_times(struct cursor *cursor, void *index)
 
 static const struct record_hooks times_hooks = {.encode = encode_times, .decode = decode_times};
 
+/* Every readable version exists and has a time. */
+static bool retention_fits(const struct table *table)
+{
+    const struct table_retention *retention = &table->retention;
+    for (uint32_t i = 0; i < retention->savepoint_count; i++) {
+        if (retention->savepoints[i].version > table->visible)
+            return false;
+    }
+    return retention->horizon <= table->visible &&
+           (table->times_dropped == 0 || table->times_dropped < retention->horizon);
+}
+
 static bool validate_table(void *record)
 {
     struct table *table = record;
     /* bucket_count is also a field, so it can be nonzero beside an empty list. */
     if (table->tablets == NULL || !is_ascending(table->truncations, table->truncation_count) ||
         table_last_truncation(table, UINT64_MAX) > table->committed ||
-        table->visible > table->committed || table->times.count != table->visible)
+        table->visible > table->committed ||
+        table->times_dropped + table->times.count != table->visible)
         return false;
     if (table->distribution == NULL) /* readers pass it to memcpy */
         table->distribution = state_alloc(0, sizeof *table->distribution);
@@ -199,7 +212,7 @@ static bool validate_table(void *record)
             (i > 0 && table->tablets[i - 1]->id >= tablet->id))
             return false;
     }
-    return true;
+    return retention_fits(table);
 }
 
 #define TABLE_FIELDS(F)                                                                \
@@ -213,6 +226,7 @@ static bool validate_table(void *record)
     F(RANGE(uint8_t, 1, REPLICATION_MAX), replication)                                 \
     F(BOOL, write_all)                                                                 \
     F(BOOL, occ)                                                                       \
+    F(RECORD(table_retention), retention)                                              \
     F(BOOL, dropped)                                                                   \
     F(UINT(partition_id), partition)                                                   \
     F(UINT(uint64_t), created_us)                                                      \
@@ -222,6 +236,7 @@ static bool validate_table(void *record)
     F(UINT(version_t), visible)                                                        \
     F(UINT(uint64_t), row_estimate)                                                    \
     F(LIST(UINT(version_t), truncation_count, UINT32_MAX), truncations)                \
+    F(UINT(version_t), times_dropped)                                                  \
     F(CUSTOM(struct time_index, times_hooks), times)
 static RECORD_DEFINE(table, TABLE_FIELDS, .validate = validate_table);
 

@@ -62,6 +62,17 @@ static int parse_create(struct ddl_lexer *lexer, struct ddl *ddl)
     return lexer->err != 0 ? lexer->err : ddl_table_parse(lexer, ddl);
 }
 
+static int parse_alter(struct ddl_lexer *lexer, struct ddl *ddl)
+{
+    ddl->kind = DDL_ALTER_TABLE;
+    ddl_lexer_expect(lexer, "TABLE");
+    parse_table_name(lexer, ddl);
+    ddl_lexer_reject(lexer, "ALTER TABLE",
+                     (const char *const[]){"ADD", "DROP", "MODIFY", "RENAME", "REPLACE", NULL});
+    ddl_lexer_expect(lexer, "SET");
+    return ddl_table_parse_properties(lexer, ddl);
+}
+
 static int parse_drop(struct ddl_lexer *lexer, struct ddl *ddl)
 {
     bool database = ddl_lexer_take(lexer, "DATABASE") || ddl_lexer_take(lexer, "SCHEMA");
@@ -181,6 +192,8 @@ static int parse_statement(struct ddl_lexer *lexer, struct ddl *ddl)
     ddl_lexer_reject(lexer, "the statement", (const char *const[]){"SELECT", "INSERT", NULL});
     if (ddl_lexer_take(lexer, "CREATE"))
         return parse_create(lexer, ddl);
+    if (ddl_lexer_take(lexer, "ALTER"))
+        return parse_alter(lexer, ddl);
     if (ddl_lexer_take(lexer, "DROP"))
         return parse_drop(lexer, ddl);
     if (ddl_lexer_take(lexer, "TRUNCATE")) {
@@ -194,8 +207,9 @@ static int parse_statement(struct ddl_lexer *lexer, struct ddl *ddl)
         ddl->kind = DDL_DESCRIBE;
         return parse_table_name(lexer, ddl);
     }
-    return lexer->err != 0 ? lexer->err
-                           : ddl_lexer_fail(lexer, "CREATE, DROP, TRUNCATE, SHOW or DESCRIBE");
+    return lexer->err != 0
+               ? lexer->err
+               : ddl_lexer_fail(lexer, "CREATE, ALTER, DROP, TRUNCATE, SHOW or DESCRIBE");
 }
 
 int ddl_parse(const char *text, size_t len, struct ddl *ddl, struct tg_errmsg *msg)

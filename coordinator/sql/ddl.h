@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Parser for CREATE, DROP, TRUNCATE, SHOW and DESCRIBE in Doris's syntax. It does not consult the
+/* Parser for CREATE, ALTER, DROP, TRUNCATE, SHOW and DESCRIBE in Doris's syntax. It does not consult the
  * catalog and may be called from any thread. */
 #ifndef TG_COORDINATOR_SQL_DDL_H
 #define TG_COORDINATOR_SQL_DDL_H
@@ -17,6 +17,7 @@ enum ddl_kind {
     DDL_CREATE_DATABASE,
     DDL_DROP_DATABASE,
     DDL_CREATE_TABLE,
+    DDL_ALTER_TABLE,
     DDL_DROP_TABLE,
     DDL_TRUNCATE_TABLE,
     DDL_SHOW_DATABASES,
@@ -49,6 +50,10 @@ struct ddl {
     bool write_all;
     bool occ;
     char *comment; /* owned, NULL if none */
+    /* CREATE TABLE and ALTER TABLE */
+    bool has_retention_seconds;
+    uint64_t retention_seconds;
+    uint64_t retention_versions; /* 0 = not given */
     /* SHOW */
     enum ddl_filter filter;
     uint64_t filter_id;

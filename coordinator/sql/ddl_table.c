@@ -2,6 +2,7 @@
 /* Parses the part of CREATE TABLE that follows the table name. */
 #include "coordinator/sql/ddl_table.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -133,10 +134,33 @@ static bool has_no_effect(const char *name)
     return strncasecmp(name, compaction, sizeof compaction - 1) == 0;
 }
 
+static uint64_t parse_count(struct ddl_lexer *lexer, const char *name, const char *value,
+                            unsigned min)
+{
+    char *end;
+
+    errno = 0;
+    uint64_t count = strtoull(value, &end, 10);
+    if (value[0] < '0' || value[0] > '9' || *end != '\0' || errno != 0 || count < min)
+        ddl_lexer_fail_at(lexer, TG_INVALID, "%s must be a 64-bit integer of at least %u", name,
+                          min);
+    return count;
+}
+
 static int apply_property(struct ddl_lexer *lexer, struct ddl *ddl, const char *name,
                           const char *value)
 {
-    if (strcasecmp(name, "replication_num") == 0) {
+    if (strcasecmp(name, "retention_seconds") == 0) {
+        ddl->has_retention_seconds = true;
+        ddl->retention_seconds = parse_count(lexer, name, value, 0);
+    } else if (strcasecmp(name, "retention_versions") == 0) {
+        ddl->retention_versions = parse_count(lexer, name, value, 1);
+    } else if (ddl->kind == DDL_ALTER_TABLE && !has_no_effect(name)) {
+        return ddl_lexer_fail_at(lexer, TG_UNSUPPORTED,
+                                 "property '%s' cannot be changed; ALTER TABLE sets "
+                                 "retention_seconds and retention_versions",
+                                 name);
+    } else if (strcasecmp(name, "replication_num") == 0) {
         if (strlen(value) != 1 || value[0] < '1' || value[0] > '0' + REPLICATION_MAX)
             return ddl_lexer_fail_at(lexer, TG_INVALID, "replication_num must be 1 to %d",
                                      REPLICATION_MAX);
@@ -175,7 +199,7 @@ static int apply_property(struct ddl_lexer *lexer, struct ddl *ddl, const char *
     return lexer->err;
 }
 
-static int parse_properties(struct ddl_lexer *lexer, struct ddl *ddl)
+int ddl_table_parse_properties(struct ddl_lexer *lexer, struct ddl *ddl)
 {
     char *name = NULL;
     char *value = NULL;
@@ -256,7 +280,7 @@ static int parse_clause(struct ddl_lexer *lexer, struct ddl *ddl)
     if (ddl_lexer_take(lexer, "DISTRIBUTED"))
         return parse_distribution(lexer, ddl);
     if (ddl_lexer_take(lexer, "PROPERTIES"))
-        return parse_properties(lexer, ddl);
+        return ddl_table_parse_properties(lexer, ddl);
     return ddl_lexer_fail(lexer, "KEY, COMMENT, DISTRIBUTED BY, PROPERTIES or the end");
 }
 

@@ -8,5 +8,7 @@
 
 /* Fills schema, distribution, properties. Returns lexer->err. */
 int ddl_table_parse(struct ddl_lexer *lexer, struct ddl *ddl);
+/* Parses ("name" = "value", ...) for CREATE TABLE or ALTER TABLE. Returns lexer->err. */
+int ddl_table_parse_properties(struct ddl_lexer *lexer, struct ddl *ddl);
 
 #endif

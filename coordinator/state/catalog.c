@@ -130,6 +130,7 @@ void table_free(struct table *table)
     time_index_close(&table->times);
     free(table->distribution);
     free(table->comment);
+    record_close(table_retention_record, &table->retention);
     schema_close(&table->schema);
     free(table);
 }
@@ -199,7 +200,8 @@ uint64_t catalog_bytes(const struct catalog *catalog)
     uint64_t bytes = 0;
     for (const struct table *table = catalog->tables; table != NULL; table = table->hh.next) {
         bytes += sizeof *table + (table->comment != NULL ? strlen(table->comment) : 0) +
-                 table->truncation_count * sizeof(version_t) + time_index_bytes(&table->times);
+                 table->truncation_count * sizeof(version_t) + time_index_bytes(&table->times) +
+                 table_retention_bytes(&table->retention);
         for (uint32_t i = 0; i < table->bucket_count; i++)
             bytes += sizeof(struct tablet) + table->tablets[i]->touched_count * sizeof(version_t) +
                      table->tablets[i]->loss_count * sizeof(struct lost_versions);
@@ -339,12 +341,18 @@ bool table_version_is_lost(const struct table *table, version_t version)
 
 version_t table_version_at(const struct table *table, uint64_t us)
 {
-    return time_index_rank(&table->times, us);
+    return table->times_dropped + time_index_rank(&table->times, us);
 }
 
 uint64_t table_version_time(const struct table *table, version_t version)
 {
-    return version == 0 ? table->created_us : time_index_get(&table->times, version - 1);
+    if (version < table->retention.horizon) {
+        const struct savepoint *savepoint = savepoint_of_version(&table->retention, version);
+        if (savepoint != NULL)
+            return savepoint->from_us;
+    }
+    return version == 0 ? table->created_us
+                        : time_index_get(&table->times, version - 1 - table->times_dropped);
 }
 
 /* ---- Replica slots ---- */

@@ -12,6 +12,7 @@
 #include "common/model/schema.h"
 #include "common/proto/msg_archive.h"
 #include "common/proto/msg_read.h"
+#include "coordinator/state/table_retention.h"
 #include "coordinator/state/time_index.h"
 
 enum {
@@ -87,6 +88,7 @@ struct table {
     bool dropped;           /* kept while unfinished transactions reference it */
     partition_id partition; /* the one implicit partition */
     uint64_t created_us;
+    struct table_retention retention;
     uint64_t placement_epoch;
     struct tablet **tablets; /* bucket order, owned */
     version_t committed;     /* latest committed version */
@@ -95,6 +97,7 @@ struct table {
     version_t *truncations;
     uint32_t truncation_count;
     struct time_index times; /* completion times of the visible versions, in microseconds */
+    version_t times_dropped; /* the first so many have expired and left the index */
     /* Unfinished transactions that reference it. A dropped table is freed when this reaches 0. */
     uint32_t txn_refs;
     uint64_t row_estimate;  /* rows loaded and visible since the last TRUNCATE */
@@ -186,9 +189,10 @@ const struct lost_versions *tablet_find_loss(const struct tablet *tablet, versio
 bool table_version_is_lost(const struct table *table, version_t version);
 /* The latest TRUNCATE at or before `at`, or 0. `at` must not be below the horizon. */
 version_t table_last_truncation(const struct table *table, version_t at);
-/* The latest visible version that completed at or before `us`, or 0. */
+/* The latest visible version that completed at or before `us`, or 0. A result below the horizon
+ * may be too high. */
 version_t table_version_at(const struct table *table, uint64_t us);
-/* The completion time of a visible version; for version 0, the table's creation time. */
+/* The completion time of a readable version; for version 0, the table's creation time. */
 uint64_t table_version_time(const struct table *table, version_t version);
 
 static inline version_t tablet_last_touched(const struct tablet *tablet)

@@ -5,9 +5,11 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/log.h"
 #include "common/base/time_text.h"
+#include "coordinator/state/horizon.h"
 
 enum { FUTURE_US = 500000 }; /* tolerated skew of a reader's clock */
 
@@ -23,6 +25,29 @@ static int fail_before_creation(const struct table *table, uint64_t us, struct t
                    table->name, requested, created);
 }
 
+static int resolve_time(const struct table *table, uint64_t us, bool is_lower_end,
+                        version_t *version, struct tg_errmsg *msg)
+{
+    version_t horizon = table->retention.horizon;
+    char requested[TIME_TEXT_SIZE];
+    char earliest[TIME_TEXT_SIZE];
+
+    *version = table_version_at(table, us);
+    if (*version >= horizon)
+        return 0;
+    const struct savepoint *savepoint = savepoint_at_time(&table->retention, us);
+    if (savepoint != NULL && !is_lower_end) {
+        *version = savepoint->version;
+        return 0;
+    }
+    time_text_print(us, requested);
+    time_text_print(table_version_time(table, horizon), earliest);
+    return tg_fail(msg, TG_EXPIRED,
+                   "the history of table %s at %s has expired; the earliest time is %s and "
+                   "the earliest version is %" PRIu64,
+                   table->name, requested, earliest, horizon);
+}
+
 /* Resolves one bound of a read to a version. A time before the table's creation is an error, except
  * as the lower bound of a change range, where it means "from the beginning". */
 static int resolve(const struct state *state, const struct table *table, struct read_bound bound,
@@ -33,19 +58,19 @@ static int resolve(const struct state *state, const struct table *table, struct 
         *version = table->visible;
         return 0;
     case READ_EARLIEST:
-        *version = 0;
+        *version = table->retention.horizon;
         return 0;
-    case READ_SAVEPOINT:
-        return tg_fail(msg, TG_NOT_FOUND, "table %s has no savepoint %s", table->name,
-                       bound.savepoint);
+    case READ_SAVEPOINT: {
+        const struct savepoint *savepoint = savepoint_find(&table->retention, bound.savepoint);
+        if (savepoint == NULL)
+            return tg_fail(msg, TG_NOT_FOUND, "table %s has no savepoint \"%s\"", table->name,
+                           bound.savepoint);
+        *version = savepoint->version;
+        return horizon_check(table, *version, is_lower_end, msg);
+    }
     case READ_VERSION:
-        if (bound.value > table->visible)
-            return tg_fail(msg, TG_NOT_YET,
-                           "version %" PRIu64
-                           " of table %s does not exist yet; the latest is %" PRIu64,
-                           bound.value, table->name, table->visible);
         *version = bound.value;
-        return 0;
+        return horizon_check(table, *version, is_lower_end, msg);
     case READ_TIME:
         if (bound.value > now_us && bound.value - now_us > FUTURE_US)
             return tg_fail(msg, TG_FUTURE,
@@ -58,8 +83,7 @@ static int resolve(const struct state *state, const struct table *table, struct 
                            bound.value);
         if (bound.value < table->created_us && !is_lower_end)
             return fail_before_creation(table, bound.value, msg);
-        *version = table_version_at(table, bound.value);
-        return 0;
+        return resolve_time(table, bound.value, is_lower_end, version, msg);
     }
     return tg_fail(msg, TG_INVALID, "unknown kind of read bound %d", (int)bound.at);
 }
@@ -146,7 +170,10 @@ int catalog_read_point(const struct state *state, const struct msg_read_point *m
                            " and ends with version %" PRIu64,
                            reply->after, reply->version);
         err = fill_versions(table, reply);
+    } else {
+        reply->after = MIN(table->retention.horizon, reply->version);
     }
+    reply->read_epoch = state->read_epoch;
     if (err == 0)
         err = fill_table(table, reply);
     return err == 0 ? 0 : tg_fail(msg, err, "%s", tg_strerror(err));

@@ -12,6 +12,7 @@
 
 #include "common/base/buf.h"
 #include "common/base/err.h"
+#include "coordinator/state/age_map.h"
 #include "coordinator/state/catalog.h"
 #include "coordinator/state/coordinators.h"
 #include "coordinator/state/participants.h"
@@ -43,6 +44,7 @@ struct state {
     uint64_t read_epoch;    /* raised by whatever invalidates a resolved read point */
     txn_id txn_low_water;   /* all lower transactions are finished and may be evicted */
     uint64_t next_db, next_table, next_partition, next_tablet, next_txn, next_rowset;
+    struct age_map ages;
     struct state_limits limits;
     struct members members;
     struct coordinators coordinators;

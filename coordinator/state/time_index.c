@@ -198,6 +198,26 @@ void time_index_append(struct time_index *index, uint64_t time)
     index->count++;
 }
 
+uint64_t time_index_trim(struct time_index *index, uint64_t count)
+{
+    TG_CHECK(count <= index->count);
+    size_t dropped = count / TIMES;
+    size_t left = index->count / TIMES - dropped;
+
+    if (dropped == 0)
+        return 0;
+    for (size_t i = 0; i < dropped; i++) {
+        const struct time_segment *segment = &index->segments[i];
+
+        index->packed_bytes -= packed_size(segment->low_bits, segment->last_bucket);
+        free(segment->packed);
+    }
+    memmove(index->bases, index->bases + dropped, left * sizeof *index->bases);
+    memmove(index->segments, index->segments + dropped, left * sizeof *index->segments);
+    index->count -= dropped * TIMES;
+    return dropped * TIMES;
+}
+
 uint64_t time_index_get(const struct time_index *index, uint64_t position)
 {
     size_t at = position / TIMES;

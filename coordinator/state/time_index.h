@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A compressed, append-only sequence of strictly ascending times, searchable by position and by
+/* A compressed sequence of strictly ascending times, searchable by position and by
  * time. It is lossless and takes about 3 + log2(mean gap) bits per time.
  *
  * The newest times are kept in a plain array. Every TIME_SEGMENT_TIMES of them are sealed into an
@@ -32,6 +32,9 @@ void time_index_close(struct time_index *index);
 
 /* `time` must be positive and later than all earlier ones. Amortized constant time. */
 void time_index_append(struct time_index *index, uint64_t time);
+/* Drops at most `count` of the oldest times, in whole segments, and returns their number. Positions
+ * and ranks decrease by it. Linear in the number of segments if it drops any. */
+uint64_t time_index_trim(struct time_index *index, uint64_t count);
 /* The time at a zero-based position below count. Constant time. */
 uint64_t time_index_get(const struct time_index *index, uint64_t position);
 /* The number of times at or before `time`. Logarithmic in the worst case. */

@@ -332,9 +332,10 @@ txn_id state_builder_load(struct state_builder *builder, const char *db, const c
 
 static void check_table(const struct state *state, const struct table *table)
 {
-    TG_CHECK(table->visible <= table->committed && table->times.count == table->visible);
+    TG_CHECK(table->visible <= table->committed &&
+             table->times_dropped + table->times.count == table->visible);
     uint64_t last_us = 0;
-    for (version_t v = 1; v <= table->committed; v++) {
+    for (version_t v = table->times_dropped + 1; v <= table->committed; v++) {
         if (v <= table->visible) {
             uint64_t time_us = table_version_time(table, v);
             TG_CHECK(time_us > last_us && time_us <= state->timestamp_us);

@@ -15,6 +15,7 @@
 #include "coordinator/membership/members_daemon.h"
 #include "coordinator/replica/move_daemon.h"
 #include "coordinator/replica/repair_daemon.h"
+#include "coordinator/retention/clean_daemon.h"
 #include "coordinator/rpc/dispatch.h"
 #include "coordinator/txn/publish_daemon.h"
 #include "coordinator/txn/sweep_daemon.h"
@@ -46,6 +47,7 @@ struct sim_coordinator {
     struct sweep_daemon *sweeper;
     struct repair_daemon *repairer;
     struct move_daemon *mover;
+    struct clean_daemon *cleaner;
     struct txn_manager *manager;
     struct members_daemon *members;
     struct query_waits waits;
@@ -177,8 +179,7 @@ static void on_leadership(void *data, bool leads)
 
 static void run_waits(struct sim_coordinator *coordinator)
 {
-    query_waits_run(&coordinator->waits, &coordinator->core.state,
-                    clock_monotonic_ms(&coordinator->clock.clock));
+    query_waits_run(&coordinator->waits, clock_monotonic_ms(&coordinator->clock.clock));
 }
 
 static void on_applied(void *data)
@@ -251,6 +252,7 @@ static void on_publish_timer(void *data)
     repair_daemon_run(coordinator->repairer);
     if (coordinator->net->options->mutant != MUTANT_NEVER_MOVES)
         move_daemon_run(coordinator->mover);
+    clean_daemon_run(coordinator->cleaner);
     txn_manager_run(coordinator->manager);
     run_waits(coordinator);
     members_daemon_run(coordinator->members);
@@ -363,6 +365,8 @@ void sim_coordinator_boot(struct sim_coordinator *coordinator)
                                &coordinator->sweeper) == 0);
     TG_CHECK(repair_daemon_open(consensus, &coordinator->transport, &coordinator->health, clock,
                                 &coordinator->repairer) == 0);
+    TG_CHECK(clean_daemon_open(consensus, &coordinator->health, clock, SWEEP_MS,
+                               &coordinator->cleaner) == 0);
     struct move_options move = {
         .replace_dead_ms = net->options->seed % 5 == 1 ? REPLACE_DEAD_MS : 0, .balance = true};
     TG_CHECK(move_daemon_open(consensus, &coordinator->health, clock, &move, &coordinator->mover) ==
@@ -415,6 +419,7 @@ void sim_coordinator_crash(struct sim_coordinator *coordinator)
     publish_daemon_close(coordinator->publisher);
     sweep_daemon_close(coordinator->sweeper);
     repair_daemon_close(coordinator->repairer);
+    clean_daemon_close(coordinator->cleaner);
     move_daemon_close(coordinator->mover);
     sim_rpc_end_from((int)coordinator->i);
     query_waits_end(&coordinator->waits);

@@ -65,6 +65,24 @@ static void test_missing_owner_is_recorded(void **state)
     }
 }
 
+static void test_other_format_is_refused_untouched(void **state)
+{
+    static const char *const cases[][2] = {{"3\n", "pre-release build"}, {"3 999\n", "upgrade"}};
+    char raft_dir[DATA_DIR_RAFT_BYTES];
+    char path[TEST_PATH_SIZE];
+    struct tg_errmsg msg;
+    int lock;
+
+    for (size_t i = 0; i < 2; i++) {
+        test_dir_write(*state, "lock", cases[i][0], strlen(cases[i][0]));
+        assert_int_equal(data_dir_open(((struct test_dir *)*state)->path, &lock, raft_dir, &msg),
+                         TG_UNSUPPORTED);
+        assert_non_null(strstr(msg.text, cases[i][1]));
+        assert_int_not_equal(access(test_dir_path(*state, "raft", path), F_OK), 0);
+        close(lock);
+    }
+}
+
 static void test_unreadable_lock_fails(void **state)
 {
     char path[TEST_PATH_SIZE];
@@ -130,6 +148,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_other_owner_is_rejected, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_empty_directory_can_change_owner, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_missing_owner_is_recorded, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_other_format_is_refused_untouched, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_unreadable_lock_fails, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_join_nonce_is_stable, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_lock_is_exclusive, set_up, tear_down),

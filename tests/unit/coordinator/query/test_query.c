@@ -48,8 +48,7 @@ static void on_applied(void *data)
 {
     struct fixture *f = data;
 
-    query_waits_run(&f->waits, coordinator_scene_state(&f->scene),
-                    clock_monotonic_ms(&f->scene.clock.clock));
+    query_waits_run(&f->waits, clock_monotonic_ms(&f->scene.clock.clock));
 }
 
 static int setup(void **state)
@@ -216,7 +215,8 @@ static void test_show_create_table_round_trip(void **state)
         "CURRENT_TIMESTAMP\\n) ENGINE=OLAP\\nUNIQUE KEY(`k`)\\nCOMMENT \\\"t\\\"\\n"
         "DISTRIBUTED BY HASH(`k`) BUCKETS 3\\nPROPERTIES (\\n"
         "\\\"replication_num\\\" = \\\"2\\\",\\n\\\"write_quorum\\\" = \\\"all\\\",\\n"
-        "\\\"concurrency\\\" = \\\"occ\\\"\\n);";
+        "\\\"concurrency\\\" = \\\"occ\\\",\\n"
+        "\\\"retention_seconds\\\" = \\\"604800\\\",\\n\\\"retention_versions\\\" = \\\"1\\\"\\n);";
     char plain[2048];
     size_t n = 0;
 

@@ -199,6 +199,32 @@ static void run_moves(struct state_builder *b)
     assert_int_equal(state_builder_apply(b, &drop), 0);
 }
 
+static void run_retention(struct state_builder *b)
+{
+    struct state_builder_table table = {.db = "d", .table = "kept", .buckets = 1, .replication = 3};
+    assert_int_equal(state_builder_table(b, &table), 0);
+    table_id id = b->last.table;
+    state_builder_load(b, "d", "kept", "kept-1");
+    state_builder_load(b, "d", "kept", "kept-2");
+    state_builder_elapse(b, 2000);
+    version_t kept = 1;
+    const struct command commands[] = {
+        {.type = COMMAND_ALTER_TABLE,
+         .alter_table = {.db = "d", .table = "kept", .retention = {true, 1, 1}}},
+        {.type = COMMAND_SAVEPOINT_CREATE,
+         .keep = {.table = id, .name = "s", .has_version = true, .version = kept}},
+        {.type = COMMAND_HOLD_SET, .keep = {.table = id, .name = "h", .ttl_s = 60}},
+        {.type = COMMAND_CLEAN_BEGIN, .clean_begin.table = id},
+        {.type = COMMAND_CLEAN_END,
+         .clean_end = {id, {.seq = 1, .horizon = 2, .kept_count = 1, .kept = &kept}}},
+        {.type = COMMAND_JOB_REQUEST, .job_request = {.table = id, .kind = JOB_CLEAN, .keep = 1}},
+    };
+    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++)
+        assert_int_equal(state_builder_apply(b, &commands[i]), 0);
+    struct command start = {.type = COMMAND_JOB_START, .job = {.table = id, .id = b->last.time_us}};
+    assert_int_equal(state_builder_apply(b, &start), 0);
+}
+
 /* Builds a state that contains every kind of snapshot record. */
 static void run_scenario(struct state_builder *b)
 {
@@ -209,6 +235,7 @@ static void run_scenario(struct state_builder *b)
     run_coordinators(b);
     run_data_loss(b);
     run_moves(b);
+    run_retention(b);
 }
 
 /* Today's encoder writes the golden bytes, and replaying them gives the builder's state. */
@@ -244,7 +271,7 @@ static void test_golden_snapshot(void **unused)
     run_scenario(&b);
     struct buf fresh = BUF_INIT;
     state_encode(&b.state, &fresh);
-    struct slice snapshot = read_golden("snapshot-v8.bin", &fresh, bytes);
+    struct slice snapshot = read_golden("snapshot-v9.bin", &fresh, bytes);
     assert_true(slice_equal(snapshot, slice_of(fresh.data, fresh.len)));
     struct state state;
     assert_int_equal(state_init(&state), 0);

@@ -117,10 +117,11 @@ static void test_error_positions(void **state)
         const char *message;
     } cases[] = {
         {"", TG_SYNTAX,
-         "line 1, column 1: expected CREATE, DROP, TRUNCATE, SHOW or DESCRIBE, "
+         "line 1, column 1: expected CREATE, ALTER, DROP, TRUNCATE, SHOW or DESCRIBE, "
          "found the end of the statement"},
         {"GRANT 1", TG_SYNTAX,
-         "line 1, column 1: expected CREATE, DROP, TRUNCATE, SHOW or DESCRIBE, found 'GRANT'"},
+         "line 1, column 1: expected CREATE, ALTER, DROP, TRUNCATE, SHOW or DESCRIBE, found "
+         "'GRANT'"},
         {"CREATE TABLE t (a INT,\n b WRONG) DISTRIBUTED BY HASH(a)", TG_SYNTAX,
          "line 2, column 4: expected a column type, found 'WRONG'"},
         {"CREATE TABLE t (a INT,\n b ARRAY<INT>) DISTRIBUTED BY HASH(a)", TG_UNSUPPORTED,

@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* /api/{db}/{table}/_compact, _clean, _savepoint and _hold. Doris has no such routes, so errors have
+ * real HTTP statuses. */
+#ifndef TG_COORDINATOR_API_API_RETENTION_H
+#define TG_COORDINATOR_API_API_RETENTION_H
+
+#include "common/http/http_router.h"
+
+void api_compact(void *ctx, struct http_exchange *exchange, const struct http_params *params);
+void api_clean(void *ctx, struct http_exchange *exchange, const struct http_params *params);
+void api_savepoint(void *ctx, struct http_exchange *exchange, const struct http_params *params);
+void api_hold(void *ctx, struct http_exchange *exchange, const struct http_params *params);
+
+#endif

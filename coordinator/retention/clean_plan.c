@@ -1,0 +1,218 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Plans clean and requested jobs. */
+#include "coordinator/retention/clean_plan.h"
+
+#include <string.h>
+#include <sys/param.h>
+
+#include "coordinator/state/horizon.h"
+#include "coordinator/state/replica.h"
+
+/* ---- Readers ---- */
+
+/* True once no live participant can start a read of the table's expired versions. One whose lease has
+ * expired is not awaited: replicas fail its reads rather than return fewer rows. */
+static bool readers_are_known(const struct clean_view *view, const struct table *table)
+{
+    const struct members *members = &view->state->members;
+
+    for (uint32_t i = 0; i < members->count; i++) {
+        const struct health_node *node = health_find(view->health, members->list[i].node);
+
+        if ((node == NULL || node->read_epoch < table->retention.read_epoch) &&
+            health_is_alive(view->health, members->list[i].node, view->now_ms))
+            return false;
+    }
+    return true;
+}
+
+const struct read_pin *clean_next_pin(const struct clean_view *view, const struct table *table,
+                                      struct pin_iter *iter)
+{
+    for (; iter->node_index < view->health->count; iter->node_index++, iter->pin_index = 0) {
+        const struct health_node *node = &view->health->nodes[iter->node_index];
+
+        iter->node = node->node;
+        while (iter->pin_index < node->pin_count) {
+            const struct read_pin *pin = &node->pins[iter->pin_index++];
+
+            if (pin->table == table->id && health_is_alive(view->health, node->node, view->now_ms))
+                return pin;
+        }
+    }
+    return NULL;
+}
+
+/* ---- The retention record ---- */
+
+static void keep_onward(struct retention *record, version_t version)
+{
+    record->horizon = MIN(record->horizon, version);
+    while (record->kept_count > 0 && record->kept[record->kept_count - 1] >= record->horizon)
+        record->kept_count--;
+}
+
+static void keep_version(struct retention *record, version_t version)
+{
+    if (!retention_keeps(record, version) && record->kept_count == RETENTION_KEPT_MAX)
+        keep_onward(record, MAX(version, record->kept[RETENTION_KEPT_MAX - 1]));
+    if (retention_keeps(record, version))
+        return;
+    uint32_t at = record->kept_count++;
+    for (; at > 0 && record->kept[at - 1] > version; at--)
+        record->kept[at] = record->kept[at - 1];
+    record->kept[at] = version;
+}
+
+/* Keeps as much from `version` on as is still stored. */
+static void keep_stored_onward(struct retention *record, const struct retention *issued,
+                               version_t version)
+{
+    keep_onward(record, MAX(version, issued->horizon));
+    for (uint32_t i = 0; i < issued->kept_count; i++)
+        if (issued->kept[i] >= version)
+            keep_version(record, issued->kept[i]);
+}
+
+void clean_plan_record(const struct clean_view *view, const struct table *table, version_t horizon,
+                       struct retention *record, version_t kept[RETENTION_KEPT_MAX])
+{
+    const struct retention *issued = &table->retention.issued;
+    const struct read_pin *pin;
+
+    *record = (struct retention){.seq = issued->seq + 1, .horizon = horizon, .kept = kept};
+    if (horizon > issued->horizon)
+        keep_stored_onward(record, issued, table_horizon_limit(view->state, table));
+    for (uint32_t i = 0; i < table->retention.savepoint_count; i++)
+        keep_version(record, table->retention.savepoints[i].version);
+    for (struct pin_iter iter = {0}; (pin = clean_next_pin(view, table, &iter)) != NULL;) {
+        if (pin->onward)
+            keep_stored_onward(record, issued, pin->version);
+        else if (retention_keeps(issued, pin->version))
+            keep_version(record, pin->version);
+    }
+}
+
+/* ---- Steps ---- */
+
+struct plan {
+    const struct clean_view *view;
+    const struct table *table;
+    clean_emit *emit;
+    void *data;
+};
+
+/* Returns true if there were any. */
+static bool plan_expired_holds(const struct plan *plan)
+{
+    const struct table_retention *retention = &plan->table->retention;
+    bool any = false;
+
+    for (uint32_t i = 0; i < retention->hold_count; i++) {
+        if (retention->holds[i].expires_ms > plan->view->elapsed_ms)
+            continue;
+        struct command command = {.type = COMMAND_HOLD_EXPIRE, .keep.table = plan->table->id};
+        memcpy(command.keep.name, retention->holds[i].name, sizeof command.keep.name);
+        plan->emit(plan->data, &command);
+        any = true;
+    }
+    return any;
+}
+
+/* Returns true if the horizon can rise. */
+static bool plan_begin(const struct plan *plan, version_t wanted, uint64_t job)
+{
+    const struct table *table = plan->table;
+
+    if (horizon_allowed(plan->view->state, table, wanted) == table->retention.horizon)
+        return false;
+    plan->emit(plan->data, &(struct command){.type = COMMAND_CLEAN_BEGIN,
+                                             .clean_begin = {.table = table->id, .job = job}});
+    return true;
+}
+
+/* Returns false while the readers of expired versions are unknown. */
+static bool plan_end(const struct plan *plan)
+{
+    const struct table_retention *retention = &plan->table->retention;
+    struct retention record;
+    version_t kept[RETENTION_KEPT_MAX];
+
+    if (retention->issued.horizon == retention->horizon && retention->issued.kept_count == 0)
+        return true;
+    if (!readers_are_known(plan->view, plan->table))
+        return false;
+    clean_plan_record(plan->view, plan->table, retention->horizon, &record, kept);
+    if (!retention_is_subset(&retention->issued, &record))
+        plan->emit(plan->data,
+                   &(struct command){.type = COMMAND_CLEAN_END,
+                                     .clean_end = {.table = plan->table->id, .record = record}});
+    return true;
+}
+
+/* Lagging replicas and dead participants are not awaited; they get the retention record later. */
+static bool is_done(const struct plan *plan, const struct table_job *job)
+{
+    const struct health *health = plan->view->health;
+
+    for (uint32_t i = 0; i < plan->table->bucket_count; i++) {
+        const struct tablet *tablet = plan->table->tablets[i];
+        unsigned awaited = tablet_last_touched(tablet) > 0 ? tablet_healthy(tablet) : 0;
+
+        for (; awaited != 0; awaited &= awaited - 1) {
+            node_id node = tablet->replicas[__builtin_ctz(awaited)].node;
+            const struct replica_report *report =
+                replica_reports_find(&health->reports, tablet->id, node);
+
+            if ((report == NULL || !replica_report_has_done(report, job)) &&
+                health_is_alive(health, node, plan->view->now_ms))
+                return false;
+        }
+    }
+    return true;
+}
+
+static bool awaits_repair(const struct plan *plan, const struct table_job *job)
+{
+    const struct table_retention *retention = &plan->table->retention;
+
+    return holds_limit(retention, job->horizon) > retention->horizon &&
+           plan->view->elapsed_ms < job->requested_ms + CLEAN_REPAIR_WAIT_MS;
+}
+
+static void plan_job(const struct plan *plan, const struct table_job *job, bool record_is_current)
+{
+    struct command command = {.type = job->started ? COMMAND_JOB_END : COMMAND_JOB_START,
+                              .job = {.table = plan->table->id, .id = job->id}};
+
+    if (job->started) {
+        const struct table_work *work =
+            replica_reports_work(&plan->view->health->reports, plan->table->id);
+
+        if (!is_done(plan, job))
+            return;
+        if (work != NULL)
+            command.job.stats = work->requested[job->kind];
+    } else if (job->kind == JOB_CLEAN && (plan_begin(plan, job->horizon, job->id) ||
+                                          awaits_repair(plan, job) || !record_is_current)) {
+        return;
+    }
+    plan->emit(plan->data, &command);
+}
+
+void clean_plan(const struct clean_view *view, const struct table *table, bool automatic,
+                clean_emit *emit, void *data)
+{
+    const struct plan plan = {.view = view, .table = table, .emit = emit, .data = data};
+    const struct table_retention *retention = &table->retention;
+
+    if (table->dropped || (!automatic && retention->job_count == 0))
+        return;
+    bool holds_expire = plan_expired_holds(&plan);
+    bool record_is_current = plan_end(&plan);
+    for (uint32_t i = 0; i < retention->job_count && !holds_expire; i++)
+        plan_job(&plan, &retention->jobs[i], record_is_current);
+    /* One clean at a time, or slow heartbeats would never catch up with the read epoch. */
+    if (automatic && record_is_current)
+        plan_begin(&plan, horizon_wanted(view->state, table, 0, view->elapsed_ms), 0);
+}

@@ -1,0 +1,213 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Attributes the bytes that replicas report to the reasons for keeping them. */
+#include "coordinator/retention/clean_report.h"
+
+#include <sys/param.h>
+
+#include "coordinator/state/alloc.h"
+#include "coordinator/state/horizon.h"
+#include "coordinator/state/replica.h"
+
+enum { READERS_LISTED_MAX = 256 };
+
+struct weighted_span {
+    version_t first, last;
+    double bytes_per_version; /* of those that are stored */
+};
+
+struct usage {
+    const struct table *table;
+    uint64_t live_bytes, reclaimable_bytes;
+    uint32_t unreported; /* replicas */
+    size_t span_count;
+    struct weighted_span *spans;
+};
+
+/* The number of versions below `end` that the record keeps. */
+static uint64_t count_below(const struct retention *record, version_t end)
+{
+    uint32_t low = 0;
+    uint32_t high = record->kept_count;
+
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+
+        if (record->kept[middle] < end)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low + (end > record->horizon ? end - record->horizon : 0);
+}
+
+static uint64_t count_kept(const struct retention *record, version_t first, version_t last)
+{
+    return first <= last ? count_below(record, last + 1) - count_below(record, first) : 0;
+}
+
+static void add_report(struct usage *usage, const struct replica_report *report)
+{
+    uint64_t live = report->live_bytes;
+
+    for (uint32_t i = 0; i < report->span_count; i++) {
+        const struct history_span *span = &report->spans[i];
+        version_t last = MIN(span->last, usage->table->visible);
+        uint64_t versions = count_kept(&usage->table->retention.issued, span->first, last);
+
+        if (versions > 0)
+            usage->spans[usage->span_count++] =
+                (struct weighted_span){span->first, last, (double)span->bytes / (double)versions};
+        else if (span->first <= last) /* the replica has yet to adopt the record */
+            live -= MIN(live, span->bytes);
+    }
+    usage->live_bytes += live;
+    usage->reclaimable_bytes += report->reclaimable_bytes + (report->live_bytes - live);
+}
+
+/* The caller frees the spans. */
+static struct usage collect_usage(const struct replica_reports *reports, const struct table *table)
+{
+    struct usage usage = {.table = table};
+
+    usage.spans = state_alloc((size_t)table->bucket_count * REPLICAS_MAX * REPORT_SPANS_MAX,
+                              sizeof *usage.spans);
+    for (uint32_t i = 0; i < table->bucket_count; i++) {
+        const struct tablet *tablet = table->tablets[i];
+
+        for (unsigned slot = 0; slot < tablet->replica_count; slot++) {
+            node_id node = tablet->replicas[slot].node;
+            const struct replica_report *report = replica_reports_find(reports, tablet->id, node);
+
+            if (report != NULL)
+                add_report(&usage, report);
+            else if (node != 0 && tablet_last_touched(tablet) > 0)
+                usage.unreported++;
+        }
+    }
+    return usage;
+}
+
+/* The bytes that the record's versions in [first, last] need beyond those of the latest version. */
+static uint64_t history_bytes(const struct usage *usage, const struct retention *record,
+                              version_t first, version_t last)
+{
+    double bytes = 0.5; /* rounds */
+
+    for (size_t i = 0; i < usage->span_count; i++) {
+        const struct weighted_span *span = &usage->spans[i];
+
+        bytes += span->bytes_per_version *
+                 (double)count_kept(record, MAX(first, span->first), MIN(last, span->last));
+    }
+    return bytes < (double)usage->live_bytes ? (uint64_t)bytes : usage->live_bytes;
+}
+
+struct reason {
+    const char *kind;
+    const char *name; /* or NULL */
+    node_id node;     /* or 0 */
+    version_t version;
+    bool onward;
+};
+
+static void print_reason(const struct usage *usage, struct reason reason, struct json_writer *out)
+{
+    version_t last = reason.onward ? usage->table->visible : reason.version;
+
+    json_writer_object(out);
+    json_member_str(out, "reason", reason.kind);
+    if (reason.name != NULL)
+        json_member_str(out, "name", reason.name);
+    if (reason.node != 0)
+        json_member_uint(out, "node", reason.node);
+    json_member_uint(out, "first_version", reason.version);
+    json_member_uint(out, "last_version", last);
+    json_member_uint(out, "bytes",
+                     history_bytes(usage, &usage->table->retention.issued, reason.version, last));
+    json_writer_object_end(out);
+}
+
+/* A reason that keeps everything from `version` on, as far as that has not expired. */
+static void print_limit(const struct usage *usage, const char *kind, const char *name,
+                        version_t version, struct json_writer *out)
+{
+    version_t first = MAX(version, usage->table->retention.horizon);
+
+    print_reason(
+        usage, (struct reason){.kind = kind, .name = name, .version = first, .onward = true}, out);
+}
+
+static void print_reasons(const struct clean_view *view, const struct usage *usage, uint64_t keep,
+                          struct json_writer *out)
+{
+    const struct table *table = usage->table;
+    const struct table_retention *retention = &table->retention;
+    version_t repair_limit = table_horizon_limit(view->state, table);
+    struct pin_iter iter = {0};
+    const struct read_pin *pin;
+
+    if (keep > 0) {
+        print_limit(usage, "policy", "keep", horizon_by_count(table, keep), out);
+    } else {
+        print_limit(usage, "policy", "retention_seconds",
+                    horizon_by_age(view->state, table, view->elapsed_ms), out);
+        print_limit(usage, "policy", "retention_versions",
+                    horizon_by_count(table, retention->versions), out);
+    }
+    if (repair_limit < table->visible)
+        print_limit(usage, "replica", NULL, repair_limit, out);
+    for (uint32_t i = 0; i < retention->hold_count; i++)
+        print_limit(usage, "hold", retention->holds[i].name, retention->holds[i].version, out);
+    for (uint32_t i = 0; i < retention->savepoint_count; i++) {
+        const struct savepoint *savepoint = &retention->savepoints[i];
+
+        print_reason(usage,
+                     (struct reason){.kind = "savepoint",
+                                     .name = savepoint->name,
+                                     .version = savepoint->version},
+                     out);
+    }
+    for (unsigned listed = 0;
+         listed < READERS_LISTED_MAX && (pin = clean_next_pin(view, table, &iter)) != NULL;) {
+        if (pin->version >= table->visible)
+            continue;
+        print_reason(usage,
+                     (struct reason){.kind = "reader",
+                                     .node = iter.node,
+                                     .version = pin->version,
+                                     .onward = pin->onward},
+                     out);
+        listed++;
+    }
+}
+
+void clean_report_print(const struct clean_view *view, const struct table *table, uint64_t keep,
+                        bool dry_run, struct json_writer *out)
+{
+    struct usage usage = collect_usage(&view->health->reports, table);
+    version_t horizon = table->retention.horizon;
+    version_t kept[RETENTION_KEPT_MAX];
+    struct retention record;
+
+    if (dry_run)
+        horizon = horizon_allowed(view->state, table,
+                                  horizon_wanted(view->state, table, keep, view->elapsed_ms));
+    clean_plan_record(view, table, horizon, &record, kept);
+    uint64_t stored = history_bytes(&usage, &table->retention.issued, 0, table->visible);
+    uint64_t freed = stored - history_bytes(&usage, &record, 0, table->visible);
+
+    json_member_bool(out, "dry_run", dry_run);
+    json_member_uint(out, "earliest_version", horizon);
+    json_member_uint(out, "latest_version", table->visible);
+    if (dry_run)
+        json_member_uint(out, "expiring_versions", horizon - table->retention.horizon);
+    json_member_uint(out, "latest_bytes", usage.live_bytes - stored);
+    json_member_uint(out, "live_bytes", usage.live_bytes - freed);
+    json_member_uint(out, "reclaimable_bytes", usage.reclaimable_bytes + freed);
+    json_member_uint(out, "unreported_replicas", usage.unreported);
+    json_writer_key(out, "kept");
+    json_writer_array(out);
+    print_reasons(view, &usage, keep, out);
+    json_writer_array_end(out);
+    free(usage.spans);
+}

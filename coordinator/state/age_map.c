@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps the last sample of each interval. Intervals are aligned powers of two, so they nest as they
+ * widen. */
+#include "coordinator/state/age_map.h"
+
+enum { INTERVALS_PER_AGE = 32 };
+
+RECORD_DEFINE(age_sample, AGE_SAMPLE_FIELDS, );
+RECORD_DEFINE(age_map, AGE_MAP_FIELDS, );
+
+static bool in_same_interval(uint64_t earlier_ms, uint64_t later_ms, uint64_t now_ms)
+{
+    uint64_t width_ms = (now_ms - later_ms) / INTERVALS_PER_AGE | AGE_STEP_MS;
+    int shift = 63 - __builtin_clzll(width_ms);
+
+    return earlier_ms >> shift == later_ms >> shift;
+}
+
+void age_map_advance(struct age_map *map, struct age_sample last, uint64_t now_ms)
+{
+    uint32_t kept = 0;
+
+    if (in_same_interval(last.elapsed_ms, now_ms, now_ms))
+        return;
+    for (uint32_t i = map->count == AGE_SAMPLES_MAX ? 1 : 0; i < map->count; i++) {
+        const struct age_sample *next = i + 1 < map->count ? &map->samples[i + 1] : &last;
+
+        if (!in_same_interval(map->samples[i].elapsed_ms, next->elapsed_ms, now_ms))
+            map->samples[kept++] = map->samples[i];
+    }
+    map->samples[kept] = last;
+    map->count = kept + 1;
+}
+
+uint64_t age_map_timestamp(const struct age_map *map, uint64_t elapsed_ms)
+{
+    uint32_t low = 0;
+    uint32_t high = map->count;
+
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+
+        if (map->samples[middle].elapsed_ms <= elapsed_ms)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low > 0 ? map->samples[low - 1].timestamp_us : 0;
+}

@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What keeps a table's old versions, and which of them have expired (docs/retention.md).
+ *
+ *     0 ...... deleted ...... issued.horizon ...... expired ...... horizon ... readable ... visible
+ *
+ * Savepoints stay readable below the horizon. Expired versions are stored until a retention record
+ * without them is issued, because reads that started earlier may still need them. */
+#ifndef TG_COORDINATOR_STATE_TABLE_RETENTION_H
+#define TG_COORDINATOR_STATE_TABLE_RETENTION_H
+
+#include "common/model/retention.h"
+
+enum {
+    RETENTION_SECONDS_DEFAULT = 7 * 24 * 3600,
+    HOLD_TTL_S_DEFAULT = 24 * 3600,
+    SAVEPOINTS_MAX = 512, /* this and the following are per table */
+    HOLDS_MAX = 512,
+    JOBS_PER_KIND_MAX = 32
+};
+
+/* The version was the latest during [from_us, until_us). */
+#define SAVEPOINT_FIELDS(F)       \
+    F(CHARS(NAME_BYTES), name)    \
+    F(UINT(version_t), version)   \
+    F(UINT(uint64_t), created_us) \
+    F(UINT(uint64_t), from_us)    \
+    F(UINT(uint64_t), until_us) /* 0 until the horizon passes it */
+RECORD_DECLARE(savepoint, SAVEPOINT_FIELDS);
+
+/* Keeps a version, all later ones and their changes for a consumer of the change feed. */
+#define HOLD_FIELDS(F)          \
+    F(CHARS(NAME_BYTES), name)  \
+    F(UINT(version_t), version) \
+    F(UINT(uint32_t), ttl_s)    \
+    F(UINT(uint64_t), expires_ms) /* in elapsed time */
+RECORD_DECLARE(hold, HOLD_FIELDS);
+
+enum job_kind { JOB_COMPACT, JOB_CLEAN, JOB_KINDS };
+
+/* A requested compaction or clean that has not completed. */
+#define TABLE_JOB_FIELDS(F)                                                 \
+    F(UINT(uint64_t), id) /* the requested time of its instant */           \
+    F(RANGE(enum job_kind, 0, JOB_KINDS - 1), kind)                         \
+    F(BOOL, started)                /* replicas are being told to run it */ \
+    F(UINT(uint64_t), requested_ms) /* in elapsed time */                   \
+    F(UINT(version_t), horizon)     /* that a clean asks for */
+RECORD_DECLARE(table_job, TABLE_JOB_FIELDS);
+
+/* The lists are owned, and in order of creation. */
+#define TABLE_RETENTION_FIELDS(F)                                                \
+    F(UINT(uint64_t), seconds) /* the table properties */                        \
+    F(RANGE(uint64_t, 1, UINT64_MAX), versions)                                  \
+    F(UINT(version_t), horizon)                                                  \
+    F(UINT(uint64_t), read_epoch) /* the state's, when a version last expired */ \
+    F(RECORD(retention), issued)                                                 \
+    F(LIST(RECORD(savepoint), savepoint_count, SAVEPOINTS_MAX), savepoints)      \
+    F(LIST(RECORD(hold), hold_count, HOLDS_MAX), holds)                          \
+    F(LIST(RECORD(table_job), job_count, (JOB_KINDS)*JOBS_PER_KIND_MAX), jobs)
+RECORD_DECLARE(table_retention, TABLE_RETENTION_FIELDS);
+
+/* Lookups return NULL if there is no match. */
+struct savepoint *savepoint_find(const struct table_retention *retention, const char *name);
+const struct savepoint *savepoint_of_version(const struct table_retention *retention,
+                                             version_t version);
+/* Considers only savepoints below the horizon. */
+const struct savepoint *savepoint_at_time(const struct table_retention *retention, uint64_t us);
+struct hold *hold_find(const struct table_retention *retention, const char *name);
+struct table_job *table_job_find(const struct table_retention *retention, uint64_t id);
+uint32_t table_job_count(const struct table_retention *retention, enum job_kind kind);
+
+/* The lowest of `horizon` and the versions of all holds. */
+version_t holds_limit(const struct table_retention *retention, version_t horizon);
+/* Whether the record keeps every version that is still readable. */
+bool table_retention_allows(const struct table_retention *retention,
+                            const struct retention *record);
+/* Memory of the lists. */
+size_t table_retention_bytes(const struct table_retention *retention);
+
+#endif

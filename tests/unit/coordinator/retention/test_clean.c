@@ -1,0 +1,639 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Retention on a leader with a fake log: requests, the clean daemon and scripted participants. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "coordinator/query/query.h"
+#include "coordinator/retention/clean_daemon.h"
+#include "coordinator/retention/clean_plan.h"
+#include "coordinator/state/read_point.h"
+#include "tests/lib/coordinator_scene.h"
+
+enum { NODES = 3, BUCKETS = 2, TICK_MS = 100, LEASE_MS = 5000, VERSION_BYTES = 100 };
+
+/* It carries out orders at once. Each version costs VERSION_BYTES on each replica. */
+struct participant {
+    bool silent; /* sends no heartbeats */
+    bool deaf;   /* ignores the responses */
+    uint64_t read_epoch;
+    uint32_t pin_count;
+    struct read_pin pins[2 * RETENTION_KEPT_MAX];
+    struct replica_report reports[BUCKETS];
+    uint64_t deleted[BUCKETS]; /* versions */
+};
+
+struct fixture {
+    struct coordinator_scene scene;
+    const struct state *state;
+    const struct table *table;
+    struct health health;
+    struct query_waits waits;
+    struct clean_daemon *daemon;
+    struct participant nodes[NODES];
+    uint64_t loads;
+    uint64_t key; /* of the next queries */
+    bool responded;
+    int err;
+    char response[8192]; /* with ' for " */
+};
+
+static uint64_t now_ms(struct fixture *f)
+{
+    return clock_monotonic_ms(&f->scene.clock.clock);
+}
+
+static void *copy_of(const void *from, size_t size)
+{
+    void *to = malloc(size + 1);
+
+    assert_non_null(to);
+    return memcpy(to, from, size);
+}
+
+static void carry_out(struct fixture *f, struct participant *node,
+                      const struct replica_order *order)
+{
+    uint32_t bucket = catalog_tablet(&f->state->catalog, order->tablet)->bucket;
+    struct replica_report *report = &node->reports[bucket];
+
+    node->deleted[bucket] = order->retention.horizon - order->retention.kept_count;
+    report->retention_seq = order->retention.seq;
+    report->clean.bytes_in = node->deleted[bucket] * VERSION_BYTES;
+    report->compact_job = order->compact_job != 0 ? order->compact_job : report->compact_job;
+    report->clean_job = order->clean_job != 0 ? order->clean_job : report->clean_job;
+}
+
+static void heartbeat(struct fixture *f, node_id id)
+{
+    struct participant *node = &f->nodes[id - 1];
+    struct msg_heartbeat_reply reply;
+    struct msg_heartbeat message = {.node = id,
+                                    .epoch = members_find(&f->state->members, id)->epoch,
+                                    .read_epoch = node->read_epoch,
+                                    .pin_count = node->pin_count,
+                                    .pins =
+                                        copy_of(node->pins, node->pin_count * sizeof *node->pins),
+                                    .report_count = BUCKETS,
+                                    .reports = copy_of(node->reports, sizeof node->reports)};
+
+    for (unsigned i = 0; i < BUCKETS; i++) {
+        struct history_span span = {0, f->table->visible - 1,
+                                    (f->table->visible - node->deleted[i]) * VERSION_BYTES};
+
+        message.reports[i].tablet = f->table->tablets[i]->id;
+        message.reports[i].live_bytes = span.bytes + VERSION_BYTES;
+        message.reports[i].span_count = 1;
+        message.reports[i].spans = copy_of(&span, sizeof span);
+    }
+    assert_int_equal(health_build_response(f->state, &message, false, &reply), 0);
+    assert_int_equal(health_record_heartbeat(&f->health, &message, now_ms(f)), 0);
+    replica_reports_record(&f->health.reports, f->state, &message, now_ms(f));
+    if (!node->deaf) {
+        node->read_epoch = reply.read_epoch;
+        for (uint32_t i = 0; i < reply.order_count; i++)
+            carry_out(f, node, &reply.orders[i]);
+    }
+    msg_heartbeat_close(&message);
+    msg_heartbeat_reply_close(&reply);
+}
+
+/* Returns the number of commands that the daemon proposed. */
+static unsigned run_for(struct fixture *f, uint64_t ms)
+{
+    unsigned commands = 0;
+
+    for (; ms > 0; ms -= TICK_MS) {
+        fake_clock_advance_ms(&f->scene.clock, TICK_MS);
+        for (node_id id = 1; id <= NODES; id++)
+            if (!f->nodes[id - 1].silent)
+                heartbeat(f, id);
+        clean_daemon_run(f->daemon);
+        commands += fake_consensus_run(f->scene.fake);
+        query_waits_run(&f->waits, now_ms(f));
+    }
+    return commands;
+}
+
+static int apply(struct fixture *f, const struct command *command)
+{
+    return fake_consensus_do(f->scene.fake, command).err;
+}
+
+static void publish(struct fixture *f, txn_id txn, uint8_t slots)
+{
+    uint8_t confirmed[BUCKETS] = {slots, slots};
+    struct visible_txn entry = {.txn = txn, .tablet_count = BUCKETS, .confirmed = confirmed};
+
+    assert_int_equal(
+        apply(f, &(struct command){.type = COMMAND_TXN_VISIBLE, .visible = {1, &entry}}), 0);
+}
+
+static txn_id start_load(struct fixture *f, enum load_finish finish)
+{
+    char label[32];
+
+    snprintf(label, sizeof label, "l%lu", ++f->loads);
+    return coordinator_scene_load(&f->scene, f->loads, label, finish);
+}
+
+static void load(struct fixture *f, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++)
+        publish(f, start_load(f, LOAD_FINISH_COMMIT), 7);
+}
+
+static void on_response(void *data, int err, const char *error, struct slice header)
+{
+    struct fixture *f = data;
+    struct msg_query_reply reply = {0};
+
+    f->responded = true;
+    f->err = err != 0 ? err : msg_query_reply_decode(header, &reply);
+    snprintf(f->response, sizeof f->response, "%s", err != 0 ? error : buf_cstr(&reply.data));
+    for (char *quote = f->response; (quote = strchr(quote, '"')) != NULL;)
+        *quote = '\'';
+    msg_query_reply_close(&reply);
+}
+
+static int query(struct fixture *f, enum query_kind kind, const char *text)
+{
+    struct query_context context = {.consensus = f->scene.consensus,
+                                    .health = &f->health,
+                                    .clock = &f->scene.clock.clock,
+                                    .waits = &f->waits};
+    struct msg_query message = {.kind = kind, .db = "d", .table = "t", .request_hi = f->key};
+
+    f->responded = false;
+    buf_append_str(&message.text, text);
+    query_run(&context, &message, on_response, f);
+    msg_query_close(&message);
+    fake_consensus_run(f->scene.fake);
+    while (!f->responded)
+        run_for(f, TICK_MS);
+    return f->err;
+}
+
+#define OK(f, kind, text)  assert_int_equal(query(f, kind, text), 0)
+#define SET(f, properties) OK(f, QUERY_STATEMENT, "ALTER TABLE t SET (" properties ")")
+
+static void assert_has(const struct fixture *f, const char *text)
+{
+    if (strstr(f->response, text) == NULL)
+        fail_msg("no %s in %s", text, f->response);
+}
+
+/* Returns the version, or an error. */
+static int resolve(struct fixture *f, struct msg_read_point message)
+{
+    struct msg_read_point_reply reply;
+    struct tg_errmsg msg = {{0}};
+
+    strcpy(message.db, "d");
+    strcpy(message.table, "t");
+    msg_read_point_reply_init(&reply);
+    int err = catalog_read_point(f->state, &message, f->state->timestamp_us, &reply, &msg);
+    int version = (int)reply.version;
+    assert_true(err != 0 || reply.read_epoch == f->state->read_epoch);
+    strcpy(f->response, msg.text);
+    msg_read_point_reply_close(&reply);
+    return err != 0 ? err : version;
+}
+
+static int read_at(struct fixture *f, enum read_at at, uint64_t value)
+{
+    return resolve(f, (struct msg_read_point){.bound = {at, value, "s"}});
+}
+
+static int changes_after(struct fixture *f, enum read_at at, uint64_t value)
+{
+    return resolve(f, (struct msg_read_point){.with_changes = true, .after = {at, value, "s"}});
+}
+
+static void pin(struct fixture *f, node_id id, version_t version, bool onward)
+{
+    struct participant *node = &f->nodes[id - 1];
+
+    node->pins[node->pin_count++] = (struct read_pin){f->table->id, version, onward};
+}
+
+/* The issued record, as "2 5 9+". */
+static const char *issued(struct fixture *f)
+{
+    static char text[64];
+    const struct retention *record = &f->table->retention.issued;
+    char *end = text;
+
+    for (uint32_t i = 0; i < record->kept_count && i < 8; i++)
+        end += sprintf(end, "%lu ", record->kept[i]);
+    sprintf(end, "%lu+", record->horizon);
+    return text;
+}
+
+/* Continues as a new leader that has loaded a snapshot. */
+static void fail_over(struct fixture *f)
+{
+    struct state *state = fake_consensus_state(f->scene.fake);
+    struct buf bytes = BUF_INIT;
+
+    state_encode(state, &bytes);
+    state_close(state);
+    assert_int_equal(state_init(state), 0);
+    assert_int_equal(state_decode(state, slice_of(bytes.data, bytes.len), NULL), 0);
+    state_builder_check(state);
+    buf_close(&bytes);
+    f->table = coordinator_scene_table(&f->scene, "t");
+    health_reset(&f->health, now_ms(f));
+}
+
+/* A table with 10 versions. */
+static int setup(void **state)
+{
+    struct fixture *f = *state = calloc(1, sizeof *f);
+
+    coordinator_scene_open(&f->scene);
+    f->state = coordinator_scene_state(&f->scene);
+    f->table = coordinator_scene_table(&f->scene, "t");
+    health_init(&f->health, LEASE_MS, now_ms(f));
+    load(f, 10);
+    return clean_daemon_open(f->scene.consensus, &f->health, &f->scene.clock.clock, TICK_MS,
+                             &f->daemon);
+}
+
+static int teardown(void **state)
+{
+    struct fixture *f = *state;
+
+    fail_over(f);
+    clean_daemon_close(f->daemon);
+    health_close(&f->health);
+    coordinator_scene_close(&f->scene);
+    free(f);
+    return 0;
+}
+
+/* ---- Policy ---- */
+
+static void test_properties(void **state)
+{
+    struct fixture *f = *state;
+
+    OK(f, QUERY_STATEMENT, "SHOW CREATE TABLE t");
+    assert_has(f, "retention_seconds\\' = \\'604800\\',\\n\\'retention_versions\\' = \\'1\\'");
+    SET(f, "'retention_seconds' = '0'");
+    SET(f, "'retention_versions' = '4'");
+    OK(f, QUERY_STATEMENT, "SHOW CREATE TABLE t");
+    assert_has(f, "retention_seconds\\' = \\'0\\',\\n\\'retention_versions\\' = \\'4\\'");
+    OK(f, QUERY_STATEMENT,
+       "CREATE TABLE u (k INT) DISTRIBUTED BY HASH(k) PROPERTIES ('retention_seconds' = '0')");
+    assert_int_equal(coordinator_scene_table(&f->scene, "u")->retention.seconds, 0);
+}
+
+static void test_invalid_requests(void **state)
+{
+    static const struct {
+        enum query_kind kind;
+        int err;
+        const char *text;
+    } cases[] = {
+        {QUERY_STATEMENT, TG_INVALID, "ALTER TABLE t SET ('retention_versions' = '0')"},
+        {QUERY_STATEMENT, TG_INVALID, "ALTER TABLE t SET ('retention_seconds' = '')"},
+        {QUERY_STATEMENT, TG_INVALID, "ALTER TABLE t SET ('retention_seconds' = '-1')"},
+        {QUERY_STATEMENT, TG_INVALID, "ALTER TABLE t SET ('retention_seconds' = '7d')"},
+        {QUERY_STATEMENT, TG_INVALID,
+         "ALTER TABLE t SET ('retention_seconds' = '18446744073709551616')"},
+        {QUERY_STATEMENT, TG_UNSUPPORTED,
+         "ALTER TABLE t SET ('retention_seconds' = '0', 'replication_num' = '1')"},
+        {QUERY_STATEMENT, TG_UNSUPPORTED, "ALTER TABLE t ADD COLUMN c INT"},
+        {QUERY_STATEMENT, TG_NOT_FOUND, "ALTER TABLE x SET ('retention_seconds' = '1')"},
+        {QUERY_CLEAN, TG_INVALID, "keep=0"},
+        {QUERY_CLEAN, TG_INVALID, "keep=1&dryrun=true"},
+        {QUERY_CLEAN, TG_INVALID, "keep=1&dry_run="},
+        {QUERY_COMPACT, TG_INVALID, "dry_run=true"},
+        {QUERY_SAVEPOINT_CREATE, TG_INVALID, "version=1"},
+        {QUERY_SAVEPOINT_CREATE, TG_INVALID, "name=a%20b"},
+        {QUERY_SAVEPOINT_CREATE, TG_NOT_YET, "name=s&version=11"},
+        {QUERY_SAVEPOINT_DROP, TG_NOT_FOUND, "name=s"},
+        {QUERY_SAVEPOINT_LIST, TG_NOT_FOUND, "name=s"},
+        {QUERY_HOLD_SET, TG_INVALID, "name=h&ttl=0"},
+        {QUERY_HOLD_SET, TG_NOT_YET, "name=h&version=11"},
+        {QUERY_HOLD_DROP, TG_NOT_FOUND, "name=h"},
+    };
+
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++)
+        if (query(*state, cases[i].kind, cases[i].text) != cases[i].err)
+            fail_msg("%s", cases[i].text);
+    assert_int_equal(run_for(*state, 1000), 0);
+    assert_int_equal(read_at(*state, READ_EARLIEST, 0), 0);
+}
+
+static void test_either_property_keeps_a_version(void **state)
+{
+    struct fixture *f = *state;
+
+    SET(f, "'retention_seconds' = '60', 'retention_versions' = '3'");
+    assert_int_equal(run_for(f, 59000), 0);
+    run_for(f, 4000);
+    assert_string_equal(issued(f), "8+");
+    assert_int_equal(read_at(f, READ_VERSION, 8), 8);
+    assert_int_equal(read_at(f, READ_VERSION, 7), TG_EXPIRED);
+    assert_has(f, "the earliest version is 8");
+    assert_int_equal(changes_after(f, READ_VERSION, 8), 10);
+    assert_int_equal(changes_after(f, READ_VERSION, 7), TG_EXPIRED);
+    assert_int_equal(changes_after(f, READ_TIME, 1), TG_EXPIRED);
+    assert_int_equal(run_for(f, 120000), 0); /* idle again */
+}
+
+static void test_age_is_elapsed_time_since_superseded(void **state)
+{
+    struct fixture *f = *state;
+
+    SET(f, "'retention_seconds' = '60'");
+    run_for(f, 300000);
+    load(f, 1);
+    f->scene.clock.wall += UINT64_C(13) * 3600 * 1000000;
+    run_for(f, 30000);
+    load(f, 1);
+    fail_over(f);
+    run_for(f, 29000);
+    assert_int_equal(read_at(f, READ_EARLIEST, 0), 10);
+    run_for(f, 4000);
+    assert_int_equal(read_at(f, READ_EARLIEST, 0), 11);
+}
+
+static void test_changes_ahead_in_the_log_count(void **state)
+{
+    struct fixture *f = *state;
+
+    const struct command begin = {.type = COMMAND_CLEAN_BEGIN, .clean_begin.table = f->table->id};
+    SET(f, "'retention_seconds' = '18446744073709551615'");
+    assert_int_equal(apply(f, &begin), 0);
+    assert_int_equal(read_at(f, READ_EARLIEST, 0), 0);
+    SET(f, "'retention_seconds' = '0'");
+    OK(f, QUERY_HOLD_SET, "name=h&version=4");
+    assert_int_equal(apply(f, &(struct command){.type = COMMAND_HOLD_EXPIRE,
+                                                .keep = {.table = f->table->id, .name = "h"}}),
+                     TG_STALE);
+    assert_int_equal(apply(f, &begin), 0);
+    assert_int_equal(read_at(f, READ_EARLIEST, 0), 4);
+}
+
+static void test_expired_version_never_returns(void **state)
+{
+    struct fixture *f = *state;
+
+    OK(f, QUERY_SAVEPOINT_CREATE, "name=s&version=2");
+    OK(f, QUERY_HOLD_SET, "name=h");
+    OK(f, QUERY_CLEAN, "keep=3&wait_ms=0");
+    assert_string_equal(issued(f), "0+");
+    assert_int_equal(query(f, QUERY_SAVEPOINT_CREATE, "name=x&version=7"), TG_EXPIRED);
+    assert_int_equal(query(f, QUERY_HOLD_SET, "name=h&version=7"), TG_EXPIRED);
+    assert_int_equal(query(f, QUERY_HOLD_SET, "name=x&version=2"), TG_EXPIRED);
+    OK(f, QUERY_CLEAN, "keep=100");
+    assert_int_equal(read_at(f, READ_VERSION, 7), TG_EXPIRED);
+
+    version_t kept[] = {2, 3};
+    const struct retention wrong[] = {
+        {2, 7, 1, kept}, {2, 9, 1, kept}, {2, 8, 0, kept}, {2, 8, 2, kept}, {1, 8, 1, kept}};
+    for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++)
+        assert_int_equal(apply(f, &(struct command){.type = COMMAND_CLEAN_END,
+                                                    .clean_end = {f->table->id, wrong[i]}}),
+                         TG_STALE);
+    assert_string_equal(issued(f), "2 8+");
+}
+
+static void test_savepoint_outlives_the_time_index(void **state)
+{
+    struct fixture *f = *state;
+
+    uint64_t from_us = table_version_time(f->table, 4);
+    uint64_t until_us = table_version_time(f->table, 5);
+    OK(f, QUERY_SAVEPOINT_CREATE, "name=first&version=4");
+    load(f, 2 * TIME_SEGMENT_TIMES - 10);
+    uint64_t last_us = table_version_time(f->table, f->table->visible);
+    OK(f, QUERY_CLEAN, "keep=1");
+    assert_int_equal(f->table->times.count, TIME_SEGMENT_TIMES);
+    OK(f, QUERY_SAVEPOINT_CREATE, "name=s&version=4");
+    assert_int_equal(query(f, QUERY_SAVEPOINT_CREATE, "name=s"), TG_EXISTS);
+    OK(f, QUERY_SAVEPOINT_DROP, "name=first");
+    fail_over(f);
+    assert_int_equal(read_at(f, READ_TIME, last_us), 2 * TIME_SEGMENT_TIMES);
+    assert_int_equal(read_at(f, READ_TIME, last_us - 1), TG_EXPIRED);
+    load(f, 1);
+    OK(f, QUERY_CLEAN, "keep=1");
+    assert_int_equal(f->table->times.count, 1);
+    assert_string_equal(issued(f), "4 2049+");
+    assert_int_equal(read_at(f, READ_SAVEPOINT, 0), 4);
+    assert_int_equal(read_at(f, READ_VERSION, 4), 4);
+    assert_int_equal(read_at(f, READ_TIME, from_us - 1), TG_EXPIRED);
+    assert_int_equal(read_at(f, READ_TIME, from_us), 4);
+    assert_int_equal(read_at(f, READ_TIME, until_us - 1), 4);
+    assert_int_equal(read_at(f, READ_TIME, until_us), TG_EXPIRED);
+    assert_int_equal(changes_after(f, READ_SAVEPOINT, 0), TG_EXPIRED);
+    assert_int_equal(changes_after(f, READ_TIME, from_us), TG_EXPIRED);
+}
+
+static void test_hold_is_renewed_moved_and_expires(void **state)
+{
+    struct fixture *f = *state;
+
+    OK(f, QUERY_HOLD_SET, "name=h&version=3&ttl=10");
+    SET(f, "'retention_seconds' = '0'");
+    run_for(f, 9000);
+    OK(f, QUERY_HOLD_SET, "name=h");
+    assert_has(f, "'version':3,'ttl':10,'expires_in':10");
+    run_for(f, 9000);
+    assert_string_equal(issued(f), "3+");
+    OK(f, QUERY_HOLD_SET, "name=h&version=6");
+    run_for(f, 9000);
+    assert_string_equal(issued(f), "6+");
+    run_for(f, 2000);
+    assert_string_equal(issued(f), "10+");
+    OK(f, QUERY_TIMELINE, "action=clean");
+    assert_has(f, "hold expired");
+}
+
+static void test_open_and_unconfirmed_transactions(void **state)
+{
+    struct fixture *f = *state;
+
+    txn_id open = start_load(f, LOAD_FINISH_PRECOMMIT);
+    load(f, 2);
+    txn_id unconfirmed = start_load(f, LOAD_FINISH_COMMIT);
+    publish(f, unconfirmed, 3);
+    OK(f, QUERY_CLEAN, "keep=1");
+    assert_has(f, "{'reason':'replica','first_version':12,");
+    assert_string_equal(issued(f), "12+");
+    OK(f, QUERY_CLEAN, "keep=1&wait_ms=1000");
+    publish(f, unconfirmed, 7);
+    run_for(f, 1000);
+    assert_string_equal(issued(f), "13+");
+    assert_int_equal(apply(f, &(struct command){.type = COMMAND_TXN_COMMIT, .finish.txn = open}),
+                     0);
+}
+
+/* ---- Readers ---- */
+
+static void test_record_waits_for_every_live_participant(void **state)
+{
+    struct fixture *f = *state;
+
+    run_for(f, 1000);
+    f->nodes[1].deaf = true;
+    OK(f, QUERY_CLEAN, "keep=1");
+    assert_has(f, "{'state':'REQUESTED'");
+    assert_string_equal(issued(f), "0+");
+    f->nodes[1].silent = true;
+    fail_over(f);
+    run_for(f, LEASE_MS);
+    assert_string_equal(issued(f), "0+");
+    run_for(f, 1000);
+    assert_string_equal(issued(f), "10+");
+    assert_int_equal(f->table->retention.job_count, 0);
+}
+
+static void test_pins_are_kept_until_released(void **state)
+{
+    struct fixture *f = *state;
+
+    pin(f, 1, 8, false);
+    pin(f, 1, 3, false);
+    pin(f, 2, 6, true);
+    OK(f, QUERY_CLEAN, "keep=1");
+    assert_string_equal(issued(f), "3 6+");
+    assert_int_equal(read_at(f, READ_VERSION, 3), TG_EXPIRED);
+    f->nodes[1].silent = true;
+    run_for(f, LEASE_MS + 1000);
+    assert_string_equal(issued(f), "3 8 10+");
+    f->nodes[0].pin_count = 0;
+    f->nodes[1].silent = false; /* its pin is too late for most versions */
+    run_for(f, 1000);
+    assert_string_equal(issued(f), "8 10+");
+    assert_int_equal(run_for(f, 1000), 0);
+}
+
+static void test_dropped_savepoint_waits_for_its_readers(void **state)
+{
+    struct fixture *f = *state;
+
+    OK(f, QUERY_SAVEPOINT_CREATE, "name=s&version=4");
+    OK(f, QUERY_CLEAN, "keep=1");
+    OK(f, QUERY_SAVEPOINT_DROP, "name=s");
+    assert_int_equal(read_at(f, READ_VERSION, 4), TG_EXPIRED);
+    run_for(f, TICK_MS);
+    pin(f, 3, 4, false); /* it started while that heartbeat was in flight */
+    run_for(f, 1000);
+    assert_string_equal(issued(f), "4 10+");
+    f->nodes[2].pin_count = 0;
+    run_for(f, 1000);
+    assert_string_equal(issued(f), "10+");
+}
+
+static void test_too_many_pins_lower_the_horizon(void **state)
+{
+    struct fixture *f = *state;
+
+    const version_t pins = RETENTION_KEPT_MAX + 9;
+    load(f, RETENTION_KEPT_MAX + 10);
+    for (version_t i = 0; i < pins; i++)
+        pin(f, 1, 2 + i * 7 % pins, false);
+    OK(f, QUERY_CLEAN, "keep=1&wait_ms=0");
+    run_for(f, 1000);
+    for (version_t v = 0; v < pins + 2; v++)
+        assert_int_equal(retention_keeps(&f->table->retention.issued, v), v >= 2);
+}
+
+/* ---- Requested jobs ---- */
+
+static void test_dry_run_predicts_the_clean(void **state)
+{
+    struct fixture *f = *state;
+
+    static const char kept[] =
+        "[{'reason':'policy','name':'keep','first_version':9,'last_version':10,'bytes':600},"
+        "{'reason':'hold','name':'h','first_version':7,'last_version':10,'bytes':1800},"
+        "{'reason':'savepoint','name':'s','first_version':2,'last_version':2,'bytes':600},"
+        "{'reason':'reader','node':3,'first_version':4,'last_version':4,'bytes':600}]";
+    OK(f, QUERY_SAVEPOINT_CREATE, "name=s&version=2");
+    OK(f, QUERY_HOLD_SET, "name=h&version=7");
+    run_for(f, 1000);
+    pin(f, 3, 4, false);
+    OK(f, QUERY_CLEAN, "keep=2&dry_run=true");
+    assert_has(f, kept);
+    assert_has(
+        f, "'expiring_versions':7,'latest_bytes':600,'live_bytes':3600,'reclaimable_bytes':3000");
+    assert_int_equal(read_at(f, READ_EARLIEST, 0), 0);
+    OK(f, QUERY_CLEAN, "keep=2");
+    assert_has(f, kept);
+    assert_has(f, "'bytes_freed':3000");
+    assert_has(f, "'live_bytes':3600,'reclaimable_bytes':0");
+}
+
+static void test_job_survives_failover_and_retries(void **state)
+{
+    struct fixture *f = *state;
+
+    f->nodes[2].deaf = true;
+    f->key = 7;
+    OK(f, QUERY_COMPACT, "wait_ms=0");
+    assert_has(f, "{'state':'REQUESTED'");
+    OK(f, QUERY_COMPACT, "");
+    assert_has(f, "{'state':'INFLIGHT'");
+    assert_int_equal(f->table->retention.job_count, 1);
+    fail_over(f);
+    f->nodes[2].deaf = false;
+    OK(f, QUERY_COMPACT, "");
+    assert_has(f, "{'state':'COMPLETED'");
+}
+
+static void test_lists_are_bounded(void **state)
+{
+    struct fixture *f = *state;
+
+    for (unsigned i = 0; i <= SAVEPOINTS_MAX || i <= HOLDS_MAX; i++) {
+        char text[32];
+
+        snprintf(text, sizeof text, "name=n%u", i);
+        assert_int_equal(query(f, QUERY_SAVEPOINT_CREATE, text),
+                         i < SAVEPOINTS_MAX ? 0 : TG_REFUSED);
+        assert_int_equal(query(f, QUERY_HOLD_SET, text), i < HOLDS_MAX ? 0 : TG_REFUSED);
+        assert_int_equal(query(f, QUERY_COMPACT, "wait_ms=0"),
+                         i < JOBS_PER_KIND_MAX ? 0 : TG_LIMIT);
+    }
+    OK(f, QUERY_HOLD_SET, "name=n0");
+    OK(f, QUERY_CLEAN, "wait_ms=0");
+    fail_over(f);
+    OK(f, QUERY_STATEMENT, "DROP TABLE t");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_properties, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_invalid_requests, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_either_property_keeps_a_version, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_age_is_elapsed_time_since_superseded, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_changes_ahead_in_the_log_count, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_expired_version_never_returns, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_savepoint_outlives_the_time_index, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_hold_is_renewed_moved_and_expires, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_open_and_unconfirmed_transactions, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_record_waits_for_every_live_participant, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_pins_are_kept_until_released, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_dropped_savepoint_waits_for_its_readers, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_too_many_pins_lower_the_horizon, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_dry_run_predicts_the_clean, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_job_survives_failover_and_retries, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_lists_are_bounded, setup, teardown),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
