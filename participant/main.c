@@ -41,22 +41,25 @@ int main(int argc, char **argv)
         config_print_example(participant_option_table, participant_option_count, &text);
         return print(&text);
     }
+    bool shrink = argc > 1 && strcmp(argv[1], "shrink") == 0;
     err = config_defaults(participant_option_table, participant_option_count, &options, &msg);
     if (err == 0)
-        err = config_read_flags(participant_option_table, participant_option_count, argc, argv,
-                                &options, &help, &version, &msg);
+        err = config_read_flags(participant_option_table, participant_option_count, argc - shrink,
+                                argv + shrink, &options, &help, &version, &msg);
     if (err == 0 && help) {
         config_print_help(participant_option_table, participant_option_count,
                           "tidegate-participant", PURPOSE, &text);
         buf_append_str(&text, "\n  --print-example-config\n        Print an annotated "
-                              "configuration file and exit.\n");
+                              "configuration file and exit.\n"
+                              "\n  tidegate-participant shrink [options]\n        Return the free "
+                              "space in a stopped participant's files to the file system.\n");
         return print(&text);
     }
     if (err == 0 && version) {
         puts("tidegate-participant " TIDEGATE_VERSION);
         return 0;
     }
-    if (err == 0)
+    if (err == 0 && !shrink)
         err = participant_options_check(&options, &msg);
     if (err == 0 && log_level_parse(options.log_level, &level) != 0)
         err = tg_fail(&msg, TG_INVALID, "log_level must be debug, info, warn or error, not \"%s\"",
@@ -66,5 +69,5 @@ int main(int argc, char **argv)
         return 2;
     }
     log_set_level(level);
-    return participant_run(&options);
+    return shrink ? participant_shrink(&options) : participant_run(&options);
 }

@@ -104,6 +104,8 @@ const struct config_option participant_option_table[] = {
     NUMBER(compaction_block_rows, 1, 8192, "1024", "Rows per block of a run.", NULL),
     NUMBER(compaction_history_rows, 1, 1 << 22, "65536",
            "Minimum number of superseded rows that are set aside and no longer merged.", NULL),
+    NUMBER(compaction_pack_versions, 0, 65536, "256",
+           "Flushed versions of a tablet that are packed together; 0 disables packing.", NULL),
     NUMBER(compaction_idle_ms, 1, 86400000, "5000",
            "Milliseconds without loads after which a tablet is compacted more thoroughly.", NULL),
 };

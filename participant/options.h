@@ -49,6 +49,7 @@ struct participant_options {
     uint64_t compaction_merge_runs;
     uint64_t compaction_block_rows;
     uint64_t compaction_history_rows;
+    uint64_t compaction_pack_versions;
     uint64_t compaction_idle_ms;
 };
 

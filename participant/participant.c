@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/base/clock_watch.h"
 #include "common/base/log.h"
@@ -62,8 +63,9 @@ struct participant {
     struct loop_work closing;
     bool stopping;
     int status;
-    atomic_uint_fast64_t heartbeat_ms; /* when the last heartbeat was started */
-    txn_id staged_after;               /* cursor for the next heartbeat's list */
+    atomic_uint_fast64_t heartbeat_ms;   /* when the last heartbeat was started */
+    atomic_uint_fast64_t reusable_bytes; /* of the store, at that time */
+    txn_id staged_after;                 /* cursor for the next heartbeat's list */
     tablet_id tablets_after;
 };
 
@@ -136,7 +138,10 @@ static int fill_heartbeat(void *data, struct msg_heartbeat *message)
         err = read_pins_report(&p->pins, message);
     if (err != 0)
         return err;
-    return store_disk(p->store, &message->disk_free_bytes, &message->disk_total_bytes);
+    err = store_disk(p->store, &message->disk_free_bytes, &message->disk_total_bytes);
+    atomic_store(&p->reusable_bytes, store_reusable_bytes(p->store));
+    message->disk_free_bytes += atomic_load(&p->reusable_bytes);
+    return err != 0 ? err : compactor_report(p->compactor, message);
 }
 
 static void on_heartbeat_response(void *data, struct msg_heartbeat_reply *reply)
@@ -152,9 +157,8 @@ static void on_heartbeat_response(void *data, struct msg_heartbeat_reply *reply)
     for (uint32_t i = 0; i < reply->dropped_count && !p->stopping; i++)
         if (!cloner_requested_since(p->cloner, reply->dropped[i], atomic_load(&p->heartbeat_ms)))
             gc_drop_tablet(p->gc, reply->dropped[i]);
-    for (uint32_t i = 0; i < reply->visible_count && !p->stopping; i++)
-        tablet_set_note_visible(p->tablets, reply->visible[i].tablet, reply->visible[i].version);
-    read_pins_set_epoch(&p->pins, reply->read_epoch);
+    if (!p->stopping)
+        compactor_on_heartbeat_response(p->compactor, reply);
     rowset_store_set_low_water(p->store, reply->txn_low_water);
     if (reply->coordinator_count > 0)
         known_coordinators_set(&p->known, reply->coordinators, reply->coordinator_count);
@@ -187,15 +191,21 @@ static void check_clock(void *data)
 
 /* ---- startup ---- */
 
-static int open_store(struct participant *p, struct tg_errmsg *msg)
+static struct store_options store_options_of(const struct participant_options *from)
 {
     struct store_options options;
 
     store_options_init(&options);
-    options.meta_map_bytes = p->options->meta_map_bytes;
-    options.blocks_map_bytes = p->options->blocks_map_bytes;
-    options.disk_reserve_bytes = p->options->disk_reserve_bytes;
-    options.cache_bytes = p->options->cache_bytes;
+    options.meta_map_bytes = from->meta_map_bytes;
+    options.blocks_map_bytes = from->blocks_map_bytes;
+    options.disk_reserve_bytes = from->disk_reserve_bytes;
+    options.cache_bytes = from->cache_bytes;
+    return options;
+}
+
+static int open_store(struct participant *p, struct tg_errmsg *msg)
+{
+    struct store_options options = store_options_of(p->options);
     int err = store_open(p->options->data_dir, &options, &p->store, msg);
     if (err == 0) {
         static const char *const entries[] = {"lock",         "reserve",     "meta",
@@ -257,6 +267,7 @@ static int open_compactor(struct participant *p)
         .flush_rowsets = (uint32_t)p->options->compaction_flush_rowsets,
         .merge_runs = (uint32_t)p->options->compaction_merge_runs,
         .block_rows = (uint32_t)p->options->compaction_block_rows,
+        .pack_versions = (uint32_t)p->options->compaction_pack_versions,
         .history_rows = p->options->compaction_history_rows,
         .idle_ms = p->options->compaction_idle_ms,
     };
@@ -326,7 +337,7 @@ static void refresh_compaction_metrics(struct participant *p)
         metric_counter("tidegate_compaction_merges_total", "completed merges of runs", NULL, 0),
         stats.merges);
     metric_set_count(
-        metric_counter("tidegate_compaction_failures_total", "failed flushes and merges", NULL, 0),
+        metric_counter("tidegate_compaction_failures_total", "failed compaction jobs", NULL, 0),
         stats.failures);
     metric_set_count(metric_counter("tidegate_compaction_flushed_bytes_total",
                                     "bytes of load rowsets copied into runs", NULL, 0),
@@ -337,6 +348,15 @@ static void refresh_compaction_metrics(struct participant *p)
     metric_set_count(metric_counter("tidegate_run_discards_total",
                                     "times that corrupt runs were discarded", NULL, 0),
                      runs.discards);
+    metric_set_count(
+        metric_counter("tidegate_logcompaction_jobs_total", "completed packing jobs", NULL, 0),
+        stats.packs);
+    metric_set_count(metric_counter("tidegate_logcompaction_read_bytes_total",
+                                    "bytes of changelog entries that were packed", NULL, 0),
+                     stats.packed_bytes);
+    metric_set_count(metric_counter("tidegate_logcompaction_written_bytes_total",
+                                    "bytes of packs written", NULL, 0),
+                     stats.pack_bytes);
     metric_set(metric_gauge("tidegate_compaction_tablets",
                             "tablets that are not yet idle and compacted", NULL, 0),
                (int64_t)stats.tablets);
@@ -346,6 +366,18 @@ static void refresh_compaction_metrics(struct participant *p)
     metric_set(metric_gauge("tidegate_compaction_runs_max",
                             "most runs that await a merge in one tablet", NULL, 0),
                (int64_t)stats.runs_max);
+    metric_set_count(
+        metric_counter("tidegate_clean_freed_bytes_total", "bytes freed by cleaning", NULL, 0),
+        stats.freed_bytes);
+    metric_set(
+        metric_gauge("tidegate_live_bytes", "estimated bytes that retained versions need", NULL, 0),
+        (int64_t)stats.live_bytes);
+    metric_set(metric_gauge("tidegate_reclaimable_bytes",
+                            "estimated bytes that only expired versions need", NULL, 0),
+               (int64_t)stats.reclaimable_bytes);
+    metric_set(
+        metric_gauge("tidegate_store_free_bytes", "free pages inside the store's files", NULL, 0),
+        (int64_t)atomic_load(&p->reusable_bytes));
     metric_set(metric_gauge("tidegate_run_bytes", "size of all current runs", NULL, 0),
                (int64_t)runs.bytes);
     metric_set(metric_gauge("tidegate_run_garbage_parts", "run parts that await deletion", NULL, 0),
@@ -604,4 +636,23 @@ int participant_run(const struct participant_options *options)
     close_rest(&p);
     log_info("participant", "stopped");
     return p.status;
+}
+
+int participant_shrink(const struct participant_options *options)
+{
+    struct store_options store = store_options_of(options);
+    struct tg_errmsg msg = {{0}};
+    char meta[OPTION_PATH_BYTES + 16];
+    uint64_t freed_bytes = 0;
+
+    snprintf(meta, sizeof meta, "%s/meta", options->data_dir);
+    int err = access(meta, F_OK) != 0
+                  ? tg_fail(&msg, TG_NOT_FOUND, "found no store in \"%s\"; check data_dir",
+                            options->data_dir)
+                  : store_shrink(options->data_dir, &store, &freed_bytes, &msg);
+    if (err != 0)
+        fprintf(stderr, "tidegate-participant: %s\n", msg.text);
+    else
+        printf("freed %" PRIu64 " bytes\n", freed_bytes);
+    return err != 0;
 }

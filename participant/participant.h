@@ -9,5 +9,7 @@
  * after a clean shutdown, 1 if startup failed (the reason is logged), 3 if the node was fenced or
  * its registration was rejected. */
 int participant_run(const struct participant_options *options);
+/* Shrinks the files in options->data_dir, prints the result and returns the exit status. */
+int participant_shrink(const struct participant_options *options);
 
 #endif

@@ -19,22 +19,38 @@ static bool is_valid(void *record)
 
 RECORD_DEFINE(retention, RETENTION_FIELDS, .validate = is_valid);
 
-version_t retention_next(const struct retention *retention, version_t from)
+uint64_t retention_rank(const struct retention *retention, version_t end)
 {
     uint32_t low = 0;
     uint32_t high = retention->kept_count;
 
-    if (from >= retention->horizon)
-        return from;
+    if (end >= retention->horizon)
+        return high + (end - retention->horizon);
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
 
-        if (retention->kept[middle] < from)
+        if (retention->kept[middle] < end)
             low = middle + 1;
         else
             high = middle;
     }
-    return low < retention->kept_count ? retention->kept[low] : retention->horizon;
+    return low;
+}
+
+version_t retention_next(const struct retention *retention, version_t from)
+{
+    if (from >= retention->horizon)
+        return from;
+    uint64_t rank = retention_rank(retention, from);
+    return rank < retention->kept_count ? retention->kept[rank] : retention->horizon;
+}
+
+version_t retention_previous(const struct retention *retention, version_t to)
+{
+    if (to >= retention->horizon)
+        return to;
+    uint64_t rank = retention_rank(retention, to + 1);
+    return rank > 0 ? retention->kept[rank - 1] : 0;
 }
 
 bool retention_keeps(const struct retention *retention, version_t version)

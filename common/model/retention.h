@@ -20,6 +20,10 @@ RECORD_DECLARE(retention, RETENTION_FIELDS);
 
 /* The first version at or after `from` that is kept. */
 version_t retention_next(const struct retention *retention, version_t from);
+/* The last version at or before `to` that is kept; 0 if there is none. */
+version_t retention_previous(const struct retention *retention, version_t to);
+/* The number of kept versions below `end`. */
+uint64_t retention_rank(const struct retention *retention, version_t end);
 bool retention_keeps(const struct retention *retention, version_t version);
 /* Whether any version in [from, to] is kept. Both ends are included; false if from > to. */
 bool retention_keeps_any(const struct retention *retention, version_t from, version_t to);

@@ -2,22 +2,18 @@
 /* Chooses the inputs of flushes and merges, and commits their output. */
 #include "participant/compact/compaction.h"
 
+#include <sys/param.h>
+
 #include "common/base/check.h"
 #include "participant/compact/run_builder.h"
 #include "participant/store/rowset_reader.h"
+#include "participant/tablet/changelog.h"
 
 enum {
-    /* Limits on the input of one job, and so on its duration and temporary disk space. */
-    JOB_ROWS_MAX = 16 * 1024 * 1024,
-    JOB_BYTES_MAX = 1024 * 1024 * 1024,
     FLUSH_ROWSETS_MAX = 1024,
-    MERGE_INPUT_RUNS_MAX = 32, /* bounds memory, since a run's blocks are small */
-
-    DECODED_EXPANSION = 4,  /* estimated size of a decoded block: this many times its length... */
-    DECODED_ROW_BYTES = 16, /* ...and this much per row */
-    FREEZE_RATIO = 2,       /* history rows per newest row at which a base is frozen */
-    IDLE_RATIO = 8,         /* an idle run absorbs later ones that have 1/8 as many keys... */
-    IDLE_REWRITE_MAX = 32   /* ...unless it rewrites more rows than this for each of theirs */
+    SAMPLE_ROWSETS = 32,
+    DECODED_EXPANSION = 4, /* estimated size of a decoded block: this many times its length... */
+    DECODED_ROW_BYTES = 16 /* ...and this much per row */
 };
 
 struct cost {
@@ -34,25 +30,54 @@ static bool fits(struct cost cost, uint64_t memory_max)
     return cost.rows <= JOB_ROWS_MAX && cost.bytes <= JOB_BYTES_MAX && cost.memory <= memory_max;
 }
 
-static int build_and_commit(struct compaction *job, const struct merge_input *inputs, size_t count,
-                            struct cost cost, struct manifest_edit *edit)
+struct inputs {
+    struct buf list; /* struct merge_input */
+    struct cost cost;
+};
+
+static void add_rowsets(struct inputs *inputs, struct version_view view, struct cost cost)
 {
-    const struct run_build build = {.store = job->options->store,
-                                    .tablets = job->options->tablets,
-                                    .tablet = job->state.tablet,
-                                    .inputs = inputs,
-                                    .input_count = (uint32_t)count,
-                                    .rows = cost.rows,
-                                    .bytes = cost.bytes,
-                                    .block_rows = job->options->block_rows,
-                                    .stop = job->stop};
-    int err = cost.rows > 0 ? run_build(&build, edit, &job->msg) : 0;
+    for (uint32_t i = 0; i < view.count; i++)
+        buf_append(&inputs->list,
+                   &(struct merge_input){view.rowsets[i].version, view.rowsets[i].rowset},
+                   sizeof(struct merge_input));
+    inputs->cost = add_cost(inputs->cost, cost);
+}
+
+static void add_part(struct inputs *inputs, const struct run_part *part)
+{
+    if (part->id != 0)
+        buf_append(&inputs->list, &(struct merge_input){0, part->id}, sizeof(struct merge_input));
+    inputs->cost = add_cost(inputs->cost, (struct cost){.rows = part->rows, .bytes = part->bytes});
+}
+
+static struct run_build describe_build(const struct compaction *job, const struct inputs *inputs,
+                                       version_t top)
+{
+    return (struct run_build){.store = job->options->store,
+                              .tablets = job->options->tablets,
+                              .tablet = job->state.tablet,
+                              .inputs = (const void *)inputs->list.data,
+                              .input_count =
+                                  (uint32_t)(inputs->list.len / sizeof(struct merge_input)),
+                              .rows = inputs->cost.rows,
+                              .bytes = inputs->cost.bytes,
+                              .retention = &job->state.manifest->retention,
+                              .top = top,
+                              .block_rows = job->options->block_rows,
+                              .stop = job->stop};
+}
+
+static int build_and_commit(struct compaction *job, const struct run_build *build,
+                            struct manifest_edit *edit)
+{
+    int err = build->rows > 0 ? run_build(build, edit, &job->msg) : 0;
 
     if (err == 0)
-        err = tablet_set_commit(build.tablets, &job->state, edit);
-    for (size_t i = 0; i < count && err == 0; i++)
-        rowset_reader_evict(build.store, build.tablet, inputs[i].rowset);
-    job->read_bytes = cost.bytes;
+        err = tablet_set_commit(build->tablets, &job->state, edit);
+    for (uint32_t i = 0; i < build->input_count && err == 0; i++)
+        rowset_reader_evict(build->store, build->tablet, build->inputs[i].rowset);
+    job->read_bytes = build->bytes;
     job->written_bytes = edit->run.newest.bytes + edit->run.history.bytes;
     run_release(&edit->run);
     return err;
@@ -60,31 +85,65 @@ static int build_and_commit(struct compaction *job, const struct merge_input *in
 
 /* ---- flush ---- */
 
-struct version_view compaction_tail(const struct tablet_state *state)
+struct version_view compaction_rowsets(const struct tablet_state *state, version_t after,
+                                       version_t last)
 {
-    struct version_view all;
+    struct version_view view;
 
-    TG_CHECK(version_map_between(&state->map, 0, state->visible, 0, &all) == 0);
-    return version_view_between(all, state->manifest->flushed, UINT64_MAX);
+    TG_CHECK(version_map_between(&state->map, after, last, 0, &view) == 0);
+    return view;
 }
 
-/* The first version with rowsets in the era of `version`, which must have rowsets itself. */
-static version_t era_of(const struct tablet_state *state, version_t version)
+struct version_view compaction_tail(const struct tablet_state *state)
 {
-    struct version_view era;
+    return compaction_rowsets(state, state->manifest->flushed, state->visible);
+}
 
-    TG_CHECK(version_map_at(&state->map, version, 0, &era) == 0 && era.count > 0);
-    return era.rowsets[0].version;
+bool compaction_tail_has(const struct tablet_state *state, version_t version)
+{
+    version_t flushed = state->manifest->flushed;
+
+    version = MIN(version, state->visible);
+    return version > flushed &&
+           (changelog_tail_is_packed(state) || version_map_floor(&state->map, version) > flushed);
+}
+
+uint64_t compaction_sample_bytes(const struct tablet_state *state, struct version_view view)
+{
+    uint64_t samples = MIN(view.count, SAMPLE_ROWSETS);
+    uint64_t bytes = 0;
+
+    for (uint64_t i = 0; i < samples; i++) {
+        struct rowset_reader reader;
+
+        if (rowset_reader_open(state->store, state->tablet,
+                               view.rowsets[i * view.count / samples].rowset, &reader) == 0)
+            bytes += reader.meta->bytes;
+        rowset_reader_close(&reader);
+    }
+    return samples > 0 ? bytes * view.count / samples : 0;
+}
+
+/* The first visible replacing version above `after`, or UINT64_MAX. */
+static version_t next_era(const struct tablet_state *state, version_t after)
+{
+    version_t next = UINT64_MAX;
+
+    for (version_t era = version_map_era(&state->map, state->visible); era > after;
+         era = version_map_era(&state->map, era - 1))
+        next = era;
+    return next;
 }
 
 /* Finds the cost of flushing one version, and whether it stays in the changelog instead. */
 static int measure_version(struct compaction *job, struct version_view rowsets, struct cost *cost,
-                           bool *bulk)
+                           bool *bulk, bool *keyed)
 {
     for (uint32_t i = 0; i < rowsets.count; i++) {
         struct rowset_reader reader;
-        int err = rowset_reader_open(job->options->store, job->state.tablet,
-                                     rowsets.rowsets[i].rowset, &reader);
+        int err = rowset_reader_open_version(job->options->store, job->state.tablet,
+                                             rowsets.rowsets[i].version, rowsets.rowsets[i].rowset,
+                                             &reader);
 
         if (err != 0)
             return err;
@@ -98,8 +157,8 @@ static int measure_version(struct compaction *job, struct version_view rowsets, 
                 cost->memory +=
                     (uint64_t)block->len * DECODED_EXPANSION + block->rows * DECODED_ROW_BYTES;
         }
-        *bulk = *bulk || (meta->key_model == KEY_DUPLICATE ? rowset_is_bulk(meta)
-                                                           : !fits(*cost, job->flush_memory));
+        *keyed = meta->key_model != KEY_DUPLICATE;
+        *bulk = *bulk || (*keyed ? !fits(*cost, job->flush_memory) : rowset_is_bulk(meta));
         bool intact = digest_equal(&meta->digest, &rowsets.rowsets[i].digest);
         rowset_reader_close(&reader);
         if (!intact)
@@ -108,142 +167,149 @@ static int measure_version(struct compaction *job, struct version_view rowsets, 
     return 0;
 }
 
-int compaction_flush(struct compaction *job)
+/* The run of a flush whose rows start at version `first`, before it has any. */
+static struct run start_run(const struct tablet_state *state, version_t first)
 {
-    const struct manifest *old = job->state.manifest;
-    struct version_view tail = compaction_tail(&job->state);
-    TG_CHECK(tail.count > 0);
-    version_t era = era_of(&job->state, tail.rowsets[0].version);
-    struct manifest_edit edit = {.run.first = tail.rowsets[0].version,
-                                 .run.base = old->run_count == 0 ||
-                                             old->runs[old->run_count - 1].last < era,
-                                 .flushed = old->flushed};
-    struct buf inputs = BUF_INIT;
-    struct buf spans = BUF_INIT;
-    struct cost total = {0};
-    int err = 0;
+    const struct manifest *old = state->manifest;
+    version_t era = next_era(state, old->flushed);
 
-    for (uint32_t at = 0; at < tail.count && at < FLUSH_ROWSETS_MAX;) {
-        version_t version = tail.rowsets[at].version;
-        struct version_view rowsets = version_view_between(tail, version - 1, version);
+    if (era <= first)
+        return (struct run){.first = era, .last = era, .era = era, .base = true};
+    if (old->run_count == 0)
+        return (struct run){.first = first, .last = first, .base = true};
+    const struct run *last = &old->runs[old->run_count - 1];
+    if (last->base && !last->bulk && last->newest.id == 0) /* an empty base is replaced */
+        return (struct run){
+            .first = last->first, .last = last->last, .era = last->era, .base = true};
+    return (struct run){.first = first, .last = first, .era = last->era};
+}
+
+/* Makes each version of `rowsets` an input or a bulk span. If the job cannot take them all, lowers
+ * edit->flushed to the last one taken. */
+static int take_versions(struct compaction *job, struct version_view rowsets, uint32_t rowsets_max,
+                         struct manifest_edit *edit, struct inputs *inputs, struct buf *spans)
+{
+    version_t after = MAX(job->state.manifest->flushed + 1, edit->run.era) - 1;
+    uint32_t at = 0;
+
+    while (at < rowsets.count && at < rowsets_max && !edit->run.bulk) {
+        version_t version = rowsets.rowsets[at].version;
+        struct version_view view = version_view_between(rowsets, version - 1, version);
         struct cost cost = {0};
         bool bulk = false;
+        int err = measure_version(job, view, &cost, &bulk, &edit->keyed);
 
-        if (era_of(&job->state, version) != era ||
-            (err = measure_version(job, rowsets, &cost, &bulk)) != 0)
+        if (err != 0)
+            return err;
+        if (at > 0 && (edit->keyed || !bulk) &&
+            !fits(add_cost(inputs->cost, cost), job->flush_memory))
             break;
-        if (bulk) {
-            buf_append(&spans, &(struct bulk_span){edit.flushed, version}, sizeof *edit.spans);
-            edit.span_count++;
-        } else if (at == 0 || fits(add_cost(total, cost), job->flush_memory)) {
-            total = add_cost(total, cost);
-            for (uint32_t i = 0; i < rowsets.count; i++)
-                buf_append(&inputs, &(struct merge_input){version, rowsets.rowsets[i].rowset},
-                           sizeof(struct merge_input));
-        } else {
-            break;
-        }
-        edit.flushed = edit.run.last = version;
-        at += rowsets.count;
+        edit->run.bulk = bulk && edit->keyed;
+        if (bulk)
+            buf_append(spans,
+                       &(struct bulk_span){edit->keyed ? version - 1 : after, version, cost.bytes},
+                       sizeof *edit->spans);
+        else
+            add_rowsets(inputs, view, cost);
+        edit->run.last = after = version;
+        at += view.count;
     }
-    edit.spans = (const void *)spans.data;
-    version_map_chain(&job->state.map, edit.flushed, &edit.chain);
-    if (inputs.err != 0 || spans.err != 0)
-        err = TG_NOMEM;
+    if (at < rowsets.count)
+        edit->flushed = after;
+    edit->spans = (const void *)spans->data;
+    edit->span_count = (uint32_t)(spans->len / sizeof *edit->spans);
+    return inputs->list.err != 0 || spans->err != 0 ? TG_NOMEM : 0;
+}
+
+/* Flushes versions of one era. With `reclaims`, only those whose changelog can then be trimmed. */
+static int flush(struct compaction *job, uint32_t rowsets_max, bool reclaims)
+{
+    const struct tablet_state *state = &job->state;
+    const struct manifest *old = state->manifest;
+    version_t limit = MIN(state->visible, reclaims ? old->retention.horizon : UINT64_MAX);
+    struct version_view tail = compaction_rowsets(state, old->flushed, limit);
+    version_t first =
+        tail.count > 0 ? tail.rowsets[0].version : version_map_floor(&state->map, limit);
+    version_t era_end = next_era(state, first) - 1;
+    /* Nobody reads the era's later versions, so they are skipped. */
+    version_t top = retention_previous(&old->retention, era_end);
+    struct manifest_edit edit = {.run = start_run(state, first),
+                                 .flushed = version_map_floor(&state->map, MIN(limit, era_end))};
+    struct inputs inputs = {.list = BUF_INIT};
+    struct buf spans = BUF_INIT;
+    int err =
+        take_versions(job, version_view_between(tail, 0, top), rowsets_max, &edit, &inputs, &spans);
+    struct run_build build = describe_build(job, &inputs, top);
+
+    build.reclaims = reclaims;
     if (err == 0)
-        err = build_and_commit(job, (const void *)inputs.data,
-                               inputs.len / sizeof(struct merge_input), total, &edit);
+        err = version_map_chain(&state->map, edit.flushed, &edit.chain);
+    if (err == 0)
+        err = build_and_commit(job, &build, &edit);
+    buf_close(&inputs.list);
+    buf_close(&spans);
+    return err;
+}
+
+int compaction_flush(struct compaction *job)
+{
+    TG_CHECK(compaction_tail_has(&job->state, UINT64_MAX));
+    int err = changelog_load_tail(&job->state, job->state.visible, FLUSH_ROWSETS_MAX);
+    bool expired = compaction_tail_has(&job->state, job->state.manifest->retention.horizon);
+
+    if (err == 0)
+        err = compaction_tail_has(&job->state, UINT64_MAX) ? flush(job, FLUSH_ROWSETS_MAX, false)
+                                                           : TG_STALE;
+    /* On a full disk, take as much as fits. Trimming it makes room for more. */
+    for (uint32_t max = FLUSH_ROWSETS_MAX; err == TG_NOSPACE && expired && max > 0; max /= 2)
+        err = flush(job, max, true);
     if (rowset_error_is_corruption(err))
         tablet_set_suspect(job->options->tablets, job->state.tablet);
-    buf_close(&inputs);
-    buf_close(&spans);
     return err;
 }
 
 /* ---- merge ---- */
 
-static struct cost run_cost(const struct run *run, bool frozen)
+static int add_bulk_version(struct compaction *job, struct inputs *inputs, version_t version)
 {
-    return (struct cost){.rows = run->newest.rows + (frozen ? 0 : run->history.rows),
-                         .bytes = run->newest.bytes + (frozen ? 0 : run->history.bytes)};
-}
+    struct version_view view = compaction_rowsets(&job->state, version - 1, version);
+    struct cost cost = {0};
+    bool bulk = true, keyed;
+    int err = view.count > 0 ? measure_version(job, view, &cost, &bulk, &keyed) : TG_CORRUPT;
 
-/* Plans a merge of run `first` with its successors before `end`, if they are large enough to justify
- * rewriting it. */
-static struct merge_plan plan_from(const struct compactor_options *options,
-                                   const struct manifest *manifest, uint32_t first, uint32_t end,
-                                   bool idle)
-{
-    const struct run *runs = manifest->runs + first;
-    struct merge_plan plan = {.first = first,
-                              .count = 1,
-                              .backlog = end - first,
-                              .frozen = runs->base && runs->history.rows >= options->history_rows &&
-                                        runs->history.rows >= FREEZE_RATIO * runs->newest.rows};
-    struct cost own = run_cost(runs, plan.frozen);
-    struct cost later = {0};
-    uint64_t later_keys = 0;
-
-    /* Taking much more than is due would give a base a long history, and slow its old versions. */
-    while (plan.count < plan.backlog && plan.count < MERGE_INPUT_RUNS_MAX &&
-           later.rows < own.rows * options->merge_runs + options->history_rows) {
-        struct cost more = add_cost(later, run_cost(&runs[plan.count], false));
-
-        if (!fits(add_cost(own, more), UINT64_MAX))
-            break;
-        later = more;
-        later_keys += runs[plan.count++].newest.rows;
-    }
-    /* Half a run of slack, so that merge_runs runs of nearly equal size qualify. */
-    bool due = 2 * later.rows >= own.rows * (2 * options->merge_runs - 3);
-    if (idle && manifest->keyed && later_keys * IDLE_RATIO >= runs->newest.rows)
-        due = due || later.rows * IDLE_REWRITE_MAX >= own.rows;
-    return due && plan.count > 1 ? plan : (struct merge_plan){0};
-}
-
-struct merge_plan compaction_plan_merge(const struct compactor_options *options,
-                                        const struct manifest *manifest, bool idle, version_t after)
-{
-    /* Each base starts a group of runs. The newest group serves current reads, so it goes first. */
-    for (uint32_t end = manifest->run_count, base = end; base-- > 0;) {
-        if (!manifest->runs[base].base)
-            continue;
-        for (uint32_t first = base; first + 1 < end; first++) {
-            struct merge_plan plan = plan_from(options, manifest, first, end, idle);
-
-            if (plan.count == 0 || manifest->runs[first].first <= after)
-                continue;
-            if (end < manifest->run_count)
-                plan.backlog = 0;
-            return plan;
-        }
-        end = base;
-    }
-    return (struct merge_plan){0};
+    add_rowsets(inputs, view, cost);
+    return err;
 }
 
 int compaction_merge(struct compaction *job, struct merge_plan plan)
 {
-    TG_CHECK(plan.count >= 2 && plan.count <= MERGE_INPUT_RUNS_MAX);
     const struct run *runs = job->state.manifest->runs + plan.first;
+    struct run_group group = manifest_group(job->state.manifest, plan.first);
+    TG_CHECK(plan.count > (plan.frozen ? 1 : 0) && plan.first + plan.count <= group.end);
+    TG_CHECK(runs->base || !plan.frozen);
     struct manifest_edit edit = {.run = {.first = runs[plan.frozen ? 1 : 0].first,
-                                         .last = runs[plan.count - 1].last,
-                                         .base = runs->base}};
-    struct merge_input inputs[2 * MERGE_INPUT_RUNS_MAX];
-    struct cost cost = {0};
-    size_t count = 0;
+                                         .last = MIN(runs[plan.count - 1].last, group.top),
+                                         .era = runs->era,
+                                         .base = runs->base},
+                                 .merged = runs[plan.count - 1].last};
+    struct inputs inputs = {.list = BUF_INIT};
+    int err = runs->bulk ? add_bulk_version(job, &inputs, runs->last) : 0;
 
     for (uint32_t i = 0; i < plan.count; i++) {
-        bool frozen = i == 0 && plan.frozen;
-
-        TG_CHECK(i == 0 ? runs->base || !frozen : !runs[i].base);
-        cost = add_cost(cost, run_cost(&runs[i], frozen));
-        inputs[count++] = (struct merge_input){0, runs[i].newest.id};
-        if (runs[i].history.id != 0 && !frozen)
-            inputs[count++] = (struct merge_input){0, runs[i].history.id};
+        TG_CHECK(!runs[i].bulk || plan.count == 1);
+        add_part(&inputs, &runs[i].newest);
+        if (i > 0 || !plan.frozen)
+            add_part(&inputs, &runs[i].history);
     }
-    int err = build_and_commit(job, inputs, count, cost, &edit);
-    if (rowset_error_is_corruption(err))
+    struct run_build build = describe_build(job, &inputs, group.top);
+    build.reclaims = plan.cleans;
+    build.garbage_bytes = plan.garbage_bytes;
+    if (err == 0)
+        err = inputs.list.err != 0 ? TG_NOMEM : build_and_commit(job, &build, &edit);
+    if (rowset_error_is_corruption(err) && runs->bulk)
+        tablet_set_suspect(job->options->tablets, job->state.tablet);
+    else if (rowset_error_is_corruption(err))
         tablet_set_discard_runs(job->options->tablets, &job->state);
+    buf_close(&inputs.list);
     return err;
 }

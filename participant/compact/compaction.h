@@ -1,23 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The two compaction jobs. A flush turns the oldest part of a tablet's tail into a run; a merge
- * combines adjacent runs. See docs/storage.md for the policy. */
+ * combines adjacent runs, or rewrites one. Both leave out what has expired.
+ * See docs/storage.md for the policy. */
 #ifndef TG_PARTICIPANT_COMPACT_COMPACTION_H
 #define TG_PARTICIPANT_COMPACT_COMPACTION_H
 
 #include "participant/compact/compactor.h"
+#include "participant/compact/merge_plan.h"
 
+/* The rowsets in the version map of the versions (after, last]. */
+struct version_view compaction_rowsets(const struct tablet_state *state, version_t after,
+                                       version_t last);
 /* The rowsets of the tail that are visible, and may therefore be flushed. */
 struct version_view compaction_tail(const struct tablet_state *state);
 
-struct merge_plan {
-    uint32_t first, count; /* the runs to merge; count is 0 if no merge is due */
-    bool frozen;           /* the first run stays in the manifest, and its history is not read */
-    uint32_t backlog;      /* runs from the first onward, if current reads use them */
-};
-/* Pure. An idle tablet is merged more eagerly. Runs that start at or before `after` are left alone. */
-struct merge_plan compaction_plan_merge(const struct compactor_options *options,
-                                        const struct manifest *manifest, bool idle,
-                                        version_t after);
+/* Whether the tail has a visible version, with or without rowsets, at or below `version`. A tail that
+ * reaches into the packs counts as having one. */
+bool compaction_tail_has(const struct tablet_state *state, version_t version);
 
 struct compaction {
     const struct compactor_options *options;
@@ -34,5 +33,8 @@ struct compaction {
  * reading. A flush needs a nonempty tail. */
 int compaction_flush(struct compaction *job);
 int compaction_merge(struct compaction *job, struct merge_plan plan);
+
+/* Estimates the size of rowsets from a bounded sample. Blocks. Unreadable ones count as empty. */
+uint64_t compaction_sample_bytes(const struct tablet_state *state, struct version_view view);
 
 #endif

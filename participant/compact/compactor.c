@@ -1,47 +1,125 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Two workers visit the active tablets in turn and run at most one job per visit. A tablet is active
- * from a change until it is idle and neither worker has anything left to do. */
+/* Two workers visit the active tablets in turn and run one job of each kind. One flushes, so that
+ * a merge does not let tails grow; the other merges, packs and cleans. It hands large merges to a
+ * third thread, one at a time. A tablet is active from a change or an order until it is idle and
+ * nothing is left to do. */
 #include "participant/compact/compactor.h"
 
 #include <pthread.h>
 #include <stdlib.h>
+#include <sys/param.h>
+#include <utlist.h>
 
 #include "common/base/hash.h"
 #include "common/base/log.h"
 #include "common/base/thread_pool.h"
 #include "participant/compact/compaction.h"
+#include "participant/compact/garbage.h"
+#include "participant/tablet/changelog_edit.h"
 
 enum {
-    POLL_MS = 50, /* also batches the flushes of a very busy tablet */
+    POLL_MS = 50,     /* also batches the flushes of a very busy tablet */
+    FORGET_MS = 5000, /* between searches for dropped tablets */
     FLUSH_MEMORY_BYTES = 64 * 1024 * 1024,
     RETRY_MIN_MS = 500,
     RETRY_MAX_MS = 30000,
+    IDLE_PACK_SHARE = 8,   /* an idle tablet is packed at this fraction of pack_versions */
     IDLE_FLUSH_ROWSETS = 4 /* a shorter tail is cheap to read and not worth a copy */
 };
 
-enum job_kind { JOB_FLUSH, JOB_MERGE, JOB_KINDS };
+enum worker { WORKER_FLUSH, WORKER_MERGE, WORKER_LARGE, WORKERS };
+enum job_kind { JOB_FLUSH, JOB_MERGE, JOB_PACK, JOB_CLEAN, JOB_KINDS };
+static const char *const job_names[JOB_KINDS] = {"flush", "merge", "pack", "clean"};
 
-struct active_tablet {
+/* The estimated size of the rowsets of the versions (after, last]. */
+struct sample {
+    version_t after, last;
+    uint64_t rowsets, bytes;
+};
+
+struct tablet_work {
     tablet_id id;
     uint64_t changed_ms;
-    bool flushed; /* idle, with no flush due or running; only then may it be removed */
+    bool flushed; /* idle, with no flush due or running; only then may it become inactive */
     uint64_t backoff_ms[JOB_KINDS]; /* 0 unless the last job failed */
     uint64_t retry_at_ms[JOB_KINDS];
     version_t failed_merge; /* its first version; later runs are merged during the backoff */
+
+    /* The newest orders. A job is finished once `report` has its number. */
+    struct retention offered; /* zero once it is adopted */
+    uint64_t compact_job, clean_job;
+    version_t compact_version;    /* 0 once the job is finished */
+    uint64_t clean_seq;           /* the record that came with clean_job */
+    struct replica_report report; /* without spans */
+    struct sample unpacked;
+
+    struct tablet_work *prev, *next; /* in the active list; otherwise prev is NULL */
     UT_hash_handle hh;
+};
+
+struct large_merge {
+    struct tablet_work *tablet; /* NULL if none is running */
+    version_t last;             /* of its inputs; later runs are merged meanwhile */
+    struct compaction job;
+    struct merge_plan plan;
+    struct thread_pool_job task;
 };
 
 struct compactor {
     struct compactor_options options;
-    struct thread_pool *pools[JOB_KINDS];
+    struct thread_pool *pools[WORKERS];
     atomic_bool stop;
-    uint64_t collect_at_ms; /* merge worker only */
-    pthread_mutex_t lock;   /* protects everything below; released while a job runs */
-    struct active_tablet *active;
+    uint64_t collect_at_ms, forget_at_ms; /* merge worker only */
+    pthread_mutex_t lock;                 /* protects everything below; released while a job runs */
+    struct tablet_work *tablets;          /* by id */
+    struct tablet_work *active;
+    struct large_merge large;
     struct compactor_stats stats;
 };
 
-/* Requires the lock. */
+/* ---- bookkeeping; requires the lock ---- */
+
+/* Returns NULL if out of memory. */
+static struct tablet_work *find_or_add(struct compactor *c, tablet_id id)
+{
+    struct tablet_work *tablet;
+
+    HASH_FIND(hh, c->tablets, &id, sizeof id, tablet);
+    if (tablet == NULL && (tablet = calloc(1, sizeof *tablet)) != NULL) {
+        tablet->id = tablet->report.tablet = id;
+        HASH_ADD(hh, c->tablets, id, sizeof id, tablet);
+    }
+    return tablet;
+}
+
+static void forget(struct compactor *c, struct tablet_work *tablet)
+{
+    c->stats.live_bytes -= tablet->report.live_bytes;
+    c->stats.reclaimable_bytes -= tablet->report.reclaimable_bytes;
+    HASH_DEL(c->tablets, tablet);
+    retention_close(&tablet->offered);
+    free(tablet);
+}
+
+static void forget_dropped(struct compactor *c)
+{
+    if (clock_monotonic_ms(c->options.clock) < c->forget_at_ms)
+        return;
+    c->forget_at_ms = clock_monotonic_ms(c->options.clock) + FORGET_MS + HASH_COUNT(c->tablets);
+    for (struct tablet_work *tablet = c->tablets, *next; tablet != NULL; tablet = next) {
+        next = tablet->hh.next;
+        if (tablet->prev == NULL && tablet_set_last(c->options.tablets, tablet->id) == 0)
+            forget(c, tablet);
+    }
+}
+
+static void activate(struct compactor *c, struct tablet_work *tablet)
+{
+    if (tablet->prev == NULL)
+        DL_APPEND(c->active, tablet);
+    tablet->flushed = false;
+}
+
 static void activate_changed(struct compactor *c)
 {
     struct buf changed;
@@ -49,131 +127,363 @@ static void activate_changed(struct compactor *c)
     tablet_set_take_changed(c->options.tablets, &changed);
     const tablet_id *ids = (const void *)changed.data;
     for (size_t i = 0; i < changed.len / sizeof *ids && c->options.flush_rowsets > 0; i++) {
-        struct active_tablet *tablet;
+        struct tablet_work *tablet = find_or_add(c, ids[i]);
 
-        HASH_FIND(hh, c->active, &ids[i], sizeof *ids, tablet);
-        if (tablet == NULL) {
-            if ((tablet = calloc(1, sizeof *tablet)) == NULL)
-                break; /* until their next change */
-            tablet->id = ids[i];
-            HASH_ADD(hh, c->active, id, sizeof *ids, tablet);
-        }
+        if (tablet == NULL)
+            break; /* until their next change */
         tablet->changed_ms = clock_monotonic_ms(c->options.clock);
-        tablet->flushed = false;
+        activate(c, tablet);
     }
     buf_close(&changed);
 }
 
-static bool in_backoff(const struct compactor *c, const struct active_tablet *tablet,
+static bool in_backoff(const struct compactor *c, const struct tablet_work *tablet,
                        enum job_kind kind)
 {
     return clock_monotonic_ms(c->options.clock) < tablet->retry_at_ms[kind];
 }
 
-/* Requires the lock. */
-static void record_result(struct compactor *c, struct active_tablet *tablet, enum job_kind kind,
+static void record_result(struct compactor *c, struct tablet_work *tablet, enum job_kind kind,
                           const struct compaction *job, int err)
 {
     uint64_t backoff = tablet->backoff_ms[kind] * 2 + RETRY_MIN_MS;
+    bool waiting = err == TG_BUSY && (kind == JOB_PACK || kind == JOB_CLEAN); /* for readers */
 
     if (!in_backoff(c, tablet, kind))
         tablet->backoff_ms[kind] = 0;
-    if (err == 0) {
-        c->stats.flushes += kind == JOB_FLUSH;
-        c->stats.merges += kind == JOB_MERGE;
-        c->stats.flushed_bytes += kind == JOB_FLUSH ? job->read_bytes : 0;
-        c->stats.written_bytes += job->written_bytes;
-    } else if (err != TG_STALE && err != TG_CANCELED) {
-        c->stats.failures++;
-        tablet->backoff_ms[kind] = backoff < RETRY_MAX_MS ? backoff : RETRY_MAX_MS;
-        tablet->retry_at_ms[kind] = clock_monotonic_ms(c->options.clock) + tablet->backoff_ms[kind];
-        log_warn("compact", "%s_failed tablet=%lu error=%s reason=%s",
-                 kind == JOB_FLUSH ? "flush" : "merge", tablet->id, tg_err_name(err),
-                 log_quote(job->msg.text[0] != 0 ? job->msg.text : tg_strerror(err)));
+    if (err == 0 || err == TG_STALE || waiting || err == TG_CANCELED)
+        return;
+    c->stats.failures++;
+    tablet->backoff_ms[kind] = MIN(backoff, RETRY_MAX_MS);
+    tablet->retry_at_ms[kind] = clock_monotonic_ms(c->options.clock) + tablet->backoff_ms[kind];
+    log_warn("compact", "%s_failed tablet=%lu error=%s reason=%s", job_names[kind], tablet->id,
+             tg_err_name(err), log_quote(job->msg.text[0] != 0 ? job->msg.text : tg_strerror(err)));
+}
+
+static void add_work(struct work_totals *totals, uint64_t bytes_in, uint64_t bytes_out)
+{
+    totals->jobs++;
+    totals->bytes_in += bytes_in;
+    totals->bytes_out += bytes_out;
+}
+
+static void record_cleaning(struct compactor *c, struct tablet_work *tablet, uint64_t bytes_in,
+                            uint64_t bytes_out)
+{
+    if (bytes_in > 0)
+        add_work(&tablet->report.clean, bytes_in, bytes_out);
+    if (bytes_in > bytes_out) {
+        c->stats.freed_bytes += bytes_in - bytes_out;
+        /* A flush that ran out of space may fit now. */
+        tablet->retry_at_ms[JOB_FLUSH] =
+            MIN(tablet->retry_at_ms[JOB_FLUSH], clock_monotonic_ms(c->options.clock) + 2 * POLL_MS);
     }
 }
 
-static bool is_idle(const struct compactor *c, const struct active_tablet *tablet)
+/* ---- jobs; called with the lock held, which they release while they work ---- */
+
+static void refresh_state(struct compactor *c, struct compaction *job)
 {
-    return clock_monotonic_ms(c->options.clock) >= tablet->changed_ms + c->options.idle_ms;
+    tablet_state_close(&job->state);
+    tablet_set_state(c->options.tablets, job->state.tablet, &job->state);
 }
 
-/* Called with the lock held. Returns true if the flush could not take the whole tail. */
-static bool visit_to_flush(struct compactor *c, struct active_tablet *tablet,
-                           struct compaction *job)
+/* Returns true if the flush could not take the whole tail. */
+static bool visit_to_flush(struct compactor *c, struct tablet_work *tablet, struct compaction *job)
 {
-    struct version_view tail = compaction_tail(&job->state);
-    bool idle = is_idle(c, tablet);
-    bool due = tail.count >= c->options.flush_rowsets || (idle && tail.count >= IDLE_FLUSH_ROWSETS);
+    uint32_t rowsets = compaction_tail(&job->state).count;
+    version_t visible = job->state.visible;
+    bool idle = clock_monotonic_ms(c->options.clock) >= tablet->changed_ms + c->options.idle_ms;
+    bool due = compaction_tail_has(
+        &job->state, MAX(job->state.manifest->retention.horizon, tablet->compact_version));
 
+    if (c->options.flush_rowsets > 0)
+        due = due || rowsets >= c->options.flush_rowsets ||
+              (idle && rowsets >= IDLE_FLUSH_ROWSETS) ||
+              (changelog_tail_is_packed(&job->state) && compaction_tail_has(&job->state, visible));
     tablet->flushed = idle && !due;
     if (!due || in_backoff(c, tablet, JOB_FLUSH))
         return false;
-    version_t last = tail.rowsets[tail.count - 1].version;
     pthread_mutex_unlock(&c->lock);
     int err = compaction_flush(job);
-    tablet_state_close(&job->state);
-    tablet_set_state(c->options.tablets, job->state.tablet, &job->state);
+    refresh_state(c, job);
     pthread_mutex_lock(&c->lock);
     record_result(c, tablet, JOB_FLUSH, job, err);
-    return err == 0 && job->state.manifest->flushed < last;
+    if (err != 0)
+        return false;
+    c->stats.flushes++;
+    c->stats.flushed_bytes += job->read_bytes;
+    c->stats.written_bytes += job->written_bytes;
+    add_work(&tablet->report.compaction, job->read_bytes, job->written_bytes);
+    return compaction_tail_has(&job->state, visible);
 }
 
 static void collect_garbage(struct compactor *c)
 {
     if (clock_monotonic_ms(c->options.clock) < c->collect_at_ms)
         return;
+    pthread_mutex_unlock(&c->lock);
     int err = tablet_set_collect_garbage(c->options.tablets);
+    pthread_mutex_lock(&c->lock);
     if (err != 0)
         log_warn("compact", "delete_failed error=%s", tg_err_name(err));
     c->collect_at_ms = clock_monotonic_ms(c->options.clock) + (err != 0 ? RETRY_MIN_MS : POLL_MS);
 }
 
-/* Called with the lock held. Returns true if a merge was due. */
-static bool visit_to_merge(struct compactor *c, struct active_tablet *tablet,
-                           struct compaction *job)
+static bool clean_requested(const struct tablet_work *tablet)
 {
-    struct merge_plan plan =
-        compaction_plan_merge(&c->options, job->state.manifest, tablet->flushed,
-                              in_backoff(c, tablet, JOB_MERGE) ? tablet->failed_merge : 0);
-
-    if (plan.count == 0)
-        return false;
-    pthread_mutex_unlock(&c->lock);
-    version_t first = job->state.manifest->runs[plan.first].first;
-    int err = compaction_merge(job, plan);
-    tablet_state_close(&job->state);
-    collect_garbage(c);
-    pthread_mutex_lock(&c->lock);
-    record_result(c, tablet, JOB_MERGE, job, err);
-    if (err != 0)
-        tablet->failed_merge = first;
-    return true;
+    return tablet->clean_job > tablet->report.clean_job;
 }
 
+/* False if the tablet is gone, or has lost runs that only a repair can restore. */
+static bool is_usable(const struct tablet_state *state)
+{
+    return version_map_last(&state->map) > 0 &&
+           state->manifest->flushed >= state->map.checkpoint.trimmed;
+}
+
+/* Makes the offered record durable, which also drops the runs that it leaves without readers. */
+static void adopt_retention(struct compactor *c, struct tablet_work *tablet, struct compaction *job)
+{
+    uint64_t adopted = job->state.manifest->retention.seq;
+    uint64_t before = manifest_bytes(job->state.manifest);
+    /* A requested clean would never finish if new records kept making garbage. */
+    bool deferred = clean_requested(tablet) && adopted >= tablet->clean_seq &&
+                    tablet->backoff_ms[JOB_FLUSH] + tablet->backoff_ms[JOB_MERGE] == 0;
+    struct retention offered = tablet->offered;
+
+    /* If this attempt ends without it, the leader offers it again. */
+    tablet->offered = (struct retention){0};
+    if (offered.seq > adopted && !deferred && !in_backoff(c, tablet, JOB_CLEAN) &&
+        is_usable(&job->state)) {
+        pthread_mutex_unlock(&c->lock);
+        int err = tablet_set_commit(c->options.tablets, &job->state,
+                                    &(struct manifest_edit){.retention = &offered});
+        pthread_mutex_lock(&c->lock);
+        refresh_state(c, job);
+        record_result(c, tablet, JOB_CLEAN, job, err);
+        record_cleaning(c, tablet, before - MIN(before, manifest_bytes(job->state.manifest)), 0);
+        if (err == 0) { /* what ran out of space may need less now */
+            memset(tablet->retry_at_ms, 0, sizeof tablet->retry_at_ms);
+            memset(tablet->backoff_ms, 0, sizeof tablet->backoff_ms);
+        }
+        activate(c, tablet);
+    }
+    retention_close(&offered);
+}
+
+/* What a visit found. */
+struct visit {
+    bool worked;  /* a job ran, so another may be due at once */
+    bool pending; /* a job was due, whether or not it could run */
+};
+
+static void trim_changelog(struct compactor *c, struct tablet_work *tablet, struct compaction *job,
+                           struct visit *visit)
+{
+    uint64_t freed = 0;
+
+    if (!changelog_trim_is_due(&job->state))
+        return;
+    visit->pending = true;
+    if (in_backoff(c, tablet, JOB_CLEAN))
+        return;
+    pthread_mutex_unlock(&c->lock);
+    tablet_state_close(&job->state); /* it would keep the entries */
+    int err = changelog_trim(c->options.tablets, tablet->id, 0, &freed);
+    pthread_mutex_lock(&c->lock);
+    refresh_state(c, job);
+    record_result(c, tablet, JOB_CLEAN, job, err);
+    record_cleaning(c, tablet, freed, 0);
+    visit->worked |= err == 0;
+}
+
+static void pack_changelog(struct compactor *c, struct tablet_work *tablet, struct compaction *job,
+                           struct visit *visit)
+{
+    uint64_t unpacked = changelog_unpacked(&job->state);
+    struct pack_stats stats = {0};
+
+    if (c->options.pack_versions == 0 ||
+        unpacked * (tablet->flushed ? IDLE_PACK_SHARE : 1) < c->options.pack_versions)
+        return;
+    visit->pending = true;
+    if (in_backoff(c, tablet, JOB_PACK))
+        return;
+    pthread_mutex_unlock(&c->lock);
+    int err = changelog_pack(c->options.tablets, &job->state, &stats);
+    pthread_mutex_lock(&c->lock);
+    refresh_state(c, job);
+    record_result(c, tablet, JOB_PACK, job, err);
+    if (stats.versions == 0)
+        return;
+    c->stats.packs++;
+    c->stats.packed_bytes += stats.read_bytes;
+    c->stats.pack_bytes += stats.written_bytes;
+    add_work(&tablet->report.logcompaction, stats.read_bytes, stats.written_bytes);
+    visit->worked = true;
+}
+
+/* Version records have no sizes, and heartbeats must not wait for the disk to find them. */
+static void sample_unpacked(struct compactor *c, struct tablet_work *tablet, struct compaction *job)
+{
+    const struct version_map *map = &job->state.map;
+    struct sample sample = tablet->unpacked;
+
+    if (sample.after != map->checkpoint.version || sample.last > version_map_last(map))
+        sample = (struct sample){.after = map->checkpoint.version, .last = map->checkpoint.version};
+    struct version_view added = compaction_rowsets(&job->state, sample.last, UINT64_MAX);
+    if (added.count == 0)
+        return;
+    pthread_mutex_unlock(&c->lock);
+    sample.last = version_map_last(map);
+    sample.rowsets += added.count;
+    sample.bytes += compaction_sample_bytes(&job->state, added);
+    pthread_mutex_lock(&c->lock);
+    refresh_state(c, job);
+    tablet->unpacked = sample;
+}
+
+static void run_merge(struct compactor *c, struct tablet_work *tablet, struct compaction *job,
+                      struct merge_plan plan)
+{
+    version_t first = job->state.manifest->runs[plan.first].first;
+
+    pthread_mutex_unlock(&c->lock);
+    int err = compaction_merge(job, plan);
+    tablet_state_close(&job->state);
+    pthread_mutex_lock(&c->lock);
+    record_result(c, tablet, JOB_MERGE, job, err);
+    if (err != 0) {
+        tablet->failed_merge = first;
+        return;
+    }
+    c->stats.merges++;
+    c->stats.written_bytes += job->written_bytes;
+    if (plan.cleans)
+        record_cleaning(c, tablet, job->read_bytes, job->written_bytes);
+    else
+        add_work(&tablet->report.compaction, job->read_bytes, job->written_bytes);
+}
+
+static void run_large_merge(void *data)
+{
+    struct compactor *c = data;
+
+    pthread_mutex_lock(&c->lock);
+    run_merge(c, c->large.tablet, &c->large.job, c->large.plan);
+    c->large.tablet = NULL;
+    pthread_mutex_unlock(&c->lock);
+}
+
+/* Takes over the job's state. */
+static void start_large_merge(struct compactor *c, struct tablet_work *tablet,
+                              struct compaction *job, struct merge_plan plan)
+{
+    c->large =
+        (struct large_merge){.tablet = tablet,
+                             .last = job->state.manifest->runs[plan.first + plan.count - 1].last,
+                             .job = *job,
+                             .plan = plan,
+                             .task = {.run = run_large_merge, .data = c}};
+    job->state = (struct tablet_state){0};
+    if (thread_pool_submit(c->pools[WORKER_LARGE], &c->large.task) != 0) {
+        c->large.tablet = NULL;
+        run_merge(c, tablet, &c->large.job, plan);
+    }
+}
+
+static struct merge_policy policy_of(const struct compactor *c, const struct tablet_work *tablet,
+                                     const struct tablet_state *state)
+{
+    /* Requested merges wait for their flushes, so that they rewrite the tablet only once. */
+    bool flushed = !compaction_tail_has(state, state->manifest->retention.horizon);
+
+    return (struct merge_policy){
+        .merge_runs = c->options.merge_runs,
+        .history_rows = c->options.history_rows,
+        .idle = tablet->flushed,
+        .thorough = clean_requested(tablet) && (flushed || tablet->backoff_ms[JOB_FLUSH] != 0),
+        .compact =
+            compaction_tail_has(state, tablet->compact_version) ? 0 : tablet->compact_version};
+}
+
+static void finish_orders(struct tablet_work *tablet, const struct tablet_state *state,
+                          const struct merge_policy *policy)
+{
+    const struct manifest *manifest = state->manifest;
+
+    if (policy->compact == tablet->compact_version &&
+        merge_plan_requested(manifest, policy).count == 0) {
+        tablet->report.compact_job = tablet->compact_job;
+        tablet->compact_version = 0;
+    }
+    if (policy->thorough && (manifest->retention.seq >= tablet->clean_seq || !is_usable(state)) &&
+        !compaction_tail_has(state, manifest->retention.horizon) && !changelog_trim_is_due(state) &&
+        merge_plan_clean(manifest, policy).count == 0)
+        tablet->report.clean_job = tablet->clean_job;
+}
+
+static struct visit visit_to_merge(struct compactor *c, struct tablet_work *tablet,
+                                   struct compaction *job)
+{
+    /* The tablet must have been flushed and idle for all the steps. */
+    struct visit visit = {.pending = !tablet->flushed};
+
+    adopt_retention(c, tablet, job);
+    sample_unpacked(c, tablet, job);
+    trim_changelog(c, tablet, job, &visit);
+    pack_changelog(c, tablet, job, &visit);
+    struct merge_policy policy = policy_of(c, tablet, &job->state);
+    finish_orders(tablet, &job->state, &policy);
+    visit.pending |= c->large.tablet == tablet || tablet->offered.seq != 0;
+    if (merge_plan_next(job->state.manifest, &policy).count == 0)
+        return visit;
+    visit.pending = true;
+    policy.small_only = c->large.tablet != NULL;
+    policy.after = MAX(in_backoff(c, tablet, JOB_MERGE) ? tablet->failed_merge : 0,
+                       c->large.tablet == tablet ? c->large.last : 0);
+    struct merge_plan plan = merge_plan_next(job->state.manifest, &policy);
+    if (plan.count == 0)
+        return visit;
+    (plan.large ? start_large_merge : run_merge)(c, tablet, job, plan);
+    collect_garbage(c);
+    visit.worked = true;
+    return visit;
+}
+
+/* ---- workers ---- */
+
 /* Returns the milliseconds until the next round. */
-static uint64_t run_round(struct compactor *c, enum job_kind kind)
+static uint64_t run_round(struct compactor *c, enum worker worker)
 {
     uint64_t wait_ms = POLL_MS;
 
     pthread_mutex_lock(&c->lock);
+    if (worker == WORKER_MERGE) {
+        collect_garbage(c);
+        forget_dropped(c);
+    }
     activate_changed(c);
-    for (struct active_tablet *tablet = c->active, *next; tablet != NULL && !atomic_load(&c->stop);
+    for (struct tablet_work *tablet = c->active, *next; tablet != NULL && !atomic_load(&c->stop);
          tablet = next) {
         struct compaction job = {
             .options = &c->options, .stop = &c->stop, .flush_memory = FLUSH_MEMORY_BYTES};
+        struct visit visit = {.pending = true};
 
-        bool waiting = in_backoff(c, tablet, kind);
         tablet_set_state(c->options.tablets, tablet->id, &job.state);
-        bool more =
-            kind == JOB_FLUSH ? visit_to_flush(c, tablet, &job) : visit_to_merge(c, tablet, &job);
-        tablet_state_close(&job.state);
-        next = tablet->hh.next; /* the list may have changed during a job */
-        if (more) {
+        if (worker == WORKER_FLUSH)
+            visit.worked = visit_to_flush(c, tablet, &job);
+        else
+            visit = visit_to_merge(c, tablet, &job);
+        if (visit.worked)
             wait_ms = 0;
-        } else if (kind == JOB_MERGE && tablet->flushed && !waiting) {
-            HASH_DEL(c->active, tablet);
-            free(tablet);
+        tablet_state_close(&job.state);
+        next = tablet->next; /* the list may have changed during a job */
+        if (!visit.pending && tablet->flushed) {
+            DL_DELETE(c->active, tablet);
+            tablet->prev = NULL;
+            memset(tablet->backoff_ms, 0, sizeof tablet->backoff_ms);
         }
     }
     pthread_mutex_unlock(&c->lock);
@@ -182,13 +492,12 @@ static uint64_t run_round(struct compactor *c, enum job_kind kind)
 
 static uint64_t flush_round(void *data)
 {
-    return run_round(data, JOB_FLUSH);
+    return run_round(data, WORKER_FLUSH);
 }
 
 static uint64_t merge_round(void *data)
 {
-    collect_garbage(data);
-    return run_round(data, JOB_MERGE);
+    return run_round(data, WORKER_MERGE);
 }
 
 int compactor_open(const struct compactor_options *options, struct compactor **compactor)
@@ -200,14 +509,13 @@ int compactor_open(const struct compactor_options *options, struct compactor **c
         return TG_NOMEM;
     c->options = *options;
     pthread_mutex_init(&c->lock, NULL);
-    for (int kind = 0; kind < JOB_KINDS; kind++) {
-        const struct thread_pool_options pool = {.threads_min = 1,
-                                                 .threads_max = 1,
-                                                 .on_idle =
-                                                     kind == JOB_FLUSH ? flush_round : merge_round,
-                                                 .data = c};
-
-        if (thread_pool_open(&pool, &c->pools[kind]) != 0) {
+    const struct thread_pool_options pools[WORKERS] = {
+        [WORKER_FLUSH] = {.threads_min = 1, .threads_max = 1, .on_idle = flush_round, .data = c},
+        [WORKER_MERGE] = {.threads_min = 1, .threads_max = 1, .on_idle = merge_round, .data = c},
+        [WORKER_LARGE] = {.threads_max = 1, .queue_max = 1}};
+    /* The merge worker uses the last pool, which is therefore opened first and closed last. */
+    for (int worker = WORKERS; worker-- > 0;) {
+        if (thread_pool_open(&pools[worker], &c->pools[worker]) != 0) {
             compactor_close(c);
             return TG_NOMEM;
         }
@@ -221,29 +529,106 @@ void compactor_close(struct compactor *c)
     if (c == NULL)
         return;
     atomic_store(&c->stop, true);
-    for (int kind = 0; kind < JOB_KINDS; kind++)
-        thread_pool_close(c->pools[kind]);
-    struct active_tablet *tablet = c->active;
-    HASH_CLEAR(hh, c->active);
-    for (struct active_tablet *next; tablet != NULL; tablet = next) {
-        next = tablet->hh.next;
-        free(tablet);
-    }
+    for (int worker = 0; worker < WORKERS; worker++)
+        thread_pool_close(c->pools[worker]);
+    while (c->tablets != NULL)
+        forget(c, c->tablets);
     pthread_mutex_destroy(&c->lock);
     free(c);
+}
+
+/* ---- heartbeats ---- */
+
+static int report_tablet(struct compactor *c, tablet_id id, struct replica_report *report)
+{
+    struct replica_report usage = {.spans = calloc(REPORT_SPANS_MAX, sizeof *usage.spans)};
+    struct tablet_state state;
+
+    if (usage.spans == NULL)
+        return TG_NOMEM;
+    /* Under the lock, so that a finished job is never reported with the sizes before it. */
+    pthread_mutex_lock(&c->lock);
+    struct tablet_work *tablet = find_or_add(c, id);
+    tablet_set_state(c->options.tablets, id, &state);
+    if (tablet != NULL) {
+        uint64_t rowsets =
+            compaction_rowsets(&state, state.map.checkpoint.version, UINT64_MAX).count;
+
+        garbage_report(&state, tablet->unpacked.bytes * rowsets / MAX(tablet->unpacked.rowsets, 1),
+                       &usage);
+        c->stats.live_bytes += usage.live_bytes - tablet->report.live_bytes;
+        c->stats.reclaimable_bytes += usage.reclaimable_bytes - tablet->report.reclaimable_bytes;
+        tablet->report.live_bytes = usage.live_bytes;
+        tablet->report.reclaimable_bytes = usage.reclaimable_bytes;
+        tablet->report.retention_seq = state.manifest->retention.seq;
+        *report = tablet->report;
+    }
+    pthread_mutex_unlock(&c->lock);
+    tablet_state_close(&state);
+    report->spans = usage.spans;
+    report->span_count = usage.span_count;
+    return tablet != NULL ? 0 : TG_NOMEM;
+}
+
+int compactor_report(struct compactor *c, struct msg_heartbeat *heartbeat)
+{
+    heartbeat->reports = calloc(heartbeat->tablet_count + 1, sizeof *heartbeat->reports);
+    int err = heartbeat->reports == NULL ? TG_NOMEM : 0;
+
+    for (uint32_t i = 0; i < heartbeat->tablet_count && err == 0; i++)
+        err =
+            report_tablet(c, heartbeat->tablets[i], &heartbeat->reports[heartbeat->report_count++]);
+    return err;
+}
+
+/* Requires the lock. An order that is lost for lack of memory is repeated. */
+static void accept_order(struct compactor *c, const struct replica_order *order)
+{
+    struct tablet_work *tablet = find_or_add(c, order->tablet);
+
+    if (tablet == NULL)
+        return;
+    if (order->retention.seq > tablet->offered.seq) {
+        retention_close(&tablet->offered);
+        (void)retention_copy(&tablet->offered, &order->retention);
+    }
+    if (order->compact_job > tablet->compact_job) {
+        tablet->compact_job = order->compact_job;
+        tablet->compact_version = tablet_set_visible(c->options.tablets, order->tablet);
+    }
+    if (order->clean_job > tablet->clean_job) {
+        tablet->clean_job = order->clean_job;
+        tablet->clean_seq = order->retention.seq;
+    }
+    activate(c, tablet);
+}
+
+void compactor_on_heartbeat_response(struct compactor *c,
+                                     const struct msg_heartbeat_reply *response)
+{
+    for (uint32_t i = 0; i < response->visible_count; i++)
+        tablet_set_note_visible(c->options.tablets, response->visible[i].tablet,
+                                response->visible[i].version);
+    if (response->order_count == 0)
+        return;
+    pthread_mutex_lock(&c->lock);
+    for (uint32_t i = 0; i < response->order_count; i++)
+        accept_order(c, &response->orders[i]);
+    pthread_mutex_unlock(&c->lock);
 }
 
 /* ---- backlog ---- */
 
 static struct tablet_backlog backlog_of(struct compactor *c, tablet_id tablet)
 {
+    const struct merge_policy policy = {.merge_runs = c->options.merge_runs,
+                                        .history_rows = c->options.history_rows};
     struct tablet_state state;
 
     tablet_set_state(c->options.tablets, tablet, &state);
-    struct tablet_backlog backlog = {
-        .tablet = tablet,
-        .tail = compaction_tail(&state).count,
-        .runs = compaction_plan_merge(&c->options, state.manifest, false, 0).backlog};
+    struct tablet_backlog backlog = {.tablet = tablet,
+                                     .tail = compaction_tail(&state).count,
+                                     .runs = merge_plan_tiered(state.manifest, &policy).backlog};
     tablet_state_close(&state);
     return backlog;
 }
@@ -264,10 +649,11 @@ uint32_t compactor_backlog(struct compactor *c, uint32_t tail_min, uint32_t runs
 
     pthread_mutex_lock(&c->lock);
     activate_changed(c);
-    for (struct active_tablet *tablet = c->active; tablet != NULL; tablet = tablet->hh.next) {
+    for (struct tablet_work *tablet = c->active; tablet != NULL; tablet = tablet->next) {
         struct tablet_backlog backlog = backlog_of(c, tablet->id);
 
-        if (tablet->backoff_ms[JOB_FLUSH] != 0 || backlog.tail < c->options.flush_rowsets)
+        if (tablet->backoff_ms[JOB_FLUSH] != 0 || c->options.flush_rowsets == 0 ||
+            backlog.tail < c->options.flush_rowsets)
             backlog.tail = 0;
         if (tablet->backoff_ms[JOB_MERGE] != 0)
             backlog.runs = 0;
@@ -294,7 +680,7 @@ void compactor_stats(struct compactor *c, struct compactor_stats *stats)
     pthread_mutex_lock(&c->lock);
     activate_changed(c);
     *stats = c->stats;
-    for (struct active_tablet *tablet = c->active; tablet != NULL; tablet = tablet->hh.next) {
+    for (struct tablet_work *tablet = c->active; tablet != NULL; tablet = tablet->next) {
         struct tablet_backlog backlog = backlog_of(c, tablet->id);
 
         stats->tablets++;

@@ -6,12 +6,14 @@
 
 #include "common/base/endian.h"
 #include "common/model/row_key.h"
+#include "participant/compact/history_hash.h"
 #include "participant/rowset/rowset_writer.h"
 #include "participant/store/rowset_reader.h"
 
 enum {
     PART_BLOCKS = 16 * 1024, /* larger parts get larger blocks, which bounds their metadata */
     BLOCK_DECODED_BYTES = 1024 * 1024, /* wide rows end a block early */
+    DECODED_EXPANSION = 4,             /* estimated decoded bytes per stored byte */
     BATCH_ROWS = 1024,
     VECTORS_MAX = COLUMNS_MAX + 3
 };
@@ -36,28 +38,49 @@ struct part_writer {
 
 struct builder {
     const struct run_build *build;
+    struct run *run;
     struct schema schema;
     uint32_t stored; /* number of stored columns, and index of the version */
     uint32_t ids[VECTORS_MAX];
     uint32_t block_rows;
+    uint64_t block_bytes;
+    bool cleans;              /* retention may drop images, so the output's content is checked */
+    struct history_hash hash; /* of the rows scanned so far, if it does */
+    bool older_kept;          /* the output has an earlier image of the current key */
     struct block_encoder *encoder;
     struct rows batch, carry;
     struct part_writer parts[TO_NOWHERE];
 };
 
-/* Applies row `row` to the image before it, and returns where that image belongs. A row of a UNIQUE
- * table is a complete image, with the delete sign marking a tombstone, so no values are combined.
- * Pure and infallible, which makes all replicas derive the same images. */
-static enum destination apply_row(const struct schema *schema, const struct vector *const *columns,
-                                  const struct vector *versions, uint32_t row)
+/* Describes a row of the batch. Its successor, if it has one, must be in the batch too. A row of a
+ * UNIQUE table is a complete image, with the delete sign marking a tombstone, so no values are
+ * combined. Pure and infallible, which makes all replicas derive the same images. */
+static struct image image_at(const struct builder *b, uint32_t row)
 {
-    if (schema->key_model == KEY_DUPLICATE ||
-        row_key_compare(columns, row - 1, columns, row, schema->key_count) != 0)
-        return TO_NEWEST;
-    /* No read sees an image that was replaced within its own version. */
-    return load_u64le(vector_fixed(versions, row - 1)) == load_u64le(vector_fixed(versions, row))
-               ? TO_NOWHERE
-               : TO_HISTORY;
+    const struct vector *const *columns = b->batch.columns;
+    const struct vector *versions = columns[b->stored];
+    struct image image = {.version = load_u64le(vector_fixed(versions, row))};
+
+    if (b->schema.key_model == KEY_DUPLICATE)
+        return image;
+    image.tombstone = *(const int8_t *)vector_fixed(columns[b->schema.column_count], row) != 0;
+    if (row + 1 < versions->rows &&
+        row_key_compare(columns, row, columns, row + 1, b->schema.key_count) == 0)
+        image.superseded = load_u64le(vector_fixed(versions, row + 1));
+    return image;
+}
+
+static enum destination destination_of(const struct builder *b, struct image image)
+{
+    bool newest = image.superseded == 0 || image.superseded > b->build->top;
+    version_t from = image.version > b->run->first ? image.version : b->run->first;
+    version_t to = newest ? b->build->top : image.superseded - 1;
+
+    if (from > to || (b->cleans && !retention_keeps_any(b->build->retention, from, to)))
+        return TO_NOWHERE;
+    if (image.tombstone && image.version <= b->run->purged && !b->older_kept)
+        return TO_NOWHERE;
+    return newest ? TO_NEWEST : TO_HISTORY;
 }
 
 /* ---- setup ---- */
@@ -103,7 +126,8 @@ static int find_schema(const struct run_build *build, struct schema *schema, str
     for (uint32_t i = build->input_count; i-- > 0 && err == 0 && schema->column_count == 0;) {
         struct rowset_reader reader;
 
-        err = rowset_reader_open(build->store, build->tablet, build->inputs[i].rowset, &reader);
+        err = rowset_reader_open_version(build->store, build->tablet, build->inputs[i].version,
+                                         build->inputs[i].rowset, &reader);
         if (err == 0 && reader.meta->block_count > 0)
             err = read_schema(&reader, schema, msg);
         rowset_reader_close(&reader);
@@ -131,12 +155,29 @@ static void rows_close(const struct builder *b, struct rows *rows)
     free(rows->vectors);
 }
 
+static void plan_cleaning(struct builder *b)
+{
+    const struct retention *retention = b->build->retention;
+    struct run *run = b->run;
+
+    run->expired = run->last - run->first -
+                   (retention_rank(retention, run->last) - retention_rank(retention, run->first));
+    /* Any other run's tombstones may hide images in the runs before it. */
+    run->purged = run->base ? retention->horizon : 0;
+    b->cleans = retention->horizon > run->first || run->purged > 0;
+    b->hash = (struct history_hash){
+        .retention = retention, .first = run->first, .top = b->build->top, .base = run->base};
+}
+
 static int builder_init(struct builder *b, struct manifest_edit *edit)
 {
+    uint64_t bytes_min = b->build->bytes * DECODED_EXPANSION / PART_BLOCKS;
     uint32_t rows_min = (uint32_t)(b->build->rows / PART_BLOCKS);
 
     edit->keyed = b->schema.key_model != KEY_DUPLICATE;
     b->block_rows = b->build->block_rows > rows_min ? b->build->block_rows : rows_min;
+    b->block_rows = b->block_rows < BLOCK_ROWS_MAX ? b->block_rows : BLOCK_ROWS_MAX;
+    b->block_bytes = BLOCK_DECODED_BYTES > bytes_min ? BLOCK_DECODED_BYTES : bytes_min;
     b->stored = schema_stored_count(&b->schema);
     for (uint32_t i = 0; i < b->stored; i++)
         b->ids[i] = schema_stored_id(&b->schema, i);
@@ -172,6 +213,11 @@ static void builder_free(struct builder *b)
 
 /* ---- writing parts ---- */
 
+static unsigned write_flags(const struct builder *b)
+{
+    return b->build->reclaims ? RUN_RECLAIMS : 0;
+}
+
 static int write_block(struct builder *b, struct part_writer *w)
 {
     if (w->part->pin == NULL) {
@@ -185,7 +231,7 @@ static int write_block(struct builder *b, struct part_writer *w)
     for (uint32_t i = 0; i < w->column_count; i++)
         vector_clear(&w->block.vectors[i]);
     if (err == 0 && w->pending.len >= RUN_WRITE_BYTES)
-        err = run_store_write(b->build->store, &w->writer.meta, &w->pending, false);
+        err = run_store_write(b->build->store, &w->writer.meta, &w->pending, write_flags(b));
     return err;
 }
 
@@ -222,7 +268,7 @@ static int append_selected(struct builder *b, struct part_writer *w)
             err = vector_gather(&w->block.vectors[i], from, w->selected + at, count);
         }
         if (err == 0 &&
-            (count == space || decoded_bytes(&w->block, w->column_count) >= BLOCK_DECODED_BYTES))
+            (count == space || decoded_bytes(&w->block, w->column_count) >= b->block_bytes))
             err = write_block(b, w);
     }
     w->selected_count = 0;
@@ -240,7 +286,7 @@ static int finish_part(struct builder *b, struct part_writer *w, struct tg_errms
     rowset_writer_finish(&w->writer);
     w->part->rows = meta->rows;
     w->part->bytes = meta->bytes;
-    err = run_store_write(b->build->store, meta, &w->pending, true);
+    err = run_store_write(b->build->store, meta, &w->pending, write_flags(b) | RUN_FINISH);
     if (err != 0)
         return err;
     err = rowset_reader_open_uncached(b->build->store, meta->tablet, meta->rowset, &reader);
@@ -254,35 +300,56 @@ static int finish_part(struct builder *b, struct part_writer *w, struct tg_errms
 
 /* ---- merging ---- */
 
-/* A row's destination depends on its successor, so the last row stays for the next batch. */
-static int distribute(struct builder *b, bool at_end)
+static int distribute(struct builder *b, const struct image *images, uint32_t count)
 {
-    uint32_t rows = b->batch.vectors[0].rows;
     int err = 0;
 
-    for (uint32_t next = 1; next < rows + at_end; next++) {
-        enum destination to = next == rows ? TO_NEWEST
-                                           : apply_row(&b->schema, b->batch.columns,
-                                                       b->batch.columns[b->stored], next);
+    for (uint32_t row = 0; row < count; row++) {
+        enum destination to = destination_of(b, images[row]);
 
-        if (to != TO_NOWHERE)
-            b->parts[to].selected[b->parts[to].selected_count++] = next - 1;
+        b->older_kept = images[row].superseded != 0 && (b->older_kept || to != TO_NOWHERE);
+        if (to == TO_NOWHERE)
+            continue;
+        b->parts[to].selected[b->parts[to].selected_count++] = row;
+        b->run->tombstones += images[row].tombstone && images[row].version > b->run->purged;
     }
     for (int i = 0; i < TO_NOWHERE && err == 0; i++)
         err = append_selected(b, &b->parts[i]);
-    for (uint32_t i = 0; i < b->parts[TO_NEWEST].column_count && err == 0 && !at_end; i++) {
+    return err;
+}
+
+/* A row's image depends on its successor, so the last row stays for the next batch. */
+static int consume_batch(struct builder *b, bool write, bool at_end)
+{
+    uint32_t columns = b->parts[TO_NEWEST].column_count;
+    uint32_t count = b->batch.vectors[0].rows - !at_end;
+    struct image images[BATCH_ROWS];
+    uint64_t hashes[BATCH_ROWS];
+
+    for (uint32_t row = 0; row < count; row++)
+        images[row] = image_at(b, row);
+    if (b->cleans) {
+        row_key_hash(b->batch.columns, columns, 0, count, hashes);
+        for (uint32_t row = 0; row < count; row++)
+            history_hash_add(&b->hash, images[row], hashes[row]);
+    }
+    int err = write && count > 0 ? distribute(b, images, count) : 0;
+    for (uint32_t i = 0; i < columns && err == 0; i++) {
         struct vector *carry = &b->carry.vectors[i];
 
         vector_clear(carry);
-        err = vector_append_row(carry, &b->batch.vectors[i], rows - 1);
+        if (!at_end)
+            err = vector_append_row(carry, &b->batch.vectors[i], count);
         vector_clear(&b->batch.vectors[i]);
-        if (err == 0)
+        if (err == 0 && !at_end)
             err = vector_append_row(&b->batch.vectors[i], carry, 0);
     }
     return err;
 }
 
-static int merge_inputs(struct builder *b, struct tg_errmsg *msg)
+/* Hashes the rows of `inputs` and, with `write`, copies them into the run. */
+static int scan(struct builder *b, const struct merge_input *inputs, uint32_t input_count,
+                uint64_t expected_rows, bool write, struct tg_errmsg *msg)
 {
     const struct run_build *build = b->build;
     struct vector *versions = &b->batch.vectors[b->stored];
@@ -294,20 +361,40 @@ static int merge_inputs(struct builder *b, struct tg_errmsg *msg)
         .ordinals = b->schema.key_model == KEY_DUPLICATE ? versions + 1 : NULL};
     struct merge_cursor *cursor = NULL;
     uint64_t total = 0;
-    int err = merge_cursor_open(build->store, build->tablet, build->inputs, build->input_count,
-                                &options, slice_of(NULL, 0), &cursor, msg);
+    int err = merge_cursor_open(build->store, build->tablet, inputs, input_count, &options,
+                                slice_of(NULL, 0), &cursor, msg);
 
+    b->hash.sum = 0;
     for (uint32_t rows = 1; err == 0 && rows > 0; total += rows) {
         err = atomic_load(build->stop)
                   ? TG_CANCELED
                   : merge_cursor_next(cursor, BATCH_ROWS, b->batch.vectors, versions, &rows, msg);
         if (err == 0)
-            err = distribute(b, rows == 0);
+            err = consume_batch(b, write, rows == 0);
     }
     merge_cursor_close(cursor);
-    if (err == 0 && total != build->rows)
-        err =
-            tg_fail(msg, TG_CORRUPT, "the inputs have %lu rows instead of %lu", total, build->rows);
+    if (err == 0 && total != expected_rows)
+        err = tg_fail(msg, TG_CORRUPT, "read %lu rows instead of %lu", total, expected_rows);
+    return err;
+}
+
+/* Dropping an image cannot be undone, so check that every retained version still reads the same. */
+static int check_output(struct builder *b, struct tg_errmsg *msg)
+{
+    struct merge_input parts[TO_NOWHERE] = {{0}};
+    uint64_t expected = b->hash.sum;
+    uint32_t count = 0;
+
+    for (int i = 0; i < TO_NOWHERE; i++)
+        if (b->parts[i].part->id != 0)
+            parts[count++].rowset = b->parts[i].part->id;
+    int err = scan(b, parts, count, b->run->newest.rows + b->run->history.rows, false, msg);
+    if (rowset_error_is_corruption(err))
+        return tg_wrap(msg, TG_IO, "could not read back the new run");
+    if (err == 0 && b->hash.sum != expected)
+        return tg_fail(msg, TG_DIGEST,
+                       "the new run differs from its inputs at a retained version, so the inputs "
+                       "were kept; please report this bug");
     return err;
 }
 
@@ -318,15 +405,20 @@ int run_build(const struct run_build *build, struct manifest_edit *edit, struct 
     if (b == NULL)
         return TG_NOMEM;
     b->build = build;
-    int err = run_store_check_space(build->store, build->bytes);
+    b->run = &edit->run;
+    plan_cleaning(b);
+    int err =
+        run_store_check_space(build->store, build->bytes - build->garbage_bytes, write_flags(b));
     if (err == 0)
         err = find_schema(build, &b->schema, msg);
     if (err == 0)
         err = builder_init(b, edit);
     if (err == 0)
-        err = merge_inputs(b, msg);
+        err = scan(b, build->inputs, build->input_count, build->rows, true, msg);
     for (int i = 0; i < TO_NOWHERE && err == 0; i++)
         err = finish_part(b, &b->parts[i], msg);
+    if (err == 0 && b->cleans && b->run->newest.rows + b->run->history.rows < build->rows)
+        err = check_output(b, msg);
     builder_free(b);
     return err;
 }

@@ -12,13 +12,19 @@ struct run_build {
     tablet_id tablet;
     const struct merge_input *inputs;
     uint32_t input_count;
-    uint64_t rows, bytes; /* of all inputs; rows > 0 */
+    uint64_t rows, bytes;   /* of all inputs; rows > 0 */
+    uint64_t garbage_bytes; /* an estimate of how much smaller the output is */
+    bool reclaims;          /* frees space, so it may use the disk reserve */
+    const struct retention *retention;
+    /* The last version that will read the run, or UINT64_MAX. Later images are dropped. */
+    version_t top;
     uint32_t block_rows;
     const atomic_bool *stop; /* cancels the build with TG_CANCELED */
 };
 
-/* Writes, syncs and reads back the parts of edit->run, and sets edit->keyed. The caller releases the
- * run, also after an error. An error that means corruption (rowset_reader.h) refers to the inputs. */
+/* Writes, syncs and reads back the parts of edit->run, whose versions and `base` must be set, leaving
+ * out the images that no retained version sees. Sets edit->keyed. The caller releases the run, also
+ * after an error. An error that means corruption (rowset_reader.h) refers to the inputs. */
 int run_build(const struct run_build *build, struct manifest_edit *edit, struct tg_errmsg *msg);
 
 #endif

@@ -123,11 +123,12 @@ static int plan_columns(struct merge_cursor *c, struct tg_errmsg *msg)
         c->wanted[i] = add_column(c, c->options.columns[i], schema_stored_type(schema, at));
     }
     c->delete_sign = -1;
-    if (c->options.newest_wins && !c->options.include_deleted && schema->key_model == KEY_UNIQUE) {
+    if (c->options.newest_wins && schema->key_model == KEY_UNIQUE) {
         uint32_t before = c->plan.column_count;
 
         c->delete_sign = (int)add_column(c, COLUMN_ID_DELETE_SIGN,
                                          schema_stored_type(schema, schema->column_count));
+        c->columns[c->delete_sign].with_keys = true;
         c->columns[c->delete_sign].only_if_deletes = c->plan.column_count > before;
     }
     c->plan.columns = c->columns;
@@ -750,6 +751,9 @@ static int load_top(struct merge_cursor *c, const struct batch *batch)
 static bool is_deleted(const struct merge_cursor *c, uint32_t run, uint32_t row)
 {
     if (c->delete_sign < 0 || !c->runs[run].has_deletes)
+        return false;
+    if (c->options.include_deleted &&
+        run_cursor_version(&c->runs[run], row) > c->options.deleted_after)
         return false;
     const struct vector *sign = &c->runs[run].vectors[c->delete_sign];
     return !vector_is_null(sign, row) && *(const int8_t *)vector_fixed(sign, row) != 0;

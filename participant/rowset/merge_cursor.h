@@ -33,7 +33,8 @@ struct merge_options {
     const uint32_t *columns; /* ids of the stored columns to return */
     bool merge;              /* in key order */
     bool newest_wins;        /* when merging, return only the newest row of each key */
-    bool include_deleted;    /* with newest_wins, also return rows with the delete sign */
+    bool include_deleted;    /* with newest_wins, also return rows with the delete sign... */
+    version_t deleted_after; /* ...if their version is above this one */
     struct slice from, to;   /* encoded key range [from, to); empty: unbounded; copied */
     version_t version;       /* parts return only the images visible at this version; 0: all */
     struct vector *ordinals; /* if not NULL, each row's ordinal is appended as BIGINT */

@@ -18,7 +18,8 @@
 struct run_column {
     uint32_t id;
     struct column_type type;
-    bool only_if_deletes; /* the delete sign: loaded with the keys if the rowset has deletes */
+    bool with_keys;       /* the delete sign, if it decides which rows are returned */
+    bool only_if_deletes; /* not decoded unless the rowset has deletes */
 };
 
 /* An ordinal orders the rows of one version: │ load │ block 20 bits │ row 17 bits │, where load counts
@@ -69,7 +70,7 @@ struct run_cursor {
 /* Whether run_cursor_load decodes this column. run_cursor_fill decodes the others. */
 static inline bool run_cursor_loads_first(const struct run_plan *plan, uint32_t column)
 {
-    return column < plan->key_count || plan->columns[column].only_if_deletes;
+    return column < plan->key_count || plan->columns[column].with_keys;
 }
 /* Maps a row of the block to its index in a column's vector. */
 static inline uint32_t run_cursor_at(const struct run_cursor *run, uint32_t column, uint32_t row)

@@ -23,6 +23,8 @@ enum {
     BLOCK_UNIT_BYTES = 512 /* the unit of st_blocks */
 };
 
+#define COPY_PATH "%s/shrink.tmp"
+
 _Noreturn void store_fatal(const char *environment, const char *what, int code)
 {
     log_error("store", "fatal environment=%s during=%s code=%d reason=%s", environment, what, code,
@@ -147,6 +149,9 @@ static int open_file(struct lmdb_env *env)
 {
     char path[PATH_MAX];
     struct stat file;
+    (void)snprintf(path, sizeof path, COPY_PATH, env->path);
+    if (stat(path, &file) == 0)
+        (void)unlink(path); /* left by an interrupted shrink */
     (void)snprintf(path, sizeof path, "%s/data.mdb", env->path);
     bool is_new = stat(path, &file) != 0 ? errno == ENOENT : file.st_size == 0;
     /* NOTLS: a read transaction belongs to its caller, not to a thread. NORDAHEAD: the data may be
@@ -243,6 +248,42 @@ void lmdb_env_close(struct lmdb_env *env)
     free(env->path);
     env->env = NULL;
     env->path = NULL;
+}
+
+/* The copy gets the owner of the original, in case root runs the command. */
+static int write_copy(struct lmdb_env *env, const char *path, const struct stat *original,
+                      struct stat *copy)
+{
+    int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, FILE_MODE);
+    if (fd < 0)
+        return errno;
+    int code = mdb_env_copyfd2(env->env, fd, MDB_CP_COMPACT);
+    if (code == 0 &&
+        (fchown(fd, original->st_uid, (gid_t)-1) != 0 || fsync(fd) != 0 || fstat(fd, copy) != 0))
+        code = errno;
+    close(fd);
+    return code;
+}
+
+int lmdb_env_shrink(struct lmdb_env *env, uint64_t *freed_bytes, struct tg_errmsg *msg)
+{
+    char path[PATH_MAX], copy_path[PATH_MAX];
+    struct stat original = {0}, copy = {0};
+    (void)snprintf(path, sizeof path, "%s/data.mdb", env->path);
+    (void)snprintf(copy_path, sizeof copy_path, COPY_PATH, env->path);
+    int code = stat(path, &original) != 0 ? errno : write_copy(env, copy_path, &original, &copy);
+    if (code == 0)
+        code = rename(copy_path, path) != 0 ? errno : sync_directory(env->path);
+    if (code != 0) {
+        (void)unlink(copy_path);
+        return tg_fail(msg, lmdb_env_err(env, "shrink", code), "could not shrink \"%s\": %s%s",
+                       path, mdb_strerror(code),
+                       code == ENOSPC ? "; make room for a copy of the data it holds" : "");
+    }
+    if (original.st_size > copy.st_size)
+        *freed_bytes += (uint64_t)(original.st_size - copy.st_size);
+    lmdb_env_close(env);
+    return 0;
 }
 
 int lmdb_env_database(struct lmdb_env *env, const char *name, MDB_dbi *database)

@@ -33,6 +33,10 @@ int lmdb_env_open(struct lmdb_env *env, const char *dir, const char *name, uint6
                   struct tg_errmsg *msg);
 void lmdb_env_close(struct lmdb_env *env);
 
+/* Durably replaces the file with a copy that has no free pages, adds the difference to *freed_bytes
+ * and closes the environment. No other thread may use it. After an error it is still open. */
+int lmdb_env_shrink(struct lmdb_env *env, uint64_t *freed_bytes, struct tg_errmsg *msg);
+
 /* Opens or creates a named database. Call only while the store is being opened. */
 int lmdb_env_database(struct lmdb_env *env, const char *name, MDB_dbi *database);
 

@@ -28,19 +28,11 @@ static int check_disk(struct store *store)
     if (now_ms < atomic_load(&store->disk_checked_until_ms))
         return 0;
     uint64_t available = disk_reserve_free_bytes(store->disk);
-    int err = 0;
-    for (int i = 0; i < BLOCK_CLASSES && err == 0; i++) {
-        struct lmdb_pages pages;
-        if (available >= store->options.disk_reserve_bytes)
-            break;
-        err = lmdb_env_pages(&store->blocks[i], true, &pages);
-        available += (pages.usable + pages.fresh + pages.spare) * store->blocks[i].page_bytes;
-    }
-    if (err == 0 && available < store->options.disk_reserve_bytes)
-        err = TG_NOSPACE;
-    if (err == 0)
-        atomic_store(&store->disk_checked_until_ms, now_ms + DISK_CHECK_MS);
-    return err;
+    if (available < store->options.disk_reserve_bytes &&
+        available + store_reusable_bytes(store) < store->options.disk_reserve_bytes)
+        return TG_NOSPACE;
+    atomic_store(&store->disk_checked_until_ms, now_ms + DISK_CHECK_MS);
+    return 0;
 }
 
 /* Opens a rowset for its first piece. Succeeds with *open NULL if the rowset is already sealed. */

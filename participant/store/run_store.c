@@ -17,24 +17,32 @@ enum {
     EXTENT_STEP_BYTES = 16 * 1024
 };
 
-/* Runs may fill three quarters of a map, and the disk up to twice the reserve at which loads stop. */
-static bool has_space(struct store *store, struct lmdb_env *env, bool count_free, uint64_t bytes)
+/* Runs may fill three quarters of a map, and the disk up to twice the reserve at which new loads stop.
+ * To reclaim space they may fill the map, and the disk up to a quarter of that reserve. */
+static bool has_space(struct store *store, bool count_free, uint64_t bytes, bool reclaims)
 {
+    struct lmdb_env *env = bytes <= EXTENT_64K_BYTES ? &store->meta : &store->blocks[BLOCKS_64K];
     struct lmdb_pages pages = {0};
     if (lmdb_env_pages(env, count_free, &pages) != 0)
         return false;
+    uint64_t reserve = store->options.disk_reserve_bytes;
+    uint64_t free_bytes = disk_reserve_free_bytes(store->disk);
     uint64_t reusable = (pages.usable + pages.fresh) * env->page_bytes;
-    uint64_t wanted = bytes + 2 * store->options.disk_reserve_bytes;
-    return pages.last * env->page_bytes + bytes <= env->map_bytes / 4 * 3 + reusable &&
-           (wanted <= reusable || wanted - reusable <= disk_reserve_free_bytes(store->disk));
+    uint64_t map_bytes = reclaims ? env->map_bytes : env->map_bytes / 4 * 3;
+    if (pages.last * env->page_bytes + bytes > map_bytes + reusable ||
+        (bytes > reusable && bytes - reusable + reserve / (reclaims ? 4 : 2) > free_bytes))
+        return false;
+    return reclaims || bytes + 2 * reserve <= free_bytes ||
+           (count_free && bytes + 2 * reserve <= free_bytes + store_reusable_bytes(store));
 }
 
-int run_store_check_space(struct store *store, uint64_t bytes)
+int run_store_check_space(struct store *store, uint64_t bytes, unsigned flags)
 {
-    struct lmdb_env *env = bytes <= EXTENT_64K_BYTES ? &store->meta : &store->blocks[BLOCKS_64K];
+    bool reclaims = flags & RUN_RECLAIMS;
     /* Counting free pages is slow and rarely needed. */
-    return has_space(store, env, false, bytes) || has_space(store, env, true, bytes) ? 0
-                                                                                     : TG_NOSPACE;
+    return has_space(store, false, bytes, reclaims) || has_space(store, true, bytes, reclaims)
+               ? 0
+               : TG_NOSPACE;
 }
 
 struct change {
@@ -42,6 +50,7 @@ struct change {
     struct store_key key;
     struct buf value;
     bool remove;
+    bool essential;
 };
 
 static int apply_change(void *data, struct lmdb_txn *txn)
@@ -62,7 +71,7 @@ static int commit_change(struct store *store, struct change *change)
 {
     int err = change->value.err;
     if (err == 0)
-        err = store_writer_run(store->meta_writer, change->remove,
+        err = store_writer_run(store->meta_writer, change->essential,
                                change->value.len + RECORD_OVERHEAD_BYTES, apply_change, change);
     buf_close(&change->value);
     return err;
@@ -92,8 +101,9 @@ static int apply_extents(void *data, struct lmdb_txn *txn)
 }
 
 static int write_extents(struct store *store, const struct rowset_meta *meta, struct buf *pending,
-                         bool finish)
+                         unsigned flags)
 {
+    bool finish = flags & RUN_FINISH;
     const size_t step = RUN_WRITE_BYTES / EXTENT_64K_BYTES * EXTENT_64K_BYTES;
     struct extents self = {.database = store->db_block[BLOCKS_64K],
                            .meta = meta,
@@ -110,10 +120,10 @@ static int write_extents(struct store *store, const struct rowset_meta *meta, st
     }
     while (err == 0 && pending->len >= (finish ? 1 : step)) {
         self.bytes = slice_of(pending->data, pending->len < step ? pending->len : step);
-        err = run_store_check_space(store, self.bytes.len + EXTENT_64K_BYTES);
+        err = run_store_check_space(store, self.bytes.len + EXTENT_64K_BYTES, flags);
         if (err == 0)
-            err = store_writer_run(store->block_writer[BLOCKS_64K], false, self.bytes.len,
-                                   apply_extents, &self);
+            err = store_writer_run(store->block_writer[BLOCKS_64K], flags & RUN_RECLAIMS,
+                                   self.bytes.len, apply_extents, &self);
         self.offset += self.bytes.len;
         buf_consume(pending, self.bytes.len);
     }
@@ -121,9 +131,10 @@ static int write_extents(struct store *store, const struct rowset_meta *meta, st
 }
 
 int run_store_write(struct store *store, const struct rowset_meta *meta, struct buf *pending,
-                    bool finish)
+                    unsigned flags)
 {
-    struct change record = {.database = store->db_run};
+    bool finish = flags & RUN_FINISH;
+    struct change record = {.database = store->db_run, .essential = flags & RUN_RECLAIMS};
     struct rowset_value value = {.is_inline = finish && meta->bytes <= EXTENT_64K_BYTES,
                                  .digest = meta->digest};
     struct buf encoded = BUF_INIT;
@@ -133,7 +144,7 @@ int run_store_write(struct store *store, const struct rowset_meta *meta, struct 
     if (!value.is_inline && pending->len == meta->bytes)
         err = commit_change(store, &record); /* empty: marks the part as unfinished */
     if (err == 0 && !value.is_inline)
-        err = write_extents(store, meta, pending, finish);
+        err = write_extents(store, meta, pending, flags);
     if (err == 0)
         err = FAILPOINT_ERROR("compact.mid_write", TG_NOSPACE);
     if (err != 0 || !finish)
@@ -220,7 +231,8 @@ int run_store_list(struct store *store, struct buf *keys)
 
 int run_store_set_manifest(struct store *store, tablet_id tablet, struct slice record)
 {
-    struct change change = {.database = store->db_manifest, .remove = record.len == 0};
+    struct change change = {
+        .database = store->db_manifest, .remove = record.len == 0, .essential = true};
     store_key_tablet(&change.key, tablet);
     if (!change.remove)
         record_value_encode(store_key_slice(&change.key), record, &change.value);

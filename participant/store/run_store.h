@@ -11,13 +11,19 @@
 
 enum { RUN_WRITE_BYTES = 2 * 1024 * 1024 /* per transaction, so that loads wait only briefly */ };
 
-/* Returns TG_NOSPACE unless `bytes` can be written with ample space left for loads. */
-int run_store_check_space(struct store *store, uint64_t bytes);
+enum run_flags {
+    RUN_FINISH = 1,
+    RUN_RECLAIMS = 2 /* the job frees space, so it may use space that loads cannot */
+};
+
+/* Returns TG_NOSPACE unless `bytes` can be written and, without RUN_RECLAIMS, leave ample space for
+ * loads. */
+int run_store_check_space(struct store *store, uint64_t bytes, unsigned flags);
 
 /* `pending` holds the unwritten end of the part that `meta` describes so far. Writes and consumes
- * whole extents of it. With `finish`, writes everything and makes the part readable. */
+ * whole extents of it. With RUN_FINISH, writes everything and makes the part readable. */
 int run_store_write(struct store *store, const struct rowset_meta *meta, struct buf *pending,
-                    bool finish);
+                    unsigned flags);
 
 struct run_key {
     tablet_id tablet;
@@ -28,7 +34,7 @@ int run_store_drop(struct store *store, const struct run_key *parts, size_t coun
 /* Appends a struct run_key for every part, in ascending order. */
 int run_store_list(struct store *store, struct buf *keys);
 
-/* Durably replaces a tablet's manifest. An empty record deletes it. */
+/* Durably replaces a tablet's manifest. An empty record deletes it. May use the disk reserve. */
 int run_store_set_manifest(struct store *store, tablet_id tablet, struct slice record);
 /* Reads the first manifest above *tablet and updates *tablet. A corrupt one yields an empty record.
  * Returns TG_NOT_FOUND after the last. */

@@ -8,7 +8,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "common/base/endian.h"
@@ -301,14 +300,21 @@ int store_open(const char *dir, const struct store_options *options, struct stor
     return 0;
 }
 
+/* The block writers stop first: their completions may submit seals to the meta writer. */
+static void stop_writers(struct store *store)
+{
+    for (int i = 0; i < BLOCK_CLASSES; i++)
+        store_writer_stop(store->block_writer[i]);
+    store_writer_stop(store->meta_writer);
+    memset(store->block_writer, 0, sizeof store->block_writer);
+    store->meta_writer = NULL;
+}
+
 void store_close(struct store *store)
 {
     if (store == NULL)
         return;
-    /* Stop the block writers first: their completions may submit seals to the meta writer. */
-    for (int i = 0; i < BLOCK_CLASSES; i++)
-        store_writer_stop(store->block_writer[i]);
-    store_writer_stop(store->meta_writer);
+    stop_writers(store);
     open_table_free(store->open);
     pthread_mutex_destroy(&store->drop_lock);
     rowset_cache_free(store->cache);
@@ -322,31 +328,27 @@ void store_close(struct store *store)
     free(store);
 }
 
-int store_disk(const struct store *store, uint64_t *free_bytes, uint64_t *total_bytes)
+int store_shrink(const char *dir, const struct store_options *options, uint64_t *freed_bytes,
+                 struct tg_errmsg *msg)
 {
-    struct statvfs disk;
-    if (statvfs(store->dir, &disk) != 0)
-        return TG_IO;
-    *free_bytes = (uint64_t)disk.f_bavail * disk.f_frsize;
-    *total_bytes = (uint64_t)disk.f_blocks * disk.f_frsize;
-    return 0;
-}
-
-static int used_bytes(struct lmdb_env *env, uint64_t *bytes)
-{
-    struct lmdb_pages pages;
-    int err = lmdb_env_pages(env, true, &pages);
-    uint64_t free_pages = pages.usable + pages.fresh + pages.pinned;
-    *bytes = err == 0 ? (pages.last - free_pages) * env->page_bytes : 0;
-    return err;
-}
-
-int store_measure(struct store *store, struct store_usage *usage)
-{
-    int err = used_bytes(&store->meta, &usage->meta_bytes);
-    if (err == 0)
-        err = used_bytes(&store->blocks[BLOCKS_64K], &usage->blocks_64k_bytes);
-    if (err == 0)
-        err = used_bytes(&store->blocks[BLOCKS_256K], &usage->blocks_256k_bytes);
+    struct store *store;
+    int err = store_open(dir, options, &store, msg);
+    if (err != 0)
+        return err;
+    stop_writers(store);
+    *freed_bytes = 0;
+    /* A copy that does not fit at first may fit once the other files are smaller. */
+    struct lmdb_env *envs[] = {&store->meta, &store->blocks[BLOCKS_64K],
+                               &store->blocks[BLOCKS_256K]};
+    uint64_t before;
+    do {
+        before = *freed_bytes;
+        err = 0;
+        for (size_t i = 0; i < sizeof envs / sizeof *envs; i++) {
+            int failed = envs[i]->env == NULL ? 0 : lmdb_env_shrink(envs[i], freed_bytes, msg);
+            err = failed != 0 ? failed : err;
+        }
+    } while (err == TG_NOSPACE && *freed_bytes > before);
+    store_close(store);
     return err;
 }

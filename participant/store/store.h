@@ -38,6 +38,11 @@ int store_open(const char *dir, const struct store_options *options, struct stor
  * progress. Accepts NULL. */
 void store_close(struct store *store);
 
+/* Returns the free pages of a store that is not open to the file system, by replacing each file with
+ * a compact copy. It is safe to interrupt. Errors as for store_open. */
+int store_shrink(const char *dir, const struct store_options *options, uint64_t *freed_bytes,
+                 struct tg_errmsg *msg);
+
 /* ---- node identity (rule 13 in docs/transactions.md) ---- */
 enum { STORE_UUID_BYTES = 37 };
 struct store_identity {
@@ -54,6 +59,9 @@ int store_identity_save(struct store *store, const struct store_identity *identi
 
 /* Free and total bytes of the store's file system. */
 int store_disk(const struct store *store, uint64_t *free_bytes, uint64_t *total_bytes);
+
+/* Bytes of free pages inside the store's files. Each file reuses only its own. Blocks. */
+uint64_t store_reusable_bytes(struct store *store);
 
 /* Bytes in use in each environment, excluding free pages. */
 struct store_usage {

@@ -33,12 +33,18 @@ void run_release(const struct run *run)
     part_pin_release(run->history.pin);
 }
 
+static bool is_valid_part(const struct run_part *part)
+{
+    return part->id == 0 ? part->rows == 0 : is_run_part(part->id);
+}
+
 static bool is_valid(void *record)
 {
     const struct manifest *m = record;
     for (uint32_t i = 0; i < m->run_count; i++) {
         const struct run *run = &m->runs[i];
-        if (run->first > run->last || run->last > m->flushed || !is_run_part(run->newest.id) ||
+        if (run->first > run->last || run->last > m->flushed || run->era > run->first ||
+            !is_valid_part(&run->newest) || !is_valid_part(&run->history) ||
             (i == 0 ? !run->base : run->first <= run[-1].last))
             return false;
     }
@@ -48,7 +54,7 @@ static bool is_valid(void *record)
             (i > 0 && span->after < span[-1].last))
             return false;
     }
-    return m->flushed > 0;
+    return true;
 }
 
 #define PART_FIELDS(F)      \
@@ -57,23 +63,30 @@ static bool is_valid(void *record)
     F(UINT(uint64_t), bytes)
 static RECORD_DEFINE(run_part, PART_FIELDS);
 
-#define RUN_FIELDS(F)           \
-    F(UINT(version_t), first)   \
-    F(UINT(version_t), last)    \
-    F(BOOL, base)               \
-    F(RECORD(run_part), newest) \
-    F(RECORD(run_part), history)
+#define RUN_FIELDS(F)            \
+    F(UINT(version_t), first)    \
+    F(UINT(version_t), last)     \
+    F(UINT(version_t), era)      \
+    F(BOOL, base)                \
+    F(BOOL, bulk)                \
+    F(RECORD(run_part), newest)  \
+    F(RECORD(run_part), history) \
+    F(UINT(uint64_t), expired)   \
+    F(UINT(version_t), purged)   \
+    F(UINT(uint64_t), tombstones)
 static RECORD_DEFINE(run, RUN_FIELDS);
 
 #define SPAN_FIELDS(F)        \
     F(UINT(version_t), after) \
-    F(UINT(version_t), last)
+    F(UINT(version_t), last)  \
+    F(UINT(uint64_t), bytes)
 static RECORD_DEFINE(bulk_span, SPAN_FIELDS);
 
 #define MANIFEST_FIELDS(F)                                    \
     F(UINT(version_t), flushed)                               \
     F(RAW(struct digest), chain)                              \
     F(BOOL, keyed)                                            \
+    F(RECORD(retention), retention)                           \
     F(LIST(RECORD(run), run_count, MANIFEST_ITEMS_MAX), runs) \
     F(LIST(RECORD(bulk_span), span_count, MANIFEST_ITEMS_MAX), spans)
 static RECORD_DEFINE(manifest, MANIFEST_FIELDS, .version = 1, .validate = is_valid);
@@ -116,6 +129,7 @@ void manifest_release(struct manifest *manifest)
         return;
     for (uint32_t i = 0; i < manifest->run_count; i++)
         run_release(&manifest->runs[i]);
+    retention_close(&manifest->retention);
     free(manifest->runs);
     free(manifest->spans);
     free(manifest);
@@ -124,27 +138,102 @@ void manifest_release(struct manifest *manifest)
 static void add_run(struct manifest *m, const struct run *run)
 {
     m->runs[m->run_count++] = *run;
-    atomic_fetch_add(&run->newest.pin->refs, 1);
+    if (run->newest.pin != NULL)
+        atomic_fetch_add(&run->newest.pin->refs, 1);
     if (run->history.pin != NULL)
         atomic_fetch_add(&run->history.pin->refs, 1);
 }
 
-static void add_spans(struct manifest *m, const struct bulk_span *spans, uint32_t count)
+static void edit_runs(struct manifest *m, const struct manifest *old,
+                      const struct manifest_edit *edit)
 {
-    for (uint32_t i = 0; i < count; i++) {
-        if (m->span_count > 0 && m->spans[m->span_count - 1].last == spans[i].after)
-            m->spans[m->span_count - 1].last = spans[i].last;
-        else
-            m->spans[m->span_count++] = spans[i];
+    const struct run *run = &edit->run;
+    uint32_t i = 0;
+    if (run->first != 0) {
+        for (; i < old->run_count && old->runs[i].last < run->first; i++)
+            add_run(m, &old->runs[i]);
+        if (run->newest.id != 0 || run->base || run->bulk)
+            add_run(m, run);
+        i = manifest_count_runs(old, edit->merged != 0 ? edit->merged : run->last);
     }
+    for (; i < old->run_count; i++)
+        add_run(m, &old->runs[i]);
+}
+
+static void edit_spans(struct manifest *m, const struct manifest *old,
+                       const struct manifest_edit *edit)
+{
+    for (uint32_t i = 0; i < old->span_count; i++) {
+        bool copied = m->keyed && old->spans[i].last == edit->merged;
+        if (!copied)
+            m->spans[m->span_count++] = old->spans[i];
+    }
+    for (uint32_t i = 0; i < edit->span_count; i++) {
+        struct bulk_span span = edit->spans[i];
+        if (!m->keyed && span.after >= edit->run.era && m->span_count > 0 &&
+            m->spans[m->span_count - 1].last == span.after) {
+            span.after = m->spans[--m->span_count].after;
+            span.bytes += m->spans[m->span_count].bytes;
+        }
+        m->spans[m->span_count++] = span;
+    }
+}
+
+static void drop_unread_spans(struct manifest *m)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < m->span_count; i++) {
+        struct bulk_span span = m->spans[i];
+        version_t top = retention_previous(&m->retention, manifest_era_end(m, span.last));
+        if (top <= span.after)
+            continue;
+        if (top < span.last) {
+            span.bytes = span.bytes / (span.last - span.after) * (top - span.after);
+            span.last = top;
+        }
+        m->spans[count++] = span;
+    }
+    m->span_count = count;
+}
+
+static void drop_unread_runs(struct manifest *m)
+{
+    struct run_group group = {0};
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < m->run_count; i++) {
+        struct run run = m->runs[i];
+        if (run.base)
+            group = manifest_group(m, i);
+        if (run.first > group.top) {
+            run_release(&run);
+            continue;
+        }
+        if (run.newest.id == 0 && run.last > group.top) {
+            run.last = group.top;
+            run.bulk = false;
+        }
+        m->runs[count++] = run;
+    }
+    m->run_count = count;
+}
+
+/* Expiry drops the runs of a group from its end, so it suffices to look for the last input. */
+static bool has_inputs(const struct manifest *manifest, const struct manifest_edit *edit)
+{
+    uint32_t end = manifest_count_runs(manifest, edit->merged);
+    return end > 0 && manifest->runs[end - 1].last == edit->merged;
 }
 
 int manifest_apply(const struct manifest *old, const struct manifest_edit *edit,
                    struct manifest **result)
 {
-    bool has_run = edit->run.newest.id != 0;
     bool flush = edit->flushed != 0;
-    TG_CHECK(flush ? edit->flushed > old->flushed : has_run);
+    bool adopt = edit->retention != NULL && edit->retention->seq > old->retention.seq;
+    if (adopt && !retention_is_subset(edit->retention, &old->retention))
+        return TG_INVALID;
+    TG_CHECK(!flush || edit->flushed > old->flushed);
+    if (edit->merged != 0 && !has_inputs(old, edit))
+        return TG_STALE;
     if (flush && (old->run_count == MANIFEST_ITEMS_MAX ||
                   old->span_count + edit->span_count > MANIFEST_ITEMS_MAX))
         return TG_LIMIT;
@@ -154,28 +243,42 @@ int manifest_apply(const struct manifest *old, const struct manifest_edit *edit,
     *m =
         (struct manifest){.flushed = flush ? edit->flushed : old->flushed,
                           .chain = flush ? edit->chain : old->chain,
-                          .keyed = has_run ? edit->keyed : old->keyed,
+                          .keyed = old->keyed || edit->keyed,
                           .runs = calloc(old->run_count + 1, sizeof *m->runs),
                           .spans = calloc(old->span_count + edit->span_count + 1, sizeof *m->spans),
                           .refs = 1};
-    if (m->runs == NULL || m->spans == NULL) {
+    if (m->runs == NULL || m->spans == NULL ||
+        retention_copy(&m->retention, adopt ? edit->retention : &old->retention) != 0) {
         manifest_release(m);
         return TG_NOMEM;
     }
-    uint32_t i = 0;
-    if (has_run) {
-        for (; i < old->run_count && old->runs[i].last < edit->run.first; i++)
-            add_run(m, &old->runs[i]);
-        add_run(m, &edit->run);
-        i = manifest_count_runs(old, edit->run.last);
-    }
-    for (; i < old->run_count; i++)
-        add_run(m, &old->runs[i]);
-    add_spans(m, old->spans, old->span_count);
-    add_spans(m, edit->spans, edit->span_count);
+    edit_runs(m, old, edit);
+    edit_spans(m, old, edit);
+    drop_unread_spans(m);
+    drop_unread_runs(m);
     TG_CHECK(is_valid(m));
     *result = m;
     return 0;
+}
+
+struct run_group manifest_group(const struct manifest *manifest, uint32_t run)
+{
+    struct run_group group = {run, run + 1, UINT64_MAX};
+    while (!manifest->runs[group.begin].base)
+        group.begin--;
+    while (group.end < manifest->run_count && !manifest->runs[group.end].base)
+        group.end++;
+    if (group.end < manifest->run_count)
+        group.top = retention_previous(&manifest->retention, manifest->runs[group.end].first - 1);
+    return group;
+}
+
+version_t manifest_era_end(const struct manifest *manifest, version_t version)
+{
+    for (uint32_t i = manifest_count_runs(manifest, version); i < manifest->run_count; i++)
+        if (manifest->runs[i].era > version)
+            return manifest->runs[i].era - 1;
+    return UINT64_MAX;
 }
 
 uint32_t manifest_count_runs(const struct manifest *manifest, version_t version)

@@ -35,18 +35,28 @@ struct run_part {
     struct part_pin *pin; /* not stored */
 };
 
-/* The images written by versions [first, last] of one era. */
+/* The images written by versions [first, last] of one era. Every era starts with a base, even if that
+ * has no rows. A base and the runs up to the next base are a group. */
 struct run {
     version_t first, last;
-    bool base; /* also has all that is visible of earlier runs, so reads ignore those */
+    version_t era; /* the version that replaced all earlier ones, or 0 */
+    bool base;     /* also has all that is visible of earlier runs, so reads ignore those */
+    /* Has no parts and stands for `last`, a bulk version of a keyed tablet. No merge crosses it. */
+    bool bulk;
     struct run_part newest;  /* each key's newest image; all rows of a DUPLICATE table */
     struct run_part history; /* images superseded by `last` or earlier */
+    /* As of when the run was written. Only for estimating its garbage, so zero is safe. */
+    uint64_t expired;    /* versions in [first, last) that were not retained */
+    version_t purged;    /* tombstones up to this version were dropped where possible */
+    uint64_t tombstones; /* of later versions */
 };
 void run_release(const struct run *run);
 
-/* Flushed versions in (after, last] that were not copied and are read from the changelog. */
+/* Flushed versions in (after, last] that were not copied and are read from the changelog. They are
+ * in one era. */
 struct bulk_span {
     version_t after, last;
+    uint64_t bytes; /* an estimate */
 };
 
 /* Whether a rowset makes its version of a DUPLICATE tablet a bulk version. This determines the order
@@ -75,21 +85,34 @@ struct manifest *manifest_acquire(struct manifest *manifest);
 /* Accepts NULL. */
 void manifest_release(struct manifest *manifest);
 
-/* The result of a flush or a merge. */
+/* The result of a flush, a merge or the adoption of a retention record. Unused fields are zero. */
 struct manifest_edit {
-    struct run run;    /* replaces the runs in its version range; ignored if it has no rows */
-    bool keyed;        /* set with `run` */
-    version_t flushed; /* 0 for a merge, which does not use the remaining fields */
+    struct run run;   /* replaces the runs in its version range */
+    bool keyed;       /* set with `run`, unless its inputs were empty */
+    version_t merged; /* a merge: the last version of its inputs, which may exceed run.last */
+    const struct retention *retention; /* ignored unless it is newer */
+    /* A flush. */
+    version_t flushed;
     struct digest chain;
     uint32_t span_count;
     const struct bulk_span *spans;
 };
-/* Creates an edited copy. Returns 0, TG_NOMEM or TG_LIMIT. */
+/* Creates an edited copy without the runs and spans that no retained version reads. Errors: TG_STALE
+ * (an input of the merge is gone), TG_INVALID (the record keeps an expired version), TG_NOMEM, TG_LIMIT. */
 int manifest_apply(const struct manifest *manifest, const struct manifest_edit *edit,
                    struct manifest **result);
 
 /* The number of runs that start at or before `version`. */
 uint32_t manifest_count_runs(const struct manifest *manifest, version_t version);
+/* The runs [begin, end), which serve the versions from the base's first up to the next base. */
+struct run_group {
+    uint32_t begin, end;
+    version_t
+        top; /* the last retained version before the next base; UINT64_MAX if there is no next */
+};
+struct run_group manifest_group(const struct manifest *manifest, uint32_t run);
+/* The last version in the era of `version`; UINT64_MAX if no later era is flushed. */
+version_t manifest_era_end(const struct manifest *manifest, version_t version);
 /* The size of all parts. */
 uint64_t manifest_bytes(const struct manifest *manifest);
 

@@ -37,6 +37,16 @@ static void add_rowsets(struct buf *inputs, struct version_view view)
         add_input(inputs, view.rowsets[i].version, view.rowsets[i].rowset);
 }
 
+/* The runs know the eras of flushed versions, and the changelog those of the tail. */
+static version_t era_of(const struct tablet_state *state, version_t version)
+{
+    uint32_t count = manifest_count_runs(state->manifest, version);
+    version_t flushed = count > 0 ? state->manifest->runs[count - 1].era : 0;
+    version_t logged = version_map_era(&state->map, version);
+
+    return flushed > logged ? flushed : logged;
+}
+
 static void add_runs(struct tablet_cursor *c, version_t era_first)
 {
     const struct manifest *manifest = c->state.manifest;
@@ -144,9 +154,11 @@ static int choose_inputs(struct tablet_cursor *c, struct tg_errmsg *msg)
                        r->required_version);
     if (changes)
         return open_changes(c, msg);
-    if ((err = load_tail(c, &view, msg)) != 0 || view.count == 0)
+    if ((err = load_tail(c, &view, msg)) != 0)
         return err;
-    add_runs(c, view.rowsets[0].version);
+    version_t era = era_of(&c->state, r->version);
+    view = version_view_between(view, era > 0 ? era - 1 : 0, r->version);
+    add_runs(c, era);
     for (uint32_t i = 0; i < manifest->span_count; i++)
         add_rowsets(ordered ? &c->merged : &c->sequential,
                     version_view_between(view, manifest->spans[i].after, manifest->spans[i].last));
@@ -169,6 +181,7 @@ static int open_phase(struct tablet_cursor *c, bool merge, struct slice position
         .merge = merge,
         .newest_wins = merge && r->schema.key_model == KEY_UNIQUE,
         .include_deleted = r->include_deleted,
+        .deleted_after = r->after,
         .from = slice_of(r->from.data, r->from.len),
         .to = slice_of(r->to.data, r->to.len),
         .version = r->version,
@@ -182,6 +195,21 @@ static int open_phase(struct tablet_cursor *c, bool merge, struct slice position
                                 position, &c->phase, msg);
     buf_close(inputs);
     return err;
+}
+
+/* A reader's pin can be lost, for example with its lease. It must then fail, not return fewer rows. */
+static int check_retained(const struct tablet_cursor *c, struct tg_errmsg *msg)
+{
+    const struct msg_read_tablet *r = &c->request;
+    const struct retention *retention = &c->state.manifest->retention;
+    bool deletions = r->include_deleted && r->schema.key_model != KEY_DUPLICATE;
+    bool history = (r->mode == READ_TABLET_CHANGES || deletions) && r->after < r->version;
+
+    if (history ? r->after >= retention->horizon : retention_keeps(retention, r->version))
+        return 0;
+    return tg_fail(msg, TG_EXPIRED,
+                   "version %lu of tablet %lu is no longer retained; the earliest version is %lu",
+                   history ? r->after : r->version, r->tablet, retention->horizon);
 }
 
 /* Starts or restarts the read at its position. */
@@ -225,7 +253,9 @@ int tablet_cursor_open(struct store *store, struct tablet_set *tablets,
     buf_init(&c->request.position);
     buf_append(&c->request.position, request->position.data, request->position.len);
     tablet_set_state(tablets, request->tablet, &c->state);
-    int err = recover(c, start(c, msg), msg);
+    int err = check_retained(c, msg);
+    if (err == 0)
+        err = recover(c, start(c, msg), msg);
     if (err != 0)
         tablet_cursor_close(c);
     else

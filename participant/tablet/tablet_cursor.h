@@ -11,8 +11,8 @@
 
 struct tablet_cursor;
 
-/* The request's schema, columns and key range must outlive the cursor. Errors: TG_BEHIND, and those
- * of merge_cursor_open. */
+/* The request's schema, columns and key range must outlive the cursor. Errors: TG_BEHIND,
+ * TG_EXPIRED (by this replica's retention record), and those of merge_cursor_open. */
 int tablet_cursor_open(struct store *store, struct tablet_set *tablets,
                        const struct msg_read_tablet *request, struct tablet_cursor **cursor,
                        struct tg_errmsg *msg);

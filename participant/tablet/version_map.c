@@ -108,6 +108,15 @@ version_t version_map_floor(const struct version_map *map, version_t version)
     return prev_of(map, version_map_count(map, version));
 }
 
+version_t version_map_era(const struct version_map *map, version_t version)
+{
+    uint32_t count = version_map_count(map, version);
+    if (count == 0)
+        return 0;
+    const struct version_entry *first = &map->log->versions[map->log->versions[count - 1].era];
+    return first->replace ? first->version : 0;
+}
+
 static const struct version_entry *find(const struct version_map *map, version_t version)
 {
     uint32_t count = version_map_count(map, version);

@@ -366,6 +366,7 @@ void sim_participant_fill_heartbeat(struct sim_participant *participant,
                                     : 0;
     message->tablet_count = tablet_set_list(participant->tablets, participant->tablets_after,
                                             message->tablets, HEARTBEAT_TABLETS_MAX);
+    TG_CHECK(compactor_report(participant->compactor, message) == 0);
     TG_CHECK(corruption_list_copy(&participant->corruption, &message->corrupt,
                                   &message->corrupt_count) == 0);
     TG_CHECK(
@@ -383,9 +384,7 @@ void sim_participant_heartbeat_response(struct sim_participant *participant,
     bool keeps = participant->net->options->mutant == MUTANT_KEEPS_MOVED;
     for (uint32_t i = 0; i < reply->dropped_count && !keeps; i++)
         gc_drop_tablet(participant->gc, reply->dropped[i]);
-    for (uint32_t i = 0; i < reply->visible_count; i++)
-        tablet_set_note_visible(participant->tablets, reply->visible[i].tablet,
-                                reply->visible[i].version);
+    compactor_on_heartbeat_response(participant->compactor, reply);
     if (!leaks)
         rowset_store_set_low_water(participant->store, reply->txn_low_water);
     msg_heartbeat_reply_close(reply);

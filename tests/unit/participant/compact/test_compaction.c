@@ -13,6 +13,7 @@
 #include "common/base/endian.h"
 #include "common/base/random.h"
 #include "participant/compact/compaction.h"
+#include "participant/compact/history_hash.h"
 #include "participant/maintain/scrubber.h"
 #include "participant/store/rowset_drop.h"
 #include "participant/store/store_internal.h"
@@ -44,6 +45,8 @@ static struct world {
     struct random_seeded random;
     struct replica replicas[REPLICAS];
     version_t version;
+    struct retention retention; /* the newest record */
+    version_t kept[8];
     version_t truncated[1000]; /* by version: the latest TRUNCATE up to it */
     rowset_id rowset;
     uint32_t load_count; /* of the next version */
@@ -78,11 +81,13 @@ static void open_world(bool unique, bool text_keys, uint64_t seed)
 {
     memset(&world, 0, sizeof world);
     (text_keys ? rowset_maker_text_schema : rowset_maker_schema)(&world.schema, unique);
+    world.retention.kept = world.kept;
     random_seeded_init(&world.random, seed);
     for (uint32_t i = 0; i < REPLICAS; i++) {
         world.replicas[i].options = (struct compactor_options){.clock = clock_system(),
                                                                .flush_rowsets = 2,
                                                                .merge_runs = 2 + i,
+                                                               .pack_versions = 4,
                                                                .block_rows = i == 0 ? 3 : 600,
                                                                .history_rows = 8,
                                                                .idle_ms = 20};
@@ -211,24 +216,46 @@ static struct compaction begin_job(struct replica *r)
 static int flush(struct replica *r)
 {
     struct compaction job = begin_job(r);
-    int err = compaction_tail(&job.state).count > 0 ? compaction_flush(&job) : 0;
+    int err = compaction_tail_has(&job.state, UINT64_MAX) ? compaction_flush(&job) : 0;
 
     tablet_state_close(&job.state);
     return err;
 }
 
-/* Runs the merge that is due, with a flush between planning and committing if `overlap` is set. */
-static struct merge_plan merge(struct replica *r, bool idle, bool overlap)
+static int adopt(struct replica *r, const struct retention *retention)
 {
     struct compaction job = begin_job(r);
-    struct merge_plan plan = compaction_plan_merge(&r->options, job.state.manifest, idle, 0);
+    int err = version_map_last(&job.state.map) == 0
+                  ? 0
+                  : tablet_set_commit(r->options.tablets, &job.state,
+                                      &(struct manifest_edit){.retention = retention});
 
-    if (overlap)
+    tablet_state_close(&job.state);
+    return err;
+}
+
+/* Runs the merge that is due. With `overlap`, a flush and a clean come between its plan and commit. */
+static struct merge_plan merge_by(struct replica *r, struct merge_policy policy, bool overlap)
+{
+    struct compaction job = begin_job(r);
+
+    policy.merge_runs = r->options.merge_runs;
+    policy.history_rows = r->options.history_rows;
+    struct merge_plan plan = merge_plan_next(job.state.manifest, &policy);
+    if (overlap) {
         assert_int_equal(flush(r), 0);
-    if (plan.count > 0)
-        assert_int_equal(compaction_merge(&job, plan), 0);
+        assert_int_equal(adopt(r, &world.retention), 0);
+    }
+    int err = plan.count > 0 ? compaction_merge(&job, plan) : 0;
+    if (err != TG_STALE || !overlap || world.retention.seq == 0)
+        assert_int_equal(err, 0);
     tablet_state_close(&job.state);
     return plan;
+}
+
+static struct merge_plan merge(struct replica *r, bool idle, bool overlap)
+{
+    return merge_by(r, (struct merge_policy){.idle = idle}, overlap);
 }
 
 /* Valid until the first replica's next job. */
@@ -258,8 +285,42 @@ static void assert_no_garbage(void)
     size_t parts = 0;
 
     for (uint32_t i = 0; i < manifest()->run_count; i++)
-        parts += 1u + (manifest()->runs[i].history.id != 0);
+        parts +=
+            (size_t)(manifest()->runs[i].newest.id != 0) + (manifest()->runs[i].history.id != 0);
     assert_int_equal(stored_parts(), parts);
+}
+
+/* Issues a record. `savepoint`, unless 0, is added to the versions kept below the horizon. */
+static void expire(version_t horizon, version_t savepoint)
+{
+    world.retention.seq++;
+    world.retention.horizon = horizon;
+    if (savepoint != 0)
+        world.kept[world.retention.kept_count++] = savepoint;
+}
+
+static void release_savepoint(uint32_t index)
+{
+    world.retention.seq++;
+    memmove(world.kept + index, world.kept + index + 1,
+            (--world.retention.kept_count - index) * sizeof *world.kept);
+}
+
+/* Removes all garbage from the first replica and returns the number of images left in its runs. */
+static uint64_t clean(void)
+{
+    uint64_t rows = 0;
+
+    assert_int_equal(adopt(first, &world.retention), 0);
+    while (manifest()->flushed < tablet_set_last(local->tablets, TABLET))
+        assert_int_equal(flush(first), 0);
+    for (int jobs = 0; merge_by(first, (struct merge_policy){.thorough = true}, false).count > 0;
+         jobs++)
+        assert_true(jobs < 100);
+    assert_no_garbage();
+    for (uint32_t i = 0; i < manifest()->run_count; i++)
+        rows += manifest()->runs[i].newest.rows + manifest()->runs[i].history.rows;
+    return rows;
 }
 
 /* ---- reading ---- */
@@ -294,7 +355,8 @@ static uint32_t expected_rows(const struct msg_read_tablet *read, int32_t from, 
         bool replaced =
             world.schema.key_model == KEY_UNIQUE && i + 1 < count && rows[i + 1].k == rows[i].k;
 
-        if (!replaced && (!rows[i].deleted || read->include_deleted))
+        if (!replaced &&
+            (!rows[i].deleted || (read->include_deleted && rows[i].version > read->after)))
             rows[kept++] = rows[i];
     }
     return kept;
@@ -373,26 +435,29 @@ static void check_read(struct msg_read_tablet read, int32_t from, int32_t to, bo
 
 static void check_all_modes(version_t version)
 {
+    version_t horizon = world.retention.horizon;
     int32_t k = (int32_t)below(KEYS);
 
     for (int flag = 0; flag < 2; flag++) {
         struct msg_read_tablet read = {
-            .version = version, .in_key_order = flag, .include_deleted = flag};
+            .version = version, .after = horizon, .in_key_order = flag, .include_deleted = flag};
 
         check_read(read, 0, INT32_MAX, true);
         check_read(read, k, k + 1, true);
         check_read(read, k, k + (int32_t)below(KEYS), true);
     }
-    check_read((struct msg_read_tablet){.mode = READ_TABLET_CHANGES,
-                                        .after = below(version + 1),
-                                        .version = version},
-               0, INT32_MAX, true);
+    if (version >= horizon)
+        check_read((struct msg_read_tablet){.mode = READ_TABLET_CHANGES,
+                                            .after = horizon + below(version - horizon + 1),
+                                            .version = version},
+                   0, INT32_MAX, true);
 }
 
 static void check_local_scans(void)
 {
     for (version_t v = 0; v <= world.version; v++)
-        check_read((struct msg_read_tablet){.version = v}, 0, INT32_MAX, false);
+        if (retention_keeps(&world.retention, v))
+            check_read((struct msg_read_tablet){.version = v}, 0, INT32_MAX, false);
 }
 
 /* ---- tests ---- */
@@ -521,9 +586,12 @@ static void test_plan_skips_failed_merge(void **state)
         load_keys(5);
         assert_int_equal(flush(first), 0);
     }
-    assert_int_equal(compaction_plan_merge(local, manifest(), false, 0).count, 3);
-    assert_int_equal(compaction_plan_merge(local, manifest(), false, 1).first, 1);
-    assert_int_equal(compaction_plan_merge(local, manifest(), false, 2).count, 0);
+    assert_int_equal(
+        merge_plan_next(manifest(), &(struct merge_policy){.merge_runs = 2, .after = 0}).count, 3);
+    assert_int_equal(
+        merge_plan_next(manifest(), &(struct merge_policy){.merge_runs = 2, .after = 1}).first, 1);
+    assert_int_equal(
+        merge_plan_next(manifest(), &(struct merge_policy){.merge_runs = 2, .after = 2}).count, 0);
 }
 
 static void test_reader_keeps_replaced_runs(void **state)
@@ -739,6 +807,300 @@ static void test_failing_flush_is_not_backlog(void **state)
     compactor_close(compactor);
 }
 
+/* ---- cleaning ---- */
+
+static void load_one(int32_t k, bool deleted)
+{
+    add_row(k, deleted);
+    stage(1, 1);
+    publish(false, true);
+}
+
+static void expire_at_random(void)
+{
+    version_t old = world.retention.horizon;
+
+    publish(false, true);
+    for (int i = 0; i < REPLICAS; i++)
+        tablet_set_note_visible(world.replicas[i].options.tablets, TABLET, world.version);
+    version_t horizon = old + 1 + below(world.version - old);
+    if (world.retention.kept_count > below(4))
+        release_savepoint(below(world.retention.kept_count));
+    expire(horizon, below(2) == 0 ? old + below(horizon - old) : 0);
+}
+
+static void maintain_at_random(struct replica *r)
+{
+    r->flush_memory = below(4) == 0 ? 1500 : UINT64_MAX;
+    if (below(3) == 0)
+        assert_int_equal(adopt(r, &world.retention), 0);
+    if (below(r == first ? 2 : 5) == 0)
+        assert_int_equal(flush(r), 0);
+    struct merge_policy policy = {.idle = below(3) == 0};
+    policy.thorough = below(4) == 0;
+    policy.compact = below(8) == 0 ? world.version : 0;
+    merge_by(r, policy, below(4) == 0);
+    if (below(4) == 0) {
+        struct compaction job = begin_job(r);
+
+        assert_int_equal(changelog_pack(r->options.tablets, &job.state, &(struct pack_stats){0}),
+                         0);
+        if (changelog_start(&job.state) == 0 && below(3) == 0)
+            assert_int_equal(changelog_truncate(r->options.tablets, TABLET, world.version, NULL),
+                             0);
+        tablet_state_close(&job.state);
+    }
+    if (below(3) == 0 && tablet_set_last(r->options.tablets, TABLET) > 0)
+        assert_int_equal(changelog_trim(r->options.tablets, TABLET, 0, &(uint64_t){0}), 0);
+    if (below(40) == 0)
+        restart(r);
+    assert_int_equal(tablet_set_run_stats(r->options.tablets).discards, 0);
+}
+
+static void test_random_histories_with_cleaning(void **state)
+{
+    static struct row rows[ROWS_MAX];
+
+    for (unsigned seed = 0; seed < 6; seed++) {
+        bool unique = seed % 3 != 0;
+
+        open_world(unique, seed % 2 == 1, seed);
+        for (int step = 0; step < 70; step++) {
+            load_random(!unique && step > 55 && below(4) == 0);
+            if (below(unique ? 30 : 10) == 0)
+                publish(true, true);
+            if (below(5) == 0)
+                expire_at_random();
+            for (struct replica *r = first; r < first + REPLICAS; r++)
+                maintain_at_random(r);
+            check_local_scans();
+            check_all_modes(retention_next(&world.retention, below(world.version)));
+        }
+        /* With one version retained, exactly its rows are left. */
+        load_keys(1);
+        world.retention.kept_count = 0;
+        expire(world.version, 0);
+        uint32_t count =
+            expected_rows(&(struct msg_read_tablet){.version = world.version}, 0, INT32_MAX, rows);
+        uint32_t bulk = 0;
+        while (bulk < count && rows[bulk].bulk)
+            bulk++;
+        assert_int_equal(clean(), count - bulk);
+        assert_int_equal(manifest()->span_count > 0, bulk > 0);
+        check_all_modes(world.version);
+        close_world(state);
+    }
+}
+
+static void test_savepoint_costs_only_its_images(void **state)
+{
+    (void)state;
+    open_world(true, false, 1);
+    for (int i = 0; i < 6; i++)
+        load_keys(i == 0 ? 20 : 5);
+    assert_int_equal(clean(), 45);
+    expire(6, 3);
+    assert_int_equal(clean(), 25);
+    check_local_scans();
+    publish(true, true);
+    expire(7, 0);
+    assert_int_equal(clean(), 20);
+    check_local_scans();
+    release_savepoint(0);
+    assert_int_equal(clean(), 0);
+}
+
+static void test_tombstone_outlives_older_images(void **state)
+{
+    (void)state;
+    open_world(true, false, 1);
+    load_keys(2);
+    assert_int_equal(flush(first), 0);
+    load_one(0, true);
+    expire(2, 1);
+    assert_int_equal(clean(), 3);
+    check_local_scans();
+    release_savepoint(0);
+    assert_int_equal(clean(), 1);
+    check_local_scans();
+}
+
+static void test_run_is_rewritten_at_a_third_garbage(void **state)
+{
+    (void)state;
+    open_world(true, false, 1);
+    local->block_rows = 1000;
+    for (int i = 0; i < 10; i++)
+        load_keys(500);
+    assert_int_equal(flush(first), 0);
+    for (version_t horizon = 3; horizon < 7; horizon += 3) {
+        expire(horizon, 0);
+        assert_int_equal(adopt(first, &world.retention), 0);
+        assert_int_equal(merge(first, true, false).cleans, horizon == 6);
+    }
+    assert_int_equal(manifest()->runs[0].history.rows, 4 * 500);
+}
+
+static int open_read(struct msg_read_tablet read)
+{
+    struct tablet_cursor *cursor = NULL;
+
+    read.tablet = TABLET;
+    read.schema = world.schema;
+    int err = tablet_cursor_open(local->store, local->tablets, &read, &cursor, NULL);
+    tablet_cursor_close(cursor);
+    return err;
+}
+
+static void test_expired_reads_fail(void **state)
+{
+    (void)state;
+    open_world(true, false, 1);
+    for (int i = 0; i < 5; i++)
+        load_keys(3);
+    expire(4, 2);
+    clean();
+    /* Neither an old record, nor a wrong one, nor a restart brings a version back. */
+    assert_int_equal(adopt(first, &(struct retention){.horizon = 1}), 0);
+    assert_int_equal(adopt(first, &(struct retention){.seq = 9, .horizon = 3}), TG_INVALID);
+    restart(first);
+    for (version_t v = 1; v < 5; v++) {
+        struct msg_read_tablet since = {.after = v, .version = 5, .include_deleted = true};
+
+        assert_int_equal(open_read((struct msg_read_tablet){.version = v}),
+                         v % 2 == 0 ? 0 : TG_EXPIRED);
+        assert_int_equal(open_read(since), v == 4 ? 0 : TG_EXPIRED);
+        since.include_deleted = false;
+        since.mode = READ_TABLET_CHANGES;
+        assert_int_equal(open_read(since), v == 4 ? 0 : TG_EXPIRED);
+    }
+}
+
+/* apache/hudi#19290: clean judged a transaction by its start, and took files from a planned merge. */
+static void test_clean_between_plan_and_merge(void **state)
+{
+    (void)state;
+    open_world(true, false, 1);
+    add_row(7, false);
+    stage(1, 1);
+    struct publish_rowset precommitted = world.loads[--world.load_count];
+    load_keys(1);
+    expire(1, 0);
+    assert_int_equal(clean(), 1);
+    world.loads[world.load_count++] = precommitted;
+    world.rows[0].version = 2;
+    publish(false, true);
+    assert_int_equal(flush(first), 0);
+    struct compaction planned = begin_job(first);
+    expire(2, 0);
+    assert_int_equal(adopt(first, &world.retention), 0);
+    assert_no_garbage();
+    assert_int_equal(compaction_merge(&planned, (struct merge_plan){.count = 2}), 0);
+    tablet_state_close(&planned.state);
+    assert_int_equal(manifest()->retention.horizon, 2);
+    check_local_scans();
+}
+
+/* Hashes one key's images, given as versions (negative for tombstones) and ended by 0. */
+static uint64_t hash_images(const int *versions)
+{
+    struct retention retention = {.horizon = 8, .kept_count = 1, .kept = (version_t[]){3}};
+    struct history_hash hash = {
+        .retention = &retention, .first = 1, .top = UINT64_MAX, .base = true};
+
+    for (const int *v = versions; *v != 0; v++)
+        history_hash_add(&hash, (struct image){(version_t)abs(v[0]), (version_t)abs(v[1]), *v < 0},
+                         checksum64(v, sizeof *v));
+    return hash.sum;
+}
+
+static void test_hash_covers_every_retained_version(void **state)
+{
+    uint64_t all = hash_images((int[]){1, 2, 4, -6, 9, 10, -11, 0});
+
+    (void)state;
+    assert_true(hash_images((int[]){2, -6, 9, 10, -11, 0}) == all);
+    assert_true(hash_images((int[]){1, -6, 9, 10, -11, 0}) != all);
+    assert_true(hash_images((int[]){2, 9, 10, -11, 0}) != all);
+    assert_true(hash_images((int[]){2, -6, 10, -11, 0}) != all);
+    assert_true(hash_images((int[]){2, -6, 9, 10, 0}) != all);
+}
+
+/* Plays the leader: repeats an order until it is carried out. Returns the report, without spans. */
+static struct replica_report carry_out(struct compactor *compactor, uint64_t compact_job,
+                                       uint64_t clean_job)
+{
+    struct replica_order order = {.tablet = TABLET,
+                                  .retention = world.retention,
+                                  .compact_job = compact_job,
+                                  .clean_job = clean_job};
+
+    for (;; usleep(2000)) {
+        struct msg_heartbeat heartbeat = {.tablets = &order.tablet, .tablet_count = 1};
+
+        compactor_on_heartbeat_response(
+            compactor, &(struct msg_heartbeat_reply){.orders = &order, .order_count = 1});
+        assert_int_equal(compactor_report(compactor, &heartbeat), 0);
+        struct replica_report report = heartbeat.reports[0];
+        heartbeat.tablets = NULL;
+        heartbeat.tablet_count = 0;
+        msg_heartbeat_close(&heartbeat);
+        report.spans = NULL;
+        if (report.retention_seq == order.retention.seq && report.compact_job >= compact_job &&
+            report.clean_job >= clean_job)
+            return report;
+    }
+}
+
+static void test_orders(void **state)
+{
+    struct compactor *compactor;
+
+    (void)state;
+    open_world(true, false, 1);
+    first->flush_memory = 1500;
+    for (int i = 0; i < 2; i++) {
+        load_keys(200);
+        assert_int_equal(flush(first), 0);
+    }
+    assert_int_equal(manifest()->span_count, 2);
+    load_one(0, true);
+    local->flush_rowsets = 0;
+    assert_int_equal(compactor_open(local, &compactor), 0);
+    struct replica_report before = carry_out(compactor, 1, 0);
+    assert_true(before.compaction.jobs > 0 && before.clean.jobs == 0 && before.span_count > 0);
+    assert_int_equal(before.reclaimable_bytes, 0);
+    check_local_scans();
+    load_one(1, true);
+    expire(world.version, 0);
+    struct replica_report after = carry_out(compactor, 1, 1);
+    compactor_close(compactor);
+    assert_true(after.clean.bytes_in > after.clean.bytes_out &&
+                after.live_bytes < before.live_bytes);
+    assert_int_equal(after.reclaimable_bytes + after.span_count, 0);
+    assert_int_equal(after.live_bytes, manifest()->runs[0].newest.bytes);
+    assert_int_equal(manifest()->runs[0].newest.rows, 198);
+    check_local_scans();
+}
+
+static void test_cleaning_may_use_the_reserve(void **state)
+{
+    uint64_t free_bytes, total_bytes;
+
+    (void)state;
+    open_world(true, false, 1);
+    for (int i = 0; i < 3; i++)
+        load_keys(3);
+    assert_int_equal(store_disk(local->store, &free_bytes, &total_bytes), 0);
+    local->store->options.disk_reserve_bytes = 2 * free_bytes;
+    expire(2, 0);
+    assert_int_equal(adopt(first, &world.retention), 0);
+    assert_int_equal(flush(first), 0);
+    assert_int_equal(flush(first), TG_NOSPACE);
+    expire(3, 0);
+    assert_int_equal(clean(), 3);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -759,6 +1121,15 @@ int main(void)
         cmocka_unit_test_teardown(test_flush_leaves_space_for_loads, close_world),
         cmocka_unit_test_teardown(test_background_compaction_settles, close_world),
         cmocka_unit_test_teardown(test_failing_flush_is_not_backlog, close_world),
+        cmocka_unit_test(test_random_histories_with_cleaning),
+        cmocka_unit_test(test_hash_covers_every_retained_version),
+        cmocka_unit_test_teardown(test_savepoint_costs_only_its_images, close_world),
+        cmocka_unit_test_teardown(test_tombstone_outlives_older_images, close_world),
+        cmocka_unit_test_teardown(test_run_is_rewritten_at_a_third_garbage, close_world),
+        cmocka_unit_test_teardown(test_expired_reads_fail, close_world),
+        cmocka_unit_test_teardown(test_clean_between_plan_and_merge, close_world),
+        cmocka_unit_test_teardown(test_orders, close_world),
+        cmocka_unit_test_teardown(test_cleaning_may_use_the_reserve, close_world),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

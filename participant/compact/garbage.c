@@ -1,0 +1,154 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Estimates of garbage in runs. */
+#include "participant/compact/garbage.h"
+
+#include <string.h>
+#include <sys/param.h>
+
+/* amount * part / whole, rounded up and at most `amount`. */
+static uint64_t share(uint64_t amount, uint64_t part, uint64_t whole)
+{
+    if (part == 0 || part >= whole)
+        return part == 0 ? 0 : amount;
+    return (uint64_t)(((unsigned __int128)amount * part + whole - 1) / whole);
+}
+
+/* The part of `amount`, spread over the versions (after, last], that falls at or below `limit`. */
+static uint64_t share_until(uint64_t amount, version_t after, version_t last, version_t limit)
+{
+    return limit > after && last > after ? share(amount, limit - after, last - after) : 0;
+}
+
+static uint64_t expired_history(const struct retention *retention, const struct run *run)
+{
+    uint64_t then = run->last - run->first - run->expired;
+    uint64_t now = retention_rank(retention, run->last) - retention_rank(retention, run->first);
+
+    return now < then ? share(run->history.bytes, then - now, then) : 0;
+}
+
+struct garbage garbage_of(const struct manifest *manifest, struct run_group group, uint32_t first,
+                          uint32_t end)
+{
+    version_t horizon = manifest->retention.horizon;
+    struct garbage garbage = {0};
+    uint64_t keys = 0, key_bytes = 0; /* of the largest newest part so far */
+
+    for (const struct run *run = manifest->runs + first; run < manifest->runs + end; run++) {
+        uint64_t bytes = run->newest.bytes + run->history.bytes;
+        uint64_t tombstones =
+            share_until(run->tombstones, MAX(run->first - 1, run->purged), run->last, horizon);
+        uint64_t updates = share_until(run->newest.rows, run->first - 1, run->last, horizon);
+
+        garbage.total += bytes;
+        garbage.expired += expired_history(&manifest->retention, run);
+        if (first == group.begin)
+            garbage.expired += share(bytes, tombstones, run->newest.rows + run->history.rows);
+        if (run->last > group.top)
+            garbage.expired +=
+                share(run->newest.bytes, run->last - group.top, run->last - run->first + 1);
+        if (manifest->keyed)
+            garbage.shadowed += share(key_bytes, updates, keys);
+        if (run->newest.rows >= keys) {
+            keys = run->newest.rows;
+            key_bytes = run->newest.bytes;
+        }
+    }
+    garbage.expired = MIN(garbage.expired, garbage.total);
+    garbage.shadowed = MIN(garbage.shadowed, garbage.total - garbage.expired);
+    return garbage;
+}
+
+/* ---- reports ---- */
+
+/* If the list is full, combines the two smallest neighbours. */
+static void add_span(struct replica_report *report, struct history_span span)
+{
+    struct history_span *spans = report->spans;
+
+    if (span.bytes == 0 || span.first > span.last)
+        return;
+    if (report->span_count == REPORT_SPANS_MAX) {
+        uint32_t at = 0;
+
+        for (uint32_t i = 1; i + 1 < REPORT_SPANS_MAX; i++)
+            if (spans[i].bytes + spans[i + 1].bytes < spans[at].bytes + spans[at + 1].bytes)
+                at = i;
+        spans[at + 1] = (struct history_span){MIN(spans[at].first, spans[at + 1].first),
+                                              MAX(spans[at].last, spans[at + 1].last),
+                                              spans[at].bytes + spans[at + 1].bytes};
+        memmove(spans + at, spans + at + 1, (--report->span_count - at) * sizeof *spans);
+    }
+    spans[report->span_count++] = span;
+}
+
+/* Reports the history of the group that serves current reads, and returns its garbage. */
+static uint64_t report_last_group(const struct manifest *manifest, struct run_group group,
+                                  struct garbage garbage, struct replica_report *report)
+{
+    const struct retention *retention = &manifest->retention;
+    const struct run *base = &manifest->runs[group.begin];
+    uint64_t shadowed = 0;
+
+    for (const struct run *run = base; run < manifest->runs + group.end; run++) {
+        add_span(report,
+                 (struct history_span){run->first, run->last - 1,
+                                       run->history.bytes - expired_history(retention, run)});
+        if (run == base || !manifest->keyed)
+            continue;
+        struct history_span replaced = {
+            run[-1].first, run->last - 1,
+            share(base->newest.bytes, run->newest.rows, base->newest.rows)};
+        if (retention_keeps_any(retention, replaced.first, replaced.last))
+            add_span(report, replaced);
+        else
+            shadowed += replaced.bytes;
+    }
+    return garbage.expired + MIN(shadowed, garbage.shadowed);
+}
+
+static void report_changelog(const struct tablet_state *state, uint64_t bytes, version_t after,
+                             version_t last, struct replica_report *report)
+{
+    version_t horizon = state->manifest->retention.horizon;
+    uint64_t expired = share_until(bytes, after, last, horizon);
+
+    report->live_bytes += bytes - expired;
+    report->reclaimable_bytes += expired;
+    add_span(report, (struct history_span){MAX(after, horizon), last - 1, bytes - expired});
+}
+
+void garbage_report(const struct tablet_state *state, uint64_t unpacked_bytes,
+                    struct replica_report *report)
+{
+    const struct manifest *manifest = state->manifest;
+    const struct checkpoint *checkpoint = &state->map.checkpoint;
+
+    for (struct run_group group = {0}; group.end < manifest->run_count;) {
+        group = manifest_group(manifest, group.end);
+        struct garbage garbage = garbage_of(manifest, group, group.begin, group.end);
+        uint64_t reclaimable = garbage.expired + garbage.shadowed;
+
+        if (group.end == manifest->run_count)
+            reclaimable = report_last_group(manifest, group, garbage, report);
+        else
+            add_span(report, (struct history_span){manifest->runs[group.begin].first, group.top,
+                                                   garbage.total - reclaimable});
+        report->live_bytes += garbage.total - reclaimable;
+        report->reclaimable_bytes += reclaimable;
+    }
+    for (uint32_t i = 0; i < manifest->span_count; i++) {
+        const struct bulk_span *span = &manifest->spans[i];
+        version_t era_end = manifest_era_end(manifest, span->last);
+
+        report->live_bytes += span->bytes;
+        unpacked_bytes -=
+            MIN(unpacked_bytes, span->bytes - share_until(span->bytes, span->after, span->last,
+                                                          checkpoint->version));
+        if (era_end != UINT64_MAX)
+            add_span(report, (struct history_span){span->after + 1, era_end, span->bytes});
+    }
+    report_changelog(state, checkpoint->bytes, checkpoint->trimmed, checkpoint->version, report);
+    report_changelog(state, unpacked_bytes, checkpoint->version, version_map_last(&state->map),
+                     report);
+}

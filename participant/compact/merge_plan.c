@@ -1,0 +1,186 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The merge policy. */
+#include "participant/compact/merge_plan.h"
+
+#include "participant/compact/garbage.h"
+
+enum {
+    LARGE_JOB_SCALE = 32, /* times the ordinary limits; a larger part's metadata might not fit */
+    FREEZE_RATIO = 2,     /* history rows per newest row at which a base is frozen */
+    IDLE_RATIO = 8,       /* an idle run absorbs later ones that have 1/8 as many keys... */
+    IDLE_REWRITE_MAX = 32 /* ...unless it rewrites more rows than this for each of theirs */
+};
+
+struct size {
+    uint64_t rows, bytes;
+};
+
+static struct size add_run(struct size size, const struct run *run, bool frozen)
+{
+    return (struct size){size.rows + run->newest.rows + (frozen ? 0 : run->history.rows),
+                         size.bytes + run->newest.bytes + (frozen ? 0 : run->history.bytes)};
+}
+
+static bool fits(struct size size, uint64_t scale)
+{
+    return size.rows <= JOB_ROWS_MAX * scale && size.bytes <= JOB_BYTES_MAX * scale;
+}
+
+static bool should_freeze(const struct run *run, const struct merge_policy *policy)
+{
+    return run->base && run->history.rows >= policy->history_rows &&
+           run->history.rows >= FREEZE_RATIO * run->newest.rows;
+}
+
+/* ---- tiered merges ---- */
+
+/* Plans a merge of run `first` with its successors before `end`, if they are large enough to justify
+ * rewriting it. */
+static struct merge_plan plan_tier(const struct manifest *manifest,
+                                   const struct merge_policy *policy, uint32_t first, uint32_t end)
+{
+    const struct run *runs = manifest->runs + first;
+    struct merge_plan plan = {
+        .first = first, .count = 1, .backlog = end - first, .frozen = should_freeze(runs, policy)};
+    struct size own = add_run((struct size){0}, runs, plan.frozen);
+    struct size all = own;
+    uint64_t later_keys = 0;
+
+    /* Taking much more than is due would give a base a long history, and slow its old versions. */
+    while (plan.count < plan.backlog && plan.count < MERGE_INPUT_RUNS_MAX &&
+           all.rows - own.rows <= own.rows * policy->merge_runs + policy->history_rows) {
+        struct size more = add_run(all, &runs[plan.count], false);
+
+        if (runs->bulk || runs[plan.count].bulk || !fits(more, 1))
+            break;
+        all = more;
+        later_keys += runs[plan.count++].newest.rows;
+    }
+    uint64_t later_rows = all.rows - own.rows;
+    /* Half a run of slack, so that merge_runs runs of nearly equal size qualify. */
+    bool due = 2 * later_rows >= own.rows * (2 * policy->merge_runs - 3);
+    if (policy->idle && manifest->keyed && later_keys * IDLE_RATIO >= runs->newest.rows)
+        due = due || later_rows * IDLE_REWRITE_MAX >= own.rows;
+    return due && plan.count > 1 ? plan : (struct merge_plan){0};
+}
+
+struct merge_plan merge_plan_tiered(const struct manifest *manifest,
+                                    const struct merge_policy *policy)
+{
+    /* The newest group serves current reads, so it goes first. */
+    for (struct run_group group = {.begin = manifest->run_count}; group.begin > 0;) {
+        group = manifest_group(manifest, group.begin - 1);
+        for (uint32_t first = group.begin; first + 1 < group.end; first++) {
+            struct merge_plan plan = plan_tier(manifest, policy, first, group.end);
+
+            if (plan.count == 0 || manifest->runs[first].first <= policy->after)
+                continue;
+            if (group.end < manifest->run_count)
+                plan.backlog = 0;
+            return plan;
+        }
+    }
+    return (struct merge_plan){0};
+}
+
+/* ---- requested merges and cleaning ---- */
+
+static struct size bulk_size(const struct manifest *manifest, const struct run *run)
+{
+    for (uint32_t i = 0; i < manifest->span_count; i++)
+        if (manifest->spans[i].last == run->last)
+            return (struct size){.bytes = manifest->spans[i].bytes};
+    return (struct size){0};
+}
+
+/* Takes as many of the runs [first, end) that start at or before `limit` as one job can. A bulk
+ * version is copied on its own. */
+static struct merge_plan plan_all(const struct manifest *manifest,
+                                  const struct merge_policy *policy, uint32_t first, uint32_t end,
+                                  version_t limit)
+{
+    const struct run *runs = manifest->runs + first;
+    struct merge_plan plan = {.first = first, .large = runs->bulk};
+    struct size size = {0};
+
+    if (runs->bulk)
+        plan.count = runs->last <= limit && fits(bulk_size(manifest, runs), LARGE_JOB_SCALE);
+    for (; !runs->bulk && plan.count < end - first && plan.count < MERGE_INPUT_RUNS_MAX;
+         plan.count++) {
+        const struct run *run = &runs[plan.count];
+
+        size = add_run(size, run, false);
+        if (run->bulk || run->first > limit || !fits(size, LARGE_JOB_SCALE))
+            break;
+        plan.large = !fits(size, 1);
+    }
+    if (runs->first <= policy->after || (plan.large && policy->small_only))
+        plan.count = 0;
+    return plan;
+}
+
+struct merge_plan merge_plan_requested(const struct manifest *manifest,
+                                       const struct merge_policy *policy)
+{
+    if (manifest->run_count == 0)
+        return (struct merge_plan){0};
+    struct run_group group = manifest_group(manifest, manifest->run_count - 1);
+
+    for (uint32_t first = group.begin; first < group.end; first++) {
+        struct merge_plan plan = plan_all(manifest, policy, first, group.end, policy->compact);
+
+        plan.frozen = plan.count > 1 && should_freeze(&manifest->runs[first], policy);
+        if (plan.count > (manifest->runs[first].bulk ? 0 : 1))
+            return plan;
+    }
+    return (struct merge_plan){0};
+}
+
+static struct merge_plan clean_group(const struct manifest *manifest,
+                                     const struct merge_policy *policy, struct run_group group)
+{
+    version_t horizon = manifest->retention.horizon;
+    /* A group that only savepoints read gains no more garbage to wait for. */
+    bool thorough = policy->thorough || group.top < horizon;
+
+    /* The horizon will soon pass an old group of a busy tablet, which frees it without a copy. */
+    if (!thorough && !policy->idle && group.end < manifest->run_count)
+        return (struct merge_plan){0};
+    for (uint32_t first = group.begin; first < group.end; first++) {
+        bool with_successors = manifest->keyed && (thorough || first == group.begin);
+        struct merge_plan plan =
+            plan_all(manifest, policy, first, with_successors ? group.end : first + 1, horizon);
+        struct garbage garbage = garbage_of(manifest, group, first, first + plan.count);
+
+        plan.cleans = true;
+        plan.garbage_bytes = garbage.expired + garbage.shadowed;
+        /* A third of the bytes. Shadowed ones are uncertain, so they must make up a half. */
+        bool due = thorough || 3 * garbage.expired + 2 * garbage.shadowed >= garbage.total;
+        if (plan.count > 0 && (manifest->runs[first].bulk || (due && plan.garbage_bytes > 0)))
+            return plan;
+    }
+    return (struct merge_plan){0};
+}
+
+struct merge_plan merge_plan_clean(const struct manifest *manifest,
+                                   const struct merge_policy *policy)
+{
+    uint32_t end = manifest_count_runs(manifest, manifest->retention.horizon);
+    struct merge_plan plan = {0};
+
+    for (struct run_group group = {0}; group.end < end && plan.count == 0;) {
+        group = manifest_group(manifest, group.end);
+        plan = clean_group(manifest, policy, group);
+    }
+    return plan;
+}
+
+struct merge_plan merge_plan_next(const struct manifest *manifest,
+                                  const struct merge_policy *policy)
+{
+    struct merge_plan plan = merge_plan_clean(manifest, policy);
+
+    if (plan.count == 0)
+        plan = merge_plan_requested(manifest, policy);
+    return plan.count > 0 ? plan : merge_plan_tiered(manifest, policy);
+}
