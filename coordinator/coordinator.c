@@ -84,7 +84,6 @@ static int open_txns(struct coordinator *c, struct tg_errmsg *msg)
                                              .rpc_timeout_ms = COORDINATOR_PUBLISH_RPC_MS};
     struct txn_sweeper_options sweep = {
         .precommit_timeout_ms = c->options->precommit_timeout_s * 1000,
-        .label_keep_ms = c->options->label_keep_s * 1000,
     };
     struct move_options move = {.replace_dead_ms = c->options->replace_dead_after_s * 1000,
                                 .balance = c->options->balance};
@@ -93,7 +92,10 @@ static int open_txns(struct coordinator *c, struct tg_errmsg *msg)
     health_init(&c->health, c->options->participant_lease_ms, clock_monotonic_ms(clock));
     err = rpc_participants_open(c->loop, c->options->cluster_secret, &c->participants, msg);
     if (err == 0)
-        err = txn_manager_open(consensus, &c->health, clock, &c->txns);
+        err = txn_manager_open(consensus, &c->health, c->archive_store, clock, &c->txns);
+    if (err == 0)
+        err = txn_archiver_open(consensus, c->archive_store, clock,
+                                c->options->archive_after_s * 1000, &c->txn_archiver);
     if (err == 0)
         err = publish_daemon_open(consensus, rpc_participants_calls(c->participants), clock,
                                   &publish, &c->publisher);

@@ -6,6 +6,7 @@
 #include "common/base/clock_watch.h"
 #include "common/net/fd_limit.h"
 #include "coordinator/api/api.h"
+#include "coordinator/archive/txn_archiver.h"
 #include "coordinator/cluster/peer_watch.h"
 #include "coordinator/cluster/rpc_participants.h"
 #include "coordinator/consensus/raft_node.h"
@@ -61,6 +62,7 @@ struct coordinator {
     struct archive_store *archive_store;
     struct timeline_daemon *timeline;
     struct txn_manager *txns;
+    struct txn_archiver *txn_archiver;
     struct rpc_participants *participants;
     struct publish_daemon *publisher;
     struct sweep_daemon *sweeper;

@@ -51,6 +51,7 @@ static void close_raft(struct coordinator *c)
     c->timeline = NULL;
     query_waits_end(&c->waits);
     sweep_daemon_close(c->sweeper);
+    txn_archiver_close(c->txn_archiver);
     publish_daemon_close(c->publisher);
     compare_daemon_reset(&c->comparer);
     repair_daemon_close(c->repairer);

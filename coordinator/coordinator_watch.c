@@ -54,25 +54,29 @@ static void on_limits_set(struct consensus_request *request, int err,
 /* Proposes the leader's configured limits if they differ from the replicated ones. */
 static void set_limits(struct coordinator *c)
 {
-    const struct state_limits *now = &consensus_state(c->dispatch.consensus)->limits;
+    const struct state *state = consensus_state(c->dispatch.consensus);
+    const struct state_limits *now = &state->limits;
     struct command command = {
         .type = COMMAND_SET_LIMITS,
         .limits.limits = {
             .running_txns_per_db_max = (uint32_t)c->options->max_running_txn_num_per_db,
             .unpublished_per_table_max = (uint32_t)c->options->max_unpublished_per_table,
-            .label_memory_max = c->options->label_memory_max}};
+            .label_memory_max = c->options->label_memory_max,
+            .label_keep_ms = c->options->label_keep_s * 1000,
+            .state_full = state_bytes(state) >= c->options->state_memory_max}};
     const struct limits *wanted = &command.limits.limits;
 
     if (c->limits_in_flight ||
         (now->running_txns_per_db_max == wanted->running_txns_per_db_max &&
          now->unpublished_per_table_max == wanted->unpublished_per_table_max &&
-         now->label_memory_max == wanted->label_memory_max))
+         now->label_memory_max == wanted->label_memory_max &&
+         now->label_keep_ms == wanted->label_keep_ms && now->state_full == wanted->state_full))
         return;
     log_info("coordinator",
              "limits max_running_txn_num_per_db=%u max_unpublished_per_table=%u "
-             "label_memory_max=%" PRIu64,
+             "label_memory_max=%" PRIu64 " label_keep_s=%" PRIu64 " state_full=%d",
              wanted->running_txns_per_db_max, wanted->unpublished_per_table_max,
-             wanted->label_memory_max);
+             wanted->label_memory_max, c->options->label_keep_s, wanted->state_full);
     c->limits_in_flight = true;
     c->limits.done = on_limits_set;
     c->limits.data = c;
@@ -114,6 +118,7 @@ void coordinator_watch_applied(void *data)
     publish_daemon_run(c->publisher);
     members_daemon_run(c->members);
     txn_manager_run(c->txns);
+    txn_archiver_run(c->txn_archiver);
     query_waits_run(&c->waits, clock_monotonic_ms(c->dispatch.clock));
 }
 
@@ -262,16 +267,21 @@ void coordinator_watch_metrics(void *data)
         state->txns.open.count);
     set("tidegate_transactions_publishing", "transactions not yet published on all replicas",
         state->txns.publishing.count);
-    set("tidegate_transactions_finished", "finished transactions whose labels are kept",
+    set("tidegate_transactions_finished", "finished transactions in memory",
         state->txns.finished.count);
-    set("tidegate_state_bytes", "memory of the catalog, versions and finished transactions",
-        catalog_bytes(&state->catalog) + state->txns.finished_bytes);
+    set("tidegate_state_bytes", "memory of the replicated state", state_bytes(state));
     set("tidegate_labels_bytes", "memory accounted to finished transactions",
         state->txns.finished_bytes);
+    set("tidegate_label_filter_bytes", "memory of the filter of archived labels",
+        label_filter_bytes(&state->txns.evicted_labels));
+    set_count("tidegate_transactions_archived_total", "transactions moved to the archive",
+              state->txns.evicted);
     if (c->txns != NULL) {
-        set_count("tidegate_loads_delayed_total", "loads delayed because compaction lagged",
+        set_count("tidegate_loads_delayed_total",
+                  "loads delayed because compaction or archiving lagged",
                   txn_manager_stats(c->txns).delayed);
-        set_count("tidegate_loads_refused_total", "loads refused because compaction lagged",
+        set_count("tidegate_loads_refused_total",
+                  "loads refused because compaction or archiving lagged",
                   txn_manager_stats(c->txns).refused);
     }
     set("tidegate_timeline_bytes", "memory of the completed instants that are not archived",

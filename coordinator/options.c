@@ -92,7 +92,10 @@ const struct config_option coordinator_option_table[] = {
            "Seconds before a precommitted transaction is aborted unless it is committed.",
            "Transactions"),
     NUMBER(label_keep_s, 43200, 31536000, "43200",
-           "Seconds to retain the labels and outcomes of finished transactions.", NULL),
+           "Seconds for which a committed label cannot be reused. The leader's value applies.",
+           NULL),
+    NUMBER(archive_after_s, 0, 43200, "3600",
+           "Seconds after which a finished transaction moves from memory to the archive.", NULL),
     NUMBER(commit_visible_wait_ms, 0, 600000, "2000",
            "Milliseconds a two-phase commit waits for visibility before responding.", NULL),
     NUMBER(publish_wait_s, 1, 86400, "300",
@@ -105,12 +108,16 @@ const struct config_option coordinator_option_table[] = {
         max_unpublished_per_table, 1, UINT32_MAX, "1000",
         "Maximum committed but not yet visible transactions per table. The leader's value applies.",
         NULL),
-    BYTES(label_memory_max, 64 * 1024, 64 * GIB, "256m",
-          "Memory limit for the labels of finished transactions; above it, new transactions are "
-          "rejected. The leader's value applies.",
+    BYTES(label_memory_max, 64 * 1024, GIB / 4, "64m",
+          "Memory limit for finished transactions. They are archived from a quarter of it; at the "
+          "limit, new transactions are rejected. The leader's value applies.",
+          NULL),
+    BYTES(state_memory_max, 64 * 1024, GIB / 4 * 3, "512m",
+          "Size of the cluster's metadata at which new transactions and tables are rejected. The "
+          "leader's value applies.",
           NULL),
 
-    BYTES(snapshot_bytes, 64 * 1024, 16 * GIB, "32m",
+    BYTES(snapshot_bytes, 64 * 1024, 16 * GIB, "16m",
           "Bytes of Raft log between snapshots; grows with a large state.", "Storage"),
     BYTES(timeline_memory, 1, 16 * 1024 * 1024, "1m",
           "Bytes of full timeline pages at which they move to the archive.", NULL),

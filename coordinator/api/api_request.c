@@ -270,7 +270,7 @@ bool api_decode_reply(struct api_request *request, const struct rpc_reply *respo
     if (err == 0)
         return true;
     const char *error = response->message[0] != '\0' ? response->message : tg_strerror(err);
-    if (tg_err_retry_at_leader(err)) {
+    if (tg_err_retry_at_leader(err) || err == TG_QUORUM) {
         respond_error(request, 503, 500, error);
     } else {
         tg_fail(&text, err, "errCode = 2, detailMessage = %s", error);

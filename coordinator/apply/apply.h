@@ -13,6 +13,7 @@ struct apply_result {
     int err;
     struct tg_errmsg msg; /* error message for the client; Doris's text where there is one */
     bool repeated;        /* no effect: a retry, or the state was already as requested */
+    bool needs_archive;   /* with TG_BUSY: the outcome depends on an evicted transaction */
     txn_id txn;
     enum txn_state txn_state;
     rowset_id rowset; /* TXN_BEGIN, LOAD_START */
@@ -34,5 +35,12 @@ struct batch_header {
 int state_begin_batch(struct state *state, const struct batch_header *header);
 /* Applies one command of the current batch. Exits the process if memory runs out. */
 void state_apply(struct state *state, const struct command *command, struct apply_result *result);
+
+/* Apply never reads the archive. When a command is refused with needs_archive, the leader fetches
+ * the transaction and calls this for the result that the command would have had in memory. txn is
+ * NULL if the archive does not have it; for a begin it is the newest with the label, linked to the
+ * older ones. Returns false if the command is a begin whose label is free. */
+bool state_archived_result(const struct state *state, const struct command *command,
+                           const struct txn *txn, struct apply_result *result);
 
 #endif

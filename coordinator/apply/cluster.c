@@ -22,10 +22,12 @@ int apply_set_limits(struct state *state, const struct command_limits *command,
 {
     const struct limits *limits = &command->limits;
     if (limits->running_txns_per_db_max == 0 || limits->unpublished_per_table_max == 0 ||
-        limits->label_memory_max == 0)
+        limits->label_memory_max == 0 || limits->label_keep_ms == 0)
         return tg_fail(&result->msg, TG_INVALID, "limits must be greater than 0");
     state->limits.running_txns_per_db_max = limits->running_txns_per_db_max;
     state->limits.unpublished_per_table_max = limits->unpublished_per_table_max;
     state->limits.label_memory_max = limits->label_memory_max;
+    state->limits.label_keep_ms = limits->label_keep_ms;
+    state->limits.state_full = limits->state_full;
     return 0;
 }

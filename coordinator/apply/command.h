@@ -36,7 +36,9 @@ enum {
 #define LIMITS_FIELDS(F)                                                                  \
     F(UINT(uint32_t), running_txns_per_db_max)   /* PREPARE + PRECOMMITTED + COMMITTED */ \
     F(UINT(uint32_t), unpublished_per_table_max) /* rule 16 */                            \
-    F(UINT(uint64_t), label_memory_max)          /* bytes of finished transactions */
+    F(UINT(uint64_t), label_memory_max)          /* bytes of finished transactions */     \
+    F(UINT(uint64_t), label_keep_ms)                                                      \
+    F(BOOL, state_full)
 RECORD_DECLARE(limits, LIMITS_FIELDS);
 #define COMMAND_LIMITS_FIELDS(F) F(INLINE(limits), limits)
 
@@ -132,15 +134,17 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
 
 /* ---- Transactions ---- */
 
-/* TXN_BEGIN also starts the first load, unless table is "" (an explicit transaction). */
-#define COMMAND_BEGIN_FIELDS(F)  \
-    F(INLINE(request_key), key)  \
-    F(CHARS(NAME_BYTES), db)     \
-    F(CHARS(NAME_BYTES), table)  \
-    F(CHARS(LABEL_BYTES), label) \
-    F(CHARS(NAME_BYTES), user)   \
-    F(BOOL, two_phase)           \
-    F(UINT(uint64_t), timeout_ms)
+/* TXN_BEGIN also starts the first load, unless table is "" (an explicit transaction). The leader
+ * has checked that no finished transaction up to position label_free_until holds the label. */
+#define COMMAND_BEGIN_FIELDS(F)   \
+    F(INLINE(request_key), key)   \
+    F(CHARS(NAME_BYTES), db)      \
+    F(CHARS(NAME_BYTES), table)   \
+    F(CHARS(LABEL_BYTES), label)  \
+    F(CHARS(NAME_BYTES), user)    \
+    F(BOOL, two_phase)            \
+    F(UINT(uint64_t), timeout_ms) \
+    F(ADDED(UINT(uint64_t)), label_free_until)
 
 /* LOAD_START adds a load to an explicit transaction. */
 #define COMMAND_LOAD_START_FIELDS(F) \
@@ -177,8 +181,8 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
 RECORD_DECLARE(visible_txn, VISIBLE_TXN_FIELDS);
 #define COMMAND_VISIBLE_FIELDS(F) F(LIST(INLINE(visible_txn), count, BATCH_BYTES_MAX), txns)
 
-/* Evicts finished transactions whose labels have expired. */
-#define COMMAND_EVICT_FIELDS(F) F(LIST(UINT(txn_id), count, BATCH_BYTES_MAX), txns)
+/* Evicts the finished transactions up to this position. They must be in the archive (rule 21). */
+#define COMMAND_EVICT_FIELDS(F) F(UINT(uint64_t), until)
 
 /* ---- Timelines and the archive ---- */
 
@@ -311,7 +315,7 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
     BODY(visible, COMMAND_VISIBLE_FIELDS, .bare = true)                                            \
         X(TXN_VISIBLE, 27, visible, apply_txn_visible, 1)                                          \
         X(TXN_CONFIRM, 28, visible, apply_txn_confirm, 1)                                          \
-    BODY(evict, COMMAND_EVICT_FIELDS, .bare = true)                                                \
+    BODY(evict, COMMAND_EVICT_FIELDS, )                                                            \
         X(TXN_EVICT, 30, evict, apply_txn_evict, 1)                                                \
     BODY(lagging, COMMAND_LAGGING_FIELDS, )                                                        \
         X(REPLICA_LAGGING, 29, lagging, apply_replica_lagging, 1)                                  \

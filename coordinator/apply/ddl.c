@@ -223,6 +223,8 @@ int apply_create_table(struct state *state, const struct command_create_table *c
     node_id candidates[NODES_MAX];
     uint32_t available = eligible_candidates(state, command, candidates);
     err = check_table(state, command, available, &result->msg);
+    if (err == 0)
+        err = txn_check_state_size(state, &result->msg);
     if (err != 0)
         return err;
 
@@ -307,13 +309,14 @@ int apply_drop_table(struct state *state, const struct command_name *command,
     return 0;
 }
 
-/* Generates an unused label; a client may have taken "truncate_<id>". */
+/* Generates an unused label; a client may have taken "truncate_<id>", but cannot use a dot. */
 static void truncate_label(const struct state *state, db_id db, char label[LABEL_BYTES])
 {
     txn_id id = state->next_txn;
     snprintf(label, LABEL_BYTES, "truncate_%" PRIu64, id);
-    for (unsigned i = 2; txn_table_find_label(&state->txns, db, label) != NULL; i++)
-        snprintf(label, LABEL_BYTES, "truncate_%" PRIu64 "_%u", id, i);
+    if (txn_table_find_label(&state->txns, db, label) != NULL ||
+        txn_table_needs_lookup(&state->txns, db, label, 0))
+        snprintf(label, LABEL_BYTES, "truncate.%" PRIu64, id);
 }
 
 int apply_truncate_table(struct state *state, const struct command_name *command,

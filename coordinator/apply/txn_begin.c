@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Commands that begin transactions and loads, and evict expired transactions. */
+/* Commands that begin transactions and loads. */
 #include <inttypes.h>
 
 #include "common/base/check.h"
@@ -9,17 +9,17 @@
 #include "coordinator/apply/txn_transition.h"
 #include "coordinator/state/alloc.h"
 
-static int check_label(const struct state *state, db_id db, const char *label,
+static int check_label(const struct state *state, db_id db, const struct command_begin *command,
                        struct apply_result *result)
 {
+    const struct txn_table *txns = &state->txns;
     /* Checking the newest is enough: it could only begin after all older ones were aborted. */
-    const struct txn *txn = txn_table_find_label(&state->txns, db, label);
-    if (txn == NULL || txn->state == TXN_ABORTED)
-        return 0;
-    txn_report(txn, result);
-    return tg_fail(&result->msg, TG_LABEL_EXISTS,
-                   "Label [%s] has already been used, relate to txn [%" PRIu64 "], status [%s].",
-                   label, txn->id, txn_state_name(txn->state));
+    const struct txn *txn = txn_table_find_label(txns, db, command->label);
+    if (txn != NULL && txn->state != TXN_ABORTED)
+        return txn_fail_label_used(txn, result);
+    if (txn_table_needs_lookup(txns, db, command->label, command->label_free_until))
+        return txn_fail_needs_archive(result);
+    return 0;
 }
 
 static int check_limits(const struct state *state, const struct database *database,
@@ -30,13 +30,7 @@ static int check_limits(const struct state *state, const struct database *databa
         return tg_fail(msg, TG_LIMIT,
                        "current running txns on db %" PRIu64 " is %u, larger than limit %u",
                        database->id, database->running_txns, limits->running_txns_per_db_max);
-    if (state->txns.finished_bytes >= limits->label_memory_max)
-        return tg_fail(msg, TG_LIMIT,
-                       "label memory is full with %u finished transactions (limit %" PRIu64
-                       " bytes); labels expire %" PRIu64 " s after their transaction ends",
-                       state->txns.finished.count, limits->label_memory_max,
-                       limits->label_keep_ms / 1000);
-    return 0;
+    return txn_check_state_size(state, msg);
 }
 
 /* If the request was applied before, fills in its original result and returns true. */
@@ -44,16 +38,9 @@ static bool replay_result(const struct state *state, const struct request_key *k
                           struct apply_result *result)
 {
     const struct txn *txn = txn_table_find_request(&state->txns, key);
-    if (txn == NULL)
-        return false;
-    result->repeated = true;
-    txn_report(txn, result);
-    const struct txn_load *load = txn_table_find_request_load(&state->txns, key);
-    if (load != NULL) {
-        result->rowset = load->rowset;
-        result->table = load->table;
-    }
-    return true;
+    if (txn != NULL)
+        txn_report_retry(txn, key, result);
+    return txn != NULL;
 }
 
 static int check_not_fenced(const struct state *state, const struct request_key *key,
@@ -114,7 +101,7 @@ int apply_txn_begin(struct state *state, const struct command_begin *command,
     if (err == 0 && command->label[0] == '\0')
         err = tg_fail(msg, TG_INVALID, "transaction label must not be empty");
     if (err == 0)
-        err = check_label(state, database->id, command->label, result);
+        err = check_label(state, database->id, command, result);
     if (err == 0 && database->id != SYSTEM_DB_ID) /* archiving is what frees memory */
         err = check_limits(state, database, msg);
     if (err == 0 && table != NULL)
@@ -133,7 +120,7 @@ int apply_txn_begin(struct state *state, const struct command_begin *command,
         result->rowset = load->rowset;
         result->table = load->table;
     }
-    txn_table_add_request(&state->txns, &command->key, txn, table != NULL ? 0 : TXN_NO_LOAD);
+    txn_table_add_request(&state->txns, &command->key, txn);
     txn_report(txn, result);
     result->time_us = txn->begin_us;
     return 0;
@@ -180,7 +167,9 @@ int apply_load_start(struct state *state, const struct command_load_start *comma
     struct table *table = NULL;
     if (err == 0)
         err = catalog_find_db(&state->catalog, command->db, &database, msg);
-    struct txn *txn = txn_table_find(&state->txns, command->txn);
+    struct txn *txn = NULL;
+    if (err == 0)
+        err = txn_lookup(state, command->txn, &txn, result);
     if (err == 0 && (txn == NULL || txn->db != database->id))
         err = txn_fail_not_found(command->txn, msg);
     if (err != 0)
@@ -193,26 +182,8 @@ int apply_load_start(struct state *state, const struct command_load_start *comma
         return err;
 
     const struct txn_load *load = add_load(state, txn, table, &command->key);
-    txn_table_add_request(&state->txns, &command->key, txn, load->load_no - 1);
+    txn_table_add_request(&state->txns, &command->key, txn);
     result->rowset = load->rowset;
     result->table = load->table;
-    return 0;
-}
-
-/* Evicts expired transactions. Ages are checked again here, so a premature request has no
- * effect. */
-int apply_txn_evict(struct state *state, const struct command_evict *command,
-                    struct apply_result *result)
-{
-    uint32_t evicted = 0;
-    for (uint32_t i = 0; i < command->count; i++) {
-        struct txn *txn = txn_table_find(&state->txns, command->txns[i]);
-        if (txn == NULL || !(txn->state == TXN_ABORTED || txn->confirmed) ||
-            state->elapsed_ms - txn->final_elapsed_ms < state->limits.label_keep_ms)
-            continue;
-        txn_table_evict(&state->txns, txn);
-        evicted++;
-    }
-    result->repeated = evicted == 0;
     return 0;
 }

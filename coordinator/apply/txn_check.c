@@ -16,6 +16,38 @@ void txn_report(const struct txn *txn, struct apply_result *result)
     result->txn_state = txn->state;
 }
 
+void txn_report_retry(const struct txn *txn, const struct request_key *key,
+                      struct apply_result *result)
+{
+    const struct txn_load *load = txn_find_request_load(txn, key);
+    result->repeated = true;
+    txn_report(txn, result);
+    if (load != NULL) {
+        result->rowset = load->rowset;
+        result->table = load->table;
+    }
+}
+
+int txn_fail_needs_archive(struct apply_result *result)
+{
+    result->needs_archive = true;
+    return tg_fail(&result->msg, TG_BUSY, "the transaction must be looked up in the archive");
+}
+
+int txn_lookup(const struct state *state, txn_id id, struct txn **txn, struct apply_result *result)
+{
+    *txn = txn_table_find(&state->txns, id);
+    return state_txn_is_evicted(state, id) ? txn_fail_needs_archive(result) : 0;
+}
+
+int txn_fail_label_used(const struct txn *owner, struct apply_result *result)
+{
+    txn_report(owner, result);
+    return tg_fail(&result->msg, TG_LABEL_EXISTS,
+                   "Label [%s] has already been used, relate to txn [%" PRIu64 "], status [%s].",
+                   owner->label, owner->id, txn_state_name(owner->state));
+}
+
 int txn_fail_not_found(txn_id txn, struct tg_errmsg *msg)
 {
     return tg_fail(msg, TG_TXN_NOT_FOUND, "transaction [%" PRIu64 "] not found", txn);
@@ -70,6 +102,15 @@ int txn_fail_quorum(const struct txn *txn, const struct tablet *tablet, uint8_t 
                    "[id=%" PRIu64 "], this tablet detail: %s",
                    txn->id, tablet->id, __builtin_popcount(healthy), tablet_write_quorum(tablet),
                    tablet->table->name, tablet->table->partition, detail);
+}
+
+int txn_check_state_size(const struct state *state, struct tg_errmsg *msg)
+{
+    if (state->limits.state_full)
+        return tg_fail(msg, TG_LIMIT,
+                       "the cluster's metadata has reached state_memory_max; drop tables, "
+                       "shorten their retention or raise the limit");
+    return 0;
 }
 
 int txn_check_epoch(const struct state *state, const struct request_key *key, struct tg_errmsg *msg)

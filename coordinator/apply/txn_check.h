@@ -7,13 +7,23 @@
 
 /* Copies the transaction's id and state into the result. */
 void txn_report(const struct txn *txn, struct apply_result *result);
+/* Fills in the original result of the request that began the transaction or one of its loads. */
+void txn_report_retry(const struct txn *txn, const struct request_key *key,
+                      struct apply_result *result);
+/* Refuses a command whose outcome depends on the archive. */
+int txn_fail_needs_archive(struct apply_result *result);
+/* Sets *txn, to NULL for an id that was never assigned. Fails if the transaction was evicted. */
+int txn_lookup(const struct state *state, txn_id id, struct txn **txn, struct apply_result *result);
 
 /* Doris's error messages. Connectors match on their text, so it must not change. */
 int txn_fail_not_found(txn_id txn, struct tg_errmsg *msg);
+int txn_fail_label_used(const struct txn *owner, struct apply_result *result);
 int txn_fail_state(const struct txn *txn, struct tg_errmsg *msg);
 int txn_fail_quorum(const struct txn *txn, const struct tablet *tablet, uint8_t healthy,
                     struct tg_errmsg *msg);
 
+/* TG_LIMIT if the state has reached state_memory_max. */
+int txn_check_state_size(const struct state *state, struct tg_errmsg *msg);
 /* TG_FENCED if a participant's request is not from its current registration. */
 int txn_check_epoch(const struct state *state, const struct request_key *key,
                     struct tg_errmsg *msg);

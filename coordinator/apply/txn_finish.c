@@ -5,21 +5,21 @@
 #include "common/base/log.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/txn_check.h"
+#include "coordinator/apply/txn_precheck.h"
 #include "coordinator/apply/txn_transition.h"
 
-static int find(const struct state *state, const struct command_finish *command, struct txn **txn,
-                struct apply_result *result)
+static int check_target(const struct txn *txn, const struct command_finish *command,
+                        struct apply_result *result)
 {
-    *txn = txn_table_find(&state->txns, command->txn);
-    if (*txn == NULL || (command->db != 0 && (*txn)->db != command->db))
+    if (txn == NULL || (command->db != 0 && txn->db != command->db))
         return txn_fail_not_found(command->txn, &result->msg);
-    txn_report(*txn, result);
+    txn_report(txn, result);
     /* Compare-and-set (rule 8): the proposer decided on a state that may have changed since. */
     if (command->expect_state != TXN_UNKNOWN &&
-        ((*txn)->state != command->expect_state || (*txn)->state_seq != command->expect_seq))
+        (txn->state != command->expect_state || txn->state_seq != command->expect_seq))
         return tg_fail(&result->msg, TG_TXN_STATE,
                        "transaction [%" PRIu64 "] changed concurrently and is now %s", command->txn,
-                       txn_state_name((*txn)->state));
+                       txn_state_name(txn->state));
     return 0;
 }
 
@@ -73,11 +73,10 @@ static int check_copies(const struct txn *txn, struct tg_errmsg *msg)
     return 0;
 }
 
-int apply_txn_precommit(struct state *state, const struct command_finish *command,
-                        struct apply_result *result)
+int txn_precheck_precommit(const struct txn *txn, const struct command_finish *command,
+                           struct apply_result *result)
 {
-    struct txn *txn;
-    int err = find(state, command, &txn, result);
+    int err = check_target(txn, command, result);
     if (err != 0)
         return err;
     if (txn->state == TXN_PRECOMMITTED) {
@@ -86,9 +85,19 @@ int apply_txn_precommit(struct state *state, const struct command_finish *comman
     }
     if (txn->state != TXN_PREPARE)
         return txn_fail_state(txn, &result->msg);
-    err = check_loads(txn, &result->msg);
+    return check_loads(txn, &result->msg);
+}
+
+int apply_txn_precommit(struct state *state, const struct command_finish *command,
+                        struct apply_result *result)
+{
+    struct txn *txn;
+    int err = txn_lookup(state, command->txn, &txn, result);
     if (err == 0)
-        err = check_tables(state, txn, &result->msg);
+        err = txn_precheck_precommit(txn, command, result);
+    if (err != 0 || result->repeated)
+        return err;
+    err = check_tables(state, txn, &result->msg);
     if (err == 0)
         err = txn_check_quorum(state, txn, &result->msg);
     if (err != 0)
@@ -99,11 +108,10 @@ int apply_txn_precommit(struct state *state, const struct command_finish *comman
     return 0;
 }
 
-int apply_txn_commit(struct state *state, const struct command_finish *command,
-                     struct apply_result *result)
+int txn_precheck_commit(const struct txn *txn, const struct command_finish *command,
+                        struct apply_result *result)
 {
-    struct txn *txn;
-    int err = find(state, command, &txn, result);
+    int err = check_target(txn, command, result);
     if (err != 0)
         return err;
     if ((txn->state == TXN_COMMITTED || txn->state == TXN_VISIBLE) &&
@@ -112,11 +120,20 @@ int apply_txn_commit(struct state *state, const struct command_finish *command,
         return 0;
     }
     if (txn->state == TXN_PREPARE)
-        err = check_loads(txn, &result->msg);
-    else if (txn->state != TXN_PRECOMMITTED)
-        err = txn_fail_state(txn, &result->msg);
+        return check_loads(txn, &result->msg);
+    return txn->state == TXN_PRECOMMITTED ? 0 : txn_fail_state(txn, &result->msg);
+}
+
+int apply_txn_commit(struct state *state, const struct command_finish *command,
+                     struct apply_result *result)
+{
+    struct txn *txn;
+    int err = txn_lookup(state, command->txn, &txn, result);
     if (err == 0)
-        err = check_tables(state, txn, &result->msg);
+        err = txn_precheck_commit(txn, command, result);
+    if (err != 0 || result->repeated)
+        return err;
+    err = check_tables(state, txn, &result->msg);
     /* A precommitted transaction had its quorum, and may commit even if replicas failed since. */
     if (err == 0 && txn->state == TXN_PREPARE)
         err = txn_check_quorum(state, txn, &result->msg);
@@ -132,11 +149,10 @@ int apply_txn_commit(struct state *state, const struct command_finish *command,
     return 0;
 }
 
-int apply_txn_abort(struct state *state, const struct command_finish *command,
-                    struct apply_result *result)
+int txn_precheck_abort(const struct txn *txn, const struct command_finish *command,
+                       struct apply_result *result)
 {
-    struct txn *txn;
-    int err = find(state, command, &txn, result);
+    int err = check_target(txn, command, result);
     if (err != 0)
         return err;
     switch ((enum txn_state)txn->state) {
@@ -157,6 +173,18 @@ int apply_txn_abort(struct state *state, const struct command_finish *command,
     case TXN_UNKNOWN:
         break;
     }
+    return 0;
+}
+
+int apply_txn_abort(struct state *state, const struct command_finish *command,
+                    struct apply_result *result)
+{
+    struct txn *txn;
+    int err = txn_lookup(state, command->txn, &txn, result);
+    if (err == 0)
+        err = txn_precheck_abort(txn, command, result);
+    if (err != 0 || result->repeated)
+        return err;
     txn_set_aborted(state, txn, &command->key, command->reason);
     txn_report(txn, result);
     result->time_us = txn->visible_us;

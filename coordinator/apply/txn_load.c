@@ -7,6 +7,7 @@
 #include "common/base/log.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/txn_check.h"
+#include "coordinator/apply/txn_precheck.h"
 #include "coordinator/apply/txn_transition.h"
 #include "coordinator/state/alloc.h"
 
@@ -116,14 +117,22 @@ static int check_report(const struct state *state, const struct txn *txn,
     return 0;
 }
 
-/* Handles a duplicate report, or one that arrives too late. Sets *handled in both cases. */
-static int handle_late_report(const struct txn *txn, const struct txn_load *load,
-                              enum load_finish finish, struct apply_result *result, bool *handled)
+int txn_precheck_load_done(const struct txn *txn, const struct msg_load_done *message,
+                           struct apply_result *result)
 {
-    *handled = true;
+    if (txn == NULL)
+        return txn_fail_not_found(message->txn, &result->msg);
+    txn_report(txn, result);
+    const struct txn_load *load = txn_find_load(txn, message->rowset);
+    if (load == NULL)
+        return tg_fail(&result->msg, TG_INVALID, "transaction [%" PRIu64 "] has no load %" PRIu64,
+                       txn->id, message->rowset);
+    result->rowset = load->rowset;
+    result->table = load->table;
     if (txn->state == TXN_ABORTED)
         return txn_fail_state(txn, &result->msg);
     if (load->state == LOAD_DONE) {
+        enum load_finish finish = message->finish;
         bool is_duplicate = finish == LOAD_FINISH_NONE || txn->state == TXN_COMMITTED ||
                             txn->state == TXN_VISIBLE ||
                             (finish == LOAD_FINISH_PRECOMMIT && txn->state == TXN_PRECOMMITTED);
@@ -132,7 +141,6 @@ static int handle_late_report(const struct txn *txn, const struct txn_load *load
     }
     if (load->state == LOAD_FAILED || txn->failed || txn->state != TXN_PREPARE)
         return txn_fail_state(txn, &result->msg);
-    *handled = false;
     return 0;
 }
 
@@ -153,21 +161,14 @@ int apply_load_done(struct state *state, const struct command_load_done *command
 {
     const struct msg_load_done *message = &command->message;
     struct tg_errmsg *msg = &result->msg;
-    struct txn *txn = txn_table_find(&state->txns, message->txn);
-    if (txn == NULL)
-        return txn_fail_not_found(message->txn, msg);
-    txn_report(txn, result);
-    struct txn_load *load = txn_find_load(txn, message->rowset);
-    if (load == NULL)
-        return tg_fail(msg, TG_INVALID, "transaction [%" PRIu64 "] has no load %" PRIu64, txn->id,
-                       message->rowset);
-    result->rowset = load->rowset;
-    result->table = load->table;
-    bool handled;
-    int err = handle_late_report(txn, load, message->finish, result, &handled);
-    if (handled)
+    struct txn *txn;
+    int err = txn_lookup(state, message->txn, &txn, result);
+    if (err == 0)
+        err = txn_precheck_load_done(txn, message, result);
+    if (err != 0 || result->repeated)
         return err;
 
+    struct txn_load *load = txn_find_load(txn, message->rowset);
     const struct table *table = catalog_table_by_id(&state->catalog, load->table);
     struct txn_load_tablet *tablets = NULL;
     err = check_request(state, load, message, msg);
@@ -235,27 +236,38 @@ static void fail_explicit(struct txn *txn, struct txn_load *load, const char *re
     txn->reason = state_strdup(text);
 }
 
-int apply_load_failed(struct state *state, const struct command_load_failed *command,
-                      struct apply_result *result)
+int txn_precheck_load_failed(const struct txn *txn, const struct command_load_failed *command,
+                             struct apply_result *result)
 {
-    struct txn *txn = command->txn != 0 ? txn_table_find(&state->txns, command->txn)
-                                        : txn_table_find_request(&state->txns, &command->key);
-    if (txn == NULL && command->txn != 0)
-        return txn_fail_not_found(command->txn, &result->msg);
     if (txn == NULL)
-        return fence(state, command, result);
-    struct txn_load *load = command->rowset != 0
-                                ? txn_find_load(txn, command->rowset)
-                                : txn_table_find_request_load(&state->txns, &command->key);
+        return txn_fail_not_found(command->txn, &result->msg);
+    const struct txn_load *load = command->rowset != 0 ? txn_find_load(txn, command->rowset)
+                                                       : txn_find_request_load(txn, &command->key);
     if (load == NULL || !request_key_equal(&load->key, &command->key))
         return tg_fail(&result->msg, TG_INVALID,
                        "the request has no load in transaction [%" PRIu64 "]", txn->id);
     result->rowset = load->rowset;
     result->table = load->table;
     txn_report(txn, result);
-    result->repeated = txn->state != TXN_PREPARE || load->state == LOAD_FAILED;
-    if (txn->state != TXN_PREPARE)
-        return 0; /* already decided; the result carries the state */
+    result->repeated = txn->state != TXN_PREPARE; /* already decided; the result has the state */
+    return 0;
+}
+
+int apply_load_failed(struct state *state, const struct command_load_failed *command,
+                      struct apply_result *result)
+{
+    struct txn *txn = txn_table_find_request(&state->txns, &command->key);
+    /* A load that never learned its transaction id sent no report. So if the key began a transaction
+     * that is evicted by now, it was aborted, as the fence reports. */
+    if (txn == NULL && command->txn == 0)
+        return fence(state, command, result);
+    int err = command->txn != 0 ? txn_lookup(state, command->txn, &txn, result) : 0;
+    if (err == 0)
+        err = txn_precheck_load_failed(txn, command, result);
+    if (err != 0 || result->repeated)
+        return err;
+    struct txn_load *load = txn_find_load(txn, result->rowset);
+    result->repeated = load->state == LOAD_FAILED;
     if (txn->explicit_begin) {
         fail_explicit(txn, load, command->reason);
         return tg_fail(&result->msg, TG_TXN_ABORTED,

@@ -27,7 +27,8 @@ struct archive_store_ops {
     /* Writes all of the rows or none; at most ARCHIVE_PUT_BYTES_MAX. Succeeds once they are visible. */
     void (*put)(struct archive_store *store, struct slice rows, archive_done *done, void *data);
     /* Reads the first `limit` rows, 1..ARCHIVE_RANGE_ROWS_MAX, with keys in [from, to), in memcmp
-     * order. Neither bound may be empty. To read the newest first, store ~id or ~time in the key. */
+     * order. Neither bound may be empty. To read the newest first, store ~id or ~time in the key.
+     * Fails with TG_TOO_LARGE if the rows exceed ARCHIVE_PUT_BYTES_MAX. */
     void (*range)(struct archive_store *store, struct slice from, struct slice to, uint32_t limit,
                   archive_done *done, void *data);
 };

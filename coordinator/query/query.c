@@ -31,23 +31,17 @@ static void cancel_applied(struct consensus_request *request, int err,
     query_respond(call, &json);
 }
 
-/* Runs after a barrier, so that "not found" is authoritative. As in Doris, only a transaction in
- * PREPARE can be canceled. */
-static void cancel(struct consensus_request *request, int err, const struct apply_result *result)
+/* As in Doris, only a transaction in PREPARE can be canceled. */
+static void cancel(void *data, int err, const char *error, const struct txn *txn)
 {
-    struct query_call *call = request->data;
+    struct query_call *call = data;
     struct command command = {.type = COMMAND_TXN_ABORT};
-    const struct database *db = NULL;
-    struct tg_errmsg msg = {{0}};
+    struct tg_errmsg msg;
 
-    (void)result;
-    if (err == 0)
-        err = query_find_db(call, &db, &msg);
     if (err != 0) {
-        query_fail(call, err, msg.text);
+        query_fail(call, err, error);
         return;
     }
-    const struct txn *txn = txn_table_find_label(&query_state(call)->txns, db->id, call->label);
     if (txn == NULL || txn->state != TXN_PREPARE) {
         err = tg_fail(&msg, TG_TXN_NOT_FOUND, "%stransaction not found, label=%s",
                       txn == NULL ? "" : "running ", call->label);
@@ -55,7 +49,7 @@ static void cancel(struct consensus_request *request, int err, const struct appl
         return;
     }
     command.finish.txn = txn->id;
-    command.finish.db = db->id;
+    command.finish.db = txn->db;
     command.finish.expect_state = TXN_PREPARE;
     command.finish.expect_seq = txn->state_seq;
     memcpy(command.finish.reason, "user cancel", sizeof "user cancel");
@@ -66,10 +60,9 @@ static void cancel(struct consensus_request *request, int err, const struct appl
 /* ---- Routing ---- */
 
 static query_printer *const printers[QUERY_KIND_END] = {
-    [QUERY_LOAD_STATE] = query_print_load_state, [QUERY_SCHEMA] = query_print_schema,
-    [QUERY_COUNT] = query_print_count,           [QUERY_HEALTH] = query_print_health,
-    [QUERY_CLUSTER] = query_print_cluster,       [QUERY_NODES] = query_print_nodes,
-    [QUERY_REPLICAS] = query_print_replicas,
+    [QUERY_SCHEMA] = query_print_schema, [QUERY_COUNT] = query_print_count,
+    [QUERY_HEALTH] = query_print_health, [QUERY_CLUSTER] = query_print_cluster,
+    [QUERY_NODES] = query_print_nodes,   [QUERY_REPLICAS] = query_print_replicas,
 };
 
 void query_run(const struct query_context *context, const struct msg_query *message,
@@ -97,8 +90,9 @@ void query_run(const struct query_context *context, const struct msg_query *mess
     } else if (query_is_retention(message->kind)) {
         query_retention(call, message->kind);
     } else if (message->kind == QUERY_CANCEL) {
-        call->request.done = cancel;
-        consensus_barrier(context->consensus, 0, &call->request);
+        query_search_label(call, cancel);
+    } else if (message->kind == QUERY_LOAD_STATE) {
+        query_load_state(call);
     } else {
         TG_CHECK(printers[message->kind] != NULL);
         query_read(call, printers[message->kind]);

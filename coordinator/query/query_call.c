@@ -3,6 +3,7 @@
 #include "coordinator/query/query_call.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/base/check.h"
 
@@ -105,6 +106,51 @@ void query_read(struct query_call *call, query_printer *print)
     call->print = print;
     call->request.done = barrier_passed;
     consensus_barrier(call->context.consensus, 0, &call->request);
+}
+
+/* ---- Searches for transactions ---- */
+
+static void start_search(struct consensus_request *request, int err,
+                         const struct apply_result *result)
+{
+    struct query_call *call = request->data;
+    const struct database *db = NULL;
+    struct tg_errmsg msg = {{0}};
+
+    (void)result;
+    if (err == 0)
+        err = query_find_db(call, &db, &msg);
+    if (err != 0) {
+        call->searched(call, err, msg.text, NULL);
+        return;
+    }
+    call->search.db = db->id;
+    txn_search(call->context.archive, query_state(call), &call->search, call->searched, call);
+}
+
+void query_search(struct query_call *call, txn_search_done *done)
+{
+    call->searched = done;
+    call->request.done = start_search;
+    consensus_barrier(call->context.consensus, 0, &call->request);
+}
+
+void query_search_label(struct query_call *call, txn_search_done *done)
+{
+    call->search = (struct txn_query){.kind = TXN_SEARCH_LABEL, .limit = 1};
+    memcpy(call->search.label, call->label, sizeof call->label);
+    query_search(call, done);
+}
+
+void query_print_found(void *data, int err, const char *error, const struct txn *newest)
+{
+    struct query_call *call = data;
+
+    call->txns = newest;
+    if (err != 0)
+        query_fail(call, err, error);
+    else
+        query_finish(call);
 }
 
 /* ---- Name resolution ---- */

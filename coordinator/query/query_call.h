@@ -4,6 +4,7 @@
 #define TG_COORDINATOR_QUERY_QUERY_CALL_H
 
 #include "common/base/json.h"
+#include "coordinator/archive/txn_search.h"
 #include "coordinator/query/query.h"
 #include "coordinator/sql/ddl.h"
 
@@ -40,6 +41,9 @@ struct query_call {
     bool has_ddl;
     struct retention_query retention;
     query_printer *print; /* NULL for a mutating statement */
+    struct txn_query search;
+    txn_search_done *searched;
+    const struct txn *txns; /* the result of the search, while printing */
     query_done *done;
     void *data;
     uint64_t started_ms;
@@ -65,6 +69,13 @@ void query_respond_ok(struct query_call *call);
 void query_finish(struct query_call *call);
 /* Waits for a barrier, then responds with the printer's output. */
 void query_read(struct query_call *call, query_printer *print);
+/* Waits for a barrier, runs call->search in the call's database, and passes the result to done, whose
+ * data is the call. done also gets any error. */
+void query_search(struct query_call *call, txn_search_done *done);
+/* The same, for the newest transaction with call->label. */
+void query_search_label(struct query_call *call, txn_search_done *done);
+/* Completes a search with the output of call->print. */
+txn_search_done query_print_found;
 /* Calls query_finish once the condition is false, the timeout passes or leadership ends. */
 void query_wait(struct query_call *call, query_condition *is_pending, uint64_t timeout_ms);
 
@@ -78,6 +89,8 @@ int query_check_size(const struct json_writer *out, struct tg_errmsg *msg);
 
 /* Parses and executes call->text. */
 void query_statement(struct query_call *call);
+void query_show_transactions(struct query_call *call);
+void query_load_state(struct query_call *call);
 /* Lists the instants that the query string in call->text selects. */
 void query_timeline(struct query_call *call);
 /* Prints an instant as it appears in the table's timeline. */
@@ -87,7 +100,6 @@ void query_print_instant(const struct state *state, const struct instant *instan
 bool query_is_retention(enum query_kind kind);
 void query_retention(struct query_call *call, enum query_kind kind);
 
-query_printer query_print_load_state;
 query_printer query_print_schema;
 query_printer query_print_count;
 query_printer query_print_health;
@@ -98,6 +110,5 @@ query_printer query_print_databases;
 query_printer query_print_tables;
 query_printer query_print_create_table;
 query_printer query_print_describe;
-query_printer query_print_transactions;
 
 #endif

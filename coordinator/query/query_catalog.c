@@ -5,17 +5,20 @@
 #include "coordinator/query/query_call.h"
 
 /* The state of the newest transaction with the label, or UNKNOWN. */
-int query_print_load_state(const struct query_call *call, struct json_writer *out,
-                           struct tg_errmsg *msg)
+static int print_load_state(const struct query_call *call, struct json_writer *out,
+                            struct tg_errmsg *msg)
 {
-    const struct database *db;
-    int err = query_find_db(call, &db, msg);
+    const struct txn *txn = call->txns;
 
-    if (err != 0)
-        return err;
-    const struct txn *txn = txn_table_find_label(&query_state(call)->txns, db->id, call->label);
+    (void)msg;
     json_writer_str(out, txn_state_name(txn != NULL ? (enum txn_state)txn->state : TXN_UNKNOWN));
     return 0;
+}
+
+void query_load_state(struct query_call *call)
+{
+    call->print = print_load_state;
+    query_search_label(call, query_print_found);
 }
 
 static void print_number(struct json_writer *out, const char *key, unsigned number)

@@ -112,6 +112,7 @@ static void build_name(const struct query_call *call, const char *db, struct com
 
 /* A statement either builds a command or prints a result. */
 static const struct statement_handler {
+    void (*run)(struct query_call *call); /* a statement that completes the call itself */
     enum command_type command;
     void (*build)(const struct query_call *call, const char *db, struct command *command);
     query_printer *print;
@@ -125,7 +126,7 @@ static const struct statement_handler {
     [DDL_SHOW_DATABASES] = {.print = query_print_databases},
     [DDL_SHOW_TABLES] = {.print = query_print_tables},
     [DDL_SHOW_CREATE_TABLE] = {.print = query_print_create_table},
-    [DDL_SHOW_TRANSACTION] = {.print = query_print_transactions},
+    [DDL_SHOW_TRANSACTION] = {.run = query_show_transactions},
     [DDL_DESCRIBE] = {.print = query_print_describe},
 };
 
@@ -142,7 +143,9 @@ void query_statement(struct query_call *call)
     TG_CHECK(call->ddl.kind < sizeof handlers / sizeof handlers[0]);
     const struct statement_handler *handler = &handlers[call->ddl.kind];
     const char *db = call->ddl.db[0] != '\0' ? call->ddl.db : call->db;
-    if (handler->print != NULL) {
+    if (handler->run != NULL) {
+        handler->run(call);
+    } else if (handler->print != NULL) {
         query_read(call, handler->print);
     } else if (db[0] == '\0') {
         query_fail(call, TG_INVALID, "No database selected.");

@@ -94,83 +94,88 @@ static void print_txn(const struct state *state, const struct txn *txn, struct j
     json_writer_array_end(out);
 }
 
-static bool filter_matches(const struct ddl *ddl, db_id db, const struct txn *txn)
+static bool has_status(const struct ddl *ddl, enum txn_state state)
 {
-    if (txn->db != db)
-        return false;
+    return strcasecmp(txn_state_name(state), ddl->pattern) == 0;
+}
+
+static bool filter_matches(void *data, const struct txn *txn)
+{
+    const struct query_call *call = data;
+    const struct ddl *ddl = &call->ddl;
+
     switch (ddl->filter) {
     case DDL_FILTER_NONE:
-        return true;
     case DDL_FILTER_ID:
-        return txn->id == ddl->filter_id;
+        return txn->db == call->search.db;
     case DDL_FILTER_LABEL:
         return strcmp(txn->label, ddl->pattern) == 0;
     case DDL_FILTER_LIKE:
         return ddl_like(ddl->pattern, txn->label);
     case DDL_FILTER_STATUS:
-        return strcasecmp(txn_state_name((enum txn_state)txn->state), ddl->pattern) == 0;
+        return has_status(ddl, (enum txn_state)txn->state);
     }
     return false;
 }
 
-/* Connectors search by label pattern for transactions they left open, so truncating that result is
- * an error. Other listings return the newest rows. */
-static int print_all(const struct query_call *call, db_id db, struct json_writer *out,
-                     struct tg_errmsg *msg)
+static int print_transactions(const struct query_call *call, struct json_writer *out,
+                              struct tg_errmsg *msg)
 {
-    const struct state *state = query_state(call);
-    const struct txn_ids *ids = &state->txns.by_id;
     uint32_t rows = 0;
     int err = 0;
 
-    for (uint32_t p = ids->page_count; p-- > 0 && err == 0;) {
-        for (uint32_t i = TXN_PAGE; ids->pages[p] != NULL && i-- > 0 && err == 0;) {
-            const struct txn *txn = ids->pages[p]->txns[i];
-
-            if (txn == NULL || !filter_matches(&call->ddl, db, txn))
-                continue;
-            if (rows == QUERY_ROWS_MAX)
-                return call->ddl.filter == DDL_FILTER_LIKE
-                           ? tg_fail(msg, TG_TOO_LARGE,
-                                     "more than %d transactions match: use a longer pattern",
-                                     QUERY_ROWS_MAX)
-                           : 0;
-            print_txn(state, txn, out);
-            rows++;
-            err = query_check_size(out, msg);
-        }
-    }
-    return err;
-}
-
-int query_print_transactions(const struct query_call *call, struct json_writer *out,
-                             struct tg_errmsg *msg)
-{
-    const struct txn_table *txns = &query_state(call)->txns;
-    const struct database *db;
-    const struct txn *txn = NULL;
-    int err = query_find_db(call, &db, msg);
-
-    if (err != 0)
-        return err;
-    if (call->ddl.filter == DDL_FILTER_ID) {
-        txn = txn_table_find(txns, call->ddl.filter_id);
-        if (txn == NULL || txn->db != db->id)
-            return tg_fail(msg, TG_TXN_NOT_FOUND, "transaction with id %" PRIu64 " does not exist",
-                           call->ddl.filter_id);
-    }
+    if (call->ddl.filter == DDL_FILTER_ID && call->txns == NULL)
+        return tg_fail(msg, TG_TXN_NOT_FOUND, "transaction with id %" PRIu64 " does not exist",
+                       call->ddl.filter_id);
     query_result_begin(out, columns, sizeof columns / sizeof columns[0]);
-    if (call->ddl.filter == DDL_FILTER_ID) {
+    for (const struct txn *txn = call->txns; txn != NULL && err == 0; txn = txn->older_label) {
+        if (++rows > QUERY_ROWS_MAX)
+            return tg_fail(msg, TG_TOO_LARGE,
+                           "more than %d transactions match: use a longer pattern", QUERY_ROWS_MAX);
         print_txn(query_state(call), txn, out);
-    } else if (call->ddl.filter == DDL_FILTER_LABEL) {
-        for (txn = txn_table_find_label(txns, db->id, call->ddl.pattern); txn != NULL && err == 0;
-             txn = txn->older_label) {
-            print_txn(query_state(call), txn, out);
-            err = query_check_size(out, msg);
-        }
-    } else {
-        err = print_all(call, db->id, out, msg);
+        err = query_check_size(out, msg);
     }
     query_result_end(out, query_now_ms(call) - call->started_ms);
     return err;
+}
+
+/* Converts the part of a LIKE pattern before its first '%' to a search prefix. */
+static void like_prefix(const char *pattern, char prefix[LABEL_BYTES])
+{
+    size_t n = 0;
+
+    for (; *pattern != '\0' && *pattern != '%' && n < LABEL_BYTES - 1; pattern++) {
+        if (*pattern == '\\' && pattern[1] != '\0')
+            prefix[n++] = *++pattern;
+        else if (*pattern == '_')
+            prefix[n++] = TXN_SEARCH_ANY;
+        else
+            prefix[n++] = *pattern;
+    }
+    prefix[n] = '\0';
+}
+
+void query_show_transactions(struct query_call *call)
+{
+    const struct ddl *ddl = &call->ddl;
+    struct txn_query *search = &call->search;
+
+    *search = (struct txn_query){
+        .kind = TXN_SEARCH_NEWEST, .limit = QUERY_ROWS_MAX, .matches = filter_matches};
+    if (ddl->filter == DDL_FILTER_ID) {
+        search->kind = TXN_SEARCH_ID;
+        search->id = ddl->filter_id;
+    } else if (ddl->filter == DDL_FILTER_LABEL) {
+        search->kind = TXN_SEARCH_LABEL;
+        memcpy(search->label, ddl->pattern, strnlen(ddl->pattern, LABEL_BYTES - 1));
+    } else if (ddl->filter == DDL_FILTER_LIKE) {
+        /* Connectors recover their offsets from this result, so truncating it is an error. */
+        search->kind = TXN_SEARCH_PREFIX;
+        search->limit++;
+        like_prefix(ddl->pattern, search->label);
+    } else if (ddl->filter == DDL_FILTER_STATUS) {
+        search->unfinished_only = !has_status(ddl, TXN_VISIBLE) && !has_status(ddl, TXN_ABORTED);
+    }
+    call->print = print_transactions;
+    query_search(call, query_print_found);
 }

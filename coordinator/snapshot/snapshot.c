@@ -39,6 +39,7 @@ static bool validate_header(void *record)
     F(UINT(uint32_t), limits.unpublished_per_table_max) \
     F(UINT(uint64_t), limits.label_memory_max)          \
     F(UINT(uint64_t), limits.label_keep_ms)             \
+    F(BOOL, limits.state_full)                          \
     F(UINT(uint64_t), limits.precommit_timeout_ms)      \
     F(UINT(uint64_t), limits.prepare_timeout_ms)
 static RECORD_DEFINE_AS(header_record, struct state, HEADER_FIELDS, .validate = validate_header);

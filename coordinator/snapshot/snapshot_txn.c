@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Transactions in a snapshot. The three lists keep their order; indexes and reference counts are
+/* Transactions in a snapshot. The lists keep their order; indexes and reference counts are
  * rebuilt. */
 #include "coordinator/snapshot/snapshot_txn.h"
 
@@ -9,7 +9,7 @@
 #include "common/codec/msgpack.h"
 #include "coordinator/state/alloc.h"
 
-enum { TABLE_PARTS = 4 };
+enum { TABLE_PARTS = 7 };
 /* Bounds the id index that a corrupt snapshot can make us allocate. */
 #define ID_SPAN_MAX (UINT64_C(1) << 34)
 
@@ -27,6 +27,9 @@ void txn_table_encode(const struct txn_table *txns, struct buf *out)
     encode_list(&txns->publishing, out);
     mp_array(out, txns->finished.count);
     txn_chunks_encode(&txns->chunks, out);
+    encode_list(&txns->system, out);
+    mp_uint(out, txns->evicted);
+    record_encode(label_filter_record, &txns->evicted_labels, out);
     mp_array(out, txns->fence_count * request_key_record()->field_count);
     for (const struct txn_fence *fence = txns->first_fence; fence != NULL; fence = fence->next)
         record_encode(request_key_record, &fence->key, out);
@@ -84,20 +87,20 @@ static bool is_consistent(const struct state *state, const struct txn *txn,
     if (list == &state->txns.publishing)
         return (txn->state == TXN_COMMITTED || txn->state == TXN_VISIBLE) &&
                references_are_valid(&state->catalog, txn);
-    return (txn->state == TXN_ABORTED || txn->state == TXN_VISIBLE) && txn->publish_count == 0;
+    return (txn->state == TXN_ABORTED || txn->state == TXN_VISIBLE) && txn->publish_count == 0 &&
+           (txn->db == SYSTEM_DB_ID) == (list == &state->txns.system);
 }
 
 /* A single-load transaction and its load share one key. */
 static void add_requests(struct cursor *cursor, struct txn_table *txns, struct txn *txn)
 {
-    uint32_t first = txn->explicit_begin || txn->load_count == 0 ? TXN_NO_LOAD : 0;
     if (txn_table_find_request(txns, &txn->begin_key) != NULL)
         cursor_fail(cursor, TG_CORRUPT);
-    txn_table_add_request(txns, &txn->begin_key, txn, first);
-    for (uint32_t i = first == 0 ? 1 : 0; i < txn->load_count; i++) {
+    txn_table_add_request(txns, &txn->begin_key, txn);
+    for (uint32_t i = txn->explicit_begin ? 0 : 1; i < txn->load_count; i++) {
         if (txn_table_find_request(txns, &txn->loads[i].key) != NULL)
             cursor_fail(cursor, TG_CORRUPT);
-        txn_table_add_request(txns, &txn->loads[i].key, txn, i);
+        txn_table_add_request(txns, &txn->loads[i].key, txn);
     }
 }
 
@@ -117,7 +120,7 @@ static void decode_txn(struct cursor *cursor, struct state *state, struct txn_li
     }
     txn_table_add(txns, txn);
     add_requests(cursor, txns, txn);
-    if (list == &txns->finished) {
+    if (list == &txns->finished || list == &txns->system) {
         txn->confirmed = txn->state == TXN_VISIBLE;
         txn_table_add_finished(txns, txn);
         return;
@@ -143,6 +146,9 @@ void txn_table_decode(struct cursor *cursor, struct state *state)
     decode_list(cursor, state, &state->txns.open);
     decode_list(cursor, state, &state->txns.publishing);
     decode_list(cursor, state, &state->txns.finished);
+    decode_list(cursor, state, &state->txns.system);
+    state->txns.evicted = mp_read_uint_max(cursor, state->next_txn);
+    record_read(label_filter_record, cursor, &state->txns.evicted_labels);
     uint32_t width = request_key_record()->field_count;
     uint32_t items = mp_read_array(cursor, TXN_FENCES_MAX * width);
     if (items % width != 0)

@@ -19,7 +19,7 @@ int state_init(struct state *state)
                             .members = {.next_epoch = 1}};
     state->limits = (struct state_limits){.running_txns_per_db_max = 10000,
                                           .unpublished_per_table_max = 1000,
-                                          .label_memory_max = UINT64_C(256) * 1024 * 1024,
+                                          .label_memory_max = UINT64_C(64) * 1024 * 1024,
                                           .label_keep_ms = UINT64_C(12) * 3600 * 1000,
                                           .precommit_timeout_ms = UINT64_C(3600) * 1000,
                                           .prepare_timeout_ms = UINT64_C(259200) * 1000};
@@ -40,6 +40,17 @@ uint64_t state_take_time(struct state *state)
     if (time > state->timestamp_us)
         state->timestamp_us = time;
     return time;
+}
+
+uint64_t state_bytes(const struct state *state)
+{
+    return catalog_bytes(&state->catalog) + state->timeline.bytes + state->txns.finished_bytes +
+           label_filter_bytes(&state->txns.evicted_labels);
+}
+
+bool state_txn_is_evicted(const struct state *state, txn_id id)
+{
+    return id != 0 && id < state->next_txn && txn_table_find(&state->txns, id) == NULL;
 }
 
 static bool is_finished(const struct txn *txn)

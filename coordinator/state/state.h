@@ -23,13 +23,14 @@
 /* The highest feature level that this build understands. See "Records" in docs/formats.md. */
 enum { FEATURE_LEVEL_MAX = 1 };
 
-/* Limits that apply enforces; replicated, so that all coordinators decide alike. COMMAND_SET_LIMITS
- * changes the first three. */
+/* Replicated, so that all coordinators decide alike. COMMAND_SET_LIMITS changes all but the
+ * timeouts. */
 struct state_limits {
     uint32_t running_txns_per_db_max;
     uint32_t unpublished_per_table_max;
     uint64_t label_memory_max;
     uint64_t label_keep_ms; /* in elapsed time */
+    bool state_full;        /* the leader found the state larger than state_memory_max */
     uint64_t precommit_timeout_ms;
     uint64_t prepare_timeout_ms; /* for a begin without a timeout */
 };
@@ -42,7 +43,7 @@ struct state {
     uint64_t batch_next_us; /* next timestamp to assign in the current batch */
     uint64_t elapsed_ms;    /* sum of the batches' deltas; measures ages (rule 9) */
     uint64_t read_epoch;    /* raised by whatever invalidates a resolved read point */
-    txn_id txn_low_water;   /* all lower transactions are finished and may be evicted */
+    txn_id txn_low_water;   /* all lower transactions are finished */
     uint64_t next_db, next_table, next_partition, next_tablet, next_txn, next_rowset;
     struct age_map ages;
     struct state_limits limits;
@@ -56,6 +57,11 @@ struct state {
 
 int state_init(struct state *state); /* 0 or TG_NOMEM */
 void state_close(struct state *state);
+
+/* Estimated memory of the state. Visits every tablet, and may differ between coordinators. */
+uint64_t state_bytes(const struct state *state);
+/* True if the transaction has finished and is no longer in memory. */
+bool state_txn_is_evicted(const struct state *state, txn_id txn);
 
 /* True if a participant may delete the rowsets it has staged for this transaction (rule 10): the
  * transaction is ABORTED, or it is finished and the rowsets cannot belong to a clone in progress.

@@ -21,6 +21,15 @@ struct txn_load *txn_find_load(const struct txn *txn, rowset_id rowset)
     return NULL;
 }
 
+struct txn_load *txn_find_request_load(const struct txn *txn, const struct request_key *key)
+{
+    for (uint32_t i = 0; i < txn->load_count && !request_key_is_zero(key); i++) {
+        if (request_key_equal(&txn->loads[i].key, key))
+            return &txn->loads[i];
+    }
+    return NULL;
+}
+
 static int compare_tablet(const void *key, const void *element)
 {
     tablet_id tablet = *(const tablet_id *)key;
@@ -45,6 +54,12 @@ bool txn_can_be_bound(const struct txn *txn, tablet_id tablet)
             return false;
     }
     return true;
+}
+
+bool txn_has_expired(const struct txn *txn, uint64_t elapsed_ms, uint64_t keep_ms)
+{
+    return txn_state_is_final(txn->state) && elapsed_ms >= txn->final_elapsed_ms &&
+           elapsed_ms - txn->final_elapsed_ms >= keep_ms;
 }
 
 version_t txn_table_version(const struct txn *txn, table_id table)

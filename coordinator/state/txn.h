@@ -82,14 +82,18 @@ struct txn {
 };
 
 void txn_free(struct txn *txn);
-/* The encoding in snapshots. Decoding allocates `user`; the caller interns and frees it. */
+/* The encoding in snapshots and the archive. Decoding allocates `user`; the caller interns and frees it. */
 const struct record_layout *txn_record(void);
 
 struct txn_load *txn_find_load(const struct txn *txn, rowset_id rowset);
+/* The load that this request started, or NULL. */
+struct txn_load *txn_find_request_load(const struct txn *txn, const struct request_key *key);
 /* The load's rows in the tablet, or NULL if it wrote none. */
 const struct txn_load_tablet *txn_load_part(const struct txn_load *load, tablet_id tablet);
 /* True if the transaction is COMMITTED and each of its rowsets in the tablet has a sealed copy. */
 bool txn_can_be_bound(const struct txn *txn, tablet_id tablet);
+/* True if the transaction ended at least keep_ms before the elapsed time elapsed_ms. */
+bool txn_has_expired(const struct txn *txn, uint64_t elapsed_ms, uint64_t keep_ms);
 /* The table version that the transaction created; 0 before COMMITTED or for another table. */
 version_t txn_table_version(const struct txn *txn, table_id table);
 

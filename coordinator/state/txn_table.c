@@ -8,17 +8,16 @@
 
 #include "common/base/check.h"
 #include "coordinator/state/alloc.h"
+#include "coordinator/state/catalog.h"
 
 /* A request that began a transaction or started a load in one. */
 struct txn_request {
     struct index_link link;
     struct request_key key;
     struct txn *txn;
-    uint32_t load_index; /* TXN_NO_LOAD: begun without a load */
 };
 
-/* Bytes charged for a finished transaction. These are constants rather than sizeof, because every
- * coordinator must reach label_memory_max at the same command. */
+/* Bytes charged for a finished transaction. */
 enum {
     RECORD_BYTES = 400, /* the transaction and its index entries */
     RECORD_LOAD_BYTES = 200,
@@ -83,6 +82,13 @@ struct txn *txn_table_find_label(const struct txn_table *txns, db_id db, const c
     return NULL;
 }
 
+bool txn_table_needs_lookup(const struct txn_table *txns, db_id db, const char *label,
+                            uint64_t free_until)
+{
+    return db != SYSTEM_DB_ID && free_until < txns->evicted &&
+           label_filter_may_contain(&txns->evicted_labels, db, label);
+}
+
 static struct txn_request *find_request(const struct txn_table *txns, const struct request_key *key)
 {
     uint64_t hash = key_hash(key);
@@ -101,25 +107,13 @@ struct txn *txn_table_find_request(const struct txn_table *txns, const struct re
     return request == NULL ? NULL : request->txn;
 }
 
-struct txn_load *txn_table_find_request_load(const struct txn_table *txns,
-                                             const struct request_key *key)
+void txn_table_add_request(struct txn_table *txns, const struct request_key *key, struct txn *txn)
 {
-    const struct txn_request *request = find_request(txns, key);
-    if (request == NULL || request->load_index >= request->txn->load_count)
-        return NULL;
-    return &request->txn->loads[request->load_index];
-}
-
-void txn_table_add_request(struct txn_table *txns, const struct request_key *key, struct txn *txn,
-                           uint32_t load_index)
-{
-    TG_CHECK(load_index == TXN_NO_LOAD || load_index < txn->load_count);
     if (request_key_is_zero(key))
         return;
     struct txn_request *request = state_alloc(1, sizeof *request);
     request->key = *key;
     request->txn = txn;
-    request->load_index = load_index;
     txn_index_add(&txns->by_request, &request->link, key_hash(key));
 }
 
@@ -238,34 +232,48 @@ void txn_table_add(struct txn_table *txns, struct txn *txn)
     add_label(txns, txn);
 }
 
-static uint64_t charged_bytes(const struct txn *txn)
+uint64_t txn_charged_bytes(const struct txn *txn)
 {
     return RECORD_BYTES + strlen(txn->label) + (txn->reason != NULL ? strlen(txn->reason) : 0) +
            (uint64_t)txn->load_count * RECORD_LOAD_BYTES +
            (uint64_t)txn->table_count * RECORD_TABLE_BYTES;
 }
 
-void txn_table_add_finished(struct txn_table *txns, struct txn *txn)
+static void remove_first(struct txn_table *txns, struct txn_list *list)
 {
-    TG_CHECK(txn->state == TXN_ABORTED || (txn->state == TXN_VISIBLE && txn->confirmed));
-    TG_CHECK(txn->publish_count == 0);
-    txn_list_append(&txns->finished, txn);
-    txn_chunks_add(&txns->chunks, txn);
-    txns->finished_bytes += charged_bytes(txn);
-}
-
-void txn_table_evict(struct txn_table *txns, struct txn *txn)
-{
-    TG_CHECK(txn->chunk != NULL && txns->finished_bytes >= charged_bytes(txn));
-    txn_chunks_remove(&txns->chunks, txn);
-    txn_list_remove(&txns->finished, txn);
-    txns->finished_bytes -= charged_bytes(txn);
+    struct txn *txn = list->first;
+    txn_list_remove(list, txn);
     remove_label(txns, txn);
     remove_request(txns, &txn->begin_key, txn);
     for (uint32_t i = 0; i < txn->load_count; i++)
         remove_request(txns, &txn->loads[i].key, txn);
     txn_ids_remove(&txns->by_id, txn->id);
     txn_free(txn);
+}
+
+void txn_table_add_finished(struct txn_table *txns, struct txn *txn)
+{
+    TG_CHECK(txn->state == TXN_ABORTED || (txn->state == TXN_VISIBLE && txn->confirmed));
+    TG_CHECK(txn->publish_count == 0);
+    if (txn->db == SYSTEM_DB_ID) {
+        if (txns->system.count == TXN_SYSTEM_KEPT)
+            remove_first(txns, &txns->system);
+        txn_list_append(&txns->system, txn);
+        return;
+    }
+    txn_list_append(&txns->finished, txn);
+    txn_chunks_add(&txns->chunks, txn);
+    txns->finished_bytes += txn_charged_bytes(txn);
+}
+
+void txn_table_evict(struct txn_table *txns)
+{
+    struct txn *txn = txns->finished.first;
+    TG_CHECK(txn != NULL && txns->finished_bytes >= txn_charged_bytes(txn));
+    txn_chunks_remove(&txns->chunks, txn);
+    txns->finished_bytes -= txn_charged_bytes(txn);
+    txns->evicted++;
+    remove_first(txns, &txns->finished);
 }
 
 static void free_list(struct txn_list *list)
@@ -297,6 +305,8 @@ void txn_table_close(struct txn_table *txns)
     free_list(&txns->open);
     free_list(&txns->publishing);
     free_list(&txns->finished);
+    free_list(&txns->system);
+    record_close(label_filter_record, &txns->evicted_labels);
     txn_index_close(&txns->by_label);
     txn_index_close(&txns->by_request);
     txn_index_close(&txns->by_fence);

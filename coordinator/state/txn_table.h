@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "coordinator/state/label_filter.h"
 #include "coordinator/state/txn.h"
 #include "coordinator/state/txn_chunk.h"
 #include "coordinator/state/txn_index.h"
@@ -17,7 +18,7 @@ struct txn_fence {
     struct request_key key;
     struct txn_fence *prev, *next;
 };
-enum { TXN_FENCES_MAX = 65536 };
+enum { TXN_FENCES_MAX = 65536, TXN_SYSTEM_KEPT = 64 };
 
 struct txn_list {
     struct txn *first, *last;
@@ -32,7 +33,7 @@ struct txn_user {
 struct txn_table {
     struct txn_ids by_id;
     struct txn_index by_label;   /* (database, label) → newest transaction */
-    struct txn_index by_request; /* request key → transaction and load */
+    struct txn_index by_request; /* request key → transaction */
     struct txn_index by_fence;   /* request key → fence */
     struct txn_fence *first_fence, *last_fence;
     uint32_t fence_count;
@@ -46,16 +47,24 @@ struct txn_table {
     struct txn_chunks chunks; /* cached encoding of the finished list */
     /* Estimated memory of the finished transactions; the same on every coordinator. */
     uint64_t finished_bytes;
+    /* Transactions evicted from the front of the finished list so far; all are in the archive. The
+     * n-th transaction to finish has position n. */
+    uint64_t evicted;
+    struct label_filter evicted_labels;
+    /* The last finished loads of the archive itself, kept for retries. They are not archived. */
+    struct txn_list system;
 };
 
 struct txn *txn_table_find(const struct txn_table *txns, txn_id id);
 /* The newest transaction with this label, or NULL. Older ones are linked through older_label. */
 struct txn *txn_table_find_label(const struct txn_table *txns, db_id db, const char *label);
 struct txn *txn_table_find_request(const struct txn_table *txns, const struct request_key *key);
-/* The load that this request started, NULL if none. */
-struct txn_load *txn_table_find_request_load(const struct txn_table *txns,
-                                             const struct request_key *key);
 bool txn_table_is_fenced(const struct txn_table *txns, const struct request_key *key);
+/* True if a transaction that was evicted after position free_until may have this label. */
+bool txn_table_needs_lookup(const struct txn_table *txns, db_id db, const char *label,
+                            uint64_t free_until);
+/* What a finished transaction adds to finished_bytes. */
+uint64_t txn_charged_bytes(const struct txn *txn);
 
 /* ---- Modification, for coordinator/apply and coordinator/snapshot ---- */
 
@@ -64,17 +73,15 @@ void txn_table_close(struct txn_table *txns);
 void txn_table_add(struct txn_table *txns, struct txn *txn);
 void txn_list_append(struct txn_list *list, struct txn *txn);
 void txn_list_remove(struct txn_list *list, struct txn *txn);
-/* Appends to the finished list. The transaction must not change afterwards. */
+/* Appends to the finished or system list. The transaction must not change afterwards. */
 void txn_table_add_finished(struct txn_table *txns, struct txn *txn);
-/* Removes a finished transaction and frees it. */
-void txn_table_evict(struct txn_table *txns, struct txn *txn);
+/* Removes the first finished transaction and frees it. */
+void txn_table_evict(struct txn_table *txns);
 /* Interns a user name. The result lives as long as the table. */
 const char *txn_table_user(struct txn_table *txns, const char *name);
 
-#define TXN_NO_LOAD UINT32_MAX
 /* Indexes the request that began a transaction or started one of its loads. Ignores a zero key. */
-void txn_table_add_request(struct txn_table *txns, const struct request_key *key, struct txn *txn,
-                           uint32_t load_index);
+void txn_table_add_request(struct txn_table *txns, const struct request_key *key, struct txn *txn);
 void txn_table_add_fence(struct txn_table *txns, const struct request_key *key);
 /* Drops the node's fences from registrations before `epoch`. */
 void txn_table_drop_fences(struct txn_table *txns, node_id node, uint64_t epoch);

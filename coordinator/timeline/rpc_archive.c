@@ -133,6 +133,11 @@ static void on_reply(void *data, const struct rpc_reply *reply)
         finish(op, 0, reply->payload);
         return;
     }
+    if (reply->err == TG_TOO_LARGE) {
+        finish(op, tg_fail(&op->msg, TG_TOO_LARGE, "the rows do not fit in one response"),
+               slice_of(NULL, 0));
+        return;
+    }
     op->archive->last_failed = op->tried[op->attempts - 1];
     tg_fail(&op->msg, op->err, "participant %u: %s", op->archive->last_failed,
             reply->message[0] != '\0' ? reply->message : tg_strerror(reply->err));

@@ -1,25 +1,29 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Turns compaction backlogs into load delays. */
+/* Turns compaction and archive backlogs into load delays. */
 #include "coordinator/txn/backpressure.h"
 
-/* The table in which the command would start a load, or NULL. */
-static const struct table *loaded_table(const struct state *state, const struct command *command)
+/* The database in which the command would start a load or a transaction, or NULL. */
+static const struct database *new_work_in(const struct state *state, const struct command *command)
 {
     const struct command_begin *begin = &command->begin;
     const struct command_load_start *join = &command->load_start;
     bool joins = command->type == COMMAND_LOAD_START;
     const struct database *db = catalog_database(&state->catalog, joins ? join->db : begin->db);
 
-    if (db == NULL ||
+    if (db == NULL || db->id == SYSTEM_DB_ID ||
         txn_table_find_request(&state->txns, joins ? &join->key : &begin->key) != NULL)
         return NULL;
     if (joins) {
         const struct txn *txn = txn_table_find(&state->txns, join->txn);
 
-        return txn != NULL && txn->state == TXN_PREPARE ? catalog_table(db, join->table) : NULL;
+        return txn != NULL && txn->state == TXN_PREPARE ? db : NULL;
     }
     const struct txn *owner = txn_table_find_label(&state->txns, db->id, begin->label);
-    return owner == NULL || owner->state == TXN_ABORTED ? catalog_table(db, begin->table) : NULL;
+    if (owner != NULL && owner->state != TXN_ABORTED)
+        return NULL;
+    return txn_table_needs_lookup(&state->txns, db->id, begin->label, begin->label_free_until)
+               ? NULL
+               : db;
 }
 
 /* Quadratic: a small load takes milliseconds, so a small excess must add only a few. */
@@ -66,10 +70,19 @@ static struct backpressure plan_tablet(const struct health *health, const struct
 struct backpressure backpressure_plan(const struct state *state, const struct health *health,
                                       const struct command *command, uint64_t now_ms)
 {
-    const struct table *table =
-        health_has_backlog(health, now_ms) ? loaded_table(state, command) : NULL;
-    struct backpressure worst = {0};
+    bool joins = command->type == COMMAND_LOAD_START;
+    uint64_t max_kib = state->limits.label_memory_max / 1024 + 1;
+    uint64_t archive_ms =
+        joins ? 0 : delay_for(state->txns.finished_bytes / 1024 + 1, max_kib / 2, max_kib);
+    const struct database *db =
+        archive_ms > 0 || health_has_backlog(health, now_ms) ? new_work_in(state, command) : NULL;
 
+    if (db == NULL)
+        return (struct backpressure){0};
+    const struct table *table =
+        catalog_table(db, joins ? command->load_start.table : command->begin.table);
+    struct backpressure worst = {.delay_ms = archive_ms,
+                                 .refuse = archive_ms == TXN_BEGIN_DELAY_MS_MAX};
     for (uint32_t i = 0; table != NULL && i < table->bucket_count; i++) {
         struct backpressure plan = plan_tablet(health, table->tablets[i], now_ms);
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Slows down and then refuses new loads into a table whose compaction lags. A pure function of the
- * replicated state and the backlogs that heartbeats report.
+/* Slows down and then refuses new loads into a table whose compaction lags, and all new transactions
+ * while archiving lags. A pure function of the replicated state and the reported backlogs.
  *
  * A tablet's backlog is the largest that a majority of its replicas reach, so one slow node does not
  * throttle a table. Lagging replicas and nodes whose lease has expired count as having none. */
@@ -19,7 +19,7 @@ enum {
 struct backpressure {
     uint64_t delay_ms;             /* counted from the load's arrival; 0 admits it at once */
     bool refuse;                   /* only after the delay, so a short stall refuses nothing */
-    struct tablet_backlog backlog; /* the cause of a delay */
+    struct tablet_backlog backlog; /* the cause of a delay; zeroed if that is the archive */
 };
 
 /* Plans a COMMAND_TXN_BEGIN or COMMAND_LOAD_START. A command that would not start a load, such as a

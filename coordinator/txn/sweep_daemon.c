@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Proposes the aborts and evictions that txn_sweeper selects. */
+/* Proposes the aborts that txn_sweeper selects. */
 #include "coordinator/txn/sweep_daemon.h"
 
 #include <inttypes.h>
@@ -78,18 +78,13 @@ static void begin_round(struct sweep_daemon *d, const struct txn_sweep *sweep)
     d->round = calloc(1, sizeof *d->round);
     TG_CHECK_MEMORY(d->round != NULL);
     d->round->daemon = d;
-    d->round->requests = calloc(sweep->abort_count + 1, sizeof *d->round->requests);
+    d->round->requests = calloc(sweep->abort_count, sizeof *d->round->requests);
     TG_CHECK_MEMORY(d->round->requests != NULL);
     for (uint32_t i = 0; i < sweep->abort_count; i++) {
         command = (struct command){.type = COMMAND_TXN_ABORT};
         command.finish = sweep->aborts[i];
         log_info("sweeper", "abort txn=%" PRIu64 " reason=%s", sweep->aborts[i].txn,
                  log_quote(sweep->aborts[i].reason));
-        propose(d, &command);
-    }
-    if (sweep->evict.count > 0) {
-        command = (struct command){.type = COMMAND_TXN_EVICT};
-        command.evict = sweep->evict; /* borrowed: propose encodes at once */
         propose(d, &command);
     }
 }
@@ -104,7 +99,7 @@ void sweep_daemon_run(struct sweep_daemon *d)
                          d->consensus->ops->elapsed_ms(d->consensus), clock_monotonic_ms(d->clock),
                          &sweep) != 0)
         return;
-    if (sweep.abort_count > 0 || sweep.evict.count > 0)
+    if (sweep.abort_count > 0)
         begin_round(d, &sweep);
     txn_sweep_close(&sweep);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Aborts timed-out transactions and evicts expired ones, one round of proposals at a time. Runs on
+/* Aborts timed-out transactions, one round of proposals at a time. Runs on
  * the loop thread and does nothing on a follower. */
 #ifndef TG_COORDINATOR_TXN_SWEEP_DAEMON_H
 #define TG_COORDINATOR_TXN_SWEEP_DAEMON_H

@@ -70,7 +70,7 @@ static const struct txn *aborted_by(const struct state *state, const struct txn 
             continue;
         if (request_key_equal(&txn->finish_key, &key))
             return txn;
-        if (state->elapsed_ms - txn->final_elapsed_ms > TXN_2PC_RETRY_WINDOW_MS)
+        if (txn_has_expired(txn, state->elapsed_ms, TXN_2PC_RETRY_WINDOW_MS))
             break;
     }
     return NULL;
@@ -79,10 +79,10 @@ static const struct txn *aborted_by(const struct state *state, const struct txn 
 /* By label, commit needs PRECOMMITTED or an explicit PREPARE, and abort needs PREPARE or
  * PRECOMMITTED. A commit of a committed transaction is still proposed, so that apply reports the
  * outcome with its id. */
-static bool find_label(const struct state *state, const struct msg_txn_2pc *message,
-                       struct txn_2pc_target *target, struct msg_txn_2pc_reply *reply)
+bool txn_2pc_resolve_label(const struct state *state, const struct msg_txn_2pc *message,
+                           const struct txn *txn, struct txn_2pc_target *target,
+                           struct msg_txn_2pc_reply *reply)
 {
-    const struct txn *txn = txn_table_find_label(&state->txns, target->db, message->label);
     const struct txn *done =
         target->operation == TXN_2PC_ABORT ? aborted_by(state, txn, message) : NULL;
     bool usable;
@@ -130,9 +130,13 @@ bool txn_2pc_resolve(const struct state *state, const struct msg_txn_2pc *messag
         return refuse(reply, "ANALYSIS_ERROR", ANALYSIS "unknown database, database=%s",
                       message->db);
     target->db = db->id;
-    if (target->operation != TXN_2PC_BEGIN && !target->by_id)
-        return find_label(state, message, target, reply);
-    return true;
+    if (target->operation == TXN_2PC_BEGIN || target->by_id)
+        return true;
+    const struct txn *txn = txn_table_find_label(&state->txns, db->id, message->label);
+    target->needs_search =
+        txn == NULL || (target->operation == TXN_2PC_ABORT &&
+                        txn_table_needs_lookup(&state->txns, db->id, message->label, 0));
+    return txn_2pc_resolve_label(state, message, txn, target, reply) && !target->needs_search;
 }
 
 void txn_2pc_format_response(const struct msg_txn_2pc *message, const struct txn_2pc_target *target,

@@ -15,13 +15,18 @@ struct txn_2pc_target {
     enum txn_2pc_operation operation;
     db_id db;
     bool by_id;
-    txn_id txn; /* 0 for begin, or if the label is unknown */
+    bool needs_search; /* the result depends on the label's archived transactions, if any */
+    txn_id txn;        /* 0 for begin, or if the label is unknown */
 };
 
 /* Resolves the operation and its transaction. Returns true if a command can be proposed; otherwise
- * reply holds the error. */
+ * reply holds the error, unless needs_search is set. */
 bool txn_2pc_resolve(const struct state *state, const struct msg_txn_2pc *message,
                      struct txn_2pc_target *target, struct msg_txn_2pc_reply *reply);
+/* Resolves the target after that search. txn is the newest with the label, or NULL. */
+bool txn_2pc_resolve_label(const struct state *state, const struct msg_txn_2pc *message,
+                           const struct txn *txn, struct txn_2pc_target *target,
+                           struct msg_txn_2pc_reply *reply);
 /* Formats the response to an applied command. err and error_message are 0 and "" on success. */
 void txn_2pc_format_response(const struct msg_txn_2pc *message, const struct txn_2pc_target *target,
                              int err, const char *error_message, txn_id txn,

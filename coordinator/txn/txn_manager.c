@@ -3,7 +3,10 @@
  *
  * Each request becomes one command. A two-phase request that matches no transaction waits for a
  * barrier instead, so that "not found" is linearizable too. The response is sent when the command
- * is applied, or, for a commit, when the transaction is VISIBLE or the wait times out. */
+ * is applied, or, for a commit, when the transaction is VISIBLE or the wait times out.
+ *
+ * If apply needs an evicted transaction, the manager fetches it from the archive and responds as if
+ * it were in memory. A begin whose label turns out to be free is proposed again with that verdict. */
 #include "coordinator/txn/txn_manager.h"
 
 #include <inttypes.h>
@@ -13,11 +16,15 @@
 
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
+#include "coordinator/archive/txn_search.h"
 #include "coordinator/txn/backpressure.h"
 #include "coordinator/txn/txn_2pc.h"
 #include "coordinator/txn/txn_plan.h"
 
-enum { REPLAN_MS = 100 /* how often a delayed load looks at the backlog again */ };
+enum {
+    REPLAN_MS = 100,        /* how often a delayed load looks at the backlog again */
+    LABEL_HISTORY_MAX = 256 /* transactions of a label in which a retry looks for its original */
+};
 
 struct txn_call {
     struct consensus_request request;
@@ -26,12 +33,15 @@ struct txn_call {
     txn_manager_done *done;
     void *data;
     struct command command;
+    /* Responds to the command's result. txn is the transaction that the result names, or NULL. */
+    void (*respond)(struct txn_call *call, const struct apply_result *result,
+                    const struct txn *txn);
     struct msg_txn_2pc message; /* of a two-phase call */
     struct txn_2pc_target target;
-    txn_id txn; /* the transaction to report or wait for */
-    table_id table;
+    txn_id txn;          /* the transaction to report or wait for */
+    table_id table;      /* of a load */
     uint64_t until_ms;   /* deadline of the wait */
-    bool waiting;        /* for VISIBLE or for admission; no proposal is in flight */
+    bool waiting;        /* for VISIBLE or for admission; no proposal or search is in flight */
     bool delayed;        /* a begin that back-pressure has held back */
     uint64_t arrived_ms; /* of a begin */
 };
@@ -39,13 +49,15 @@ struct txn_call {
 struct txn_manager {
     struct consensus *consensus;
     const struct health *health;
+    struct archive_store *archive;
     struct clock *clock;
     struct txn_call *calls;
     uint32_t call_count;
     struct txn_manager_stats stats;
 };
 
-int txn_manager_open(struct consensus *consensus, const struct health *health, struct clock *clock,
+int txn_manager_open(struct consensus *consensus, const struct health *health,
+                     struct archive_store *archive, struct clock *clock,
                      struct txn_manager **manager)
 {
     struct txn_manager *m = calloc(1, sizeof *m);
@@ -54,6 +66,7 @@ int txn_manager_open(struct consensus *consensus, const struct health *health, s
         return TG_NOMEM;
     m->consensus = consensus;
     m->health = health;
+    m->archive = archive;
     m->clock = clock;
     *manager = m;
     return 0;
@@ -100,7 +113,7 @@ static struct txn_call *new_call(struct txn_manager *m, txn_manager_done *done, 
     return call;
 }
 
-/* A call with a proposal in flight outlives a closed manager. Frees such a call and returns
+/* A call with a proposal or search in flight outlives a closed manager. Frees such a call and returns
  * true. */
 static bool free_if_orphaned(struct txn_call *call)
 {
@@ -135,48 +148,110 @@ static const struct state *state_of(const struct txn_call *call)
     return consensus_state(call->manager->consensus);
 }
 
-static void propose(struct txn_call *call,
-                    void (*done)(struct consensus_request *, int, const struct apply_result *))
-{
-    call->request.done = done;
-    consensus_propose(call->manager->consensus, &call->command, &call->request);
-}
-
 static uint64_t wait_until(const struct txn_manager *m, uint64_t wait_ms)
 {
     return clock_monotonic_ms(m->clock) +
            (wait_ms < TXN_WAIT_VISIBLE_MS_MAX ? wait_ms : TXN_WAIT_VISIBLE_MS_MAX);
 }
 
-/* ---- Begin ---- */
+/* ---- Proposals ---- */
 
-static void begin_applied(struct consensus_request *request, int err,
-                          const struct apply_result *result)
+static void admit(struct txn_call *call, uint64_t now_ms);
+
+static void on_fetched(void *data, int err, const char *error, const struct txn *txn)
 {
-    struct txn_call *call = request->data;
-    struct msg_txn_begin_reply reply;
-    struct buf header = BUF_INIT;
-    const char *error_message = "";
+    struct txn_call *call = data;
+    enum command_type type = call->command.type;
+    struct apply_result result;
 
     if (free_if_orphaned(call))
         return;
     if (err != 0) {
-        fail_call(call, err, "");
+        /* A participant must keep asking until it knows the outcome of its load (rule 11). */
+        fail_call(call, type == COMMAND_LOAD_DONE || type == COMMAND_LOAD_FAILED ? TG_BUSY : err,
+                  error);
+    } else if (state_archived_result(state_of(call), &call->command, txn, &result)) {
+        while (txn != NULL && txn->id != result.txn)
+            txn = txn->older_label;
+        call->respond(call, &result, txn);
+    } else {
+        admit(call, clock_monotonic_ms(call->manager->clock));
+    }
+}
+
+static void search_label(struct txn_call *call, db_id db, const char label[LABEL_BYTES],
+                         txn_search_done *done)
+{
+    struct txn_query query = {.kind = TXN_SEARCH_LABEL, .db = db, .limit = LABEL_HISTORY_MAX};
+
+    memcpy(query.label, label, sizeof query.label);
+    txn_search(call->manager->archive, state_of(call), &query, done, call);
+}
+
+static void fetch(struct txn_call *call)
+{
+    const struct state *state = state_of(call);
+
+    if (call->command.type != COMMAND_TXN_BEGIN) {
+        struct txn_query query = {.kind = TXN_SEARCH_ID, .id = call->txn, .limit = 1};
+
+        txn_search(call->manager->archive, state, &query, on_fetched, call);
         return;
     }
+    struct command_begin *begin = &call->command.begin;
+    const struct database *db = catalog_database(&state->catalog, begin->db);
+    /* The search also covers the finished transactions in memory, so the verdict stays valid until
+     * all of those are evicted. A database created later has no transaction among them. */
+    begin->label_free_until = state->txns.evicted + state->txns.finished.count;
+    if (db != NULL)
+        search_label(call, db->id, begin->label, on_fetched);
+    else
+        on_fetched(call, 0, "", NULL);
+}
+
+static void on_applied(struct consensus_request *request, int err,
+                       const struct apply_result *result)
+{
+    struct txn_call *call = request->data;
+
+    if (free_if_orphaned(call))
+        return;
+    if (err != 0)
+        fail_call(call, err, "");
+    else if (result->needs_archive)
+        fetch(call);
+    else if (state_txn_is_evicted(state_of(call),
+                                  result->txn)) /* by a later command of the batch */
+        consensus_propose(call->manager->consensus, &call->command, request);
+    else
+        call->respond(call, result, txn_table_find(&state_of(call)->txns, result->txn));
+}
+
+static void propose(struct txn_call *call)
+{
+    call->request.done = on_applied;
+    consensus_propose(call->manager->consensus, &call->command, &call->request);
+}
+
+/* ---- Begin ---- */
+
+static void respond_to_begin(struct txn_call *call, const struct apply_result *result,
+                             const struct txn *txn)
+{
+    struct msg_txn_begin_reply reply;
+    struct buf header = BUF_INIT;
+    const char *error_message = result->msg.text;
+    int err = result->err;
+
     msg_txn_begin_reply_init(&reply);
     reply.txn = result->txn;
     reply.state = result->txn_state;
-    err = result->err;
-    error_message = result->msg.text;
     if (err == 0) {
-        const struct txn *txn = txn_table_find(&state_of(call)->txns, result->txn);
-
+        TG_CHECK(txn != NULL);
         /* A retried begin may find that its transaction was aborted in the meantime. */
-        if (txn == NULL || txn->state == TXN_ABORTED) {
+        if (txn->state == TXN_ABORTED) {
             err = TG_TXN_ABORTED;
-            error_message =
-                txn != NULL && txn->reason != NULL ? txn->reason : "transaction is aborted";
+            error_message = txn->reason != NULL ? txn->reason : "transaction is aborted";
         } else {
             err = txn_plan_fill(state_of(call), txn, result->rowset, &reply);
             error_message = tg_strerror(err);
@@ -202,13 +277,20 @@ static void refuse(struct txn_call *call, const struct tablet_backlog *backlog)
     const struct tablet *tablet = catalog_tablet(&state_of(call)->catalog, backlog->tablet);
     struct tg_errmsg msg;
 
-    TG_CHECK(call->delayed); /* so the callback is not synchronous */
-    tg_fail(&msg, TG_LIMIT,
-            "compaction of tablet %" PRIu64
-            " of table %s is lagging: %u rowsets to flush (limit %d), "
-            "%u runs to merge (limit %d); retry later, or send fewer and larger loads",
-            tablet->id, tablet->table->name, backlog->tail, BACKPRESSURE_TAIL_MAX, backlog->runs,
-            BACKPRESSURE_RUNS_MAX);
+    if (tablet == NULL)
+        tg_fail(&msg, TG_LIMIT,
+                "label memory is full: %u finished transactions are waiting to be archived "
+                "(label_memory_max is %" PRIu64
+                " bytes); check that the participants are up and have "
+                "free disk space, and retry",
+                state_of(call)->txns.finished.count, state_of(call)->limits.label_memory_max);
+    else
+        tg_fail(&msg, TG_LIMIT,
+                "compaction of tablet %" PRIu64
+                " of table %s is lagging: %u rowsets to flush (limit %d), "
+                "%u runs to merge (limit %d); retry later, or send fewer and larger loads",
+                tablet->id, tablet->table->name, backlog->tail, BACKPRESSURE_TAIL_MAX,
+                backlog->runs, BACKPRESSURE_RUNS_MAX);
     call->manager->stats.refused++;
     fail_call(call, TG_LIMIT, msg.text);
 }
@@ -228,7 +310,7 @@ static void admit(struct txn_call *call, uint64_t now_ms)
     } else if (plan.refuse) {
         refuse(call, &plan.backlog);
     } else {
-        propose(call, begin_applied);
+        propose(call);
     }
 }
 
@@ -260,33 +342,21 @@ void txn_manager_begin(struct txn_manager *m, const struct msg_txn_begin *messag
         begin->timeout_ms = message->timeout_ms != 0 ? message->timeout_ms
                                                      : state_of(call)->limits.prepare_timeout_ms;
     }
+    call->txn = message->join;
+    call->respond = respond_to_begin;
     call->arrived_ms = clock_monotonic_ms(m->clock);
     admit(call, call->arrived_ms);
 }
 
 /* ---- Responses ---- */
 
-static void fill_reply(const struct state *state, txn_id id, table_id table,
-                       struct msg_txn_reply *reply)
-{
-    const struct txn *txn = txn_table_find(&state->txns, id);
-
-    memset(reply, 0, sizeof *reply);
-    reply->txn = id;
-    if (txn == NULL)
-        return;
-    reply->state = (enum txn_state)txn->state;
-    reply->version = txn_table_version(txn, table);
-    reply->visible_us = txn->state == TXN_VISIBLE ? txn->visible_us : 0;
-}
-
-static void respond_with_state(struct txn_call *call, int err, const char *error_message)
+static void respond_with_state(struct txn_call *call, const struct txn *txn, int err,
+                               const char *error_message)
 {
     struct buf header = BUF_INIT;
 
     if (call->message.operation[0] != 0) {
         struct msg_txn_2pc_reply reply;
-        const struct txn *txn = txn_table_find(&state_of(call)->txns, call->txn);
 
         txn_2pc_format_response(&call->message, &call->target, err, error_message, call->txn,
                                 &reply);
@@ -295,29 +365,27 @@ static void respond_with_state(struct txn_call *call, int err, const char *error
         err = 0;
         error_message = "";
     } else {
-        struct msg_txn_reply reply;
+        struct msg_txn_reply reply = {.txn = call->txn};
 
-        fill_reply(state_of(call), call->txn, call->table, &reply);
+        if (txn != NULL) {
+            reply.state = (enum txn_state)txn->state;
+            reply.version = txn_table_version(txn, call->table);
+            reply.visible_us = txn->state == TXN_VISIBLE ? txn->visible_us : 0;
+        }
         msg_txn_reply_encode(&reply, &header);
     }
     complete(call, err, error_message, slice_of(header.data, header.len));
     buf_close(&header);
 }
 
-/* True if the transaction is no longer waiting to become VISIBLE, or the wait has timed out. */
-static bool is_due(const struct txn_call *call, uint64_t now_ms)
+/* Responds unless the transaction is still to become VISIBLE and the wait has not timed out. */
+static void respond_or_wait(struct txn_call *call, const struct txn *txn, uint64_t now_ms)
 {
-    const struct txn *txn = txn_table_find(&state_of(call)->txns, call->txn);
-
-    return txn == NULL || txn->state != TXN_COMMITTED || now_ms >= call->until_ms;
-}
-
-static void respond_or_wait(struct txn_call *call)
-{
-    if (is_due(call, clock_monotonic_ms(call->manager->clock)))
-        respond_with_state(call, 0, "");
-    else
-        call->waiting = true;
+    call->waiting = txn != NULL && txn->state == TXN_COMMITTED && now_ms < call->until_ms;
+    if (txn == NULL)
+        propose(call); /* evicted during the wait; the command is idempotent */
+    else if (!call->waiting)
+        respond_with_state(call, txn, 0, "");
 }
 
 void txn_manager_run(struct txn_manager *m)
@@ -331,8 +399,8 @@ void txn_manager_run(struct txn_manager *m)
             continue;
         if (call->delayed && now >= call->until_ms)
             admit(call, now);
-        else if (!call->delayed && is_due(call, now))
-            respond_with_state(call, 0, "");
+        else if (!call->delayed)
+            respond_or_wait(call, txn_table_find(&state_of(call)->txns, call->txn), now);
     }
 }
 
@@ -349,25 +417,18 @@ void txn_manager_leadership_lost(struct txn_manager *m)
 
 /* ---- Loads ---- */
 
-static void load_applied(struct consensus_request *request, int err,
-                         const struct apply_result *result)
+static void respond_to_load(struct txn_call *call, const struct apply_result *result,
+                            const struct txn *txn)
 {
-    struct txn_call *call = request->data;
+    bool commits = call->command.type == COMMAND_LOAD_DONE &&
+                   call->command.load_done.message.finish == LOAD_FINISH_COMMIT;
 
-    FAILPOINT(call->command.load_done.message.finish == LOAD_FINISH_COMMIT
-                  ? "coord.commit_applied_before_reply"
-                  : "coord.precommit_applied");
-    if (free_if_orphaned(call))
-        return;
-    if (err != 0)
-        fail_call(call, err, "");
-    else if (result->err != 0)
-        respond_with_state(call, result->err, result->msg.text);
-    else if (call->command.type == COMMAND_LOAD_DONE &&
-             call->command.load_done.message.finish == LOAD_FINISH_COMMIT)
-        respond_or_wait(call);
+    FAILPOINT(commits ? "coord.commit_applied_before_reply" : "coord.precommit_applied");
+    call->table = result->table;
+    if (result->err == 0 && commits)
+        respond_or_wait(call, txn, clock_monotonic_ms(call->manager->clock));
     else
-        respond_with_state(call, 0, "");
+        respond_with_state(call, txn, result->err, result->msg.text);
 }
 
 static void copy_report(const struct msg_load_done *from, struct msg_load_done *to)
@@ -383,14 +444,12 @@ void txn_manager_load_done(struct txn_manager *m, const struct msg_load_done *me
                            txn_manager_done *done, void *data)
 {
     struct txn_call *call = open_call(m, done, data, COMMAND_LOAD_DONE);
-    const struct txn *txn = txn_table_find(&state_of(call)->txns, message->txn);
-    const struct txn_load *load = txn != NULL ? txn_find_load(txn, message->rowset) : NULL;
 
     call->txn = message->txn;
-    call->table = load != NULL ? load->table : 0;
     call->until_ms = wait_until(m, message->wait_visible_ms);
     copy_report(message, &call->command.load_done.message);
-    propose(call, load_applied);
+    call->respond = respond_to_load;
+    propose(call);
 }
 
 void txn_manager_load_failed(struct txn_manager *m, const struct msg_load_failed *message,
@@ -404,30 +463,24 @@ void txn_manager_load_failed(struct txn_manager *m, const struct msg_load_failed
     failed->txn = message->txn;
     failed->rowset = message->rowset;
     snprintf(failed->reason, sizeof failed->reason, "%s", message->reason);
-    propose(call, load_applied);
+    call->respond = respond_to_load;
+    propose(call);
 }
 
 /* ---- Two-phase requests ---- */
 
-static void finish_applied(struct consensus_request *request, int err,
-                           const struct apply_result *result)
+static void respond_to_2pc(struct txn_call *call, const struct apply_result *result,
+                           const struct txn *txn)
 {
-    struct txn_call *call = request->data;
+    bool commits = call->target.operation == TXN_2PC_COMMIT;
 
-    FAILPOINT(call->target.operation == TXN_2PC_COMMIT ? "coord.commit_applied_before_reply"
-                                                       : "coord.precommit_applied");
-    if (free_if_orphaned(call))
-        return;
-    if (err != 0) {
-        fail_call(call, err, "");
-        return;
-    }
-    if (call->target.operation == TXN_2PC_BEGIN || result->txn != 0)
+    FAILPOINT(commits ? "coord.commit_applied_before_reply" : "coord.precommit_applied");
+    if (result->txn != 0)
         call->txn = result->txn;
-    if (result->err == 0 && call->target.operation == TXN_2PC_COMMIT)
-        respond_or_wait(call);
+    if (result->err == 0 && commits)
+        respond_or_wait(call, txn, clock_monotonic_ms(call->manager->clock));
     else
-        respond_with_state(call, result->err, result->msg.text);
+        respond_with_state(call, txn, result->err, result->msg.text);
 }
 
 static void propose_2pc(struct txn_call *call)
@@ -458,7 +511,36 @@ static void propose_2pc(struct txn_call *call)
         if (call->target.operation == TXN_2PC_ABORT)
             snprintf(finish->reason, sizeof finish->reason, "User Abort");
     }
-    propose(call, finish_applied);
+    call->respond = respond_to_2pc;
+    call->arrived_ms = clock_monotonic_ms(call->manager->clock);
+    if (call->target.operation == TXN_2PC_BEGIN)
+        admit(call, call->arrived_ms);
+    else
+        propose(call);
+}
+
+static void refuse_2pc(struct txn_call *call, const struct msg_txn_2pc_reply *reply)
+{
+    struct buf header = BUF_INIT;
+
+    msg_txn_2pc_reply_encode(reply, &header);
+    complete(call, 0, "", slice_of(header.data, header.len));
+    buf_close(&header);
+}
+
+static void on_label_found(void *data, int err, const char *error, const struct txn *txn)
+{
+    struct txn_call *call = data;
+    struct msg_txn_2pc_reply reply = {0};
+
+    if (free_if_orphaned(call))
+        return;
+    if (err != 0)
+        fail_call(call, err, error);
+    else if (txn_2pc_resolve_label(state_of(call), &call->message, txn, &call->target, &reply))
+        propose_2pc(call);
+    else
+        refuse_2pc(call, &reply);
 }
 
 /* Runs after a barrier, so the state includes everything committed before the request. */
@@ -475,14 +557,12 @@ static void resolve_again(struct consensus_request *request, int err,
         fail_call(call, err, "");
         return;
     }
-    if (txn_2pc_resolve(state_of(call), &call->message, &call->target, &reply)) {
+    if (txn_2pc_resolve(state_of(call), &call->message, &call->target, &reply))
         propose_2pc(call);
-        return;
-    }
-    struct buf header = BUF_INIT;
-    msg_txn_2pc_reply_encode(&reply, &header);
-    complete(call, 0, "", slice_of(header.data, header.len));
-    buf_close(&header);
+    else if (call->target.needs_search)
+        search_label(call, call->target.db, call->message.label, on_label_found);
+    else
+        refuse_2pc(call, &reply);
 }
 
 void txn_manager_2pc(struct txn_manager *m, const struct msg_txn_2pc *message,

@@ -8,6 +8,7 @@
 #include "common/base/buf.h"
 #include "common/base/clock.h"
 #include "common/proto/msg_txn.h"
+#include "coordinator/cluster/archive_store.h"
 #include "coordinator/cluster/health.h"
 #include "coordinator/consensus/consensus.h"
 
@@ -21,14 +22,16 @@ struct txn_manager;
  * valid only during the callback and may be empty on error. */
 typedef void txn_manager_done(void *data, int err, const char *error_message, struct slice header);
 
-/* consensus, health and clock must outlive the manager. Returns 0 or TG_NOMEM. */
-int txn_manager_open(struct consensus *consensus, const struct health *health, struct clock *clock,
+/* The arguments must outlive the manager. Returns 0 or TG_NOMEM. */
+int txn_manager_open(struct consensus *consensus, const struct health *health,
+                     struct archive_store *archive, struct clock *clock,
                      struct txn_manager **manager);
 /* Fails waiting calls with TG_NOT_LEADER and proposals in flight with TG_UNKNOWN_OUTCOME. */
 void txn_manager_close(struct txn_manager *manager);
 
 /* These copy the message. Errors are those of msg_txn.h, and TG_NOT_LEADER, TG_UNKNOWN_OUTCOME,
- * TG_BUSY or TG_NOSPACE from consensus. */
+ * TG_BUSY or TG_NOSPACE from consensus. If the archive is needed but cannot be read, a load report
+ * fails with TG_BUSY and any other request with TG_QUORUM. */
 void txn_manager_begin(struct txn_manager *manager, const struct msg_txn_begin *message,
                        txn_manager_done *done, void *data);
 void txn_manager_load_done(struct txn_manager *manager, const struct msg_load_done *message,

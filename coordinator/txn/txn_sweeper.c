@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Selects transactions to abort or evict. */
+/* Selects transactions to abort. */
 #include "coordinator/txn/txn_sweeper.h"
 
 #include <stdio.h>
@@ -34,17 +34,10 @@ int txn_sweeper_plan(const struct state *state, const struct health *health,
                      const struct txn_sweeper_options *options, uint64_t elapsed_ms,
                      uint64_t now_ms, struct txn_sweep *sweep)
 {
-    uint64_t keep_ms = options->label_keep_ms > state->limits.label_keep_ms
-                           ? options->label_keep_ms
-                           : state->limits.label_keep_ms;
-
     memset(sweep, 0, sizeof *sweep);
     sweep->aborts = calloc(SWEEP_ABORTS_MAX, sizeof *sweep->aborts);
-    sweep->evict.txns = calloc(SWEEP_EVICTIONS_MAX, sizeof *sweep->evict.txns);
-    if (sweep->aborts == NULL || sweep->evict.txns == NULL) {
-        txn_sweep_close(sweep);
+    if (sweep->aborts == NULL)
         return TG_NOMEM;
-    }
     for (const struct txn *txn = state->txns.open.first;
          txn != NULL && sweep->abort_count < SWEEP_ABORTS_MAX; txn = txn->next) {
         const char *reason =
@@ -58,19 +51,11 @@ int txn_sweeper_plan(const struct state *state, const struct health *health,
         abort->expect_seq = txn->state_seq;
         snprintf(abort->reason, sizeof abort->reason, "%s", reason);
     }
-    /* The list may hold a million entries, so stop at the first that has not expired. A transaction
-     * that was confirmed late is then kept a little longer, which is harmless. */
-    for (const struct txn *txn = state->txns.finished.first;
-         txn != NULL && sweep->evict.count < SWEEP_EVICTIONS_MAX &&
-         elapsed_ms - txn->final_elapsed_ms >= keep_ms;
-         txn = txn->next)
-        sweep->evict.txns[sweep->evict.count++] = txn->id;
     return 0;
 }
 
 void txn_sweep_close(struct txn_sweep *sweep)
 {
     free(sweep->aborts);
-    free(sweep->evict.txns);
     memset(sweep, 0, sizeof *sweep);
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Selects transactions to abort or evict. A pure function; its decisions take effect through the
- * log, the aborts as compare-and-set (rules 8 and 9). */
+/* Selects transactions to abort. A pure function; its decisions take effect through the
+ * log, as compare-and-set (rules 8 and 9). */
 #ifndef TG_COORDINATOR_TXN_TXN_SWEEPER_H
 #define TG_COORDINATOR_TXN_TXN_SWEEPER_H
 
@@ -10,18 +10,16 @@
 #include "coordinator/cluster/health.h"
 #include "coordinator/state/state.h"
 
-enum { SWEEP_MS = 250, SWEEP_ABORTS_MAX = 1024, SWEEP_EVICTIONS_MAX = 4096 };
+enum { SWEEP_MS = 250, SWEEP_ABORTS_MAX = 1024 };
 
 struct txn_sweep {
     uint32_t abort_count;
     struct command_finish *aborts; /* SWEEP_ABORTS_MAX of them, owned */
-    struct command_evict evict;    /* owned */
 };
 
 /* The leader's local settings. */
 struct txn_sweeper_options {
     uint64_t precommit_timeout_ms; /* measured from the precommit */
-    uint64_t label_keep_ms;        /* raised to the replicated limit if it is lower */
 };
 
 /* elapsed_ms is the replicated elapsed time; now_ms is the monotonic clock, for leases. Returns 0

@@ -76,21 +76,15 @@ def test_running_transaction_limit(cluster):
     assert len(c.scan("t")) == rows + 6
 
 
-def test_label_memory_limit(cluster):
-    c = cluster(1, 1, coordinator=["label_memory_max=64k"])
+def test_state_size_limit(cluster):
+    c = cluster(1, 1, coordinator=["state_memory_max=64k"])
     c.sql("CREATE DATABASE d")
     c.create_table("t", "k INT")
-    rows = 0
-    response = None
-    for i in range(2000):
-        response = c.load("t", b"1\n", {"label": f"a-label-of-a-good-length-{i:06d}"})
-        if response["Status"] != "Success":
-            break
-        rows += 1
-    assert_load_failed(response, ANALYSIS + "label memory is full")
-    assert "finished transactions (limit 65536 bytes)" in response["Message"], response
-    assert len(c.scan("t")) == rows
-    assert c.coordinators[0].metric("tidegate_labels_bytes") < 70000
+    c.create_table("wide", "k INT", buckets=1024)
+    tide.wait_until("a refused load", lambda: c.load("t", b"1\n")["Status"] != "Success")
+    assert_load_failed(c.load("t", b"1\n"), ANALYSIS + "the cluster's metadata has reached state_memory_max")
+    c.sql("DROP TABLE d.wide")
+    tide.wait_until("an accepted load", lambda: c.load("t", b"1\n")["Status"] == "Success")
 
 
 def test_body_size_limit(cluster):

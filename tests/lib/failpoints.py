@@ -19,6 +19,7 @@ POINTS = {
     "coord.commit_proposed": ("leader", 9, "kill"),
     "coord.commit_applied_before_reply": ("leader", 4, "kill"),
     "coord.visible_proposed": ("leader", 4, "kill"),
+    "archive.put_before_evict": ("leader", 3, "kill"),
     "snapshot.mid_write": ("coordinator", 1, "later"),
     "snapshot.installed_before_segment_delete": ("installed", 1, "kill"),
 }

@@ -312,7 +312,12 @@ struct command state_builder_replica_command(enum command_type type, const struc
 int state_builder_evict(struct state_builder *builder, txn_id txn)
 {
     struct command command = {.type = COMMAND_TXN_EVICT};
-    command.evict = (struct command_evict){.count = 1, .txns = &txn};
+    uint64_t position = builder->state.txns.evicted;
+    for (const struct txn *at = builder->state.txns.finished.first; at != NULL; at = at->next) {
+        position++;
+        if (at->id == txn)
+            command.evict.until = position;
+    }
     return state_builder_apply(builder, &command);
 }
 
@@ -413,9 +418,9 @@ static void check_txn(const struct state *state, const struct txn *txn)
     }
     TG_CHECK(found && live <= 1);
     for (uint32_t i = 0; i < txn->load_count; i++) {
-        const struct txn_load *load = txn_table_find_request_load(&state->txns, &txn->loads[i].key);
+        const struct txn *owner = txn_table_find_request(&state->txns, &txn->loads[i].key);
         /* Zero keys are not indexed. */
-        TG_CHECK(load == (request_key_is_zero(&txn->loads[i].key) ? NULL : &txn->loads[i]));
+        TG_CHECK(owner == (request_key_is_zero(&txn->loads[i].key) ? NULL : txn));
     }
 }
 

@@ -76,6 +76,7 @@ int state_builder_publish(struct state_builder *builder, enum command_type type,
  * replica's last bound version, and the digest is the one that the state expects. */
 struct command state_builder_replica_command(enum command_type type, const struct tablet *tablet,
                                              node_id node, version_t version);
+/* If the transaction has finished, evicts it and all that finished before it. */
 int state_builder_evict(struct state_builder *builder, txn_id txn);
 /* A whole plain load into all buckets, on all replicas, VISIBLE and confirmed everywhere. */
 txn_id state_builder_load(struct state_builder *builder, const char *db, const char *table,

@@ -8,6 +8,7 @@
 #include "common/base/check.h"
 #include "tests/sim/fiber.h"
 #include "tests/sim/fiber_pthread.h"
+#include "tests/sim/sim_archive.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_check_end.h"
 #include "tests/sim/sim_client.h"
@@ -110,6 +111,7 @@ static void cluster_open(struct cluster *cluster, const struct cluster_sim_optio
     cluster->net.delay_us_max = 3000;
     sim_world_init(&cluster->net.world, options->seed);
     mem_raft_options_init(&raft);
+    cluster->net.archive = sim_archive_open(&cluster->net);
     cluster->net.mem = mem_raft_open(&cluster->net.world, SIM_COORDINATORS, &raft);
     mem_raft_set_turn(cluster->net.mem, on_raft_event, cluster);
     for (unsigned i = 0; i < SIM_PARTICIPANTS; i++) {
@@ -272,6 +274,7 @@ static void cluster_close(struct cluster *cluster)
     fiber_kill_all();
     sim_world_close(&cluster->net.world);
     sim_rpc_clear();
+    sim_archive_close(cluster->net.archive);
     sim_clients_close(cluster->clients);
     sim_readers_close(cluster->readers);
     sim_labels_close(cluster->labels);

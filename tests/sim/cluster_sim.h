@@ -65,6 +65,7 @@ struct cluster_sim_result {
     uint64_t flushes, merges, corrupt_runs, run_discards;
     uint64_t clones; /* completed */
     uint64_t nodes_added, decommissions, recommissions, nodes_dropped, moves;
+    uint64_t archived, archive_reads; /* transactions evicted; reads of the archive store */
     uint64_t lost_sectors, syncs;
     /* Total losses injected; declare-lost accepted and refused; tablet versions lost. */
     uint64_t data_losses, declared, declare_refused, lost_versions;

@@ -79,7 +79,7 @@ static void record_version(struct sim_check *check, const struct state *state,
                            const struct table *table, struct check_table *model, version_t number)
 {
     struct check_version *version = &model->versions[model->count];
-    const struct txn *txn = sim_check_version_txn(state, table, number);
+    const struct txn *txn = sim_check_version_txn(check->net, state, table, number);
     *version = (struct check_version){
         .time_us = table_version_time(table, number),
         .txn = txn != NULL ? txn->id : 0,

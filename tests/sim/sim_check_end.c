@@ -11,6 +11,7 @@
 #include "participant/store/rowset_drop.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
+#include "tests/sim/sim_archive.h"
 #include "tests/sim/sim_check_end.h"
 #include "tests/sim/sim_check_model.h"
 #include "tests/sim/sim_client.h"
@@ -198,7 +199,7 @@ static void check_order(struct sim_check *check, const struct sim_history *histo
 static void check_history(struct sim_check *check, const struct state *state,
                           const struct sim_history *history)
 {
-    const struct txn *txn = history->txn != 0 ? txn_table_find(&state->txns, history->txn) : NULL;
+    const struct txn *txn = sim_archive_txn(check->net->archive, state, history->txn);
     enum txn_state outcome = txn == NULL ? TXN_UNKNOWN : (enum txn_state)txn->state;
     if ((history->reported & OUTCOME_COMMITTED) != 0 && outcome != TXN_VISIBLE)
         sim_net_fail(check->net, "%s was reported committed but is %s", history->label,
@@ -220,8 +221,8 @@ static void check_labels(struct sim_check *check, const struct state *state,
         for (uint32_t k = i + 1; k < count; k++) {
             if (history[i].label_number != history[k].label_number)
                 continue;
-            const struct txn *one = txn_table_find(&state->txns, history[i].txn);
-            const struct txn *other = txn_table_find(&state->txns, history[k].txn);
+            const struct txn *one = sim_archive_txn(check->net->archive, state, history[i].txn);
+            const struct txn *other = sim_archive_txn(check->net->archive, state, history[k].txn);
             if (one != NULL && other != NULL && one != other && one->state == TXN_VISIBLE &&
                 other->state == TXN_VISIBLE)
                 sim_net_fail(check->net, "%s is visible twice: transactions %lu and %lu",
@@ -257,7 +258,7 @@ void sim_check_end(struct sim_check *check, const struct sim_clients *clients)
     check_labels(check, state, history, count);
     for (uint32_t i = 0; i < count; i++) {
         check_history(check, state, &history[i]);
-        const struct txn *txn = txn_table_find(&state->txns, history[i].txn);
+        const struct txn *txn = sim_archive_txn(check->net->archive, state, history[i].txn);
         result->visible += txn != NULL && txn->state == TXN_VISIBLE;
         result->committed += (history[i].reported & OUTCOME_COMMITTED) != 0;
         result->aborted += (history[i].reported & OUTCOME_ABORTED) != 0;
@@ -268,6 +269,7 @@ void sim_check_end(struct sim_check *check, const struct sim_clients *clients)
             history[i].kind != SIM_ABANDONED && history[i].reported == OUTCOME_UNKNOWN;
     }
     result->loads = count;
+    result->archived = state->txns.evicted;
 }
 
 /* ---- leaks ---- */

@@ -3,6 +3,7 @@
 #include "tests/sim/sim_check_lost.h"
 
 #include "coordinator/state/replica.h"
+#include "tests/sim/sim_archive.h"
 
 static const struct state *newest_state(const struct sim_check *check)
 {
@@ -46,18 +47,21 @@ struct lost_version {
     bool replaced;
 };
 
-const struct txn *sim_check_version_txn(const struct state *state, const struct table *table,
-                                        version_t version)
+const struct txn *sim_check_version_txn(struct sim_net *net, const struct state *state,
+                                        const struct table *table, version_t version)
 {
-    for (const struct txn *txn = state->txns.finished.last; txn != NULL; txn = txn->prev)
-        if (txn_table_version(txn, table->id) == version)
+    for (txn_id id = state->next_txn; --id > 0;) {
+        const struct txn *txn = sim_archive_txn(net->archive, state, id);
+        if (txn != NULL && txn_table_version(txn, table->id) == version)
             return txn;
-    return table_publishing_txn(state, table, version);
+    }
+    return NULL;
 }
 
-static rowset_id rowset_of(const struct state *state, const struct lost_version *lost)
+static rowset_id rowset_of(struct sim_net *net, const struct state *state,
+                           const struct lost_version *lost)
 {
-    const struct txn *txn = sim_check_version_txn(state, lost->table, lost->version);
+    const struct txn *txn = sim_check_version_txn(net, state, lost->table, lost->version);
     for (uint32_t i = 0; txn != NULL && i < txn->load_count; i++)
         if (txn->loads[i].table == lost->table->id)
             return txn->loads[i].rowset;
@@ -72,7 +76,7 @@ static void check_lost_version(struct sim_check *check, const struct state *stat
     if (!check->loss_injected)
         sim_net_fail(check->net, "version %lu of tablet %lu was declared lost without a data loss",
                      version, tablet);
-    else if (rowset_of(state, lost) >= check->lost_below)
+    else if (rowset_of(check->net, state, lost) >= check->lost_below)
         sim_net_fail(check->net,
                      "version %lu of tablet %lu is lost but was written after the data loss",
                      version, tablet);

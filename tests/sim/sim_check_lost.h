@@ -11,8 +11,8 @@
  * if the operator will use --force. */
 void sim_check_expect_loss(struct sim_check *check, unsigned wiped, bool forced);
 /* The transaction that committed a version, or NULL if it has been evicted. */
-const struct txn *sim_check_version_txn(const struct state *state, const struct table *table,
-                                        version_t version);
+const struct txn *sim_check_version_txn(struct sim_net *net, const struct state *state,
+                                        const struct table *table, version_t version);
 /* Records and validates newly declared losses. */
 void sim_check_record_lost(struct sim_check *check, const struct state *state,
                            const struct table *table, struct check_table *model);

@@ -9,6 +9,7 @@
 #include "common/base/check.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_txn.h"
+#include "coordinator/archive/txn_archiver.h"
 #include "coordinator/cluster/health.h"
 #include "coordinator/cluster/participants.h"
 #include "coordinator/consensus/raft_core.h"
@@ -20,6 +21,7 @@
 #include "coordinator/txn/publish_daemon.h"
 #include "coordinator/txn/sweep_daemon.h"
 #include "coordinator/txn/txn_manager.h"
+#include "tests/sim/sim_archive.h"
 #include "tests/sim/sim_rpc.h"
 
 enum {
@@ -49,6 +51,7 @@ struct sim_coordinator {
     struct move_daemon *mover;
     struct clean_daemon *cleaner;
     struct txn_manager *manager;
+    struct txn_archiver *txn_archiver;
     struct members_daemon *members;
     struct query_waits waits;
     struct dispatch dispatch;
@@ -255,6 +258,7 @@ static void on_publish_timer(void *data)
     clean_daemon_run(coordinator->cleaner);
     txn_manager_run(coordinator->manager);
     run_waits(coordinator);
+    txn_archiver_run(coordinator->txn_archiver);
     members_daemon_run(coordinator->members);
     sim_coordinator_turn(coordinator);
 }
@@ -358,7 +362,7 @@ void sim_coordinator_boot(struct sim_coordinator *coordinator)
     health_init(&coordinator->health, LEASE_MS, clock_monotonic_ms(clock));
     struct consensus *consensus = &coordinator->core.consensus;
     struct publish_daemon_options publish = {.publish_wait_ms = 300000, .rpc_timeout_ms = 400};
-    struct txn_sweeper_options sweep = {.precommit_timeout_ms = 3000, .label_keep_ms = 43200000};
+    struct txn_sweeper_options sweep = {.precommit_timeout_ms = 3000};
     TG_CHECK(publish_daemon_open(consensus, &coordinator->transport, clock, &publish,
                                  &coordinator->publisher) == 0);
     TG_CHECK(sweep_daemon_open(consensus, &coordinator->health, clock, &sweep,
@@ -371,7 +375,12 @@ void sim_coordinator_boot(struct sim_coordinator *coordinator)
         .replace_dead_ms = net->options->seed % 5 == 1 ? REPLACE_DEAD_MS : 0, .balance = true};
     TG_CHECK(move_daemon_open(consensus, &coordinator->health, clock, &move, &coordinator->mover) ==
              0);
-    TG_CHECK(txn_manager_open(consensus, &coordinator->health, clock, &coordinator->manager) == 0);
+    static const uint64_t archive_after_ms[] = {0, 0, 200, 2000, 3600000, 0, 500};
+    struct archive_store *archive = sim_archive_store(net->archive);
+    TG_CHECK(txn_archiver_open(consensus, archive, clock, archive_after_ms[net->options->seed % 7],
+                               &coordinator->txn_archiver) == 0);
+    TG_CHECK(txn_manager_open(consensus, &coordinator->health, archive, clock,
+                              &coordinator->manager) == 0);
     struct coordinator_infos founders = {0};
     for (unsigned k = 0; k < SIM_INITIAL_COORDINATORS; k++)
         sim_coordinator_info(k, &founders.list[founders.count++]);
@@ -380,6 +389,7 @@ void sim_coordinator_boot(struct sim_coordinator *coordinator)
     memset(&coordinator->waits, 0, sizeof coordinator->waits);
     coordinator->dispatch = (struct dispatch){.consensus = consensus,
                                               .txns = coordinator->manager,
+                                              .archive = archive,
                                               .health = &coordinator->health,
                                               .clock = clock,
                                               .waits = &coordinator->waits,
@@ -421,6 +431,8 @@ void sim_coordinator_crash(struct sim_coordinator *coordinator)
     repair_daemon_close(coordinator->repairer);
     clean_daemon_close(coordinator->cleaner);
     move_daemon_close(coordinator->mover);
+    txn_archiver_close(coordinator->txn_archiver);
+    sim_archive_cancel(coordinator->net->archive);
     sim_rpc_end_from((int)coordinator->i);
     query_waits_end(&coordinator->waits);
     health_close(&coordinator->health);

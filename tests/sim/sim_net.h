@@ -34,6 +34,7 @@ struct sim_net {
     struct cluster_sim_result *result;
     struct sim_world world;
     struct mem_raft *mem;
+    struct sim_archive *archive;
     bool settling; /* faults and the workload have stopped */
     uint64_t delay_us_max;
     unsigned loss_permille;

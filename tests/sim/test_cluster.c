@@ -42,6 +42,7 @@ static void test_with_faults(void **state)
         cluster_sim_run(&options, &result);
         if (result.failure[0] != '\0')
             fail_msg("SEEDS=%lu-%lu %s", (unsigned long)seed, (unsigned long)seed, result.failure);
+        sum.archive_reads += result.archive_reads;
         sum.loads += result.loads;
         sum.committed += result.committed;
         sum.aborted += result.aborted;
@@ -70,6 +71,7 @@ static void test_with_faults(void **state)
         (unsigned long)sum.reads, (unsigned long)sum.refused_reads, (unsigned long)sum.clones);
     assert_true(sum.clones > 0);
     assert_true(sum.merges > 0 && sum.history_reads > 0 && sum.resumes > 0);
+    assert_true(sum.archive_reads > 0);
     assert_true(sum.committed > 0 && sum.aborted > 0 && sum.reads > 0);
     assert_true(sum.leaders > seeds.last - seeds.first + 1);
 }

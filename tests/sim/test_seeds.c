@@ -101,6 +101,8 @@ static void add(struct sum *sum, const struct report *report)
     all->corrupt_runs += one->corrupt_runs;
     all->run_discards += one->run_discards;
     all->clones += one->clones;
+    all->archived += one->archived;
+    all->archive_reads += one->archive_reads;
     all->nodes_added += one->nodes_added;
     all->decommissions += one->decommissions;
     all->recommissions += one->recommissions;
@@ -190,6 +192,7 @@ static void print_sum(const struct sum *sum, double seconds)
            "checked, %lu requests read runs (%lu history), %lu resumed on another replica\n",
            all->flushes, all->merges, all->corrupt_runs, all->run_discards, all->rows,
            all->run_reads, all->history_reads, all->resumes);
+    printf("archive: %lu transactions, %lu reads\n", all->archived, all->archive_reads);
     printf("cluster: %lu elections (%lu transfers requested), %lu coordinators joined, %lu left, "
            "%lu snapshots (%lu installed), %lu clones, %lu syncs\n",
            all->leaders, all->transfers, all->joins, all->leaves, all->snapshots, all->installs,

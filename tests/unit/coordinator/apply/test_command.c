@@ -56,7 +56,7 @@ static void test_simple_commands_round_trip(void **state)
     check_round_trip(&init);
 
     struct command limits = {.type = COMMAND_SET_LIMITS};
-    limits.limits.limits = (struct limits){1, UINT32_MAX, UINT64_MAX};
+    limits.limits.limits = (struct limits){1, UINT32_MAX, UINT64_MAX, 1, true};
     check_round_trip(&limits);
     struct command member = {.type = COMMAND_MEMBER_REGISTER};
     member.member.message = (struct msg_register){.requested_id = 2,
@@ -171,11 +171,7 @@ static void test_list_commands_round_trip(void **state)
     visible.type = COMMAND_TXN_CONFIRM;
     check_round_trip(&visible);
 
-    txn_id ids[] = {1, 2, UINT64_MAX};
-    struct command evict = {.type = COMMAND_TXN_EVICT, .evict = {.count = 3, .txns = ids}};
-    check_round_trip(&evict);
-    evict.evict.count = 0;
-    check_round_trip(&evict);
+    check_round_trip(&(struct command){.type = COMMAND_TXN_EVICT, .evict.until = UINT64_MAX});
 }
 
 static void test_create_table_round_trip(void **state)

@@ -142,13 +142,10 @@ static void test_aborted_label_is_reusable(void **state)
     for (int i = 3; i >= 0; i--, txn = txn->older_label)
         assert_int_equal(txn->id, ids[i]);
     assert_null(txn);
-    /* Evict the middle one first. */
-    b->state.limits.label_keep_ms = 0;
     assert_int_equal(state_builder_evict(b, ids[1]), 0);
     txn = txn_table_find_label(&b->state.txns, db, "L");
     assert_int_equal(txn->older_label->id, ids[2]);
-    assert_int_equal(txn->older_label->older_label->id, ids[0]);
-    assert_int_equal(state_builder_evict(b, ids[0]), 0);
+    assert_null(txn->older_label->older_label);
     assert_int_equal(state_builder_evict(b, ids[2]), 0);
     assert_null(txn->older_label);
 }
@@ -225,15 +222,17 @@ static void test_unpublished_transaction_limit(void **state)
     assert_int_equal(state_builder_begin(b, 1, "d", "t", "c2", false), 0);
 }
 
-static void test_label_memory_limit(void **state)
+static void test_state_size_limit(void **state)
 {
     struct state_builder *b = *state;
     state_builder_load(b, "d", "t", "a");
-    b->state.limits.label_memory_max = b->state.txns.finished_bytes;
+    b->state.limits.state_full = true;
+    struct state_builder_table table = {.db = "d", .table = "n", .buckets = 1, .replication = 1};
+    assert_int_equal(state_builder_table(b, &table), TG_LIMIT);
     assert_int_equal(state_builder_begin(b, 1, "d", "t", "b", false), TG_LIMIT);
-    assert_non_null(strstr(b->last.msg.text, "full with 1 finished transactions"));
+    assert_non_null(strstr(b->last.msg.text, "state_memory_max"));
     assert_int_equal(state_builder_begin(b, 1, "d", "t", "a", false), TG_LABEL_EXISTS);
-    b->state.limits.label_memory_max++;
+    b->state.limits.state_full = false;
     assert_int_equal(state_builder_begin(b, 1, "d", "t", "b", false), 0);
 }
 
@@ -342,24 +341,23 @@ static void test_load_limit(void **state)
     assert_int_equal(state_builder_load_start(b, 1, txn, "d", "t"), TG_LIMIT);
 }
 
-static void test_eviction_waits_for_expiry(void **state)
+static void test_eviction(void **state)
 {
     struct state_builder *b = *state;
-    b->state.limits.label_keep_ms = 1000;
     txn_id done = state_builder_load(b, "d", "t", "a");
     assert_int_equal(state_builder_begin(b, 1, "d", "t", "b", false), 0);
     txn_id running = b->last.txn;
-    state_builder_elapse(b, 999);
-    assert_int_equal(state_builder_evict(b, done), 0);
-    assert_non_null(find(b, done));
-    state_builder_elapse(b, 1);
     assert_int_equal(state_builder_evict(b, done), 0);
     assert_null(find(b, done));
     assert_int_equal(b->state.txns.finished_bytes, 0);
     assert_int_equal(b->state.txns.finished.count, 0);
-    assert_int_equal(state_builder_begin(b, 1, "d", "t", "a", false), 0);
-    state_builder_elapse(b, 100000);
-    assert_int_equal(state_builder_evict(b, running), 0);
+    state_builder_verify(b);
+    assert_int_equal(state_builder_begin(b, 1, "d", "t", "a", false), TG_BUSY);
+    assert_true(b->last.needs_archive);
+    assert_int_equal(state_builder_finish(b, COMMAND_TXN_COMMIT, done), TG_BUSY);
+    assert_true(b->last.needs_archive);
+    struct command too_many = {.type = COMMAND_TXN_EVICT, .evict.until = 2};
+    assert_int_equal(state_builder_apply(b, &too_many), TG_INVALID);
     assert_non_null(find(b, running));
     /* Rowsets staged for an evicted transaction are garbage. */
     assert_true(state_staged_is_garbage(&b->state, done, false));
@@ -381,13 +379,13 @@ int main(void)
         TEST(test_old_epoch_is_fenced),
         TEST(test_running_transaction_limit),
         TEST(test_unpublished_transaction_limit),
-        TEST(test_label_memory_limit),
+        TEST(test_state_size_limit),
         TEST(test_cancel_after_begin_aborts),
         TEST(test_cancel_before_begin_fences),
         TEST(test_loads_join_explicit_transaction),
         TEST(test_invalid_join_fails),
         TEST(test_load_limit),
-        TEST(test_eviction_waits_for_expiry),
+        TEST(test_eviction),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

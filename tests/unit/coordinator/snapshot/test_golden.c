@@ -11,6 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/archive/txn_rows.h"
 #include "tests/lib/state_builder.h"
 
 enum { FILE_MAX = 1 << 20, PATH_BYTES = 4096 };
@@ -256,7 +257,8 @@ static void test_golden_log(void **unused)
     (void)unused;
     struct state_builder b;
     run_scenario(&b);
-    struct command command = {.type = COMMAND_SET_LIMITS, .limits.limits = {7, 5, 1 << 20}};
+    struct command command = {.type = COMMAND_SET_LIMITS,
+                              .limits.limits = {7, 5, 1 << 20, 43200000, false}};
     assert_int_equal(state_builder_apply(&b, &command), 0);
     assert_int_equal(b.state.limits.running_txns_per_db_max, 7);
     check_log(&b, "commands-v1.bin");
@@ -283,11 +285,33 @@ static void test_golden_snapshot(void **unused)
     state_builder_close(&b);
 }
 
+static void test_golden_archive_rows(void **unused)
+{
+    (void)unused;
+    static uint8_t bytes[FILE_MAX];
+    struct state_builder b;
+    state_builder_init(&b);
+    state_builder_members(&b, 1, 3);
+    assert_int_equal(state_builder_db(&b, "d"), 0);
+    struct state_builder_table table = {.db = "d", .table = "t", .buckets = 1, .replication = 3};
+    assert_int_equal(state_builder_table(&b, &table), 0);
+    state_builder_load(&b, "d", "t", "a");
+    state_builder_load(&b, "d", "t", "ab");
+    const struct txn *txns[] = {b.state.txns.finished.first, b.state.txns.finished.last};
+    struct buf rows = BUF_INIT;
+    txn_rows_encode(txns, 2, &rows);
+    assert_true(slice_equal(read_golden("archive-txns-v1.bin", &rows, bytes),
+                            slice_of(rows.data, rows.len)));
+    buf_close(&rows);
+    state_builder_close(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_golden_log),
         cmocka_unit_test(test_golden_snapshot),
+        cmocka_unit_test(test_golden_archive_rows),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

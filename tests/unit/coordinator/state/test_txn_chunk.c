@@ -16,7 +16,6 @@ enum { TXNS = 1200 };
 static void setup(struct state_builder *b)
 {
     state_builder_init(b);
-    b->state.limits.label_keep_ms = 0;
     state_builder_members(b, 1, 1);
     assert_int_equal(state_builder_db(b, "d"), 0);
     struct state_builder_table table = {.db = "d", .table = "t", .buckets = 1, .replication = 1};
@@ -67,15 +66,9 @@ static void test_cached_chunks_match_fresh_encoding(void **unused)
         if (i % 100 == 99)
             check_bytes(&b.state);
     }
-    /* Evict one chunk front to back, one back to front, and some scattered transactions. */
+    /* Evict one chunk and a part of the next. */
     txn_id first = b.state.txns.finished.first->id;
     for (txn_id id = first; id < first + 300; id++)
-        evict(&b, id);
-    check_bytes(&b.state);
-    for (txn_id id = first + 800; id > first + 500; id--)
-        evict(&b, id);
-    check_bytes(&b.state);
-    for (txn_id id = first + 900; id < first + TXNS; id += 7)
         evict(&b, id);
     check_bytes(&b.state);
     uint64_t hash = state_hash(&b.state);

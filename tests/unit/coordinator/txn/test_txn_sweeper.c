@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Selection of transactions to abort or evict. */
+/* Selection of transactions to abort. */
 #include "coordinator/txn/txn_sweeper.h"
 
 #include <setjmp.h>
@@ -86,7 +86,6 @@ static void test_recent_transactions_are_kept(void **state)
     begin(f, 0, NULL, "a");
     begin(f, 1, "t", "b");
     assert_int_equal(plan(f, NOW_MS)->abort_count, 0);
-    assert_int_equal(f->sweep.evict.count, 0);
 }
 
 /* Otherwise an explicit transaction would pin the dropped data for three days. */
@@ -189,18 +188,6 @@ static void test_done_load_survives_node_failure(void **state)
     assert_int_equal(plan(f, NOW_MS + 10 * LEASE_MS)->abort_count, 0);
 }
 
-static void test_expired_transactions_are_evicted(void **state)
-{
-    struct fixture *f = *state;
-    txn_id txn = state_builder_load(&f->b, "d", "t", "a");
-
-    state_builder_elapse(&f->b, f->b.state.limits.label_keep_ms - 1);
-    assert_int_equal(plan(f, NOW_MS)->evict.count, 0);
-    state_builder_elapse(&f->b, 1);
-    assert_int_equal(plan(f, NOW_MS)->evict.count, 1);
-    assert_int_equal(f->sweep.evict.txns[0], txn);
-}
-
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -213,7 +200,6 @@ int main(void)
         TEST(test_unreported_load_is_aborted),
         TEST(test_new_epoch_aborts_old_loads),
         TEST(test_done_load_survives_node_failure),
-        TEST(test_expired_transactions_are_evicted),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,0 +1,93 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Evicts archived transactions, and computes the results of commands that address them. */
+#include <inttypes.h>
+
+#include "common/base/check.h"
+#include "coordinator/apply/handlers.h"
+#include "coordinator/apply/txn_check.h"
+#include "coordinator/apply/txn_precheck.h"
+
+int apply_txn_evict(struct state *state, const struct command_evict *command,
+                    struct apply_result *result)
+{
+    struct txn_table *txns = &state->txns;
+    const struct state_limits *limits = &state->limits;
+    if (command->until > txns->evicted + txns->finished.count)
+        return tg_fail(&result->msg, TG_INVALID,
+                       "fewer than %" PRIu64 " transactions have finished", command->until);
+    result->repeated = command->until <= txns->evicted;
+    if (result->repeated)
+        return 0;
+    label_filter_expire(&txns->evicted_labels, state->elapsed_ms, limits->label_keep_ms);
+    /* Aborted labels are added too. They are free, but a retried begin or abort must find its
+     * original transaction instead of acting on a new one. */
+    while (txns->evicted < command->until) {
+        label_filter_add(&txns->evicted_labels, txns->finished.first, limits->label_keep_ms,
+                         limits->label_memory_max);
+        txn_table_evict(txns);
+    }
+    return 0;
+}
+
+static int begin_result(const struct state *state, const struct command_begin *command,
+                        const struct txn *newest, struct apply_result *result)
+{
+    for (const struct txn *txn = newest; txn != NULL; txn = txn->older_label) {
+        if (!request_key_is_zero(&command->key) &&
+            request_key_equal(&txn->begin_key, &command->key)) {
+            txn_report_retry(txn, &command->key, result);
+            return 0;
+        }
+    }
+    if (newest == NULL || newest->state == TXN_ABORTED ||
+        txn_has_expired(newest, state->elapsed_ms, state->limits.label_keep_ms))
+        return 0;
+    return txn_fail_label_used(newest, result);
+}
+
+static int load_start_result(const struct state *state, const struct command_load_start *command,
+                             const struct txn *txn, struct apply_result *result)
+{
+    const struct database *database = catalog_database(&state->catalog, command->db);
+    if (txn == NULL || database == NULL || txn->db != database->id)
+        return txn_fail_not_found(command->txn, &result->msg);
+    if (txn_find_request_load(txn, &command->key) != NULL) {
+        txn_report_retry(txn, &command->key, result);
+        return 0;
+    }
+    txn_report(txn, result);
+    return txn_fail_state(txn, &result->msg);
+}
+
+static int dispatch(const struct state *state, const struct command *command, const struct txn *txn,
+                    struct apply_result *result)
+{
+    switch ((int)command->type) {
+    case COMMAND_TXN_BEGIN:
+        return begin_result(state, &command->begin, txn, result);
+    case COMMAND_LOAD_START:
+        return load_start_result(state, &command->load_start, txn, result);
+    case COMMAND_LOAD_DONE:
+        return txn_precheck_load_done(txn, &command->load_done.message, result);
+    case COMMAND_LOAD_FAILED:
+        return txn_precheck_load_failed(txn, &command->load_failed, result);
+    case COMMAND_TXN_PRECOMMIT:
+        return txn_precheck_precommit(txn, &command->finish, result);
+    case COMMAND_TXN_COMMIT:
+        return txn_precheck_commit(txn, &command->finish, result);
+    case COMMAND_TXN_ABORT:
+        return txn_precheck_abort(txn, &command->finish, result);
+    default:
+        TG_UNREACHABLE();
+    }
+}
+
+bool state_archived_result(const struct state *state, const struct command *command,
+                           const struct txn *txn, struct apply_result *result)
+{
+    *result = (struct apply_result){0};
+    result->err = dispatch(state, command, txn, result);
+    bool decided = result->err != 0 || result->repeated;
+    TG_CHECK(decided || command->type == COMMAND_TXN_BEGIN);
+    return decided;
+}

@@ -1,0 +1,179 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A sorted array of rows behind the archive_store interface. */
+#include "tests/lib/memory_archive.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <utlist.h>
+
+#include "common/base/check.h"
+#include "common/base/err.h"
+
+struct memory_row {
+    uint8_t *bytes; /* the key, then the value */
+    uint32_t key_len, value_len;
+};
+
+struct memory_operation {
+    struct buf input, from, to, output;
+    uint32_t limit; /* 0 for a put */
+    archive_done *done;
+    void *data;
+    struct memory_operation *next;
+};
+
+static struct slice bytes_of(const struct buf *buf)
+{
+    TG_CHECK(buf->err == 0);
+    return slice_of(buf->data, buf->len);
+}
+
+static struct slice key_of(const struct memory_row *row)
+{
+    return slice_of(row->bytes, row->key_len);
+}
+
+static struct slice value_of(const struct memory_row *row)
+{
+    return slice_of(row->bytes + row->key_len, row->value_len);
+}
+
+static void submit(struct archive_store *store, const struct memory_operation *fields)
+{
+    struct memory_archive *archive = (struct memory_archive *)store;
+    struct memory_operation *operation = tg_must_malloc(sizeof *operation);
+
+    *operation = *fields;
+    archive->puts += fields->limit == 0;
+    archive->reads += fields->limit > 0;
+    LL_APPEND(archive->pending, operation);
+}
+
+static void put(struct archive_store *store, struct slice rows, archive_done *done, void *data)
+{
+    struct memory_operation operation = {.done = done, .data = data};
+
+    TG_CHECK(rows.len > 0 && rows.len <= ARCHIVE_PUT_BYTES_MAX);
+    buf_append(&operation.input, rows.data, rows.len);
+    submit(store, &operation);
+}
+
+static void range(struct archive_store *store, struct slice from, struct slice to, uint32_t limit,
+                  archive_done *done, void *data)
+{
+    struct memory_operation operation = {.limit = limit, .done = done, .data = data};
+
+    TG_CHECK(from.len > 0 && to.len > 0 && limit > 0 && limit <= ARCHIVE_RANGE_ROWS_MAX);
+    buf_append(&operation.from, from.data, from.len);
+    buf_append(&operation.to, to.data, to.len);
+    submit(store, &operation);
+}
+
+void memory_archive_init(struct memory_archive *archive)
+{
+    static const struct archive_store_ops ops = {.put = put, .range = range};
+
+    *archive = (struct memory_archive){.store.ops = &ops};
+}
+
+void memory_archive_close(struct memory_archive *archive)
+{
+    memory_archive_run(archive, TG_CANCELED);
+    for (size_t i = 0; i < archive->row_count; i++)
+        free(archive->rows[i].bytes);
+    free(archive->rows);
+}
+
+static size_t lower_bound(const struct memory_archive *archive, struct slice key)
+{
+    size_t low = 0, high = archive->row_count;
+
+    while (low < high) {
+        size_t middle = (low + high) / 2;
+
+        if (slice_compare(key_of(&archive->rows[middle]), key) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static void insert(struct memory_archive *archive, struct slice key, struct slice value)
+{
+    size_t at = lower_bound(archive, key);
+    size_t count = archive->row_count;
+
+    if (at < count && slice_equal(key_of(&archive->rows[at]), key)) {
+        TG_CHECK(slice_equal(value_of(&archive->rows[at]), value));
+        return;
+    }
+    if ((count & (count - 1)) == 0) {
+        struct memory_row *grown = realloc(archive->rows, (2 * count + 1) * sizeof *grown);
+        TG_CHECK(grown != NULL);
+        archive->rows = grown;
+    }
+    struct memory_row *row = &archive->rows[at];
+    memmove(row + 1, row, (count - at) * sizeof *row);
+    archive->row_count++;
+    *row = (struct memory_row){tg_must_malloc(key.len + value.len), (uint32_t)key.len,
+                               (uint32_t)value.len};
+    memcpy(row->bytes, key.data, key.len);
+    if (value.len > 0)
+        memcpy(row->bytes + key.len, value.data, value.len);
+}
+
+void memory_archive_perform(struct memory_archive *archive, struct memory_operation *operation)
+{
+    struct slice key, value;
+    struct cursor rows;
+
+    if (operation->limit == 0) {
+        cursor_init(&rows, operation->input.data, operation->input.len);
+        while (archive_row_read(&rows, &key, &value))
+            insert(archive, key, value);
+        TG_CHECK(rows.err == 0);
+        return;
+    }
+    size_t first = lower_bound(archive, bytes_of(&operation->from));
+    size_t end = lower_bound(archive, bytes_of(&operation->to));
+    for (size_t i = first; i < end && i - first < operation->limit; i++)
+        archive_row_append(&operation->output, key_of(&archive->rows[i]),
+                           value_of(&archive->rows[i]));
+}
+
+void memory_archive_complete(struct memory_operation *operation, int err)
+{
+    if (operation->output.len > ARCHIVE_PUT_BYTES_MAX)
+        err = TG_TOO_LARGE;
+    if (err != 0)
+        buf_clear(&operation->output);
+    operation->done(operation->data, err, err != 0 ? tg_strerror(err) : "",
+                    bytes_of(&operation->output));
+    buf_close(&operation->input);
+    buf_close(&operation->from);
+    buf_close(&operation->to);
+    buf_close(&operation->output);
+    free(operation);
+}
+
+struct memory_operation *memory_archive_next(struct memory_archive *archive)
+{
+    struct memory_operation *operation = archive->pending;
+
+    if (operation != NULL)
+        archive->pending = operation->next;
+    return operation;
+}
+
+bool memory_archive_run(struct memory_archive *archive, int err)
+{
+    bool any = archive->pending != NULL;
+
+    for (struct memory_operation *operation; (operation = memory_archive_next(archive)) != NULL;) {
+        if (err == 0)
+            memory_archive_perform(archive, operation);
+        memory_archive_complete(operation, err);
+    }
+    return any;
+}

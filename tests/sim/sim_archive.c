@@ -1,0 +1,112 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Drives a memory_archive in virtual time. */
+#include "tests/sim/sim_archive.h"
+
+#include <stdlib.h>
+
+#include "common/base/check.h"
+#include "coordinator/archive/txn_rows.h"
+#include "coordinator/archive/txn_search.h"
+#include "tests/lib/memory_archive.h"
+
+enum { SLOTS = 16, STEP_US_MAX = 30000, FAULT_PERMILLE = 50, TXNS_MAX = 4 * SIM_LOADS_MAX };
+
+struct sim_archive {
+    struct sim_net *net;
+    struct memory_archive memory;
+    struct memory_operation *performed[SLOTS]; /* and not yet completed */
+    struct txn *fetched[TXNS_MAX];             /* by id, for sim_archive_txn */
+};
+
+static int draw_fault(struct sim_net *net)
+{
+    return net->options->inject_faults && !net->settling &&
+                   sim_world_chance(&net->world, FAULT_PERMILLE)
+               ? TG_TIMEOUT
+               : 0;
+}
+
+static void complete(struct sim_archive *archive, unsigned slot, int err)
+{
+    struct memory_operation *operation = archive->performed[slot];
+
+    archive->performed[slot] = NULL;
+    if (operation != NULL)
+        memory_archive_complete(operation, err);
+}
+
+static void step(void *data)
+{
+    struct sim_archive *archive = data;
+    struct sim_world *world = &archive->net->world;
+
+    for (unsigned i = 0; i < SLOTS; i++) {
+        if (archive->performed[i] != NULL) {
+            if (sim_world_chance(world, 400))
+                complete(archive, i, draw_fault(archive->net));
+        } else if ((archive->performed[i] = memory_archive_next(&archive->memory)) != NULL) {
+            if (draw_fault(archive->net) != 0)
+                complete(archive, i, TG_UNREACHABLE);
+            else
+                memory_archive_perform(&archive->memory, archive->performed[i]);
+        }
+    }
+    sim_world_after(world, sim_world_between(world, 1, STEP_US_MAX), step, archive, NULL);
+}
+
+struct sim_archive *sim_archive_open(struct sim_net *net)
+{
+    struct sim_archive *archive = calloc(1, sizeof *archive);
+
+    TG_CHECK(archive != NULL);
+    archive->net = net;
+    memory_archive_init(&archive->memory);
+    step(archive);
+    return archive;
+}
+
+void sim_archive_close(struct sim_archive *archive)
+{
+    archive->net->result->archive_reads = archive->memory.reads;
+    memory_archive_close(&archive->memory);
+    for (unsigned i = 0; i < TXNS_MAX; i++)
+        txn_copy_free(archive->fetched[i]);
+    free(archive);
+}
+
+struct archive_store *sim_archive_store(struct sim_archive *archive)
+{
+    return &archive->memory.store;
+}
+
+void sim_archive_cancel(struct sim_archive *archive)
+{
+    for (unsigned i = 0; i < SLOTS; i++)
+        complete(archive, i, TG_CANCELED);
+    memory_archive_run(&archive->memory, TG_CANCELED);
+}
+
+static void keep_copy(void *data, int err, const char *error, const struct txn *txn)
+{
+    (void)error;
+    TG_CHECK(err == 0);
+    *(struct txn **)data = txn != NULL ? txn_copy(txn) : NULL;
+}
+
+const struct txn *sim_archive_txn(struct sim_archive *archive, const struct state *state, txn_id id)
+{
+    if (!state_txn_is_evicted(state, id))
+        return txn_table_find(&state->txns, id);
+    TG_CHECK(id < TXNS_MAX);
+    if (archive->fetched[id] == NULL) {
+        struct txn_query query = {.kind = TXN_SEARCH_ID, .id = id, .limit = 1};
+        struct memory_archive view = archive->memory; /* the same rows, with a queue of its own */
+
+        view.pending = NULL;
+        txn_search(&view.store, state, &query, keep_copy, &archive->fetched[id]);
+        memory_archive_run(&view, 0);
+    }
+    if (archive->fetched[id] == NULL)
+        sim_net_fail(archive->net, "transaction %lu was evicted but is not in the archive", id);
+    return archive->fetched[id];
+}

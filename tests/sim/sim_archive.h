@@ -1,0 +1,21 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The archive store of a simulated cluster. Operations are slow, overlap, and fail before or after
+ * they take effect. */
+#ifndef TG_TESTS_SIM_SIM_ARCHIVE_H
+#define TG_TESTS_SIM_SIM_ARCHIVE_H
+
+#include "coordinator/cluster/archive_store.h"
+#include "coordinator/state/state.h"
+#include "tests/sim/sim_net.h"
+
+struct sim_archive *sim_archive_open(struct sim_net *net);
+void sim_archive_close(struct sim_archive *archive);
+struct archive_store *sim_archive_store(struct sim_archive *archive);
+/* Fails every operation in flight. Call it when a coordinator crashes. */
+void sim_archive_cancel(struct sim_archive *archive);
+/* For checks: the transaction, from memory or the archive, or NULL if the id was never assigned.
+ * Reports a violation if it was evicted but not archived. */
+const struct txn *sim_archive_txn(struct sim_archive *archive, const struct state *state,
+                                  txn_id id);
+
+#endif

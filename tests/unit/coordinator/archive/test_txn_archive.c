@@ -1,0 +1,521 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Archiving on a fake consensus and store: no request can tell that a transaction was archived. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "coordinator/archive/txn_archiver.h"
+#include "coordinator/query/query.h"
+#include "coordinator/txn/txn_manager.h"
+#include "tests/lib/coordinator_scene.h"
+#include "tests/lib/memory_archive.h"
+
+struct fixture {
+    struct coordinator_scene scene;
+    struct state *state;
+    struct health health;
+    struct memory_archive archive;
+    struct txn_manager *txns;
+    struct txn_archiver *archiver;
+    int archive_err; /* of every archive operation */
+    uint64_t next_key;
+    unsigned responses;
+    int err;         /* of the last response */
+    struct buf last; /* its error message and header */
+    struct buf all;  /* every response */
+};
+
+static int setup(void **state)
+{
+    struct fixture *f = calloc(1, sizeof *f);
+    struct clock *clock = &f->scene.clock.clock;
+
+    coordinator_scene_open(&f->scene);
+    f->state = fake_consensus_state(f->scene.fake);
+    f->next_key = 1000;
+    health_init(&f->health, 60000, clock_monotonic_ms(clock));
+    memory_archive_init(&f->archive);
+    assert_int_equal(
+        txn_manager_open(f->scene.consensus, &f->health, &f->archive.store, clock, &f->txns), 0);
+    assert_int_equal(
+        txn_archiver_open(f->scene.consensus, &f->archive.store, clock, 0, &f->archiver), 0);
+    *state = f;
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    struct fixture *f = *state;
+
+    txn_manager_close(f->txns);
+    txn_archiver_close(f->archiver);
+    memory_archive_close(&f->archive);
+    health_close(&f->health);
+    coordinator_scene_close(&f->scene);
+    buf_close(&f->last);
+    buf_close(&f->all);
+    free(f);
+    return 0;
+}
+
+static void on_done(void *data, int err, const char *error, struct slice header)
+{
+    struct fixture *f = data;
+
+    f->responses++;
+    f->err = err;
+    buf_clear(&f->last);
+    buf_printf(&f->last, "%s %s ", tg_err_name(err), error);
+    buf_append(&f->last, header.data, header.len);
+    buf_append(&f->all, f->last.data, f->last.len);
+}
+
+static bool responded(const struct fixture *f, const char *text)
+{
+    return memmem(f->last.data, f->last.len, text, strlen(text)) != NULL;
+}
+
+static void settle(struct fixture *f)
+{
+    do
+        fake_consensus_run(f->scene.fake);
+    while (memory_archive_run(&f->archive, f->archive_err));
+}
+
+/* Waits for the response to the one request in flight. */
+static int await(struct fixture *f)
+{
+    f->responses = 0;
+    settle(f);
+    assert_int_equal(f->responses, 1);
+    return f->err;
+}
+
+static void archive_all(struct fixture *f)
+{
+    while (f->state->txns.finished.count > 0) {
+        txn_archiver_run(f->archiver);
+        assert_non_null(f->archive.pending);
+        settle(f);
+    }
+}
+
+static void start_begin(struct fixture *f, uint64_t key, const char *label, txn_id join)
+{
+    struct msg_txn_begin message;
+
+    coordinator_scene_begin(&f->scene, 1, key, label, true, &message);
+    message.join = join;
+    txn_manager_begin(f->txns, &message, on_done, f);
+}
+
+static int begin(struct fixture *f, const char *label)
+{
+    start_begin(f, f->next_key++, label, 0);
+    return await(f);
+}
+
+static int two_phase(struct fixture *f, const char *operation, txn_id txn, const char *label,
+                     uint64_t key)
+{
+    struct msg_txn_2pc message = {.request_hi = 1, .request_lo = key, .db = "d"};
+
+    strcpy(message.operation, operation);
+    strcpy(message.label, label);
+    if (txn != 0)
+        snprintf(message.txn_text, sizeof message.txn_text, "%lu", txn);
+    txn_manager_2pc(f->txns, &message, on_done, f);
+    return await(f);
+}
+
+static void start_query(struct fixture *f, enum query_kind kind, const char *text)
+{
+    struct query_context context = {.consensus = f->scene.consensus,
+                                    .archive = &f->archive.store,
+                                    .clock = &f->scene.clock.clock};
+    struct msg_query message = {.kind = kind, .db = "d"};
+
+    strcpy(message.label, text);
+    buf_printf(&message.text, "SHOW TRANSACTION %s", text);
+    query_run(&context, &message, on_done, f);
+    msg_query_close(&message);
+}
+
+/* text is a label, or the condition of SHOW TRANSACTION. */
+static int query(struct fixture *f, enum query_kind kind, const char *text)
+{
+    start_query(f, kind, text);
+    return await(f);
+}
+
+/* The request keys of transaction n, and its rowset, are also n. */
+static txn_id load(struct fixture *f, const char *label, const char *operation)
+{
+    txn_id id = coordinator_scene_load(&f->scene, f->state->next_txn, label, LOAD_FINISH_PRECOMMIT);
+    uint8_t confirmed[] = {7, 7};
+    struct visible_txn visible = {.txn = id, .tablet_count = 2, .confirmed = confirmed};
+    struct command command = {.type = COMMAND_TXN_VISIBLE,
+                              .visible = {.count = 1, .txns = &visible}};
+
+    assert_int_equal(two_phase(f, operation, id, "", id), 0);
+    fake_consensus_do(f->scene.fake, &command);
+    return id;
+}
+
+static void start_report(struct fixture *f, txn_id id)
+{
+    struct msg_load_done done;
+
+    coordinator_scene_done(&f->scene, 1, id, id, id, LOAD_FINISH_PRECOMMIT, 7, &done);
+    txn_manager_load_done(f->txns, &done, on_done, f);
+    msg_load_done_close(&done);
+}
+
+static int report_failure(struct fixture *f, txn_id id)
+{
+    struct msg_load_failed failed = {.node = 1,
+                                     .epoch = members_find(&f->state->members, 1)->epoch,
+                                     .request_id = id,
+                                     .txn = id,
+                                     .rowset = id};
+
+    txn_manager_load_failed(f->txns, &failed, on_done, f);
+    return await(f);
+}
+
+static void expect_same_after_archiving(struct fixture *f, void (*ask)(struct fixture *f))
+{
+    buf_clear(&f->all);
+    ask(f);
+    struct buf before = f->all;
+    buf_init(&f->all);
+    assert_int_equal(f->archive.reads, 0);
+    archive_all(f);
+    ask(f);
+    assert_int_equal(f->all.len, before.len);
+    assert_memory_equal(f->all.data, before.data, before.len);
+    buf_close(&before);
+}
+
+static const char *const labels[] = {NULL, "a", "b", "ab", "ab"};
+
+/* Every request about transactions 1 to 4, as a retry and with a new key. */
+static void ask_everything(struct fixture *f)
+{
+    static const char *const operations[] = {"precommit", "commit", "abort"};
+    static const char *const conditions[] = {"",
+                                             "WHERE id = 2",
+                                             "WHERE id = 9",
+                                             "WHERE label = 'ab'",
+                                             "WHERE label = 'a'",
+                                             "WHERE label LIKE 'a%'",
+                                             "WHERE label LIKE '%b'",
+                                             "WHERE label LIKE '_b'",
+                                             "WHERE status = 'aborted'"};
+
+    for (txn_id id = 1; id <= 4; id++) {
+        for (uint64_t key = id; key < 200; key += 100) {
+            for (unsigned i = 0; i < 3; i++) {
+                two_phase(f, operations[i], id, "", key);
+                two_phase(f, operations[i], 0, labels[id], key);
+            }
+            start_begin(f, key, "", id);
+            await(f);
+        }
+        start_begin(f, id, labels[id], 0);
+        await(f);
+        start_report(f, id);
+        await(f);
+        report_failure(f, id);
+        query(f, QUERY_LOAD_STATE, labels[id]);
+        query(f, QUERY_CANCEL, labels[id]);
+    }
+    assert_int_equal(begin(f, "a"), TG_LABEL_EXISTS);
+    two_phase(f, "begin", 0, "ab", 300);
+    for (size_t i = 0; i < sizeof conditions / sizeof conditions[0]; i++)
+        query(f, QUERY_STATEMENT, conditions[i]);
+    assert_true(responded(f, "ABORTED"));
+}
+
+static void test_responses_do_not_change(void **state)
+{
+    struct fixture *f = *state;
+
+    for (txn_id id = 1; id <= 4; id++)
+        load(f, labels[id], id == 1 || id == 4 ? "commit" : "abort");
+    expect_same_after_archiving(f, ask_everything);
+    assert_int_equal(f->state->next_txn, 5);
+}
+
+static void ask_listings(struct fixture *f)
+{
+    assert_int_equal(query(f, QUERY_STATEMENT, ""), 0);
+    assert_int_equal(query(f, QUERY_STATEMENT, "WHERE label LIKE 'p%'"), TG_TOO_LARGE);
+    assert_int_equal(query(f, QUERY_STATEMENT, "WHERE label LIKE 'p\\_1%'"), 0);
+    unsigned reads = f->archive.reads;
+    assert_int_equal(query(f, QUERY_STATEMENT, "WHERE label LIKE 'p_2_11%'"), 0);
+    assert_true(responded(f, "\"p_2_1100\""));
+    assert_in_range(f->archive.reads - reads, 0, 8); /* 11 without skipping */
+}
+
+static void test_listings_page_through_the_archive(void **state)
+{
+    struct fixture *f = *state;
+
+    for (unsigned i = 0; i < 10500; i++) {
+        char label[32];
+
+        snprintf(label, sizeof label, "p_%u_%u", i % 3, i);
+        load(f, label, "abort");
+    }
+    expect_same_after_archiving(f, ask_listings);
+}
+
+static void ask_wide(struct fixture *f)
+{
+    assert_int_equal(query(f, QUERY_STATEMENT, "WHERE label = 'wide'"), 0);
+    assert_int_equal(query(f, QUERY_STATEMENT, ""), 0);
+}
+
+/* Neither one put nor one response can hold them all. */
+static void test_transactions_with_many_loads(void **state)
+{
+    struct fixture *f = *state;
+    struct command command = {
+        .type = COMMAND_LOAD_START,
+        .load_start = {.key = {0, UINT64_MAX, UINT64_MAX}, .db = "d", .table = "t"}};
+    struct apply_result result;
+
+    f->state->limits.label_memory_max *= 4;
+    for (txn_id id = 1; id <= 170; id++) {
+        two_phase(f, "begin", 0, "wide", f->next_key++);
+        command.load_start.txn = id;
+        for (int i = 0; i < LOADS_PER_TXN_MAX; i++, command.load_start.key.request--)
+            state_apply(f->state, &command, &result);
+        two_phase(f, "abort", id, "", f->next_key++);
+    }
+    expect_same_after_archiving(f, ask_wide);
+    assert_true(f->archive.puts > 2);
+}
+
+static void test_eviction_waits_for_the_put(void **state)
+{
+    struct fixture *f = *state;
+
+    load(f, "a", "commit");
+    f->archive_err = TG_TIMEOUT;
+    txn_archiver_run(f->archiver);
+    settle(f);
+    assert_int_equal(f->state->txns.evicted, 0);
+    txn_archiver_run(f->archiver);
+    assert_int_equal(f->archive.puts, 1);
+
+    /* The next put is stored, but its leader is deposed. The third stores "a" again. */
+    f->archive_err = 0;
+    fake_clock_advance_ms(&f->scene.clock, TXN_ARCHIVER_RETRY_MS);
+    txn_archiver_run(f->archiver);
+    memory_archive_run(&f->archive, 0);
+    fake_consensus_lose(f->scene.fake, false);
+    fake_consensus_set_leader(f->scene.fake, true);
+    fake_clock_advance_ms(&f->scene.clock, TXN_ARCHIVER_RETRY_MS);
+    for (txn_id id = 2; id <= 4; id++)
+        load(f, labels[id], "abort");
+    assert_int_equal(two_phase(f, "begin", 0, "ab", 300), 0);
+    assert_int_equal(two_phase(f, "abort", 0, "ab", 301), 0);
+    expect_same_after_archiving(f, ask_everything);
+    txn_archiver_run(f->archiver);
+    assert_int_equal(f->archive.puts, 3);
+}
+
+static void test_unreachable_archive_gives_no_outcome(void **state)
+{
+    struct fixture *f = *state;
+    txn_id id = load(f, "a", "commit");
+
+    archive_all(f);
+    f->archive_err = TG_NOT_FOUND;
+    assert_int_equal(begin(f, "a"), TG_QUORUM);
+    assert_true(responded(f, "could not read the transaction archive"));
+    assert_int_equal(two_phase(f, "commit", id, "", 9), TG_QUORUM);
+    assert_int_equal(two_phase(f, "commit", 0, "a", 9), TG_QUORUM);
+    assert_int_equal(query(f, QUERY_LOAD_STATE, "a"), TG_QUORUM);
+    assert_int_equal(query(f, QUERY_STATEMENT, "WHERE label LIKE 'a%'"), TG_QUORUM);
+    assert_int_equal(report_failure(f, id), TG_BUSY);
+    /* Other work does not need it. */
+    assert_int_equal(query(f, QUERY_LOAD_STATE, "new"), 0);
+    assert_int_equal(begin(f, "new"), 0);
+    assert_int_equal(query(f, QUERY_STATEMENT, "WHERE status = 'prepare'"), 0);
+    assert_int_equal(two_phase(f, "abort", 0, "new", 9), 0);
+}
+
+static void test_retried_abort_spares_a_reused_label(void **state)
+{
+    struct fixture *f = *state;
+    txn_id id = load(f, "a", "abort");
+
+    archive_all(f);
+    assert_int_equal(begin(f, "a"), 0);
+    two_phase(f, "abort", 0, "a", id);
+    assert_true(responded(f, "abort successfully"));
+    assert_int_equal(f->state->txns.open.count, 1);
+    two_phase(f, "abort", 0, "a", 9);
+    assert_int_equal(f->state->txns.open.count, 0);
+}
+
+/* Reads the archive for the request in flight, and withholds the response. */
+static struct memory_operation *hold_read(struct fixture *f)
+{
+    fake_consensus_run(f->scene.fake);
+    struct memory_operation *read = memory_archive_next(&f->archive);
+    assert_non_null(read);
+    memory_archive_perform(&f->archive, read);
+    return read;
+}
+
+static void test_stale_verdict_is_refused(void **state)
+{
+    struct fixture *f = *state;
+
+    load(f, "a", "abort");
+    archive_all(f);
+    start_begin(f, 50, "a", 0);
+    struct memory_operation *read = hold_read(f);
+    /* Meanwhile another transaction takes the label, commits and is evicted. */
+    two_phase(f, "begin", 0, "a", 51);
+    two_phase(f, "commit", 0, "a", 52);
+    struct visible_txn visible = {.txn = 2};
+    struct command command = {.type = COMMAND_TXN_VISIBLE,
+                              .visible = {.count = 1, .txns = &visible}};
+    assert_int_equal(fake_consensus_do(f->scene.fake, &command).err, 0);
+    archive_all(f);
+    memory_archive_complete(read, 0);
+    assert_int_equal(await(f), TG_LABEL_EXISTS);
+}
+
+static void test_eviction_during_a_search(void **state)
+{
+    struct fixture *f = *state;
+
+    load(f, "a1", "commit");
+    archive_all(f);
+    load(f, "a2", "commit");
+    start_query(f, QUERY_STATEMENT, "WHERE label LIKE 'a%'");
+    struct memory_operation *read = hold_read(f);
+    archive_all(f);
+    memory_archive_complete(read, 0);
+    assert_true(responded(f, "\"a1\"") && responded(f, "\"a2\""));
+}
+
+static void test_eviction_in_the_batch_of_a_retry(void **state)
+{
+    struct fixture *f = *state;
+    txn_id id = load(f, "a", "commit");
+
+    txn_archiver_run(f->archiver);
+    start_begin(f, id, "a", 0);
+    memory_archive_run(&f->archive, 0);
+    assert_int_equal(await(f), 0);
+    assert_int_equal(f->archive.reads, 1);
+}
+
+static void test_expired_label_is_free_but_still_known(void **state)
+{
+    struct fixture *f = *state;
+
+    load(f, "a", "commit");
+    load(f, "b", "commit");
+    archive_all(f);
+    f->state->elapsed_ms += f->state->limits.label_keep_ms - 1;
+    assert_int_equal(begin(f, "a"), TG_LABEL_EXISTS);
+    f->state->elapsed_ms++;
+    assert_int_equal(begin(f, "a"), 0);
+    load(f, "c", "commit");
+    archive_all(f);
+    assert_true(f->state->txns.evicted_labels.has_expired);
+    query(f, QUERY_LOAD_STATE, "b");
+    assert_true(responded(f, "VISIBLE"));
+    query(f, QUERY_STATEMENT, "WHERE label LIKE '%'");
+    assert_true(responded(f, "\"c\"") && !responded(f, "\"b\""));
+}
+
+static void test_plan(void **state)
+{
+    struct fixture *f = *state;
+    uint64_t start = f->state->elapsed_ms;
+
+    for (int i = 0; i < 8; i++, f->state->elapsed_ms += 100)
+        load(f, "a", "abort");
+    assert_int_equal(txn_archiver_plan(f->state, start + 999, 1000), 0);
+    assert_int_equal(txn_archiver_plan(f->state, start + 1000, 1000), 6);
+    f->state->limits.label_memory_max = 4 * f->state->txns.finished_bytes;
+    assert_int_equal(txn_archiver_plan(f->state, start + 999, 9000), 0);
+    load(f, "a", "abort");
+    assert_int_equal(txn_archiver_plan(f->state, start + 999, 9000), 5);
+}
+
+static void test_lagging_archive_delays_then_refuses(void **state)
+{
+    struct fixture *f = *state;
+
+    load(f, "a", "commit");
+    archive_all(f);
+    for (int i = 0; i < 100; i++)
+        load(f, "b", "abort");
+    for (unsigned full = 0; full <= 1; full++) {
+        f->state->limits.label_memory_max = f->state->txns.finished_bytes * (4 - full) / 3;
+        assert_int_equal(begin(f, "a"), TG_LABEL_EXISTS); /* an outcome is never held back */
+        f->responses = 0;
+        start_begin(f, f->next_key++, full ? "refused" : "delayed", 0);
+        settle(f);
+        assert_int_equal(f->responses, 0);
+        fake_clock_advance_ms(&f->scene.clock, TXN_BEGIN_DELAY_MS_MAX);
+        txn_manager_run(f->txns);
+        settle(f);
+        assert_int_equal(f->err, full ? TG_LIMIT : 0);
+    }
+    assert_true(responded(f, "100 finished transactions are waiting to be archived"));
+    archive_all(f);
+    assert_int_equal(begin(f, "refused"), 0);
+}
+
+/* Teardown closes the manager and the archiver before their operations complete. */
+static void test_close_with_operations_in_flight(void **state)
+{
+    struct fixture *f = *state;
+
+    load(f, "a", "commit");
+    archive_all(f);
+    load(f, "b", "commit");
+    txn_archiver_run(f->archiver);
+    start_begin(f, 50, "a", 0);
+    fake_consensus_run(f->scene.fake);
+    assert_true(f->archive.puts == 2 && f->archive.reads == 1);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_responses_do_not_change),
+        TEST(test_listings_page_through_the_archive),
+        TEST(test_transactions_with_many_loads),
+        TEST(test_eviction_waits_for_the_put),
+        TEST(test_unreachable_archive_gives_no_outcome),
+        TEST(test_retried_abort_spares_a_reused_label),
+        TEST(test_stale_verdict_is_refused),
+        TEST(test_eviction_during_a_search),
+        TEST(test_eviction_in_the_batch_of_a_retry),
+        TEST(test_expired_label_is_free_but_still_known),
+        TEST(test_plan),
+        TEST(test_lagging_archive_delays_then_refuses),
+        TEST(test_close_with_operations_in_flight),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
