@@ -30,7 +30,9 @@ RECORD_DECLARE(publish_rowset, PUBLISH_ROWSET_FIELDS);
     /* In ascending id order, so the newest load is last. */                                   \
     F(LIST(RECORD(publish_rowset), rowset_count, LOADS_PER_TXN_MAX), rowsets)                  \
     /* The table's latest visible version when the bind was sent; 0 if unknown. Not stored. */ \
-    F(ADDED(UINT(version_t)), visible)
+    F(ADDED(UINT(version_t)), visible)                                                         \
+    /* Of the rowsets' content. Set by the participant when it binds them. */                  \
+    F(ADDED(UINT(uint64_t)), bytes)
 RECORD_DECLARE(publish_bind, PUBLISH_BIND_FIELDS);
 
 /* Binds are applied in order, in one storage transaction. Fails with TG_FENCED unless node and

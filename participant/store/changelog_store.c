@@ -81,30 +81,13 @@ static struct rowset_value get_rowset(const struct job *job, rowset_id rowset)
     return (struct rowset_value){0};
 }
 
-static uint64_t content_bytes(struct rowset_value value)
-{
-    struct rowset_meta meta;
-    struct cursor cursor;
-
-    if (value.is_inline)
-        return value.content.len;
-    rowset_meta_init(&meta);
-    cursor_init(&cursor, value.meta.data, value.meta.len);
-    uint64_t bytes = rowset_meta_decode(&cursor, &meta) == 0 ? meta.bytes : 0;
-    rowset_meta_close(&meta);
-    return bytes;
-}
-
-/* Returns the rowset's size. */
-static uint64_t delete_rowset(struct job *job, txn_id txn, rowset_id rowset)
+static void delete_rowset(struct job *job, txn_id txn, rowset_id rowset)
 {
     struct dropped_rowset dropped = {
         .txn = txn, .tablet = job->change->tablet, .rowset = rowset, .extents = true};
-    struct rowset_value value = get_rowset(job, rowset);
-    uint64_t bytes = content_bytes(value);
     struct store_key key;
 
-    if (value.is_inline) {
+    if (get_rowset(job, rowset).is_inline) {
         store_key_rowset(&key, dropped.tablet, rowset);
         lmdb_txn_delete(job->txn, job->store->db_rowset, store_key_slice(&key));
         /* An interrupted repair may have staged it again. */
@@ -115,8 +98,6 @@ static uint64_t delete_rowset(struct job *job, txn_id txn, rowset_id rowset)
         buf_append(&job->change->marked, &dropped, sizeof dropped);
     }
     rowset_cache_remove(job->store->cache, dropped.tablet, rowset);
-    job->change->freed_bytes += bytes;
-    return bytes;
 }
 
 /* ---- version records ---- */
@@ -154,7 +135,7 @@ static void delete_record(struct job *job, struct lmdb_cursor *cursor, version_t
     struct version_value value;
 
     if (version_value_decode(cursor->key, cursor->value, &value) != 0) {
-        value.rowset_count = 0;
+        value = (struct version_value){0};
         job->change->may_leak = true;
     } else if (kept != NULL && kept->kind == kind && job->change->kind != CHANGE_REPLACE) {
         return;
@@ -162,13 +143,13 @@ static void delete_record(struct job *job, struct lmdb_cursor *cursor, version_t
     for (uint32_t i = 0; i < value.rowset_count; i++)
         version_value_rowset(&value, i, &rowsets[i]);
     lmdb_cursor_delete(cursor);
-    for (uint32_t i = 0; i < value.rowset_count; i++) {
-        if (has_rowset(kept, rowsets[i].rowset))
-            continue;
-        uint64_t bytes = delete_rowset(job, value.txn, rowsets[i].rowset);
-        if (kind == ENTRY_EXTERNAL && job->change->kind != CHANGE_REPLACE)
-            subtract_bytes(job, bytes);
-    }
+    for (uint32_t i = 0; i < value.rowset_count; i++)
+        if (!has_rowset(kept, rowsets[i].rowset))
+            delete_rowset(job, value.txn, rowsets[i].rowset);
+    if (kept == NULL)
+        job->change->freed_bytes += value.bytes;
+    if (kind == ENTRY_EXTERNAL && job->change->kind != CHANGE_REPLACE)
+        subtract_bytes(job, value.bytes);
 }
 
 static void delete_records(struct job *job, enum entry_kind kind)
@@ -197,6 +178,7 @@ static void put_record(struct job *job, const struct pack_entry *entry)
                                         .prev = bind->prev,
                                         .txn = bind->txn,
                                         .table = job->tablet.table,
+                                        .bytes = bind->bytes,
                                         .rowset_count = bind->rowset_count};
     MDB_dbi database = database_of(job, entry->kind);
     struct store_key key;
@@ -207,6 +189,8 @@ static void put_record(struct job *job, const struct pack_entry *entry)
     store_key_version(&key, job->change->tablet, bind->version);
     if (lmdb_txn_get(job->txn, database, store_key_slice(&key), &present))
         return;
+    if (entry->kind == ENTRY_EXTERNAL)
+        job->checkpoint.bytes += bind->bytes;
     version_value_encode(store_key_slice(&key), &value, bind->rowsets, &bytes);
     lmdb_txn_put_buf(job->txn, database, store_key_slice(&key), &bytes);
     for (uint32_t i = 0; i < bind->rowset_count; i++) {
@@ -214,8 +198,6 @@ static void put_record(struct job *job, const struct pack_entry *entry)
 
         if (!digest_equal(&rowset.digest, &bind->rowsets[i].digest) && job->txn->err == 0)
             job->txn->err = TG_NOT_FOUND;
-        if (entry->kind == ENTRY_EXTERNAL)
-            job->checkpoint.bytes += content_bytes(rowset);
         store_key_staged(&key, bind->txn, bind->rowsets[i].rowset, job->change->tablet);
         lmdb_txn_delete(job->txn, job->store->db_staged, store_key_slice(&key));
     }

@@ -27,6 +27,7 @@ struct seal_item {
     bool extents;
     bool skip; /* already sealed */
     struct digest digest;
+    uint64_t bytes;
     struct buf record; /* encoded rowset_value */
 };
 
@@ -104,7 +105,8 @@ static void write_item(struct store *store, struct seal_item *item, struct lmdb_
     struct staged_value staged = {.state = STAGED_SEALED,
                                   .extents = item->extents,
                                   .table = item->table,
-                                  .digest = item->digest};
+                                  .digest = item->digest,
+                                  .bytes = item->bytes};
     struct buf bytes = BUF_INIT;
     struct store_key key;
     store_key_staged(&key, item->txn, item->rowset, item->tablet);
@@ -286,6 +288,7 @@ void rowset_seal_begin(struct store *store, const struct msg_replicate *message,
         item->txn = meta->txn;
         item->table = meta->table;
         item->digest = meta->digest;
+        item->bytes = meta->bytes;
         item->is_empty = meta->bytes == 0 && digest_equal(&meta->digest, &empty_digest);
         call->count = i + 1;
         record_error(call, start_item(item, meta));

@@ -159,7 +159,7 @@ int tablet_value_decode(struct slice key, struct slice bytes, struct tablet_valu
     return cursor_finish(&cursor);
 }
 
-/* │ state 1 │ extents 1 │ 0 × 5 │ table 8 │ digest 16 │ */
+/* │ state 1 │ extents 1 │ 0 × 5 │ table 8 │ digest 16 │ bytes 8 │ */
 void staged_value_encode(struct slice key, const struct staged_value *value, struct buf *out)
 {
     TG_CHECK(value->state >= STAGED_OPEN && value->state <= STAGED_DROPPING);
@@ -169,6 +169,7 @@ void staged_value_encode(struct slice key, const struct staged_value *value, str
     append_zeros(out, 5);
     buf_append_u64le(out, value->table);
     buf_append(out, value->digest.bytes, sizeof value->digest.bytes);
+    buf_append_u64le(out, value->bytes);
     end_value(key, begin, out);
 }
 
@@ -182,6 +183,7 @@ int staged_value_decode(struct slice key, struct slice bytes, struct staged_valu
     expect_zeros(&cursor, 5);
     value->table = cursor_u64le(&cursor);
     read_digest(&cursor, &value->digest);
+    value->bytes = cursor_u64le(&cursor);
     value->extents = extents == 1;
     if (value->state < STAGED_OPEN || value->state > STAGED_DROPPING || extents > 1)
         cursor_fail(&cursor, TG_CORRUPT);
@@ -238,7 +240,7 @@ int rowset_value_peek(struct slice key, struct slice bytes, struct rowset_value 
     return rowset_value_read(key, bytes, value, false);
 }
 
-/* │ flags 1 │ 0 0 │ rowsets 4 │ prev 8 │ txn 8 │ table 8 │ bound at 8 │
+/* │ flags 1 │ 0 0 │ rowsets 4 │ prev 8 │ txn 8 │ table 8 │ bound at 8 │ bytes 8 │
  * │ rowset 8 │ digest 16 │ × rowsets */
 void version_value_encode(struct slice key, const struct version_value *value,
                           const struct publish_rowset *rowsets, struct buf *out)
@@ -252,6 +254,7 @@ void version_value_encode(struct slice key, const struct version_value *value,
     buf_append_u64le(out, value->txn);
     buf_append_u64le(out, value->table);
     buf_append_u64le(out, value->bound_us);
+    buf_append_u64le(out, value->bytes);
     for (uint32_t i = 0; i < value->rowset_count; i++) {
         buf_append_u64le(out, rowsets[i].rowset);
         buf_append(out, rowsets[i].digest.bytes, sizeof rowsets[i].digest.bytes);
@@ -271,6 +274,7 @@ int version_value_decode(struct slice key, struct slice bytes, struct version_va
     value->txn = cursor_u64le(&cursor);
     value->table = cursor_u64le(&cursor);
     value->bound_us = cursor_u64le(&cursor);
+    value->bytes = cursor_u64le(&cursor);
     value->replace = flags == VERSION_REPLACE_FLAG;
     if (flags > VERSION_REPLACE_FLAG || count > LOADS_PER_TXN_MAX)
         cursor_fail(&cursor, TG_CORRUPT);

@@ -82,6 +82,7 @@ struct staged_value {
     bool extents;  /* has data in the block environments */
     table_id table;
     struct digest digest; /* set if STAGED_SEALED */
+    uint64_t bytes;       /* likewise */
 };
 void staged_value_encode(struct slice key, const struct staged_value *value, struct buf *out);
 int staged_value_decode(struct slice key, struct slice bytes, struct staged_value *value);
@@ -108,6 +109,7 @@ struct version_value {
     txn_id txn;
     table_id table;
     uint64_t bound_us;
+    uint64_t bytes; /* of the rowsets */
     uint32_t rowset_count;
     const uint8_t *rowsets; /* set by decoding; read with version_value_rowset */
 };

@@ -17,7 +17,7 @@ enum { BIND_BYTES = 160, BIND_ROWSET_BYTES = 96 };
 struct bind_job {
     struct store_job job; /* must be first */
     struct store *store;
-    const struct publish_bind *binds;
+    struct publish_bind *binds;
     uint32_t count;
     uint64_t now_us;
     bind_decide decide;
@@ -75,11 +75,12 @@ static void read_staged(struct bind_job *self, struct lmdb_txn *txn,
     struct slice bytes;
     struct staged_value staged;
     struct rowset_value value;
-    self->staged[i].sealed = false;
+    self->staged[i] = (struct bind_staged){0};
     store_key_staged(&key, bind->txn, bind->rowsets[i].rowset, bind->tablet);
     if (lmdb_txn_get(txn, self->store->db_staged, store_key_slice(&key), &bytes)) {
         if (staged_value_decode(store_key_slice(&key), bytes, &staged) == 0) {
-            self->staged[i] = (struct bind_staged){staged.state == STAGED_SEALED, staged.digest};
+            self->staged[i] =
+                (struct bind_staged){staged.state == STAGED_SEALED, staged.digest, staged.bytes};
             return;
         }
         corrupt = true;
@@ -87,7 +88,7 @@ static void read_staged(struct bind_job *self, struct lmdb_txn *txn,
     store_key_rowset(&key, bind->tablet, bind->rowsets[i].rowset);
     if (corrupt && lmdb_txn_get(txn, self->store->db_rowset, store_key_slice(&key), &bytes) &&
         rowset_value_peek(store_key_slice(&key), bytes, &value) == 0 && value.txn == bind->txn)
-        self->staged[i] = (struct bind_staged){true, value.digest};
+        self->staged[i] = (struct bind_staged){true, value.digest, value.content.len};
 }
 
 /* Whether a bind repeats an entry that is only in a pack. A trimmed entry cannot be compared, but it
@@ -110,13 +111,13 @@ static bool same_packed(struct store *store, struct lmdb_txn *txn, const struct 
     return same || err == TG_EXPIRED;
 }
 
-static int read_facts(struct bind_job *self, struct lmdb_txn *txn, const struct publish_bind *bind,
+static int read_facts(struct bind_job *self, struct lmdb_txn *txn, struct publish_bind *bind,
                       struct bind_facts *facts)
 {
     TG_CHECK(bind->rowset_count <= LOADS_PER_TXN_MAX);
     struct store_key key;
     struct slice bytes;
-    struct version_value version;
+    struct version_value version = {0};
     struct checkpoint checkpoint;
     bool packed = bind->version <= facts->last &&
                   checkpoint_get(self->store, txn, bind->tablet, &checkpoint) == 0 &&
@@ -143,8 +144,12 @@ static int read_facts(struct bind_job *self, struct lmdb_txn *txn, const struct 
     if (facts->corrupt)
         log_error("store", "corrupt version record tablet=%lu version=%lu", bind->tablet,
                   bind->version);
-    for (uint32_t i = 0; i < bind->rowset_count; i++)
+    uint64_t staged_bytes = 0;
+    for (uint32_t i = 0; i < bind->rowset_count; i++) {
         read_staged(self, txn, bind, i, facts->corrupt);
+        staged_bytes += self->staged[i].bytes;
+    }
+    bind->bytes = facts->bound ? version.bytes : staged_bytes;
     return txn->err;
 }
 
@@ -173,6 +178,7 @@ static int write_version(struct bind_job *self, struct lmdb_txn *txn,
                                     .txn = bind->txn,
                                     .table = bind->table,
                                     .bound_us = self->now_us,
+                                    .bytes = bind->bytes,
                                     .rowset_count = bind->rowset_count};
     struct buf bytes = BUF_INIT;
     struct store_key key;
@@ -193,7 +199,7 @@ static int write_tablet(struct bind_job *self, struct lmdb_txn *txn, tablet_id t
     return txn->err;
 }
 
-static int apply_bind(struct bind_job *self, struct lmdb_txn *txn, const struct publish_bind *bind,
+static int apply_bind(struct bind_job *self, struct lmdb_txn *txn, struct publish_bind *bind,
                       uint8_t *status)
 {
     struct tablet_value tablet;
@@ -245,7 +251,7 @@ static void bind_done(struct store_job *job, int err)
     free(self);
 }
 
-int version_store_bind(struct store *store, const struct publish_bind *binds, uint32_t count,
+int version_store_bind(struct store *store, struct publish_bind *binds, uint32_t count,
                        uint64_t now_us, bind_decide decide, uint8_t *status,
                        version_store_done done, void *data)
 {
@@ -312,6 +318,7 @@ static int visit_version(struct walk *walk, const struct version_value *value)
                                     .txn = value->txn,
                                     .replace = value->replace,
                                     .bound_us = value->bound_us,
+                                    .bytes = value->bytes,
                                     .rowset_count = value->rowset_count,
                                     .rowsets = walk->rowsets};
     if (walk->fn == NULL)

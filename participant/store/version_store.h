@@ -14,6 +14,7 @@
 struct bind_staged {
     bool sealed;          /* durable, and unbound or bound only by a corrupt record */
     struct digest digest; /* set if sealed */
+    uint64_t bytes;       /* likewise; for statistics only */
 };
 /* The inputs of a bind decision. */
 struct bind_facts {
@@ -38,6 +39,7 @@ struct version_record {
     txn_id txn;
     bool replace;
     uint64_t bound_us; /* local wall clock at the bind; informational */
+    uint64_t bytes;
     uint32_t rowset_count;
     const struct publish_rowset *rowsets; /* ascending ids; valid during the callback */
 };
@@ -46,9 +48,10 @@ struct version_record {
  * result of bind i. Otherwise nothing was written and every status is PUBLISH_FAILED. */
 typedef void (*version_store_done)(void *data, int err);
 
-/* Applies the binds in order, without blocking. `binds` and `status` have `count` items and must
+/* Applies the binds in order and sets their `bytes`, without blocking.
+ * `binds` and `status` have `count` items and must
  * stay valid until `done`. On TG_BUSY, TG_CLOSED or TG_NOMEM, `done` is not called. */
-int version_store_bind(struct store *store, const struct publish_bind *binds, uint32_t count,
+int version_store_bind(struct store *store, struct publish_bind *binds, uint32_t count,
                        uint64_t now_us, bind_decide decide, uint8_t *status,
                        version_store_done done, void *data);
 

@@ -21,6 +21,16 @@ version_t changelog_start(const struct tablet_state *state)
     return expired > state->map.checkpoint.trimmed ? expired : state->map.checkpoint.trimmed;
 }
 
+uint64_t changelog_bytes(const struct tablet_state *state, version_t until)
+{
+    const struct checkpoint *packs = &state->map.checkpoint;
+    unsigned __int128 packed = until > packs->trimmed ? packs->bytes : 0;
+
+    if (packed > 0 && until < packs->version)
+        packed = packed * (until - packs->trimmed) / (packs->version - packs->trimmed);
+    return (uint64_t)packed + version_map_bytes(&state->map, 0, until);
+}
+
 int changelog_find(const struct tablet_state *state, version_t version, version_t *last,
                    struct digest *chain)
 {

@@ -16,6 +16,10 @@
 /* The changelog has all entries above this version. Runs can be rebuilt only if it is 0. */
 version_t changelog_start(const struct tablet_state *state);
 
+/* The stored size of the entries up to `until`, bulk versions included. Interpolates within the packs.
+ * No I/O. */
+uint64_t changelog_bytes(const struct tablet_state *state, version_t until);
+
 /* The digest of all versions up to `version` (version_chain.h). Errors: TG_EXPIRED (trimmed),
  * TG_CORRUPT, TG_NOMEM, TG_IO. */
 int changelog_chain(const struct tablet_state *state, version_t version, struct digest *chain);
@@ -43,7 +47,7 @@ struct changelog_cursor {
 void changelog_open(struct changelog_cursor *cursor, const struct tablet_state *state,
                     version_t after, version_t until);
 /* Like changelog_open, but for verification: below changelog_start it yields the bulk versions
- * that reads still use. Their `prev` is 0. */
+ * that reads still use. Their `prev` is only an upper bound. */
 void changelog_open_stored(struct changelog_cursor *cursor, const struct tablet_state *state,
                            version_t after, version_t until);
 /* Returns false at the end or on an error. */

@@ -193,6 +193,7 @@ static int load_version(void *data, const struct version_record *record)
                                 .version = record->version,
                                 .prev = record->prev,
                                 .txn = record->txn,
+                                .bytes = record->bytes,
                                 .replace = record->replace,
                                 .rowset_count = record->rowset_count,
                                 .rowsets = (struct publish_rowset *)(uintptr_t)record->rowsets};

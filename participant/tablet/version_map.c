@@ -19,6 +19,7 @@ enum {
 struct version_entry {
     version_t version;
     txn_id txn;
+    uint64_t bytes_end; /* of all entries up to this one */
     uint32_t rowset_end;
     uint32_t era : 31; /* index of the latest replacing entry up to this one, or 0 */
     bool replace : 1;
@@ -40,12 +41,21 @@ static uint32_t first_rowset(const struct version_map *map, uint32_t index)
     return index == 0 ? 0 : map->log->versions[index - 1].rowset_end;
 }
 
-/* The last bound version before the index-th entry; 0 for a resident one. */
+static uint64_t bytes_before(const struct version_map *map, uint32_t index)
+{
+    return index == 0 ? 0 : map->log->versions[index - 1].bytes_end;
+}
+
+/* The last bound version before the index-th entry. For a resident one it is an upper bound, so that
+ * such entries never pass for a complete chain. */
 static version_t prev_of(const struct version_map *map, uint32_t index)
 {
     if (index > map->checkpoint.resident)
         return map->log->versions[index - 1].version;
-    return index == map->checkpoint.resident ? map->checkpoint.version : 0;
+    if (index == map->checkpoint.resident)
+        return map->checkpoint.version;
+    TG_CHECK(index < map->version_count);
+    return map->log->versions[index].version - 1;
 }
 
 static struct chain_version describe(const struct version_map *map, uint32_t index)
@@ -158,6 +168,13 @@ enum publish_status version_map_bind_check(const struct version_map *map,
     return PUBLISH_BOUND;
 }
 
+uint64_t version_map_bytes(const struct version_map *map, version_t after, version_t until)
+{
+    return after >= until ? 0
+                          : bytes_before(map, version_map_count(map, until)) -
+                                bytes_before(map, version_map_count(map, after));
+}
+
 int version_map_entry(const struct version_map *map, uint32_t index, struct publish_bind *bind)
 {
     TG_CHECK(index < map->version_count);
@@ -165,6 +182,7 @@ int version_map_entry(const struct version_map *map, uint32_t index, struct publ
     *bind = (struct publish_bind){.version = entry.version,
                                   .prev = entry.prev,
                                   .txn = entry.txn,
+                                  .bytes = bytes_before(map, index + 1) - bytes_before(map, index),
                                   .replace = entry.replace,
                                   .rowset_count = entry.rowset_count};
     bind->rowsets = calloc((size_t)entry.rowset_count + 1, sizeof *bind->rowsets);
@@ -268,11 +286,13 @@ int version_map_append(struct version_map *map, const struct publish_bind *bind)
     uint32_t era = bind->replace || index == 0 ? index : map->log->versions[index - 1].era;
     if (index >= resident && (index - resident) % CHAIN_INTERVAL == 0)
         map->log->chains[(index - resident) / CHAIN_INTERVAL] = chain_of(map, index);
-    map->log->versions[index] = (struct version_entry){.version = bind->version,
-                                                       .txn = bind->txn,
-                                                       .rowset_end = rowsets,
-                                                       .era = era & INT32_MAX,
-                                                       .replace = bind->replace};
+    map->log->versions[index] =
+        (struct version_entry){.version = bind->version,
+                               .txn = bind->txn,
+                               .bytes_end = bytes_before(map, index) + bind->bytes,
+                               .rowset_end = rowsets,
+                               .era = era & INT32_MAX,
+                               .replace = bind->replace};
     for (uint32_t i = 0; i < bind->rowset_count; i++) {
         map->log->rowsets[map->rowset_count + i] =
             (struct version_rowset){.version = bind->version,

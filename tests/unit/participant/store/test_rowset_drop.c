@@ -42,7 +42,7 @@ static void bind_done(void *data, int err)
     pthread_mutex_unlock(&wait->lock);
 }
 
-static void bind_all(struct fixture *fixture, const struct publish_bind *binds, uint32_t count,
+static void bind_all(struct fixture *fixture, struct publish_bind *binds, uint32_t count,
                      uint8_t *status)
 {
     struct bind_wait wait = {.is_done = false};

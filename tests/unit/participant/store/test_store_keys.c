@@ -100,17 +100,21 @@ static void test_tablet_value(void **state)
 static void test_staged_value(void **state)
 {
     (void)state;
-    struct staged_value value = {
-        .state = STAGED_SEALED, .extents = true, .table = 7, .digest = {"0123456789abcde"}};
+    struct staged_value value = {.state = STAGED_SEALED,
+                                 .extents = true,
+                                 .table = 7,
+                                 .bytes = 5,
+                                 .digest = {"0123456789abcde"}};
     struct staged_value again;
     struct buf bytes = BUF_INIT;
     staged_value_encode(name, &value, &bytes);
     assert_bytes(&bytes,
                  "\2"
-                 "\x1e\xec\x4d\x28\x30\x2e\x7c\x4f"
+                 "\xa2\x60\xcd\xf6\x82\xb0\x14\x2f"
                  "\2\1\0\0\0\0\0\7\0\0\0\0\0\0\0"
-                 "0123456789abcde",
-                 40);
+                 "0123456789abcde\0"
+                 "\5\0\0\0\0\0\0\0",
+                 48);
     assert_int_equal(staged_value_decode(name, slice_of(bytes.data, bytes.len), &again), 0);
     assert_int_equal(again.state, STAGED_SEALED);
     assert_true(again.extents);
@@ -177,20 +181,26 @@ static void test_version_value(void **state)
     (void)state;
     struct publish_rowset rowsets[] = {{.rowset = 3, .digest = {"0123456789abcde"}},
                                        {.rowset = 9, .digest = {"fedcba987654321"}}};
-    struct version_value value = {
-        .replace = true, .prev = 1, .txn = 2, .table = 7, .bound_us = 4, .rowset_count = 2};
+    struct version_value value = {.replace = true,
+                                  .prev = 1,
+                                  .txn = 2,
+                                  .table = 7,
+                                  .bound_us = 4,
+                                  .bytes = 5,
+                                  .rowset_count = 2};
     struct version_value again;
     struct buf bytes = BUF_INIT;
     version_value_encode(name, &value, rowsets, &bytes);
     assert_bytes(&bytes,
                  "\2"
-                 "\x3b\xd5\x25\x8b\x25\x57\x59\x03"
+                 "\x3f\xcb\xb1\x3e\xa7\xae\x0d\x0c"
                  "\1\0\0\2\0\0\0\1\0\0\0\0\0\0\0\2\0\0\0\0\0\0\0\7\0\0\0\0\0\0\0\4\0\0\0\0\0\0\0"
+                 "\5\0\0\0\0\0\0\0"
                  "\3\0\0\0\0\0\0\0"
                  "0123456789abcde\0"
                  "\11\0\0\0\0\0\0\0"
                  "fedcba987654321",
-                 96);
+                 104);
     assert_int_equal(version_value_decode(name, slice_of(bytes.data, bytes.len), &again), 0);
     assert_true(again.replace);
     assert_int_equal(again.rowset_count, 2);

@@ -4,6 +4,7 @@
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
 #include "participant/tablet/changelog_edit.h"
+#include "tests/lib/test_dir.h"
 #include "tests/unit/participant/tablet/publish_fixture.h"
 
 /* The tablet has the even versions up to LAST. Rowset and transaction ids equal the version. */
@@ -52,7 +53,8 @@ static int put(const struct replica *r, rowset_id rowset)
 static int publish(const struct replica *r, version_t version, rowset_id id)
 {
     struct publish_rowset rowset = {id, fixture_digest(id, size_of(id))};
-    struct publish_bind bind = publish_bind_of(TABLET, version, version - 2, id, version == EMPTY ? NULL : &rowset);
+    struct publish_bind bind =
+        publish_bind_of(TABLET, version, version - 2, id, version == EMPTY ? NULL : &rowset);
     struct publish_wait wait;
 
     bind.replace = version == EMPTY;
@@ -76,8 +78,11 @@ static void flush(const struct replica *r, version_t flushed, version_t horizon,
 {
     struct manifest *m = malloc(sizeof *m);
 
-    *m = (struct manifest){.flushed = flushed, .retention = {.seq = horizon, .horizon = horizon},
-                           .span_count = bulk != 0, .spans = malloc(sizeof *m->spans), .refs = 1};
+    *m = (struct manifest){.flushed = flushed,
+                           .retention = {.seq = horizon, .horizon = horizon},
+                           .span_count = bulk != 0,
+                           .spans = malloc(sizeof *m->spans),
+                           .refs = 1};
     m->spans[0] = (struct bulk_span){.after = bulk - 2, .last = bulk};
     version_map_chain(&model, flushed, &m->chain);
     assert_int_equal(changelog_truncate(r->set, TABLET, UINT64_MAX, m), 0);
@@ -203,7 +208,8 @@ static size_t count_chunks(const struct replica *r)
 }
 
 /* Deletes a record of an idle store, or flips a bit in its last byte. */
-static void damage(const struct replica *r, MDB_dbi database, const struct store_key *key, bool remove)
+static void damage(const struct replica *r, MDB_dbi database, const struct store_key *key,
+                   bool remove)
 {
     struct lmdb_txn txn;
     struct slice bytes;
@@ -241,6 +247,8 @@ static void test_pack(void **state)
 
     struct tablet_state after = state_of(&a);
     assert_int_equal(after.map.version_count, 2);
+    assert_int_equal(version_map_bytes(&after.map, 0, BULK), size_of(BULK));
+    assert_in_range(changelog_bytes(&after, UINT64_MAX), 646000, 650000);
     assert_true(version_map_has(&after.map, BULK) && version_map_has(&after.map, LATER_BULK));
     tablet_state_close(&after);
     load(&a, LAST + 2);
@@ -359,7 +367,8 @@ static void test_truncate(void **state)
 }
 
 /* Expects the first corrupt range of `to`, and asks `from` for it. */
-static int heal(const struct replica *to, const struct replica *from, version_t after, version_t last)
+static int heal(const struct replica *to, const struct replica *from, version_t after,
+                version_t last)
 {
     struct tablet_state target = state_of(to), source = state_of(from);
     struct changelog_cursor cursor;
@@ -408,10 +417,12 @@ static void receive(struct changelog_import *import)
     struct tablet_state source = state_of(&a);
     struct buf bytes = BUF_INIT;
 
-    assert_int_equal(changelog_import_open(import, b.set, TABLET, FIXTURE_TABLE, source.manifest), 0);
+    assert_int_equal(changelog_import_open(import, b.set, TABLET, FIXTURE_TABLE, source.manifest),
+                     0);
     while (import->after < import->until) {
         assert_int_equal(changelog_export(&source, import->after, import->until, &bytes), 0);
-        assert_int_equal(changelog_import_add(import, slice_of(bytes.data, bytes.len), stage, &b), 0);
+        assert_int_equal(changelog_import_add(import, slice_of(bytes.data, bytes.len), stage, &b),
+                         0);
         buf_close(&bytes);
     }
     tablet_state_close(&source);

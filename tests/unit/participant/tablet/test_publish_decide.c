@@ -16,7 +16,7 @@ static const struct publish_bind sample = {
 static void test_valid_bind(void **state)
 {
     (void)state;
-    struct bind_staged staged[] = {{true, {{1}}}, {true, {{2}}}};
+    struct bind_staged staged[] = {{true, {{1}}, 0}, {true, {{2}}, 0}};
     struct bind_facts facts = {.last = 5, .staged = staged};
     assert_int_equal(publish_decide(&sample, &facts), PUBLISH_BOUND);
 }
@@ -24,7 +24,7 @@ static void test_valid_bind(void **state)
 static void test_gap_rejected(void **state)
 {
     (void)state;
-    struct bind_staged staged[] = {{true, {{1}}}, {true, {{2}}}};
+    struct bind_staged staged[] = {{true, {{1}}, 0}, {true, {{2}}, 0}};
     struct bind_facts facts = {.last = 4, .staged = staged};
     assert_int_equal(publish_decide(&sample, &facts), PUBLISH_LAGGING);
     facts.last = 6;
@@ -46,10 +46,10 @@ static void test_non_increasing_version_rejected(void **state)
 static void test_missing_rowset_and_wrong_digest(void **state)
 {
     (void)state;
-    struct bind_staged staged[] = {{true, {{1}}}, {false, {{2}}}};
+    struct bind_staged staged[] = {{true, {{1}}, 0}, {false, {{2}}, 0}};
     struct bind_facts facts = {.last = 5, .staged = staged};
     assert_int_equal(publish_decide(&sample, &facts), PUBLISH_MISSING);
-    staged[1] = (struct bind_staged){true, {{3}}};
+    staged[1] = (struct bind_staged){true, {{3}}, 0};
     assert_int_equal(publish_decide(&sample, &facts), PUBLISH_DIGEST);
 }
 
@@ -57,19 +57,19 @@ static void test_missing_rowset_and_wrong_digest(void **state)
 static void test_corrupt_version_rebound(void **state)
 {
     (void)state;
-    struct bind_staged staged[] = {{true, {{1}}}, {true, {{2}}}};
+    struct bind_staged staged[] = {{true, {{1}}, 0}, {true, {{2}}, 0}};
     struct bind_facts facts = {.last = 12, .corrupt = true, .staged = staged};
     assert_int_equal(publish_decide(&sample, &facts), PUBLISH_BOUND);
     staged[0].sealed = false;
     assert_int_equal(publish_decide(&sample, &facts), PUBLISH_MISSING);
-    staged[0] = (struct bind_staged){true, {{9}}};
+    staged[0] = (struct bind_staged){true, {{9}}, 0};
     assert_int_equal(publish_decide(&sample, &facts), PUBLISH_DIGEST);
 }
 
 static void test_repeated_bind_succeeds(void **state)
 {
     (void)state;
-    struct bind_staged staged[] = {{false, {{0}}}, {false, {{0}}}};
+    struct bind_staged staged[] = {{false, {{0}}, 0}, {false, {{0}}, 0}};
     struct bind_facts facts = {.last = 12, .bound = true, .bound_same = true, .staged = staged};
     assert_int_equal(publish_decide(&sample, &facts), PUBLISH_BOUND);
     facts.bound_same = false;
