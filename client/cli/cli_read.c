@@ -170,7 +170,11 @@ int cli_changes(int argc, char **argv)
 }
 
 /* Prints one instant per line. */
-static int print_instants(struct client *client, struct buf *target)
+enum { CURSOR_BYTES = 32, INSTANTS_PER_REQUEST = 10000 };
+
+/* Prints one response, subtracts its instants from *left, and sets cursor to its next_cursor or "". */
+static int print_instants(struct client *client, struct buf *target, uint64_t *left,
+                          char cursor[CURSOR_BYTES])
 {
     struct http_reply reply = {0};
     struct tg_errmsg msg = {{0}};
@@ -186,9 +190,14 @@ static int print_instants(struct client *client, struct buf *target)
         err = client_request(client, "GET", path, NULL, NULL, 0, &reply, &msg);
     if (err == 0)
         err = client_envelope(&reply, &doc, &data, &msg);
-    if (err == 0)
+    if (err == 0) {
+        const struct json_value *value = json_value_get(data, "next_cursor");
+        struct slice next = value != NULL ? json_value_text(value) : slice_str("");
+
         json_iter_init(&iter, json_value_get(data, "instants"));
-    while (err == 0 && json_iter_element(&iter, &instant)) {
+        snprintf(cursor, CURSOR_BYTES, "%.*s", (int)next.len, (const char *)next.data);
+    }
+    for (; err == 0 && *left > 0 && json_iter_element(&iter, &instant); --*left) {
         json_value_print(instant, &text);
         buf_append_str(&text, "\n");
     }
@@ -207,12 +216,14 @@ int cli_timeline(int argc, char **argv)
 {
     struct cli_connect connect = CLI_CONNECT_INIT;
     const char *table = NULL;
-    const char *limit = NULL;
+    uint64_t left = 100;
+    char cursor[CURSOR_BYTES] = "";
     const char *action = NULL;
     const struct cli_flag flags[] = {
         CLI_CONNECT_TABLE(connect),
         {"table", 't', CLI_TEXT, &table, 0, "NAME", "table (default: all tables)"},
-        {"limit", 'n', CLI_TEXT, &limit, 0, "N", "maximum number of instants"},
+        {"limit", 'n', CLI_UINT, &left, UINT32_MAX, "N",
+         "maximum number of instants (default 100)"},
         {"action", 0, CLI_TEXT, &action, 0, "NAME", "deltacommit, replacecommit, rollback, …"}};
     const struct cli_usage usage = {
         "tidegate timeline --db NAME [--table NAME]",
@@ -231,10 +242,17 @@ int cli_timeline(int argc, char **argv)
     rc = cli_connect(&connect, &client);
     if (rc != CLI_OK)
         return rc;
-    cli_target(&target, connect.db, table, "_timeline");
-    cli_parameter(&target, "limit", limit);
-    cli_parameter(&target, "action", action);
-    rc = print_instants(client, &target);
+    do {
+        char limit[24];
+
+        snprintf(limit, sizeof limit, "%u",
+                 left < INSTANTS_PER_REQUEST ? (unsigned)left : INSTANTS_PER_REQUEST);
+        cli_target(&target, connect.db, table, "_timeline");
+        cli_parameter(&target, "limit", limit);
+        cli_parameter(&target, "action", action);
+        cli_parameter(&target, "cursor", cursor[0] != '\0' ? cursor : NULL);
+        rc = print_instants(client, &target, &left, cursor);
+    } while (rc == CLI_OK && left > 0 && cursor[0] != '\0');
     client_close(client);
     return rc;
 }

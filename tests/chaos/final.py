@@ -275,5 +275,5 @@ class Final:
 
 
 def completed_versions(data):
-    instants = [i for i in data["instants"] if i.get("version")]
+    instants = [i for i in data["instants"] if i["txn"] and i["version"]]
     return [[i["version"], i["completed_us"], i["action"], i["label"]] for i in reversed(instants)]

@@ -143,6 +143,7 @@ static void test_finished_transaction_memory(void **unused)
         snprintf(label, sizeof label, "01234567-89ab-cdef-0123-%012d", i);
         state_builder_load(&b, "d", "t", label);
         buf_clear(&b.log);
+        timeline_evict(&b.state.timeline, UINT64_MAX); /* pages have their own budget */
         if (i == MANY / 4)
             before = mallinfo2().uordblks;
     }
