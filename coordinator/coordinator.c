@@ -70,8 +70,8 @@ static int open_timeline(struct coordinator *c, struct tg_errmsg *msg)
                                &c->archive_store, msg);
 
     if (err == 0)
-        err = timeline_daemon_open(consensus, c->archive_store, clock_system(), &options,
-                                   &c->timeline);
+        err = timeline_daemon_open(consensus, c->archive_store, &c->health.reports, clock_system(),
+                                   &options, &c->timeline);
     c->dispatch.archive = c->archive_store;
     return err;
 }

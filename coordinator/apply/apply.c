@@ -61,6 +61,8 @@ void state_apply(struct state *state, const struct command *command, struct appl
     /* A refused command has no effect. Most effects consume a timestamp or a rowset id. */
     TG_CHECK(result->err == 0 ||
              (state->batch_next_us == next_us && state->next_rowset == next_rowset));
+    /* Otherwise the next batch could start at a time already used, and be skipped. */
+    TG_CHECK(state->batch_next_us - next_us <= command_timestamps(command));
     if (key != NULL && result->err == 0)
         *statements_add(&state->statements) = (struct applied_statement){
             .key = *key, .table = result->table, .txn = result->txn, .time_us = result->time_us};

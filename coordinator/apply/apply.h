@@ -21,6 +21,7 @@ struct apply_result {
     node_id node;     /* MEMBER_REGISTER */
     uint64_t epoch;
     uint64_t time_us;
+    uint64_t expired; /* an automatic CLEAN_BEGIN: versions that the horizon of `table` passed */
 };
 
 /* The only source of time for the commands of a batch. */

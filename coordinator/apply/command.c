@@ -114,6 +114,18 @@ uint32_t command_level(const struct command *command)
     return level > info->level ? level : info->level;
 }
 
+uint32_t command_timestamps(const struct command *command)
+{
+    if (command->type == COMMAND_TXN_VISIBLE || command->type == COMMAND_TXN_CONFIRM)
+        return command->visible.count + 1;
+    if (command->type == COMMAND_TIMELINE_SUMMARIZE)
+        return 2 * command->summarize.count + 1;
+    if (command->type == COMMAND_SAVEPOINT_CREATE || command->type == COMMAND_SAVEPOINT_DROP ||
+        command->type == COMMAND_HOLD_EXPIRE)
+        return 2;
+    return 1;
+}
+
 bool command_is_new_work(const struct command *command)
 {
     return info_of(command)->new_work;

@@ -361,6 +361,8 @@ void command_close(struct command *command);
 const char *command_type_name(enum command_type type);
 /* The feature level needed to decode the command: that of its row, or of a SINCE field it uses. */
 uint32_t command_level(const struct command *command);
+/* An upper bound on the timestamps that applying it consumes; the leader reserves that many. */
+uint32_t command_timestamps(const struct command *command);
 bool command_is_new_work(const struct command *command);
 /* The request key of a STATEMENT, or NULL if it has none. */
 const struct request_key *command_statement_key(const struct command *command);

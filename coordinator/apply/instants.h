@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* How commands record instants. Requesting and completing a maintenance action take one
- * timestamp each, which proposer_timestamps_needed() must allow for. */
+ * timestamp each, which command_timestamps() must allow for. */
 #ifndef TG_COORDINATOR_APPLY_INSTANTS_H
 #define TG_COORDINATOR_APPLY_INSTANTS_H
 

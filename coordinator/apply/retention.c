@@ -215,12 +215,15 @@ int apply_clean_begin(struct state *state, const struct command_clean_begin *com
     struct table *table = find_table(state, command->table, result);
     if (table == NULL)
         return TG_NOT_FOUND;
+    version_t before = table->retention.horizon;
     if (command->job == 0)
         raise_horizon(state, table, horizon_wanted(state, table, 0, state->elapsed_ms), NULL);
     else if (find_job(state, table->id, command->job, &pending, result))
         raise_horizon(state, table, pending.job->horizon, pending.instant);
     else
         return TG_NOT_FOUND;
+    result->table = table->id;
+    result->expired = command->job == 0 ? table->retention.horizon - before : 0;
     return 0;
 }
 

@@ -132,7 +132,6 @@ void txn_set_visible(struct state *state, struct txn *txn)
     txn->state_seq = state->seq;
     txn->visible_us = state_take_time(state);
     txn->final_elapsed_ms = state->elapsed_ms;
-    instant_add_txn(state, txn);
     for (uint32_t i = 0; i < txn->table_count; i++) {
         const struct txn_table_ref *ref = &txn->tables[i];
         if (ref->dropped)
@@ -149,6 +148,7 @@ void txn_set_visible(struct state *state, struct txn *txn)
     }
     for (uint32_t i = 0; i < txn->publish_count; i++)
         tablet_forget_touches(catalog_tablet(&state->catalog, txn->publish[i].tablet));
+    instant_add_txn(state, txn);
     struct database *database = catalog_database_by_id(&state->catalog, txn->db);
     TG_CHECK(database == NULL || database->running_txns > 0);
     if (database != NULL)

@@ -107,19 +107,6 @@ static int proposer_admit(const struct proposer *proposer, const struct command 
     return 0;
 }
 
-/* Upper bound on the number of timestamps that applying the command consumes. */
-static uint32_t proposer_timestamps_needed(const struct command *command)
-{
-    if (command->type == COMMAND_TXN_VISIBLE || command->type == COMMAND_TXN_CONFIRM)
-        return command->visible.count + PROPOSER_TIMESTAMPS_MIN;
-    if (command->type == COMMAND_TIMELINE_SUMMARIZE)
-        return 2 * command->summarize.count + PROPOSER_TIMESTAMPS_MIN;
-    if (command->type == COMMAND_SAVEPOINT_CREATE || command->type == COMMAND_SAVEPOINT_DROP ||
-        command->type == COMMAND_HOLD_EXPIRE)
-        return 2;
-    return PROPOSER_TIMESTAMPS_MIN;
-}
-
 void proposer_add_command(struct proposer *proposer, const struct command *command,
                           struct consensus_request *request)
 {
@@ -144,7 +131,7 @@ void proposer_add_command(struct proposer *proposer, const struct command *comma
         return;
     }
     request->encoded_bytes = (uint32_t)size;
-    request->timestamps = proposer_timestamps_needed(command);
+    request->timestamps = command_timestamps(command);
     request_list_add(&proposer->waiting, request);
 }
 

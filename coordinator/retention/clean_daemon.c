@@ -47,8 +47,12 @@ static void on_applied(struct consensus_request *request, int err,
 {
     struct clean_daemon *daemon = request->data;
 
-    (void)err;
-    (void)result;
+    if (err == 0 && result->expired > 0 && !daemon->closed) {
+        struct table_work *work = replica_reports_work(&daemon->health->reports, result->table);
+
+        if (work != NULL)
+            work->clean.versions += result->expired;
+    }
     free(request);
     if (--daemon->in_flight == 0 && daemon->closed)
         free(daemon);

@@ -3,11 +3,13 @@
 #include "coordinator/timeline/timeline_daemon.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/base/log.h"
 #include "coordinator/timeline/timeline_key.h"
 
 enum {
+    COLLECT_MS = 1000,
     PUT_BYTES = ARCHIVE_PUT_BYTES_MAX / 2,
     /* While this much awaits the archive, summaries cover longer periods instead of adding to it. */
     SEALED_BYTES_MAX = 32 * 1024 * 1024
@@ -23,13 +25,14 @@ struct work {
 struct timeline_daemon {
     struct consensus *consensus;
     struct archive_store *archive;
+    struct replica_reports *reports;
     struct clock *clock;
     struct timeline_daemon_options options;
     struct work *work; /* iterates in the order of due_ms */
     struct consensus_request request;
     uint64_t put_pages; /* what archived_pages becomes once the put in flight has succeeded */
-    uint64_t retry_ms;
-    bool failing; /* the last put failed */
+    uint64_t retry_ms, collect_ms; /* when they are next due */
+    bool failing;                  /* the last put failed */
     bool in_flight;
     bool closed; /* the step in flight frees the daemon */
 };
@@ -52,8 +55,8 @@ static void on_applied(struct consensus_request *request, int err,
 
 /* ---- Summaries ---- */
 
-void timeline_daemon_add_work(struct timeline_daemon *d, table_id table, enum instant_action action,
-                              const struct instant_stats *stats)
+static void add_work(struct timeline_daemon *d, table_id table, enum instant_action action,
+                     const struct instant_stats *stats)
 {
     const struct table *found = catalog_table_by_id(&consensus_state(d->consensus)->catalog, table);
     uint64_t key = table * INSTANT_ACTION_END + action;
@@ -72,6 +75,25 @@ void timeline_daemon_add_work(struct timeline_daemon *d, table_id table, enum in
     }
 #define ADD_STAT(type, name) work->summary.stats.name += stats->name;
     INSTANT_STATS_FIELDS(ADD_STAT)
+}
+
+static void take_work(struct timeline_daemon *d, table_id table, enum instant_action action,
+                      struct instant_stats *stats)
+{
+    static const struct instant_stats none;
+
+    if (memcmp(stats, &none, sizeof none) != 0)
+        add_work(d, table, action, stats);
+    *stats = none;
+}
+
+static void collect_work(struct timeline_daemon *d)
+{
+    for (struct table_work *work = d->reports->work; work != NULL; work = work->hh.next) {
+        take_work(d, work->table, INSTANT_COMPACTION, &work->compaction);
+        take_work(d, work->table, INSTANT_LOGCOMPACTION, &work->logcompaction);
+        take_work(d, work->table, INSTANT_CLEAN, &work->clean);
+    }
 }
 
 static void remove_first_work(struct timeline_daemon *d)
@@ -104,7 +126,7 @@ static void add_archive_work(struct timeline_daemon *d)
     const struct timeline_page *page = timeline->sealed;
 
     for (uint64_t n = timeline->archived_pages; n < d->put_pages; n++, page = page->next)
-        timeline_daemon_add_work(
+        add_work(
             d, timeline_table(page->timeline), INSTANT_ARCHIVE,
             &(struct instant_stats){.instants = page->count, .bytes_written = page->instants.len});
 }
@@ -159,6 +181,10 @@ void timeline_daemon_run(struct timeline_daemon *d)
             remove_first_work(d);
         return;
     }
+    if (now_ms >= d->collect_ms) {
+        collect_work(d);
+        d->collect_ms = now_ms + COLLECT_MS;
+    }
     if (d->in_flight)
         return;
     if (d->work != NULL && d->work->due_ms <= now_ms && timeline->sealed_bytes < SEALED_BYTES_MAX)
@@ -168,7 +194,8 @@ void timeline_daemon_run(struct timeline_daemon *d)
 }
 
 int timeline_daemon_open(struct consensus *consensus, struct archive_store *archive,
-                         struct clock *clock, const struct timeline_daemon_options *options,
+                         struct replica_reports *reports, struct clock *clock,
+                         const struct timeline_daemon_options *options,
                          struct timeline_daemon **daemon)
 {
     struct timeline_daemon *d = malloc(sizeof *d);
@@ -178,6 +205,7 @@ int timeline_daemon_open(struct consensus *consensus, struct archive_store *arch
         return TG_NOMEM;
     *d = (struct timeline_daemon){.consensus = consensus,
                                   .archive = archive,
+                                  .reports = reports,
                                   .clock = clock,
                                   .options = *options,
                                   .request = {.done = on_applied, .data = d}};

@@ -6,6 +6,7 @@
 
 #include "common/base/clock.h"
 #include "coordinator/cluster/archive_store.h"
+#include "coordinator/cluster/replica_reports.h"
 #include "coordinator/consensus/consensus.h"
 
 enum { TIMELINE_RETRY_MS = 500 };
@@ -17,17 +18,15 @@ struct timeline_daemon_options {
 
 struct timeline_daemon;
 
-/* Borrows everything but the options. Returns 0 or TG_NOMEM. */
+/* Borrows everything but the options. It takes the automatic work out of `reports`; what is not yet
+ * summarized when the leader changes is left out. Returns 0 or TG_NOMEM. */
 int timeline_daemon_open(struct consensus *consensus, struct archive_store *archive,
-                         struct clock *clock, const struct timeline_daemon_options *options,
+                         struct replica_reports *reports, struct clock *clock,
+                         const struct timeline_daemon_options *options,
                          struct timeline_daemon **daemon);
 /* Operations in flight may complete later. Accepts NULL. */
 void timeline_daemon_close(struct timeline_daemon *daemon);
 /* Call periodically, also on followers. */
 void timeline_daemon_run(struct timeline_daemon *daemon);
-/* Adds to the table's next summary of this action. Work that is not yet summarized when the leader
- * changes is left out. */
-void timeline_daemon_add_work(struct timeline_daemon *daemon, table_id table,
-                              enum instant_action action, const struct instant_stats *stats);
 
 #endif

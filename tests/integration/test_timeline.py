@@ -94,8 +94,32 @@ def test_users_cannot_change_the_archive(cluster):
         "DROP DATABASE __tidegate FORCE",
         "DROP TABLE archive",
         "TRUNCATE TABLE archive",
+        'ALTER TABLE archive SET ("retention_seconds" = "5")',
         "CREATE TABLE u (k INT) DUPLICATE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1",
     ):
         assert "reserved" in json.dumps(c.sql(statement, "__tidegate", fails=True)), statement
     tide.assert_load_failed(c.load("archive", b"=a\t=b\n", db="__tidegate"), "reserved")
     assert listed_labels(c) == labels
+
+
+def test_background_work_is_summarized(cluster):
+    options = [*ARCHIVE_EVERY_PAGE, "timeline_summary_s=1", "clean_interval_ms=100"]
+    eager = ["compaction_flush_rowsets=2", "compaction_pack_versions=8", "compaction_idle_ms=100"]
+    c = cluster(1, 1, coordinator=options, participant=eager)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT", "UNIQUE")
+    load_and_archive(c, [])
+
+    def wait_summary(action, statistic):
+        def found():
+            instants = c.status(f"/api/d/t/_timeline?action={action}")["instants"]
+            return any(i["automatic"] and i["statistics"][statistic] > 0 for i in instants)
+
+        tide.wait_until(f"an automatic {action} reports {statistic}", found)
+
+    wait_summary("archive", "instants")
+    wait_summary("compaction", "bytes_written")
+    wait_summary("logcompaction", "jobs")
+    c.sql('ALTER TABLE t SET ("retention_seconds" = "0")', "d")
+    wait_summary("clean", "versions")
+    wait_summary("clean", "jobs")

@@ -7,6 +7,7 @@
 #include "common/base/check.h"
 #include "coordinator/archive/txn_rows.h"
 #include "coordinator/archive/txn_search.h"
+#include "coordinator/timeline/timeline_scan.h"
 #include "tests/lib/memory_archive.h"
 
 enum { SLOTS = 16, STEP_US_MAX = 30000, FAULT_PERMILLE = 50, TXNS_MAX = 4 * SIM_LOADS_MAX };
@@ -109,4 +110,52 @@ const struct txn *sim_archive_txn(struct sim_archive *archive, const struct stat
     if (archive->fetched[id] == NULL)
         sim_net_fail(archive->net, "transaction %lu was evicted but is not in the archive", id);
     return archive->fetched[id];
+}
+
+struct timeline_check {
+    struct sim_net *net;
+    table_id table;
+    version_t expected;
+};
+
+static bool check_instant(void *data, const struct instant *instant)
+{
+    struct timeline_check *check = data;
+    version_t version = instant_find_table(instant, check->table)->version;
+
+    if (instant->txn_state == TXN_VISIBLE && version != check->expected--)
+        sim_net_fail(check->net, "the timeline of table %lu has version %lu out of order",
+                     check->table, version);
+    return true;
+}
+
+static void check_timeline_end(void *data, int err, const char *error)
+{
+    const struct timeline_check *check = data;
+
+    if (err != 0 || check->expected != 0)
+        sim_net_fail(check->net, "the timeline of table %lu ends before version %lu: %s",
+                     check->table, check->expected, error);
+}
+
+void sim_archive_check_timelines(struct sim_archive *archive, const struct state *state)
+{
+    struct memory_archive view = archive->memory;
+
+    view.pending = NULL;
+    for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next) {
+        struct timeline_check check = {archive->net, table->id,
+                                       table->dropped ? 0 : table->visible};
+        struct timeline_scan scan = {.timeline = timeline_of_table(table->id),
+                                     .to_us = UINT64_MAX,
+                                     .archive = &view.store,
+                                     .clock = clock_system(),
+                                     .deadline_ms = UINT64_MAX,
+                                     .visit = check_instant,
+                                     .done = check_timeline_end,
+                                     .data = &check};
+
+        timeline_scan_start(&scan, &state->timeline);
+        memory_archive_run(&view, 0);
+    }
 }

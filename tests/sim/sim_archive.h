@@ -17,5 +17,7 @@ void sim_archive_cancel(struct sim_archive *archive);
  * Reports a violation if it was evicted but not archived. */
 const struct txn *sim_archive_txn(struct sim_archive *archive, const struct state *state,
                                   txn_id id);
+/* Reports a violation unless each table's timeline lists every visible version once, in order. */
+void sim_archive_check_timelines(struct sim_archive *archive, const struct state *state);
 
 #endif

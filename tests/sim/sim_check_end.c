@@ -270,6 +270,7 @@ void sim_check_end(struct sim_check *check, const struct sim_clients *clients)
     }
     result->loads = count;
     result->archived = state->txns.evicted;
+    sim_archive_check_timelines(check->net->archive, state);
 }
 
 /* ---- leaks ---- */

@@ -18,6 +18,7 @@
 #include "coordinator/replica/repair_daemon.h"
 #include "coordinator/retention/clean_daemon.h"
 #include "coordinator/rpc/dispatch.h"
+#include "coordinator/timeline/timeline_daemon.h"
 #include "coordinator/txn/publish_daemon.h"
 #include "coordinator/txn/sweep_daemon.h"
 #include "coordinator/txn/txn_manager.h"
@@ -52,6 +53,7 @@ struct sim_coordinator {
     struct clean_daemon *cleaner;
     struct txn_manager *manager;
     struct txn_archiver *txn_archiver;
+    struct timeline_daemon *timeline;
     struct members_daemon *members;
     struct query_waits waits;
     struct dispatch dispatch;
@@ -259,6 +261,7 @@ static void on_publish_timer(void *data)
     txn_manager_run(coordinator->manager);
     run_waits(coordinator);
     txn_archiver_run(coordinator->txn_archiver);
+    timeline_daemon_run(coordinator->timeline);
     members_daemon_run(coordinator->members);
     sim_coordinator_turn(coordinator);
 }
@@ -379,6 +382,9 @@ void sim_coordinator_boot(struct sim_coordinator *coordinator)
     struct archive_store *archive = sim_archive_store(net->archive);
     TG_CHECK(txn_archiver_open(consensus, archive, clock, archive_after_ms[net->options->seed % 7],
                                &coordinator->txn_archiver) == 0);
+    struct timeline_daemon_options timeline = {.sealed_bytes = 1, .summary_ms = 2000};
+    TG_CHECK(timeline_daemon_open(consensus, archive, &coordinator->health.reports, clock,
+                                  &timeline, &coordinator->timeline) == 0);
     TG_CHECK(txn_manager_open(consensus, &coordinator->health, archive, clock,
                               &coordinator->manager) == 0);
     struct coordinator_infos founders = {0};
@@ -432,6 +438,7 @@ void sim_coordinator_crash(struct sim_coordinator *coordinator)
     clean_daemon_close(coordinator->cleaner);
     move_daemon_close(coordinator->mover);
     txn_archiver_close(coordinator->txn_archiver);
+    timeline_daemon_close(coordinator->timeline);
     sim_archive_cancel(coordinator->net->archive);
     sim_rpc_end_from((int)coordinator->i);
     query_waits_end(&coordinator->waits);

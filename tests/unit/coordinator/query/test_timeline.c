@@ -22,6 +22,8 @@ static struct {
     struct state *state;
     table_id table;
     struct memory_archive archive;
+    struct replica_reports reports;
+    struct table_work work;
     struct timeline_daemon *daemon;
     int err;             /* of the last query; 1 until it completes */
     struct buf response; /* its JSON or error message */
@@ -56,9 +58,11 @@ static int setup(void **unused)
     coordinator_scene_open_with(&f.scene, &b);
     f.state = fake_consensus_state(f.scene.fake);
     f.table = coordinator_scene_table(&f.scene, "t")->id;
+    f.work = (struct table_work){.table = f.table};
+    f.reports.work = &f.work;
     memory_archive_init(&f.archive);
     return timeline_daemon_open(
-        f.scene.consensus, &f.archive.store, &f.scene.clock.clock,
+        f.scene.consensus, &f.archive.store, &f.reports, &f.scene.clock.clock,
         &(struct timeline_daemon_options){.sealed_bytes = 1, .summary_ms = SUMMARY_MS}, &f.daemon);
 }
 
@@ -256,9 +260,9 @@ static void test_background_work_is_summarized(void **unused)
 {
     (void)unused;
     run_daemon(0);
+    fake_clock_advance_ms(&f.scene.clock, 1000);
     for (int i = 0; i < 2; i++) {
-        timeline_daemon_add_work(f.daemon, f.table, INSTANT_COMPACTION,
-                                 &(struct instant_stats){.jobs = 3, .bytes_written = 50});
+        f.work.compaction = (struct instant_stats){.jobs = 3, .bytes_written = 50};
         assert_int_equal(run_daemon(0), 0);
         fake_clock_advance_ms(&f.scene.clock, SUMMARY_MS / 2);
     }
