@@ -159,6 +159,7 @@ static void on_heartbeat_response(void *data, struct msg_heartbeat_reply *reply)
             gc_drop_tablet(p->gc, reply->dropped[i]);
     if (!p->stopping)
         compactor_on_heartbeat_response(p->compactor, reply);
+    read_pins_set_epoch(&p->pins, reply->read_epoch);
     rowset_store_set_low_water(p->store, reply->txn_low_water);
     if (reply->coordinator_count > 0)
         known_coordinators_set(&p->known, reply->coordinators, reply->coordinator_count);
