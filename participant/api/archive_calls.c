@@ -187,7 +187,7 @@ void archive_call_range(struct loop *loop, struct read_service *reads, const ato
     int err = read_request_parse(READ_RANGE, SYSTEM_DB, ARCHIVE_TABLE, read_parameter,
                                  (void *)message, &range->read, &msg);
     if (err != 0)
-        on_read(range, err, msg.text, NULL);
+        on_read(range, err, msg.text, &(struct buf)BUF_INIT);
     else
         read_start(reads, &range->read, &sink, on_read);
 }
