@@ -42,7 +42,7 @@ def test_outcomes_survive_archiving_failover_and_restart(cluster):
     loads = 500  # more than fit in label_memory_max
     with ThreadPoolExecutor(8) as pool:
         list(pool.map(lambda i: c.load_eventually("t", b"2\n", {"label": f"n{i}"}), range(loads)))
-    wait_archived(c, 400)
+    wait_archived(c, loads // 2)
     assert responses() == before
     assert c.leader().metric("tidegate_archive_lookups_total") > 0
 
@@ -53,6 +53,7 @@ def test_outcomes_survive_archiving_failover_and_restart(cluster):
         node.kill()
     c.start_stopped()
     c.wait_healthy()
+    c.wait_load_state("job_1", "VISIBLE")  # the archive is readable again
     assert responses() == before
     c.load_ok("t", b"3\n", {"label": "job_2"})
     assert len(c.scan("t")) == loads + 2

@@ -365,6 +365,27 @@ static void test_eviction(void **state)
     assert_false(state_staged_is_garbage(&b->state, b->state.next_txn, false));
 }
 
+/* They must not add to the backlog that they work off, even while they keep failing. */
+static void test_archive_loads_are_not_archived(void **state)
+{
+    struct state_builder *b = *state;
+    struct command create = {.type = COMMAND_ARCHIVE_CREATE,
+                             .archive_create = {.count = 1, .nodes = {1}}};
+    struct command full = {.type = COMMAND_SET_LIMITS, .limits.limits = {1, 1, 1, 1, true}};
+    assert_int_equal(state_builder_apply(b, &full), 0);
+    assert_int_equal(state_builder_apply(b, &create), 0);
+    for (int i = 0; i < 2 * TXN_SYSTEM_KEPT; i++) {
+        struct command begin = {
+            .type = COMMAND_TXN_BEGIN,
+            .begin = {.db = SYSTEM_DB, .table = ARCHIVE_TABLE, .label = "a", .user = SYSTEM_USER}};
+        assert_int_equal(state_builder_apply(b, &begin), 0);
+        assert_int_equal(state_builder_finish(b, COMMAND_TXN_ABORT, b->last.txn), 0);
+    }
+    state_builder_verify(b);
+    assert_int_equal(b->state.txns.system.count, TXN_SYSTEM_KEPT);
+    assert_int_equal(b->state.txns.finished_bytes, 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -386,6 +407,7 @@ int main(void)
         TEST(test_invalid_join_fails),
         TEST(test_load_limit),
         TEST(test_eviction),
+        TEST(test_archive_loads_are_not_archived),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
