@@ -255,7 +255,7 @@ static int open_clones(struct participant *p)
                                      .interval_ms = p->options->scrub_interval_s * 1000};
     int err = cloner_open(&options, &p->cloner);
     if (err == 0)
-        err = clone_source_open(p->store, p->tablets, &p->source);
+        err = clone_source_open(p->store, p->tablets, clock_system(), &p->source);
     return err != 0 ? err : scrubber_open(&scrub, &p->scrubber);
 }
 
@@ -399,6 +399,11 @@ static void refresh_metrics(void *data)
                      cloner_rounds(p->cloner));
     metric_set_count(metric_counter("tidegate_clone_bytes", "bytes fetched by clones", NULL, 0),
                      cloner_bytes(p->cloner));
+    metric_set_count(
+        metric_counter("tidegate_clone_snapshots", "snapshots installed by clones", NULL, 0),
+        cloner_snapshots(p->cloner));
+    metric_set_count(metric_counter("tidegate_range_repairs", "repairs that rebuilt runs", NULL, 0),
+                     cloner_range_repairs(p->cloner));
     struct load_memory *memory = &api_load_context(p->api.load)->memory;
     metric_set(metric_gauge("tidegate_loads_memory_bytes", "memory used by loads", NULL, 0),
                (int64_t)atomic_load(&memory->used));

@@ -82,6 +82,10 @@ static bool validate_clone_list_reply(void *record)
     return reply->at <= reply->last;
 }
 
+PART_DEFINE(clone_peer, CLONE_PEER_FIELDS);
+PART_DEFINE(key_range, KEY_RANGE_FIELDS);
+PART_DEFINE(clone_damage, CLONE_DAMAGE_FIELDS);
+PART_DEFINE(clone_ref, CLONE_REF_FIELDS);
 MESSAGE_DEFINE(msg_clone, MSG_CLONE_FIELDS);
 MESSAGE_DEFINE(msg_clone_reply, MSG_CLONE_REPLY_FIELDS, .validate = validate_clone_reply);
 MESSAGE_DEFINE(msg_clone_list, MSG_CLONE_LIST_FIELDS);
@@ -89,6 +93,11 @@ MESSAGE_DEFINE(msg_clone_list_reply, MSG_CLONE_LIST_REPLY_FIELDS,
                .validate = validate_clone_list_reply);
 MESSAGE_DEFINE(msg_clone_read, MSG_CLONE_READ_FIELDS);
 MESSAGE_DEFINE(msg_clone_read_reply, MSG_CLONE_READ_REPLY_FIELDS);
+MESSAGE_DEFINE(msg_clone_snapshot, MSG_CLONE_SNAPSHOT_FIELDS);
+MESSAGE_DEFINE(msg_clone_snapshot_reply, MSG_CLONE_SNAPSHOT_REPLY_FIELDS);
+MESSAGE_DEFINE(msg_clone_pack, MSG_CLONE_PACK_FIELDS);
+MESSAGE_DEFINE(msg_clone_images, MSG_CLONE_IMAGES_FIELDS);
+MESSAGE_DEFINE(msg_clone_images_reply, MSG_CLONE_IMAGES_REPLY_FIELDS);
 
 /* ---- msg_coordinator.h ---- */
 

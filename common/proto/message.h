@@ -14,32 +14,35 @@
 enum { MESSAGE_VERSION = 2 };
 
 /* X(name, id, request, reply). NULL stands for an empty header. Ids are never reused. */
-#define MESSAGES(X)                                                             \
-    /* To any coordinator. */                                                   \
-    X(STATUS, 1, NULL, msg_status_reply_record)                                 \
-    /* To the leader. */                                                        \
-    X(REGISTER, 10, msg_register_record, msg_register_reply_record)             \
-    X(HEARTBEAT, 11, msg_heartbeat_record, msg_heartbeat_reply_record)          \
-    X(COORDINATOR, 12, msg_coordinator_record, msg_coordinator_reply_record)    \
-    X(NODE_ADMIN, 13, msg_node_admin_record, msg_node_admin_reply_record)       \
-    X(DECLARE_LOST, 14, msg_declare_lost_record, msg_declare_lost_reply_record) \
-    X(BACKENDS, 15, NULL, msg_backends_reply_record)                            \
-    X(TXN_BEGIN, 20, msg_txn_begin_record, msg_txn_begin_reply_record)          \
-    X(LOAD_DONE, 21, msg_load_done_record, msg_txn_reply_record)                \
-    X(LOAD_FAILED, 22, msg_load_failed_record, msg_txn_reply_record)            \
-    X(TXN_2PC, 23, msg_txn_2pc_record, msg_txn_2pc_reply_record)                \
-    X(READ_POINT, 30, msg_read_point_record, msg_read_point_reply_record)       \
-    X(QUERY, 31, msg_query_record, msg_query_reply_record)                      \
-    /* From the leader to a participant. */                                     \
-    X(PUBLISH, 50, msg_publish_record, msg_publish_reply_record)                \
-    X(CLONE, 51, msg_clone_record, msg_clone_reply_record)                      \
-    X(ARCHIVE_PUT, 55, msg_archive_put_record, NULL)                            \
-    X(ARCHIVE_RANGE, 56, msg_archive_range_record, NULL)                        \
-    /* Between participants. */                                                 \
-    X(REPLICATE, 60, msg_replicate_record, NULL)                                \
-    X(READ_TABLET, 61, msg_read_tablet_record, msg_read_tablet_reply_record)    \
-    X(CLONE_LIST, 62, msg_clone_list_record, msg_clone_list_reply_record)       \
-    X(CLONE_READ, 63, msg_clone_read_record, msg_clone_read_reply_record)
+#define MESSAGES(X)                                                                   \
+    /* To any coordinator. */                                                         \
+    X(STATUS, 1, NULL, msg_status_reply_record)                                       \
+    /* To the leader. */                                                              \
+    X(REGISTER, 10, msg_register_record, msg_register_reply_record)                   \
+    X(HEARTBEAT, 11, msg_heartbeat_record, msg_heartbeat_reply_record)                \
+    X(COORDINATOR, 12, msg_coordinator_record, msg_coordinator_reply_record)          \
+    X(NODE_ADMIN, 13, msg_node_admin_record, msg_node_admin_reply_record)             \
+    X(DECLARE_LOST, 14, msg_declare_lost_record, msg_declare_lost_reply_record)       \
+    X(BACKENDS, 15, NULL, msg_backends_reply_record)                                  \
+    X(TXN_BEGIN, 20, msg_txn_begin_record, msg_txn_begin_reply_record)                \
+    X(LOAD_DONE, 21, msg_load_done_record, msg_txn_reply_record)                      \
+    X(LOAD_FAILED, 22, msg_load_failed_record, msg_txn_reply_record)                  \
+    X(TXN_2PC, 23, msg_txn_2pc_record, msg_txn_2pc_reply_record)                      \
+    X(READ_POINT, 30, msg_read_point_record, msg_read_point_reply_record)             \
+    X(QUERY, 31, msg_query_record, msg_query_reply_record)                            \
+    /* From the leader to a participant. */                                           \
+    X(PUBLISH, 50, msg_publish_record, msg_publish_reply_record)                      \
+    X(CLONE, 51, msg_clone_record, msg_clone_reply_record)                            \
+    X(ARCHIVE_PUT, 55, msg_archive_put_record, NULL)                                  \
+    X(ARCHIVE_RANGE, 56, msg_archive_range_record, NULL)                              \
+    /* Between participants. */                                                       \
+    X(REPLICATE, 60, msg_replicate_record, NULL)                                      \
+    X(READ_TABLET, 61, msg_read_tablet_record, msg_read_tablet_reply_record)          \
+    X(CLONE_LIST, 62, msg_clone_list_record, msg_clone_list_reply_record)             \
+    X(CLONE_READ, 63, msg_clone_read_record, msg_clone_read_reply_record)             \
+    X(CLONE_SNAPSHOT, 64, msg_clone_snapshot_record, msg_clone_snapshot_reply_record) \
+    X(CLONE_PACK, 65, msg_clone_pack_record, NULL)                                    \
+    X(CLONE_IMAGES, 66, msg_clone_images_record, msg_clone_images_reply_record)
 
 enum message_type {
 #define MESSAGE_ENUM(name, id, request, reply) MSG_##name = id,

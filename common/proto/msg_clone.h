@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Repair of a lagging replica. The leader starts and polls a clone (MSG_CLONE). The participant
- * lists the versions it lacks (MSG_CLONE_LIST) and copies their rowsets (MSG_CLONE_READ). */
+ * lists the versions it lacks (MSG_CLONE_LIST) and copies their rowsets (MSG_CLONE_READ). The other
+ * messages serve snapshot clones and range repair; see "Repair" in docs/storage.md. */
 #ifndef TG_COMMON_PROTO_MSG_CLONE_H
 #define TG_COMMON_PROTO_MSG_CLONE_H
 
@@ -8,8 +9,14 @@
 #include "common/model/rowset.h"
 #include "common/proto/message.h"
 #include "common/proto/msg_publish.h"
+#include "common/proto/msg_read.h"
 
 /* ---- MSG_CLONE: leader to participant ---- */
+
+#define CLONE_PEER_FIELDS(F) \
+    F(UINT(node_id), node)   \
+    F(CHARS(ADDRESS_BYTES), address)
+RECORD_DECLARE(clone_peer, CLONE_PEER_FIELDS);
 
 /* The first request with a new, higher round starts a clone; repeats poll its progress. */
 #define MSG_CLONE_FIELDS(F)                                                                   \
@@ -31,7 +38,10 @@
     F(UINT(version_t), verify_to) /* report the digest chain up to this version */            \
     F(BOOL, chain_known)                                                                      \
     F(RAW(struct digest), chain)     /* expected value, if chain_known */                     \
-    F(CHARS(ADDRESS_BYTES), address) /* the source's RPC address */
+    F(CHARS(ADDRESS_BYTES), address) /* the source's RPC address */                           \
+    F(BOOL, replace)                 /* the local rows are wrong even if the chains match */  \
+    /* Live replicas besides the source, for what is corrupt both here and there. */          \
+    F(ARRAY(RECORD(clone_peer), peer_count, REPLICAS_MAX), peers)
 MESSAGE_DECLARE(msg_clone, MSG_CLONE_FIELDS);
 
 enum clone_state {
@@ -39,6 +49,23 @@ enum clone_state {
     CLONE_DONE = 1,    /* the replica has everything the source had */
     CLONE_FAILED = 2   /* another round may succeed */
 };
+
+/* Encoded keys [from, to). An empty key is no bound. */
+#define KEY_RANGE_FIELDS(F)                                         \
+    F(ARRAY(UINT(uint8_t), from_len, ROWSET_REF_KEY_MAX + 1), from) \
+    F(ARRAY(UINT(uint8_t), to_len, ROWSET_REF_KEY_MAX + 1), to)
+RECORD_DECLARE(key_range, KEY_RANGE_FIELDS);
+
+/* What a replica could not repair. All zero if nothing. */
+#define CLONE_DAMAGE_FIELDS(F)                                                                 \
+    F(UINT(version_t), flushed) /* rows up to this version are not read from the changelog */  \
+    /* All corrupt changelog entries are in (after, last]; `after` is a bound version or 0. */ \
+    F(UINT(version_t), after)                                                                  \
+    F(UINT(version_t), last)                                                                   \
+    F(UINT(version_t), bulk) /* the first corrupt bulk version, whose rows reads still use */  \
+    F(BOOL, has_keys)                                                                          \
+    F(RECORD(key_range), keys) /* encloses the rows of runs that no replica could read */
+RECORD_DECLARE(clone_damage, CLONE_DAMAGE_FIELDS);
 
 /* Errors: TG_FENCED (wrong node or epoch), TG_BUSY (the queue is full), TG_CLOSED. */
 #define MSG_CLONE_REPLY_FIELDS(F)                                             \
@@ -49,21 +76,32 @@ enum clone_state {
     F(RAW(struct digest), chain)                                              \
     F(UINT(uint64_t), bytes) /* copied so far in this round */                \
     F(INT(int), err)         /* for CLONE_FAILED */                           \
-    F(CHARS(200), reason)
+    F(CHARS(200), reason)                                                     \
+    F(RECORD(clone_damage), damage)
 MESSAGE_DECLARE(msg_clone_reply, MSG_CLONE_REPLY_FIELDS);
+
+/* The first field of every request to a source. */
+#define CLONE_REF_FIELDS(F)                                                             \
+    F(UINT(node_id), source) /* any other node fails with TG_FENCED */                  \
+    F(UINT(tablet_id), tablet)                                                          \
+    F(UINT(node_id), node) /* the requester; with its round, this identifies a lease */ \
+    F(UINT(uint64_t), round)
+RECORD_DECLARE(clone_ref, CLONE_REF_FIELDS);
 
 /* ---- MSG_CLONE_LIST: participant to source ---- */
 
 /* Per reply. The rowset limit is approximate, because a version is never split. */
 enum { CLONE_LIST_VERSIONS_MAX = 256, CLONE_LIST_ROWSETS_MAX = 4096 };
 
-#define MSG_CLONE_LIST_FIELDS(F)                                       \
-    F(UINT(node_id), source) /* any other node fails with TG_FENCED */ \
-    F(UINT(tablet_id), tablet)                                         \
-    F(UINT(version_t), after) /* the requester's last bound version, or 0 */
+#define MSG_CLONE_LIST_FIELDS(F)                                             \
+    F(RECORD(clone_ref), ref)                                                \
+    F(UINT(version_t), after) /* the requester's last bound version, or 0 */ \
+    F(BOOL, suspect)          /* the source has sent corrupt data, and should verify its replica */
 MESSAGE_DECLARE(msg_clone_list, MSG_CLONE_LIST_FIELDS);
 
+/* Errors: TG_EXPIRED (the entries were trimmed), TG_CORRUPT. */
 #define MSG_CLONE_LIST_REPLY_FIELDS(F)                                                    \
+    F(BOOL, long_log)            /* a snapshot clone would be faster */                   \
     F(UINT(version_t), last)     /* the source's last bound version */                    \
     F(UINT(version_t), at)       /* min(after, last) */                                   \
     F(RAW(struct digest), chain) /* up to `at`; a mismatch means the replicas diverged */ \
@@ -75,11 +113,11 @@ MESSAGE_DECLARE(msg_clone_list_reply, MSG_CLONE_LIST_REPLY_FIELDS);
 
 enum { CLONE_READ_BYTES_MAX = 1024 * 1024 };
 
-#define MSG_CLONE_READ_FIELDS(F)             \
-    F(UINT(node_id), source)                 \
-    F(UINT(tablet_id), tablet)               \
-    F(UINT(rowset_id), rowset)               \
-    F(RANGE(uint64_t, 0, INT64_MAX), offset) \
+#define MSG_CLONE_READ_FIELDS(F)                                                   \
+    F(RECORD(clone_ref), ref)                                                      \
+    F(UINT(version_t), version) /* that binds the rowset; 0 for a part of a run */ \
+    F(UINT(rowset_id), rowset)                                                     \
+    F(RANGE(uint64_t, 0, INT64_MAX), offset)                                       \
     F(RANGE(uint32_t, 0, CLONE_READ_BYTES_MAX), len)
 MESSAGE_DECLARE(msg_clone_read, MSG_CLONE_READ_FIELDS);
 
@@ -89,5 +127,57 @@ MESSAGE_DECLARE(msg_clone_read, MSG_CLONE_READ_FIELDS);
     F(BOOL, with_meta) /* true for offset 0; otherwise meta is empty */ \
     F(RECORD(rowset_meta), meta)
 MESSAGE_DECLARE(msg_clone_read_reply, MSG_CLONE_READ_REPLY_FIELDS);
+
+/* ---- MSG_CLONE_SNAPSHOT: participant to source ---- */
+
+/* Takes a lease on the tablet's current runs and changelog, which every later request of the round
+ * renews. The response's payload is the manifest. Errors: TG_BUSY, TG_CORRUPT. */
+#define MSG_CLONE_SNAPSHOT_FIELDS(F) F(RECORD(clone_ref), ref)
+MESSAGE_DECLARE(msg_clone_snapshot, MSG_CLONE_SNAPSHOT_FIELDS);
+
+#define MSG_CLONE_SNAPSHOT_REPLY_FIELDS(F)                                         \
+    F(UINT(version_t), start) /* the changelog has the entries in (start, last] */ \
+    F(UINT(version_t), last)
+MESSAGE_DECLARE(msg_clone_snapshot_reply, MSG_CLONE_SNAPSHOT_REPLY_FIELDS);
+
+/* ---- MSG_CLONE_PACK: participant to source ---- */
+
+/* The response's payload is a pack of the first entries in (after, until], or empty. */
+#define MSG_CLONE_PACK_FIELDS(F)                                               \
+    F(RECORD(clone_ref), ref)                                                  \
+    F(BOOL, leased) /* from the snapshot; TG_STALE if its lease has expired */ \
+    F(UINT(version_t), after)                                                  \
+    F(UINT(version_t), until)
+MESSAGE_DECLARE(msg_clone_pack, MSG_CLONE_PACK_FIELDS);
+
+/* ---- MSG_CLONE_IMAGES: participant to source ---- */
+
+/* Reads the images of a key range that are visible at a version, in the format of a run. Errors:
+ * TG_BEHIND (the chains differ), TG_EXPIRED, TG_CORRUPT. */
+#define MSG_CLONE_IMAGES_FIELDS(F)                                                          \
+    F(RECORD(clone_ref), ref)                                                               \
+    F(UINT(version_t), chain_version) /* at least `version` */                              \
+    F(RAW(struct digest), chain)      /* the requester's, up to there */                    \
+    F(UINT(version_t), version)                                                             \
+    F(BOOL, keyed)                                                                          \
+    /* Unless keyed: only the rows of versions [first, last], and none of bulk versions. */ \
+    F(UINT(version_t), first)                                                               \
+    F(UINT(version_t), last)                                                                \
+    F(RECORD(key_range), keys)                                                              \
+    F(RANGE(uint32_t, 0, UINT16_MAX), block_rows)                                           \
+    F(BUF(READ_POSITION_MAX), position) /* from the previous response of any replica */
+MESSAGE_DECLARE(msg_clone_images, MSG_CLONE_IMAGES_FIELDS);
+
+#define MSG_CLONE_IMAGES_REPLY_FIELDS(F)                                    \
+    F(RECORD(rowset_meta), meta) /* of the blocks in the payload, if any */ \
+    F(BOOL, done)                                                           \
+    F(BUF(READ_POSITION_MAX), position)
+MESSAGE_DECLARE(msg_clone_images_reply, MSG_CLONE_IMAGES_REPLY_FIELDS);
+
+/* Whether a clone's source serves this type of message. */
+static inline bool message_is_for_clone_source(uint16_t type)
+{
+    return type >= MSG_CLONE_LIST && type <= MSG_CLONE_IMAGES;
+}
 
 #endif

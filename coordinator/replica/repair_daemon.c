@@ -246,6 +246,22 @@ static void on_response(void *data, int err, const struct msg_clone_reply *reply
     d->next_plan_ms = 0;
 }
 
+static void add_peers(const struct repair_daemon *d, const struct tablet *tablet,
+                      struct msg_clone *message)
+{
+    for (unsigned i = 0; i < tablet->replica_count; i++) {
+        node_id node = tablet->replicas[i].node;
+        const struct member *member = members_find(&consensus_state(d->consensus)->members, node);
+
+        if (member == NULL || node == message->node || node == message->source ||
+            tablet->replicas[i].diverged || !repair_daemon_is_alive(d, node))
+            continue;
+        struct clone_peer *peer = &message->peers[message->peer_count++];
+        peer->node = node;
+        memcpy(peer->address, member->rpc, sizeof peer->address);
+    }
+}
+
 static void send_clone(struct repair_daemon *d, const struct repair_step *step)
 {
     const struct state *state = consensus_state(d->consensus);
@@ -272,7 +288,9 @@ static void send_clone(struct repair_daemon *d, const struct repair_step *step)
                                        .round = repair->round,
                                        .check_from = repair->verified ? 0 : replica->first_missing,
                                        .source = repair->source,
-                                       .trusted = repair->trusted};
+                                       .trusted = repair->trusted,
+                                       .replace = replica->diverged && !repair->verified};
+    add_peers(d, step->tablet, &call->message);
     repair_set_expected(step->tablet, replica, &call->message);
     memcpy(call->message.address, source->rpc, sizeof call->message.address);
     repair->in_flight = true;

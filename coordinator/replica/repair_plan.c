@@ -53,7 +53,7 @@ static node_id choose_source(const struct state *state, const struct health *hea
         int index = member_index(state, replica->node);
 
         if (replica->node == 0 || replica->node == node || (healthy_only && replica->lagging) ||
-            index < 0 || !health_is_alive(health, replica->node, now_ms))
+            replica->diverged || index < 0 || !health_is_alive(health, replica->node, now_ms))
             continue;
         if (load->out_of[index] < least) {
             least = load->out_of[index];

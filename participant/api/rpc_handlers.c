@@ -264,6 +264,9 @@ void rpc_handlers_dispatch(void *ctx, struct rpc_request *request)
         break;
     case MSG_CLONE_LIST:
     case MSG_CLONE_READ:
+    case MSG_CLONE_SNAPSHOT:
+    case MSG_CLONE_PACK:
+    case MSG_CLONE_IMAGES:
         handle_clone_fetch(handlers, request);
         break;
     default:

@@ -7,6 +7,7 @@
 #include "common/base/endian.h"
 #include "common/model/row_key.h"
 #include "participant/compact/history_hash.h"
+#include "participant/rowset/input_schema.h"
 #include "participant/rowset/rowset_writer.h"
 #include "participant/store/rowset_reader.h"
 
@@ -84,56 +85,6 @@ static enum destination destination_of(const struct builder *b, struct image ima
 }
 
 /* ---- setup ---- */
-
-/* Participants have no catalog, but a block names the ids and types of its columns. */
-static int read_schema(struct rowset_reader *reader, struct schema *schema, struct tg_errmsg *msg)
-{
-    struct buf scratch = BUF_INIT;
-    struct slice bytes;
-    struct block block = {0};
-    int err = rowset_reader_block(reader, 0, &scratch, &bytes);
-
-    if (err == 0)
-        err = block_open(&block, bytes.data, bytes.len, msg);
-    if (err == 0 &&
-        (schema->columns = calloc(block.column_count + 1, sizeof *schema->columns)) == NULL)
-        err = TG_NOMEM;
-    schema->id = reader->meta->schema_id;
-    schema->key_count = reader->meta->key_count;
-    schema->key_model = reader->meta->key_model;
-    for (uint32_t i = 0; err == 0 && i < block.column_count; i++) {
-        struct block_column column;
-
-        block_column_at(&block, i, &column);
-        if (column.id < COLUMN_ID_DELETE_SIGN)
-            schema->columns[schema->column_count++] =
-                (struct schema_column){.id = column.id, .type = column.type};
-    }
-    buf_close(&scratch);
-    if (err == 0 && schema->key_model != KEY_DUPLICATE && schema->key_model != KEY_UNIQUE)
-        err = tg_fail(msg, TG_INVALID, "cannot compact key model %u", schema->key_model);
-    if (err == 0 && (schema->key_count == 0 || schema->key_count > schema->column_count ||
-                     schema->column_count > COLUMNS_MAX))
-        err = tg_fail(msg, TG_INVALID, "rowset %lu has %u columns and %u key columns",
-                      reader->meta->rowset, schema->column_count, schema->key_count);
-    return err;
-}
-
-static int find_schema(const struct run_build *build, struct schema *schema, struct tg_errmsg *msg)
-{
-    int err = 0;
-
-    for (uint32_t i = build->input_count; i-- > 0 && err == 0 && schema->column_count == 0;) {
-        struct rowset_reader reader;
-
-        err = rowset_reader_open_version(build->store, build->tablet, build->inputs[i].version,
-                                         build->inputs[i].rowset, &reader);
-        if (err == 0 && reader.meta->block_count > 0)
-            err = read_schema(&reader, schema, msg);
-        rowset_reader_close(&reader);
-    }
-    return err == 0 && schema->column_count == 0 ? TG_CORRUPT : err;
-}
 
 static int rows_init(const struct builder *b, struct rows *rows)
 {
@@ -410,7 +361,10 @@ int run_build(const struct run_build *build, struct manifest_edit *edit, struct 
     int err =
         run_store_check_space(build->store, build->bytes - build->garbage_bytes, write_flags(b));
     if (err == 0)
-        err = find_schema(build, &b->schema, msg);
+        err = input_schema(build->store, build->tablet, build->inputs, build->input_count,
+                           &b->schema, msg);
+    if (err == 0 && b->schema.column_count == 0)
+        err = TG_CORRUPT;
     if (err == 0)
         err = builder_init(b, edit);
     if (err == 0)

@@ -9,8 +9,9 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
-#include "common/proto/message.h"
+#include "common/model/rowset_block.h"
 #include "participant/store/rowset_drop.h"
+#include "participant/store/rowset_patch.h"
 #include "participant/store/rowset_reader.h"
 #include "participant/store/rowset_store.h"
 
@@ -57,50 +58,6 @@ static void on_sealed(void *data, int err)
     pthread_mutex_unlock(&batch->lock);
 }
 
-/* Fetches a range of the content. At offset 0 the response includes the metadata. */
-static int fetch(struct clone_tablet *clone, rowset_id rowset, uint64_t offset, uint32_t len,
-                 struct msg_clone_read_reply *reply, struct buf *payload, struct tg_errmsg *msg)
-{
-    struct msg_clone_read message = {.source = clone->request.source,
-                                     .tablet = clone->request.tablet,
-                                     .rowset = rowset,
-                                     .offset = offset,
-                                     .len = len};
-    struct buf header = BUF_INIT;
-    struct buf reply_head = BUF_INIT;
-
-    msg_clone_read_encode(&message, &header);
-    int err = clone->calls->call(clone->calls->ctx, clone->request.source, clone->request.address,
-                                 MSG_CLONE_READ, &header, clone->stop, &reply_head, payload, msg);
-    if (err == 0) {
-        err = msg_clone_read_reply_decode(slice_of(reply_head.data, reply_head.len), reply);
-        if (err != 0)
-            tg_fail(msg, err, "malformed response from the source");
-    }
-    buf_close(&reply_head);
-    if (err == 0) {
-        atomic_fetch_add(&clone->bytes, payload->len);
-        throttle_wait(clone->throttle, payload->len, clone->stop);
-    }
-    return err;
-}
-
-/* Checks that the source returned the requested rowset. */
-static int check_meta(const struct clone_tablet *clone, txn_id txn,
-                      const struct publish_rowset *rowset, const struct msg_clone_read_reply *reply,
-                      struct tg_errmsg *msg)
-{
-    const struct rowset_meta *meta = &reply->meta;
-
-    if (!reply->with_meta || meta->tablet != clone->request.tablet ||
-        meta->rowset != rowset->rowset || meta->table != clone->request.table || meta->txn != txn)
-        return tg_fail(msg, TG_CORRUPT, "the source returned metadata of a different rowset");
-    if (!digest_equal(&meta->digest, &rowset->digest))
-        return tg_fail(msg, TG_DIGEST, "digest mismatch for rowset %" PRIu64 " at the source",
-                       rowset->rowset);
-    return 0;
-}
-
 /* Stores a piece and optionally seals the rowset. With a batch, the seal is asynchronous. */
 static int store_piece(struct clone_tablet *clone, struct clone_batch *batch,
                        const struct rowset_meta *meta, uint64_t offset, struct slice bytes,
@@ -129,97 +86,158 @@ static int store_piece(struct clone_tablet *clone, struct clone_batch *batch,
     return 0;
 }
 
-static int fetch_more(struct clone_tablet *clone, rowset_id rowset, uint64_t offset,
-                      struct buf *payload, struct tg_errmsg *msg)
+/* The transfer of one rowset. */
+struct fetch {
+    struct clone_tablet *clone;
+    const struct publish_bind *entry;
+    const struct publish_rowset *rowset;
+    struct tg_errmsg *msg;
+    uint32_t peer;
+    uint64_t resumed; /* bytes that were already present */
+    struct rowset_meta meta;
+    struct buf piece;
+};
+
+static struct fetch fetch_of(struct clone_tablet *clone, const struct publish_bind *entry,
+                             uint32_t index, struct tg_errmsg *msg)
 {
+    return (struct fetch){
+        .clone = clone, .entry = entry, .rowset = &entry->rowsets[index], .msg = msg};
+}
+
+static int fetch_close(struct fetch *f, int err)
+{
+    rowset_meta_close(&f->meta);
+    buf_close(&f->piece);
+    return err;
+}
+
+static int fail_digest(const struct fetch *f)
+{
+    return tg_fail(f->msg, TG_DIGEST, "digest mismatch for rowset %" PRIu64 " at the source",
+                   f->rowset->rowset);
+}
+
+/* Fetches up to `len` bytes into f->piece, and at offset 0 also f->meta. */
+static int fetch_piece(struct fetch *f, uint64_t offset, uint32_t len)
+{
+    struct msg_clone_read message = {
+        .version = f->entry->version, .rowset = f->rowset->rowset, .offset = offset, .len = len};
     struct msg_clone_read_reply reply;
-
-    buf_close(payload);
-    int err = fetch(clone, rowset, offset, CLONE_READ_BYTES_MAX, &reply, payload, msg);
-    if (err == 0)
-        msg_clone_read_reply_close(&reply);
-    return err;
-}
-
-static int fetch_all(struct clone_tablet *clone, struct clone_batch *batch, txn_id txn,
-                     const struct publish_rowset *rowset, struct msg_clone_read_reply *first,
-                     struct buf *payload, struct tg_errmsg *msg)
-{
-    uint64_t offset = clone->resumed;
     int err =
-        fetch(clone, rowset->rowset, 0, offset > 0 ? 0 : CLONE_READ_BYTES_MAX, first, payload, msg);
-
-    if (err == 0)
-        err = check_meta(clone, txn, rowset, first, msg);
-    if (err == 0 && offset > first->meta.bytes)
-        err = tg_fail(msg, TG_DIGEST,
-                      "the local copy of rowset %" PRIu64 " is longer than the source's",
-                      rowset->rowset);
-    if (err == 0 && offset > 0 && offset < first->meta.bytes)
-        err = fetch_more(clone, rowset->rowset, offset, payload, msg);
-    while (err == 0) {
-        bool last = offset + payload->len >= first->meta.bytes;
-
-        if (payload->len == 0 && !last)
-            return tg_fail(msg, TG_CORRUPT,
-                           "the source's rowset is shorter than its metadata specifies");
-        err = store_piece(clone, batch, &first->meta, offset, slice_of(payload->data, payload->len),
-                          last);
-        if (err != 0)
-            return tg_fail(msg, err, "could not store rowset %" PRIu64 ": %s", rowset->rowset,
-                           tg_strerror(err));
-        offset += payload->len;
-        if (last)
-            return 0;
-        if (atomic_load(clone->stop))
-            return tg_fail(msg, TG_CANCELED, "the node is shutting down");
-        err = fetch_more(clone, rowset->rowset, offset, payload, msg);
-    }
-    return err;
-}
-
-static int fetch_rowset(struct clone_tablet *clone, struct clone_batch *batch, txn_id txn,
-                        const struct publish_rowset *rowset, struct tg_errmsg *msg)
-{
-    struct msg_clone_read_reply first;
-    struct buf payload = BUF_INIT;
-
-    memset(&first, 0, sizeof first);
-    rowset_meta_init(&first.meta);
-    /* Resume where an interrupted round stopped. */
-    if (rowset_store_resume(clone->store, txn, clone->request.table, clone->request.tablet,
-                            rowset->rowset, &clone->resumed) != 0)
-        clone->resumed = 0;
-    int err = fetch_all(clone, batch, txn, rowset, &first, &payload, msg);
-    msg_clone_read_reply_close(&first);
-    buf_close(&payload);
-    return err;
-}
-
-int clone_rowset_replace(struct clone_tablet *clone, txn_id txn,
-                         const struct publish_rowset *rowset, struct tg_errmsg *msg)
-{
-    int err = rowset_drop_one(clone->store, txn, clone->request.tablet, rowset->rowset);
+        clone_call(f->clone, f->peer, MSG_CLONE_READ, &message.ref, &reply, &f->piece, f->msg);
 
     if (err != 0)
-        return tg_fail(msg, err, "could not replace rowset %" PRIu64 ": %s", rowset->rowset,
-                       tg_strerror(err));
-    return fetch_rowset(clone, NULL, txn, rowset, msg);
+        return err;
+    if (offset > 0) {
+        msg_clone_read_reply_close(&reply);
+        return f->piece.len > 0 ? 0 : fail_digest(f);
+    }
+    rowset_meta_close(&f->meta);
+    f->meta = reply.meta;
+    if (f->meta.tablet != f->clone->request.tablet || f->meta.rowset != f->rowset->rowset ||
+        f->meta.table != f->clone->request.table || f->meta.txn != f->entry->txn ||
+        (f->piece.len == 0 && len > 0 && f->meta.bytes > 0))
+        return tg_fail(f->msg, TG_CORRUPT, "the source returned metadata of a different rowset");
+    return digest_equal(&f->meta.digest, &f->rowset->digest) ? 0 : fail_digest(f);
+}
+
+/* Stores f->piece, which starts at `offset`, and the rest of the rowset. */
+static int store_from(struct fetch *f, struct clone_batch *batch, uint64_t offset)
+{
+    for (;;) {
+        bool last = offset + f->piece.len >= f->meta.bytes;
+        int err = store_piece(f->clone, batch, &f->meta, offset,
+                              slice_of(f->piece.data, f->piece.len), last);
+
+        if (err != 0)
+            return tg_fail(f->msg, err, "could not store rowset %" PRIu64 ": %s", f->rowset->rowset,
+                           tg_strerror(err));
+        offset += f->piece.len;
+        if (last || (err = fetch_piece(f, offset, CLONE_READ_BYTES_MAX)) != 0)
+            return err;
+    }
+}
+
+/* Resumes where an interrupted round stopped. */
+static int fetch_rowset(struct fetch *f, struct clone_batch *batch)
+{
+    const struct msg_clone *request = &f->clone->request;
+
+    if (rowset_store_resume(f->clone->store, f->entry->txn, request->table, request->tablet,
+                            f->rowset->rowset, &f->resumed) != 0)
+        f->resumed = 0;
+    int err = fetch_piece(f, 0, f->resumed > 0 ? 0 : CLONE_READ_BYTES_MAX);
+    if (err == 0 && f->resumed > f->meta.bytes)
+        err = tg_fail(f->msg, TG_DIGEST,
+                      "the local copy of rowset %" PRIu64 " is longer than the source's",
+                      f->rowset->rowset);
+    if (err == 0 && f->resumed > 0 && f->resumed < f->meta.bytes)
+        err = fetch_piece(f, f->resumed, CLONE_READ_BYTES_MAX);
+    return err != 0 ? err : store_from(f, batch, f->resumed);
+}
+
+/* Reads the peer's whole copy without storing it. */
+static int verify_remote(struct fetch *f)
+{
+    struct digest_stream *stream = digest_stream_open();
+    uint64_t offset = 0;
+    int err;
+
+    if (stream == NULL)
+        return TG_NOMEM;
+    while ((err = fetch_piece(f, offset, CLONE_READ_BYTES_MAX)) == 0) {
+        digest_stream_add(stream, f->piece.data, f->piece.len);
+        if ((offset += f->piece.len) >= f->meta.bytes)
+            break;
+    }
+    struct digest digest = digest_stream_value(stream);
+    digest_stream_close(stream);
+    return err != 0 || digest_equal(&digest, &f->rowset->digest) ? err : fail_digest(f);
+}
+
+static int drop_local(struct fetch *f)
+{
+    int err = rowset_drop_one(f->clone->store, f->entry->txn, f->clone->request.tablet,
+                              f->rowset->rowset);
+
+    return err == 0 ? 0
+                    : tg_fail(f->msg, err, "could not replace rowset %" PRIu64 ": %s",
+                              f->rowset->rowset, tg_strerror(err));
+}
+
+/* Both copies have the same id, so the old one must go first. It may have the only intact copy of some
+ * blocks, unless the peer's is known to be intact. */
+static int replace(struct fetch *f)
+{
+    int err = verify_remote(f);
+
+    if (err != 0 || (err = drop_local(f)) != 0)
+        return err;
+    return f->piece.len == f->meta.bytes ? store_from(f, NULL, 0) : fetch_rowset(f, NULL);
+}
+
+int clone_rowset_replace(struct clone_tablet *clone, const struct publish_bind *entry,
+                         uint32_t index, struct tg_errmsg *msg)
+{
+    struct fetch f = fetch_of(clone, entry, index, msg);
+
+    return fetch_close(&f, replace(&f));
 }
 
 /* Sets *intact if the rowset is already sealed here with the right digest. */
-static int find_local(struct clone_tablet *clone, txn_id txn, const struct publish_rowset *rowset,
-                      enum rowset_presence *presence, bool *intact, struct tg_errmsg *msg)
+static int find_local(const struct fetch *f, enum rowset_presence *presence, bool *intact)
 {
+    tablet_id tablet = f->clone->request.tablet;
     struct digest digest;
-    int err = rowset_store_find(clone->store, txn, clone->request.tablet, rowset->rowset, presence,
+    int err = rowset_store_find(f->clone->store, f->entry->txn, tablet, f->rowset->rowset, presence,
                                 &digest);
 
-    *intact = err == 0 && *presence == ROWSET_SEALED && digest_equal(&digest, &rowset->digest);
+    *intact = err == 0 && *presence == ROWSET_SEALED && digest_equal(&digest, &f->rowset->digest);
     if (err == 0 && *presence == ROWSET_SEALED && !*intact)
-        log_error("clone", "digest_mismatch tablet=%lu rowset=%lu txn=%lu", clone->request.tablet,
-                  rowset->rowset, txn);
-    return err == 0 ? 0 : tg_fail(msg, err, "%s", tg_strerror(err));
+        log_error("clone", "digest_mismatch tablet=%lu rowset=%lu txn=%lu", tablet,
+                  f->rowset->rowset, f->entry->txn);
+    return err == 0 ? 0 : tg_fail(f->msg, err, "%s", tg_strerror(err));
 }
 
 /* Errors that a bad partial copy on this node can cause. */
@@ -228,56 +246,102 @@ static bool is_content_error(int err)
     return err == TG_STALE || err == TG_DIGEST || err == TG_INVALID;
 }
 
-int clone_rowset_prepare(struct clone_tablet *clone, struct clone_batch *batch, txn_id txn,
-                         const struct publish_rowset *rowset, struct tg_errmsg *msg)
+int clone_rowset_prepare(struct clone_tablet *clone, struct clone_batch *batch,
+                         const struct publish_bind *entry, uint32_t index, struct tg_errmsg *msg)
 {
+    struct fetch f = fetch_of(clone, entry, index, msg);
     enum rowset_presence presence;
     bool intact;
-    int err = find_local(clone, txn, rowset, &presence, &intact, msg);
+    int err = find_local(&f, &presence, &intact);
 
-    if (err != 0 || intact || presence == ROWSET_SEALED)
+    if (err != 0 || presence == ROWSET_SEALED)
         return err;
-    err = fetch_rowset(clone, batch, txn, rowset, msg);
+    err = fetch_rowset(&f, batch);
     /* clone_rowset_stage will fetch it again from the start. */
-    return presence == ROWSET_LEFTOVER && is_content_error(err) ? 0 : err;
+    return fetch_close(&f, presence == ROWSET_LEFTOVER && is_content_error(err) ? 0 : err);
 }
 
-int clone_rowset_stage(struct clone_tablet *clone, txn_id txn, const struct publish_rowset *rowset,
+int clone_rowset_stage(struct clone_tablet *clone, const struct publish_bind *entry, uint32_t index,
                        struct tg_errmsg *msg)
 {
+    struct fetch f = fetch_of(clone, entry, index, msg);
     enum rowset_presence presence;
     bool intact;
-    int err = find_local(clone, txn, rowset, &presence, &intact, msg);
+    int err = find_local(&f, &presence, &intact);
 
     if (err != 0 || intact)
         return err;
-    if (presence != ROWSET_SEALED) {
-        err = fetch_rowset(clone, NULL, txn, rowset, msg);
-        if (!is_content_error(err) || (err != TG_STALE && clone->resumed == 0))
-            return err;
+    if (presence == ROWSET_SEALED)
+        return fetch_close(&f, replace(&f));
+    err = fetch_rowset(&f, NULL);
+    if (is_content_error(err) && (err == TG_STALE || f.resumed > 0) && (err = drop_local(&f)) == 0)
+        err = fetch_rowset(&f, NULL);
+    return fetch_close(&f, err);
+}
+
+/* ---- repairing in place ---- */
+
+static int fetch_block(struct fetch *f, const struct rowset_block_ref *ref, struct buf *bytes)
+{
+    struct block block;
+    int err = fetch_piece(f, 0, 0); /* compares the digests */
+
+    buf_clear(bytes);
+    while (err == 0 && bytes->len < ref->len) {
+        uint32_t left = ref->len - (uint32_t)bytes->len;
+
+        err = fetch_piece(f, ref->offset + bytes->len,
+                          left < CLONE_READ_BYTES_MAX ? left : CLONE_READ_BYTES_MAX);
+        buf_append(bytes, f->piece.data, f->piece.len);
+        err = err != 0 ? err : bytes->err;
     }
-    return clone_rowset_replace(clone, txn, rowset, msg);
+    if (err == 0 && bytes->len != ref->len)
+        return fail_digest(f);
+    return err != 0 ? err : block_open(&block, bytes->data, bytes->len, f->msg);
 }
 
-static bool on_progress(void *data, uint64_t bytes)
+static int patch_blocks(struct fetch *f, struct rowset_reader *reader)
 {
-    struct clone_tablet *clone = data;
+    struct buf bytes = BUF_INIT;
+    int err = 0;
 
-    throttle_wait(clone->throttle, bytes, clone->stop);
-    return !atomic_load(clone->stop);
+    for (uint32_t i = 0; i < reader->meta->block_count && err == 0; i++) {
+        const struct rowset_block_ref *ref = &reader->meta->blocks[i];
+
+        err = clone_progress(f->clone, ref->len) ? rowset_reader_check_block(reader, i, &bytes)
+                                                 : TG_CANCELED;
+        if (!rowset_error_is_corruption(err))
+            continue;
+        for (f->peer = 0; err != 0 && f->peer < clone_peer_count(f->clone); f->peer++)
+            err = fetch_block(f, ref, &bytes);
+        if (err == 0)
+            err = rowset_patch(f->clone->store, reader->meta, ref->offset,
+                               slice_of(bytes.data, bytes.len));
+    }
+    buf_close(&bytes);
+    return err;
 }
 
-int clone_rowset_verify(struct clone_tablet *clone, const struct publish_rowset *rowset)
+int clone_rowset_repair(struct clone_tablet *clone, const struct publish_bind *entry,
+                        uint32_t index, struct tg_errmsg *msg)
 {
+    struct fetch f = fetch_of(clone, entry, index, msg);
     struct rowset_reader reader;
     int err =
-        rowset_reader_open_uncached(clone->store, clone->request.tablet, rowset->rowset, &reader);
+        rowset_reader_open_uncached(clone->store, clone->request.tablet, f.rowset->rowset, &reader);
+    bool known = err == 0 && digest_equal(&reader.meta->digest, &f.rowset->digest);
 
-    if (err != 0)
-        return err;
-    err = digest_equal(&reader.meta->digest, &rowset->digest)
-              ? rowset_reader_verify_progress(&reader, on_progress, clone)
-              : TG_CORRUPT;
+    if (err == 0)
+        err = known ? rowset_reader_verify_progress(&reader, clone_progress, clone) : TG_CORRUPT;
+    if (rowset_error_is_corruption(err)) {
+        log_error("clone", "replacing_corrupt_rowset tablet=%lu version=%lu rowset=%lu source=%u",
+                  clone->request.tablet, entry->version, f.rowset->rowset, clone->request.source);
+        if (known && reader.meta->bytes > ROWSET_INLINE_BYTES_MAX &&
+            (err = patch_blocks(&f, &reader)) == 0)
+            err = rowset_reader_verify_progress(&reader, clone_progress, clone);
+    }
     rowset_reader_close(&reader);
-    return err;
+    for (f.peer = 0; clone_peer_lacks(err) && f.peer < clone_peer_count(clone); f.peer++)
+        err = replace(&f);
+    return fetch_close(&f, err);
 }

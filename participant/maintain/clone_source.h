@@ -1,26 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Serves MSG_CLONE_LIST and MSG_CLONE_READ on a thread pool, because reads may block on the
- * disk. */
+/* Serves the clone requests of other replicas on a thread pool, because reads may block on the disk. */
 #ifndef TG_PARTICIPANT_MAINTAIN_CLONE_SOURCE_H
 #define TG_PARTICIPANT_MAINTAIN_CLONE_SOURCE_H
 
+#include "common/base/clock.h"
 #include "common/proto/msg_clone.h"
 #include "participant/store/store.h"
 #include "participant/tablet/tablet_set.h"
 
-enum { CLONE_SOURCE_THREADS = 2, CLONE_SOURCE_QUEUE_MAX = 256 };
-
-/* ---- handlers ---- */
-
-/* The caller closes the reply. Returns 0 or TG_NOMEM. */
-int clone_source_list(struct tablet_set *tablets, const struct msg_clone_list *message,
-                      struct msg_clone_list_reply *reply);
-/* Appends the response header (with the metadata if the offset is 0) and the content. Errors:
- * TG_NOT_FOUND, TG_CORRUPT, TG_IO, TG_INVALID (offset out of range), TG_NOMEM. */
-int clone_source_read(struct store *store, const struct msg_clone_read *message, struct buf *header,
-                      struct buf *payload);
-
-/* ---- threads ---- */
+enum {
+    CLONE_SOURCE_THREADS = 2,
+    CLONE_SOURCE_QUEUE_MAX = 256,
+    CLONE_LEASES_MAX = 64,
+    CLONE_LEASE_MS = 30000, /* since the last request */
+    CLONE_LINGER_MS =
+        2000 /* once the requester has caught up, so that its next round needs no snapshot */
+};
 
 struct clone_source;
 
@@ -28,7 +23,7 @@ struct clone_source;
  * ownership of the buffers, which are empty on error. */
 typedef void clone_source_done(void *data, int err, struct buf *header, struct buf *payload);
 
-int clone_source_open(struct store *store, struct tablet_set *tablets,
+int clone_source_open(struct store *store, struct tablet_set *tablets, struct clock *clock,
                       struct clone_source **source);
 /* Fails queued requests with TG_CLOSED and joins the threads. Accepts NULL. */
 void clone_source_close(struct clone_source *source);

@@ -2,10 +2,11 @@
 /* One round of cloning a tablet:
  *
  *   1. Hold the tablet, so that its staged rowsets are not garbage-collected.
- *   2. Request the versions after the last local one, and compare the chains up to there.
- *   3. If corruption was reported, verify the local rowsets and replace the bad ones.
- *   4. Fetch the missing rowsets of each new version and bind it.
- *   5. Repeat from 2 until the source has no more versions.
+ *   2. If corruption was reported, verify the changelog and repair its rowsets and packs.
+ *   3. Request the versions after the last local one, and compare the chains up to there. Take a
+ *      snapshot instead if the source has trimmed them, if there are very many, or if the chains differ.
+ *   4. Fetch the missing rowsets of each new version and bind it. Repeat from 3.
+ *   5. If something is still corrupt, take a snapshot of a healthy source, or else repair key ranges.
  *
  * Binding takes the normal publish path: a version is bound only after its predecessor, and only to
  * sealed rowsets with the right digests. A round can therefore be interrupted at any point, even by
@@ -21,12 +22,19 @@
 #include "common/base/log.h"
 #include "common/proto/message.h"
 #include "participant/maintain/clone_rowset.h"
+#include "participant/maintain/clone_snapshot.h"
+#include "participant/maintain/range_repair.h"
+#include "participant/maintain/tablet_verify.h"
 #include "participant/store/rowset_drop.h"
+#include "participant/store/rowset_reader.h"
 #include "participant/store/rowset_store.h"
 #include "participant/tablet/changelog_edit.h"
 #include "participant/tablet/publish.h"
 
-enum { CLONE_BIND_TRIES = 3, CLONE_PAGES_MAX = 1 << 20 };
+enum {
+    CLONE_BIND_TRIES = 3,
+    CLONE_LAST_PAGES_MAX = 4 /* pages that reach the end of a source that keeps growing */
+};
 
 /* ---- binding ---- */
 
@@ -111,8 +119,8 @@ static int clone_version(struct clone_tablet *clone, const struct publish_bind *
     for (int i = 0; i < CLONE_BIND_TRIES; i++) {
         for (uint32_t j = 0; j < bind->rowset_count && err == 0; j++) {
             /* A retry means that a local rowset was unusable, so fetch it again. */
-            err = i == 0 ? clone_rowset_stage(clone, bind->txn, &bind->rowsets[j], msg)
-                         : clone_rowset_replace(clone, bind->txn, &bind->rowsets[j], msg);
+            err = i == 0 ? clone_rowset_stage(clone, bind, j, msg)
+                         : clone_rowset_replace(clone, bind, j, msg);
         }
         if (err == 0)
             err = bind_version(clone, bind, &status);
@@ -139,7 +147,7 @@ static int clone_versions(struct clone_tablet *clone, const struct publish_bind 
 
     for (uint32_t i = 0; i < count && err == 0; i++) {
         for (uint32_t j = 0; j < binds[i].rowset_count && err == 0; j++)
-            err = clone_rowset_prepare(clone, batch, binds[i].txn, &binds[i].rowsets[j], msg);
+            err = clone_rowset_prepare(clone, batch, &binds[i], j, msg);
         if (err == 0 && atomic_load(clone->stop))
             err = tg_fail(msg, TG_CANCELED, "the node is shutting down");
     }
@@ -151,362 +159,357 @@ static int clone_versions(struct clone_tablet *clone, const struct publish_bind 
     return err;
 }
 
-/* ---- verifying and repairing local data ---- */
+/* ---- repairing the changelog ---- */
 
-int clone_tablet_verify(struct clone_tablet *clone, version_t from, version_t *corrupt,
+/* Replaces the entry's corrupt rowsets. Always binds it again, which rewrites corrupt records and
+ * clears staged ones that an interrupted repair may have left. */
+static int repair_entry(struct clone_tablet *clone, const struct publish_bind *entry,
                         struct tg_errmsg *msg)
 {
-    struct version_map map;
-    version_t first_missing;
-    int err;
-
-    *corrupt = 0;
-    tablet_set_snapshot(clone->tablets, clone->request.tablet, &map);
-    uint32_t end = version_map_count(&map, UINT64_MAX);
-    err = version_store_check(clone->store, clone->request.tablet, &first_missing);
-    for (uint32_t i = from > 0 ? version_map_count(&map, from - 1) : 0;
-         i < end && err == 0 && *corrupt == 0 && !atomic_load(clone->stop); i++) {
-        struct publish_bind bind;
-
-        err = version_map_entry(&map, i, &bind);
-        for (uint32_t j = 0; err == 0 && j < bind.rowset_count && *corrupt == 0; j++) {
-            int bad = clone_rowset_verify(clone, &bind.rowsets[j]);
-
-            if (bad == TG_CORRUPT || bad == TG_NOT_FOUND || bad == TG_UNSUPPORTED)
-                *corrupt = bind.version;
-            else
-                err = bad;
-        }
-        free(bind.rowsets);
-    }
-    version_map_close(&map);
-    if (*corrupt == 0 || (first_missing != 0 && first_missing < *corrupt))
-        *corrupt = first_missing;
-    return err == 0 ? 0 : tg_fail(msg, err, "%s", tg_strerror(err));
-}
-
-/* Replaces the corrupt rowsets of a bound version. Always binds it again, to clear staged records
- * that an interrupted repair may have left. */
-static int repair_version(struct clone_tablet *clone, struct publish_bind *bind,
-                          struct tg_errmsg *msg)
-{
+    enum publish_status status;
     int err = 0;
 
-    for (uint32_t i = 0; i < bind->rowset_count && err == 0; i++) {
-        int bad = clone_rowset_verify(clone, &bind->rowsets[i]);
+    for (uint32_t i = 0; i < entry->rowset_count && (err == 0 || clone_peer_lacks(err)); i++)
+        err = clone_rowset_repair(clone, entry, i, msg);
+    int bound = bind_version(clone, entry, &status);
+    return err == 0 || clone_peer_lacks(err) ? bound : err;
+}
 
-        if (atomic_load(clone->stop))
-            return tg_fail(msg, TG_CANCELED, "the node is shutting down");
-        if (bad == 0)
-            continue;
-        if (bad != TG_CORRUPT && bad != TG_NOT_FOUND && bad != TG_UNSUPPORTED)
-            return tg_fail(msg, bad, "%s", tg_strerror(bad));
-        log_error("clone", "replacing_corrupt_rowset tablet=%lu version=%lu rowset=%lu source=%u",
-                  clone->request.tablet, bind->version, bind->rowsets[i].rowset,
-                  clone->request.source);
-        err = clone_rowset_replace(clone, bind->txn, &bind->rowsets[i], msg);
+/* Replaces the first entries of a corrupt range. Other replicas' packs end at other versions. */
+static int repair_pack(struct clone_tablet *clone, version_t after, version_t until,
+                       struct tg_errmsg *msg)
+{
+    struct msg_clone_pack message = {.after = after, .until = until};
+    struct buf pack = BUF_INIT;
+    int result = TG_CORRUPT;
+
+    for (uint32_t peer = 0; result != 0 && peer < clone_peer_count(clone); peer++) {
+        int err = clone_call(clone, peer, MSG_CLONE_PACK, &message.ref, NULL, &pack, msg);
+
+        if (err == 0)
+            err = changelog_repair(clone->tablets, clone->request.tablet,
+                                   slice_of(pack.data, pack.len));
+        if (!clone_peer_lacks(err))
+            result = err;
     }
-    enum publish_status status = PUBLISH_FAILED;
-    if (err == 0)
-        err = bind_version(clone, bind, &status);
-    if (err == 0 && status != PUBLISH_BOUND)
-        err = tg_fail(msg, TG_BEHIND, "version %" PRIu64 " is bound to different rowsets",
-                      bind->version);
+    buf_close(&pack);
+    log_error("clone", "replacing_corrupt_pack tablet=%lu after=%lu last=%lu result=%s",
+              clone->request.tablet, after, until, tg_err_name(result));
+    return result;
+}
+
+/* Repairs as much as possible from version `from` onward, since other replicas may depend on any part
+ * of it. What no replica has is not an error here. */
+static int repair_changelog(struct clone_tablet *clone, version_t from, struct tg_errmsg *msg)
+{
+    version_t after = from - 1;
+    version_t repaired = UINT64_MAX;
+    struct tablet_state state;
+    int err = 0;
+
+    tablet_set_state(clone->tablets, clone->request.tablet, &state);
+    while (err == 0) {
+        struct changelog_cursor cursor;
+
+        changelog_open_stored(&cursor, &state, after, UINT64_MAX);
+        while (err == 0 && changelog_next(&cursor))
+            if (cursor.packed == NULL || cursor.packed->kind != ENTRY_EMBEDDED)
+                err = repair_entry(clone, &cursor.entry, msg);
+        if (changelog_close(&cursor) != TG_CORRUPT || cursor.corrupt_last <= cursor.after)
+            break;
+        err = cursor.after == repaired ? TG_CORRUPT
+                                       : repair_pack(clone, cursor.after, cursor.corrupt_last, msg);
+        after = repaired = cursor.after;
+        if (err == TG_CORRUPT) {
+            after = cursor.corrupt_last;
+            err = 0;
+        }
+    }
+    tablet_state_close(&state);
     return err;
 }
 
-/* Repairs versions [from, until], which the source must have too. */
-static int repair_versions(struct clone_tablet *clone, version_t from, version_t until,
+/* Rewrites the checkpoint and the tablet record from memory, and removes the records above `keep`. */
+static int rewrite_records(struct clone_tablet *clone, version_t keep)
+{
+    struct tablet_state state;
+    version_t first_missing;
+    int err = version_store_check(clone->store, clone->request.tablet, &first_missing);
+
+    tablet_set_state(clone->tablets, clone->request.tablet, &state);
+    if (err == 0 && first_missing != 0 && !state.map.unusable && !tablet_lacks_runs(&state) &&
+        state.manifest->flushed <= keep &&
+        (keep != UINT64_MAX || first_missing <= state.map.checkpoint.version))
+        err = changelog_truncate(clone->tablets, state.tablet, keep, state.manifest);
+    tablet_state_close(&state);
+    return err;
+}
+
+/* ---- following the source ---- */
+
+static bool has_source(const struct clone_tablet *clone)
+{
+    return clone->request.source != clone->request.node;
+}
+
+/* Only a healthy source is authoritative; otherwise this may be the last good copy. Fails with `err` if so. */
+static int replace_replica(struct clone_tablet *clone, int err, bool complete, const char *reason,
                            struct tg_errmsg *msg)
 {
-    TG_CHECK(from > 0 && from <= until);
-    struct version_map map;
-    int err = 0;
+    if (!clone->request.trusted || !has_source(clone) || clone->replaced)
+        return tg_fail(msg, err, "%s", reason);
+    log_error("clone", "replacing_replica tablet=%lu last=%lu source=%u reason=%s",
+              clone->request.tablet, tablet_set_last(clone->tablets, clone->request.tablet),
+              clone->request.source, log_quote(reason));
+    clone->replaced = true;
+    err = clone_snapshot(clone, complete, msg);
+    if (err != 0 || !complete)
+        return err;
+    /* A record with a corrupt key may be left above the last version, and has orphaned its rowsets. */
+    err = rewrite_records(clone, tablet_set_last(clone->tablets, clone->request.tablet));
+    return err != 0 ? err : rowset_drop_leaked(clone->store, clone->request.tablet);
+}
 
-    tablet_set_snapshot(clone->tablets, clone->request.tablet, &map);
-    uint32_t end = version_map_count(&map, until);
-    for (uint32_t i = version_map_count(&map, from - 1); i < end && err == 0; i++) {
-        struct publish_bind bind;
+static int list_versions(struct clone_tablet *clone, bool suspect,
+                         struct msg_clone_list_reply *reply, struct tg_errmsg *msg)
+{
+    struct msg_clone_list message = {
+        .after = tablet_set_last(clone->tablets, clone->request.tablet), .suspect = suspect};
+    struct buf payload = BUF_INIT;
 
-        err = version_map_entry(&map, i, &bind);
-        bind.tablet = clone->request.tablet;
-        if (err == 0)
-            err = repair_version(clone, &bind, msg);
-        free(bind.rowsets);
-    }
-    version_map_close(&map);
+    *reply = (struct msg_clone_list_reply){0};
+    int err = clone_call(clone, 0, MSG_CLONE_LIST, &message.ref, reply, &payload, msg);
+    buf_close(&payload);
     return err;
 }
 
-/* Rewrites corrupt records from version `from` onward, using the in-memory map. */
-static int rebind(struct clone_tablet *clone, version_t from, struct tg_errmsg *msg)
+/* Clones one page of versions, or a snapshot. Counts the pages that reach the source's last version. */
+static int clone_page(struct clone_tablet *clone, unsigned *last_pages, struct tg_errmsg *msg)
 {
-    TG_CHECK(from > 0);
-    struct version_map map;
+    struct msg_clone_list_reply reply;
+    struct tablet_state state;
+    struct digest chain;
+    int err = list_versions(clone, false, &reply, msg);
+
+    tablet_set_state(clone->tablets, clone->request.tablet, &state);
+    /* If the local chain is trimmed or corrupt there, the source is behind and has nothing to copy. */
+    bool diverged = err == 0 && changelog_chain(&state, reply.at, &chain) == 0 &&
+                    !digest_equal(&chain, &reply.chain);
+    bool unusable = state.map.unusable
+                        ? reply.last >= clone->request.last
+                        : tablet_lacks_runs(&state) && reply.last >= state.map.checkpoint.version;
+    bool snapshot =
+        err == TG_EXPIRED || (err == 0 && (unusable || (reply.long_log && clone->request.trusted)));
+    bool complete = state.map.unusable;
+    tablet_state_close(&state);
+    if (diverged) {
+        err = replace_replica(clone, TG_CORRUPT, true, "local versions differ from the source's",
+                              msg);
+    } else if (snapshot && !clone->took_snapshot) {
+        err = clone_snapshot(clone, complete, msg);
+    } else if (err == 0 && reply.count > 0 && !complete) {
+        err = clone_versions(clone, reply.binds, reply.count, msg);
+        *last_pages += reply.binds[reply.count - 1].version >= reply.last;
+    } else {
+        *last_pages = CLONE_LAST_PAGES_MAX;
+    }
+    msg_clone_list_reply_close(&reply);
+    return err;
+}
+
+static int clone_pages(struct clone_tablet *clone, struct tg_errmsg *msg)
+{
+    unsigned last_pages = 0;
     int err = 0;
 
-    tablet_set_snapshot(clone->tablets, clone->request.tablet, &map);
-    uint32_t end = version_map_count(&map, UINT64_MAX);
-    for (uint32_t i = version_map_count(&map, from - 1); i < end && err == 0; i++) {
-        struct publish_bind bind;
-        enum publish_status status;
-
-        err = version_map_entry(&map, i, &bind);
-        bind.tablet = clone->request.tablet;
-        if (err == 0)
-            err = bind_version(clone, &bind, &status);
-        free(bind.rowsets);
-    }
-    version_map_close(&map);
-    return err == 0 ? 0 : tg_fail(msg, err, "%s", tg_strerror(err));
+    while (err == 0 && has_source(clone) && last_pages < CLONE_LAST_PAGES_MAX)
+        err = clone_page(clone, &last_pages, msg);
+    return err;
 }
 
-static int drop_chain(struct clone_tablet *clone, const char *reason, struct tg_errmsg *msg)
+/* A source does not verify what it sends. */
+static void suspect_source(struct clone_tablet *clone)
 {
-    log_error("clone", "chain_dropped tablet=%lu last=%lu source=%u reason=%s",
-              clone->request.tablet, tablet_set_last(clone->tablets, clone->request.tablet),
-              clone->request.source, log_quote(reason));
-    int err = rowset_drop_tablet(clone->store, clone->request.tablet);
-    if (err != 0)
-        return tg_fail(msg, err, "could not drop the tablet's old data: %s", tg_strerror(err));
-    tablet_set_remove(clone->tablets, clone->request.tablet);
-    return 0;
+    struct msg_clone_list_reply reply;
+    struct tg_errmsg ignored;
+
+    if (has_source(clone) && list_versions(clone, true, &reply, &ignored) == 0)
+        msg_clone_list_reply_close(&reply);
 }
+
+/* ---- the round ---- */
 
 static int finish_old_drop(struct clone_tablet *clone, struct tg_errmsg *msg)
 {
     bool unfinished;
     int err = rowset_drop_tablet_unfinished(clone->store, clone->request.tablet, &unfinished);
 
-    if (err != 0)
-        return tg_fail(msg, err, "%s", tg_strerror(err));
-    return unfinished ? drop_chain(clone, "a drop was interrupted", msg) : 0;
-}
-
-/* ---- the round ---- */
-
-static int list_source_versions(struct clone_tablet *clone, version_t after,
-                                struct msg_clone_list_reply *reply, struct tg_errmsg *msg)
-{
-    struct msg_clone_list message = {
-        .source = clone->request.source, .tablet = clone->request.tablet, .after = after};
-    struct buf header = BUF_INIT;
-    struct buf reply_head = BUF_INIT;
-    struct buf payload = BUF_INIT;
-
-    msg_clone_list_encode(&message, &header);
-    int err = clone->calls->call(clone->calls->ctx, clone->request.source, clone->request.address,
-                                 MSG_CLONE_LIST, &header, clone->stop, &reply_head, &payload, msg);
-    if (err == 0) {
-        err = msg_clone_list_reply_decode(slice_of(reply_head.data, reply_head.len), reply);
-        if (err != 0)
-            tg_fail(msg, err, "malformed response from the source");
-    }
-    buf_close(&reply_head);
-    buf_close(&payload);
-    return err;
-}
-
-/* Drops the local replica, but only if the source has every committed version. A source that the
- * leader considers healthy may just have found corruption at startup. */
-static int drop_if_source_complete(struct clone_tablet *clone, const char *reason,
-                                   struct tg_errmsg *msg)
-{
-    TG_CHECK(clone->request.trusted && clone->request.source != clone->request.node);
-    struct msg_clone_list_reply reply;
-    int err = list_source_versions(clone, UINT64_MAX, &reply, msg);
-
-    if (err != 0)
-        return err;
-    version_t last = reply.last;
-    msg_clone_list_reply_close(&reply);
-    if (last < clone->request.last)
-        return tg_fail(msg, TG_BEHIND, "%s, and the source only has versions up to %" PRIu64,
-                       reason, last);
-    return drop_chain(clone, reason, msg);
-}
-
-/* Compares the local chain with the source's, up to the last version that both have. */
-static bool chains_match(struct clone_tablet *clone, const struct msg_clone_list_reply *reply)
-{
-    struct version_map map;
-    struct digest chain;
-
-    tablet_set_snapshot(clone->tablets, clone->request.tablet, &map);
-    version_map_chain(&map, reply->at, &chain);
-    version_map_close(&map);
-    return digest_equal(&chain, &reply->chain);
-}
-
-/* Clones one page of versions. Sets *more if another page may follow. */
-static int clone_page(struct clone_tablet *clone, bool *dropped, bool *more, struct tg_errmsg *msg)
-{
-    version_t last = tablet_set_last(clone->tablets, clone->request.tablet);
-    struct msg_clone_list_reply reply;
-    int err = list_source_versions(clone, last, &reply, msg);
-
-    *more = false;
-    if (err != 0)
-        return err;
-    if (!chains_match(clone, &reply)) {
-        /* The replicas have diverged. Only a healthy source is authoritative. */
-        if (*dropped || !clone->request.trusted)
-            err = tg_fail(msg, TG_CORRUPT, "local versions differ from the source's");
-        else
-            err = drop_if_source_complete(clone, "local versions differ from the source's", msg);
-        *dropped = true;
-        *more = err == 0;
-    } else {
-        if (clone->request.check_from != 0 && clone->request.check_from <= reply.at) {
-            err = repair_versions(clone, clone->request.check_from, reply.at, msg);
-            clone->request.check_from = 0;
-        }
-        if (err == 0)
-            err = clone_versions(clone, reply.binds, reply.count, msg);
-        *more = err == 0 && reply.count > 0;
-    }
-    /* Freshly fetched versions need no verification. */
-    clone->request.check_from = 0;
-    msg_clone_list_reply_close(&reply);
-    return err;
-}
-
-static int clone_pages(struct clone_tablet *clone, bool *dropped, struct tg_errmsg *msg)
-{
-    bool more = true;
-    int err = 0;
-
-    for (uint32_t i = 0; err == 0 && more && i < CLONE_PAGES_MAX; i++)
-        err = clone_page(clone, dropped, &more, msg);
-    return err;
-}
-
-/* Binding rewrites corrupt records. If that is not enough, because a record is missing or
- * misplaced, clone the whole tablet again from a healthy source. */
-static int clone_from_source(struct clone_tablet *clone, bool *dropped, struct tg_errmsg *msg)
-{
-    version_t first_missing = 0;
-    int err = clone_pages(clone, dropped, msg);
-
-    if ((err != 0 && err != TG_BEHIND) || *dropped || !clone->request.trusted)
-        return err;
-    int bad = version_store_check(clone->store, clone->request.tablet, &first_missing);
-    if (bad == 0 && first_missing != 0 && (bad = rebind(clone, first_missing, msg)) == 0)
-        bad = version_store_check(clone->store, clone->request.tablet, &first_missing);
-    if (bad != 0)
-        return tg_fail(msg, bad, "%s", tg_strerror(bad));
-    if (first_missing == 0)
-        return err;
-    *dropped = true;
-    err = drop_if_source_complete(clone, "the tablet's records are corrupt", msg);
-    return err != 0 ? err : clone_pages(clone, dropped, msg);
-}
-
-/* No source is available, so only verify the local data. */
-static int verify_local(struct clone_tablet *clone, struct clone_result *end, struct tg_errmsg *msg)
-{
-    version_t corrupt = 0;
-    int err = 0;
-
-    if (clone->request.check_from != 0)
-        err = rebind(clone, clone->request.check_from, msg);
-    if (err == 0 && clone->request.check_from != 0)
-        err = clone_tablet_verify(clone, clone->request.check_from, &corrupt, msg);
-    if (err == 0 && corrupt != 0 && corrupt <= clone->request.last) {
-        end->corrupt = corrupt;
-        err = tg_fail(msg, TG_CORRUPT,
-                      "version %" PRIu64 " is corrupt and no other replica is reachable", corrupt);
-    }
-    return err;
+    if (err == 0 && unfinished &&
+        (err = rowset_drop_tablet(clone->store, clone->request.tablet)) == 0)
+        tablet_set_remove(clone->tablets, clone->request.tablet);
+    return err == 0
+               ? 0
+               : tg_fail(msg, err, "could not drop the tablet's old data: %s", tg_strerror(err));
 }
 
 /* Removes local versions that were declared lost. According to the Raft log, no version exists in
- * (missed, prove] or in (prev, next). */
+ * (missed, verify_to] or in (prev, next). */
 static int truncate_lost(struct clone_tablet *clone, struct tg_errmsg *msg)
 {
     const struct msg_clone *request = &clone->request;
-    struct version_map map;
+    struct tablet_state state;
+    struct digest chain;
     version_t first_missing = 0; /* the store may have more versions than the map */
     version_t keep = request->missed;
+    version_t verified;
     int err = request->catching_up
                   ? version_store_check(clone->store, request->tablet, &first_missing)
                   : 0;
 
-    tablet_set_snapshot(clone->tablets, request->tablet, &map);
-    version_t last = version_map_last(&map);
+    tablet_set_state(clone->tablets, request->tablet, &state);
+    version_t last = version_map_last(&state.map);
     bool has_more =
         request->catching_up &&
-        (version_map_count(&map, request->missed) < version_map_count(&map, request->verify_to) ||
-         (first_missing > request->missed && first_missing <= request->verify_to &&
-          last <= request->missed));
-    version_map_close(&map);
+        ((changelog_find(&state, request->verify_to, &verified, &chain) == 0 && verified > keep) ||
+         (first_missing > keep && first_missing <= request->verify_to && last <= keep));
+    tablet_state_close(&state);
     if (last > request->prev && last < request->next) {
         has_more = true;
         keep = request->prev;
     }
-    if (err == 0 && !has_more)
-        return 0;
+    if (err == 0 && has_more)
+        err = keep == 0 ? changelog_truncate(clone->tablets, request->tablet, 0, NULL)
+                        : range_repair(clone, keep, false, msg);
+    if (clone_peer_lacks(err))
+        return replace_replica(clone, err, true, "could not remove versions declared lost", msg);
+    return err;
+}
+
+/* Sets *corrupt to the first corrupt version that the Raft log still has, or 0. */
+static int find_corrupt(struct clone_tablet *clone, version_t from, version_t until,
+                        version_t *corrupt)
+{
+    struct verifier verifier = {clone->store, clone->tablets, clone_progress, clone, 0};
+    int err = tablet_verify(&verifier, clone->request.tablet, from, until, corrupt, &clone->damage);
+
+    if (*corrupt > clone->request.last)
+        *corrupt = 0;
+    return err;
+}
+
+/* Handles what repair_changelog cannot: runs, missing records, and rowsets that others no longer have. */
+static int repair_rest(struct clone_tablet *clone, struct clone_result *end, struct tg_errmsg *msg)
+{
+    version_t from = end->corrupt;
+    int err = repair_changelog(clone, from, msg); /* records are checked even below check_from */
+
+    if (err == 0 && (err = rewrite_records(clone, UINT64_MAX)) == 0)
+        err = find_corrupt(clone, from, UINT64_MAX, &end->corrupt);
+    if (err != 0 || end->corrupt == 0)
+        return err;
+    if (clone->request.trusted && has_source(clone)) {
+        err = replace_replica(clone, TG_CORRUPT, clone->damage.last != 0, "the replica is corrupt",
+                              msg);
+        if (err == 0)
+            err = clone_pages(clone, msg);
+    } else if (clone->damage.last != UINT64_MAX) {
+        err = range_repair(clone, UINT64_MAX, false, msg);
+    }
+    if (err == 0 && (err = find_corrupt(clone, from, UINT64_MAX, &end->corrupt)) == 0 &&
+        end->corrupt != 0)
+        err = tg_fail(msg, TG_CORRUPT,
+                      "version %" PRIu64 " is corrupt, and no reachable replica has an intact copy",
+                      end->corrupt);
+    return err;
+}
+
+static int repair_and_clone(struct clone_tablet *clone, struct clone_result *end,
+                            struct tg_errmsg *msg)
+{
+    version_t from = clone->request.check_from;
+    version_t last = tablet_set_last(clone->tablets, clone->request.tablet);
+    int err = from != 0 ? repair_changelog(clone, from, msg) : 0;
+
     if (err == 0)
-        err = changelog_truncate(clone->tablets, request->tablet, keep, NULL);
-    return err == 0
-               ? 0
-               : tg_fail(msg, err, "could not remove versions declared lost: %s", tg_strerror(err));
+        err = clone_pages(clone, msg);
+    /* The source may be waiting for this replica to repair what it can. */
+    if (err != 0 && !clone_peer_lacks(err))
+        return err;
+    /* Freshly fetched data needs no verification. */
+    int local =
+        find_corrupt(clone, from, from == 0 || clone->took_snapshot ? 0 : last, &end->corrupt);
+    if (local != 0 || end->corrupt == 0)
+        return err != 0 ? err : local;
+    local = repair_rest(clone, end, msg);
+    return local != 0 || err == 0 ? local : clone_pages(clone, msg);
 }
 
-static void fill_result(struct clone_tablet *clone, struct clone_result *end)
+/* Returns whether the replica is complete but differs from the Raft log. */
+static bool fill_result(struct clone_tablet *clone, struct clone_result *end)
 {
-    struct version_map map;
+    const struct msg_clone *request = &clone->request;
+    struct tablet_state state;
 
-    tablet_set_snapshot(clone->tablets, clone->request.tablet, &map);
-    end->bound = version_map_last(&map);
-    end->verified = clone->request.verify_to;
-    version_map_chain(&map, end->verified, &end->chain);
-    version_map_close(&map);
+    tablet_set_state(clone->tablets, request->tablet, &state);
+    end->bound = version_map_last(&state.map);
+    /* Clean may have passed verify_to during the round. While the replica is catching up, it does not
+     * pass the tablet's next version, so the chain is the same there. */
+    end->verified =
+        request->verify_to > changelog_start(&state) ? request->verify_to : changelog_start(&state);
+    int err = changelog_chain(&state, end->verified, &end->chain);
+    tablet_state_close(&state);
+    if (err != 0)
+        end->verified = 0;
+    if (err == TG_CORRUPT)
+        tablet_set_suspect(clone->tablets, request->tablet);
+    return request->chain_known && end->bound >= request->missed &&
+           end->verified == request->verify_to && !digest_equal(&end->chain, &request->chain);
 }
 
-static bool contradicts_log(const struct clone_tablet *clone, const struct clone_result *end)
+static int run_held(struct clone_tablet *clone, struct clone_result *end, struct tg_errmsg *msg)
 {
-    return clone->request.chain_known && !digest_equal(&end->chain, &clone->request.chain);
-}
+    int err = finish_old_drop(clone, msg);
 
-/* The replica is complete but differs from the Raft log. Clone it once more from scratch, unless it
- * may be the last copy. */
-static int clone_from_scratch(struct clone_tablet *clone, bool dropped, struct clone_result *end,
-                              struct tg_errmsg *msg)
-{
-    bool self = clone->request.source == clone->request.node;
-    int err = 0;
-
-    if (dropped || !clone->request.trusted || self)
-        return tg_fail(msg, TG_DIGEST, "local versions differ from the Raft log");
-    err = drop_if_source_complete(clone, "local versions differ from the Raft log", msg);
-    dropped = true;
+    if (err == 0 && clone->request.replace)
+        err = replace_replica(clone, TG_DIGEST, false,
+                              "the rows differ from those of the other replicas", msg);
     if (err == 0)
-        err = clone_pages(clone, &dropped, msg);
-    fill_result(clone, end);
-    if (err == 0 && contradicts_log(clone, end))
-        err = tg_fail(msg, TG_DIGEST, "the source's versions differ from the Raft log");
+        err = truncate_lost(clone, msg);
+    if (err == 0)
+        err = repair_and_clone(clone, end, msg);
+    while (fill_result(clone, end) && err == 0) { /* the second replacement fails */
+        err =
+            replace_replica(clone, TG_DIGEST, true, "local versions differ from the Raft log", msg);
+        if (err == 0)
+            err = clone_pages(clone, msg);
+    }
+    if ((err == TG_DIGEST || err == TG_NOT_FOUND) && clone->request.trusted)
+        suspect_source(clone);
     return err;
 }
 
 int clone_tablet_run(struct clone_tablet *clone, struct clone_result *end, struct tg_errmsg *msg)
 {
-    bool dropped = false;
-    int err = rowset_store_hold(clone->store, clone->request.tablet);
+    memset(end, 0, sizeof *end);
+    int err =
+        clone->unfinished != NULL ? 0 : rowset_store_hold(clone->store, clone->request.tablet);
 
     if (err != 0)
         return tg_fail(msg, err, "too many concurrent clones");
-    memset(end, 0, sizeof *end);
-    err = finish_old_drop(clone, msg);
-    if (err == 0)
-        err = truncate_lost(clone, msg);
-    if (err == 0)
-        err = clone->request.source == clone->request.node
-                  ? verify_local(clone, end, msg)
-                  : clone_from_source(clone, &dropped, msg);
-    fill_result(clone, end);
-    if (err == 0 && end->bound >= clone->request.missed && contradicts_log(clone, end))
-        err = clone_from_scratch(clone, dropped, end, msg);
-    rowset_store_unhold(clone->store, clone->request.tablet);
-    return err;
+    err = run_held(clone, end, msg);
+    if (err == 0 || clone_peer_lacks(err)) {
+        snapshot_copy_free(clone->unfinished);
+        clone->unfinished = NULL;
+    }
+    if (clone->unfinished == NULL)
+        rowset_store_unhold(clone->store, clone->request.tablet);
+    return err != 0 && msg->text[0] == '\0' ? tg_fail(msg, err, "%s", tg_strerror(err)) : err;
+}
+
+void clone_tablet_abandon(struct store *store, tablet_id tablet, struct snapshot_copy *unfinished)
+{
+    if (unfinished == NULL)
+        return;
+    snapshot_copy_free(unfinished);
+    rowset_store_unhold(store, tablet);
 }

@@ -4,34 +4,7 @@
 #ifndef TG_PARTICIPANT_MAINTAIN_CLONE_TABLET_H
 #define TG_PARTICIPANT_MAINTAIN_CLONE_TABLET_H
 
-#include <stdatomic.h>
-
-#include "common/base/clock.h"
-#include "common/proto/msg_clone.h"
-#include "participant/maintain/throttle.h"
-#include "participant/store/store.h"
-#include "participant/tablet/tablet_set.h"
-
-/* The transport to the source, replaceable in tests. As with peer_call_wait, `call` takes ownership
- * of the request and the caller closes the response buffers. */
-struct clone_calls {
-    void *ctx;
-    int (*call)(void *ctx, node_id node, const char *address, uint16_t type, struct buf *header,
-                const atomic_bool *stop, struct buf *reply_head, struct buf *reply_payload,
-                struct tg_errmsg *msg);
-};
-
-struct clone_tablet {
-    struct store *store;
-    struct tablet_set *tablets;
-    struct clock *clock;
-    struct throttle *throttle;
-    const struct clone_calls *calls;
-    const atomic_bool *stop;
-    struct msg_clone request;
-    atomic_uint_fast64_t bytes; /* fetched so far; read by other threads */
-    uint64_t resumed;           /* bytes of the current rowset that were already present */
-};
+#include "participant/maintain/clone_round.h"
 
 /* The local state after a round. */
 struct clone_result {
@@ -42,12 +15,10 @@ struct clone_result {
 };
 
 /* Runs one round. Returns 0 if the tablet now has all of the source's versions; progress is kept on
- * failure too. Local versions that contradict a healthy source or the Raft log are dropped and
- * cloned again. */
+ * failure too. A replica that contradicts a healthy source or the Raft log is replaced. */
 int clone_tablet_run(struct clone_tablet *clone, struct clone_result *end, struct tg_errmsg *msg);
 
-/* Reads all versions from `from` onward and reports the first corrupt one, or 0. */
-int clone_tablet_verify(struct clone_tablet *clone, version_t from, version_t *corrupt,
-                        struct tg_errmsg *msg);
+/* Deletes an interrupted snapshot clone and releases its tablet. Accepts NULL. */
+void clone_tablet_abandon(struct store *store, tablet_id tablet, struct snapshot_copy *unfinished);
 
 #endif

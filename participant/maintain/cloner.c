@@ -10,6 +10,7 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/thread_pool.h"
+#include "participant/maintain/tablet_verify.h"
 
 enum job_state { JOB_FREE, JOB_ACTIVE, JOB_FINISHED };
 
@@ -29,10 +30,16 @@ struct cloner {
     atomic_bool stop;
     atomic_uint_fast64_t rounds;
     atomic_uint_fast64_t bytes;
+    atomic_uint_fast64_t snapshots, range_repairs;
     struct thread_pool *pool;
     pthread_mutex_t lock; /* protects everything below */
     uint64_t last_sequence;
     struct job jobs[CLONER_JOBS_MAX];
+    struct unfinished {
+        tablet_id tablet;
+        uint64_t expires_ms;
+        struct snapshot_copy *copy; /* NULL: unused */
+    } unfinished[CLONER_UNFINISHED_MAX];
     struct recent {
         tablet_id tablet;
         uint64_t ms;
@@ -135,6 +142,49 @@ int cloner_request(struct cloner *cloner, const struct msg_clone *message,
     return err;
 }
 
+/* ---- interrupted snapshot clones ---- */
+
+/* Removes the entry of `tablet`, or if that is 0, one that has expired by `now_ms`. */
+static struct unfinished take_unfinished(struct cloner *cloner, tablet_id tablet, uint64_t now_ms)
+{
+    struct unfinished found = {0};
+
+    pthread_mutex_lock(&cloner->lock);
+    for (unsigned i = 0; i < CLONER_UNFINISHED_MAX && found.copy == NULL; i++) {
+        struct unfinished *entry = &cloner->unfinished[i];
+
+        if (tablet != 0 ? entry->tablet == tablet : entry->expires_ms <= now_ms) {
+            found = *entry;
+            entry->copy = NULL;
+        }
+    }
+    pthread_mutex_unlock(&cloner->lock);
+    return found;
+}
+
+static void keep_unfinished(struct cloner *cloner, tablet_id tablet, struct snapshot_copy *copy)
+{
+    uint64_t expires_ms = clock_monotonic_ms(cloner->options.clock) + CLONER_UNFINISHED_MS;
+
+    pthread_mutex_lock(&cloner->lock);
+    for (unsigned i = 0; i < CLONER_UNFINISHED_MAX && copy != NULL; i++) {
+        if (cloner->unfinished[i].copy == NULL) {
+            cloner->unfinished[i] = (struct unfinished){tablet, expires_ms, copy};
+            copy = NULL;
+        }
+    }
+    pthread_mutex_unlock(&cloner->lock);
+    clone_tablet_abandon(cloner->options.store, tablet, copy);
+}
+
+static void expire_unfinished(struct cloner *cloner, uint64_t now_ms)
+{
+    struct unfinished expired;
+
+    while ((expired = take_unfinished(cloner, 0, now_ms)).copy != NULL)
+        clone_tablet_abandon(cloner->options.store, expired.tablet, expired.copy);
+}
+
 /* ---- threads ---- */
 
 static void run_round(struct cloner *cloner, struct clone_tablet *clone,
@@ -143,7 +193,10 @@ static void run_round(struct cloner *cloner, struct clone_tablet *clone,
     struct tg_errmsg msg = {{0}};
     version_t first_missing = clone->request.check_from;
     struct clone_result end = {0};
+
+    clone->unfinished = take_unfinished(cloner, clone->request.tablet, 0).copy;
     int err = clone_tablet_run(clone, &end, &msg);
+    keep_unfinished(cloner, clone->request.tablet, clone->unfinished);
 
     *reply = (struct msg_clone_reply){.state = err == 0 ? CLONE_DONE : CLONE_FAILED,
                                       .bound = end.bound,
@@ -153,6 +206,7 @@ static void run_round(struct cloner *cloner, struct clone_tablet *clone,
                                       .bytes = atomic_load(&clone->bytes),
                                       .err = err};
     if (err != 0) {
+        reply->damage = clone->damage;
         snprintf(reply->reason, sizeof reply->reason, "%.*s", (int)sizeof reply->reason - 1,
                  msg.text);
         log_warn("clone", "failed tablet=%lu source=%u last=%lu error=%s reason=%s",
@@ -165,6 +219,8 @@ static void run_round(struct cloner *cloner, struct clone_tablet *clone,
                  clone->request.source, end.bound, reply->bytes);
     }
     atomic_fetch_add(&cloner->rounds, err == 0);
+    atomic_fetch_add(&cloner->snapshots, clone->took_snapshot);
+    atomic_fetch_add(&cloner->range_repairs, clone->rebuilt_runs);
     atomic_fetch_add(&cloner->bytes, reply->bytes);
 }
 
@@ -208,15 +264,16 @@ static void run_job(void *data)
 static bool check_suspect(struct cloner *cloner, tablet_id tablet)
 {
     struct clone_tablet clone;
-    struct tg_errmsg msg = {{0}};
+    struct verifier verifier = {cloner->options.store, cloner->options.tablets, clone_progress,
+                                &clone, 0};
     version_t corrupt;
 
     init_clone(cloner, &clone);
-    clone.request.tablet = tablet;
-    int err = clone_tablet_verify(&clone, 0, &corrupt, &msg);
+    int err = tablet_verify(&verifier, tablet, 0, UINT64_MAX, &corrupt, &clone.damage);
+    if (corrupt != 0) /* a clone may have replaced the data meanwhile */
+        err = tablet_verify(&verifier, tablet, corrupt, UINT64_MAX, &corrupt, &clone.damage);
     if (err != 0)
-        log_warn("clone", "verify_failed tablet=%lu error=%s reason=%s", tablet, tg_err_name(err),
-                 log_quote(msg.text));
+        log_warn("clone", "verify_failed tablet=%lu error=%s", tablet, tg_err_name(err));
     if (corrupt == 0)
         return true;
     log_error("clone", "corruption_found tablet=%lu version=%lu", tablet, corrupt);
@@ -231,6 +288,7 @@ static uint64_t on_idle(void *data)
     struct cloner *cloner = data;
     tablet_id suspect = tablet_set_take_suspect(cloner->options.tablets);
 
+    expire_unfinished(cloner, clock_monotonic_ms(cloner->options.clock));
     return suspect != 0 && check_suspect(cloner, suspect) ? 0 : CLONER_IDLE_MS;
 }
 
@@ -262,6 +320,7 @@ void cloner_close(struct cloner *cloner)
         return;
     atomic_store(&cloner->stop, true);
     thread_pool_close(cloner->pool);
+    expire_unfinished(cloner, UINT64_MAX);
     throttle_close(&cloner->throttle);
     pthread_mutex_destroy(&cloner->lock);
     free(cloner);
@@ -275,4 +334,14 @@ uint64_t cloner_rounds(const struct cloner *cloner)
 uint64_t cloner_bytes(const struct cloner *cloner)
 {
     return atomic_load(&cloner->bytes);
+}
+
+uint64_t cloner_snapshots(const struct cloner *cloner)
+{
+    return atomic_load(&cloner->snapshots);
+}
+
+uint64_t cloner_range_repairs(const struct cloner *cloner)
+{
+    return atomic_load(&cloner->range_repairs);
 }

@@ -9,9 +9,11 @@
 
 enum {
     CLONER_THREADS = 2,
-    CLONER_JOBS_MAX = 64,    /* queued, running or finished */
-    CLONER_RECENT_MAX = 256, /* tablets whose last request time is remembered */
-    CLONER_IDLE_MS = 200     /* between checks for suspect tablets */
+    CLONER_JOBS_MAX = 64,         /* queued, running or finished */
+    CLONER_RECENT_MAX = 256,      /* tablets whose last request time is remembered */
+    CLONER_UNFINISHED_MAX = 8,    /* interrupted snapshot clones kept for the next round... */
+    CLONER_UNFINISHED_MS = 20000, /* ...which the leader starts within half this time */
+    CLONER_IDLE_MS = 200          /* between checks for suspect tablets */
 };
 
 struct cloner_options {
@@ -36,9 +38,11 @@ int cloner_request(struct cloner *cloner, const struct msg_clone *message,
 /* Whether a clone of the tablet was requested at or after since_ms (monotonic). Errs towards true
  * if the history has overflowed. */
 bool cloner_requested_since(struct cloner *cloner, tablet_id tablet, uint64_t since_ms);
-/* Totals of successful rounds and fetched bytes. */
+/* Totals of successful rounds, fetched bytes, installed snapshots and range repairs. */
 uint64_t cloner_rounds(const struct cloner *cloner);
 uint64_t cloner_bytes(const struct cloner *cloner);
+uint64_t cloner_snapshots(const struct cloner *cloner);
+uint64_t cloner_range_repairs(const struct cloner *cloner);
 
 struct peer_clients;
 /* Sets up `calls` to use RPC. */

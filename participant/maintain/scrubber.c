@@ -8,9 +8,8 @@
 
 #include "common/base/cond.h"
 #include "common/base/log.h"
+#include "participant/maintain/tablet_verify.h"
 #include "participant/maintain/throttle.h"
-#include "participant/store/rowset_reader.h"
-#include "participant/store/version_store.h"
 
 struct scrubber {
     struct scrubber_options options;
@@ -43,51 +42,6 @@ static bool on_progress(void *data, uint64_t bytes)
     return !atomic_load(&scrubber->stop);
 }
 
-static int check_rowset(struct scrubber *scrubber, tablet_id tablet,
-                        const struct publish_rowset *rowset)
-{
-    struct rowset_reader reader;
-    int err = rowset_reader_open_uncached(scrubber->options.store, tablet, rowset->rowset, &reader);
-
-    if (err != 0)
-        return err;
-    err = digest_equal(&reader.meta->digest, &rowset->digest)
-              ? rowset_reader_verify_progress(&reader, on_progress, scrubber)
-              : TG_CORRUPT;
-    rowset_reader_close(&reader);
-    pthread_mutex_lock(&scrubber->lock);
-    scrubber->state.rowsets++;
-    pthread_mutex_unlock(&scrubber->lock);
-    return err;
-}
-
-/* False if the rowset has since been dropped or replaced by a clone. */
-static bool is_bound(struct scrubber *scrubber, tablet_id tablet, const struct publish_bind *bind,
-                     uint32_t rowset)
-{
-    struct version_map map;
-    struct version_view view;
-    bool bound = false;
-
-    tablet_set_snapshot(scrubber->options.tablets, tablet, &map);
-    if (version_map_has(&map, bind->version) &&
-        version_map_between(&map, bind->version - 1, bind->version, bind->version, &view) == 0)
-        for (uint32_t i = 0; i < view.count; i++)
-            bound = bound || view.rowsets[i].rowset == bind->rowsets[rowset].rowset;
-    version_map_close(&map);
-    return bound;
-}
-
-static bool is_rowset_corrupt(struct scrubber *scrubber, tablet_id tablet,
-                              const struct publish_bind *bind, uint32_t rowset)
-{
-    if (!rowset_error_is_corruption(check_rowset(scrubber, tablet, &bind->rowsets[rowset])))
-        return false;
-    sleep_ms(scrubber, SCRUB_RECHECK_MS);
-    return !atomic_load(&scrubber->stop) && is_bound(scrubber, tablet, bind, rowset) &&
-           rowset_error_is_corruption(check_rowset(scrubber, tablet, &bind->rowsets[rowset]));
-}
-
 /* Waits while the corruption list is full; repairs will drain it. */
 static void report(struct scrubber *scrubber, tablet_id tablet, version_t version)
 {
@@ -100,65 +54,28 @@ static void report(struct scrubber *scrubber, tablet_id tablet, version_t versio
         sleep_ms(scrubber, SCRUB_POLL_MS);
 }
 
-static bool is_part_corrupt(struct scrubber *scrubber, tablet_id tablet, rowset_id part)
-{
-    struct rowset_reader reader;
-
-    if (part == 0)
-        return false;
-    int err = rowset_reader_open_uncached(scrubber->options.store, tablet, part, &reader);
-    if (err == 0)
-        err = rowset_reader_verify_progress(&reader, on_progress, scrubber);
-    rowset_reader_close(&reader);
-    return rowset_error_is_corruption(err);
-}
-
-/* Runs are rebuilt locally, so their corruption is not reported to the coordinators. */
-static void scrub_runs(struct scrubber *scrubber, tablet_id tablet)
-{
-    struct tablet_state state;
-
-    tablet_set_state(scrubber->options.tablets, tablet, &state);
-    for (uint32_t i = 0; i < state.manifest->run_count && !atomic_load(&scrubber->stop); i++) {
-        const struct run *run = &state.manifest->runs[i];
-
-        if (is_part_corrupt(scrubber, tablet, run->newest.id) ||
-            is_part_corrupt(scrubber, tablet, run->history.id)) {
-            tablet_set_discard_runs(scrubber->options.tablets, &state);
-            break;
-        }
-    }
-    tablet_state_close(&state);
-}
-
 static void scrub_tablet(struct scrubber *scrubber, tablet_id tablet)
 {
-    struct version_map map;
-    version_t corrupt = 0;
-    version_t first_missing;
+    struct verifier verifier = {scrubber->options.store, scrubber->options.tablets, on_progress,
+                                scrubber, 0};
+    struct clone_damage damage;
+    version_t corrupt;
 
     pthread_mutex_lock(&scrubber->lock);
     scrubber->state.tablet = tablet;
     pthread_mutex_unlock(&scrubber->lock);
-    int err = version_store_check(scrubber->options.store, tablet, &first_missing);
-    tablet_set_snapshot(scrubber->options.tablets, tablet, &map);
-    uint32_t end = version_map_count(&map, UINT64_MAX);
-    for (uint32_t i = 0; i < end && err == 0 && corrupt == 0 && !atomic_load(&scrubber->stop);
-         i++) {
-        struct publish_bind bind;
-
-        err = version_map_entry(&map, i, &bind);
-        for (uint32_t j = 0; err == 0 && j < bind.rowset_count && corrupt == 0; j++)
-            if (is_rowset_corrupt(scrubber, tablet, &bind, j))
-                corrupt = bind.version;
-        free(bind.rowsets);
+    int err = tablet_verify(&verifier, tablet, 0, UINT64_MAX, &corrupt, &damage);
+    if (corrupt != 0) {
+        sleep_ms(scrubber, SCRUB_RECHECK_MS);
+        err = tablet_verify(&verifier, tablet, corrupt, UINT64_MAX, &corrupt, &damage);
     }
-    version_map_close(&map);
-    if (corrupt == 0 || (first_missing != 0 && first_missing < corrupt))
-        corrupt = first_missing;
+    pthread_mutex_lock(&scrubber->lock);
+    scrubber->state.rowsets += verifier.rowsets;
+    pthread_mutex_unlock(&scrubber->lock);
     if (corrupt != 0)
         report(scrubber, tablet, corrupt);
-    scrub_runs(scrubber, tablet);
+    else if (err != 0 && err != TG_CANCELED)
+        log_warn("scrub", "verify_failed tablet=%lu error=%s", tablet, tg_err_name(err));
 }
 
 static void scrub_all(struct scrubber *scrubber)

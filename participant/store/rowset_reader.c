@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/base/log.h"
+#include "common/model/rowset_block.h"
 #include "participant/store/pack_store.h"
 #include "participant/store/rowset_cache.h"
 #include "participant/store/store_internal.h"
@@ -264,6 +265,14 @@ int rowset_reader_block(struct rowset_reader *reader, uint32_t index, struct buf
     int err = gather(reader, block->offset, block->len, scratch);
     *bytes = slice_of(scratch->data, scratch->len);
     return err;
+}
+
+int rowset_reader_check_block(struct rowset_reader *reader, uint32_t index, struct buf *scratch)
+{
+    struct slice bytes;
+    struct block block;
+    int err = rowset_reader_block(reader, index, scratch, &bytes);
+    return err != 0 ? err : block_open(&block, bytes.data, bytes.len, NULL);
 }
 
 static bool always_continue(void *data, uint64_t bytes)

@@ -43,6 +43,9 @@ void rowset_reader_evict(struct store *store, tablet_id tablet, rowset_id rowset
 int rowset_reader_block(struct rowset_reader *reader, uint32_t index, struct buf *scratch,
                         struct slice *bytes);
 
+/* Reads a block and verifies its checksum. */
+int rowset_reader_check_block(struct rowset_reader *reader, uint32_t index, struct buf *scratch);
+
 /* Appends a range of the content to `out`. Errors as above, and TG_INVALID if out of range. */
 int rowset_reader_bytes(struct rowset_reader *reader, uint64_t offset, uint64_t len,
                         struct buf *out);

@@ -27,6 +27,14 @@ void part_pin_release(struct part_pin *pin)
     while (!atomic_compare_exchange_weak(&registry->garbage, &head, pin));
 }
 
+void run_acquire(const struct run *run)
+{
+    if (run->newest.pin != NULL)
+        atomic_fetch_add(&run->newest.pin->refs, 1);
+    if (run->history.pin != NULL)
+        atomic_fetch_add(&run->history.pin->refs, 1);
+}
+
 void run_release(const struct run *run)
 {
     part_pin_release(run->newest.pin);
@@ -138,10 +146,7 @@ void manifest_release(struct manifest *manifest)
 static void add_run(struct manifest *m, const struct run *run)
 {
     m->runs[m->run_count++] = *run;
-    if (run->newest.pin != NULL)
-        atomic_fetch_add(&run->newest.pin->refs, 1);
-    if (run->history.pin != NULL)
-        atomic_fetch_add(&run->history.pin->refs, 1);
+    run_acquire(run);
 }
 
 static void edit_runs(struct manifest *m, const struct manifest *old,

@@ -50,6 +50,8 @@ struct run {
     version_t purged;    /* tombstones up to this version were dropped where possible */
     uint64_t tombstones; /* of later versions */
 };
+/* Add and remove a reference to both parts. */
+void run_acquire(const struct run *run);
 void run_release(const struct run *run);
 
 /* Flushed versions in (after, last] that were not copied and are read from the changelog. They are

@@ -169,6 +169,21 @@ static int choose_inputs(struct tablet_cursor *c, struct tg_errmsg *msg)
     return 0;
 }
 
+int tablet_cursor_inputs(struct tablet_state *state, version_t version, bool keyed,
+                         struct buf *inputs)
+{
+    struct tablet_cursor c = {
+        .store = state->store,
+        .state = *state,
+        .request = {.version = version, .schema.key_model = keyed ? KEY_UNIQUE : KEY_DUPLICATE}};
+    int err = choose_inputs(&c, NULL);
+
+    *state = c.state;
+    *inputs = c.merged;
+    buf_close(&c.sequential);
+    return err != 0 ? err : inputs->err;
+}
+
 static int open_phase(struct tablet_cursor *c, bool merge, struct slice position,
                       struct tg_errmsg *msg)
 {
@@ -229,13 +244,15 @@ static int start(struct tablet_cursor *c, struct tg_errmsg *msg)
         position, msg);
 }
 
-/* If a corrupt run caused `err`, restarts without runs. Otherwise returns `err`. */
+/* If a corrupt run caused `err` and the changelog is complete, restarts without runs. Otherwise returns `err`. */
 static int recover(struct tablet_cursor *c, int err, struct tg_errmsg *msg)
 {
     if (!c->part_failed || !rowset_error_is_corruption(err))
         return err;
     c->part_failed = false;
     tablet_set_discard_runs(c->tablets, &c->state);
+    if (changelog_start(&c->state) > 0)
+        return err;
     manifest_release(c->state.manifest);
     c->state.manifest = manifest_empty();
     return start(c, msg);

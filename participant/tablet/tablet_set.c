@@ -215,16 +215,29 @@ static int compare_part(const void *key, const void *item)
     return a->part < b->part ? -1 : a->part > b->part;
 }
 
-/* Returns false if the part is missing. */
-static bool pin_part(const struct stored_parts *stored, tablet_id tablet, struct run_part *part)
+/* An id near the end of the range is corrupt, and continuing from it would overflow. */
+static void reserve_part_id(struct tablet_set *set, rowset_id id)
 {
-    struct part_pin **pin = bsearch(&(struct run_key){tablet, part->id}, stored->pins,
-                                    stored->count, sizeof *pin, compare_part);
-    if (pin == NULL)
-        return part->id == 0;
-    part->pin = *pin;
-    atomic_fetch_add(&part->pin->refs, 1);
-    return true;
+    if (id >= atomic_load(&set->parts.next_id) && id < RUN_PART_ID_MIN + RUN_PART_ID_MIN / 2)
+        atomic_store(&set->parts.next_id, id + 1);
+}
+
+/* A missing part is treated like a corrupt one, since the other runs may be irreplaceable. */
+static int pin_part(struct tablet_set *set, const struct stored_parts *stored,
+                    struct tablet *tablet, struct run_part *part)
+{
+    const struct run_key key = {tablet->id, part->id};
+    struct part_pin **pin = bsearch(&key, stored->pins, stored->count, sizeof *pin, compare_part);
+    if (pin != NULL) {
+        part->pin = *pin;
+        atomic_fetch_add(&part->pin->refs, 1);
+    } else if (part->id != 0) {
+        reserve_part_id(set, part->id);
+        suspect(set, tablet);
+        if ((part->pin = part_pin_new(&set->parts, key)) == NULL)
+            return TG_NOMEM;
+    }
+    return 0;
 }
 
 /* Packed versions change only in the same transaction as the manifest, so they need no comparison. */
@@ -234,6 +247,14 @@ static bool matches_changelog(const struct version_map *map, const struct manife
     return version_map_chain(map, manifest->flushed, &chain) == 0
                ? digest_equal(&chain, &manifest->chain)
                : manifest->flushed >= map->checkpoint.trimmed;
+}
+
+/* Whether corrupt records hide versions of runs that cannot be rebuilt. Reads that need those versions
+ * fail, and the runs do not change, until a repair has restored the records. */
+static bool awaits_repair(const struct tablet *tablet, const struct manifest *manifest)
+{
+    return tablet->suspect && version_map_last(&tablet->map) < manifest->flushed &&
+           (tablet->map.unusable || tablet->map.checkpoint.trimmed > 0);
 }
 
 /* Comparing the chain makes every removal or replacement of versions crash-safe: runs that were
@@ -246,16 +267,17 @@ static int load_manifest(struct tablet_set *set, const struct stored_parts *stor
     int err = manifest_decode(record, &manifest);
     if (err == TG_NOMEM)
         return err;
-    bool usable = err == 0 && tablet != NULL && matches_changelog(&tablet->map, manifest);
+    bool usable = err == 0 && tablet != NULL &&
+                  (matches_changelog(&tablet->map, manifest) || awaits_repair(tablet, manifest));
     bool obsolete = err == 0 && !usable;
-    for (uint32_t i = 0; usable && i < manifest->run_count; i++)
-        usable = pin_part(stored, id, &manifest->runs[i].newest) &&
-                 pin_part(stored, id, &manifest->runs[i].history);
-    if (usable)
+    for (uint32_t i = 0; usable && err == 0 && i < manifest->run_count; i++)
+        if ((err = pin_part(set, stored, tablet, &manifest->runs[i].newest)) == 0)
+            err = pin_part(set, stored, tablet, &manifest->runs[i].history);
+    if (usable && err == 0)
         set_manifest(set, tablet, manifest);
     manifest_release(manifest);
     if (usable)
-        return 0;
+        return err;
     log_warn("tablet", "manifest_discarded tablet=%lu reason=%s", id,
              obsolete ? "obsolete" : "corrupt");
     set->stats.discards += !obsolete;
@@ -274,14 +296,14 @@ static int load_runs(struct tablet_set *set)
     for (size_t i = 0; i < count && err == 0; i++) {
         stored.pins[stored.count++] = part_pin_new(&set->parts, keys[i]);
         err = stored.pins[i] == NULL ? TG_NOMEM : 0;
-        /* An id near the end of the range is corrupt, and continuing from it would overflow. */
-        if (keys[i].part >= atomic_load(&set->parts.next_id) &&
-            keys[i].part < RUN_PART_ID_MIN + RUN_PART_ID_MIN / 2)
-            atomic_store(&set->parts.next_id, keys[i].part + 1);
+        reserve_part_id(set, keys[i].part);
     }
     tablet_id tablet = 0;
     while (err == 0 && (err = run_store_next_manifest(set->store, &tablet, &bytes)) == 0)
         err = load_manifest(set, &stored, tablet, slice_of(bytes.data, bytes.len));
+    for (uint32_t i = 0; i < set->count; i++)
+        if (set->tablets[i].manifest->flushed < set->tablets[i].map.checkpoint.trimmed)
+            suspect(set, &set->tablets[i]);
     /* Parts that no manifest has pinned become garbage. */
     for (size_t i = 0; i < stored.count; i++)
         part_pin_release(stored.pins[i]);
@@ -501,6 +523,8 @@ int tablet_set_commit(struct tablet_set *set, const struct tablet_state *state,
     struct buf record = BUF_INIT;
     int err = FAILPOINT_ERROR("compact.before_swap", TG_NOSPACE);
 
+    if (!matches_changelog(&state->map, state->manifest))
+        return TG_BEHIND; /* see awaits_repair */
     pthread_mutex_lock(&set->commit_lock);
     tablet_set_state(set, state->tablet, &now);
     if (err == 0)
@@ -525,12 +549,16 @@ void tablet_set_discard_runs(struct tablet_set *set, const struct tablet_state *
 {
     pthread_rwlock_wrlock(&set->lock);
     struct tablet *found = find_generation(set, state);
-    if (found != NULL) {
+    bool discard = found != NULL && found->manifest->retention.horizon == 0 &&
+                   found->map.checkpoint.trimmed == 0;
+    if (discard) {
         discard_runs(set, found);
         set->stats.discards++;
+    } else if (found != NULL) {
+        suspect(set, found);
     }
     pthread_rwlock_unlock(&set->lock);
-    if (found != NULL)
+    if (discard)
         log_error("tablet", "runs_discarded tablet=%lu reason=corrupt", state->tablet);
 }
 

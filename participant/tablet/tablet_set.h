@@ -70,7 +70,7 @@ struct part_pin *tablet_set_new_part(struct tablet_set *set, tablet_id tablet);
 int tablet_set_commit(struct tablet_set *set, const struct tablet_state *state,
                       const struct manifest_edit *edit);
 /* Discards the tablet's runs after one in `state` was found corrupt. They are rebuilt from the
- * changelog. No I/O. */
+ * changelog. Once versions have expired that is impossible, and the tablet becomes suspect instead. No I/O. */
 void tablet_set_discard_runs(struct tablet_set *set, const struct tablet_state *state);
 /* Deletes discarded manifests and unreferenced parts. Blocks. After an error, retry. */
 int tablet_set_collect_garbage(struct tablet_set *set);

@@ -24,7 +24,7 @@ DDL = (
 VISIBLE_WAIT_S = 1.9  # a commit acknowledged sooner than this is already visible
 DEADLINE_S = 60
 FAILURES = (AssertionError, RuntimeError, *tide.NETWORK_ERRORS)  # how a failed check surfaces
-CORRUPTION_EVENTS = ("store corrupt", "chain_dropped", "runs_discarded")
+CORRUPTION_EVENTS = ("store corrupt", "replacing_replica", "runs_discarded")
 
 
 def corruption_reports(log):

@@ -78,9 +78,9 @@ static void on_clone_response(void *data, int err, struct slice header, struct s
     fiber_wake_all(wait);
 }
 
-static int clone_call(void *ctx, node_id node, const char *address, uint16_t type,
-                      struct buf *header, const atomic_bool *stop, struct buf *reply_header,
-                      struct buf *reply_payload, struct tg_errmsg *msg)
+static int call_source(void *ctx, node_id node, const char *address, uint16_t type,
+                       struct buf *header, const atomic_bool *stop, struct buf *reply_header,
+                       struct buf *reply_payload, struct tg_errmsg *msg)
 {
     struct sim_participant *participant = ctx;
     struct clone_wait wait = {.header = reply_header, .payload = reply_payload};
@@ -132,12 +132,13 @@ static int open_modules(struct sim_participant *participant)
                                    .tablets = participant->tablets,
                                    .corruption = &participant->corruption,
                                    .clock = &participant->clock.clock,
-                                   .calls = {.ctx = participant, .call = clone_call}};
+                                   .calls = {.ctx = participant, .call = call_source}};
     corruption_list_init(&participant->corruption);
     if (err == 0)
         err = cloner_open(&clone, &participant->cloner);
     if (err == 0)
-        err = clone_source_open(participant->store, participant->tablets, &participant->source);
+        err = clone_source_open(participant->store, participant->tablets, &participant->clock.clock,
+                                &participant->source);
     if (err == 0)
         err = tablet_reader_pool_open(participant->store, participant->tablets,
                                       &participant->readers);

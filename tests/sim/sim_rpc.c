@@ -186,7 +186,7 @@ void sim_rpc_end_from(int from)
         if (rpc->from != from)
             continue;
         /* Cloner fibers died with the node. Loads and reads also model clients, which survive. */
-        if (rpc->type == MSG_CLONE_LIST || rpc->type == MSG_CLONE_READ)
+        if (message_is_for_clone_source(rpc->type))
             rpc->done = NULL;
         rpc_end(rpc, TG_CLOSED, slice_of(NULL, 0), slice_of(NULL, 0));
         next = calls; /* the callback may have changed the list */

@@ -218,6 +218,9 @@ static void serve(struct sim_participant *participant, void *data)
         break;
     case MSG_CLONE_LIST:
     case MSG_CLONE_READ:
+    case MSG_CLONE_SNAPSHOT:
+    case MSG_CLONE_PACK:
+    case MSG_CLONE_IMAGES:
         clone_source_serve(participant->source, id_of(participant), request->type,
                            request_header(request), on_cloned_from, request);
         break;

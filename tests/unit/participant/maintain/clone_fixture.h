@@ -9,7 +9,9 @@
 #include "participant/maintain/clone_source.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
+#include "participant/tablet/changelog.h"
 #include "tests/lib/test_dir.h"
+#include "tests/unit/participant/maintain/source_call.h"
 #include "tests/unit/participant/tablet/publish_fixture.h"
 
 enum { TABLET = 5, SMALL = 3000, LARGE = 3000000, TXN = 100 };
@@ -20,6 +22,8 @@ struct pair {
     struct tablet_set *here_set;
     struct tablet_set *there_set;
     struct corruption_list corruption;
+    struct clone_source *source;
+    uint64_t round;
     struct clone_calls calls;
     struct throttle throttle;
     atomic_bool stop;
@@ -39,35 +43,17 @@ static inline int call_source(void *ctx, node_id node, const char *address, uint
                               struct buf *reply_payload, struct tg_errmsg *msg)
 {
     struct pair *pair = ctx;
-    struct slice bytes = slice_of(header->data, header->len);
-    int err;
 
     (void)stop;
     assert_int_equal(node, 1);
     assert_string_equal(address, "there");
-    if (type == MSG_CLONE_LIST) {
-        struct msg_clone_list message;
-        struct msg_clone_list_reply reply;
-
-        pair->lists++;
-        assert_int_equal(msg_clone_list_decode(bytes, &message), 0);
-        err = clone_source_list(pair->there_set, &message, &reply);
-        if (err == 0) {
-            msg_clone_list_reply_encode(&reply, reply_head);
-            msg_clone_list_reply_close(&reply);
-        }
-    } else {
-        struct msg_clone_read message;
-
-        assert_int_equal(type, MSG_CLONE_READ);
-        pair->reads++;
-        if (pair->between != NULL)
-            pair->between(pair);
-        assert_int_equal(msg_clone_read_decode(bytes, &message), 0);
-        err = pair->fail_reads != 0 && pair->reads >= pair->fail_reads
+    pair->lists += type == MSG_CLONE_LIST;
+    pair->reads += type == MSG_CLONE_READ;
+    if (type == MSG_CLONE_READ && pair->between != NULL)
+        pair->between(pair);
+    int err = type == MSG_CLONE_READ && pair->fail_reads != 0 && pair->reads >= pair->fail_reads
                   ? TG_UNREACHABLE
-                  : clone_source_read(pair->there->store, &message, reply_head, reply_payload);
-    }
+                  : source_call(pair->source, node, type, header, reply_head, reply_payload);
     buf_close(header);
     return err == 0 ? 0 : tg_fail(msg, err, "%s", tg_strerror(err));
 }
@@ -83,6 +69,8 @@ static inline int setup(void **state)
     pair->there = fixture;
     assert_int_equal(tablet_set_open(pair->here->store, &pair->here_set), 0);
     assert_int_equal(tablet_set_open(pair->there->store, &pair->there_set), 0);
+    assert_int_equal(
+        clone_source_open(pair->there->store, pair->there_set, clock_system(), &pair->source), 0);
     corruption_list_init(&pair->corruption);
     throttle_init(&pair->throttle, clock_system(), 0);
     pair->calls = (struct clone_calls){.ctx = pair, .call = call_source};
@@ -95,6 +83,7 @@ static inline int teardown(void **state)
     struct pair *pair = *state;
     void *fixture = pair->here;
 
+    clone_source_close(pair->source);
     tablet_set_close(pair->here_set);
     tablet_set_close(pair->there_set);
     throttle_close(&pair->throttle);
@@ -142,6 +131,7 @@ static inline int run(struct pair *pair, version_t lacks, version_t *bound)
                     .table = FIXTURE_TABLE,
                     .check_from = lacks,
                     .node = 2,
+                    .round = ++pair->round,
                     .source = pair->self ? 2 : 1,
                     .trusted = !pair->untrusted,
                     .last = last + pair->lag,
@@ -156,6 +146,7 @@ static inline int run(struct pair *pair, version_t lacks, version_t *bound)
     struct clone_result end;
     int err = clone_tablet_run(&clone, &end, &msg);
 
+    clone_tablet_abandon(clone.store, TABLET, clone.unfinished);
     *bound = end.bound;
     pair->bytes = atomic_load(&clone.bytes);
     if (err != 0)

@@ -2,6 +2,7 @@
 /* Cloning replaces missing, corrupt and divergent data, fetches nothing twice, and is safe from
  * garbage collection. */
 #include "participant/maintain/cloner.h"
+#include "participant/maintain/tablet_verify.h"
 #include "tests/lib/test_dir.h"
 #include "tests/unit/participant/maintain/clone_fixture.h"
 
@@ -157,21 +158,17 @@ static void test_corrupt_rowsets_replaced(void **state)
     }
     corrupt_rowset_2(pair->here);
     assert_int_equal(fixture_check(pair->here, TABLET, 1, LARGE / 4), 0);
-    struct tg_errmsg msg;
-    struct clone_tablet clone = {.store = pair->here->store,
-                                 .tablets = pair->here_set,
-                                 .throttle = &pair->throttle,
-                                 .stop = &pair->stop,
-                                 .request = {.tablet = TABLET}};
+    struct clone_tablet clone = {.throttle = &pair->throttle, .stop = &pair->stop};
+    struct verifier verifier = {pair->here->store, pair->here_set, clone_progress, &clone, 0};
     version_t corrupt;
-    assert_int_equal(clone_tablet_verify(&clone, 0, &corrupt, &msg), 0);
+    assert_int_equal(tablet_verify(&verifier, TABLET, 0, UINT64_MAX, &corrupt, &clone.damage), 0);
     assert_int_equal(corrupt, 2);
     /* Only a round that is told of the corruption repairs it. */
     assert_int_equal(run(pair, 0, &bound), 0);
     assert_int_equal(pair->reads, 0);
     assert_int_equal(run(pair, 2, &bound), 0);
     assert_true(pair->reads > 0);
-    assert_int_equal(clone_tablet_verify(&clone, 0, &corrupt, &msg), 0);
+    assert_int_equal(tablet_verify(&verifier, TABLET, 0, UINT64_MAX, &corrupt, &clone.damage), 0);
     assert_int_equal(corrupt, 0);
     is_equal(pair);
     restart_here(pair);

@@ -198,8 +198,15 @@ static void assert_intact(struct pair *pair)
     restart_here(pair);
     is_equal(pair);
     assert_int_equal(tablet_set_take_suspect(pair->here_set), 0);
-    for (version_t v = 1; v <= VERSIONS; v++)
-        assert_int_equal(fixture_check(pair->here, TABLET, v, SMALL), 0);
+    for (version_t v = 1; v <= VERSIONS; v++) {
+        struct digest expected = fixture_digest(v, SMALL);
+        struct rowset_reader reader;
+
+        assert_int_equal(rowset_reader_open_version(pair->here->store, TABLET, v, v, &reader), 0);
+        assert_true(digest_equal(&reader.meta->digest, &expected));
+        assert_int_equal(rowset_reader_verify(&reader), 0);
+        rowset_reader_close(&reader);
+    }
 }
 
 /* Whether corruption is found at run time or at startup, and whether or not the source is healthy,
@@ -297,12 +304,14 @@ static void test_single_replica_repairs_itself(void **state)
 /* Binding cannot repair a record that is missing or has the wrong key. */
 static void test_missing_record_recloned(void **state)
 {
-    struct pair *pair = *state;
     struct record records[3];
     version_t bound;
 
-    fill(pair);
     for (unsigned i = 0; i < 4; i++) {
+        teardown(state); /* a snapshot packs the records */
+        setup(state);
+        struct pair *pair = *state;
+        fill(pair);
         find_records(pair, records);
         struct buf bytes = records[1].bytes;
 
@@ -325,6 +334,7 @@ static void test_missing_record_recloned(void **state)
         assert_int_equal(run(pair, lacks, &bound), 0);
         assert_int_equal(bound, VERSIONS);
         assert_intact(pair);
+        assert_int_equal(fixture_check(pair->here, TABLET, CORRUPT, SMALL), TG_NOT_FOUND);
         for (unsigned k = 0; k < 3; k++)
             buf_close(&records[k].bytes);
     }
@@ -340,7 +350,7 @@ static void test_staged_record_bit_flips(void **state)
     uint32_t count;
 
     fill(pair);
-    for (size_t bit = 0; bit < 40 * 8; bit++) {
+    for (size_t bit = 0; bit < 48 * 8; bit++) {
         rowset_id id = PENDING + bit;
         version_t last = tablet_set_last(pair->here_set, TABLET);
         struct publish_rowset rowset = {.rowset = id, .digest = fixture_digest(id, SMALL)};
@@ -349,7 +359,7 @@ static void test_staged_record_bit_flips(void **state)
         assert_int_equal(fixture_put(pair->here, TXN + id, id, TABLET, SMALL, SMALL), 0);
         store_key_staged(&record.key, TXN + id, id, TABLET);
         on_disk(pair, read_record, &record);
-        assert_int_equal(record.bytes.len, 40);
+        assert_int_equal(record.bytes.len, 48);
         flip(pair, &record, bit);
         rowset.digest.bytes[3] ^= 1;
         publish_and_wait(pair->here, pair->here_set, &bind, 1, &wait);

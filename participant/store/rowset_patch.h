@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Repairs the content of a sealed rowset in place. */
+#ifndef TG_PARTICIPANT_STORE_ROWSET_PATCH_H
+#define TG_PARTICIPANT_STORE_ROWSET_PATCH_H
+
+#include "common/model/rowset.h"
+#include "participant/store/store.h"
+
+/* Durably overwrites content at `offset` with what it should be. Blocks. Returns TG_CORRUPT if extents do
+ * not cover the range, as in an inline rowset; part of it may then have been written. */
+int rowset_patch(struct store *store, const struct rowset_meta *meta, uint64_t offset,
+                 struct slice bytes);
+
+#endif
