@@ -13,7 +13,7 @@
 #
 # Longer runs (ARGS=--help lists the options of chaos, failover, powercut and mutants):
 #
-#   make bench-aging   reads and loads as a table ages: LOADS=100000 SETTLE=30 (seconds)
+#   make bench-aging   a cluster as it ages: LOADS=100000 CLEAN_LOADS=200000 TRANSACTIONS=1000000
 #   make tsan          tests under ThreadSanitizer
 #   make simulate      deterministic cluster simulation: SEEDS=1000, or SEEDS=7-7 for one seed
 #   make chaos         random faults under load (root): MINUTES=10 SEED=1
@@ -83,9 +83,9 @@ format: setup-test
 	$(VENV)/ruff check --quiet --select I --fix
 	$(VENV)/ruff format --quiet
 
-bench-aging: BENCH_ARGS = aging "$(LOADS)" "$(SETTLE)"
+bench-aging: BENCH_ARGS = aging "$(LOADS)" "$(CLEAN_LOADS)" "$(TRANSACTIONS)"
 bench bench-aging:
-	scripts/setup build demo
+	scripts/setup build demo plot
 	$(CONFIGURE) -DBENCH=ON
 	$(NINJA) programs bench
 	TIDEGATE_BIN=$${TIDEGATE_BIN:-$(CURDIR)/build/bin} bench/run $(BENCH_ARGS)

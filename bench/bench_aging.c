@@ -4,7 +4,9 @@
  * waits SETTLE_S seconds and compares reads with those of the fresh table. Every row read is checked
  * against a model, which takes the commit order from the timeline.
  *
- *   bench_aging CLUSTER_DIR TIDEGATE_PROGRAM LOADS SETTLE_S */
+ * With "clean", versions expire after 60 s, the loads never pause, and storage is sampled instead.
+ *
+ *   bench_aging CLUSTER_DIR TIDEGATE_PROGRAM retain|clean LOADS */
 #include <fcntl.h>
 #include <ftw.h>
 #include <pthread.h>
@@ -25,6 +27,9 @@ enum {
     LOAD_ROWS = 100,
     STRIPE_KEYS = KEYS / LOAD_ROWS, /* a load updates one key in each stripe */
     CLIENTS = 32,
+    REPLICAS = 3,
+    SETTLE_S = 30,
+    STORAGE_EVERY_S = 10,
     FIRST_CHECKPOINT = 1000,
     GETS = 1000,
     SCANS = 15,
@@ -38,6 +43,7 @@ enum {
 /* Load 0 writes every key and is version 1. */
 struct aging {
     char *dir, *program;
+    bool clean;
     struct bench_cluster cluster;
     struct random_seeded random; /* main thread only */
     uint32_t *load_of;           /* by version */
@@ -246,6 +252,69 @@ static void measure_reads(struct aging *a, struct series *s)
     client_close(http);
 }
 
+/* ---- Storage ---- */
+
+static double walked_bytes; /* nftw passes no context */
+
+static int add_file(const char *path, const struct stat *status, int type, struct FTW *walk)
+{
+    (void)path, (void)walk;
+    if (type == FTW_F)
+        walked_bytes += (double)status->st_blocks * 512;
+    return 0;
+}
+
+static double disk_mb(const struct aging *a, const char *node)
+{
+    char path[1024];
+
+    snprintf(path, sizeof path, "%s/%s/data", a->dir, node);
+    walked_bytes = 0;
+    if (nftw(path, add_file, 8, FTW_PHYS) != 0)
+        bench_die("could not read \"%s\"", path);
+    return walked_bytes / 1e6;
+}
+
+static double gauge_mb(struct http_reply *metrics, const char *name)
+{
+    char prefix[64];
+
+    snprintf(prefix, sizeof prefix, "\ntidegate_%s ", name);
+    const char *line = strstr(buf_cstr(&metrics->body), prefix);
+    if (line == NULL)
+        bench_die("no metric %s", name);
+    return strtod(line + strlen(prefix), NULL) / 1e6;
+}
+
+/* The sizes are those of one participant, which has a replica of every tablet. Its other data is
+ * the archive. */
+static void measure_storage(const struct aging *a, struct client *participant, double seconds)
+{
+    struct client *coordinator = bench_connect(a->cluster.coordinators[0].http);
+    struct http_reply report, metrics;
+    struct json_doc *doc;
+    const struct json_value *data;
+    struct tg_errmsg msg;
+
+    bench_request(coordinator, "POST", "/api/bench/aging/_clean?dry_run=true", NULL, NULL, 0,
+                  &report);
+    if (client_envelope(&report, &doc, &data, &msg) != 0)
+        bench_die("could not get the table's size: %s", msg.text);
+    double live = (double)client_json_uint(data, "live_bytes") / REPLICAS / 1e6;
+    double table = live + (double)client_json_uint(data, "reclaimable_bytes") / REPLICAS / 1e6;
+    bench_request(participant, "GET", "/metrics", NULL, NULL, 0, &metrics);
+    bench_print("aging_retention",
+                "\"seconds\":%.0f,\"loads\":%u,\"live_mb\":%.1f,\"table_mb\":%.1f,"
+                "\"all_tables_mb\":%.1f,\"free_mb\":%.1f,\"disk_mb_participant\":%.1f",
+                seconds, atomic_load(&a->next_load), live, table,
+                gauge_mb(&metrics, "live_bytes") + gauge_mb(&metrics, "reclaimable_bytes"),
+                gauge_mb(&metrics, "store_free_bytes"), disk_mb(a, "participant-1"));
+    http_reply_close(&metrics);
+    json_doc_close(doc);
+    http_reply_close(&report);
+    client_close(coordinator);
+}
+
 /* ---- Loads ---- */
 
 /* Retries only if back-pressure refuses the load. */
@@ -303,6 +372,7 @@ static void measure_loads(struct aging *a, uint32_t last_load)
     struct loader loaders[CLIENTS];
     struct client *http = bench_connect(a->cluster.participants[0].http);
     struct bench_samples gets = {0};
+    struct bench_usage usage;
     struct buf results = BUF_INIT;
     uint32_t count = last_load - a->last_load;
     double begin = bench_now_s(), end = begin;
@@ -310,6 +380,7 @@ static void measure_loads(struct aging *a, uint32_t last_load)
     a->next_load = a->last_load + 1;
     a->last_load = last_load;
     a->refused = 0;
+    bench_usage_take(&a->cluster, &usage);
     for (unsigned i = 0; i < CLIENTS; i++) {
         loaders[i] = (struct loader){
             .aging = a,
@@ -317,9 +388,13 @@ static void measure_loads(struct aging *a, uint32_t last_load)
         if (pthread_create(&loaders[i].thread, NULL, run_loader, &loaders[i]) != 0)
             bench_die("could not create a thread");
     }
-    while (a->next_load <= last_load) {
+    for (double sampled = begin; a->next_load <= last_load;) {
         struct get_result result;
 
+        if (a->clean && bench_now_s() >= sampled + STORAGE_EVERY_S) {
+            sampled = bench_now_s();
+            measure_storage(a, http, sampled - begin);
+        }
         bench_samples_add(&gets, get_random_key(a, http, 0, &result));
         buf_append(&results, &result, sizeof result);
         usleep(PROBE_PAUSE_US);
@@ -330,14 +405,15 @@ static void measure_loads(struct aging *a, uint32_t last_load)
     }
     double rate = count / (end - begin);
     first_rate = first_rate > 0 ? first_rate : rate;
-    char memory[128] = "";
-    bench_memory_print(&a->cluster, memory, sizeof memory);
+    char costs[512] = "";
+    bench_usage_print(&a->cluster, &usage, count, costs, sizeof costs);
+    bench_memory_print(&a->cluster, costs, sizeof costs);
     bench_print("aging_load",
                 "\"loads\":%u,\"loads_per_s\":%.0f,\"ratio\":%.2f,\"refused\":%u,"
                 "\"get_p50_ms\":%.2f,\"get_p99_ms\":%.2f%s",
                 last_load, rate, rate / first_rate, atomic_load(&a->refused),
                 bench_samples_percentile(&gets, 0.5) * 1e3,
-                bench_samples_percentile(&gets, 0.99) * 1e3, memory);
+                bench_samples_percentile(&gets, 0.99) * 1e3, costs);
     if (results.err != 0)
         bench_die("out of memory");
     read_commit_order(a);
@@ -349,27 +425,6 @@ static void measure_loads(struct aging *a, uint32_t last_load)
 }
 
 /* ---- Nodes ---- */
-
-static double walked_bytes; /* nftw passes no context */
-
-static int add_file(const char *path, const struct stat *status, int type, struct FTW *walk)
-{
-    (void)path, (void)walk;
-    if (type == FTW_F)
-        walked_bytes += (double)status->st_blocks * 512;
-    return 0;
-}
-
-static double disk_mb(const struct aging *a, const char *node)
-{
-    char path[1024];
-
-    snprintf(path, sizeof path, "%s/%s/data", a->dir, node);
-    walked_bytes = 0;
-    if (nftw(path, add_file, 8, FTW_PHYS) != 0)
-        bench_die("could not read \"%s\"", path);
-    return walked_bytes / 1e6;
-}
 
 static void run_cluster_command(const struct aging *a, char *command, char *node)
 {
@@ -425,6 +480,8 @@ static void create_table(struct aging *a)
               "CREATE TABLE bench.aging (id BIGINT NOT NULL, writer INT, payload VARCHAR(16)) "
               "UNIQUE KEY(id) DISTRIBUTED BY HASH(id) BUCKETS 3 "
               "PROPERTIES (\"replication_num\" = \"3\")");
+    if (a->clean)
+        bench_sql(http, "bench", "ALTER TABLE aging SET (\"retention_seconds\" = \"60\")");
     client_close(http);
     http = bench_connect(a->cluster.participants[0].http);
     send_load(a, http, 0);
@@ -432,14 +489,33 @@ static void create_table(struct aging *a)
     client_close(http);
 }
 
+static void run_retained(struct aging *a, uint32_t loads)
+{
+    for (uint64_t next = FIRST_CHECKPOINT;; next *= 10) {
+        sleep(SETTLE_S);
+        checkpoint(a);
+        if (a->last_load == loads)
+            break;
+        measure_loads(a, (uint32_t)(next < loads ? next : loads));
+    }
+}
+
+static void run_cleaned(struct aging *a, uint32_t loads)
+{
+    measure_loads(a, loads);
+    struct client *http = bench_connect(a->cluster.participants[0].http);
+    checked_scan(a, http, 0);
+    client_close(http);
+}
+
 int main(int argc, char **argv)
 {
     static struct aging a;
-    uint64_t loads = argc == 5 ? strtoull(argv[3], NULL, 10) : 0;
+    uint64_t loads = argc == 5 ? strtoull(argv[4], NULL, 10) : 0;
 
     if (loads == 0 || loads > INT32_MAX)
-        bench_die("usage: bench_aging CLUSTER_DIR TIDEGATE_PROGRAM LOADS SETTLE_S");
-    unsigned settle_s = (unsigned)strtoul(argv[4], NULL, 10);
+        bench_die("usage: bench_aging CLUSTER_DIR TIDEGATE_PROGRAM retain|clean LOADS");
+    a.clean = strcmp(argv[3], "clean") == 0;
     a.dir = argv[1];
     a.program = argv[2];
     a.load_of = calloc(loads + 2, sizeof *a.load_of);
@@ -448,13 +524,7 @@ int main(int argc, char **argv)
     random_seeded_init(&a.random, 1);
     bench_cluster_read(a.dir, &a.cluster);
     create_table(&a);
-    for (uint64_t next = FIRST_CHECKPOINT;; next *= 10) {
-        sleep(settle_s);
-        checkpoint(&a);
-        if (a.last_load == loads)
-            break;
-        measure_loads(&a, (uint32_t)(next < loads ? next : loads));
-    }
+    (a.clean ? run_cleaned : run_retained)(&a, (uint32_t)loads);
     free(a.load_of);
     return 0;
 }
