@@ -72,8 +72,6 @@ const struct config_option coordinator_option_table[] = {
            "Failure detection"),
     NUMBER(heartbeat_ms, 5, 10000, "60",
            "Milliseconds between leader heartbeats; at most a third of election_timeout_ms.", NULL),
-    NUMBER(clean_interval_ms, 50, 3600000, "2000",
-           "Milliseconds between checks for expired versions and holds.", NULL),
     NUMBER(participant_lease_ms, 200, 600000, "5000",
            "Milliseconds without a heartbeat before a participant is considered dead and its "
            "unfinished loads are aborted.",
@@ -87,6 +85,9 @@ const struct config_option coordinator_option_table[] = {
     NUMBER(compare_interval_s, 0, 31536000, "86400",
            "Seconds between comparisons of the rows of a tablet's replicas; 0 disables them.",
            NULL),
+
+    NUMBER(clean_interval_ms, 50, 3600000, "2000",
+           "Milliseconds between checks for expired versions and holds.", "Retention"),
 
     NUMBER(precommit_timeout_s, 1, 31536000, "3600",
            "Seconds before a precommitted transaction is aborted unless it is committed.",

@@ -255,6 +255,9 @@ def fuzz(report):
         name = source.stem.removeprefix("fuzz_")
         found = f"build-fuzz/found/{name}"  # new inputs go here, not into the committed corpus
         os.makedirs(found, exist_ok=True)
+        if name == "snapshot":  # a format change makes the corpus stale, but not the golden file
+            for golden in Path("tests/golden").glob("snapshot-*.bin"):
+                Path(found, golden.name).write_bytes(b"s" + golden.read_bytes())
         corpus = [d for d in Path("tests/fuzz/corpus").iterdir() if d.name in (name, source.stem)]
         command = [f"build-fuzz/bin/fuzz/{source.stem}", limit, "-timeout=30", "-rss_limit_mb=2048"]
         command += [f"-max_len={FUZZ_MAX_LEN.get(name, 4096)}", f"-artifact_prefix={found}-"]

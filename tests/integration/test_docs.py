@@ -73,6 +73,10 @@ def test_operations(cluster):
     run_commands(commands("docs/operations.md"), cluster(start=False))
 
 
+def test_retention(cluster):
+    run_commands(commands("docs/retention.md"), cluster(start=False))
+
+
 def test_demo(cluster):
     c = cluster(start=False)
     env = {"TIDEGATE_BIN": tide.BIN, "TMPDIR": c.top, "PORT_OFFSET": str(c.ports.offset)}

@@ -276,6 +276,18 @@ static void test_local_read_skips_barrier(void **state)
     assert_int_equal(f->err, 0);
 }
 
+static void test_follower_behind_read_epoch(void **state)
+{
+    struct fixture *f = *state;
+    struct msg_read_point message = {.db = "d", .table = "t", .local = true, .read_epoch = 1};
+    struct buf header = BUF_INIT;
+
+    fake_consensus_set_leader(f->scene.fake, false);
+    msg_read_point_encode(&message, &header);
+    call(f, MSG_READ_POINT, &header);
+    assert_int_equal(f->err, TG_NOT_LEADER);
+}
+
 static void test_historical_read_skips_barrier(void **state)
 {
     struct fixture *f = *state;
@@ -358,6 +370,7 @@ int main(void)
         TEST(test_heartbeat_barrier_for_moved_tablet),
         TEST(test_read_waits_for_barrier),
         TEST(test_local_read_skips_barrier),
+        TEST(test_follower_behind_read_epoch),
         TEST(test_historical_read_skips_barrier),
         TEST(test_read_closes_timestamp),
         TEST(test_near_future_read_waits),
