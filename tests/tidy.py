@@ -24,6 +24,8 @@ LIBRARY_HEADERS = {
     "llhttp.h": "dep_llhttp",
     "lmdb.h": "dep_lmdb",
     "lz4": "dep_lz4",
+    "zstd": "dep_zstd",
+    "zstd_errors": "dep_zstd",
     "msgpack": "dep_msgpack",
     "openssl/": "dep_crypto",
     "raft": "dep_raft",

@@ -530,6 +530,9 @@ int tablet_set_commit(struct tablet_set *set, const struct tablet_state *state,
     if (err == 0)
         err = now.generation == state->generation ? manifest_apply(now.manifest, edit, &manifest)
                                                   : TG_STALE;
+    /* Reads would silently skip a bulk version that packing has removed from the map. */
+    for (uint32_t i = 0; i < edit->span_count && err == 0; i++)
+        err = version_map_has(&now.map, edit->spans[i].last) ? 0 : TG_CORRUPT;
     if (err == 0) {
         manifest_encode(manifest, &record);
         err = record.err;

@@ -1101,10 +1101,38 @@ static void test_cleaning_may_use_the_reserve(void **state)
     assert_int_equal(clean(), 3);
 }
 
+/* More versions than a cursor lists at once, from packs and from memory. */
+static void test_long_packed_changelog(void **state)
+{
+    open_world(true, false, 1);
+    for (uint32_t i = 1; i <= 300; i++) {
+        load_keys(1 + i % 3);
+        if (i % 90 != 0)
+            continue;
+        assert_int_equal(flush(first), 0);
+        struct compaction job = begin_job(first);
+        assert_int_equal(changelog_pack(local->tablets, &job.state, &(struct pack_stats){0}), 0);
+        tablet_state_close(&job.state);
+    }
+    restart(first);
+    struct msg_read_tablet read = {.mode = READ_TABLET_CHANGES, .version = world.version};
+    for (read.after = 0; read.after <= 100; read.after += 4)
+        check_read(read, 0, INT32_MAX, read.after % 8 == 0);
+
+    /* Without runs, reads and flushes take their input from the packs. */
+    assert_int_equal(changelog_truncate(local->tablets, TABLET, world.version, NULL), 0);
+    check_all_modes(100);
+    assert_int_equal(flush(first), 0);
+    assert_int_equal(manifest()->flushed, world.version);
+    check_local_scans();
+    close_world(state);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_random_histories),
+        cmocka_unit_test(test_long_packed_changelog),
         cmocka_unit_test(test_merge_does_not_revive_old_rows),
         cmocka_unit_test_teardown(test_only_visible_versions_are_flushed, close_world),
         cmocka_unit_test_teardown(test_bulk_versions_are_not_copied, close_world),
