@@ -37,7 +37,7 @@ static int load(struct store *store, tablet_id tablet, rowset_id rowset,
     struct lmdb_txn txn;
     struct store_key key;
     struct slice bytes;
-    struct rowset_value value;
+    struct rowset_value value = {0};
     int err = lmdb_txn_read(&store->meta, &txn);
     if (err != 0)
         return err;

@@ -188,6 +188,11 @@ void rowset_store_unhold(struct store *store, tablet_id tablet)
     open_table_unhold(store->open, tablet);
 }
 
+bool rowset_store_is_held(struct store *store, tablet_id tablet)
+{
+    return open_table_is_held(store->open, tablet);
+}
+
 void rowset_store_set_low_water(struct store *store, txn_id low_water)
 {
     open_table_set_low_water(store->open, low_water);

@@ -69,6 +69,7 @@ int rowset_store_resume(struct store *store, txn_id txn, table_id table, tablet_
  * Returns TG_BUSY if this tablet, or too many tablets, are already held. */
 int rowset_store_hold(struct store *store, tablet_id tablet);
 void rowset_store_unhold(struct store *store, tablet_id tablet);
+bool rowset_store_is_held(struct store *store, tablet_id tablet);
 
 /* Rejects pieces of transactions below `low_water`, which have all finished. The mark never
  * decreases. */

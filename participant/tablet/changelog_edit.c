@@ -7,6 +7,7 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "participant/store/rowset_reader.h"
+#include "participant/store/rowset_store.h"
 
 /* Limits on one transaction, which loads wait for. */
 enum { PACKS_PER_CHANGE = 8, TRIM_VERSIONS = 16 * 1024 };
@@ -78,6 +79,9 @@ int changelog_pack(struct tablet_set *set, const struct tablet_state *state,
     bool more = changelog_unpacked(state) > 0;
     int err = 0;
 
+    /* The store would refuse the change, but only after the work is done. */
+    if (rowset_store_is_held(state->store, state->tablet))
+        return TG_BUSY;
     change.after = change.until = change.before.version > change.before.trimmed
                                       ? change.before.version
                                       : change.before.trimmed;

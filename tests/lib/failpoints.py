@@ -14,6 +14,8 @@ POINTS = {
     "compact.before_swap": ("participant", 5, "kill"),
     "compact.after_swap": ("participant", 5, "kill"),
     "compact.mid_delete": ("participant", 5, "kill"),
+    "changelog.before_commit": ("participant", 3, "kill"),
+    "changelog.after_commit": ("participant", 3, "kill"),
     "feed.cursor_saved": ("participant", 3, "kill"),
     "coord.precommit_applied": ("leader", 4, "kill"),
     "coord.commit_proposed": ("leader", 9, "kill"),

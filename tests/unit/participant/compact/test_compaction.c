@@ -647,10 +647,15 @@ static void test_replaced_versions_invalidate_runs(void **state)
     load_keys(3);
     load_keys(9);
     assert_int_equal(flush(first), 0);
+    struct buf old = BUF_INIT;
+    manifest_encode(manifest(), &old);
     lose_last_version(9);
     load_keys(4);
     check_local_scans();
-    restart(first); /* the old manifest is still on disk */
+    /* The manifest of a tablet that is dropped and cloned again can outlive it like this. */
+    assert_int_equal(run_store_set_manifest(local->store, TABLET, slice_of(old.data, old.len)), 0);
+    buf_close(&old);
+    restart(first);
     check_local_scans();
     assert_int_equal(stored_parts(), 0);
 }
