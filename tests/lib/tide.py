@@ -47,6 +47,7 @@ AGGRESSIVE_COMPACTION = (
     "compaction_block_rows=16",
     "compaction_history_rows=8",
     "compaction_idle_ms=100",
+    "compaction_pack_versions=4",
 )
 
 # Runs when its stdin closes, so the cluster is removed even if the test process is killed. The
