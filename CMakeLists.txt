@@ -26,6 +26,7 @@ include(Faults)       # FAILPOINTS
 tidegate_module(common/base  FOREIGN dep_yyjson dep_xxhash dep_lz4 dep_inih)
 tidegate_module(common/codec USES common/base FOREIGN dep_msgpack)
 tidegate_module(common/model USES common/codec FOREIGN dep_xxhash dep_lz4)
+tidegate_module(common/expr  USES common/model)
 tidegate_module(common/proto USES common/model)
 tidegate_module(common/net   USES common/base FOREIGN dep_uv dep_crypto dep_sodium)
 tidegate_module(common/http  USES common/net FOREIGN dep_uv dep_llhttp)
@@ -34,7 +35,7 @@ tidegate_module(common/leader USES common/proto common/rpc)
 set(COMMON common/leader common/proto common/http common/rpc)
 
 # ---- coordinator -------------------------------------------------------------------------------
-tidegate_module(coordinator/sql        USES common/model)
+tidegate_module(coordinator/sql        USES common/expr)
 tidegate_module(coordinator/state      USES common/proto)
 tidegate_module(coordinator/apply      USES coordinator/state)
 tidegate_module(coordinator/snapshot   USES coordinator/state)

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/sql/ddl_lexer.h"
+#include "common/expr/sql_lexer.h"
 #include "coordinator/sql/ddl_table.h"
 
 void ddl_close(struct ddl *ddl)
@@ -27,83 +27,83 @@ const char *ddl_now_default_text(const struct schema_column *column)
 }
 
 /* [db .] table */
-static int parse_table_name(struct ddl_lexer *lexer, struct ddl *ddl)
+static int parse_table_name(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    if (ddl_lexer_name(lexer, "a table name", ddl->table, sizeof ddl->table) != 0)
+    if (sql_lexer_name(lexer, "a table name", ddl->table, sizeof ddl->table) != 0)
         return lexer->err;
-    if (!ddl_lexer_take(lexer, "."))
+    if (!sql_lexer_take(lexer, "."))
         return lexer->err;
     memcpy(ddl->db, ddl->table, sizeof ddl->db);
-    return ddl_lexer_name(lexer, "a table name", ddl->table, sizeof ddl->table);
+    return sql_lexer_name(lexer, "a table name", ddl->table, sizeof ddl->table);
 }
 
-static int parse_if(struct ddl_lexer *lexer, struct ddl *ddl, bool create)
+static int parse_if(struct sql_lexer *lexer, struct ddl *ddl, bool create)
 {
-    if (!ddl_lexer_take(lexer, "IF"))
+    if (!sql_lexer_take(lexer, "IF"))
         return lexer->err;
     if (create)
-        ddl_lexer_expect(lexer, "NOT");
+        sql_lexer_expect(lexer, "NOT");
     ddl->if_exists = true;
-    return ddl_lexer_expect(lexer, "EXISTS");
+    return sql_lexer_expect(lexer, "EXISTS");
 }
 
-static int parse_create(struct ddl_lexer *lexer, struct ddl *ddl)
+static int parse_create(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    if (ddl_lexer_take(lexer, "DATABASE") || ddl_lexer_take(lexer, "SCHEMA")) {
+    if (sql_lexer_take(lexer, "DATABASE") || sql_lexer_take(lexer, "SCHEMA")) {
         ddl->kind = DDL_CREATE_DATABASE;
         parse_if(lexer, ddl, true);
-        return ddl_lexer_name(lexer, "a database name", ddl->db, sizeof ddl->db);
+        return sql_lexer_name(lexer, "a database name", ddl->db, sizeof ddl->db);
     }
-    if (!ddl_lexer_take(lexer, "TABLE"))
-        return lexer->err != 0 ? lexer->err : ddl_lexer_fail(lexer, "DATABASE or TABLE");
+    if (!sql_lexer_take(lexer, "TABLE"))
+        return lexer->err != 0 ? lexer->err : sql_lexer_fail(lexer, "DATABASE or TABLE");
     ddl->kind = DDL_CREATE_TABLE;
     parse_if(lexer, ddl, true);
     parse_table_name(lexer, ddl);
     return lexer->err != 0 ? lexer->err : ddl_table_parse(lexer, ddl);
 }
 
-static int parse_alter(struct ddl_lexer *lexer, struct ddl *ddl)
+static int parse_alter(struct sql_lexer *lexer, struct ddl *ddl)
 {
     ddl->kind = DDL_ALTER_TABLE;
-    ddl_lexer_expect(lexer, "TABLE");
+    sql_lexer_expect(lexer, "TABLE");
     parse_table_name(lexer, ddl);
-    ddl_lexer_reject(lexer, "ALTER TABLE",
+    sql_lexer_reject(lexer, "ALTER TABLE",
                      (const char *const[]){"ADD", "DROP", "MODIFY", "RENAME", "REPLACE", NULL});
-    ddl_lexer_expect(lexer, "SET");
+    sql_lexer_expect(lexer, "SET");
     return ddl_table_parse_properties(lexer, ddl);
 }
 
-static int parse_drop(struct ddl_lexer *lexer, struct ddl *ddl)
+static int parse_drop(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    bool database = ddl_lexer_take(lexer, "DATABASE") || ddl_lexer_take(lexer, "SCHEMA");
+    bool database = sql_lexer_take(lexer, "DATABASE") || sql_lexer_take(lexer, "SCHEMA");
 
-    if (!database && !ddl_lexer_take(lexer, "TABLE"))
-        return lexer->err != 0 ? lexer->err : ddl_lexer_fail(lexer, "DATABASE or TABLE");
+    if (!database && !sql_lexer_take(lexer, "TABLE"))
+        return lexer->err != 0 ? lexer->err : sql_lexer_fail(lexer, "DATABASE or TABLE");
     ddl->kind = database ? DDL_DROP_DATABASE : DDL_DROP_TABLE;
     parse_if(lexer, ddl, false);
     if (database)
-        ddl_lexer_name(lexer, "a database name", ddl->db, sizeof ddl->db);
+        sql_lexer_name(lexer, "a database name", ddl->db, sizeof ddl->db);
     else
         parse_table_name(lexer, ddl);
-    ddl->force = ddl_lexer_take(lexer, "FORCE");
+    ddl->force = sql_lexer_take(lexer, "FORCE");
     return lexer->err;
 }
 
 /* [FROM|IN db] */
-static int parse_from(struct ddl_lexer *lexer, struct ddl *ddl)
+static int parse_from(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    if (!ddl_lexer_take(lexer, "FROM") && !ddl_lexer_take(lexer, "IN"))
+    if (!sql_lexer_take(lexer, "FROM") && !sql_lexer_take(lexer, "IN"))
         return lexer->err;
-    return ddl_lexer_name(lexer, "a database name", ddl->db, sizeof ddl->db);
+    return sql_lexer_name(lexer, "a database name", ddl->db, sizeof ddl->db);
 }
 
-static int parse_pattern(struct ddl_lexer *lexer, struct ddl *ddl)
+static int parse_pattern(struct sql_lexer *lexer, struct ddl *ddl)
 {
     char *text = NULL;
 
-    if (ddl_lexer_string(lexer, "a string literal", &text) == 0) {
+    if (sql_lexer_string(lexer, "a string literal", &text) == 0) {
         if (strlen(text) >= sizeof ddl->pattern)
-            ddl_lexer_fail_at(lexer, TG_INVALID, "the string is longer than %zu bytes",
+            sql_lexer_fail_at(lexer, TG_INVALID, "the string is longer than %zu bytes",
                               sizeof ddl->pattern - 1);
         else
             snprintf(ddl->pattern, sizeof ddl->pattern, "%s", text);
@@ -112,16 +112,16 @@ static int parse_pattern(struct ddl_lexer *lexer, struct ddl *ddl)
     return lexer->err;
 }
 
-static int parse_like(struct ddl_lexer *lexer, struct ddl *ddl)
+static int parse_like(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    if (!ddl_lexer_take(lexer, "LIKE"))
+    if (!sql_lexer_take(lexer, "LIKE"))
         return lexer->err;
     ddl->filter = DDL_FILTER_LIKE;
     return parse_pattern(lexer, ddl);
 }
 
 /* Rejects a misspelled status, which would otherwise match no transaction. */
-static int check_status(struct ddl_lexer *lexer, const struct ddl *ddl, struct ddl_token start)
+static int check_status(struct sql_lexer *lexer, const struct ddl *ddl, struct sql_token start)
 {
     static const char *const states[] = {"prepare", "precommitted", "committed", "visible",
                                          "aborted"};
@@ -130,105 +130,105 @@ static int check_status(struct ddl_lexer *lexer, const struct ddl *ddl, struct d
         if (strcasecmp(ddl->pattern, states[i]) == 0)
             return lexer->err;
     lexer->token = start;
-    return ddl_lexer_fail_at(lexer, TG_INVALID,
+    return sql_lexer_fail_at(lexer, TG_INVALID,
                              "status must be prepare, precommitted, committed, visible or aborted");
 }
 
 /* WHERE id = n | label = 'x' | label LIKE 'x%' | status = 'visible' */
-static int parse_transaction_filter(struct ddl_lexer *lexer, struct ddl *ddl)
+static int parse_transaction_filter(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    if (!ddl_lexer_take(lexer, "WHERE"))
+    if (!sql_lexer_take(lexer, "WHERE"))
         return lexer->err;
-    if (ddl_lexer_take(lexer, "ID")) {
+    if (sql_lexer_take(lexer, "ID")) {
         ddl->filter = DDL_FILTER_ID;
-        ddl_lexer_expect(lexer, "=");
-        return ddl_lexer_uint(lexer, "a transaction id", UINT64_MAX, &ddl->filter_id);
+        sql_lexer_expect(lexer, "=");
+        return sql_lexer_uint(lexer, "a transaction id", UINT64_MAX, &ddl->filter_id);
     }
-    if (ddl_lexer_take(lexer, "LABEL")) {
-        if (ddl_lexer_is(lexer, "LIKE"))
+    if (sql_lexer_take(lexer, "LABEL")) {
+        if (sql_lexer_is(lexer, "LIKE"))
             return parse_like(lexer, ddl);
         ddl->filter = DDL_FILTER_LABEL;
-    } else if (ddl_lexer_take(lexer, "STATUS") || ddl_lexer_take(lexer, "TRANSACTIONSTATUS")) {
+    } else if (sql_lexer_take(lexer, "STATUS") || sql_lexer_take(lexer, "TRANSACTIONSTATUS")) {
         ddl->filter = DDL_FILTER_STATUS;
     } else {
-        return lexer->err != 0 ? lexer->err : ddl_lexer_fail(lexer, "id, label or status");
+        return lexer->err != 0 ? lexer->err : sql_lexer_fail(lexer, "id, label or status");
     }
-    ddl_lexer_expect(lexer, "=");
-    struct ddl_token start = lexer->token;
+    sql_lexer_expect(lexer, "=");
+    struct sql_token start = lexer->token;
     if (parse_pattern(lexer, ddl) == 0 && ddl->filter == DDL_FILTER_STATUS)
         return check_status(lexer, ddl, start);
     return lexer->err;
 }
 
-static int parse_show(struct ddl_lexer *lexer, struct ddl *ddl)
+static int parse_show(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    ddl_lexer_take(lexer, "FULL");
-    if (ddl_lexer_take(lexer, "DATABASES") || ddl_lexer_take(lexer, "SCHEMAS")) {
+    sql_lexer_take(lexer, "FULL");
+    if (sql_lexer_take(lexer, "DATABASES") || sql_lexer_take(lexer, "SCHEMAS")) {
         ddl->kind = DDL_SHOW_DATABASES;
         return parse_like(lexer, ddl);
     }
-    if (ddl_lexer_take(lexer, "TABLES")) {
+    if (sql_lexer_take(lexer, "TABLES")) {
         ddl->kind = DDL_SHOW_TABLES;
         parse_from(lexer, ddl);
         return parse_like(lexer, ddl);
     }
-    if (ddl_lexer_take(lexer, "CREATE")) {
+    if (sql_lexer_take(lexer, "CREATE")) {
         ddl->kind = DDL_SHOW_CREATE_TABLE;
-        ddl_lexer_expect(lexer, "TABLE");
+        sql_lexer_expect(lexer, "TABLE");
         return parse_table_name(lexer, ddl);
     }
-    if (ddl_lexer_take(lexer, "TRANSACTION")) {
+    if (sql_lexer_take(lexer, "TRANSACTION")) {
         ddl->kind = DDL_SHOW_TRANSACTION;
         parse_from(lexer, ddl);
         return parse_transaction_filter(lexer, ddl);
     }
     return lexer->err != 0
                ? lexer->err
-               : ddl_lexer_fail(lexer, "DATABASES, TABLES, CREATE TABLE or TRANSACTION");
+               : sql_lexer_fail(lexer, "DATABASES, TABLES, CREATE TABLE or TRANSACTION");
 }
 
-static int parse_statement(struct ddl_lexer *lexer, struct ddl *ddl)
+static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    ddl_lexer_reject(lexer, "the statement", (const char *const[]){"SELECT", "INSERT", NULL});
-    if (ddl_lexer_take(lexer, "CREATE"))
+    sql_lexer_reject(lexer, "the statement", (const char *const[]){"SELECT", "INSERT", NULL});
+    if (sql_lexer_take(lexer, "CREATE"))
         return parse_create(lexer, ddl);
-    if (ddl_lexer_take(lexer, "ALTER"))
+    if (sql_lexer_take(lexer, "ALTER"))
         return parse_alter(lexer, ddl);
-    if (ddl_lexer_take(lexer, "DROP"))
+    if (sql_lexer_take(lexer, "DROP"))
         return parse_drop(lexer, ddl);
-    if (ddl_lexer_take(lexer, "TRUNCATE")) {
+    if (sql_lexer_take(lexer, "TRUNCATE")) {
         ddl->kind = DDL_TRUNCATE_TABLE;
-        ddl_lexer_expect(lexer, "TABLE");
+        sql_lexer_expect(lexer, "TABLE");
         return parse_table_name(lexer, ddl);
     }
-    if (ddl_lexer_take(lexer, "SHOW"))
+    if (sql_lexer_take(lexer, "SHOW"))
         return parse_show(lexer, ddl);
-    if (ddl_lexer_take(lexer, "DESCRIBE") || ddl_lexer_take(lexer, "DESC")) {
+    if (sql_lexer_take(lexer, "DESCRIBE") || sql_lexer_take(lexer, "DESC")) {
         ddl->kind = DDL_DESCRIBE;
         return parse_table_name(lexer, ddl);
     }
     return lexer->err != 0
                ? lexer->err
-               : ddl_lexer_fail(lexer, "CREATE, ALTER, DROP, TRUNCATE, SHOW or DESCRIBE");
+               : sql_lexer_fail(lexer, "CREATE, ALTER, DROP, TRUNCATE, SHOW or DESCRIBE");
 }
 
 int ddl_parse(const char *text, size_t len, struct ddl *ddl, struct tg_errmsg *msg)
 {
-    struct ddl_lexer lexer;
+    struct sql_lexer lexer;
     int err;
 
     memset(ddl, 0, sizeof *ddl);
     schema_init(&ddl->schema);
     ddl->schema.key_model = 0; /* not specified yet */
-    err = ddl_lexer_open(&lexer, text, len, msg);
+    err = sql_lexer_open(&lexer, text, len, msg);
     if (err == 0)
         parse_statement(&lexer, ddl);
     if (lexer.err == 0)
-        ddl_lexer_take(&lexer, ";");
-    if (lexer.err == 0 && lexer.token.kind != DDL_END)
-        ddl_lexer_fail(&lexer, "the end of the statement");
+        sql_lexer_take(&lexer, ";");
+    if (lexer.err == 0 && lexer.token.kind != SQL_END)
+        sql_lexer_fail(&lexer, "the end of the statement");
     err = err != 0 ? err : lexer.err;
-    ddl_lexer_close(&lexer);
+    sql_lexer_close(&lexer);
     if (err != 0)
         ddl_close(ddl);
     return err;

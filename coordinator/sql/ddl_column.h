@@ -7,10 +7,10 @@
 #ifndef TG_COORDINATOR_SQL_DDL_COLUMN_H
 #define TG_COORDINATOR_SQL_DDL_COLUMN_H
 
+#include "common/expr/sql_lexer.h"
 #include "common/model/schema.h"
-#include "coordinator/sql/ddl_lexer.h"
 
 /* Appends the column to the schema, stopping at ',' or ')'. Returns lexer->err. */
-int ddl_column_parse(struct ddl_lexer *lexer, struct schema *schema);
+int ddl_column_parse(struct sql_lexer *lexer, struct schema *schema);
 
 #endif

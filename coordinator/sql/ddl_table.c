@@ -10,51 +10,51 @@
 #include "coordinator/sql/ddl_column.h"
 
 /* Parses (a, b, …) into column indexes. Returns their number, or 0 on error. */
-static uint32_t parse_column_list(struct ddl_lexer *lexer, const struct schema *schema,
+static uint32_t parse_column_list(struct sql_lexer *lexer, const struct schema *schema,
                                   uint32_t *indexes, uint32_t max)
 {
     uint32_t count = 0;
 
-    ddl_lexer_expect(lexer, "(");
+    sql_lexer_expect(lexer, "(");
     do {
         char name[NAME_BYTES];
-        struct ddl_token start = lexer->token;
+        struct sql_token start = lexer->token;
 
-        if (ddl_lexer_name(lexer, "a column name", name, sizeof name) != 0)
+        if (sql_lexer_name(lexer, "a column name", name, sizeof name) != 0)
             return 0;
         int index = schema_find(schema, name, strlen(name));
         if (index < 0 || count == max) {
             lexer->token = start;
             if (index < 0)
-                ddl_lexer_fail_at(lexer, TG_INVALID, "unknown column '%s'", name);
+                sql_lexer_fail_at(lexer, TG_INVALID, "unknown column '%s'", name);
             else
-                ddl_lexer_fail_at(lexer, TG_LIMIT, "more than %u columns", max);
+                sql_lexer_fail_at(lexer, TG_LIMIT, "more than %u columns", max);
             return 0;
         }
         for (uint32_t i = 0; i < count; i++)
             if (indexes[i] == (uint32_t)index) {
                 lexer->token = start;
-                ddl_lexer_fail_at(lexer, TG_INVALID, "duplicate column '%s'", name);
+                sql_lexer_fail_at(lexer, TG_INVALID, "duplicate column '%s'", name);
                 return 0;
             }
         indexes[count++] = (uint32_t)index;
-    } while (ddl_lexer_take(lexer, ","));
-    ddl_lexer_expect(lexer, ")");
+    } while (sql_lexer_take(lexer, ","));
+    sql_lexer_expect(lexer, ")");
     return lexer->err == 0 ? count : 0;
 }
 
-static int parse_key_clause(struct ddl_lexer *lexer, struct schema *schema)
+static int parse_key_clause(struct sql_lexer *lexer, struct schema *schema)
 {
     uint32_t keys[COLUMNS_MAX];
-    struct ddl_token start;
+    struct sql_token start;
 
-    ddl_lexer_expect(lexer, "KEY");
+    sql_lexer_expect(lexer, "KEY");
     start = lexer->token;
     uint32_t count = parse_column_list(lexer, schema, keys, COLUMNS_MAX);
     for (uint32_t i = 0; i < count; i++) {
         if (keys[i] != i) {
             lexer->token = start;
-            return ddl_lexer_fail_at(
+            return sql_lexer_fail_at(
                 lexer, TG_INVALID,
                 "key columns must be the first columns of the table, in the same order");
         }
@@ -62,7 +62,7 @@ static int parse_key_clause(struct ddl_lexer *lexer, struct schema *schema)
     }
     for (uint32_t i = count; i < schema->column_count; i++)
         if (schema->columns[i].is_key)
-            return ddl_lexer_fail_at(lexer, TG_INVALID,
+            return sql_lexer_fail_at(lexer, TG_INVALID,
                                      "column '%s' is marked KEY but is not in the key clause",
                                      schema->columns[i].name);
     schema->key_count = count;
@@ -134,7 +134,7 @@ static bool has_no_effect(const char *name)
     return strncasecmp(name, compaction, sizeof compaction - 1) == 0;
 }
 
-static uint64_t parse_count(struct ddl_lexer *lexer, const char *name, const char *value,
+static uint64_t parse_count(struct sql_lexer *lexer, const char *name, const char *value,
                             unsigned min)
 {
     char *end;
@@ -142,12 +142,12 @@ static uint64_t parse_count(struct ddl_lexer *lexer, const char *name, const cha
     errno = 0;
     uint64_t count = strtoull(value, &end, 10);
     if (value[0] < '0' || value[0] > '9' || *end != '\0' || errno != 0 || count < min)
-        ddl_lexer_fail_at(lexer, TG_INVALID, "%s must be a 64-bit integer of at least %u", name,
+        sql_lexer_fail_at(lexer, TG_INVALID, "%s must be a 64-bit integer of at least %u", name,
                           min);
     return count;
 }
 
-static int apply_property(struct ddl_lexer *lexer, struct ddl *ddl, const char *name,
+static int apply_property(struct sql_lexer *lexer, struct ddl *ddl, const char *name,
                           const char *value)
 {
     if (strcasecmp(name, "retention_seconds") == 0) {
@@ -156,13 +156,13 @@ static int apply_property(struct ddl_lexer *lexer, struct ddl *ddl, const char *
     } else if (strcasecmp(name, "retention_versions") == 0) {
         ddl->retention_versions = parse_count(lexer, name, value, 1);
     } else if (ddl->kind == DDL_ALTER_TABLE && !has_no_effect(name)) {
-        return ddl_lexer_fail_at(lexer, TG_UNSUPPORTED,
+        return sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
                                  "property '%s' cannot be changed; ALTER TABLE sets "
                                  "retention_seconds and retention_versions",
                                  name);
     } else if (strcasecmp(name, "replication_num") == 0) {
         if (strlen(value) != 1 || value[0] < '1' || value[0] > '0' + REPLICATION_MAX)
-            return ddl_lexer_fail_at(lexer, TG_INVALID, "replication_num must be 1 to %d",
+            return sql_lexer_fail_at(lexer, TG_INVALID, "replication_num must be 1 to %d",
                                      REPLICATION_MAX);
         ddl->replication = (uint8_t)(value[0] - '0');
     } else if (strcasecmp(name, "replication_allocation") == 0) {
@@ -170,147 +170,147 @@ static int apply_property(struct ddl_lexer *lexer, struct ddl *ddl, const char *
         const char *number = colon != NULL ? colon + 1 + strspn(colon + 1, " ") : "";
 
         if (strlen(number) != 1 || number[0] < '1' || number[0] > '0' + REPLICATION_MAX)
-            return ddl_lexer_fail_at(lexer, TG_INVALID,
+            return sql_lexer_fail_at(lexer, TG_INVALID,
                                      "replication_allocation must be 'tag.location.default: N' "
                                      "with N from 1 to %d",
                                      REPLICATION_MAX);
         ddl->replication = (uint8_t)(number[0] - '0');
     } else if (strcasecmp(name, "write_quorum") == 0) {
         if (strcasecmp(value, "majority") != 0 && strcasecmp(value, "all") != 0)
-            return ddl_lexer_fail_at(lexer, TG_INVALID, "write_quorum must be majority or all");
+            return sql_lexer_fail_at(lexer, TG_INVALID, "write_quorum must be majority or all");
         ddl->write_all = strcasecmp(value, "all") == 0;
     } else if (strcasecmp(name, "concurrency") == 0) {
         if (strcasecmp(value, "nbcc") != 0 && strcasecmp(value, "occ") != 0)
-            return ddl_lexer_fail_at(lexer, TG_INVALID, "concurrency must be nbcc or occ");
+            return sql_lexer_fail_at(lexer, TG_INVALID, "concurrency must be nbcc or occ");
         ddl->occ = strcasecmp(value, "occ") == 0;
     } else if (strcasecmp(name, "enable_unique_key_merge_on_write") == 0) {
         if (value_is_true(value))
-            return ddl_lexer_fail_at(
+            return sql_lexer_fail_at(
                 lexer, TG_UNSUPPORTED,
                 "merge-on-write is not supported: UNIQUE tables merge at read; "
                 "set enable_unique_key_merge_on_write to false");
     } else if (strncasecmp(name, "function_column.", 16) == 0) {
-        return ddl_lexer_fail_at(lexer, TG_UNSUPPORTED, "sequence columns are not supported");
+        return sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "sequence columns are not supported");
     } else if (strncasecmp(name, "dynamic_partition.", 18) == 0) {
-        return ddl_lexer_fail_at(lexer, TG_UNSUPPORTED, "partitions are not supported");
+        return sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "partitions are not supported");
     } else if (!has_no_effect(name)) {
-        return ddl_lexer_fail_at(lexer, TG_INVALID, "unknown property '%s'", name);
+        return sql_lexer_fail_at(lexer, TG_INVALID, "unknown property '%s'", name);
     }
     return lexer->err;
 }
 
-int ddl_table_parse_properties(struct ddl_lexer *lexer, struct ddl *ddl)
+int ddl_table_parse_properties(struct sql_lexer *lexer, struct ddl *ddl)
 {
     char *name = NULL;
     char *value = NULL;
 
-    ddl_lexer_expect(lexer, "(");
-    while (lexer->err == 0 && !ddl_lexer_is(lexer, ")")) {
-        struct ddl_token start = lexer->token;
-        ddl_lexer_string(lexer, "a property name in quotes", &name);
-        ddl_lexer_expect(lexer, "=");
-        if (lexer->err == 0 && ddl_lexer_string(lexer, "a property value in quotes", &value) == 0) {
-            struct ddl_token next = lexer->token;
+    sql_lexer_expect(lexer, "(");
+    while (lexer->err == 0 && !sql_lexer_is(lexer, ")")) {
+        struct sql_token start = lexer->token;
+        sql_lexer_string(lexer, "a property name in quotes", &name);
+        sql_lexer_expect(lexer, "=");
+        if (lexer->err == 0 && sql_lexer_string(lexer, "a property value in quotes", &value) == 0) {
+            struct sql_token next = lexer->token;
 
             lexer->token = start; /* errors point at the name */
             if (apply_property(lexer, ddl, name, value) == 0)
                 lexer->token = next;
         }
-        if (!ddl_lexer_take(lexer, ","))
+        if (!sql_lexer_take(lexer, ","))
             break;
     }
     free(name);
     free(value);
-    return ddl_lexer_expect(lexer, ")");
+    return sql_lexer_expect(lexer, ")");
 }
 
-static int parse_distribution(struct ddl_lexer *lexer, struct ddl *ddl)
+static int parse_distribution(struct sql_lexer *lexer, struct ddl *ddl)
 {
     uint64_t buckets = DDL_BUCKETS_DEFAULT;
 
-    ddl_lexer_expect(lexer, "BY");
-    if (ddl_lexer_is(lexer, "RANDOM"))
-        return ddl_lexer_fail_at(lexer, TG_UNSUPPORTED,
+    sql_lexer_expect(lexer, "BY");
+    if (sql_lexer_is(lexer, "RANDOM"))
+        return sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
                                  "DISTRIBUTED BY RANDOM is not supported: name columns with HASH");
-    ddl_lexer_expect(lexer, "HASH");
+    sql_lexer_expect(lexer, "HASH");
     ddl->distribution_count =
         parse_column_list(lexer, &ddl->schema, ddl->distribution, DDL_DISTRIBUTION_MAX);
-    if (ddl_lexer_take(lexer, "BUCKETS") && !ddl_lexer_take(lexer, "AUTO")) {
-        ddl_lexer_uint(lexer, "the number of buckets", BUCKETS_MAX, &buckets);
+    if (sql_lexer_take(lexer, "BUCKETS") && !sql_lexer_take(lexer, "AUTO")) {
+        sql_lexer_uint(lexer, "the number of buckets", BUCKETS_MAX, &buckets);
         if (lexer->err == 0 && buckets == 0)
-            return ddl_lexer_fail_at(lexer, TG_INVALID, "a table needs at least one bucket");
+            return sql_lexer_fail_at(lexer, TG_INVALID, "a table needs at least one bucket");
     }
     ddl->bucket_count = (uint32_t)buckets;
     return lexer->err;
 }
 
-static int parse_clause(struct ddl_lexer *lexer, struct ddl *ddl)
+static int parse_clause(struct sql_lexer *lexer, struct ddl *ddl)
 {
     static const char *const unsupported[] = {"CLUSTER BY",  "ORDER BY",  "ROLLUP",
                                               "PRIMARY KEY", "AS SELECT", NULL};
     struct schema *schema = &ddl->schema;
-    bool is_key_clause = ddl_lexer_is(lexer, "DUPLICATE") || ddl_lexer_is(lexer, "UNIQUE");
+    bool is_key_clause = sql_lexer_is(lexer, "DUPLICATE") || sql_lexer_is(lexer, "UNIQUE");
 
-    ddl_lexer_reject(lexer, "the clause", unsupported);
+    sql_lexer_reject(lexer, "the clause", unsupported);
     if ((is_key_clause && schema->key_model != 0) ||
-        (ddl_lexer_is(lexer, "DISTRIBUTED") && ddl->distribution_count > 0))
-        return ddl_lexer_fail_at(lexer, TG_SYNTAX, "%s conflicts with an earlier clause",
+        (sql_lexer_is(lexer, "DISTRIBUTED") && ddl->distribution_count > 0))
+        return sql_lexer_fail_at(lexer, TG_SYNTAX, "%s conflicts with an earlier clause",
                                  lexer->token.text);
-    if (ddl_lexer_take(lexer, "ENGINE")) {
+    if (sql_lexer_take(lexer, "ENGINE")) {
         char engine[NAME_BYTES];
 
-        ddl_lexer_take(lexer, "=");
-        if (ddl_lexer_name(lexer, "an engine name", engine, sizeof engine) == 0 &&
+        sql_lexer_take(lexer, "=");
+        if (sql_lexer_name(lexer, "an engine name", engine, sizeof engine) == 0 &&
             strcasecmp(engine, "OLAP") != 0)
-            ddl_lexer_fail_at(lexer, TG_UNSUPPORTED, "ENGINE=%s is not supported; use OLAP",
+            sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "ENGINE=%s is not supported; use OLAP",
                               engine);
         return lexer->err;
     }
     if (is_key_clause) {
-        schema->key_model = ddl_lexer_is(lexer, "UNIQUE") ? KEY_UNIQUE : KEY_DUPLICATE;
-        ddl_lexer_step(lexer);
+        schema->key_model = sql_lexer_is(lexer, "UNIQUE") ? KEY_UNIQUE : KEY_DUPLICATE;
+        sql_lexer_step(lexer);
         return parse_key_clause(lexer, schema);
     }
-    if (ddl_lexer_is(lexer, "AGGREGATE"))
-        return ddl_lexer_fail_at(lexer, TG_UNSUPPORTED, "AGGREGATE KEY tables are not supported");
-    if (ddl_lexer_is(lexer, "PARTITION") || ddl_lexer_is(lexer, "AUTO"))
-        return ddl_lexer_fail_at(lexer, TG_UNSUPPORTED, "partitions are not supported");
-    if (ddl_lexer_take(lexer, "COMMENT"))
-        return ddl_lexer_string(lexer, "a comment in quotes", &ddl->comment);
-    if (ddl_lexer_take(lexer, "DISTRIBUTED"))
+    if (sql_lexer_is(lexer, "AGGREGATE"))
+        return sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "AGGREGATE KEY tables are not supported");
+    if (sql_lexer_is(lexer, "PARTITION") || sql_lexer_is(lexer, "AUTO"))
+        return sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "partitions are not supported");
+    if (sql_lexer_take(lexer, "COMMENT"))
+        return sql_lexer_string(lexer, "a comment in quotes", &ddl->comment);
+    if (sql_lexer_take(lexer, "DISTRIBUTED"))
         return parse_distribution(lexer, ddl);
-    if (ddl_lexer_take(lexer, "PROPERTIES"))
+    if (sql_lexer_take(lexer, "PROPERTIES"))
         return ddl_table_parse_properties(lexer, ddl);
-    return ddl_lexer_fail(lexer, "KEY, COMMENT, DISTRIBUTED BY, PROPERTIES or the end");
+    return sql_lexer_fail(lexer, "KEY, COMMENT, DISTRIBUTED BY, PROPERTIES or the end");
 }
 
-int ddl_table_parse(struct ddl_lexer *lexer, struct ddl *ddl)
+int ddl_table_parse(struct sql_lexer *lexer, struct ddl *ddl)
 {
     struct schema *schema = &ddl->schema;
     struct tg_errmsg reason = {{0}};
 
-    ddl_lexer_reject(lexer, "CREATE TABLE", (const char *const[]){"LIKE", "AS SELECT", NULL});
-    ddl_lexer_expect(lexer, "(");
+    sql_lexer_reject(lexer, "CREATE TABLE", (const char *const[]){"LIKE", "AS SELECT", NULL});
+    sql_lexer_expect(lexer, "(");
     do {
-        if (ddl_lexer_is(lexer, "INDEX"))
-            ddl_lexer_fail_at(lexer, TG_UNSUPPORTED, "INDEX is not supported");
+        if (sql_lexer_is(lexer, "INDEX"))
+            sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "INDEX is not supported");
         else
             ddl_column_parse(lexer, schema);
-    } while (ddl_lexer_take(lexer, ",") && !ddl_lexer_is(lexer, ")"));
-    ddl_lexer_expect(lexer, ")");
-    while (lexer->err == 0 && lexer->token.kind != DDL_END && !ddl_lexer_is(lexer, ";"))
+    } while (sql_lexer_take(lexer, ",") && !sql_lexer_is(lexer, ")"));
+    sql_lexer_expect(lexer, ")");
+    while (lexer->err == 0 && lexer->token.kind != SQL_END && !sql_lexer_is(lexer, ";"))
         parse_clause(lexer, ddl);
     if (lexer->err != 0)
         return lexer->err;
     if (schema->key_model == 0)
         default_keys(schema);
     if (schema_validate(schema, &reason) != 0)
-        return ddl_lexer_fail_at(lexer, TG_INVALID, "%s", reason.text);
+        return sql_lexer_fail_at(lexer, TG_INVALID, "%s", reason.text);
     if (ddl->distribution_count == 0)
-        return ddl_lexer_fail(lexer, "DISTRIBUTED BY HASH (columns) BUCKETS number");
+        return sql_lexer_fail(lexer, "DISTRIBUTED BY HASH (columns) BUCKETS number");
     for (uint32_t i = 0; i < ddl->distribution_count; i++)
         if (schema->key_model == KEY_UNIQUE && !schema->columns[ddl->distribution[i]].is_key)
-            return ddl_lexer_fail_at(
+            return sql_lexer_fail_at(
                 lexer, TG_INVALID,
                 "distribution column '%s' must be a key column of the UNIQUE table",
                 schema->columns[ddl->distribution[i]].name);

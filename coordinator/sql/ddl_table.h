@@ -3,12 +3,12 @@
 #ifndef TG_COORDINATOR_SQL_DDL_TABLE_H
 #define TG_COORDINATOR_SQL_DDL_TABLE_H
 
+#include "common/expr/sql_lexer.h"
 #include "coordinator/sql/ddl.h"
-#include "coordinator/sql/ddl_lexer.h"
 
 /* Fills schema, distribution, properties. Returns lexer->err. */
-int ddl_table_parse(struct ddl_lexer *lexer, struct ddl *ddl);
+int ddl_table_parse(struct sql_lexer *lexer, struct ddl *ddl);
 /* Parses ("name" = "value", ...) for CREATE TABLE or ALTER TABLE. Returns lexer->err. */
-int ddl_table_parse_properties(struct ddl_lexer *lexer, struct ddl *ddl);
+int ddl_table_parse_properties(struct sql_lexer *lexer, struct ddl *ddl);
 
 #endif

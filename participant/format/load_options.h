@@ -9,10 +9,10 @@
 #include <stdint.h>
 
 #include "common/base/err.h"
+#include "common/base/json_path.h"
 #include "common/model/ids.h"
 #include "common/model/time_zone.h"
 #include "participant/format/csv_format.h"
-#include "participant/format/json_path.h"
 #include "participant/format/load_text.h"
 
 enum load_format { LOAD_CSV = 1, LOAD_JSON = 2 };

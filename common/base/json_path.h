@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* JSON paths that select one value: $.k, $.a.b, $.c[2], $.t."a.b", and $ or $. for the root. */
-#ifndef TG_PARTICIPANT_FORMAT_JSON_PATH_H
-#define TG_PARTICIPANT_FORMAT_JSON_PATH_H
+#ifndef TG_COMMON_BASE_JSON_PATH_H
+#define TG_COMMON_BASE_JSON_PATH_H
 
 #include <stdint.h>
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The SQL tokenizer. */
-#include "coordinator/sql/ddl_lexer.h"
+#include "common/expr/sql_lexer.h"
 
 #include <ctype.h>
 #include <stdarg.h>
@@ -14,7 +14,7 @@ static bool is_word_byte(char c)
     return isalnum((unsigned char)c) || c == '_' || c == '$' || (unsigned char)c >= 0x80;
 }
 
-int ddl_lexer_fail_at(struct ddl_lexer *lexer, int err, const char *format, ...)
+int sql_lexer_fail_at(struct sql_lexer *lexer, int err, const char *format, ...)
 {
     char detail[TG_ERRMSG_MAX];
     size_t line = 1;
@@ -34,23 +34,23 @@ int ddl_lexer_fail_at(struct ddl_lexer *lexer, int err, const char *format, ...)
         }
     }
     lexer->err = tg_fail(lexer->msg, err, "line %zu, column %zu: %s", line, column, detail);
-    lexer->token.kind = DDL_END;
+    lexer->token.kind = SQL_END;
     return err;
 }
 
-int ddl_lexer_fail(struct ddl_lexer *lexer, const char *what)
+int sql_lexer_fail(struct sql_lexer *lexer, const char *what)
 {
-    const struct ddl_token *token = &lexer->token;
+    const struct sql_token *token = &lexer->token;
 
-    if (token->kind == DDL_END)
-        return ddl_lexer_fail_at(lexer, TG_SYNTAX, "expected %s, found the end of the statement",
+    if (token->kind == SQL_END)
+        return sql_lexer_fail_at(lexer, TG_SYNTAX, "expected %s, found the end of the statement",
                                  what);
     int shown = token->raw_len < 40 ? (int)token->raw_len : 40;
-    return ddl_lexer_fail_at(lexer, TG_SYNTAX, "expected %s, found '%.*s'", what, shown, token->at);
+    return sql_lexer_fail_at(lexer, TG_SYNTAX, "expected %s, found '%.*s'", what, shown, token->at);
 }
 
 /* Skips whitespace, line comments (-- and #) and block comments. */
-static void skip_whitespace(struct ddl_lexer *lexer)
+static void skip_whitespace(struct sql_lexer *lexer)
 {
     const char *t = lexer->text;
     size_t i = lexer->next;
@@ -68,7 +68,7 @@ static void skip_whitespace(struct ddl_lexer *lexer)
                 end++;
             if (end + 2 > lexer->len) {
                 lexer->token.at = t + i;
-                ddl_lexer_fail_at(lexer, TG_SYNTAX, "unterminated comment");
+                sql_lexer_fail_at(lexer, TG_SYNTAX, "unterminated comment");
             }
             i = lexer->err == 0 ? end + 2 : lexer->len;
         } else {
@@ -100,14 +100,14 @@ static char unescaped(char c)
 
 /* Reads a quoted token. A doubled quote stands for itself; backslash escapes apply to strings but
  * not to identifiers. */
-static void read_quoted(struct ddl_lexer *lexer, char quote)
+static void read_quoted(struct sql_lexer *lexer, char quote)
 {
-    struct ddl_token *token = &lexer->token;
+    struct sql_token *token = &lexer->token;
     size_t i = lexer->next + 1;
     size_t n = 0;
     bool closed = false;
 
-    while (i < lexer->len && n < DDL_TOKEN_BYTES) {
+    while (i < lexer->len && n < SQL_TOKEN_BYTES) {
         char c = lexer->text[i];
 
         if (c == quote) {
@@ -125,14 +125,14 @@ static void read_quoted(struct ddl_lexer *lexer, char quote)
         lexer->scratch[n++] = c;
         i++;
     }
-    token->kind = quote == '`' ? DDL_QUOTED_NAME : DDL_STRING;
+    token->kind = quote == '`' ? SQL_QUOTED_NAME : SQL_STRING;
     token->raw_len = i - lexer->next;
     token->len = n;
     lexer->next = i;
     if (!closed)
-        ddl_lexer_fail_at(lexer, TG_SYNTAX, "unterminated quoted text");
+        sql_lexer_fail_at(lexer, TG_SYNTAX, "unterminated quoted text");
     else if (memchr(lexer->scratch, 0, n) != NULL)
-        ddl_lexer_fail_at(lexer, TG_SYNTAX, "NUL byte in quoted text");
+        sql_lexer_fail_at(lexer, TG_SYNTAX, "NUL byte in quoted text");
 }
 
 static size_t skip_digits(const char *text, size_t at, size_t len)
@@ -161,9 +161,9 @@ static size_t number_length(const char *text, size_t len)
     return n < len && is_word_byte(text[n]) ? 0 : n;
 }
 
-void ddl_lexer_step(struct ddl_lexer *lexer)
+void sql_lexer_step(struct sql_lexer *lexer)
 {
-    struct ddl_token *token = &lexer->token;
+    struct sql_token *token = &lexer->token;
 
     if (lexer->err != 0)
         return;
@@ -175,7 +175,7 @@ void ddl_lexer_step(struct ddl_lexer *lexer)
     token->raw_len = 0;
     token->len = 0;
     if (left == 0) {
-        token->kind = DDL_END;
+        token->kind = SQL_END;
     } else if (*start == '\'' || *start == '"' || *start == '`') {
         read_quoted(lexer, *start);
     } else if (is_word_byte(*start) || number_length(start, left) > 0) {
@@ -184,66 +184,66 @@ void ddl_lexer_step(struct ddl_lexer *lexer)
 
         while (n < left && is_word_byte(start[n]))
             n++;
-        if (n > DDL_TOKEN_BYTES) {
-            ddl_lexer_fail_at(lexer, TG_SYNTAX, "token is longer than %d bytes", DDL_TOKEN_BYTES);
+        if (n > SQL_TOKEN_BYTES) {
+            sql_lexer_fail_at(lexer, TG_SYNTAX, "token is longer than %d bytes", SQL_TOKEN_BYTES);
             return;
         }
         memcpy(lexer->scratch, start, n);
-        token->kind = number ? DDL_NUMBER : DDL_WORD;
+        token->kind = number ? SQL_NUMBER : SQL_WORD;
         token->raw_len = token->len = n;
         lexer->next += n;
     } else {
         lexer->scratch[0] = *start;
-        token->kind = DDL_SYMBOL;
+        token->kind = SQL_SYMBOL;
         token->raw_len = token->len = 1;
         lexer->next++;
     }
     lexer->scratch[token->len] = 0;
 }
 
-int ddl_lexer_open(struct ddl_lexer *lexer, const char *text, size_t len, struct tg_errmsg *msg)
+int sql_lexer_open(struct sql_lexer *lexer, const char *text, size_t len, struct tg_errmsg *msg)
 {
-    *lexer = (struct ddl_lexer){.text = text, .len = len, .msg = msg};
+    *lexer = (struct sql_lexer){.text = text, .len = len, .msg = msg};
     lexer->token.at = text;
-    lexer->scratch = malloc(DDL_TOKEN_BYTES + 1);
+    lexer->scratch = malloc(SQL_TOKEN_BYTES + 1);
     if (lexer->scratch == NULL)
         return tg_fail(msg, TG_NOMEM, "out of memory");
     lexer->scratch[0] = 0;
-    ddl_lexer_step(lexer);
+    sql_lexer_step(lexer);
     return lexer->err;
 }
 
-void ddl_lexer_close(struct ddl_lexer *lexer)
+void sql_lexer_close(struct sql_lexer *lexer)
 {
     free(lexer->scratch);
     lexer->scratch = NULL;
 }
 
-bool ddl_lexer_is(const struct ddl_lexer *lexer, const char *what)
+bool sql_lexer_is(const struct sql_lexer *lexer, const char *what)
 {
-    const struct ddl_token *token = &lexer->token;
+    const struct sql_token *token = &lexer->token;
 
-    if (token->kind != DDL_WORD && token->kind != DDL_SYMBOL)
+    if (token->kind != SQL_WORD && token->kind != SQL_SYMBOL)
         return false;
     return strcasecmp(token->text, what) == 0;
 }
 
-bool ddl_lexer_take(struct ddl_lexer *lexer, const char *what)
+bool sql_lexer_take(struct sql_lexer *lexer, const char *what)
 {
-    if (!ddl_lexer_is(lexer, what))
+    if (!sql_lexer_is(lexer, what))
         return false;
-    ddl_lexer_step(lexer);
+    sql_lexer_step(lexer);
     return lexer->err == 0;
 }
 
-int ddl_lexer_expect(struct ddl_lexer *lexer, const char *what)
+int sql_lexer_expect(struct sql_lexer *lexer, const char *what)
 {
     char quoted[80];
 
-    if (lexer->err != 0 || ddl_lexer_take(lexer, what))
+    if (lexer->err != 0 || sql_lexer_take(lexer, what))
         return lexer->err;
     snprintf(quoted, sizeof quoted, isalpha((unsigned char)what[0]) ? "%s" : "'%s'", what);
-    return ddl_lexer_fail(lexer, quoted);
+    return sql_lexer_fail(lexer, quoted);
 }
 
 static const char *hint_for(const char *feature)
@@ -261,70 +261,70 @@ static const char *hint_for(const char *feature)
     return "";
 }
 
-void ddl_lexer_reject(struct ddl_lexer *lexer, const char *what, const char *const *features)
+void sql_lexer_reject(struct sql_lexer *lexer, const char *what, const char *const *features)
 {
-    const struct ddl_token *token = &lexer->token;
+    const struct sql_token *token = &lexer->token;
 
-    for (; token->kind == DDL_WORD && *features != NULL; features++)
+    for (; token->kind == SQL_WORD && *features != NULL; features++)
         if (strcspn(*features, " ") == token->len &&
             strncasecmp(*features, token->text, token->len) == 0)
-            ddl_lexer_fail_at(lexer, TG_UNSUPPORTED, "%s %s is not supported%s", what, *features,
+            sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "%s %s is not supported%s", what, *features,
                               hint_for(*features));
 }
 
-int ddl_lexer_name(struct ddl_lexer *lexer, const char *what, char *out, size_t cap)
+int sql_lexer_name(struct sql_lexer *lexer, const char *what, char *out, size_t cap)
 {
-    const struct ddl_token *token = &lexer->token;
+    const struct sql_token *token = &lexer->token;
 
     if (lexer->err != 0)
         return lexer->err;
-    if (token->kind != DDL_WORD && token->kind != DDL_QUOTED_NAME)
-        return ddl_lexer_fail(lexer, what);
+    if (token->kind != SQL_WORD && token->kind != SQL_QUOTED_NAME)
+        return sql_lexer_fail(lexer, what);
     if (token->len == 0)
-        return ddl_lexer_fail_at(lexer, TG_SYNTAX, "empty identifier");
+        return sql_lexer_fail_at(lexer, TG_SYNTAX, "empty identifier");
     if (token->len >= cap)
-        return ddl_lexer_fail_at(lexer, TG_INVALID, "the name '%.40s…' is longer than %zu bytes",
+        return sql_lexer_fail_at(lexer, TG_INVALID, "the name '%.40s…' is longer than %zu bytes",
                                  token->text, cap - 1);
     memcpy(out, token->text, token->len + 1);
-    ddl_lexer_step(lexer);
+    sql_lexer_step(lexer);
     return lexer->err;
 }
 
-int ddl_lexer_uint(struct ddl_lexer *lexer, const char *what, uint64_t max, uint64_t *value)
+int sql_lexer_uint(struct sql_lexer *lexer, const char *what, uint64_t max, uint64_t *value)
 {
-    const struct ddl_token *token = &lexer->token;
+    const struct sql_token *token = &lexer->token;
     uint64_t v = 0;
 
     if (lexer->err != 0)
         return lexer->err;
-    if (token->kind != DDL_NUMBER && token->kind != DDL_STRING)
-        return ddl_lexer_fail(lexer, what);
+    if (token->kind != SQL_NUMBER && token->kind != SQL_STRING)
+        return sql_lexer_fail(lexer, what);
     if (token->len == 0)
-        return ddl_lexer_fail(lexer, what);
+        return sql_lexer_fail(lexer, what);
     for (size_t i = 0; i < token->len; i++) {
         if (!isdigit((unsigned char)token->text[i]))
-            return ddl_lexer_fail(lexer, what);
+            return sql_lexer_fail(lexer, what);
         uint64_t digit = (uint64_t)(token->text[i] - '0');
         if (digit > max || v > (max - digit) / 10)
-            return ddl_lexer_fail_at(lexer, TG_INVALID, "%s is larger than %lu", what, max);
+            return sql_lexer_fail_at(lexer, TG_INVALID, "%s is larger than %lu", what, max);
         v = v * 10 + digit;
     }
     *value = v;
-    ddl_lexer_step(lexer);
+    sql_lexer_step(lexer);
     return lexer->err;
 }
 
-int ddl_lexer_string(struct ddl_lexer *lexer, const char *what, char **out)
+int sql_lexer_string(struct sql_lexer *lexer, const char *what, char **out)
 {
     if (lexer->err != 0)
         return lexer->err;
-    if (lexer->token.kind != DDL_STRING)
-        return ddl_lexer_fail(lexer, what);
+    if (lexer->token.kind != SQL_STRING)
+        return sql_lexer_fail(lexer, what);
     char *copy = strdup(lexer->token.text);
     if (copy == NULL)
-        return ddl_lexer_fail_at(lexer, TG_NOMEM, "out of memory");
+        return sql_lexer_fail_at(lexer, TG_NOMEM, "out of memory");
     free(*out);
     *out = copy;
-    ddl_lexer_step(lexer);
+    sql_lexer_step(lexer);
     return lexer->err;
 }

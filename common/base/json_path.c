@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Parses and evaluates JSON paths. */
-#include "participant/format/json_path.h"
+#include "common/base/json_path.h"
 
 #include <stdlib.h>
 #include <string.h>

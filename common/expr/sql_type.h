@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The syntax of types, shared by column definitions and CAST. */
+#ifndef TG_COMMON_EXPR_SQL_TYPE_H
+#define TG_COMMON_EXPR_SQL_TYPE_H
+
+#include "common/expr/sql_lexer.h"
+#include "common/model/types.h"
+
+/* Consumes a type such as DECIMAL(15,2), without validating its parameters. Returns lexer->err. */
+int sql_type_parse(struct sql_lexer *lexer, struct column_type *type);
+/* Consumes a length, precision or scale. Returns 0 after an error. */
+uint32_t sql_type_parameter(struct sql_lexer *lexer, const char *what, uint32_t max);
+
+#endif
