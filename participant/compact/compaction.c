@@ -11,7 +11,6 @@
 
 enum {
     FLUSH_ROWSETS_MAX = 1024,
-    SAMPLE_ROWSETS = 32,
     DECODED_EXPANSION = 4, /* estimated size of a decoded block: this many times its length... */
     DECODED_ROW_BYTES = 16 /* ...and this much per row */
 };
@@ -85,8 +84,8 @@ static int build_and_commit(struct compaction *job, const struct run_build *buil
 
 /* ---- flush ---- */
 
-struct version_view compaction_rowsets(const struct tablet_state *state, version_t after,
-                                       version_t last)
+static struct version_view rowsets_between(const struct tablet_state *state, version_t after,
+                                           version_t last)
 {
     struct version_view view;
 
@@ -96,7 +95,7 @@ struct version_view compaction_rowsets(const struct tablet_state *state, version
 
 struct version_view compaction_tail(const struct tablet_state *state)
 {
-    return compaction_rowsets(state, state->manifest->flushed, state->visible);
+    return rowsets_between(state, state->manifest->flushed, state->visible);
 }
 
 bool compaction_tail_has(const struct tablet_state *state, version_t version)
@@ -106,22 +105,6 @@ bool compaction_tail_has(const struct tablet_state *state, version_t version)
     version = MIN(version, state->visible);
     return version > flushed &&
            (changelog_tail_is_packed(state) || version_map_floor(&state->map, version) > flushed);
-}
-
-uint64_t compaction_sample_bytes(const struct tablet_state *state, struct version_view view)
-{
-    uint64_t samples = MIN(view.count, SAMPLE_ROWSETS);
-    uint64_t bytes = 0;
-
-    for (uint64_t i = 0; i < samples; i++) {
-        struct rowset_reader reader;
-
-        if (rowset_reader_open(state->store, state->tablet,
-                               view.rowsets[i * view.count / samples].rowset, &reader) == 0)
-            bytes += reader.meta->bytes;
-        rowset_reader_close(&reader);
-    }
-    return samples > 0 ? bytes * view.count / samples : 0;
 }
 
 /* The first visible replacing version above `after`, or UINT64_MAX. */
@@ -227,7 +210,7 @@ static int flush(struct compaction *job, uint32_t rowsets_max, bool reclaims)
     const struct tablet_state *state = &job->state;
     const struct manifest *old = state->manifest;
     version_t limit = MIN(state->visible, reclaims ? old->retention.horizon : UINT64_MAX);
-    struct version_view tail = compaction_rowsets(state, old->flushed, limit);
+    struct version_view tail = rowsets_between(state, old->flushed, limit);
     version_t first =
         tail.count > 0 ? tail.rowsets[0].version : version_map_floor(&state->map, limit);
     version_t era_end = next_era(state, first) - 1;
@@ -272,7 +255,7 @@ int compaction_flush(struct compaction *job)
 
 static int add_bulk_version(struct compaction *job, struct inputs *inputs, version_t version)
 {
-    struct version_view view = compaction_rowsets(&job->state, version - 1, version);
+    struct version_view view = rowsets_between(&job->state, version - 1, version);
     struct cost cost = {0};
     bool bulk = true, keyed;
     int err = view.count > 0 ? measure_version(job, view, &cost, &bulk, &keyed) : TG_CORRUPT;

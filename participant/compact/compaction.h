@@ -8,9 +8,6 @@
 #include "participant/compact/compactor.h"
 #include "participant/compact/merge_plan.h"
 
-/* The rowsets in the version map of the versions (after, last]. */
-struct version_view compaction_rowsets(const struct tablet_state *state, version_t after,
-                                       version_t last);
 /* The rowsets of the tail that are visible, and may therefore be flushed. */
 struct version_view compaction_tail(const struct tablet_state *state);
 
@@ -33,8 +30,5 @@ struct compaction {
  * reading. A flush needs a nonempty tail. */
 int compaction_flush(struct compaction *job);
 int compaction_merge(struct compaction *job, struct merge_plan plan);
-
-/* Estimates the size of rowsets from a bounded sample. Blocks. Unreadable ones count as empty. */
-uint64_t compaction_sample_bytes(const struct tablet_state *state, struct version_view view);
 
 #endif

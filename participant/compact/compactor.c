@@ -31,12 +31,6 @@ enum worker { WORKER_FLUSH, WORKER_MERGE, WORKER_LARGE, WORKERS };
 enum job_kind { JOB_FLUSH, JOB_MERGE, JOB_PACK, JOB_CLEAN, JOB_KINDS };
 static const char *const job_names[JOB_KINDS] = {"flush", "merge", "pack", "clean"};
 
-/* The estimated size of the rowsets of the versions (after, last]. */
-struct sample {
-    version_t after, last;
-    uint64_t rowsets, bytes;
-};
-
 struct tablet_work {
     tablet_id id;
     uint64_t changed_ms;
@@ -51,7 +45,6 @@ struct tablet_work {
     version_t compact_version;    /* 0 once the job is finished */
     uint64_t clean_seq;           /* the record that came with clean_job */
     struct replica_report report; /* without spans */
-    struct sample unpacked;
 
     struct tablet_work *prev, *next; /* in the active list; otherwise prev is NULL */
     UT_hash_handle hh;
@@ -324,26 +317,6 @@ static void pack_changelog(struct compactor *c, struct tablet_work *tablet, stru
     visit->worked = true;
 }
 
-/* Version records have no sizes, and heartbeats must not wait for the disk to find them. */
-static void sample_unpacked(struct compactor *c, struct tablet_work *tablet, struct compaction *job)
-{
-    const struct version_map *map = &job->state.map;
-    struct sample sample = tablet->unpacked;
-
-    if (sample.after != map->checkpoint.version || sample.last > version_map_last(map))
-        sample = (struct sample){.after = map->checkpoint.version, .last = map->checkpoint.version};
-    struct version_view added = compaction_rowsets(&job->state, sample.last, UINT64_MAX);
-    if (added.count == 0)
-        return;
-    pthread_mutex_unlock(&c->lock);
-    sample.last = version_map_last(map);
-    sample.rowsets += added.count;
-    sample.bytes += compaction_sample_bytes(&job->state, added);
-    pthread_mutex_lock(&c->lock);
-    refresh_state(c, job);
-    tablet->unpacked = sample;
-}
-
 static void run_merge(struct compactor *c, struct tablet_work *tablet, struct compaction *job,
                       struct merge_plan plan)
 {
@@ -431,7 +404,6 @@ static struct visit visit_to_merge(struct compactor *c, struct tablet_work *tabl
     struct visit visit = {.pending = !tablet->flushed};
 
     adopt_retention(c, tablet, job);
-    sample_unpacked(c, tablet, job);
     trim_changelog(c, tablet, job, &visit);
     pack_changelog(c, tablet, job, &visit);
     struct merge_policy policy = policy_of(c, tablet, &job->state);
@@ -551,11 +523,7 @@ static int report_tablet(struct compactor *c, tablet_id id, struct replica_repor
     struct tablet_work *tablet = find_or_add(c, id);
     tablet_set_state(c->options.tablets, id, &state);
     if (tablet != NULL) {
-        uint64_t rowsets =
-            compaction_rowsets(&state, state.map.checkpoint.version, UINT64_MAX).count;
-
-        garbage_report(&state, tablet->unpacked.bytes * rowsets / MAX(tablet->unpacked.rowsets, 1),
-                       &usage);
+        garbage_report(&state, &usage);
         c->stats.live_bytes += usage.live_bytes - tablet->report.live_bytes;
         c->stats.reclaimable_bytes += usage.reclaimable_bytes - tablet->report.reclaimable_bytes;
         tablet->report.live_bytes = usage.live_bytes;

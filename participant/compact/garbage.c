@@ -5,6 +5,10 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "participant/tablet/changelog.h"
+
+enum { CHANGELOG_SPANS = 4 };
+
 /* amount * part / whole, rounded up and at most `amount`. */
 static uint64_t share(uint64_t amount, uint64_t part, uint64_t whole)
 {
@@ -107,22 +111,41 @@ static uint64_t report_last_group(const struct manifest *manifest, struct run_gr
     return garbage.expired + MIN(shadowed, garbage.shadowed);
 }
 
-static void report_changelog(const struct tablet_state *state, uint64_t bytes, version_t after,
-                             version_t last, struct replica_report *report)
-{
-    version_t horizon = state->manifest->retention.horizon;
-    uint64_t expired = share_until(bytes, after, last, horizon);
-
-    report->live_bytes += bytes - expired;
-    report->reclaimable_bytes += expired;
-    add_span(report, (struct history_span){MAX(after, horizon), last - 1, bytes - expired});
-}
-
-void garbage_report(const struct tablet_state *state, uint64_t unpacked_bytes,
-                    struct replica_report *report)
+/* The size of the changelog up to `until`, without the bulk versions that reads use. */
+static uint64_t log_bytes(const struct tablet_state *state, version_t until)
 {
     const struct manifest *manifest = state->manifest;
-    const struct checkpoint *checkpoint = &state->map.checkpoint;
+    uint64_t bulk = 0, all = changelog_bytes(state, until);
+
+    for (uint32_t i = 0; i < manifest->span_count && manifest->spans[i].after < until; i++)
+        bulk += version_map_bytes(&state->map, manifest->spans[i].after,
+                                  MIN(manifest->spans[i].last, until));
+    return all - MIN(all, bulk);
+}
+
+static void report_changelog(const struct tablet_state *state, struct replica_report *report)
+{
+    version_t after = state->manifest->retention.horizon;
+    version_t last = version_map_last(&state->map);
+    uint64_t before = log_bytes(state, after);
+
+    report->reclaimable_bytes += before;
+    /* Loads differ in size, so report a few ranges. */
+    for (uint64_t left = CHANGELOG_SPANS; left > 0 && after < last; left--) {
+        version_t until = after + share(last - after, 1, left);
+        uint64_t bytes = log_bytes(state, until);
+
+        bytes -= MIN(bytes, before);
+        add_span(report, (struct history_span){after, until - 1, bytes});
+        report->live_bytes += bytes;
+        before += bytes;
+        after = until;
+    }
+}
+
+void garbage_report(const struct tablet_state *state, struct replica_report *report)
+{
+    const struct manifest *manifest = state->manifest;
 
     for (struct run_group group = {0}; group.end < manifest->run_count;) {
         group = manifest_group(manifest, group.end);
@@ -140,15 +163,11 @@ void garbage_report(const struct tablet_state *state, uint64_t unpacked_bytes,
     for (uint32_t i = 0; i < manifest->span_count; i++) {
         const struct bulk_span *span = &manifest->spans[i];
         version_t era_end = manifest_era_end(manifest, span->last);
+        uint64_t bytes = version_map_bytes(&state->map, span->after, span->last);
 
-        report->live_bytes += span->bytes;
-        unpacked_bytes -=
-            MIN(unpacked_bytes, span->bytes - share_until(span->bytes, span->after, span->last,
-                                                          checkpoint->version));
+        report->live_bytes += bytes;
         if (era_end != UINT64_MAX)
-            add_span(report, (struct history_span){span->after + 1, era_end, span->bytes});
+            add_span(report, (struct history_span){span->after + 1, era_end, bytes});
     }
-    report_changelog(state, checkpoint->bytes, checkpoint->trimmed, checkpoint->version, report);
-    report_changelog(state, unpacked_bytes, checkpoint->version, version_map_last(&state->map),
-                     report);
+    report_changelog(state, report);
 }

@@ -18,9 +18,7 @@ struct garbage {
 struct garbage garbage_of(const struct manifest *manifest, struct run_group group, uint32_t first,
                           uint32_t end);
 
-/* Sets the bytes and spans of a zeroed report whose `spans` has room for REPORT_SPANS_MAX.
- * `unpacked_bytes` is the size of the rowsets above the checkpoint. */
-void garbage_report(const struct tablet_state *state, uint64_t unpacked_bytes,
-                    struct replica_report *report);
+/* Sets the bytes and spans of a zeroed report whose `spans` has room for REPORT_SPANS_MAX. */
+void garbage_report(const struct tablet_state *state, struct replica_report *report);
 
 #endif

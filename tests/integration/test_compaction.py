@@ -2,6 +2,9 @@
 """Every version of a table equals a model, whatever its replicas have compacted."""
 
 import json
+import os
+import subprocess
+from pathlib import Path
 
 import pytest
 
@@ -129,3 +132,46 @@ def test_all_versions_match_model(cluster, key_model):
     for node in c.participants:
         for gauge in ("tidegate_run_bytes", "tidegate_run_garbage_parts"):
             wait_until(f"{gauge} is 0 on {node}", lambda: node.metric(gauge) == 0)
+
+
+def test_files_level_off_and_shrink(cluster):
+    c = cluster(1, 1, participant=["heartbeat_ms=50"])
+    node = c.participants[0]
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT, v STRING", "UNIQUE")
+
+    def file_bytes():
+        return sum(path.stat().st_size for path in Path(node.data).glob("*/data.mdb"))
+
+    def shrink(data_dir):
+        command = [program, "shrink", f"--data_dir={data_dir}"]
+        return subprocess.run(command, capture_output=True, text=True, check=False)
+
+    def is_clean():
+        metrics = node.metrics()
+        return metrics["tidegate_live_bytes"] + metrics["tidegate_reclaimable_bytes"] < 200_000
+
+    sizes = []
+    for _ in range(8):
+        for _ in range(8):
+            rows = [(k, os.urandom(64).hex()) for k in range(1000)]
+            c.load_ok("t", "".join(f"{k}\t{v}\n" for k, v in rows).encode())
+        wait_until("the loads are reported", lambda: not is_clean())
+        response = tide.request(c.leader().http, "POST", "/api/d/t/_clean?keep=1")
+        assert response.status in (200, 202), response.text()
+        wait_until("only one version is stored", is_clean)
+        sizes.append(file_bytes())
+    assert sizes[-1] < 2 * sizes[1], sizes
+
+    program = os.readlink(f"/proc/{node.pid}/exe")
+    assert "another process" in shrink(node.data).stderr
+    node.stop()
+    assert "found no store" in shrink(Path(node.data).parent).stderr
+    Path(node.data, "meta", "shrink.tmp").write_text("left by an interrupted shrink")
+    before = file_bytes()
+    assert shrink(node.data).stdout == f"freed {before - file_bytes()} bytes\n"
+    assert file_bytes() < before / 2
+    node.start()
+    c.wait_healthy()
+    c.load_ok("t", b"1000\tnew\n")
+    assert read(node, "_scan") == [*rows, (1000, "new")]

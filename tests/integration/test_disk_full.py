@@ -116,6 +116,36 @@ def test_all_disks_full(cluster):
         assert node.alive(), f"{node.name} died"
 
 
+@pytest.mark.parametrize("key_model, buckets", [("UNIQUE", 1), ("UNIQUE", 32), ("DUPLICATE", 1)])
+def test_clean_recovers_full_disk(cluster, key_model, buckets):
+    """With many buckets, rowsets are small and fill another of the store's files."""
+    c = cluster(1, 1, participant=["heartbeat_ms=100"])
+    node = c.participants[0]
+    move_to_small_disk(node)
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT, v STRING", key_model, buckets=buckets)
+    for _ in range(2):
+        loads, stored = 0, b""
+        while True:
+            body, _ = rows_of(0)
+            response = c.load("t", body, {"column_separator": ","})
+            if response["Status"] != "Success":
+                break
+            loads, stored = loads + 1, body
+        assert is_full(response) and loads >= 10, (loads, response)
+        if key_model == "DUPLICATE":
+            c.sql("TRUNCATE TABLE t", "d")
+            stored = b""
+        response = request(c.leader().http, "POST", "/api/d/t/_clean?keep=1")
+        assert response.status in (200, 202), response.text()
+        wait_until(
+            "the space is free",
+            lambda: node.metric("tidegate_store_free_bytes") + free_bytes(node) > 45 * MIB,
+        )
+        rows = sorted((row["k"], row["v"]) for row in c.scan("t"))
+        assert "".join(f"{k},{v}\n" for k, v in rows).encode() == stored
+
+
 def test_one_disk_full(cluster):
     """Two replicas of three take the loads; the third is repaired once it has space."""
     c = cluster(1, 3)
