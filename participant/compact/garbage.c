@@ -125,11 +125,15 @@ static uint64_t log_bytes(const struct tablet_state *state, version_t until)
 
 static void report_changelog(const struct tablet_state *state, struct replica_report *report)
 {
-    version_t after = state->manifest->retention.horizon;
-    version_t last = version_map_last(&state->map);
+    /* The tail is the only copy of its rows, so it counts as current unless it was truncated. */
+    version_t era = version_map_era(&state->map, state->visible);
+    version_t last = MAX(state->manifest->flushed, era);
+    version_t after = MIN(state->manifest->retention.horizon, last);
     uint64_t before = log_bytes(state, after);
+    uint64_t all = log_bytes(state, version_map_last(&state->map));
 
     report->reclaimable_bytes += before;
+    report->live_bytes += all - MIN(all, before);
     /* Loads differ in size, so report a few ranges. */
     for (uint64_t left = CHANGELOG_SPANS; left > 0 && after < last; left--) {
         version_t until = after + share(last - after, 1, left);
@@ -137,7 +141,6 @@ static void report_changelog(const struct tablet_state *state, struct replica_re
 
         bytes -= MIN(bytes, before);
         add_span(report, (struct history_span){after, until - 1, bytes});
-        report->live_bytes += bytes;
         before += bytes;
         after = until;
     }

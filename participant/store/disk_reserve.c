@@ -18,6 +18,7 @@
 
 enum {
     FILE_SHARE = 4, /* the reserve file holds a quarter of the reserve */
+    SMALL_WRITE_BYTES = 32 * 1024,
     FILE_MODE = 0600,
     FULL_DISK_FREE_BYTES = 1024 * 1024 /* below this, a short write is blamed on a full disk */
 };
@@ -125,7 +126,9 @@ uint64_t disk_reserve_growth(struct disk_reserve *reserve)
 {
     uint64_t free_bytes = disk_reserve_free_bytes(reserve);
     refill(reserve, free_bytes);
-    return free_bytes > reserve->floor_bytes ? free_bytes - reserve->floor_bytes : 0;
+    if (free_bytes > reserve->floor_bytes + SMALL_WRITE_BYTES)
+        return free_bytes - reserve->floor_bytes;
+    return free_bytes > reserve->floor_bytes / 4 + SMALL_WRITE_BYTES ? SMALL_WRITE_BYTES : 0;
 }
 
 bool disk_reserve_release(struct disk_reserve *reserve)

@@ -2,7 +2,9 @@
 /* Disk space held back for work that must succeed on a full disk: binding committed versions,
  * garbage collection and startup. There are two mechanisms:
  *
- * The floor: writes of new data stop when less than half of `disk_reserve_bytes` is free.
+ * The floor: writes of new data stop when less than half of `disk_reserve_bytes` is free. Small ones
+ * continue down to an eighth: files do not shrink, so a load that reuses the free pages of one file
+ * must still be able to add its records to another.
  *
  * The reserve file: DATA/reserve holds a few MiB that no other process can take. It is deleted when
  * essential work runs out of space, and recreated once space is available.

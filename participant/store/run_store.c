@@ -18,7 +18,8 @@ enum {
 };
 
 /* Runs may fill three quarters of a map, and the disk up to twice the reserve at which new loads stop.
- * To reclaim space they may fill the map, and the disk up to a quarter of that reserve. */
+ * To reclaim space they may fill the map, and the disk up to half the floor (disk_reserve.h) for
+ * writes of their size. */
 static bool has_space(struct store *store, bool count_free, uint64_t bytes, bool reclaims)
 {
     struct lmdb_env *env = bytes <= EXTENT_64K_BYTES ? &store->meta : &store->blocks[BLOCKS_64K];
@@ -28,9 +29,10 @@ static bool has_space(struct store *store, bool count_free, uint64_t bytes, bool
     uint64_t reserve = store->options.disk_reserve_bytes;
     uint64_t free_bytes = disk_reserve_free_bytes(store->disk);
     uint64_t reusable = (pages.usable + pages.fresh) * env->page_bytes;
+    uint64_t floor_bytes = reserve / (!reclaims ? 2 : env == &store->meta ? 16 : 4);
     uint64_t map_bytes = reclaims ? env->map_bytes : env->map_bytes / 4 * 3;
     if (pages.last * env->page_bytes + bytes > map_bytes + reusable ||
-        (bytes > reusable && bytes - reusable + reserve / (reclaims ? 4 : 2) > free_bytes))
+        (bytes > reusable && bytes - reusable + floor_bytes > free_bytes))
         return false;
     return reclaims || bytes + 2 * reserve <= free_bytes ||
            (count_free && bytes + 2 * reserve <= free_bytes + store_reusable_bytes(store));

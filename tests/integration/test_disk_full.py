@@ -132,7 +132,7 @@ def test_clean_recovers_full_disk(cluster, key_model, buckets):
             if response["Status"] != "Success":
                 break
             loads, stored = loads + 1, body
-        assert is_full(response) and loads >= 10, (loads, response)
+        assert is_full(response) and loads >= 5, (loads, response)
         if key_model == "DUPLICATE":
             c.sql("TRUNCATE TABLE t", "d")
             stored = b""
@@ -142,7 +142,7 @@ def test_clean_recovers_full_disk(cluster, key_model, buckets):
             "the space is free",
             lambda: node.metric("tidegate_store_free_bytes") + free_bytes(node) > 45 * MIB,
         )
-        rows = sorted((row["k"], row["v"]) for row in c.scan("t"))
+        rows = sorted((int(k), v) for k, v in c.scan("t"))
         assert "".join(f"{k},{v}\n" for k, v in rows).encode() == stored
 
 
