@@ -271,10 +271,10 @@ int clone_snapshot(struct clone_tablet *clone, bool complete, struct tg_errmsg *
         return TG_NOMEM;
     int err = copy_all(&t, complete);
     bool resumable = err != 0 && err != TG_NOMEM && err != TG_NOSPACE && !clone_peer_lacks(err);
-    if (err == 0)
-        err = FAILPOINT_ERROR("clone.before_swap", TG_NOSPACE);
-    if (err == 0)
+    if (err == 0) {
+        FAILPOINT("clone.before_swap");
         err = changelog_import_commit(&t.copy->import, t.manifest);
+    }
     if (err == 0) {
         FAILPOINT("clone.after_swap");
         clone->took_snapshot = true;

@@ -267,7 +267,9 @@ static int replace_replica(struct clone_tablet *clone, int err, bool complete, c
         return err;
     /* A record with a corrupt key may be left above the last version, and has orphaned its rowsets. */
     err = rewrite_records(clone, tablet_set_last(clone->tablets, clone->request.tablet));
-    return err != 0 ? err : rowset_drop_leaked(clone->store, clone->request.tablet);
+    if (err == 0 && rowset_drop_leaked(clone->store, clone->request.tablet) != 0)
+        log_warn("clone", "could not delete orphaned rowsets tablet=%lu", clone->request.tablet);
+    return err;
 }
 
 static int list_versions(struct clone_tablet *clone, bool suspect,

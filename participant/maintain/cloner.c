@@ -191,9 +191,12 @@ static void run_round(struct cloner *cloner, struct clone_tablet *clone,
                       struct msg_clone_reply *reply)
 {
     struct tg_errmsg msg = {{0}};
-    version_t first_missing = clone->request.check_from;
+    version_t known = corruption_list_find(cloner->options.corruption, clone->request.tablet);
     struct clone_result end = {0};
 
+    /* The leader ignores reports from a replica that is already lagging at an earlier version. */
+    if (known != 0 && (clone->request.check_from == 0 || known < clone->request.check_from))
+        clone->request.check_from = known;
     clone->unfinished = take_unfinished(cloner, clone->request.tablet, 0).copy;
     int err = clone_tablet_run(clone, &end, &msg);
     keep_unfinished(cloner, clone->request.tablet, clone->unfinished);
@@ -213,7 +216,7 @@ static void run_round(struct cloner *cloner, struct clone_tablet *clone,
                  clone->request.tablet, clone->request.source, end.bound, tg_err_name(err),
                  log_quote(msg.text));
     } else {
-        if (first_missing != 0)
+        if (known != 0)
             corruption_list_remove(cloner->options.corruption, clone->request.tablet);
         log_info("clone", "done tablet=%lu source=%u last=%lu bytes=%lu", clone->request.tablet,
                  clone->request.source, end.bound, reply->bytes);

@@ -39,12 +39,13 @@ bool corruption_list_add(struct corruption_list *self, tablet_id tablet, version
     return added;
 }
 
-bool corruption_list_has(struct corruption_list *self, tablet_id tablet)
+version_t corruption_list_find(struct corruption_list *self, tablet_id tablet)
 {
     pthread_mutex_lock(&self->lock);
-    bool has = find(self, tablet) != NULL;
+    const struct corrupt_version *found = find(self, tablet);
+    version_t version = found != NULL ? found->version : 0;
     pthread_mutex_unlock(&self->lock);
-    return has;
+    return version;
 }
 
 void corruption_list_remove(struct corruption_list *self, tablet_id tablet)

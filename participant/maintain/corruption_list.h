@@ -19,7 +19,8 @@ void corruption_list_init(struct corruption_list *self);
 void corruption_list_close(struct corruption_list *self);
 /* Returns false if the list is full. */
 bool corruption_list_add(struct corruption_list *self, tablet_id tablet, version_t version);
-bool corruption_list_has(struct corruption_list *self, tablet_id tablet);
+/* The tablet's first corrupt version, or 0. */
+version_t corruption_list_find(struct corruption_list *self, tablet_id tablet);
 void corruption_list_remove(struct corruption_list *self, tablet_id tablet);
 /* The caller frees *list, which is NULL if there are no entries. Returns 0 or TG_NOMEM. */
 int corruption_list_copy(struct corruption_list *self, struct corrupt_version **list,

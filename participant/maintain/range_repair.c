@@ -8,7 +8,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "common/base/failpoint.h"
 #include "common/base/log.h"
 #include "participant/maintain/image_reader.h"
 #include "participant/maintain/tablet_verify.h"
@@ -449,8 +448,6 @@ static int install(struct repair *r, version_t keep)
     struct manifest *manifest = NULL;
     int err = manifest_apply(&draft, &(struct manifest_edit){0}, &manifest);
 
-    if (err == 0)
-        err = FAILPOINT_ERROR("repair.before_swap", TG_NOSPACE);
     if (err == 0)
         err = changelog_truncate(r->clone->tablets, r->state.tablet, keep, manifest);
     manifest_release(manifest);

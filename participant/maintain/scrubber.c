@@ -89,8 +89,8 @@ static void scrub_all(struct scrubber *scrubber)
     pthread_mutex_unlock(&scrubber->lock);
     while (!atomic_load(&scrubber->stop) &&
            tablet_set_list(scrubber->options.tablets, tablet, &tablet, 1) == 1)
-        if (!corruption_list_has(scrubber->options.corruption,
-                                 tablet)) /* else a repair is pending */
+        /* Otherwise a repair is pending. */
+        if (corruption_list_find(scrubber->options.corruption, tablet) == 0)
             scrub_tablet(scrubber, tablet);
     pthread_mutex_lock(&scrubber->lock);
     scrubber->state.running = false;

@@ -235,7 +235,9 @@ int changelog_truncate(struct tablet_set *set, tablet_id tablet, version_t keep,
     }
     if (err == 0)
         err = tablet_set_change(set, &state, &change, manifest);
-    log_warn("tablet", "truncated tablet=%lu kept=%lu result=%s", tablet, keep, tg_err_name(err));
+    if (keep != UINT64_MAX)
+        log_warn("tablet", "truncated tablet=%lu kept=%lu result=%s", tablet, keep,
+                 tg_err_name(err));
     changelog_change_close(&change);
     tablet_state_close(&state);
     return err;

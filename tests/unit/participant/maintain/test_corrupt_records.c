@@ -333,8 +333,8 @@ static void test_missing_record_recloned(void **state)
         pair->lag = 0;
         assert_int_equal(run(pair, lacks, &bound), 0);
         assert_int_equal(bound, VERSIONS);
-        assert_intact(pair);
         assert_int_equal(fixture_check(pair->here, TABLET, CORRUPT, SMALL), TG_NOT_FOUND);
+        assert_intact(pair);
         for (unsigned k = 0; k < 3; k++)
             buf_close(&records[k].bytes);
     }

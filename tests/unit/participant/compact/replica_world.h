@@ -1,0 +1,525 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Replicas of one tablet that compact independently, and a list of all rows ever loaded. */
+#ifndef TG_TESTS_UNIT_PARTICIPANT_COMPACT_REPLICA_WORLD_H
+#define TG_TESTS_UNIT_PARTICIPANT_COMPACT_REPLICA_WORLD_H
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "common/base/endian.h"
+#include "common/base/random.h"
+#include "participant/compact/compaction.h"
+#include "participant/store/rowset_drop.h"
+#include "participant/store/store_internal.h"
+#include "participant/store/store_keys.h"
+#include "participant/tablet/changelog_edit.h"
+#include "participant/tablet/tablet_cursor.h"
+#include "tests/lib/rowset_maker.h"
+#include "tests/lib/test_dir.h"
+#include "tests/unit/participant/tablet/publish_fixture.h"
+
+#ifndef REPLICAS
+#define REPLICAS 2
+#endif
+
+enum { TABLET = 5, KEYS = 24, BULK_ROWS = 4096, ROWS_MAX = 200000 };
+
+/* Its value is its index in world.rows. */
+struct row {
+    int32_t k;
+    uint32_t index;
+    version_t version;
+    bool deleted, bulk;
+};
+
+struct replica {
+    struct test_dir dir;
+    bool down; /* misses loads */
+    uint64_t flush_memory;
+    struct compactor_options options;
+};
+
+static struct world {
+    struct schema schema;
+    struct random_seeded random;
+    struct replica replicas[REPLICAS];
+    version_t version;
+    struct retention retention; /* the newest record */
+    version_t kept[8];
+    version_t truncated[1000]; /* by version: the latest TRUNCATE up to it */
+    rowset_id rowset;
+    uint32_t load_count; /* of the next version */
+    struct publish_rowset loads[4];
+    uint32_t row_count;
+    struct row rows[ROWS_MAX];
+} world;
+static struct replica *const first = &world.replicas[0];
+static struct compactor_options *const local = &world.replicas[0].options;
+static atomic_bool stop;
+
+static inline uint32_t below(uint64_t bound)
+{
+    return (uint32_t)random_below(&world.random.source, bound);
+}
+
+static inline void restart(struct replica *r)
+{
+    struct store_options options;
+
+    tablet_set_close(r->options.tablets);
+    store_close(r->options.store);
+    store_options_init(&options);
+    options.meta_map_bytes = options.blocks_map_bytes = 128 << 20;
+    options.disk_reserve_bytes = 0;
+    assert_int_equal(store_open(r->dir.path, &options, &r->options.store, NULL), 0);
+    assert_int_equal(tablet_set_open(r->options.store, &r->options.tablets), 0);
+    tablet_set_note_visible(r->options.tablets, TABLET, world.version);
+}
+
+static inline void open_world(bool unique, bool text_keys, uint64_t seed)
+{
+    memset(&world, 0, sizeof world);
+    (text_keys ? rowset_maker_text_schema : rowset_maker_schema)(&world.schema, unique);
+    world.retention.kept = world.kept;
+    random_seeded_init(&world.random, seed);
+    for (uint32_t i = 0; i < REPLICAS; i++) {
+        world.replicas[i].options = (struct compactor_options){.clock = clock_system(),
+                                                               .flush_rowsets = 2,
+                                                               .merge_runs = 2 + i,
+                                                               .pack_versions = 4,
+                                                               .block_rows = i == 0 ? 3 : 600,
+                                                               .history_rows = 8,
+                                                               .idle_ms = 20};
+        world.replicas[i].flush_memory = UINT64_MAX;
+        test_dir_make(&world.replicas[i].dir);
+        restart(&world.replicas[i]);
+    }
+}
+
+static inline int close_world(void **state)
+{
+    (void)state;
+    for (int i = 0; i < REPLICAS; i++) {
+        tablet_set_close(world.replicas[i].options.tablets);
+        store_close(world.replicas[i].options.store);
+        test_dir_remove(&world.replicas[i].dir);
+    }
+    schema_close(&world.schema);
+    return 0;
+}
+
+/* ---- loading ---- */
+
+static inline void add_row(int32_t k, bool deleted)
+{
+    assert_true(world.row_count < ROWS_MAX);
+    world.rows[world.row_count] =
+        (struct row){k, world.row_count, world.version + 1, deleted, false};
+    world.row_count++;
+}
+
+/* Stages the last `count` rows, the first `split` of them as a segment of their own. */
+static inline void stage(uint32_t count, uint32_t split)
+{
+    struct made_row *made = calloc(count, sizeof *made);
+    char(*values)[12] = calloc(count, sizeof *values);
+    const uint32_t segments[] = {split, count - split};
+    uint32_t block_rows = count > 100 ? 700 : 1 + below(6);
+
+    for (uint32_t i = 0; i < count; i++) {
+        const struct row *row = &world.rows[world.row_count - count + i];
+
+        snprintf(values[i], sizeof *values, "%u", row->index);
+        made[i] = (struct made_row){row->k, row->index % 7 == 6 ? NULL : values[i], row->deleted};
+    }
+    struct publish_rowset *load = &world.loads[world.load_count++];
+    load->rowset = ++world.rowset;
+    for (int i = 0; i < REPLICAS; i++)
+        if (!world.replicas[i].down)
+            load->digest = rowset_maker_write_txn(world.replicas[i].options.store, &world.schema,
+                                                  TABLET, world.loads[0].rowset, load->rowset, made,
+                                                  segments, 2, block_rows);
+    free(made);
+    free(values);
+}
+
+/* A version without loads or `replace` does not touch the tablet. */
+static inline void publish(bool replace, bool visible)
+{
+    world.version++;
+    world.truncated[world.version] = replace ? world.version : world.truncated[world.version - 1];
+    for (int i = 0; i < REPLICAS && (replace || world.load_count > 0); i++) {
+        const struct compactor_options *o = &world.replicas[i].options;
+        struct publish_bind bind =
+            publish_bind_of(TABLET, world.version, tablet_set_last(o->tablets, TABLET),
+                            world.loads[0].rowset, world.loads);
+        struct publish_wait wait;
+
+        if (world.replicas[i].down)
+            continue;
+        bind.rowset_count = world.load_count;
+        bind.replace = replace;
+        publish_and_wait(&(struct fixture){.store = o->store}, o->tablets, &bind, 1, &wait);
+        assert_int_equal(wait.status[0], PUBLISH_BOUND);
+        if (visible)
+            tablet_set_note_visible(o->tablets, TABLET, world.version);
+    }
+    world.load_count = 0;
+}
+
+static inline void load_keys(uint32_t count)
+{
+    for (uint32_t k = 0; k < count; k++)
+        add_row((int32_t)k, false);
+    stage(count, count);
+    publish(false, true);
+}
+
+static inline uint32_t add_random_segment(void)
+{
+    bool unique = world.schema.key_model == KEY_UNIQUE;
+    uint32_t count = 0;
+
+    for (uint32_t k = below(KEYS); k < KEYS; k += unique + below(5), count++)
+        add_row((int32_t)k, unique && below(4) == 0);
+    return count;
+}
+
+static inline void load_random(bool bulk)
+{
+    uint32_t begin = world.row_count;
+
+    for (uint32_t loads = below(4); loads > 0; loads--) {
+        uint32_t split = add_random_segment();
+
+        stage(split + (below(3) == 0 ? add_random_segment() : 0), split);
+    }
+    if (bulk) {
+        for (int32_t i = 0; i < BULK_ROWS; i++)
+            add_row(i * KEYS / BULK_ROWS, false);
+        stage(BULK_ROWS, BULK_ROWS / 3);
+        for (uint32_t i = begin; i < world.row_count; i++)
+            world.rows[i].bulk = true;
+    }
+    publish(below(30) == 0, below(3) > 0);
+}
+
+/* ---- compacting ---- */
+
+static inline struct compaction begin_job(struct replica *r)
+{
+    struct compaction job = {
+        .options = &r->options, .stop = &stop, .flush_memory = r->flush_memory};
+
+    tablet_set_state(r->options.tablets, TABLET, &job.state);
+    if (changelog_tail_is_packed(&job.state))
+        job.flush_memory = UINT64_MAX; /* under the real limit, no packed version is bulk */
+    return job;
+}
+
+static inline int flush(struct replica *r)
+{
+    struct compaction job = begin_job(r);
+    int err = compaction_tail_has(&job.state, UINT64_MAX) ? compaction_flush(&job) : 0;
+
+    tablet_state_close(&job.state);
+    return err;
+}
+
+static inline int adopt(struct replica *r, const struct retention *retention)
+{
+    struct compaction job = begin_job(r);
+    int err = version_map_last(&job.state.map) == 0
+                  ? 0
+                  : tablet_set_commit(r->options.tablets, &job.state,
+                                      &(struct manifest_edit){.retention = retention});
+
+    tablet_state_close(&job.state);
+    return err;
+}
+
+/* Runs the merge that is due. With `overlap`, a flush and a clean come between its plan and commit. */
+static inline struct merge_plan merge_by(struct replica *r, struct merge_policy policy,
+                                         bool overlap)
+{
+    struct compaction job = begin_job(r);
+
+    policy.merge_runs = r->options.merge_runs;
+    policy.history_rows = r->options.history_rows;
+    struct merge_plan plan = merge_plan_next(job.state.manifest, &policy);
+    if (overlap) {
+        assert_int_equal(flush(r), 0);
+        assert_int_equal(adopt(r, &world.retention), 0);
+    }
+    int err = plan.count > 0 ? compaction_merge(&job, plan) : 0;
+    if (err != TG_STALE || !overlap || world.retention.seq == 0)
+        assert_int_equal(err, 0);
+    tablet_state_close(&job.state);
+    return plan;
+}
+
+static inline struct merge_plan merge(struct replica *r, bool idle, bool overlap)
+{
+    return merge_by(r, (struct merge_policy){.idle = idle}, overlap);
+}
+
+/* Valid until the first replica's next job. */
+static inline const struct manifest *manifest(void)
+{
+    struct compaction job = begin_job(first);
+    const struct manifest *current = job.state.manifest;
+
+    tablet_state_close(&job.state);
+    return current;
+}
+
+/* Collects garbage and counts the remaining parts. */
+static inline size_t stored_parts(void)
+{
+    struct buf keys = BUF_INIT;
+
+    assert_int_equal(tablet_set_collect_garbage(local->tablets), 0);
+    assert_int_equal(run_store_list(local->store, &keys), 0);
+    size_t count = keys.len / sizeof(struct run_key);
+    buf_close(&keys);
+    return count;
+}
+
+static inline void assert_no_garbage(void)
+{
+    size_t parts = 0;
+
+    for (uint32_t i = 0; i < manifest()->run_count; i++)
+        parts +=
+            (size_t)(manifest()->runs[i].newest.id != 0) + (manifest()->runs[i].history.id != 0);
+    assert_int_equal(stored_parts(), parts);
+}
+
+/* Issues a record. `savepoint`, unless 0, is added to the versions kept below the horizon. */
+static inline void expire(version_t horizon, version_t savepoint)
+{
+    world.retention.seq++;
+    world.retention.horizon = horizon;
+    if (savepoint != 0)
+        world.kept[world.retention.kept_count++] = savepoint;
+}
+
+static inline void release_savepoint(uint32_t index)
+{
+    world.retention.seq++;
+    memmove(world.kept + index, world.kept + index + 1,
+            (--world.retention.kept_count - index) * sizeof *world.kept);
+}
+
+/* Removes all garbage from the first replica and returns the number of images left in its runs. */
+static inline uint64_t clean(void)
+{
+    uint64_t rows = 0;
+
+    assert_int_equal(adopt(first, &world.retention), 0);
+    while (manifest()->flushed < tablet_set_last(local->tablets, TABLET))
+        assert_int_equal(flush(first), 0);
+    for (int jobs = 0; merge_by(first, (struct merge_policy){.thorough = true}, false).count > 0;
+         jobs++)
+        assert_true(jobs < 100);
+    assert_no_garbage();
+    for (uint32_t i = 0; i < manifest()->run_count; i++)
+        rows += manifest()->runs[i].newest.rows + manifest()->runs[i].history.rows;
+    return rows;
+}
+
+/* ---- reading ---- */
+
+static inline int by_key(const void *left, const void *right)
+{
+    const struct row *a = left, *b = right;
+
+    if (a->bulk != b->bulk)
+        return a->bulk ? -1 : 1;
+    return !a->bulk && a->k != b->k ? a->k - b->k : (int)a->index - (int)b->index;
+}
+
+static inline uint32_t expected_rows(const struct msg_read_tablet *read, int32_t from, int32_t to,
+                                     struct row *rows)
+{
+    bool changes = read->mode == READ_TABLET_CHANGES;
+    version_t oldest = changes ? read->after + 1 : world.truncated[read->version];
+    uint32_t count = 0, kept = 0;
+
+    for (uint32_t i = 0; i < world.row_count; i++) {
+        struct row row = world.rows[i];
+
+        row.bulk = row.bulk && !read->in_key_order;
+        if (row.version >= oldest && row.version <= read->version && row.k >= from && row.k < to)
+            rows[count++] = row;
+    }
+    if (changes)
+        return count;
+    qsort(rows, count, sizeof *rows, by_key);
+    for (uint32_t i = 0; i < count; i++) {
+        bool replaced =
+            world.schema.key_model == KEY_UNIQUE && i + 1 < count && rows[i + 1].k == rows[i].k;
+
+        if (!replaced &&
+            (!rows[i].deleted || (read->include_deleted && rows[i].version > read->after)))
+            rows[kept++] = rows[i];
+    }
+    return kept;
+}
+
+static inline void encode_key(int32_t k, struct buf *out)
+{
+    struct vector key;
+
+    vector_init(&key, world.schema.columns[0].type);
+    rowset_maker_append_key(&key, k);
+    row_key_encode((const struct vector *[]){&key}, 1, 0, out);
+    vector_close(&key);
+}
+
+/* Reads keys [from, to), starting on the first replica. With `failover`, often resumes elsewhere. */
+static inline void check_read(struct msg_read_tablet read, int32_t from, int32_t to, bool failover)
+{
+    static struct row expected[ROWS_MAX];
+    uint32_t count = expected_rows(&read, from, to, expected);
+    uint32_t ids[] = {world.schema.columns[0].id, world.schema.columns[1].id};
+    struct tablet_cursor *cursor = NULL;
+    struct vector out[2], versions, keys;
+    uint32_t at = 0;
+
+    read.tablet = TABLET;
+    read.schema = world.schema;
+    read.columns = ids;
+    read.column_count = 2;
+    if (from > 0)
+        encode_key(from, &read.from);
+    if (to < INT32_MAX)
+        encode_key(to, &read.to);
+    for (int i = 0; i < 2; i++)
+        vector_init(&out[i], world.schema.columns[i].type);
+    vector_init(&keys, out[0].type);
+    vector_init(&versions, (struct column_type){.kind = TYPE_BIGINT});
+    for (bool done = false; !done;) {
+        const struct compactor_options *o = &world.replicas[failover ? below(REPLICAS) : 0].options;
+        uint32_t rows;
+
+        if (cursor == NULL)
+            assert_int_equal(tablet_cursor_open(o->store, o->tablets, &read, &cursor, NULL), 0);
+        assert_int_equal(tablet_cursor_next(cursor, 1 + below(3 + (count - at) / 3), out, &versions,
+                                            &rows, NULL),
+                         0);
+        assert_true(at + rows <= count);
+        for (uint32_t i = 0; i < rows; i++, at++) {
+            char value[12];
+
+            snprintf(value, sizeof value, "%u", expected[at].index);
+            rowset_maker_append_key(&keys, expected[at].k);
+            assert_int_equal(vector_compare(&out[0], i, &keys, at), 0);
+            assert_int_equal(load_u64le(vector_fixed(&versions, i)), expected[at].version);
+            assert_true(expected[at].index % 7 == 6
+                            ? vector_is_null(&out[1], i)
+                            : slice_equal_str(vector_bytes(&out[1], i), value));
+        }
+        done = rows == 0 || tablet_cursor_is_done(cursor);
+        if (done || (failover && below(2) == 0)) {
+            buf_clear(&read.position);
+            tablet_cursor_position(cursor, &read.position);
+            tablet_cursor_close(cursor);
+            cursor = NULL;
+        }
+    }
+    assert_int_equal(at, count);
+    vector_close(&out[0]);
+    vector_close(&out[1]);
+    vector_close(&keys);
+    vector_close(&versions);
+    buf_close(&read.from);
+    buf_close(&read.to);
+    buf_close(&read.position);
+}
+
+static inline void check_all_modes(version_t version)
+{
+    version_t horizon = world.retention.horizon;
+    int32_t k = (int32_t)below(KEYS);
+
+    for (int flag = 0; flag < 2; flag++) {
+        struct msg_read_tablet read = {
+            .version = version, .after = horizon, .in_key_order = flag, .include_deleted = flag};
+
+        check_read(read, 0, INT32_MAX, true);
+        check_read(read, k, k + 1, true);
+        check_read(read, k, k + (int32_t)below(KEYS), true);
+    }
+    if (version >= horizon)
+        check_read((struct msg_read_tablet){.mode = READ_TABLET_CHANGES,
+                                            .after = horizon + below(version - horizon + 1),
+                                            .version = version},
+                   0, INT32_MAX, true);
+}
+
+static inline void check_local_scans(void)
+{
+    for (version_t v = 0; v <= world.version; v++)
+        if (retention_keeps(&world.retention, v))
+            check_read((struct msg_read_tablet){.version = v}, 0, INT32_MAX, false);
+}
+
+/* ---- random maintenance ---- */
+
+static inline void load_one(int32_t k, bool deleted)
+{
+    add_row(k, deleted);
+    stage(1, 1);
+    publish(false, true);
+}
+
+static inline void expire_at_random(void)
+{
+    version_t old = world.retention.horizon;
+
+    publish(false, true);
+    for (int i = 0; i < REPLICAS; i++)
+        tablet_set_note_visible(world.replicas[i].options.tablets, TABLET, world.version);
+    version_t horizon = old + 1 + below(world.version - old);
+    if (world.retention.kept_count > below(4))
+        release_savepoint(below(world.retention.kept_count));
+    expire(horizon, below(2) == 0 ? old + below(horizon - old) : 0);
+}
+
+static inline void maintain_at_random(struct replica *r)
+{
+    r->flush_memory = below(4) == 0 ? 1500 : UINT64_MAX;
+    if (below(3) == 0)
+        assert_int_equal(adopt(r, &world.retention), 0);
+    if (below(r == first ? 2 : 5) == 0)
+        assert_int_equal(flush(r), 0);
+    struct merge_policy policy = {.idle = below(3) == 0};
+    policy.thorough = below(4) == 0;
+    policy.compact = below(8) == 0 ? world.version : 0;
+    merge_by(r, policy, below(4) == 0);
+    if (below(4) == 0) {
+        struct compaction job = begin_job(r);
+
+        assert_int_equal(changelog_pack(r->options.tablets, &job.state, &(struct pack_stats){0}),
+                         0);
+        if (changelog_start(&job.state) == 0 && below(3) == 0)
+            assert_int_equal(changelog_truncate(r->options.tablets, TABLET, world.version, NULL),
+                             0);
+        tablet_state_close(&job.state);
+    }
+    if (below(3) == 0 && tablet_set_last(r->options.tablets, TABLET) > 0)
+        assert_int_equal(changelog_trim(r->options.tablets, TABLET, 0, &(uint64_t){0}), 0);
+    if (below(40) == 0)
+        restart(r);
+    assert_int_equal(tablet_set_run_stats(r->options.tablets).discards, 0);
+}
+
+#endif
