@@ -6,8 +6,11 @@
   tests/chaos/chaos.py --check history-1000.jsonl
 
 Each round creates tables, runs clients with up to three kinds of fault, heals the cluster, reads
-everything back and checks the history. After a violation the exit status is 1 and the histories,
-logs and data are kept. Network and full-disk faults need root; --no-net runs without them."""
+everything back and checks the history. Half of the tables are cleaned as fast as their feeds are
+consumed.
+
+After a violation the exit status is 1 and the histories, logs and data are kept. Network and
+full-disk faults need root; --no-net runs without them."""
 
 import argparse
 import os
@@ -21,13 +24,14 @@ sys.path.insert(0, os.path.join(os.path.dirname(__file__), "../lib"))
 import checks
 import history
 import net
+import retention
 import throughput
 import tide
 from final import Final
 from history import History
 from ledger import statement
 from nodes import Cluster
-from readers import FeedConsumer, Scanner, Watcher
+from readers import FeedConsumer, Maintainer, Scanner, Watcher
 from schedule import KINDS, ExitMonitor, plan_rounds
 from writers import DB, DDL, Writer
 
@@ -64,6 +68,10 @@ class Round:
             for name, kind in (("a", "dup"), ("b", "dup"), ("u", "unique"), ("v", "unique"))
         }
         self.tables = list(self.kind)
+        self.cleaned = {name: retention.Table(cluster, DB, name) for name in self.tables[1::2]}
+        # The highest version requested for each hold. Nothing from the lowest on may expire.
+        self.holds = {name: {"pull": 0, "whole": 0} for name in self.tables}
+        self.savepoints = {name: [] for name in self.cleaned}  # (name, version), oldest first
 
     @property
     def coordinators(self):
@@ -79,6 +87,10 @@ class Round:
         statement(self.cluster.coordinators, f"CREATE DATABASE IF NOT EXISTS {DB}", db="")
         for name, kind in self.kind.items():
             statement(self.cluster.coordinators, DDL[kind].format(name=name), DB)
+        for name, table in self.cleaned.items():
+            table.start_holds(*self.holds[name])
+            alter = f"ALTER TABLE {name} SET ({retention.NONE_RETAINED})"
+            statement(self.cluster.coordinators, alter, DB)
 
     def execute(self):
         seed = random.Random(self.seed)
@@ -89,6 +101,9 @@ class Round:
         clients += [
             FeedConsumer(self, seed.random(), table, f"pull {table}") for table in self.tables
         ]
+        for table in self.cleaned:
+            clients.append(FeedConsumer(self, seed.random(), table, f"whole {table}"))
+            clients.append(Maintainer(self, seed.random(), table))
         ended, calm = threading.Event(), threading.Event()
         guard = ExitMonitor(self.cluster, self.history, ended)
         nemeses = [

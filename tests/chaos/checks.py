@@ -55,6 +55,8 @@ def check(recording):
         violations += tables.scans_match(feed, scans, table)
         violations += tables.instants_match(feed, scans)
         violations += tables.reads_advance(scans, table)
+    for fact in recording.of("expired"):
+        violations += tables.expiry_allowed(feeds[fact["table"]], fact)
     violations += tables.scans_atomic(recording.scans)
     violations += tables.snapshots_atomic(feeds, ops, recording.scans)
     violations += tables.reads_repeat(recording.scans)

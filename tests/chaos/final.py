@@ -1,14 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """The end of a round: waits for transactions and repairs to finish, then reads everything back."""
 
+import functools
 import json
 import random
 import time
 
 import leaks
+import tide
 import wire
 from history import parse
-from readers import FeedConsumer, Scanner
+from readers import FeedConsumer, Maintainer, Scanner
 from writers import DB, Writer
 
 QUIET_S = 30  # deadline for all transactions to finish
@@ -34,7 +36,11 @@ class Final:
         self.finals()
         newest = self.last_scans()
         self.old_scans(newest)
-        self.feeds()
+        try:
+            self.feeds()
+            self.savepoints()
+        except tide.Timeout as error:
+            self.violation(str(error))
         self.timelines()
         self.states()
         self.tablets()
@@ -150,9 +156,10 @@ class Final:
     def old_scans(self, newest):
         """Old versions from every node, which reads its own replicas."""
         for table in self.run.tables:
+            held = min(self.run.holds[table].values())
             for node in self.run.participants:
                 for _ in range(6):
-                    version = random.randint(0, newest.get(table, 0))
+                    version = random.randint(held, newest.get(table, held))
                     try:
                         Scanner(self.run, 0, "final").scan(
                             table, "version", f"&version={version}", node
@@ -161,21 +168,35 @@ class Final:
                         self.violation(f"{table} version {version} cannot be read: {error}")
 
     def feeds(self):
-        """Drains each feed consumer, then reads each feed again from the start."""
+        """Drains the feed consumers. In a table that is not cleaned, "whole" only starts now."""
         for table in self.run.tables:
-            follower = FeedConsumer(self.run, 0, table, f"pull {table}")
-            follower.position = self.last_position(follower.name)
-            whole = FeedConsumer(self.run, 0, table, f"whole {table}")
-            for consumer in (follower, whole):
-                if not self.drain(consumer, limited=consumer is follower):
+            for role in self.run.holds[table]:
+                consumer = FeedConsumer(self.run, 0, table, f"{role} {table}")
+                consumer.position = self.last_position(consumer.name)
+                if not self.drain(consumer):
                     return
+                tide.wait_until(f"the hold of {consumer.name} advances", consumer.save)
 
-    def drain(self, consumer, limited):
+    def savepoints(self):
+        """Savepoints and the newest versions are intact once everything else has been cleaned."""
+        for name, table in self.run.cleaned.items():
+            maintainer = Maintainer(self.run, 0, name)
+            table.insist("POST", "_clean?keep=1&wait_ms=5000")
+            table.wait_cleaned()
+            for node in self.run.participants:
+                for savepoint in maintainer.savepoints:
+                    tide.wait_until(
+                        f"{node} reads savepoint {savepoint} of {name}",
+                        functools.partial(maintainer.read, *savepoint, node),
+                    )
+        self.last_scans()
+
+    def drain(self, consumer):
         empty = 0
         begin = time.monotonic()
         while empty < 3:
             before = consumer.position
-            received = consumer.pull(limited)
+            received = consumer.pull()
             empty = empty + 1 if received is False else 0
             if received and consumer.position == before:
                 self.violation(
@@ -239,14 +260,14 @@ class Final:
 
     def tablets(self):
         for node in self.run.participants:
-            held, after = {}, 0
-            while True:
-                page = self.page(node, after)
-                if not page:
-                    break
-                held.update({str(t["tablet"]): [t["version"], t["digest"]] for t in page})
-                after = page[-1]["tablet"]
-            self.fact("tablets", node=node, val=held)
+            self.fact("tablets", node=node, val=self.tablets_of(node))
+
+    def tablets_of(self, node):
+        held, after = {}, 0
+        while page := self.page(node, after):
+            held.update({str(t["tablet"]): [t["version"], t["digest"]] for t in page})
+            after = page[-1]["tablet"]
+        return held
 
     def page(self, node, after):
         for _ in range(30):
@@ -263,7 +284,7 @@ class Final:
         begin = time.monotonic()
         while True:
             facts = [
-                {"node": node.name, "val": leaks.inspect(node.data)}
+                {"node": node.name, "val": leaks.inspect(node.data, self.tablets_of(node.http))}
                 for node in self.cluster.participants
             ]
             if not leaks.check_stores(facts) or time.monotonic() - begin > COLLECT_S * self.slow:

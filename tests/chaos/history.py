@@ -222,7 +222,7 @@ class Scan:
         self.table = invoke["table"]
         self.begin = invoke["t"]
         self.end = event["t"]
-        self.how = invoke["how"]  # newest, version, as_of
+        self.how = invoke["how"]  # newest, version, as_of, savepoint
         self.query = invoke["query"]
         self.node = invoke["node"]
         self.snapshot = invoke.get("snap")  # reads of one instant share it

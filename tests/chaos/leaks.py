@@ -4,6 +4,7 @@
 import os
 import struct
 import subprocess
+from collections import Counter
 
 FILES = {"lock", "coordinators", "reserve", "blocks-64k", "blocks-256k", "meta", "error_log"}
 VERSION_COUNT = 12  # offset of the rowset count in a version record: docs/formats.md
@@ -27,12 +28,12 @@ def numbers(key):
     return list(struct.unpack(f">{len(key) // 8}Q", key))
 
 
-def inspect(data):
-    """Summarizes one participant's store for the history."""
+def inspect(data, tablets):
+    """Summarizes a store for the history. `tablets` is {id: [version, digest]}, as served."""
     meta = os.path.join(data, "meta")
     # Read versions first: a version published meanwhile already has its rowsets.
     bound = set()
-    for key, value in dump(meta, "version"):
+    for key, value in dump(meta, "version") + dump(meta, "external"):
         if value[0] != 2:
             raise RuntimeError(f"a version's record has format {value[0]}")
         count = struct.unpack_from("<I", value, VERSION_COUNT)[0]
@@ -46,6 +47,9 @@ def inspect(data):
     manifests = dict(dump(meta, "manifest"))
     parts = [key for key, _ in dump(meta, "run")]
     return {
+        "tablets": tablets,
+        "checkpoints": [numbers(key)[0] for key, _ in dump(meta, "checkpoint")],
+        "series": sorted({tuple(numbers(key)[:2]) for key, _ in dump(meta, "pack")}),
         "staged": [numbers(key) for key, _ in dump(meta, "staged")],
         "rowsets": sorted(tuple(numbers(key)) for key, _ in dump(meta, "rowset")),
         "bound": sorted(bound),
@@ -59,8 +63,8 @@ def inspect(data):
 
 
 def check_stores(facts):
-    """Versions, rowsets and blocks must reference each other, and be the same on every
-    participant. Runs differ between participants, but each must be in a manifest."""
+    """Versions, rowsets and blocks must reference each other, and every participant must have
+    the same versions. Runs and packs differ, but each needs a manifest or a checkpoint."""
     violations = []
     first = None
     for fact in facts:
@@ -82,12 +86,16 @@ def check_stores(facts):
             violations.append(f"{node}: orphaned blocks: {sorted(orphans)[:5]}")
         if orphans := parts - listed:
             violations.append(f"{node}: orphaned run parts: {sorted(orphans)[:5]}")
-        if orphans := set(val["manifests"]) - {tablet for tablet, _ in bound}:
-            violations.append(f"{node}: orphaned manifests: {sorted(orphans)[:5]}")
+        stored = {*val["manifests"], *val["checkpoints"], *(tablet for tablet, _ in bound)}
+        if orphans := stored - set(map(int, val["tablets"])):
+            violations.append(f"{node}: records of unknown tablets: {sorted(orphans)[:5]}")
+        if orphans := Counter(tablet for tablet, _ in val["series"]) - Counter(val["checkpoints"]):
+            violations.append(f"{node}: orphaned packs of tablets {sorted(orphans)[:5]}")
         if val["strays"]:
             violations.append(f"{node}: unexpected files: {val['strays']}")
-        first = first or (node, bound)
-        if bound != first[1]:
-            odd = sorted(bound ^ first[1])[:5]
-            violations.append(f"{node} and {first[0]} hold different rowsets: {odd}")
+        chains = {(tablet, *chain) for tablet, chain in val["tablets"].items() if chain[0] > 0}
+        first = first or (node, chains)
+        if chains != first[1]:
+            odd = sorted(chains ^ first[1])[:5]
+            violations.append(f"{node} and {first[0]} hold different versions: {odd}")
     return violations

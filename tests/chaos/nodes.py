@@ -20,7 +20,12 @@ DISK_BYTES = 4 << 30  # a tmpfs, which uses memory only for its contents
 STARTUP_S = 15
 STOP_S = 30
 DEFAULTS = {
-    "coordinator": {"bootstrap": "true", "snapshot_bytes": "1m", "participant_lease_ms": 3000},
+    "coordinator": {
+        "bootstrap": "true",
+        "snapshot_bytes": "1m",
+        "participant_lease_ms": 3000,
+        **dict(option.split("=") for option in tide.AGGRESSIVE_EXPIRY),
+    },
     "participant": dict(option.split("=") for option in tide.AGGRESSIVE_COMPACTION),
 }
 STORM = {"coordinator": {"snapshot_bytes": "64k"}, "participant": {"heartbeat_ms": 50}}

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Reading clients: table scans, change feeds and label states."""
+"""Reading clients: table scans, change feeds, savepoints and label states."""
 
 import json
 import random
@@ -8,6 +8,7 @@ import threading
 import time
 import zlib
 
+import retention
 import wire
 from history import Call
 from writers import DB, ROWS, check_number, query_label
@@ -17,6 +18,11 @@ def count_error(history, response):
     """Counts a failed read by its error message, with numbers masked."""
     text = re.sub(r"[a-z]?[0-9]+", "N", response.body.decode(errors="replace"))
     history.count("refused: " + text[:90].strip())
+
+
+def record_expired(run, who, table, how, query):
+    held = min(run.holds[table].values())
+    run.history.log(p=who, type="info", f="expired", table=table, how=how, query=query, held=held)
 
 
 def parse_rows(kind, text):
@@ -96,6 +102,8 @@ class Scanner(threading.Thread):
         ) as call:
             response = wire.get_redirected(node, path)
             self.history.count(f"scan {response.status}")
+            if response.status == 410 or (response.status == 404 and how == "savepoint"):
+                record_expired(self.round, self.name, table, how, query)
             if response.status != 200:
                 count_error(self.history, response)
                 call.end("fail", text=response.body.decode(errors="replace")[:200])
@@ -113,9 +121,52 @@ class Scanner(threading.Thread):
         return version
 
 
+class Maintainer(Scanner):
+    """Creates, reads and releases the savepoints of a table, and requests cleans and compactions."""
+
+    SAVEPOINTS_MAX = 4
+
+    def __init__(self, run, seed, table):
+        super().__init__(run, seed, f"maintainer {table}")
+        self.table = run.cleaned[table]
+        self.savepoints = run.savepoints[table]
+
+    def once(self):
+        way = self.random.random()
+        if way < 0.05:
+            route = self.random.choice(["_clean?keep=1&wait_ms=500", "_compact?wait_ms=500"])
+            self.history.count("maintenance requests", self.table.call("POST", route))
+        elif way < 0.25 or not self.savepoints:
+            self.create()
+        else:
+            self.read(
+                *self.random.choice(self.savepoints), self.random.choice(self.round.participants)
+            )
+
+    def create(self):
+        """Aims near the horizon, to race with clean."""
+        held = min(self.round.holds[self.table.name].values())
+        version = max(0, held - self.random.randrange(8))
+        name = f"s{self.history.next_number()}-{version}"
+        if self.table.call("POST", f"_savepoint?name={name}&version={version}"):
+            self.history.count("savepoints")
+            self.savepoints.append((name, version))
+        if len(self.savepoints) > self.SAVEPOINTS_MAX:
+            name, _ = self.savepoints.pop(self.random.randrange(len(self.savepoints)))
+            self.table.call("DELETE", f"_savepoint?name={name}")
+
+    def read(self, name, version, node):
+        found = self.scan(self.table.name, "savepoint", f"&savepoint={name}", node)
+        if found not in (None, version):
+            text = f"savepoint {name} of {self.table.name} returned version {found}"
+            self.history.log(p=self.name, type="info", f="violation", text=text)
+        return found is not None
+
+
 class FeedConsumer(threading.Thread):
-    """Follows a table's change feed through random nodes. It sometimes simulates a crash and
-    resumes from the last token it saved."""
+    """Follows a table's change feed through random nodes. "pull TABLE" reads small pages, and
+    sometimes simulates a crash and resumes from the last token it saved. "whole TABLE" does neither;
+    the checks reconstruct the table from what it reads."""
 
     def __init__(self, run, seed, table, name):
         super().__init__(daemon=True, name=name)
@@ -124,24 +175,34 @@ class FeedConsumer(threading.Thread):
         self.random = random.Random(seed)
         self.table = table
         self.kind = run.kind[table]
+        self.role = name.split()[0]
         self.position = self.saved = "after=0"
 
     def run(self):
         while not self.round.stop.is_set():
             self.pull()
             chance = self.random.random()
-            if chance < 0.6:
-                self.saved = self.position
+            if chance < 0.6 or self.role == "whole":
+                self.save()
             elif chance > 0.97 and self.saved != self.position:
                 self.history.count("consumer restarts")
                 self.history.log(p=self.name, type="info", f="restart", at=self.saved)
                 self.position = self.saved
             time.sleep(self.random.random() * 0.5)
 
-    def pull(self, limited=True):
+    def save(self):
+        """Returns False if the hold may not have moved."""
+        self.saved = self.position
+        if self.table not in self.round.cleaned:
+            return True
+        version = self.round.holds[self.table][self.role] = retention.version_of(self.saved)
+        return self.round.cleaned[self.table].hold(self.role, version)
+
+    def pull(self):
         """Returns whether there were new rows, or None if the request failed."""
         node = self.random.choice(self.round.participants)
         query = f"{self.position}&columns={columns(self.kind)}"
+        limited = self.role == "pull"
         if limited and self.random.random() < 0.7:
             query += f"&limit={self.random.choice([1, 5, 7, 100, 1000])}"
         if limited and self.random.random() < 0.3:
@@ -157,6 +218,8 @@ class FeedConsumer(threading.Thread):
             ) as call:
                 response = wire.request(node, "GET", f"/api/{DB}/{self.table}/_changes?{query}")
                 self.history.count(f"pull {response.status}")
+                if response.status == 410:
+                    record_expired(self.round, self.name, self.table, "feed", self.position)
                 if response.status != 200:
                     count_error(self.history, response)
                     call.end("fail", text=response.body.decode(errors="replace")[:200])

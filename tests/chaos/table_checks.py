@@ -143,6 +143,20 @@ def instants_match(feed, scans):
     return violations
 
 
+def expiry_allowed(feed, fact):
+    """Only versions below every hold expire. The newest version can too, if the read is slow and its
+    participant loses its lease; savepoints and the positions of consumers never do."""
+    how, value = fact["how"], fact["query"].split("=")[-1]
+    if how == "version":
+        allowed = int(value) < fact["held"]
+    elif how == "as_of":
+        allowed = fact["held"] in feed.versions and int(value) < feed.versions[fact["held"]][0]
+    else:
+        allowed = how == "newest" and fact["held"] > 0
+    text = f"{fact['table']}: {how} {fact['query']} expired despite a hold at {fact['held']}"
+    return [] if allowed else [text]
+
+
 def reads_advance(scans, table):
     """Monotonic reads: a read that starts after another has finished is not older."""
     violations = []

@@ -111,6 +111,17 @@ class Scans(Case):
         )
         self.assert_violation(tables.reads_repeat([scan(1, [5]), scan(1, [5, 6], how="version")]))
 
+    def test_premature_expiry(self):
+        def expired(how, value, held=2):
+            fact = {"table": "t", "how": how, "query": f"&{how}={value}", "held": held}
+            return tables.expiry_allowed(feed(rows(1, 5), rows(2, 6)), fact)
+
+        self.assert_valid(expired("version", 1) + expired("as_of", 19))
+        for how, value in (("version", 2), ("as_of", 20), ("savepoint", "s"), ("feed", 1)):
+            self.assert_violation(expired(how, value))
+        for how in ("version", "as_of", "newest"):
+            self.assert_violation(expired(how, 0, held=0))
+
     def test_as_of_version(self):
         valid = feed(rows(1, 5), rows(2, 6))
 
@@ -211,6 +222,9 @@ class Replicas(Case):
     def test_store_leaks(self):
         def store(**changed):
             val = {
+                "tablets": {"1": [4, "x"]},
+                "checkpoints": [1],
+                "series": [[1, 0]],
                 "staged": [],
                 "rowsets": [[1, 7]],
                 "bound": [[1, 7]],
@@ -233,8 +247,10 @@ class Replicas(Case):
         self.assert_violation(leaks.check_stores([store(parts=[], listed=[])]))
         self.assert_violation(leaks.check_stores([store(manifests=[1, 2])]))
         self.assert_violation(leaks.check_stores([store(strays=["core"])]))
-        empty = store(bound=[], rowsets=[], blocks=[], manifests=[])
-        self.assert_violation(leaks.check_stores([store(), empty]))
+        self.assert_violation(leaks.check_stores([store(checkpoints=[])]))
+        self.assert_violation(leaks.check_stores([store(series=[[1, 0], [1, 1]])]))
+        self.assert_valid(leaks.check_stores([store(), store(bound=[], rowsets=[], blocks=[])]))
+        self.assert_violation(leaks.check_stores([store(), store(tablets={"1": [3, "y"]})]))
 
 
 class Commits(Case):

@@ -2,7 +2,8 @@
 """Kills a node at every failpoint, under load, and checks that no acknowledged data is lost.
 
 Afterwards each committed row must exist once, no aborted row may exist, versions must be
-contiguous, and a consumer of the change feed must have seen each row once.
+contiguous, and a consumer of the change feed must have seen each row once. The table is cleaned up
+to that consumer's position.
 
 FAILPOINT_KILLS sets the number of kills (default: one per failpoint); FAILPOINT_ONLY selects one
 failpoint."""
@@ -15,6 +16,7 @@ import time
 
 import pytest
 
+import retention
 import tide
 import wire
 from failpoints import NONFATAL, POINTS
@@ -100,6 +102,7 @@ class FeedConsumer(threading.Thread):
     def run(self):
         while not self.test.stop.is_set():
             self.pull(self.random.choice([3, 20, 1000]))
+            self.test.table.hold("feed", retention.version_of(self.position))
             time.sleep(0.05)
 
     def pull(self, limit):
@@ -121,6 +124,7 @@ class Run:
     def __init__(self, cluster):
         self.random = tide.seeded_random()
         self.cluster = cluster
+        self.table = retention.Table(cluster, DB, "t")
         self.armed = os.path.join(cluster.top, "armed")
         self.disarm()
         cluster.env["TIDEGATE_FAILPOINTS"] = self.armed
@@ -253,9 +257,10 @@ class Run:
         self.cluster.sql(f"CREATE DATABASE {DB}")
         self.cluster.sql(
             "CREATE TABLE t (k BIGINT, b INT, v VARCHAR(40000)) DUPLICATE KEY(k) "
-            f"DISTRIBUTED BY HASH(b) BUCKETS {BUCKETS}",
+            f"DISTRIBUTED BY HASH(b) BUCKETS {BUCKETS} PROPERTIES ({retention.NONE_RETAINED})",
             DB,
         )
+        self.table.start_holds("feed")
         self.recover()
         clients = [Client(self, self.random.random()) for _ in range(3)]
         consumer = FeedConsumer(self, self.random.random())
@@ -272,6 +277,7 @@ class Run:
             for thread in clients + [consumer]:
                 thread.join(60)
         self.settle()
+        self.table.wait_cleaned()
         self.check(consumer)
 
 
@@ -316,7 +322,8 @@ KILLS = int(os.environ.get("FAILPOINT_KILLS", len(POINTS)))
 @pytest.mark.failpoints
 @pytest.mark.timeout(600 + 30 * KILLS)
 def test_kill_at_every_failpoint(cluster):
-    run = Run(cluster(3, 3, ["snapshot_bytes=64k"], tide.AGGRESSIVE_COMPACTION, start=False))
+    coordinator = ["snapshot_bytes=64k", *tide.AGGRESSIVE_EXPIRY]
+    run = Run(cluster(3, 3, coordinator, tide.AGGRESSIVE_COMPACTION, start=False))
     names = [name for name in POINTS if os.environ.get("FAILPOINT_ONLY", "") in name]
     names = [names[i % len(names)] for i in range(KILLS)]
     if KILLS > len(POINTS):

@@ -3,14 +3,16 @@
 which is then compared with the table.
 
 Load i writes the rows (i, 0) to (i, ROWS - 1), so counting reveals partial, lost and duplicated
-loads."""
+loads. In a UNIQUE table it also overwrites the rows of "load 0", which leaves garbage to clean."""
 
+import contextlib
 import json
 import random
 import threading
 import time
 import zlib
 
+import retention
 import tide
 import wire
 
@@ -41,12 +43,17 @@ class Load:
 class Ledger:
     """All loads into one table, and checksums of the versions read so far."""
 
-    def __init__(self, table):
+    def __init__(self, table, unique=False):
         self.table = table
+        self.unique = unique
         self.lock = threading.Lock()
         self.loads = {}
         self.reads = {}  # version -> checksum
         self.next = 0
+        self.changes = []  # the feed up to `position`
+        self.position = "after=0"
+        self.cleaned = None  # a retention.Table if old versions expire
+        self.scanning = threading.Lock()  # keeps the hold from passing a version being read
 
     def new(self):
         with self.lock:
@@ -77,10 +84,17 @@ def statement(nodes, text, db=DB, seconds=DEADLINE_S):
         time.sleep(0.1)
 
 
-def make_table(cluster, table, buckets=4, replicas=3):
+def make_table(cluster, table, buckets=4, replicas=3, unique=False):
     statement(cluster.coordinators, f"CREATE DATABASE IF NOT EXISTS {DB}", "")
     text = DDL.format("IF NOT EXISTS " + table, buckets, replicas)
-    statement(cluster.coordinators, text)
+    statement(cluster.coordinators, text.replace("DUPLICATE", "UNIQUE") if unique else text)
+
+
+def start_cleaning(cluster, ledger):
+    """From now on only unread changes and checked versions are retained. Call before any load."""
+    ledger.cleaned = retention.Table(cluster, DB, ledger.table)
+    ledger.cleaned.start_holds("feed")
+    statement(cluster.coordinators, f"ALTER TABLE {ledger.table} SET ({retention.NONE_RETAINED})")
 
 
 class Client:
@@ -101,6 +115,8 @@ class Client:
         for s in range(ROWS):
             pad = self.random.randbytes((size + 1) // 2).hex()
             rows.append({"i": load.number, "s": s, "c": zlib.crc32(pad.encode()), "pad": pad})
+        if self.ledger.unique:
+            rows += [{**row, "i": 0} for row in rows]
         if as_json:
             return "\n".join(json.dumps(row) for row in rows).encode()
         return "\n".join(",".join(str(value) for value in row.values()) for row in rows).encode()
@@ -177,8 +193,18 @@ class ClientPool:
             threading.Thread(target=self._work, args=(client,), daemon=True)
             for client in self.clients
         ]
+        if ledger.cleaned:
+            self.threads.append(
+                threading.Thread(target=self._consume, args=(cluster, ledger), daemon=True)
+            )
         for thread in self.threads:
             thread.start()
+
+    def _consume(self, cluster, ledger):
+        while not self.stop.wait(0.2):
+            with contextlib.suppress(wire.NoResponse):  # check_feed() reports a lasting error
+                pull(random.choice(cluster.participants), ledger)
+                advance_hold(ledger)
 
     def _work(self, client):
         while not self.stop.is_set():
@@ -222,7 +248,10 @@ def check_scan(node, ledger, visible, committed, aborted):
     violations = []
     deadline = time.monotonic() + DEADLINE_S
     while True:
-        version, found, checksum = scan_eventually(node, ledger.table)
+        with ledger.scanning:
+            version, found, checksum = scan_eventually(node, ledger.table)
+            if ledger.cleaned:
+                ledger.cleaned.keep(version)
         if visible - set(found) or not committed - set(found) or time.monotonic() > deadline:
             break
         time.sleep(0.2)
@@ -310,31 +339,46 @@ def check_all(cluster, ledger, seed=0):
     violations += check_feed(
         cluster.participants[seed % len(cluster.participants)], ledger, visible
     )
+    if ledger.cleaned and visible and not violations:
+        tide.wait_until("the hold advances", lambda: advance_hold(ledger))
+        ledger.cleaned.wait_cleaned()
     violations += check_old_versions(cluster.participants, ledger, 6, seed)
     return violations
+
+
+def pull(node, ledger):
+    """Reads the next page of the feed, and returns whether it had any changes."""
+    path = f"/api/{DB}/{ledger.table}/_changes?{ledger.position}&columns=i,s&limit=20000"
+    response = wire.request(node.http, "GET", path, timeout=30)
+    if response.status != 200:
+        raise wire.NoResponse(f"feed of {ledger.table}: {response.status} {response.body[:200]!r}")
+    ledger.changes += map(json.loads, response.body.splitlines())
+    ledger.position = "token=" + response.headers["x-tidegate-token"]
+    return bool(response.body)
+
+
+def advance_hold(ledger):
+    with ledger.scanning:
+        version = retention.version_of(ledger.position)
+    return ledger.cleaned.hold("feed", version)
 
 
 def check_feed(node, ledger, visible):
     """Versions are contiguous and each load appears exactly once."""
     violations = []
-    rows = []
-    where = "after=0"
-    while True:
-        path = f"/api/{DB}/{ledger.table}/_changes?{where}&columns=i,s&limit=20000"
-        response = wire.request(node.http, "GET", path, timeout=30)
-        if response.status != 200:
-            return [f"feed of {ledger.table}: {response.status} {response.body[:200]!r}"]
-        new = [json.loads(line) for line in response.body.splitlines()]
-        if not new:
-            break
-        rows += new
-        where = "token=" + response.headers["x-tidegate-token"]
+    if not ledger.cleaned:
+        ledger.changes, ledger.position = [], "after=0"
+    try:
+        while pull(node, ledger):
+            pass
+    except wire.NoResponse as error:
+        return [str(error)]
     versions = {}
-    for row in rows:
+    for row in ledger.changes:
         versions.setdefault(row["_version"], []).append((row["i"], row["s"]))
     if sorted(versions) != list(range(1, len(versions) + 1)):
         violations.append(f"the feed's versions have holes: {len(versions)} up to {max(versions)}")
-    flat = sorted(pair for pairs in versions.values() for pair in pairs)
+    flat = sorted(pair for pairs in versions.values() for pair in pairs if pair[0] != 0)
     if flat != sorted((i, s) for i in visible for s in range(ROWS)):
         violations.append(f"the feed has {len(flat)} rows, not those of {len(visible)} loads")
     return violations

@@ -49,6 +49,8 @@ AGGRESSIVE_COMPACTION = (
     "compaction_idle_ms=100",
     "compaction_pack_versions=4",
 )
+# Coordinator options under which finished transactions are archived, and versions expire, at once.
+AGGRESSIVE_EXPIRY = ("archive_after_s=0", "timeline_memory=1", "clean_interval_ms=200")
 
 # Runs when its stdin closes, so the cluster is removed even if the test process is killed. The
 # cluster's processes are those with its unique directory on their command line.

@@ -28,11 +28,13 @@ from ledger import (
     check_scan,
     corruption_reports,
     make_table,
+    start_cleaning,
     statement,
 )
 from shim import CUT, NOSYNC, Shim
 
 TABLE_CUTS = 5  # cuts per table; a fresh table keeps the checks fast
+TABLES = [(True, True), (False, False), (False, True)]  # (unique, cleaned), in turn
 
 
 class PowerCuts:
@@ -155,8 +157,11 @@ class PowerCuts:
 
     def table(self, first, cuts):
         """Runs `cuts` cuts while loading one table, then checks the whole table."""
-        ledger = Ledger(f"t{first}")
-        make_table(self.cluster, ledger.table)
+        unique, cleaned = TABLES[first // TABLE_CUTS % len(TABLES)]
+        ledger = Ledger(f"t{first}", unique)
+        make_table(self.cluster, ledger.table, unique=unique)
+        if cleaned:
+            start_cleaning(self.cluster, ledger)
         clients = ClientPool(
             self.cluster,
             ledger,
@@ -223,8 +228,9 @@ def main():
         sys.exit("mounting loop devices needs root")
     begin = time.monotonic()
     reserve = ["disk_reserve_bytes=8m"]
-    participant = [*reserve, *tide.AGGRESSIVE_COMPACTION]
-    with tide.Cluster(options.coordinators, 3, reserve, participant) as cluster:
+    coordinator = [*reserve, *tide.AGGRESSIVE_EXPIRY]
+    participant = [*reserve, *tide.AGGRESSIVE_COMPACTION, "heartbeat_ms=200"]
+    with tide.Cluster(options.coordinators, 3, coordinator, participant) as cluster:
         rig = PowerCuts(options, cluster)
         try:
             rig.run()
