@@ -11,6 +11,7 @@
 #include "tests/sim/sim_archive.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_check_end.h"
+#include "tests/sim/sim_check_retention.h"
 #include "tests/sim/sim_client.h"
 #include "tests/sim/sim_coordinator.h"
 #include "tests/sim/sim_disk_calls.h"
@@ -21,6 +22,7 @@
 #include "tests/sim/sim_nodes.h"
 #include "tests/sim/sim_participant.h"
 #include "tests/sim/sim_reader.h"
+#include "tests/sim/sim_retention.h"
 #include "tests/sim/sim_rpc.h"
 #include "tests/sim/sim_setup.h"
 
@@ -43,6 +45,7 @@ struct cluster {
     struct sim_nemesis nemesis;
     struct sim_nodes nodes;
     struct sim_loss loss;
+    struct sim_retention retention;
     struct sim_clients *clients;
     struct sim_readers *readers;
     struct sim_labels *labels;
@@ -151,6 +154,7 @@ static void cluster_work(struct cluster *cluster)
     sim_world_after(world, 1, on_load_timer, cluster, NULL);
     sim_world_after(world, 1, on_read_timer, cluster, NULL);
     sim_world_after(world, STATEMENT_US_MAX / 4, on_statement_timer, cluster, NULL);
+    sim_retention_start(&cluster->retention, &cluster->net, cluster->coordinators, cluster->check);
     if (options->inject_faults) {
         sim_nemesis_start(&cluster->nemesis);
         sim_nodes_start(&cluster->nodes);
@@ -226,6 +230,17 @@ static void cluster_check_runs(struct cluster *cluster)
     }
 }
 
+static void cluster_wait_cleaned(struct cluster *cluster)
+{
+    struct sim_world *world = &cluster->net.world;
+    uint64_t until = world->now_us + SETTLE_US_MAX;
+    const char *problem;
+    while ((problem = sim_check_cleaned(cluster->check)) != NULL && world->now_us < until)
+        sim_world_run(world, SETTLE_STEP_US);
+    if (problem != NULL)
+        sim_net_fail(&cluster->net, "%s", problem);
+}
+
 static void cluster_finish(struct cluster *cluster)
 {
     struct sim_world *world = &cluster->net.world;
@@ -250,9 +265,10 @@ static void cluster_finish(struct cluster *cluster)
         moves = sim_check_moves(cluster->check);
     }
     cluster->net.result->moves = moves;
+    cluster_wait_cleaned(cluster);
     cluster_read_all(cluster, true);
-    sim_check_leaks(cluster->check);
     cluster_check_runs(cluster);
+    sim_check_leaks(cluster->check);
 }
 
 static void cluster_close(struct cluster *cluster)

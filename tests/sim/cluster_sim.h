@@ -2,8 +2,8 @@
 /* Deterministic simulation of a whole cluster in one process, in virtual time.
  *
  * Coordinators run the real Raft library, state machine and daemons on in-memory disks.
- * Participants run the real store, publishing, tablet reads, compaction, garbage collection and
- * cloning on disks that lose unsynced writes. Clients load, read, follow changes and run DDL while
+ * Participants run the real store, publishing, tablet reads, compaction, clean, garbage collection
+ * and cloning on disks that lose unsynced writes. Clients load, read, follow changes and run DDL while
  * faults are injected. Sockets, row parsing and merging across tablets are not covered. */
 #ifndef TG_TESTS_SIM_CLUSTER_SIM_H
 #define TG_TESTS_SIM_CLUSTER_SIM_H
@@ -42,6 +42,9 @@ enum cluster_sim_mutant {
     MUTANT_DROPS_REPLICAS,   /* a participant is dropped while it has replicas */
     MUTANT_READS_LAST_ACKED, /* reads may return only the last acknowledged version */
     MUTANT_STALE_LABEL,      /* a label's state is occasionally stale */
+    MUTANT_FORGETS_PINS,     /* heartbeats omit the pins of running reads */
+    MUTANT_IGNORES_EPOCH,    /* a stale read point is pinned */
+    MUTANT_FAKES_SAVEPOINT,  /* a savepoint is acknowledged without being proposed */
     MUTANT_DECLARES_ALL,     /* surviving data is declared lost */
     MUTANT_LOSES_MORE,       /* more is missing than was declared lost */
     MUTANTS
@@ -63,7 +66,14 @@ struct cluster_sim_result {
     uint64_t resumes;                  /* reads that continued on another replica */
     uint64_t run_reads, history_reads; /* requests within the version range of a run */
     uint64_t flushes, merges, corrupt_runs, run_discards;
-    uint64_t clones; /* completed */
+    uint64_t expired_versions, savepoints, holds;
+    uint64_t expired_reads, stale_points; /* refused by a coordinator; by the read epoch */
+    uint64_t pinned_reads;   /* of a tablet, that succeeded after their version had expired */
+    uint64_t released_reads; /* requests that a replica refused as expired */
+    uint64_t kept_reads,
+        trimmed_reads;   /* requests below a replica's horizon; to a trimmed replica */
+    uint64_t pack_reads; /* requests for packed changes */
+    uint64_t clones;     /* completed */
     uint64_t nodes_added, decommissions, recommissions, nodes_dropped, moves;
     uint64_t archived, archive_reads; /* transactions evicted; reads of the archive store */
     uint64_t lost_sectors, syncs;

@@ -10,6 +10,7 @@
 #include "coordinator/snapshot/snapshot.h"
 #include "tests/sim/sim_check_lost.h"
 #include "tests/sim/sim_check_model.h"
+#include "tests/sim/sim_check_retention.h"
 
 struct sim_check *sim_check_open(struct sim_net *net, struct sim_coordinator **coordinators,
                                  struct sim_participant *participants)
@@ -29,6 +30,9 @@ void sim_check_close(struct sim_check *check)
     for (uint32_t i = 0; i < check->table_count; i++) {
         free(check->tables[i].versions);
         free(check->tables[i].lost);
+        free(check->tables[i].committed_us);
+        retention_close(&check->tables[i].readable);
+        retention_close(&check->tables[i].issued);
     }
     buf_close(&check->loads);
     free(check->as_of);
@@ -44,10 +48,49 @@ struct check_table *sim_check_table(const struct sim_check *check, table_id id)
     return NULL;
 }
 
-version_t sim_check_visible(const struct sim_check *check, table_id table)
+const struct table *sim_check_find_table(const struct sim_check *check, unsigned number)
 {
-    const struct check_table *found = sim_check_table(check, table);
-    return found == NULL ? 0 : found->count;
+    struct sim_coordinator *newest = sim_coordinator_newest(check->coordinators);
+    const struct database *db =
+        newest == NULL ? NULL : catalog_database(&sim_coordinator_state(newest)->catalog, "db");
+    char name[NAME_BYTES];
+    snprintf(name, sizeof name, "t%u", number);
+    return db == NULL ? NULL : catalog_table(db, name);
+}
+
+version_t sim_check_pick_version(struct sim_check *check, table_id table)
+{
+    const struct check_table *model = sim_check_table(check, table);
+    if (model == NULL)
+        return 0;
+    version_t horizon = model->readable.horizon;
+    return sim_world_between(&check->net->world, horizon - (horizon > 0), model->count);
+}
+
+version_t sim_check_version_at(const struct sim_check *check, table_id table, uint64_t us)
+{
+    const struct check_table *model = sim_check_table(check, table);
+    version_t version = 0;
+    while (model != NULL && version < model->count && model->versions[version].time_us <= us)
+        version++;
+    return version;
+}
+
+uint64_t sim_check_read_epoch(const struct sim_check *check)
+{
+    return check->read_epoch;
+}
+
+enum sim_fate sim_check_fate(const struct sim_check *check, table_id table, version_t version,
+                             bool onward)
+{
+    const struct check_table *model = sim_check_table(check, table);
+    TG_CHECK(model != NULL);
+    if (onward ? version >= model->readable.horizon : retention_keeps(&model->readable, version))
+        return SIM_READABLE;
+    if (onward ? version >= model->issued.horizon : retention_keeps(&model->issued, version))
+        return SIM_EXPIRED;
+    return SIM_RELEASED;
 }
 
 /* ---- building the model from applied state ---- */
@@ -129,7 +172,8 @@ static void record_table(struct sim_check *check, const struct state *state,
         model->unique = table->schema.key_model == KEY_UNIQUE;
         model->versions = calloc(CHECK_VERSIONS_MAX, sizeof *model->versions);
         model->lost = calloc(CHECK_VERSIONS_MAX, sizeof *model->lost);
-        TG_CHECK(model->versions != NULL && model->lost != NULL);
+        model->committed_us = calloc(CHECK_VERSIONS_MAX, sizeof *model->committed_us);
+        TG_CHECK(model->versions != NULL && model->committed_us != NULL && model->lost != NULL);
     }
     TG_CHECK(table->committed < CHECK_VERSIONS_MAX);
     if (model->count < table->visible)
@@ -169,6 +213,12 @@ void sim_check_applied(struct sim_check *check, unsigned coordinator)
         record_table(check, state, table);
         if (!table->dropped)
             check_redundancy(check, table);
+        if (!table->dropped && index > check->last_index)
+            sim_check_record_retention(check, table, sim_check_table(check, table->id));
+    }
+    if (index > check->last_index) {
+        check->last_index = index;
+        check->read_epoch = state->read_epoch;
     }
 }
 

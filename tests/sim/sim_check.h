@@ -52,7 +52,23 @@ void sim_check_as_of(struct sim_check *check, table_id table, uint64_t us, versi
 /* Checks the version list returned to a change feed consumer. */
 void sim_check_versions(struct sim_check *check, const struct msg_read_point_reply *reply);
 
-/* The table's latest visible version, or 0 if the table is unknown. */
-version_t sim_check_visible(const struct sim_check *check, table_id table);
+/* ---- queries ---- */
+/* Table t<number> on the most advanced running coordinator, or NULL. */
+const struct table *sim_check_find_table(const struct sim_check *check, unsigned number);
+/* A random version that is retained or has only just expired; 0 if the table is unknown. */
+version_t sim_check_pick_version(struct sim_check *check, table_id table);
+/* The last version known so far that completed at or before the time. */
+version_t sim_check_version_at(const struct sim_check *check, table_id table, uint64_t us);
+/* The highest that any coordinator has applied. */
+uint64_t sim_check_read_epoch(const struct sim_check *check);
+
+enum sim_fate {
+    SIM_READABLE,
+    SIM_EXPIRED, /* only for reads that have pinned it */
+    SIM_RELEASED /* replicas may delete it */
+};
+/* What has become of a version or, with `onward`, of it and the changes after it. */
+enum sim_fate sim_check_fate(const struct sim_check *check, table_id table, version_t version,
+                             bool onward);
 
 #endif

@@ -11,6 +11,7 @@
 #include "participant/store/rowset_drop.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
+#include "participant/tablet/changelog.h"
 #include "tests/sim/sim_archive.h"
 #include "tests/sim/sim_check_end.h"
 #include "tests/sim/sim_check_model.h"
@@ -170,11 +171,7 @@ static void check_as_of(struct sim_check *check)
 {
     for (uint32_t i = 0; i < check->as_of_count; i++) {
         const struct check_as_of *read = &check->as_of[i];
-        const struct check_table *table = sim_check_table(check, read->table);
-        version_t expected = 0;
-        for (version_t v = 1; table != NULL && v <= table->count; v++)
-            if (table->versions[v - 1].time_us <= read->us)
-                expected = v;
+        version_t expected = sim_check_version_at(check, read->table, read->us);
         if (expected != read->version)
             sim_net_fail(check->net, "table %lu as of %lu returned version %lu, expected %lu",
                          (unsigned long)read->table, (unsigned long)read->us,
@@ -283,21 +280,49 @@ static const struct tablet *final_tablet(const struct sim_check *check, node_id 
                                                                                        : NULL;
 }
 
+/* Whether the changelog refers to the rowset and has no copy of it in a pack. A corrupt pack that
+ * nothing has read yet may refer to any. */
 static bool is_bound(const struct sim_check *check, struct sim_participant *participant,
                      tablet_id tablet, rowset_id rowset)
 {
-    struct version_map map;
-    struct version_view view;
+    struct tablet_state state;
+    struct changelog_cursor cursor;
     bool found = false;
     if (final_tablet(check, participant->node, tablet) == NULL)
         return false;
-    tablet_set_snapshot(participant->tablets, tablet, &map);
-    version_t last = version_map_last(&map);
-    if (last > 0 && version_map_between(&map, 0, last, 0, &view) == 0)
-        for (uint32_t i = 0; i < view.count && !found; i++)
-            found = view.rowsets[i].rowset == rowset;
-    version_map_close(&map);
+    tablet_set_state(participant->tablets, tablet, &state);
+    changelog_open_stored(&cursor, &state, 0, UINT64_MAX);
+    while (!found && changelog_next(&cursor))
+        for (uint32_t i = 0; i < cursor.entry.rowset_count && !found; i++)
+            found = cursor.entry.rowsets[i].rowset == rowset &&
+                    (cursor.packed == NULL || cursor.packed->kind != ENTRY_EMBEDDED);
+    if (changelog_close(&cursor) == TG_CORRUPT && participant->has_rot)
+        found = true;
+    tablet_state_close(&state);
     return found;
+}
+
+/* Every pack must be in its tablet's series and have a version that is not trimmed. */
+static void check_packs(struct sim_check *check, struct sim_participant *participant)
+{
+    struct lmdb_txn txn;
+    struct lmdb_cursor cursor;
+    TG_CHECK(lmdb_txn_read(&participant->store->meta, &txn) == 0 &&
+             lmdb_cursor_open(&cursor, &txn, participant->store->db_pack));
+    while (lmdb_cursor_next(&cursor)) {
+        uint64_t key[4]; /* tablet, series, last version, offset */
+        struct version_map map;
+        TG_CHECK(store_key_parse(cursor.key, 4, key) == 0);
+        tablet_set_snapshot(participant->tablets, key[0], &map);
+        if (key[1] != map.checkpoint.series || key[2] <= map.checkpoint.trimmed ||
+            key[2] > map.checkpoint.version)
+            sim_net_fail(check->net,
+                         "participant %u leaked the pack of tablet %lu up to version %lu",
+                         participant->node, key[0], key[2]);
+        version_map_close(&map);
+    }
+    lmdb_cursor_close(&cursor);
+    lmdb_txn_abort(&txn);
 }
 
 /* Every key, prefixed by (tablet, rowset), must belong to a bound rowset or to a run. */
@@ -349,6 +374,7 @@ static void check_leaks_of(struct sim_check *check, struct sim_participant *part
                          "participant %u still has tablet %lu, which was dropped or moved",
                          participant->node, (unsigned long)tablets[i]);
     }
+    check_packs(check, participant);
     check_keys(check, participant, &store->meta, store->db_rowset, "record");
     for (int i = 0; i < BLOCK_CLASSES; i++)
         check_keys(check, participant, &store->blocks[i], store->db_block[i], "block");

@@ -26,6 +26,9 @@ struct check_table {
     struct check_version *versions;
     tablet_id tablets[SIM_BUCKETS];
     uint8_t *lost; /* per version: bitmask of buckets declared lost */
+    version_t committed;
+    uint64_t *committed_us; /* per version, in virtual time */
+    struct retention readable, issued;
 };
 
 /* A replica that survived the injected data loss. */
@@ -51,7 +54,8 @@ struct sim_check {
     struct sim_net *net;
     struct sim_coordinator **coordinators;
     struct sim_participant *participants;
-    uint64_t *hashes; /* by log index, 0: not seen */
+    uint64_t *hashes;                /* by log index, 0: not seen */
+    uint64_t last_index, read_epoch; /* the highest applied */
     uint32_t table_count;
     struct check_table tables[CHECK_TABLES_MAX];
     struct sim_floors floors;   /* acknowledged or read */

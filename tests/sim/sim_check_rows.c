@@ -55,7 +55,8 @@ static void append_by_key(const struct check_table *model, const struct sim_quer
             if (!model->unique)
                 buf_append(out, last, sizeof *last);
         }
-        if (model->unique && last != NULL && (!last->deleted || query->include_deleted))
+        if (model->unique && last != NULL &&
+            (!last->deleted || (query->include_deleted && last->version > query->after)))
             buf_append(out, last, sizeof *last);
     }
 }
@@ -66,7 +67,7 @@ static void expect_rows(const struct check_table *model, const struct sim_query 
 {
     struct buf log = BUF_INIT;
     bool unordered = !model->unique && !query->in_key_order;
-    for (version_t v = query->after + 1; v <= query->version; v++) {
+    for (version_t v = query->changes ? query->after + 1 : 1; v <= query->version; v++) {
         const struct check_version *version = &model->versions[v - 1];
         if (version->truncate && !query->changes) {
             buf_clear(&log);

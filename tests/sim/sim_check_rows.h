@@ -10,8 +10,8 @@ struct sim_query {
     table_id table;
     tablet_id tablet;
     version_t version;
-    bool changes; /* the rows written in (after, version], else those visible at version */
-    version_t after;
+    bool changes;    /* the rows written in (after, version], else those visible at version */
+    version_t after; /* without `changes`, deletions up to it are not shown */
     bool in_key_order, include_deleted, with_filler;
     int32_t from, to; /* keys in [from, to) */
 };

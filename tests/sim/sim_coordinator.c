@@ -247,12 +247,23 @@ void sim_coordinator_turn(struct sim_coordinator *coordinator)
     }
 }
 
+static void note_lost_pins(struct sim_coordinator *coordinator)
+{
+    uint64_t now_ms = clock_monotonic_ms(&coordinator->clock.clock);
+    for (node_id node = 1; node <= SIM_PARTICIPANTS && sim_coordinator_is_leader(coordinator);
+         node++)
+        if (members_find(&coordinator->core.state.members, node) == NULL ||
+            !health_is_alive(&coordinator->health, node, now_ms))
+            coordinator->participants[node - 1].pins_lost_us = coordinator->net->world.now_us;
+}
+
 static void on_publish_timer(void *data)
 {
     struct sim_coordinator *coordinator = sim_timer_take(data);
     if (coordinator == NULL)
         return;
     sim_start_timer(coordinator, PUBLISH_US, on_publish_timer);
+    note_lost_pins(coordinator);
     publish_daemon_run(coordinator->publisher);
     repair_daemon_run(coordinator->repairer);
     if (coordinator->net->options->mutant != MUTANT_NEVER_MOVES)

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "coordinator/state/table_retention.h"
 
 enum { SIM_NET_DELAY_US_MIN = 100 };
 
@@ -111,4 +112,28 @@ unsigned sim_net_next_coordinator(const struct sim_net *net, unsigned i)
 unsigned sim_net_any_coordinator(struct sim_net *net)
 {
     return sim_net_next_coordinator(net, (unsigned)sim_world_below(&net->world, SIM_COORDINATORS));
+}
+
+struct sim_policy sim_net_policy(const struct sim_net *net, unsigned number)
+{
+    uint64_t seed = net->options->seed;
+    struct sim_policy policy = {.seconds = RETENTION_SECONDS_DEFAULT, .versions = 1};
+    unsigned few = 1 + (unsigned)(seed / 2 % 3);
+    switch ((seed + seed / 7 + number) % 5) {
+    case 0: /* nothing expires */
+        break;
+    case 1:
+        policy.seconds = 0;
+        break;
+    case 2:
+        policy.keep = few;
+        break;
+    case 3:
+        policy.seconds = 1;
+        break;
+    default:
+        policy.seconds = 0;
+        policy.versions = 1 + few;
+    }
+    return policy;
 }

@@ -48,6 +48,13 @@ struct sim_net {
 bool sim_net_loses_copies(const struct sim_net *net);
 bool sim_net_has_single_copies(const struct sim_net *net);
 
+/* The retention of table t<number> in this seed. */
+struct sim_policy {
+    unsigned seconds, versions; /* the table properties */
+    unsigned keep;              /* for requested cleans; 0 to follow the properties */
+};
+struct sim_policy sim_net_policy(const struct sim_net *net, unsigned number);
+
 /* Reports a violation. Only the first of a run is kept. */
 void sim_net_fail(struct sim_net *net, const char *format, ...)
     __attribute__((format(printf, 2, 3)));

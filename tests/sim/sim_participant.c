@@ -105,10 +105,12 @@ static int open_compactor(struct sim_participant *participant)
                                         .clock = &participant->clock.clock};
     options.flush_rowsets =
         sim_world_chance(world, 100) ? 0 : (uint32_t)sim_world_between(world, 1, 5);
+    participant->compacts = options.flush_rowsets > 0;
     options.merge_runs = (uint32_t)sim_world_between(world, 2, 4);
     options.block_rows = 2u << sim_world_below(world, 6);
     options.history_rows = UINT64_C(1) << sim_world_below(world, 8);
     options.idle_ms = sim_world_between(world, 50, 2000);
+    options.pack_versions = (uint32_t)sim_world_below(world, 8);
     return compactor_open(&options, &participant->compactor);
 }
 
@@ -199,6 +201,7 @@ void sim_participant_start(struct sim_participant *participant)
     participant->tablets_after = 0;
     participant->next_request = 1;
     participant->live_count = 0;
+    participant->pins = READ_PINS_INIT;
     fiber_process_start(&participant->process);
     sim_world_trace(&participant->net->world, "start participant=%u", participant->node);
     fiber_spawn(&participant->process, true, process_main, participant);
@@ -210,6 +213,7 @@ static void handle_death(struct sim_participant *participant, enum sim_disk_loss
     sim_participant_collect_stats(participant);
     participant->up = false;
     participant->epoch = 0;
+    participant->pins_lost_us = participant->net->world.now_us;
     sim_rpc_end_from(sim_node(participant->node - 1));
     sim_disk_crash(participant->disk, loss);
     while (participant->requests != NULL)
@@ -368,6 +372,9 @@ void sim_participant_fill_heartbeat(struct sim_participant *participant,
     message->tablet_count = tablet_set_list(participant->tablets, participant->tablets_after,
                                             message->tablets, HEARTBEAT_TABLETS_MAX);
     TG_CHECK(compactor_report(participant->compactor, message) == 0);
+    TG_CHECK(read_pins_report(&participant->pins, message) == 0);
+    if (participant->net->options->mutant == MUTANT_FORGETS_PINS)
+        message->pin_count = 0;
     TG_CHECK(corruption_list_copy(&participant->corruption, &message->corrupt,
                                   &message->corrupt_count) == 0);
     TG_CHECK(
@@ -386,6 +393,9 @@ void sim_participant_heartbeat_response(struct sim_participant *participant,
     for (uint32_t i = 0; i < reply->dropped_count && !keeps; i++)
         gc_drop_tablet(participant->gc, reply->dropped[i]);
     compactor_on_heartbeat_response(participant->compactor, reply);
+    if (reply->read_epoch < read_pins_epoch(&participant->pins))
+        participant->pins_lost_us = participant->net->world.now_us;
+    read_pins_set_epoch(&participant->pins, reply->read_epoch);
     if (!leaks)
         rowset_store_set_low_water(participant->store, reply->txn_low_water);
     msg_heartbeat_reply_close(reply);

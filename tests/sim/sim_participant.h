@@ -13,6 +13,7 @@
 #include "participant/maintain/cloner.h"
 #include "participant/maintain/gc.h"
 #include "participant/maintain/scrubber.h"
+#include "participant/read/read_pins.h"
 #include "participant/read/tablet_reader.h"
 #include "participant/store/store.h"
 #include "participant/tablet/tablet_set.h"
@@ -35,6 +36,9 @@ struct sim_participant {
     bool rejoins;                       /* register with --rejoin */
     bool auto_restart;                  /* restart automatically after an exit */
     bool has_rot;                       /* corruption was injected into its disk */
+    /* When clean was last entitled to overlook its pins: it died, a leader considered it dead, or a
+     * deposed leader lowered its read epoch. */
+    uint64_t pins_lost_us;
     void (*joined)(void *data, unsigned i);
     void (*opened)(void *data, unsigned i);
     void *data;
@@ -52,6 +56,8 @@ struct sim_participant {
     struct scrubber *scrubber;
     struct compactor *compactor;
     struct tablet_reader_pool *readers;
+    struct read_pins pins;
+    bool compacts;
     struct clone_calls calls;
     txn_id staged_after;
     tablet_id tablets_after;

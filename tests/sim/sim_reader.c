@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/proto/message.h"
@@ -19,10 +20,11 @@ enum {
     PAGES_MAX = 4,
     PAGE_ROWS_MAX = 64,
     READ_US_MAX = 500 * 1000,
+    STALL_US_MAX = 2500 * 1000,
     TIME_SPREAD_US = 3 * 1000 * 1000
 };
 
-enum read_kind { READ_NEWEST, READ_OLD, READ_AS_OF, READ_FOLLOW, READ_KINDS };
+enum read_kind { READ_NEWEST, READ_OLD, READ_AS_OF, READ_SAVED, READ_FOLLOW, READ_KINDS };
 
 /* A change feed consumer for one table name. */
 struct consumer {
@@ -30,6 +32,7 @@ struct consumer {
     version_t cursor;
     int skew; /* cursor error introduced by mutants */
     bool busy;
+    bool expired; /* it continues at the earliest version */
 };
 
 struct sim_readers {
@@ -48,7 +51,14 @@ struct read {
     unsigned number; /* table number */
     struct sim_floors floors;
     uint64_t requested; /* version or time */
+    table_id table;     /* that had the name when the read began, or 0 */
+    uint64_t begun_us;
+    uint64_t epoch; /* the log's read epoch at that time */
+    bool include_deleted;
     int from;
+    struct sim_participant *host; /* the participant at `from`; it may be down */
+    uint64_t incarnation;
+    struct read_pins_entry pin;
     struct msg_read_point_reply point;
     uint32_t left; /* tablets */
     bool refused;
@@ -71,6 +81,8 @@ static void read_free(struct read *read)
 {
     if (read->kind == READ_FOLLOW)
         read->readers->consumers[read->number].busy = false;
+    if (read->host->process.incarnation == read->incarnation)
+        read_pins_release(&read->pin);
     read->readers->in_flight--;
     msg_read_point_reply_close(&read->point);
     free(read);
@@ -95,16 +107,58 @@ static void read_end(struct read *read)
         if (mutant == MUTANT_PULL_REPEATS && read->point.version > 0 &&
             sim_world_chance(&readers->net->world, 200))
             consumer->skew = -1;
-        if (read->point.after != consumer->cursor)
+        if (read->point.after != consumer->cursor && !consumer->expired)
             sim_net_fail(
                 readers->net, "the consumer of t%u was at version %lu but got changes after %lu",
                 read->number, (unsigned long)consumer->cursor, (unsigned long)read->point.after);
         consumer->cursor = read->point.version;
+        consumer->expired = false;
     }
     read_free(read);
 }
 
+/* Runs the next step of a read, sometimes much later. */
+static void maybe_stall(struct sim_net *net, void (*step)(void *data), void *data)
+{
+    if (!net->settling && sim_world_chance(&net->world, 80))
+        sim_world_after(&net->world, sim_world_below(&net->world, STALL_US_MAX), step, data, NULL);
+    else
+        step(data);
+}
+
 /* ---- tablets ---- */
+
+static enum sim_fate fate_of(const struct tablet_read *part)
+{
+    const struct sim_query *query = &part->query;
+    bool onward = (query->changes || query->include_deleted) && query->after < query->version;
+    return sim_check_fate(part->readers->check, query->table,
+                          onward ? query->after : query->version, onward);
+}
+
+/* A participant that has just regained its lease can still pin what a lagging coordinator resolves. */
+static bool is_protected(const struct read *read)
+{
+    return read != NULL && read->pin.pins != NULL && read->host->pins_lost_us < read->begun_us &&
+           (read->point.read_epoch >= read->epoch || read->host->pins_lost_us == 0);
+}
+
+static void check_retained(const struct tablet_read *part, int err)
+{
+    struct sim_net *net = part->readers->net;
+    const struct sim_query *query = &part->query;
+    bool released = fate_of(part) == SIM_RELEASED;
+    net->result->released_reads += err == TG_EXPIRED;
+    if (released && is_protected(part->read))
+        sim_net_fail(
+            net, "version %lu (after %lu) of table %lu was released under a pin on participant %u",
+            query->version, query->after, query->table, part->read->host->node);
+    /* An empty range of changes needs no replica, and so pins none of their changelog. */
+    if (!released && err == TG_EXPIRED && !(query->changes && query->after == query->version))
+        sim_net_fail(net, "participant %u refused retained version %lu (after %lu) of tablet %lu",
+                     part->tablet.replicas[part->slot], query->version, query->after,
+                     query->tablet);
+}
 
 static void apply_row_mutants(struct sim_net *net, struct buf *rows)
 {
@@ -118,18 +172,20 @@ static void apply_row_mutants(struct sim_net *net, struct buf *rows)
 
 static void tablet_read_end(struct tablet_read *part, int err)
 {
-    static const char *const names[READ_KINDS] = {"newest", "old", "as-of", "feed"};
+    static const char *const names[READ_KINDS] = {"newest", "old", "as-of", "savepoint", "feed"};
     struct sim_readers *readers = part->readers;
     struct read *read = part->read;
     char who[64];
     snprintf(who, sizeof who, "%s read on participant %u",
              read == NULL ? "final" : names[read->kind], part->tablet.replicas[part->slot]);
     apply_row_mutants(readers->net, &part->rows);
+    readers->net->result->pinned_reads +=
+        err == 0 && is_protected(read) && fate_of(part) == SIM_EXPIRED;
     if (err == 0)
         sim_check_rows(readers->check, who, &part->query, &part->rows);
     else if (read != NULL)
         read->refused = true;
-    else if (readers->strict)
+    else if (readers->strict && err != TG_EXPIRED)
         sim_net_fail(readers->net, "%s failed for tablet %lu: %s", who, part->query.tablet,
                      tg_err_name(err));
     msg_read_tablet_close(&part->message);
@@ -160,7 +216,7 @@ static bool take_page(struct tablet_read *part, struct slice header, struct slic
     return reply.done;
 }
 
-static void tablet_read_send(struct tablet_read *part);
+static void tablet_read_send(void *data);
 
 static void on_page(void *data, int err, struct slice header, struct slice payload)
 {
@@ -170,16 +226,18 @@ static void on_page(void *data, int err, struct slice header, struct slice paylo
     sim_world_trace(world, "read participant=%u tablet=%lu version=%lu required=%lu err=%d",
                     part->tablet.replicas[part->slot], part->query.tablet, part->query.version,
                     part->tablet.required_version, err);
+    check_retained(part, err);
     if (err == 0 ? take_page(part, header, payload) : ++part->failures == count) {
         tablet_read_end(part, err);
         return;
     }
     part->slot = err == 0 ? (unsigned)sim_world_below(world, count) : (part->slot + 1) % count;
-    tablet_read_send(part);
+    maybe_stall(part->readers->net, tablet_read_send, part);
 }
 
-static void tablet_read_send(struct tablet_read *part)
+static void tablet_read_send(void *data)
 {
+    struct tablet_read *part = data;
     struct sim_readers *readers = part->readers;
     struct sim_world *world = &readers->net->world;
     struct buf header = BUF_INIT;
@@ -238,7 +296,8 @@ static void tablet_read_start(struct sim_readers *readers, struct read *read,
     TG_CHECK(part != NULL);
     query.tablet = tablet->tablet;
     query.in_key_order = !query.changes && sim_world_chance(world, 400);
-    query.include_deleted = !query.changes && sim_world_chance(world, 250);
+    query.include_deleted =
+        !query.changes && (read != NULL ? read->include_deleted : sim_world_chance(world, 250));
     query.with_filler = query.with_filler || sim_world_chance(world, 250);
     query.to = SIM_KEYS;
     if (read != NULL && !query.changes && sim_world_chance(world, 250)) {
@@ -252,7 +311,7 @@ static void tablet_read_start(struct sim_readers *readers, struct read *read,
     else
         readers->in_flight++;
     make_request(part, schema);
-    tablet_read_send(part);
+    maybe_stall(readers->net, tablet_read_send, part);
 }
 
 /* ---- read points ---- */
@@ -267,6 +326,7 @@ static void check_point(struct read *read)
         sim_check_seen(readers->check, point->table, point->version);
         break;
     case READ_OLD:
+    case READ_SAVED:
         if (point->version != read->requested)
             sim_net_fail(readers->net, "requested version %lu, got %lu",
                          (unsigned long)read->requested, (unsigned long)point->version);
@@ -282,10 +342,60 @@ static void check_point(struct read *read)
     }
 }
 
+/* Only the last table is ever dropped, which makes it uncertain whose version has expired. */
+static void check_expired(const struct read *read)
+{
+    struct sim_readers *readers = read->readers;
+    version_t version = read->kind == READ_AS_OF
+                            ? sim_check_version_at(readers->check, read->table, read->requested)
+                            : read->requested;
+    readers->net->result->expired_reads++;
+    if (read->kind == READ_NEWEST || read->kind == READ_SAVED ||
+        (read->table != 0 && read->number < SIM_TABLES - 1 &&
+         sim_check_fate(readers->check, read->table, version, read->kind == READ_FOLLOW) ==
+             SIM_READABLE))
+        sim_net_fail(readers->net, "t%u: retained version %lu was refused as expired", read->number,
+                     version);
+    if (read->kind == READ_FOLLOW)
+        readers->consumers[read->number].expired = true;
+}
+
+/* A read on a participant that is down goes on without a pin, which exercises the replicas' checks. */
+static bool pin(struct read *read)
+{
+    struct sim_participant *host = read->host;
+    if (host->epoch == 0)
+        return true;
+    if (host->net->options->mutant == MUTANT_IGNORES_EPOCH)
+        read->point.read_epoch = UINT64_MAX;
+    read->incarnation = host->process.incarnation;
+    return read_pins_acquire(&host->pins, &read->point,
+                             read->kind == READ_FOLLOW || read->include_deleted, &read->pin);
+}
+
+static void read_tablets(void *data)
+{
+    struct read *read = data;
+    if (!pin(read)) {
+        read->readers->net->result->stale_points++;
+        read_free(read);
+        return;
+    }
+    read->left = read->point.tablet_count;
+    struct sim_query query = {.table = read->point.table,
+                              .version = read->point.version,
+                              .changes = read->kind == READ_FOLLOW,
+                              .after = read->point.after};
+    for (uint32_t i = 0; i < read->point.tablet_count; i++)
+        tablet_read_start(read->readers, read, &read->point.schema, &read->point.tablets[i], query);
+}
+
 static void on_point(void *data, int err, struct slice header)
 {
     struct read *read = data;
     struct sim_readers *readers = read->readers;
+    if (err == TG_EXPIRED)
+        check_expired(read);
     if (err != 0) {
         read->refused = true;
         read_end(read);
@@ -300,13 +410,7 @@ static void on_point(void *data, int err, struct slice header)
         return;
     }
     check_point(read);
-    read->left = read->point.tablet_count;
-    struct sim_query query = {.table = read->point.table,
-                              .version = read->point.version,
-                              .changes = read->kind == READ_FOLLOW,
-                              .after = read->point.after};
-    for (uint32_t i = 0; i < read->point.tablet_count; i++)
-        tablet_read_start(readers, read, &read->point.schema, &read->point.tablets[i], query);
+    maybe_stall(readers->net, read_tablets, read);
 }
 
 static bool fill_message(struct read *read, struct msg_read_point *message)
@@ -314,14 +418,24 @@ static bool fill_message(struct read *read, struct msg_read_point *message)
     struct sim_readers *readers = read->readers;
     struct sim_world *world = &readers->net->world;
     struct consumer *consumer = &readers->consumers[read->number];
-    memset(message, 0, sizeof *message);
+    const struct table *table = sim_check_find_table(readers->check, read->number);
+    read->table = table == NULL ? 0 : table->id;
+    if (read->kind == READ_SAVED && (table == NULL || table->retention.savepoint_count == 0))
+        read->kind = READ_OLD;
+    *message = (struct msg_read_point){.read_epoch = read_pins_epoch(&read->host->pins)};
     snprintf(message->db, sizeof message->db, "db");
     snprintf(message->table, sizeof message->table, "t%u", read->number);
     switch (read->kind) {
-    case READ_OLD: {
-        version_t visible = sim_check_visible(readers->check, consumer->table);
-        read->requested = visible == 0 ? 0 : sim_world_between(world, 0, visible);
+    case READ_OLD:
+        read->requested = sim_check_pick_version(readers->check, read->table);
         message->bound = (struct read_bound){.at = READ_VERSION, .value = read->requested};
+        break;
+    case READ_SAVED: {
+        const struct savepoint *savepoint =
+            &table->retention.savepoints[sim_world_below(world, table->retention.savepoint_count)];
+        read->requested = savepoint->version;
+        message->bound.at = READ_SAVEPOINT;
+        memcpy(message->bound.savepoint, savepoint->name, sizeof savepoint->name);
         break;
     }
     case READ_AS_OF:
@@ -336,8 +450,9 @@ static bool fill_message(struct read *read, struct msg_read_point *message)
             return false;
         consumer->busy = true;
         message->with_changes = true;
-        message->after = (struct read_bound){
-            .at = READ_VERSION, .value = (uint64_t)((int64_t)consumer->cursor + consumer->skew)};
+        read->requested = (uint64_t)((int64_t)consumer->cursor + consumer->skew);
+        message->after = (struct read_bound){.at = consumer->expired ? READ_EARLIEST : READ_VERSION,
+                                             .value = read->requested};
         break;
     default:
         if (readers->net->options->mutant == MUTANT_READS_LAST_ACKED && consumer->table != 0 &&
@@ -361,7 +476,11 @@ static void read_begin(struct sim_readers *readers, enum read_kind kind, unsigne
     read->readers = readers;
     read->kind = kind;
     read->number = number;
-    read->from = sim_node((unsigned)sim_world_below(world, SIM_PARTICIPANTS));
+    read->host = &readers->participants[sim_world_below(world, SIM_PARTICIPANTS)];
+    read->from = sim_node(read->host->node - 1);
+    read->begun_us = world->now_us;
+    read->epoch = sim_check_read_epoch(readers->check);
+    read->include_deleted = sim_world_chance(world, 250);
     msg_read_point_reply_init(&read->point);
     if (!fill_message(read, &message)) {
         free(read);
@@ -377,8 +496,8 @@ static void read_begin(struct sim_readers *readers, enum read_kind kind, unsigne
 void sim_readers_read(struct sim_readers *readers)
 {
     struct sim_world *world = &readers->net->world;
-    read_begin(readers, (enum read_kind)sim_world_below(world, READ_KINDS),
-               (unsigned)sim_world_below(world, SIM_TABLES));
+    unsigned number = (unsigned)sim_world_below(world, SIM_TABLES);
+    read_begin(readers, (enum read_kind)sim_world_below(world, READ_KINDS), number);
 }
 
 /* ---- statements ---- */
@@ -438,6 +557,7 @@ static void read_replicas(struct sim_readers *readers, const struct tablet *tabl
     struct sim_query query = {.table = table->id,
                               .version = version,
                               .changes = changes,
+                              .after = MIN(version, table->retention.horizon),
                               .with_filler = version == table->visible};
     struct read_point_tablet replica = {.tablet = tablet->id,
                                         .required_version =
@@ -452,8 +572,10 @@ static void finish_tablet(struct sim_readers *readers, const struct table *table
                           const struct tablet *tablet)
 {
     read_replicas(readers, tablet, table->visible, true);
-    for (version_t version = 0; readers->strict && version <= table->visible; version++)
-        read_replicas(readers, tablet, version, false);
+    for (version_t version = 0; version <= table->visible; version++)
+        if (readers->strict ||
+            (table->retention.horizon > 0 && retention_keeps(&table->retention.issued, version)))
+            read_replicas(readers, tablet, version, false);
 }
 
 void sim_readers_finish(struct sim_readers *readers, bool strict)

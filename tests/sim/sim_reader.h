@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Simulated reads (latest, by version, as of a time, change feed) and DDL. A read gets its read
- * point from the leader, then pages through each tablet, changing replicas at random and on errors. */
+/* Simulated reads (latest, by version, as of a time, savepoint, change feed) and DDL. A read gets its
+ * read point from a coordinator and pins it, then pages through each tablet, changing replicas at random
+ * and on errors. Some reads stall between these steps for long enough that clean overtakes them. */
 #ifndef TG_TESTS_SIM_SIM_READER_H
 #define TG_TESTS_SIM_SIM_READER_H
 
@@ -18,7 +19,7 @@ void sim_readers_close(struct sim_readers *readers);
 void sim_readers_read(struct sim_readers *readers);
 /* Truncates a random table, or drops and recreates the last one. */
 void sim_readers_statement(struct sim_readers *readers);
-/* Reads every replica. If `strict`, every version is read, every read must succeed and the change feeds are drained;
+/* Reads every replica. If `strict`, every version is read, every retained one must succeed and the change feeds are drained;
  * otherwise the reads only serve to detect corruption. */
 void sim_readers_finish(struct sim_readers *readers, bool strict);
 uint32_t sim_readers_in_flight(const struct sim_readers *readers);

@@ -10,6 +10,7 @@
 #include "common/proto/message.h"
 #include "common/proto/msg_replicate.h"
 #include "participant/store/rowset_store.h"
+#include "participant/tablet/changelog.h"
 #include "participant/tablet/publish.h"
 #include "tests/sim/sim_participant.h"
 
@@ -175,9 +176,8 @@ static void on_read(void *data, int err, const char *message, struct msg_read_ta
     respond(request, err);
 }
 
-/* Counts the requests for versions that a run covers. */
-static void count_run_read(struct sim_participant *participant,
-                           const struct msg_read_tablet *message)
+/* Counts the requests by the structures that serve them. */
+static void count_read(struct sim_participant *participant, const struct msg_read_tablet *message)
 {
     struct cluster_sim_result *result = participant->net->result;
     struct tablet_state state;
@@ -188,6 +188,14 @@ static void count_run_read(struct sim_participant *participant,
         result->run_reads += message->version <= run->last;
         result->history_reads += message->version < run->last && run->history.id != 0;
     }
+    const struct retention *retention = &state.manifest->retention;
+    if (message->mode == READ_TABLET_CHANGES) {
+        result->pack_reads += message->after >= changelog_start(&state) &&
+                              message->after < state.map.checkpoint.version;
+    } else if (retention_keeps(retention, message->version)) {
+        result->trimmed_reads += changelog_start(&state) > 0;
+        result->kept_reads += message->version < retention->horizon;
+    }
     tablet_state_close(&state);
 }
 
@@ -197,7 +205,7 @@ static void serve_read(struct sim_participant *participant, struct sim_request *
     TG_CHECK(msg_read_tablet_decode(request_header(request), &message) == 0);
     if (participant->net->options->mutant == MUTANT_STALE_REPLICA)
         message.required_version = 0;
-    count_run_read(participant, &message);
+    count_read(participant, &message);
     tablet_reader_serve(participant->readers, &message, on_read, request);
 }
 

@@ -247,6 +247,18 @@ void sim_setup_statement(struct sim_net *net, struct sim_coordinator **coordinat
     send_query(net, coordinators, &message, done, data);
 }
 
+void sim_setup_table_query(struct sim_net *net, struct sim_coordinator **coordinators,
+                           enum query_kind kind, unsigned number, struct buf *parameters,
+                           sim_call_done *done, void *data)
+{
+    struct msg_query message = {.kind = kind,
+                                .text = *parameters,
+                                .request_lo = sim_world_between(&net->world, 1, UINT64_MAX / 2)};
+    buf_init(parameters);
+    snprintf(message.table, sizeof message.table, "t%u", number);
+    send_query(net, coordinators, &message, done, data);
+}
+
 void sim_setup_declare_lost(struct sim_net *net, struct sim_coordinator **coordinators,
                             unsigned number, bool force, sim_call_done *done, void *data)
 {
@@ -271,10 +283,13 @@ void sim_setup_create_text(const struct sim_net *net, unsigned number, struct bu
     bool single = number == 0 && sim_net_has_single_copies(net);
     buf_printf(text,
                "CREATE TABLE IF NOT EXISTS t%u (%s) %s KEY(k) DISTRIBUTED BY HASH(k) "
-               "BUCKETS %d PROPERTIES (\"replication_num\" = \"%d\"%s)",
+               "BUCKETS %d PROPERTIES (\"replication_num\" = \"%d\"%s",
                number, SIM_COLUMNS_SQL,
                (net->options->seed / 3 + number) % 2 == 0 ? "UNIQUE" : "DUPLICATE", SIM_BUCKETS,
                single ? 1 : 3, all ? ", \"write_quorum\" = \"all\"" : "");
+    struct sim_policy policy = sim_net_policy(net, number);
+    buf_printf(text, ", \"retention_seconds\" = \"%u\", \"retention_versions\" = \"%u\")",
+               policy.seconds, policy.versions);
 }
 
 static void on_statement(void *data, int err, struct slice header)

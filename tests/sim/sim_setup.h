@@ -5,6 +5,7 @@
 
 #include <stdbool.h>
 
+#include "common/proto/msg_query.h"
 #include "tests/sim/sim_call.h"
 #include "tests/sim/sim_coordinator.h"
 #include "tests/sim/sim_net.h"
@@ -28,6 +29,10 @@ void sim_setup_create_text(const struct sim_net *net, unsigned number, struct bu
 /* Sends a statement to the leader. Takes ownership of `text`. */
 void sim_setup_statement(struct sim_net *net, struct sim_coordinator **coordinators,
                          struct buf *text, sim_call_done *done, void *data);
+/* Calls a route of table t<number>. Takes ownership of `parameters`, an HTTP query string. */
+void sim_setup_table_query(struct sim_net *net, struct sim_coordinator **coordinators,
+                           enum query_kind kind, unsigned number, struct buf *parameters,
+                           sim_call_done *done, void *data);
 /* `tidegate declare-lost db t<number>`. */
 void sim_setup_declare_lost(struct sim_net *net, struct sim_coordinator **coordinators,
                             unsigned number, bool force, sim_call_done *done, void *data);

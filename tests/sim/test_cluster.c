@@ -58,6 +58,11 @@ static void test_with_faults(void **state)
         sum.merges += result.merges;
         sum.history_reads += result.history_reads;
         sum.resumes += result.resumes;
+        sum.pinned_reads += result.pinned_reads;
+        sum.released_reads += result.released_reads;
+        sum.kept_reads += result.kept_reads;
+        sum.trimmed_reads += result.trimmed_reads;
+        sum.pack_reads += result.pack_reads;
         sum.clones += result.clones;
     }
     print_message(
@@ -72,6 +77,8 @@ static void test_with_faults(void **state)
     assert_true(sum.clones > 0);
     assert_true(sum.merges > 0 && sum.history_reads > 0 && sum.resumes > 0);
     assert_true(sum.archive_reads > 0);
+    assert_true(sum.pinned_reads > 0 && sum.released_reads > 0 && sum.kept_reads > 0);
+    assert_true(sum.trimmed_reads > 0 && sum.pack_reads > 0);
     assert_true(sum.committed > 0 && sum.aborted > 0 && sum.reads > 0);
     assert_true(sum.leaders > seeds.last - seeds.first + 1);
 }

@@ -100,6 +100,16 @@ static void add(struct sum *sum, const struct report *report)
     all->merges += one->merges;
     all->corrupt_runs += one->corrupt_runs;
     all->run_discards += one->run_discards;
+    all->expired_versions += one->expired_versions;
+    all->savepoints += one->savepoints;
+    all->holds += one->holds;
+    all->expired_reads += one->expired_reads;
+    all->stale_points += one->stale_points;
+    all->pinned_reads += one->pinned_reads;
+    all->released_reads += one->released_reads;
+    all->kept_reads += one->kept_reads;
+    all->trimmed_reads += one->trimmed_reads;
+    all->pack_reads += one->pack_reads;
     all->clones += one->clones;
     all->archived += one->archived;
     all->archive_reads += one->archive_reads;
@@ -193,6 +203,13 @@ static void print_sum(const struct sum *sum, double seconds)
            all->flushes, all->merges, all->corrupt_runs, all->run_discards, all->rows,
            all->run_reads, all->history_reads, all->resumes);
     printf("archive: %lu transactions, %lu reads\n", all->archived, all->archive_reads);
+    printf(
+        "clean: %lu versions expired, %lu savepoints, %lu holds, %lu stale read points, %lu reads "
+        "expired, %lu saved by a pin; "
+        "requests: %lu to trimmed replicas, %lu below their horizon, %lu refused, %lu for packs\n",
+        all->expired_versions, all->savepoints, all->holds, all->stale_points, all->expired_reads,
+        all->pinned_reads, all->trimmed_reads, all->kept_reads, all->released_reads,
+        all->pack_reads);
     printf("cluster: %lu elections (%lu transfers requested), %lu coordinators joined, %lu left, "
            "%lu snapshots (%lu installed), %lu clones, %lu syncs\n",
            all->leaders, all->transfers, all->joins, all->leaves, all->snapshots, all->installs,
@@ -218,9 +235,10 @@ int main(void)
         seed =
             fork_batch(&sum, seed, seed + BATCH - 1 < seeds.last ? seed + BATCH - 1 : seeds.last);
     print_sum(&sum, now_s() - begun);
-    bool worked =
-        sum.all.committed > 0 && sum.all.aborted > 0 && sum.all.reads > 0 && sum.all.run_reads > 0;
+    bool worked = sum.all.committed > 0 && sum.all.aborted > 0 && sum.all.reads > 0 &&
+                  sum.all.run_reads > 0 && sum.all.trimmed_reads > 0;
     if (!worked)
-        printf("the run is inconclusive: it had no commits, no aborts or no reads of runs\n");
+        printf("the run is inconclusive: it had no commits, no aborts, or no reads of runs or of "
+               "cleaned replicas\n");
     return sum.failed > 0 || !worked;
 }
