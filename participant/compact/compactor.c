@@ -23,7 +23,9 @@ enum {
     FLUSH_MEMORY_BYTES = 64 * 1024 * 1024,
     RETRY_MIN_MS = 500,
     RETRY_MAX_MS = 30000,
-    IDLE_PACK_SHARE = 8,   /* an idle tablet is packed at this fraction of pack_versions */
+    READER_WAIT_MS =
+        2000,            /* a requested clean then finishes, and the trim follows the last reader */
+    IDLE_PACK_SHARE = 8, /* an idle tablet is packed at this fraction of pack_versions */
     IDLE_FLUSH_ROWSETS = 4 /* a shorter tail is cheap to read and not worth a copy */
 };
 
@@ -37,7 +39,8 @@ struct tablet_work {
     bool flushed; /* idle, with no flush due or running; only then may it become inactive */
     uint64_t backoff_ms[JOB_KINDS]; /* 0 unless the last job failed */
     uint64_t retry_at_ms[JOB_KINDS];
-    version_t failed_merge; /* its first version; later runs are merged during the backoff */
+    uint64_t reader_deadline_ms; /* 0 unless readers are delaying a trim */
+    version_t failed_merge;      /* its first version; later runs are merged during the backoff */
 
     /* The newest orders. A job is finished once `report` has its number. */
     struct retention offered; /* zero once it is adopted */
@@ -275,7 +278,9 @@ static void trim_changelog(struct compactor *c, struct tablet_work *tablet, stru
                            struct visit *visit)
 {
     uint64_t freed = 0;
+    uint64_t deadline_ms = tablet->reader_deadline_ms;
 
+    tablet->reader_deadline_ms = 0;
     if (!changelog_trim_is_due(&job->state))
         return;
     visit->pending = true;
@@ -289,6 +294,9 @@ static void trim_changelog(struct compactor *c, struct tablet_work *tablet, stru
     record_result(c, tablet, JOB_CLEAN, job, err);
     record_cleaning(c, tablet, freed, 0);
     visit->worked |= err == 0;
+    if (err == TG_BUSY && c->large.tablet != tablet)
+        tablet->reader_deadline_ms =
+            deadline_ms != 0 ? deadline_ms : clock_monotonic_ms(c->options.clock) + READER_WAIT_MS;
 }
 
 static void pack_changelog(struct compactor *c, struct tablet_work *tablet, struct compaction *job,
@@ -382,9 +390,11 @@ static struct merge_policy policy_of(const struct compactor *c, const struct tab
 }
 
 static void finish_orders(struct tablet_work *tablet, const struct tablet_state *state,
-                          const struct merge_policy *policy)
+                          const struct merge_policy *policy, uint64_t now_ms)
 {
     const struct manifest *manifest = state->manifest;
+    bool awaits_trim = changelog_trim_is_due(state) &&
+                       (tablet->reader_deadline_ms == 0 || now_ms < tablet->reader_deadline_ms);
 
     if (policy->compact == tablet->compact_version &&
         merge_plan_requested(manifest, policy).count == 0) {
@@ -392,7 +402,7 @@ static void finish_orders(struct tablet_work *tablet, const struct tablet_state 
         tablet->compact_version = 0;
     }
     if (policy->thorough && (manifest->retention.seq >= tablet->clean_seq || !is_usable(state)) &&
-        !compaction_tail_has(state, manifest->retention.horizon) && !changelog_trim_is_due(state) &&
+        !compaction_tail_has(state, manifest->retention.horizon) && !awaits_trim &&
         merge_plan_clean(manifest, policy).count == 0)
         tablet->report.clean_job = tablet->clean_job;
 }
@@ -407,7 +417,7 @@ static struct visit visit_to_merge(struct compactor *c, struct tablet_work *tabl
     trim_changelog(c, tablet, job, &visit);
     pack_changelog(c, tablet, job, &visit);
     struct merge_policy policy = policy_of(c, tablet, &job->state);
-    finish_orders(tablet, &job->state, &policy);
+    finish_orders(tablet, &job->state, &policy, clock_monotonic_ms(c->options.clock));
     visit.pending |= c->large.tablet == tablet || tablet->offered.seq != 0;
     if (merge_plan_next(job->state.manifest, &policy).count == 0)
         return visit;
