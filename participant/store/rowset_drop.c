@@ -516,10 +516,10 @@ int rowset_drop_leaked(struct store *store, tablet_id tablet)
 {
     struct rowset_listed *list;
     uint32_t count;
-    int err = rowset_list(store, &list, &count);
+    int err = rowset_list_tablet(store, tablet, &list, &count);
 
     for (uint32_t i = 0; err == 0 && i < count; i++)
-        if (list[i].tablet == tablet && list[i].status == ROWSET_STATUS_LEAKED)
+        if (list[i].status == ROWSET_STATUS_LEAKED)
             err = rowset_drop_one(store, list[i].txn, tablet, list[i].rowset);
     free(list);
     return err;

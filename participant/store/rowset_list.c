@@ -22,13 +22,21 @@ struct fact {
 };
 
 struct facts {
+    tablet_id only; /* 0 for all tablets */
     struct fact *facts;
     uint32_t count;
     uint32_t capacity;
 };
 
+static bool is_wanted(const struct facts *facts, tablet_id tablet)
+{
+    return facts->only == 0 || facts->only == tablet;
+}
+
 static int add(struct facts *facts, const struct fact *fact)
 {
+    if (!is_wanted(facts, fact->tablet))
+        return 0;
     if (facts->count == 4u * ROWSET_LIST_MAX)
         return TG_LIMIT;
     if (facts->count == facts->capacity) {
@@ -83,10 +91,10 @@ static int collect_rowset(struct slice key, struct slice bytes, struct facts *fa
     uint64_t numbers[2];
     int err = store_key_parse(key, 2, numbers);
 
-    if (err == 0)
-        err = rowset_value_peek(key, bytes, &value);
     if (err != 0)
         return err;
+    if (rowset_value_peek(key, bytes, &value) != 0)
+        value.txn = 0;
     return add(facts, &(struct fact){.tablet = numbers[0],
                                      .rowset = numbers[1],
                                      .txn = value.txn,
@@ -99,10 +107,10 @@ static int collect_staged(struct slice key, struct slice bytes, struct facts *fa
     uint64_t numbers[3];
     int err = store_key_parse(key, 3, numbers);
 
-    if (err == 0)
-        err = staged_value_decode(key, bytes, &value);
     if (err != 0)
         return err;
+    if (staged_value_decode(key, bytes, &value) != 0)
+        value.state = STAGED_OPEN;
     return add(facts, &(struct fact){.txn = numbers[0],
                                      .rowset = numbers[1],
                                      .tablet = numbers[2],
@@ -116,8 +124,9 @@ static int collect_version(struct slice key, struct slice bytes, struct facts *f
     uint64_t numbers[2];
     int err = store_key_parse(key, 2, numbers);
 
-    if (err == 0)
-        err = version_value_decode(key, bytes, &value);
+    if (err != 0 || !is_wanted(facts, numbers[0]))
+        return err;
+    err = version_value_decode(key, bytes, &value);
     for (uint32_t i = 0; err == 0 && i < value.rowset_count; i++) {
         struct publish_rowset rowset;
 
@@ -215,9 +224,10 @@ static int join(const struct facts *facts, struct rowset_listed **list, uint32_t
     return *count > ROWSET_LIST_MAX ? TG_LIMIT : 0;
 }
 
-int rowset_list(struct store *store, struct rowset_listed **list, uint32_t *count)
+int rowset_list_tablet(struct store *store, tablet_id tablet, struct rowset_listed **list,
+                       uint32_t *count)
 {
-    struct facts facts = {0};
+    struct facts facts = {.only = tablet};
 
     *list = NULL;
     *count = 0;
@@ -238,4 +248,9 @@ int rowset_list(struct store *store, struct rowset_listed **list, uint32_t *coun
         *list = NULL;
     }
     return err;
+}
+
+int rowset_list(struct store *store, struct rowset_listed **list, uint32_t *count)
+{
+    return rowset_list_tablet(store, 0, list, count);
 }
