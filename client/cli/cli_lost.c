@@ -7,6 +7,41 @@
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
 
+static void print_key(const struct json_value *keys, const char *name)
+{
+    const struct json_value *key = json_value_get(keys, name);
+
+    if (key != NULL)
+        printf("\"%.*s\"", (int)json_value_text(key).len, (const char *)json_value_text(key).data);
+    else
+        printf("the %s", name);
+}
+
+static void print_loss(const struct json_value *tablet)
+{
+    const struct json_value *keys = json_value_get(tablet, "keys");
+    uint64_t id = client_json_uint(tablet, "tablet");
+    uint64_t kept = client_json_uint(tablet, "kept_version");
+    uint64_t bulk = client_json_uint(tablet, "first_bulk_version");
+    uint64_t changes = client_json_uint(tablet, "changes_through");
+
+    if (kept < client_json_uint(tablet, "last_version"))
+        printf("tablet %lu: data after version %lu is lost\n", id, kept);
+    if (keys != NULL) {
+        printf("tablet %lu: rows with keys from ", id);
+        print_key(keys, "first");
+        printf(" to ");
+        print_key(keys, "last");
+        printf(" are lost\n");
+    }
+    if (bulk != 0)
+        printf("tablet %lu: rows of corrupt bulk loads in versions %lu to %lu are lost\n", id, bulk,
+               client_json_uint(tablet, "last_bulk_version"));
+    if (changes != 0)
+        printf("tablet %lu: the change feed up to version %lu is lost\n", id, changes);
+    printf("tablet %lu: loads can resume once it is repaired\n", id);
+}
+
 static void print(const struct json_value *data)
 {
     struct json_iter iter;
@@ -17,8 +52,7 @@ static void print(const struct json_value *data)
         const struct json_value *lost = json_value_get(tablet, "lost");
 
         if (lost != NULL && json_value_bool(lost))
-            printf("tablet %lu: data after version %lu is lost; loads can resume\n",
-                   client_json_uint(tablet, "tablet"), client_json_uint(tablet, "kept_version"));
+            print_loss(tablet);
         else
             printf("tablet %lu: nothing is lost; it will be repaired\n",
                    client_json_uint(tablet, "tablet"));
@@ -65,8 +99,8 @@ int cli_declare_lost(int argc, char **argv)
     const struct cli_usage usage = {
         "tidegate declare-lost DB TABLE [--tablet N] [--force]",
         "Last resort for a tablet without a healthy replica. Permanently discards the rows that\n"
-        "no replica has, so that blocked and future transactions can complete. The timeline\n"
-        "records the loss. Fails while a replica is healthy, is being repaired, or is on a\n"
+        "no replica has, so that blocked and future transactions can complete, and prints\n"
+        "what was lost. Fails while a replica is healthy, is being repaired, or is on a\n"
         "participant that is merely unreachable.",
         flags, sizeof flags / sizeof flags[0]};
     struct client *client;

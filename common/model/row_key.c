@@ -3,6 +3,7 @@
 #include "common/model/row_key.h"
 
 #include "common/base/endian.h"
+#include "common/base/utf8.h"
 
 /* A column's bytes in an encoded key:
  *
@@ -105,6 +106,35 @@ void row_key_encode(const struct vector *const *columns, uint32_t count, uint32_
         else
             encode_bytes(vector_bytes(columns[i], row), out);
     }
+}
+
+static void print_bytes(struct slice bytes, char out[ROW_KEY_TEXT_MAX])
+{
+    size_t len = 0;
+    for (size_t step = 1; step > 0 && len < bytes.len && len < ROW_KEY_TEXT_MAX - 8; len += step)
+        step = bytes.data[len] < ' ' ? 0 : utf8_char_len(bytes.data + len, bytes.len - len);
+    bool complete = len + 2 <= bytes.len && bytes.data[len] == 0 && bytes.data[len + 1] == END;
+    memcpy(out, bytes.data, len);
+    memcpy(out + len, complete ? "\0\0\0" : "...", 4);
+}
+
+bool row_key_print_first(struct column_type type, struct slice key, char out[ROW_KEY_TEXT_MAX])
+{
+    _Static_assert((int)TYPE_TEXT_MAX <= ROW_KEY_TEXT_MAX, "any fixed-width value must fit");
+    _Alignas(16) uint8_t value[KEY_FIXED_MAX - 1] = {0};
+    unsigned width = type_width(type);
+
+    if (key.len <= width || key.data[0] != MARK_VALUE)
+        return false;
+    if (width == 0) {
+        print_bytes(slice_of(key.data + 1, key.len - 1), out);
+        return true;
+    }
+    bool inverted = (type.kind == TYPE_FLOAT || type.kind == TYPE_DOUBLE) && key.data[1] < 0x80;
+    for (unsigned i = 0; i < width && i < sizeof value; i++)
+        value[i] = (uint8_t)(key.data[width - i] ^ (inverted ? 0xFF : i == width - 1 ? 0x80 : 0));
+    type_print(type, value, out);
+    return true;
 }
 
 /* Accumulates bytes from the top of a word down, dropping those that do not fit. */

@@ -22,6 +22,11 @@ uint64_t row_key_prefix(const struct vector *const *columns, uint32_t count, uin
 int row_key_compare(const struct vector *const *a, uint32_t a_row, const struct vector *const *b,
                     uint32_t b_row, uint32_t count);
 
+/* Formats the first column of an encoded key, which is untrusted and may be truncated. A string that is
+ * incomplete or not printable ends in "...". Returns false if there is no value, or it is NULL. */
+enum { ROW_KEY_TEXT_MAX = 128 };
+bool row_key_print_first(struct column_type type, struct slice key, char out[ROW_KEY_TEXT_MAX]);
+
 /* Sets out[i] to the hash of the distribution columns at row begin + i, for `count` rows. */
 void row_key_hash(const struct vector *const *columns, uint32_t column_count, uint32_t begin,
                   uint32_t count, uint64_t *out);

@@ -5,6 +5,7 @@
 
 #include "common/model/ids.h"
 #include "common/proto/message.h"
+#include "common/proto/msg_clone.h"
 
 /* ---- MSG_NODE_ADMIN: change a participant's membership ---- */
 
@@ -21,7 +22,7 @@ MESSAGE_DECLARE(msg_node_admin, MSG_NODE_ADMIN_FIELDS);
     F(CHARS(32), state) /* as in GET /api/nodes, or "dropped" */
 MESSAGE_DECLARE(msg_node_admin_reply, MSG_NODE_ADMIN_REPLY_FIELDS);
 
-/* ---- MSG_DECLARE_LOST: give up versions of which no copy is left (rule 4) ---- */
+/* ---- MSG_DECLARE_LOST: give up data of which no copy is left (rule 4) ---- */
 
 #define MSG_DECLARE_LOST_FIELDS(F)                                                \
     F(CHARS(NAME_BYTES), db)                                                      \
@@ -30,10 +31,16 @@ MESSAGE_DECLARE(msg_node_admin_reply, MSG_NODE_ADMIN_REPLY_FIELDS);
     F(BOOL, force)             /* do not wait for replicas that have not reported */
 MESSAGE_DECLARE(msg_declare_lost, MSG_DECLARE_LOST_FIELDS);
 
-#define LOST_TABLET_FIELDS(F)                                            \
-    F(UINT(tablet_id), tablet)                                           \
-    F(UINT(version_t), kept) /* last version that a replica still has */ \
-    F(BOOL, lost)            /* whether any version was given up */
+#define LOST_TABLET_FIELDS(F)                                                  \
+    F(UINT(tablet_id), tablet)                                                 \
+    F(UINT(version_t), kept)   /* last version that a replica still has */     \
+    F(UINT(version_t), last)   /* the tablet's last version before the loss */ \
+    F(BOOL, lost)              /* whether anything was given up */             \
+    F(UINT(node_id), survivor) /* discards the damage; 0 if there is none */   \
+    F(RECORD(clone_damage), damage)                                            \
+    /* The first column of damage.keys, both inclusive; NULL for no bound. */  \
+    F(TEXT(ROW_KEY_TEXT_MAX), first_key)                                       \
+    F(TEXT(ROW_KEY_TEXT_MAX), last_key)
 RECORD_DECLARE(lost_tablet, LOST_TABLET_FIELDS);
 
 /* Errors: TG_NOT_FOUND, TG_REFUSED (nothing is lost), and those of lost_plan(). */

@@ -13,6 +13,30 @@
 
 /* ---- MSG_CLONE: leader to participant ---- */
 
+/* Encoded keys [from, to). An empty key is no bound. */
+#define KEY_RANGE_FIELDS(F)                                         \
+    F(ARRAY(UINT(uint8_t), from_len, ROWSET_REF_KEY_MAX + 1), from) \
+    F(ARRAY(UINT(uint8_t), to_len, ROWSET_REF_KEY_MAX + 1), to)
+RECORD_DECLARE(key_range, KEY_RANGE_FIELDS);
+
+/* What a replica could not repair. All zero if nothing. */
+#define CLONE_DAMAGE_FIELDS(F)                                                                     \
+    F(UINT(version_t), last)    /* the last corrupt changelog entry */                             \
+    F(UINT(version_t), changes) /* the last one that is flushed, so that only the feed needs it */ \
+    F(UINT(version_t), intact)  /* the bound version before the first one that is not flushed */   \
+    /* The first and last corrupt bulk version, whose rows reads still use. */                     \
+    F(UINT(version_t), bulk)                                                                       \
+    F(UINT(version_t), bulk_last)                                                                  \
+    F(BOOL, has_keys)                                                                              \
+    F(RECORD(key_range), keys) /* encloses the rows of runs that no replica could read */
+RECORD_DECLARE(clone_damage, CLONE_DAMAGE_FIELDS);
+
+/* Whether the damage includes flushed data, which removing the latest versions would not fix. */
+static inline bool clone_damage_is_flushed(const struct clone_damage *damage)
+{
+    return damage->changes != 0 || damage->bulk != 0 || damage->has_keys;
+}
+
 #define CLONE_PEER_FIELDS(F) \
     F(UINT(node_id), node)   \
     F(CHARS(ADDRESS_BYTES), address)
@@ -39,6 +63,8 @@ RECORD_DECLARE(clone_peer, CLONE_PEER_FIELDS);
     F(BOOL, chain_known)                                                                      \
     F(RAW(struct digest), chain)     /* expected value, if chain_known */                     \
     F(CHARS(ADDRESS_BYTES), address) /* the source's RPC address */                           \
+    F(UINT(uint32_t), loss_generation)                                                        \
+    F(RECORD(clone_damage), discard) /* declared lost: continue without it */                 \
     F(BOOL, replace)                 /* the local rows are wrong even if the chains match */  \
     /* Live replicas besides the source, for what is corrupt both here and there. */          \
     F(ARRAY(RECORD(clone_peer), peer_count, REPLICAS_MAX), peers)
@@ -50,33 +76,17 @@ enum clone_state {
     CLONE_FAILED = 2   /* another round may succeed */
 };
 
-/* Encoded keys [from, to). An empty key is no bound. */
-#define KEY_RANGE_FIELDS(F)                                         \
-    F(ARRAY(UINT(uint8_t), from_len, ROWSET_REF_KEY_MAX + 1), from) \
-    F(ARRAY(UINT(uint8_t), to_len, ROWSET_REF_KEY_MAX + 1), to)
-RECORD_DECLARE(key_range, KEY_RANGE_FIELDS);
-
-/* What a replica could not repair. All zero if nothing. */
-#define CLONE_DAMAGE_FIELDS(F)                                                                 \
-    F(UINT(version_t), flushed) /* rows up to this version are not read from the changelog */  \
-    /* All corrupt changelog entries are in (after, last]; `after` is a bound version or 0. */ \
-    F(UINT(version_t), after)                                                                  \
-    F(UINT(version_t), last)                                                                   \
-    F(UINT(version_t), bulk) /* the first corrupt bulk version, whose rows reads still use */  \
-    F(BOOL, has_keys)                                                                          \
-    F(RECORD(key_range), keys) /* encloses the rows of runs that no replica could read */
-RECORD_DECLARE(clone_damage, CLONE_DAMAGE_FIELDS);
-
 /* Errors: TG_FENCED (wrong node or epoch), TG_BUSY (the queue is full), TG_CLOSED. */
-#define MSG_CLONE_REPLY_FIELDS(F)                                             \
-    F(RANGE(enum clone_state, 0, CLONE_FAILED), state)                        \
-    F(UINT(version_t), bound)    /* last bound version */                     \
-    F(UINT(version_t), corrupt)  /* first corrupt version found, or 0 */      \
-    F(UINT(version_t), verified) /* version up to which chain was computed */ \
-    F(RAW(struct digest), chain)                                              \
-    F(UINT(uint64_t), bytes) /* copied so far in this round */                \
-    F(INT(int), err)         /* for CLONE_FAILED */                           \
-    F(CHARS(200), reason)                                                     \
+#define MSG_CLONE_REPLY_FIELDS(F)                                                    \
+    F(RANGE(enum clone_state, 0, CLONE_FAILED), state)                               \
+    F(UINT(version_t), bound)    /* last bound version */                            \
+    F(UINT(version_t), corrupt)  /* first corrupt version found, or 0 */             \
+    F(UINT(version_t), verified) /* version up to which chain was computed */        \
+    F(RAW(struct digest), chain)                                                     \
+    F(UINT(uint64_t), bytes) /* copied so far in this round */                       \
+    F(INT(int), err)         /* for CLONE_FAILED */                                  \
+    F(CHARS(200), reason)                                                            \
+    F(UINT(version_t), expired) /* last bound version that has left the changelog */ \
     F(RECORD(clone_damage), damage)
 MESSAGE_DECLARE(msg_clone_reply, MSG_CLONE_REPLY_FIELDS);
 

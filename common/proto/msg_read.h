@@ -42,6 +42,7 @@ MESSAGE_DECLARE(msg_read_point, MSG_READ_POINT_FIELDS);
     F(UINT(tablet_id), tablet)                                                              \
     /* A replica's last bound version must be at least this (rule 1). */                    \
     F(UINT(version_t), required_version)                                                    \
+    F(UINT(uint32_t), loss_generation) /* how often the tablet has lost data */             \
     F(UINT(uint32_t), ready) /* number of replicas that are not lagging; they come first */ \
     F(ARRAY(UINT(node_id), replica_count, REPLICAS_MAX), replicas)
 RECORD_DECLARE(read_point_tablet, READ_POINT_TABLET_FIELDS);
@@ -95,6 +96,7 @@ enum read_tablet_mode {
     F(UINT(tablet_id), tablet)                                                            \
     F(UINT(version_t), version)                                                           \
     F(UINT(version_t), required_version)                                                  \
+    F(UINT(uint32_t), loss_generation) /* how often the tablet has lost data */           \
     F(UINT(version_t), after)                                                             \
     F(RANGE(enum read_tablet_mode, 0, READ_TABLET_CHANGES), mode)                         \
     F(RECORD(schema), schema)                                                             \

@@ -214,6 +214,31 @@ void api_backends(void *ctx, struct http_exchange *exchange, const struct http_p
 
 /* ---- Lost data ---- */
 
+static void print_lost_tablet(const struct lost_tablet *lost, struct json_writer *out)
+{
+    json_writer_object(out);
+    json_member_uint(out, "tablet", lost->tablet);
+    json_member_uint(out, "kept_version", lost->kept);
+    json_member_uint(out, "last_version", lost->last);
+    json_member_bool(out, "lost", lost->lost);
+    if (lost->damage.changes != 0)
+        json_member_uint(out, "changes_through", lost->damage.changes);
+    if (lost->damage.bulk != 0) {
+        json_member_uint(out, "first_bulk_version", lost->damage.bulk);
+        json_member_uint(out, "last_bulk_version", lost->damage.bulk_last);
+    }
+    if (lost->damage.has_keys) {
+        json_writer_key(out, "keys");
+        json_writer_object(out);
+        if (lost->first_key != NULL)
+            json_member_str(out, "first", lost->first_key);
+        if (lost->last_key != NULL)
+            json_member_str(out, "last", lost->last_key);
+        json_writer_object_end(out);
+    }
+    json_writer_object_end(out);
+}
+
 static void on_declare_lost(struct api_request *request, const struct rpc_reply *response)
 {
     struct msg_declare_lost_reply reply;
@@ -226,13 +251,8 @@ static void on_declare_lost(struct api_request *request, const struct rpc_reply 
     json_writer_object(&out);
     json_writer_key(&out, "tablets");
     json_writer_array(&out);
-    for (uint32_t i = 0; i < reply.count; i++) {
-        json_writer_object(&out);
-        json_member_uint(&out, "tablet", reply.tablets[i].tablet);
-        json_member_uint(&out, "kept_version", reply.tablets[i].kept);
-        json_member_bool(&out, "lost", reply.tablets[i].lost);
-        json_writer_object_end(&out);
-    }
+    for (uint32_t i = 0; i < reply.count; i++)
+        print_lost_tablet(&reply.tablets[i], &out);
     json_writer_array_end(&out);
     json_writer_object_end(&out);
     api_respond_json(request, &json);

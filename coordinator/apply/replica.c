@@ -6,6 +6,7 @@
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_transition.h"
+#include "coordinator/state/alloc.h"
 #include "coordinator/state/replica.h"
 
 static int find_replica(const struct state *state, tablet_id id, node_id node,
@@ -84,6 +85,17 @@ int apply_replica_catch_up(struct state *state, const struct command_replica *co
     return 0;
 }
 
+static void finish_salvage(struct state *state, struct tablet *tablet)
+{
+    free(tablet->salvage);
+    tablet->salvage = NULL;
+    for (unsigned i = 0; i < tablet->replica_count; i++) {
+        if (tablet->replicas[i].lagging)
+            replica_mark_diverged(&state->catalog, tablet, &tablet->replicas[i]);
+    }
+    txn_finish_all_complete(state);
+}
+
 /* Marks a replica as healthy if its version chain matches. The digest must cover everything up to a
  * version at or after the last missed one and before the tablet's next one, which also rules out
  * extra versions in between. If the tablet's chain is unknown, the first verified replica defines
@@ -115,6 +127,8 @@ int apply_replica_verify(struct state *state, const struct command_verify *comma
         tablet->chain = command->chain;
     }
     replica_mark_healthy(&state->catalog, tablet, replica);
+    if (tablet->salvage != NULL)
+        finish_salvage(state, tablet);
     return 0;
 }
 
@@ -139,7 +153,7 @@ int apply_replicas_compared(struct state *state, const struct command_compared *
     return 0;
 }
 
-/* ---- Versions with no copy left (rule 4) ---- */
+/* ---- Data with no copy left (rule 4) ---- */
 
 static struct txn_publish_tablet *publish_of(struct txn *txn, tablet_id tablet)
 {
@@ -182,43 +196,74 @@ static uint32_t remove_lost_versions(struct state *state, struct tablet *tablet,
     return lost;
 }
 
-int apply_declare_lost(struct state *state, const struct command_lost *command,
-                       struct apply_result *result)
+static int check_lost(const struct tablet *tablet, const struct command_lost *command,
+                      struct tg_errmsg *msg)
 {
-    struct tablet *tablet = catalog_tablet(&state->catalog, command->tablet);
     if (tablet == NULL || tablet->table->dropped)
-        return tg_fail(&result->msg, TG_NOT_FOUND, "tablet %" PRIu64 " does not exist",
-                       command->tablet);
+        return tg_fail(msg, TG_NOT_FOUND, "tablet %" PRIu64 " does not exist", command->tablet);
     for (unsigned i = 0; i < tablet->replica_count; i++) {
         if (tablet->replicas[i].node != 0 && !tablet->replicas[i].lagging)
-            return tg_fail(&result->msg, TG_REFUSED,
+            return tg_fail(msg, TG_REFUSED,
                            "participant %u has a healthy replica of tablet %" PRIu64
                            ", so no data is lost",
                            tablet->replicas[i].node, tablet->id);
     }
     if (tablet_required_version(tablet, command->kept) != command->kept)
-        return tg_fail(&result->msg, TG_NOT_FOUND,
-                       "version %" PRIu64 " did not touch tablet %" PRIu64, command->kept,
-                       tablet->id);
+        return tg_fail(msg, TG_NOT_FOUND, "version %" PRIu64 " did not touch tablet %" PRIu64,
+                       command->kept, tablet->id);
+    version_t truncation = table_last_truncation(tablet->table, tablet->table->visible);
+    if (command->kept > 0 && command->kept < truncation)
+        return tg_fail(msg, TG_REFUSED,
+                       "keeping version %" PRIu64 " of tablet %" PRIu64
+                       " would restore rows that version %" PRIu64 " truncated",
+                       command->kept, tablet->id, truncation);
+    if (command->salvage.survivor != 0 &&
+        (tablet_slot(tablet, command->salvage.survivor) < 0 ||
+         command->salvage.damage.changes > tablet->table->visible))
+        return tg_fail(msg, TG_STALE,
+                       "the report of participant %u on tablet %" PRIu64 " is outdated; retry",
+                       command->salvage.survivor, tablet->id);
+    return 0;
+}
+
+static void start_salvage(struct tablet *tablet, const struct salvage *salvage)
+{
+    tablet->salvage = state_realloc(tablet->salvage, 1, sizeof *salvage);
+    *tablet->salvage = *salvage;
+    tablet->replicas[tablet_slot(tablet, salvage->survivor)].diverged = false;
+    if (salvage->damage.changes > tablet->changes_lost)
+        tablet->changes_lost = salvage->damage.changes;
+}
+
+int apply_declare_lost(struct state *state, const struct command_lost *command,
+                       struct apply_result *result)
+{
+    struct tablet *tablet = catalog_tablet(&state->catalog, command->tablet);
+    bool salvages = command->salvage.survivor != 0;
+    int err = check_lost(tablet, command, &result->msg);
+    if (err != 0)
+        return err;
     result->table = tablet->table->id;
-    result->repeated = tablet_last_touched(tablet) == command->kept;
-    if (result->repeated)
-        return 0;
     struct digest before = tablet->chain;
     tablet->chain = (struct digest){0};
-    result->repeated = remove_lost_versions(state, tablet, command->kept) == 0;
-    if (result->repeated) {
-        tablet->chain = before;
-        return 0;
-    }
-    tablet->generation++;
+    bool cut = remove_lost_versions(state, tablet, command->kept) > 0;
     /* Only the final digest is stored, so the chain up to `kept` is unknown unless it is empty. */
-    tablet->chain_known = command->kept == 0;
+    if (cut)
+        tablet->chain_known = command->kept == 0;
+    else
+        tablet->chain = before;
+    result->repeated = !cut && !salvages;
+    if (result->repeated)
+        return 0;
+    if (salvages)
+        start_salvage(tablet, &command->salvage);
+    tablet->generation++;
+    tablet->loss_generation++;
+    state->read_epoch++;
     for (unsigned i = 0; i < tablet->replica_count; i++) {
-        if (tablet->replicas[i].node == 0)
-            continue;
-        replica_mark_lagging(&state->catalog, tablet, &tablet->replicas[i],
-                             command->kept > 0 ? command->kept : 1);
+        if (tablet->replicas[i].node != 0)
+            replica_mark_lagging(&state->catalog, tablet, &tablet->replicas[i],
+                                 command->kept > 0 && !salvages ? command->kept : 1);
     }
     txn_finish_all_complete(state);
     return 0;

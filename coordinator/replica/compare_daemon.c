@@ -77,6 +77,7 @@ static bool read_blocks(struct compare_daemon *d, struct comparison *c, const st
     uint32_t columns[COLUMNS_MAX] = {0};
     struct msg_read_tablet message = {.tablet = tablet->id,
                                       .version = c->version,
+                                      .loss_generation = tablet->loss_generation,
                                       .required_version =
                                           tablet_required_version(tablet, c->version),
                                       .schema = *schema,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decides which versions survive when an operator declares a tablet lost. */
+/* Decides what survives when an operator declares a tablet lost. */
 #ifndef TG_COORDINATOR_REPLICA_LOST_PLAN_H
 #define TG_COORDINATOR_REPLICA_LOST_PLAN_H
 
@@ -8,16 +8,18 @@
 #include "coordinator/replica/repair_daemon.h"
 #include "coordinator/txn/publish_daemon.h"
 
-/* Sets *kept to the last version to keep of a tablet without a healthy replica, or to 0.
+/* Fills in the command for a tablet without a healthy replica, from the report of the replica that
+ * has the latest version and the least damage.
  *
  * A replica may have a committed version that was never bound, so each must first have been asked
  * to bind it. If a TRUNCATE is lost, the versions before it are discarded too, or their rows would
  * reappear.
  *
  * Returns TG_REFUSED if a replica has not reported yet or its participant is down. `force` ignores
- * participants that are down. */
+ * participants that are down, and replicas that would have to go back to a version that they no
+ * longer retain. */
 int lost_plan(const struct state *state, const struct repair_daemon *repairs,
               const struct publish_daemon *publisher, const struct tablet *tablet, bool force,
-              version_t *kept, struct tg_errmsg *msg);
+              struct command_lost *command, struct tg_errmsg *msg);
 
 #endif

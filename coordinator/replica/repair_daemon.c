@@ -174,7 +174,9 @@ static void record_versions(struct repair *repair, const struct msg_clone_reply 
         repair->errors = 0;
     repair->reported = true;
     repair->bound = reply->bound;
-    repair->corrupt = reply->corrupt;
+    repair->intact = reply->corrupt != 0 ? reply->damage.intact : reply->bound;
+    repair->expired = reply->expired;
+    repair->damage = reply->damage;
 }
 
 static void round_failed(struct repair_daemon *d, struct repair *repair, int err,
@@ -262,6 +264,16 @@ static void add_peers(const struct repair_daemon *d, const struct tablet *tablet
     }
 }
 
+static uint8_t alive_slots(const struct repair_daemon *d, const struct tablet *tablet)
+{
+    unsigned slots = 0;
+
+    for (unsigned i = 0; i < tablet->replica_count; i++)
+        if (tablet->replicas[i].node != 0 && repair_daemon_is_alive(d, tablet->replicas[i].node))
+            slots |= 1u << i;
+    return (uint8_t)slots;
+}
+
 static void send_clone(struct repair_daemon *d, const struct repair_step *step)
 {
     const struct state *state = consensus_state(d->consensus);
@@ -273,6 +285,7 @@ static void send_clone(struct repair_daemon *d, const struct repair_step *step)
         repair->active = true;
         repair->source = step->source;
         repair->trusted = step->trusted;
+        repair->alive = alive_slots(d, step->tablet);
         repair->lagging_version = replica->first_missing;
         repair->round = d->consensus->ops->now_us(d->consensus);
         repair->round_began_ms = clock_monotonic_ms(d->clock);
@@ -303,37 +316,17 @@ bool repair_daemon_is_alive(const struct repair_daemon *d, node_id node)
     return health_is_alive(d->health, node, clock_monotonic_ms(d->clock));
 }
 
-int repair_daemon_last_readable(const struct repair_daemon *d, const struct tablet *tablet,
-                                bool force, version_t *version, struct tg_errmsg *msg)
+const struct repair *repair_daemon_report(const struct repair_daemon *d,
+                                          const struct tablet *tablet, node_id node)
 {
-    *version = 0;
-    for (unsigned i = 0; i < tablet->replica_count; i++) {
-        node_id node = tablet->replicas[i].node;
-        const struct repair *repair = repair_find(d->repairs, tablet->id, node);
+    const struct repair *repair = repair_find(d->repairs, tablet->id, node);
 
-        if (node == 0) /* a free slot */
-            continue;
-        if (!repair_daemon_is_alive(d, node)) {
-            if (force)
-                continue;
-            return tg_fail(
-                msg, TG_REFUSED,
-                "participant %u is down and may have the missing versions of tablet %" PRIu64
-                "; start it, or use force",
-                node, tablet->id);
-        }
-        if (repair == NULL || !repair->reported || repair->active ||
-            repair->generation != tablet->generation)
-            return tg_fail(msg, TG_REFUSED,
-                           "participant %u has not yet reported its versions of tablet %" PRIu64
-                           "; retry shortly",
-                           node, tablet->id);
-        version_t last = tablet_required_version(tablet, repair->corrupt != 0 ? repair->corrupt - 1
-                                                                              : repair->bound);
-        if (last > *version)
-            *version = last;
-    }
-    return 0;
+    if (repair == NULL || !repair->reported || repair->active ||
+        repair->generation != tablet->generation)
+        return NULL;
+    /* A replica that has since returned may have what is corrupt here. */
+    bool damaged = repair->intact < repair->bound || clone_damage_is_flushed(&repair->damage);
+    return damaged && (alive_slots(d, tablet) & ~repair->alive) != 0 ? NULL : repair;
 }
 
 /* ---- commands ---- */

@@ -34,11 +34,9 @@ void repair_daemon_close(struct repair_daemon *daemon);
 void repair_daemon_run(struct repair_daemon *daemon);
 /* Whether the participant is alive, as far as this leader knows. */
 bool repair_daemon_is_alive(const struct repair_daemon *daemon, node_id node);
-/* Finds the last version that any replica of the tablet can still read, or 0. Returns TG_REFUSED if
- * a replica has not reported yet or its participant is down. `force` ignores participants that are
- * down. */
-int repair_daemon_last_readable(const struct repair_daemon *daemon, const struct tablet *tablet,
-                                bool force, version_t *version, struct tg_errmsg *msg);
+/* The result of the replica's last round, or NULL if there is none or it may be outdated. */
+const struct repair *repair_daemon_report(const struct repair_daemon *daemon,
+                                          const struct tablet *tablet, node_id node);
 /* Call when leadership changes. Discards all progress information. */
 void repair_daemon_reset(struct repair_daemon *daemon);
 /* The number of running clones. */

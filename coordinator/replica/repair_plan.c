@@ -92,6 +92,10 @@ void repair_set_expected(const struct tablet *tablet, const struct replica *repl
     for (uint32_t i = tablet->touched_count;
          replica->catching_up && i > 0 && tablet->touched[i - 1] > replica->last_missing; i--)
         upto = tablet->touched[i - 1] - 1;
+    message->loss_generation = tablet->loss_generation;
+    if (tablet->salvage != NULL && tablet->salvage->survivor == replica->node &&
+        !replica->catching_up)
+        message->discard = tablet->salvage->damage;
     message->verify_to = upto;
     message->last = tablet_required_version(tablet, UINT64_MAX);
     set_next_version(tablet, message);

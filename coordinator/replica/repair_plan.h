@@ -36,15 +36,18 @@ struct repair {
     bool verified;             /* the replica's existing data has been checked */
     node_id source;            /* of the current round */
     bool trusted;
+    uint8_t alive; /* slots whose participants were alive when the round began */
     uint64_t round;
     uint64_t round_began_ms;
     uint64_t round_took_ms;
     unsigned rounds;
-    unsigned failures;       /* consecutive rounds without progress */
-    unsigned errors;         /* failures with a healthy source since the last progress */
-    bool reported;           /* a round has ended and reported the next two fields */
-    version_t bound;         /* the last bound version */
-    version_t corrupt;       /* the first corrupt version found, or 0 */
+    unsigned failures; /* consecutive rounds without progress */
+    unsigned errors;   /* failures with a healthy source since the last progress */
+    bool reported;     /* a round has ended and reported the next four fields */
+    version_t bound;   /* the last bound version */
+    version_t intact;  /* the last one before a corrupt entry of the tail */
+    version_t expired; /* the last one that has left the changelog */
+    struct clone_damage damage;
     version_t chain_version; /* the last version covered by `chain` */
     struct digest chain;     /* digest of the replica's versions */
     uint64_t not_before_ms;

@@ -10,6 +10,7 @@
 #include "coordinator/query/query.h"
 #include "coordinator/replica/lost_plan.h"
 #include "coordinator/rpc/dispatch_request.h"
+#include "coordinator/state/alloc.h"
 #include "coordinator/state/move.h"
 
 /* ---- MSG_NODE_ADMIN ---- */
@@ -100,6 +101,29 @@ void handle_node_admin(struct dispatch_request *request)
 
 /* ---- MSG_DECLARE_LOST ---- */
 
+static char *key_text(const struct table *table, const uint8_t *key, uint32_t len)
+{
+    char text[ROW_KEY_TEXT_MAX];
+
+    return row_key_print_first(schema_stored_type(&table->schema, 0), slice_of(key, len), text)
+               ? state_strdup(text)
+               : NULL;
+}
+
+static struct lost_tablet describe_loss(const struct tablet *tablet,
+                                        const struct command_lost *command)
+{
+    const struct key_range *keys = &command->salvage.damage.keys;
+
+    return (struct lost_tablet){.tablet = tablet->id,
+                                .kept = command->kept,
+                                .last = tablet_last_touched(tablet),
+                                .survivor = command->salvage.survivor,
+                                .damage = command->salvage.damage,
+                                .first_key = key_text(tablet->table, keys->from, keys->from_len),
+                                .last_key = key_text(tablet->table, keys->to, keys->to_len)};
+}
+
 /* Fills the reply with the tablets that have no healthy replica and the version each can keep. */
 static int find_lost(struct dispatch_request *request, struct tg_errmsg *msg)
 {
@@ -117,10 +141,10 @@ static int find_lost(struct dispatch_request *request, struct tg_errmsg *msg)
 
         if ((message->tablet != 0 && message->tablet != tablet->id) || tablet_healthy(tablet) != 0)
             continue;
-        struct lost_tablet *lost = &reply->tablets[reply->count++];
-        lost->tablet = tablet->id;
+        struct command_lost command;
         err = lost_plan(request->state, request->dispatch->repairs, request->dispatch->publisher,
-                        tablet, message->force, &lost->kept, msg);
+                        tablet, message->force, &command, msg);
+        reply->tablets[reply->count++] = describe_loss(tablet, &command);
     }
     if (reply->count > 0)
         return err;
@@ -140,7 +164,13 @@ static void declare_next(struct dispatch_request *request)
     if (request->progress > 0 && !request->result->repeated) {
         struct lost_tablet *last = &reply->tablets[request->progress - 1];
         last->lost = true;
-        log_warn("repair", "declared_lost tablet=%lu kept=%lu", last->tablet, last->kept);
+        log_warn("repair", "declared_lost tablet=%lu kept=%lu changes=%lu bulk=%lu-%lu",
+                 last->tablet, last->kept, last->damage.changes, last->damage.bulk,
+                 last->damage.bulk_last);
+        if (last->damage.has_keys)
+            log_warn("repair", "declared_lost_keys tablet=%lu first=%s last=%s", last->tablet,
+                     log_quote(last->first_key != NULL ? last->first_key : ""),
+                     log_quote(last->last_key != NULL ? last->last_key : ""));
     }
     if (request->progress == reply->count) {
         dispatch_reply(request);
@@ -148,7 +178,9 @@ static void declare_next(struct dispatch_request *request)
     }
     const struct lost_tablet *next = &reply->tablets[request->progress++];
     struct command command = {.type = COMMAND_DECLARE_LOST,
-                              .lost = {.tablet = next->tablet, .kept = next->kept}};
+                              .lost = {.tablet = next->tablet,
+                                       .kept = next->kept,
+                                       .salvage = {next->survivor, next->damage}}};
     dispatch_propose(request, &command, declare_next);
 }
 

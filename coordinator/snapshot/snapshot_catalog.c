@@ -104,6 +104,27 @@ static void decode_chain(struct cursor *cursor, void *record)
 
 static const struct record_hooks chain_hooks = {.encode = encode_chain, .decode = decode_chain};
 
+static void encode_salvage(const void *pointer, struct buf *out)
+{
+    const struct salvage *salvage = *(struct salvage *const *)pointer;
+    if (salvage != NULL)
+        record_encode(salvage_record, salvage, out);
+    else
+        mp_nil(out);
+}
+
+static void decode_salvage(struct cursor *cursor, void *pointer)
+{
+    struct salvage **salvage = pointer;
+    if (mp_read_nil(cursor))
+        return;
+    *salvage = state_alloc(1, sizeof **salvage);
+    record_read(salvage_record, cursor, *salvage);
+}
+
+static const struct record_hooks salvage_hooks = {.encode = encode_salvage,
+                                                  .decode = decode_salvage};
+
 #define LOST_VERSIONS_FIELDS(F) \
     F(UINT(version_t), after)   \
     F(UINT(version_t), last)
@@ -143,6 +164,9 @@ static bool validate_tablet(void *record)
     F(UINT(version_t), first_touched)                                     \
     F(LIST(UINT(version_t), touched_count, UINT32_MAX), touched)          \
     F(LIST(RECORD(lost_versions), loss_count, TABLET_LOSSES_MAX), losses) \
+    F(UINT(uint32_t), loss_generation)                                    \
+    F(UINT(version_t), changes_lost)                                      \
+    F(CUSTOM(struct salvage *, salvage_hooks), salvage)                   \
     F(BOOL, disputed)                                                     \
     F(COMPUTED(struct digest, chain_hooks), chain)
 static RECORD_DEFINE(tablet, TABLET_FIELDS, .validate = validate_tablet);
@@ -209,6 +233,7 @@ static bool validate_table(void *record)
         int replicas = __builtin_popcount(tablet_all(tablet));
         if ((replicas == 0 && !table->dropped) || replicas > table->replication + 1 ||
             tablet_last_touched(tablet) > table->committed ||
+            tablet->changes_lost > table->visible ||
             (i > 0 && table->tablets[i - 1]->id >= tablet->id))
             return false;
     }

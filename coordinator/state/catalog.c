@@ -10,6 +10,8 @@
 #include "common/base/log.h"
 #include "coordinator/state/alloc.h"
 
+RECORD_DEFINE(salvage, SALVAGE_FIELDS, );
+
 struct database *catalog_database(const struct catalog *catalog, const char *name)
 {
     struct database *found;
@@ -123,6 +125,7 @@ void table_free(struct table *table)
             continue;
         free(table->tablets[i]->touched);
         free(table->tablets[i]->losses);
+        free(table->tablets[i]->salvage);
         free(table->tablets[i]);
     }
     free(table->tablets);

@@ -11,6 +11,7 @@
 #include "common/model/ids.h"
 #include "common/model/schema.h"
 #include "common/proto/msg_archive.h"
+#include "common/proto/msg_clone.h"
 #include "common/proto/msg_read.h"
 #include "coordinator/state/table_retention.h"
 #include "coordinator/state/time_index.h"
@@ -48,6 +49,13 @@ struct lost_versions {
 };
 enum { TABLET_LOSSES_MAX = 256 /* older ones are forgotten */ };
 
+/* Flushed data that was declared lost. Which rows that removes depends on a replica's layout, so only
+ * the survivor discards it, and the first replica to become healthy is copied to the others. */
+#define SALVAGE_FIELDS(F)      \
+    F(UINT(node_id), survivor) \
+    F(RECORD(clone_damage), damage)
+RECORD_DECLARE(salvage, SALVAGE_FIELDS);
+
 struct tablet {
     tablet_id id;
     struct table *table;
@@ -61,7 +69,12 @@ struct tablet {
     uint32_t touched_count, touched_capacity;
     struct lost_versions *losses; /* ascending and disjoint; owned */
     uint32_t loss_count;
-    bool disputed; /* its replicas have different rows, and no majority agrees */
+    /* Incremented by DECLARE_LOST. A replica that has seen it refuses reads resolved earlier, which
+     * could otherwise mix rows from before and after the loss. */
+    uint32_t loss_generation;
+    version_t changes_lost;  /* the change feed cannot return this version or earlier ones */
+    struct salvage *salvage; /* owned; NULL unless one is in progress */
+    bool disputed;           /* its replicas have different rows, and no majority agrees */
     /* Digest of all its versions and their rowsets (common/model/version_chain.h). Unknown from
      * DECLARE_LOST until a replica is verified. */
     bool chain_known;

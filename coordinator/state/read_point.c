@@ -94,6 +94,7 @@ static void fill_tablet(const struct tablet *tablet, version_t version,
                         struct read_point_tablet *out)
 {
     *out = (struct read_point_tablet){.tablet = tablet->id,
+                                      .loss_generation = tablet->loss_generation,
                                       .required_version = tablet_required_version(tablet, version)};
     for (int turn = 0; turn < 3; turn++) {
         for (unsigned i = 0; i < tablet->replica_count && i < REPLICAS_MAX; i++) {
@@ -107,6 +108,23 @@ static void fill_tablet(const struct tablet *tablet, version_t version,
         if (turn < 2)
             out->ready = out->replica_count;
     }
+}
+
+/* A feed must not pass over changes that were declared lost while their rows remain. */
+static int check_changes_exist(const struct table *table, enum read_at after,
+                               struct msg_read_point_reply *reply, struct tg_errmsg *msg)
+{
+    version_t lost = 0;
+    for (uint32_t i = 0; i < table->bucket_count; i++)
+        lost = MAX(lost, table->tablets[i]->changes_lost);
+    if (after == READ_EARLIEST)
+        reply->after = MAX(reply->after, lost);
+    if (reply->after >= lost)
+        return 0;
+    return tg_fail(msg, TG_EXPIRED,
+                   "changes after version %" PRIu64
+                   " of table %s were declared lost; the earliest version is %" PRIu64,
+                   reply->after, table->name, lost);
 }
 
 static int fill_versions(const struct table *table, struct msg_read_point_reply *reply)
@@ -161,6 +179,8 @@ int catalog_read_point(const struct state *state, const struct msg_read_point *m
         err = resolve(state, table, message->bound, false, now_us, &reply->version, msg);
     if (err == 0 && message->with_changes)
         err = resolve(state, table, message->after, true, now_us, &reply->after, msg);
+    if (err == 0 && message->with_changes)
+        err = check_changes_exist(table, message->after.at, reply, msg);
     if (err != 0)
         return err;
     if (message->with_changes) {

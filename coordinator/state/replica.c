@@ -97,7 +97,7 @@ static version_t tablet_horizon_limit(const struct tablet *tablet, version_t lim
 {
     /* The changelogs may be needed to complete a replica, or to tell which one is right. */
     if (tablet_healthy(tablet) == 0 || tablet->disputed)
-        return 0;
+        return tablet->changes_lost < limit ? tablet->changes_lost : limit;
     /* A replica must present its chain as of last_missing. It stops catching up when it misses a
      * write, or after REPLICA_CATCH_UP_VERSIONS_MAX versions. */
     for (unsigned i = 0; i < tablet->replica_count; i++) {

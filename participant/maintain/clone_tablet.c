@@ -387,6 +387,34 @@ static int truncate_lost(struct clone_tablet *clone, struct tg_errmsg *msg)
     return err;
 }
 
+/* A replica without a usable manifest can neither store the generation nor serve reads. */
+static int note_loss(struct clone_tablet *clone)
+{
+    int err =
+        tablet_set_note_loss(clone->tablets, clone->request.tablet, clone->request.loss_generation);
+
+    return err == TG_BEHIND ? 0 : err;
+}
+
+/* Removes the flushed data that was declared lost. Every step can be repeated. Other corruption is
+ * left for the rest of the round to report. */
+static int discard_damage(struct clone_tablet *clone, struct tg_errmsg *msg)
+{
+    const struct clone_damage *lost = &clone->request.discard;
+    uint64_t freed = 0;
+    int err = 0;
+
+    if (lost->changes != 0)
+        err = changelog_trim(clone->tablets, clone->request.tablet, lost->changes, &freed);
+    if (err == 0 && (lost->has_keys || lost->bulk != 0))
+        err = range_repair(clone, UINT64_MAX, true, msg);
+    /* The manifest no longer refers to the corrupt bulk versions. */
+    if (err == 0 && lost->bulk != 0)
+        err = changelog_trim(clone->tablets, clone->request.tablet, lost->bulk_last, &freed);
+    clone->damage = (struct clone_damage){0};
+    return clone_peer_lacks(err) ? 0 : err;
+}
+
 /* Sets *corrupt to the first corrupt version that the Raft log still has, or 0. */
 static int find_corrupt(struct clone_tablet *clone, version_t from, version_t until,
                         version_t *corrupt)
@@ -454,6 +482,8 @@ static bool fill_result(struct clone_tablet *clone, struct clone_result *end)
 
     tablet_set_state(clone->tablets, request->tablet, &state);
     end->bound = version_map_last(&state.map);
+    if (changelog_find(&state, changelog_start(&state), &end->expired, &end->chain) != 0)
+        end->expired = changelog_start(&state);
     /* Clean may have passed verify_to during the round. While the replica is catching up, it does not
      * pass the tablet's next version, so the chain is the same there. */
     end->verified =
@@ -472,6 +502,8 @@ static int run_held(struct clone_tablet *clone, struct clone_result *end, struct
 {
     int err = finish_old_drop(clone, msg);
 
+    if (err == 0 && (err = note_loss(clone)) == 0)
+        err = discard_damage(clone, msg);
     if (err == 0 && clone->request.replace)
         err = replace_replica(clone, TG_DIGEST, false,
                               "the rows differ from those of the other replicas", msg);
@@ -487,7 +519,7 @@ static int run_held(struct clone_tablet *clone, struct clone_result *end, struct
     }
     if ((err == TG_DIGEST || err == TG_NOT_FOUND) && clone->request.trusted)
         suspect_source(clone);
-    return err;
+    return err != 0 ? err : note_loss(clone);
 }
 
 int clone_tablet_run(struct clone_tablet *clone, struct clone_result *end, struct tg_errmsg *msg)

@@ -130,7 +130,8 @@ int cloner_request(struct cloner *cloner, const struct msg_clone *message,
             begin_job(cloner, job, message);
     } else if (job->state == JOB_FINISHED && job->request.round != message->round) {
         begin_job(cloner, job, message);
-    } else if (job->state != JOB_FINISHED) {
+    } else if (job->state != JOB_FINISHED && job->request.replace == message->replace &&
+               job->request.loss_generation == message->loss_generation) {
         job->request.round = message->round; /* a new leader requested the same work */
     }
     if (err == 0) {
@@ -203,6 +204,7 @@ static void run_round(struct cloner *cloner, struct clone_tablet *clone,
 
     *reply = (struct msg_clone_reply){.state = err == 0 ? CLONE_DONE : CLONE_FAILED,
                                       .bound = end.bound,
+                                      .expired = end.expired,
                                       .corrupt = end.corrupt,
                                       .verified = end.verified,
                                       .chain = end.chain,

@@ -306,7 +306,8 @@ static int rebuild_bases(struct repair *r, version_t from)
     if (r->flushed > retention_next(&old->retention, from) + BASES_MAX &&
         r->flushed > old->retention.horizon + BASES_MAX)
         return tg_fail(r->msg, TG_LIMIT,
-                       "too many retained versions are missing from the changelog");
+                       "too many retained versions are missing from the changelog; "
+                       "clean the table");
     while (err == 0 && from <= r->flushed) {
         version_t version = min_version(retention_next(&old->retention, from), r->flushed);
         uint32_t count = manifest_count_runs(old, version);
@@ -438,6 +439,7 @@ static int install(struct repair *r, version_t keep)
 {
     const struct manifest draft = {.flushed = r->flushed,
                                    .chain = r->request.chain,
+                                   .loss_generation = r->state.loss_generation,
                                    .keyed = r->state.manifest->keyed,
                                    .retention = r->state.manifest->retention,
                                    .run_count = (uint32_t)(r->runs.len / sizeof(struct run)),
@@ -456,6 +458,19 @@ static int install(struct repair *r, version_t keep)
     return err;
 }
 
+/* More keys can be unreadable than the operator was told, as when a replica has since gone down. The
+ * keys of a bulk version are not determined beforehand. */
+static bool is_declared_lost(const struct clone_tablet *clone)
+{
+    const struct clone_damage *declared = &clone->request.discard;
+    struct key_range both = enclose(&declared->keys, &clone->damage.keys);
+
+    if (!declared->has_keys)
+        return declared->bulk != 0;
+    return compare_from(&both, &declared->keys) == 0 &&
+           slice_equal(to_of(&both), to_of(&declared->keys));
+}
+
 static int repair_runs(struct repair *r, version_t keep)
 {
     version_t start = changelog_start(&r->state);
@@ -472,7 +487,7 @@ static int repair_runs(struct repair *r, version_t keep)
     keep = keep < start ? start : keep;
     if (err != 0 || (err = find_first_invalid(r, keep, &from)) != 0 || (err = build(r, from)) != 0)
         return err;
-    if (r->lost && !r->omit)
+    if (r->lost && !(r->omit && is_declared_lost(r->clone)))
         return tg_fail(r->msg, TG_CORRUPT,
                        "a run is corrupt, and no other replica can read its keys");
     if (from > r->state.manifest->flushed && keep == UINT64_MAX && !r->omit)

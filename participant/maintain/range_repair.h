@@ -11,7 +11,8 @@
  * caller holds the tablet. Blocks.
  *
  * Keys that no replica can read go into clone->damage and cause TG_CORRUPT. With `omit` they are left out
- * instead, and so are corrupt bulk versions of a DUPLICATE tablet that are no longer in the changelog.
+ * instead, if they are within request.discard,
+ * and so are corrupt bulk versions of a DUPLICATE tablet that are no longer in the changelog.
  * Other errors: TG_EXPIRED (versions above `keep` were trimmed), TG_LIMIT, and those of requests. */
 int range_repair(struct clone_tablet *clone, version_t keep, bool omit, struct tg_errmsg *msg);
 

@@ -49,12 +49,16 @@ static void note_entries(struct check *c, version_t first, version_t last)
     note_version(c, first);
     if (last <= changelog_start(&c->state))
         return;
-    if (changelog_find(&c->state, first - 1, &after, &chain) != 0)
-        after = first - 1; /* the end of the previous pack */
-    if (c->damage->last == 0 || after < c->damage->after)
-        c->damage->after = after;
     if (last > c->damage->last)
         c->damage->last = last;
+    if (last <= c->state.manifest->flushed) {
+        c->damage->changes = last;
+        return;
+    }
+    if (changelog_find(&c->state, first - 1, &after, &chain) != 0)
+        after = first - 1; /* the end of the previous pack */
+    if (after < c->damage->intact)
+        c->damage->intact = after;
 }
 
 static int check_entry(struct check *c, struct changelog_cursor *cursor)
@@ -69,8 +73,10 @@ static int check_entry(struct check *c, struct changelog_cursor *cursor)
     if (!rowset_error_is_corruption(err))
         return err;
     note_entries(c, version, version);
-    if (c->damage->bulk == 0 && changelog_is_referenced(c->state.manifest, version))
-        c->damage->bulk = version;
+    if (changelog_is_referenced(c->state.manifest, version)) {
+        c->damage->bulk = c->damage->bulk != 0 ? c->damage->bulk : version;
+        c->damage->bulk_last = version;
+    }
     return 0;
 }
 
@@ -143,7 +149,8 @@ int tablet_verify(struct verifier *verifier, tablet_id tablet, version_t from, v
     int err = version_store_check(verifier->store, tablet, &first_missing);
 
     tablet_set_state(verifier->tablets, tablet, &c.state);
-    damage->after = damage->last = damage->bulk = 0;
+    damage->last = damage->changes = damage->bulk = damage->bulk_last = 0;
+    damage->intact = tablet_lacks_runs(&c.state) ? 0 : version_map_last(&c.state.map);
     if (first_missing != 0)
         note_entries(&c, first_missing, UINT64_MAX);
     if (err == 0)
@@ -153,7 +160,8 @@ int tablet_verify(struct verifier *verifier, tablet_id tablet, version_t from, v
     if (err == 0)
         err = check_runs(&c, from);
     *corrupt = c.corrupt;
-    damage->flushed = c.corrupt != 0 ? c.state.manifest->flushed : 0;
+    if (c.corrupt == 0)
+        damage->intact = 0;
     tablet_state_close(&c.state);
     return err;
 }

@@ -62,6 +62,7 @@ int tablet_source_open(struct tablet_source *source, const struct table_reader_c
     message->tablet = tablet->tablet;
     message->version = read->point->version;
     message->required_version = tablet->required_version;
+    message->loss_generation = tablet->loss_generation;
     message->after = read->point->after;
     message->mode = read->mode;
     message->schema = read->point->schema;

@@ -94,6 +94,7 @@ static RECORD_DEFINE(bulk_span, SPAN_FIELDS);
     F(UINT(version_t), flushed)                               \
     F(RAW(struct digest), chain)                              \
     F(BOOL, keyed)                                            \
+    F(UINT(uint32_t), loss_generation)                        \
     F(RECORD(retention), retention)                           \
     F(LIST(RECORD(run), run_count, MANIFEST_ITEMS_MAX), runs) \
     F(LIST(RECORD(bulk_span), span_count, MANIFEST_ITEMS_MAX), spans)
@@ -257,6 +258,8 @@ int manifest_apply(const struct manifest *old, const struct manifest_edit *edit,
         manifest_release(m);
         return TG_NOMEM;
     }
+    m->loss_generation =
+        edit->loss_generation > old->loss_generation ? edit->loss_generation : old->loss_generation;
     edit_runs(m, old, edit);
     edit_spans(m, old, edit);
     drop_unread_spans(m);

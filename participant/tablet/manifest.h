@@ -75,6 +75,7 @@ struct manifest {
     struct digest chain; /* of the versions up to `flushed`; valid only while those are bound */
     bool keyed;          /* rows replace earlier ones with the same key */
     struct retention retention; /* versions that it does not keep may lack rows */
+    uint32_t loss_generation;   /* see tablet_set_note_loss */
     uint32_t run_count, span_count;
     struct run *runs; /* both ascending and disjoint */
     struct bulk_span *spans;
@@ -93,7 +94,8 @@ struct manifest_edit {
     bool keyed;       /* set with `run`, unless its inputs were empty */
     version_t merged; /* a merge: the last version of its inputs, which may exceed run.last */
     const struct retention *retention; /* ignored unless it is newer */
-    /* A flush. */
+    uint32_t loss_generation;          /* likewise */
+                                       /* A flush. */
     version_t flushed;
     struct digest chain;
     uint32_t span_count;

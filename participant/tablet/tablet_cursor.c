@@ -220,6 +220,10 @@ static int check_retained(const struct tablet_cursor *c, struct tg_errmsg *msg)
     bool deletions = r->include_deleted && r->schema.key_model != KEY_DUPLICATE;
     bool history = (r->mode == READ_TABLET_CHANGES || deletions) && r->after < r->version;
 
+    if (r->loss_generation < c->state.loss_generation)
+        return tg_fail(msg, TG_STALE,
+                       "data of tablet %lu was declared lost during the read; read it again",
+                       r->tablet);
     if (history ? r->after >= retention->horizon : retention_keeps(retention, r->version))
         return 0;
     return tg_fail(msg, TG_EXPIRED,

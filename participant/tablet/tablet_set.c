@@ -40,7 +40,8 @@ static void reader_group_release(struct reader_group *group)
 struct tablet {
     tablet_id id;
     bool suspect;
-    bool changed; /* listed in set->changed */
+    bool changed;             /* listed in set->changed */
+    uint32_t loss_generation; /* the highest of any manifest that it has had */
     version_t visible;
     struct reader_group *readers, *earlier_readers; /* the latter may be NULL */
     struct version_map map;
@@ -133,6 +134,8 @@ static void set_manifest(struct tablet_set *set, struct tablet *tablet, struct m
     set->stats.bytes += manifest_bytes(manifest) - manifest_bytes(tablet->manifest);
     manifest_release(tablet->manifest);
     tablet->manifest = manifest_acquire(manifest);
+    if (manifest->loss_generation > tablet->loss_generation)
+        tablet->loss_generation = manifest->loss_generation;
 }
 
 /* Garbage collection deletes a tablet's obsolete manifest before any of its parts. An unwritten part
@@ -460,6 +463,7 @@ void tablet_set_state(struct tablet_set *set, tablet_id tablet, struct tablet_st
         state->readers = found->readers;
         atomic_fetch_add(&state->readers->refs, 1);
         state->visible = found->visible;
+        state->loss_generation = found->loss_generation;
         state->generation = found->generation;
     }
     pthread_rwlock_unlock(&set->lock);
@@ -563,6 +567,23 @@ void tablet_set_discard_runs(struct tablet_set *set, const struct tablet_state *
     pthread_rwlock_unlock(&set->lock);
     if (discard)
         log_error("tablet", "runs_discarded tablet=%lu reason=corrupt", state->tablet);
+}
+
+int tablet_set_note_loss(struct tablet_set *set, tablet_id tablet, uint32_t loss_generation)
+{
+    struct tablet_state state;
+
+    if (loss_generation == 0)
+        return 0;
+    pthread_rwlock_wrlock(&set->lock);
+    int err = find_or_insert(set, tablet) == NULL ? TG_NOMEM : 0;
+    pthread_rwlock_unlock(&set->lock);
+    tablet_set_state(set, tablet, &state);
+    if (err == 0 && state.manifest->loss_generation < loss_generation)
+        err = tablet_set_commit(set, &state,
+                                &(struct manifest_edit){.loss_generation = loss_generation});
+    tablet_state_close(&state);
+    return err;
 }
 
 static int delete_obsolete_manifest(struct tablet_set *set, tablet_id tablet)

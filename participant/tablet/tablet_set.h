@@ -53,6 +53,7 @@ struct tablet_state {
     struct version_map map;
     struct manifest *manifest; /* never NULL */
     version_t visible;
+    uint32_t loss_generation;
     uint64_t generation; /* changes when versions are removed or runs are discarded */
 };
 void tablet_set_state(struct tablet_set *set, tablet_id tablet, struct tablet_state *state);
@@ -72,6 +73,9 @@ int tablet_set_commit(struct tablet_set *set, const struct tablet_state *state,
 /* Discards the tablet's runs after one in `state` was found corrupt. They are rebuilt from the
  * changelog. Once versions have expired that is impossible, and the tablet becomes suspect instead. No I/O. */
 void tablet_set_discard_runs(struct tablet_set *set, const struct tablet_state *state);
+/* From now on, reads of the tablet with a lower loss generation fail. Call it before removing lost
+ * data, and again after replacing the manifest, which stores it. Blocks. */
+int tablet_set_note_loss(struct tablet_set *set, tablet_id tablet, uint32_t loss_generation);
 /* Deletes discarded manifests and unreferenced parts. Blocks. After an error, retry. */
 int tablet_set_collect_garbage(struct tablet_set *set);
 

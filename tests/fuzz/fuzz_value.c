@@ -6,6 +6,7 @@
 
 #include "common/base/check.h"
 #include "common/base/time_text.h"
+#include "common/model/row_key.h"
 #include "common/model/time_zone.h"
 #include "common/model/type_convert.h"
 #include "common/model/types.h"
@@ -90,5 +91,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     check_column(type, text, len, &rules, result, &value);
     check_times(text);
+    char key[ROW_KEY_TEXT_MAX];
+    if (row_key_print_first(type, slice_of(data + HEAD_BYTES, len), key))
+        TG_CHECK(strlen(key) < sizeof key);
     return 0;
 }

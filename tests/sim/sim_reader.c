@@ -270,6 +270,7 @@ static void make_request(struct tablet_read *part, const struct schema *schema)
         (struct msg_read_tablet){.tablet = query->tablet,
                                  .version = query->version,
                                  .required_version = part->tablet.required_version,
+                                 .loss_generation = part->tablet.loss_generation,
                                  .after = query->after,
                                  .mode = query->changes ? READ_TABLET_CHANGES : READ_TABLET_ROWS,
                                  .columns = calloc(SIM_COLUMNS, sizeof *message->columns),
@@ -562,6 +563,7 @@ static void read_replicas(struct sim_readers *readers, const struct tablet *tabl
     struct read_point_tablet replica = {.tablet = tablet->id,
                                         .required_version =
                                             tablet_required_version(tablet, version),
+                                        .loss_generation = tablet->loss_generation,
                                         .replica_count = 1};
     for (unsigned i = 0; i < tablet->replica_count; i++)
         if ((replica.replicas[0] = tablet->replicas[i].node) != 0)

@@ -15,6 +15,7 @@
 #include <cmocka.h>
 
 #include "common/base/endian.h"
+#include "tests/lib/sample_columns.h"
 
 #define T(k)       ((struct column_type){.kind = TYPE_##k})
 #define DEC(p, s)  ((struct column_type){.kind = TYPE_DECIMAL, .precision = (p), .scale = (s)})
@@ -293,10 +294,39 @@ static void test_bucket_distribution(void **state)
     }
 }
 
+static void test_print_first_column(void **state)
+{
+    char text[ROW_KEY_TEXT_MAX], expected[TYPE_TEXT_MAX];
+
+    (void)state;
+    for (const struct column_type *type = sample_types; type < sample_types + SAMPLE_TYPES;
+         type++) {
+        struct vector column;
+        vector_init(&column, *type);
+        sample_column(&column, SAMPLE_WIDE, SAMPLE_NO_NULLS, 20, 1);
+        for (uint32_t row = 0; column.width > 0 && row < column.rows; row++) {
+            struct buf key = BUF_INIT;
+            row_key_encode(&(const struct vector *){&column}, 1, row, &key);
+            assert_false(row_key_print_first(*type, slice_of(key.data, key.len - 1), text));
+            assert_true(row_key_print_first(*type, slice_of(key.data, key.len), text));
+            type_print(*type, vector_fixed(&column, row), expected);
+            assert_string_equal(text, expected);
+            buf_close(&key);
+        }
+        vector_close(&column);
+    }
+    assert_true(row_key_print_first(VARCHAR(9), slice_of("\1xy\0\1\1z", 7), text));
+    assert_string_equal(text, "xy");
+    assert_true(row_key_print_first(VARCHAR(9), slice_of("\1xy\xC3", 4), text));
+    assert_string_equal(text, "xy...");
+    assert_false(row_key_print_first(VARCHAR(9), slice_of("\0", 1), text));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_key_order),
+        cmocka_unit_test(test_print_first_column),
         cmocka_unit_test(test_golden_keys_and_hashes),
         cmocka_unit_test(test_zero_bytes_are_escaped),
         cmocka_unit_test(test_hash_ignores_batching),

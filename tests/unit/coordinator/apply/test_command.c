@@ -110,7 +110,9 @@ static void test_simple_commands_round_trip(void **state)
     }
     struct command verify = {.type = COMMAND_REPLICA_VERIFY, .verify = {1, 2, 3, 4, {{5, 6}}}};
     check_round_trip(&verify);
-    struct command lost = {.type = COMMAND_DECLARE_LOST, .lost = {1, UINT64_MAX}};
+    struct command lost = {
+        .type = COMMAND_DECLARE_LOST,
+        .lost = {1, UINT64_MAX, {2, {.changes = 3, .has_keys = true, .keys.to_len = 4}}}};
     check_round_trip(&lost);
     struct command drain = {.type = COMMAND_NODE_DRAIN, .node = {3, 0, true}};
     check_round_trip(&drain);
@@ -274,9 +276,10 @@ static void test_undecodable_entry_stops_apply(void **unused)
         const char *message;
     } cases[] = {
         {"\x63\x90", TG_UNSUPPORTED, "(type 99, unknown): it was written by an incompatible"},
-        {"\x3e\x93\x01\x02\x03", TG_UNSUPPORTED, "DECLARE_LOST): it was written"}, /* extra field */
+        {"\x1f\x94\x01\x02\x03\x04", TG_UNSUPPORTED,
+         "REPLICA_LACKS): it was written"},           /* extra field */
         {"\x3e\x91\x01", TG_CORRUPT, "DECLARE_LOST"}, /* missing field */
-        {"\x3e\x92\x01\x02\x03", TG_CORRUPT, "after the last command"},
+        {"\x1f\x93\x01\x02\x03\x04", TG_CORRUPT, "after the last command"},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct buf bytes = BUF_INIT;

@@ -383,6 +383,50 @@ static void test_repair_limits_horizon(void **state)
     assert_int_equal(table_horizon_limit(&b->state, table), 0);
 }
 
+static void test_expired_truncate_is_remembered(void **state)
+{
+    struct state_builder *b = *state;
+    for (int i = 0; i < 2; i++) {
+        load_many(b, 1, 1);
+        assert_int_equal(state_builder_name(b, COMMAND_TRUNCATE_TABLE, "d", "t", false, false), 0);
+        assert_int_equal(state_builder_publish(b, COMMAND_TXN_VISIBLE, b->last.txn, 1), 0);
+    }
+    load_many(b, 2, 1);
+    assert_int_equal(rejoin(b, node_of(b, 0), "new", 900), 0);
+    assert_int_equal(declare_lost(b, 3), TG_REFUSED);
+    assert_int_equal(declare_lost(b, 4), 0);
+
+    struct table table = {.visible = 6, .truncations = (version_t[]){2, 4}, .truncation_count = 2};
+    table_forget_before(&table, 6);
+    assert_int_equal(table.truncation_count, 1);
+    assert_int_equal(table_last_truncation(&table, 6), 4);
+}
+
+/* Each replica would discard other rows, and the chain cannot tell. */
+static void test_salvaged_replica_replaces_others(void **state)
+{
+    struct state_builder *b = *state;
+    const struct tablet *tablet = tablet_of(b);
+    struct command command = {
+        .type = COMMAND_DECLARE_LOST,
+        .lost = {tablet->id, 3, {node_of(b, 1), {.changes = 2, .has_keys = true}}}};
+    load_many(b, 3, 7);
+    for (unsigned slot = 0; slot < 3; slot++)
+        assert_int_equal(on_replica(b, COMMAND_REPLICA_LACKS, slot, 2), 0);
+    uint64_t epoch = b->state.read_epoch;
+    assert_int_equal(state_builder_apply(b, &command), 0);
+    assert_true(b->state.read_epoch > epoch && tablet->chain_known);
+    assert_int_equal(table_horizon_limit(&b->state, tablet->table), 2);
+    state_builder_verify(b);
+    tablet = tablet_of(b); /* restored from a snapshot */
+    for (unsigned slot = 0; slot < 3; slot++)
+        assert_int_equal(on_replica(b, COMMAND_REPLICA_CATCH_UP, slot, 0), 0);
+    assert_int_equal(verify(b, 1, 3, 3, &tablet->chain), 0);
+    assert_int_equal(verify(b, 0, 3, 3, &tablet->chain), TG_STALE);
+    assert_true(tablet->replicas[0].diverged && tablet->replicas[2].diverged);
+    assert_null(tablet->salvage);
+}
+
 int main(void)
 {
 #define TEST(name)        cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -401,6 +445,8 @@ int main(void)
         TEST(test_old_touches_are_forgotten),
         TEST_SINGLE(test_losses_of_forgotten_versions),
         TEST(test_repair_limits_horizon),
+        TEST_SINGLE(test_expired_truncate_is_remembered),
+        TEST(test_salvaged_replica_replaces_others),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

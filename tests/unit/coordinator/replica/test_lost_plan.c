@@ -43,6 +43,7 @@ struct fixture {
     struct repair_daemon *repairs;
     struct publish_daemon *publisher;
     uint64_t nonce;
+    struct command_lost planned;
 };
 
 static void publish(struct participants *base, node_id node, const char *address,
@@ -112,8 +113,11 @@ static struct tablet *tablet_of(struct fixture *f)
 
 static int plan(struct fixture *f, version_t *kept, struct tg_errmsg *msg)
 {
-    return lost_plan(coordinator_scene_state(&f->scene), f->repairs, f->publisher, tablet_of(f),
-                     false, kept, msg);
+    int err = lost_plan(coordinator_scene_state(&f->scene), f->repairs, f->publisher, tablet_of(f),
+                        false, &f->planned, msg);
+
+    *kept = f->planned.kept;
+    return err;
 }
 
 /* Re-registers a participant with a different data directory. */
@@ -292,6 +296,68 @@ static void test_loss_invalidates_verification(void **state)
     close_all(&f);
 }
 
+/* Three versions, and each participant's next round ends with its response. */
+static void open_damaged(struct fixture *f, struct msg_clone_reply replies[NODES])
+{
+    struct state_builder b;
+
+    begin(&b);
+    state_builder_load(&b, "d", "t", "second");
+    state_builder_load(&b, "d", "t", "third");
+    open_all(f, &b);
+    repair_daemon_reset(f->repairs);
+    tick(f);
+    for (node_id node = 1; node <= NODES; node++) {
+        struct clone_wait *wait = &f->participants.cloned[node];
+        struct msg_clone_reply *reply = &replies[node - 1];
+
+        reply->state = CLONE_FAILED;
+        reply->err = TG_CORRUPT;
+        reply->bound = 3;
+        reply->corrupt = 1;
+        wait->done(wait->data, 0, reply);
+        wait->done = NULL;
+    }
+}
+
+static void test_least_damaged_replica_survives(void **state)
+{
+    struct fixture f;
+    version_t kept;
+
+    (void)state;
+    open_damaged(&f, (struct msg_clone_reply[]){{.damage = {.intact = 3, .has_keys = true}},
+                                                {.damage = {.intact = 3, .changes = 2}},
+                                                {.damage = {.intact = 2}}});
+    assert_int_equal(plan(&f, &kept, NULL), 0);
+    assert_int_equal(kept, 3);
+    struct command command = {.type = COMMAND_DECLARE_LOST, .lost = f.planned};
+    assert_int_equal(fake_consensus_do(f.scene.fake, &command).err, 0);
+    tick(&f);
+    for (node_id node = 1; node <= NODES; node++) {
+        const struct msg_clone *message = &f.participants.cloned[node].message;
+
+        assert_int_equal(message->loss_generation, 1);
+        assert_int_equal(message->discard.changes, node == 2 ? 2 : 0);
+        assert_int_equal(message->peer_count, 1); /* the others may have rows that it needs */
+    }
+    close_all(&f);
+}
+
+static void test_cut_below_horizon_is_refused(void **state)
+{
+    struct fixture f;
+
+    (void)state;
+    open_damaged(&f, (struct msg_clone_reply[NODES]){{.expired = 2, .damage.intact = 1}});
+    is_refused(&f, "retains no intact version");
+    assert_int_equal(lost_plan(coordinator_scene_state(&f.scene), f.repairs, f.publisher,
+                               tablet_of(&f), true, &f.planned, NULL),
+                     0);
+    assert_int_equal(f.planned.kept, 0);
+    close_all(&f);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -299,6 +365,8 @@ int main(void)
         cmocka_unit_test(test_later_pending_version_checked),
         cmocka_unit_test(test_lost_truncate_discards_older_versions),
         cmocka_unit_test(test_loss_invalidates_verification),
+        cmocka_unit_test(test_least_damaged_replica_survives),
+        cmocka_unit_test(test_cut_below_horizon_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

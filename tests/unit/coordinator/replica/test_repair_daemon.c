@@ -13,6 +13,7 @@
 #include <cmocka.h>
 
 #include "common/base/check.h"
+#include "coordinator/replica/lost_plan.h"
 #include "coordinator/replica/repair_plan.h"
 #include "tests/lib/coordinator_scene.h"
 
@@ -406,35 +407,41 @@ static void test_readded_replica_restarts_round(void **state)
     assert_int_equal(f->participants.count, 1); /* another round */
 }
 
+static int last_readable(struct fixture *f, bool force, version_t *kept)
+{
+    struct command_lost command;
+    int err = lost_plan(coordinator_scene_state(&f->scene), f->daemon, NULL, tablet_of(f, 0), force,
+                        &command, NULL);
+
+    *kept = command.kept;
+    return err;
+}
+
 /* The last readable version is known once every replica has reported. */
 static void test_last_readable_version(void **state)
 {
     struct fixture *f = *state;
-    struct tg_errmsg msg = {{0}};
     version_t reach;
 
     for (node_id node = 1; node <= 3; node++)
         lacks(f, 0, node, 1);
     const struct tablet *tablet = tablet_of(f, 0);
-    assert_int_equal(repair_daemon_last_readable(f->daemon, tablet, false, &reach, &msg),
-                     TG_REFUSED);
+    assert_int_equal(last_readable(f, false, &reach), TG_REFUSED);
     tick(f, REPAIR_PLAN_MS);
-    assert_int_equal(repair_daemon_last_readable(f->daemon, tablet, false, &reach, &msg),
-                     TG_REFUSED);
+    assert_int_equal(last_readable(f, false, &reach), TG_REFUSED);
     while (f->participants.count > 0)
         respond(f, 0, CLONE_DONE, 1);
-    assert_int_equal(repair_daemon_last_readable(f->daemon, tablet, false, &reach, &msg), 0);
+    assert_int_equal(last_readable(f, false, &reach), 0);
     assert_int_equal(reach, 1);
     /* A node that is down may have more versions, unless the operator forces it. */
     fake_clock_advance_ms(&f->scene.clock, LEASE_MS + 1);
     heartbeat(f, 1, 2);
-    assert_int_equal(repair_daemon_last_readable(f->daemon, tablet, false, &reach, &msg),
-                     TG_REFUSED);
-    assert_int_equal(repair_daemon_last_readable(f->daemon, tablet, true, &reach, &msg), 0);
+    assert_int_equal(last_readable(f, false, &reach), TG_REFUSED);
+    assert_int_equal(last_readable(f, true, &reach), 0);
     assert_int_equal(reach, 1);
     /* An empty slot left by a move is ignored. */
     tablet_of(f, 0)->replicas[tablet_slot(tablet, 3)].node = 0;
-    assert_int_equal(repair_daemon_last_readable(f->daemon, tablet, false, &reach, &msg), 0);
+    assert_int_equal(last_readable(f, false, &reach), 0);
     assert_int_equal(reach, 1);
 }
 

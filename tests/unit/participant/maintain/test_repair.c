@@ -437,6 +437,7 @@ static void test_lost_keys_are_reported_and_omitted(void **state)
     encode_key(29, &key);
     assert_memory_equal(cloning.damage.keys.to, key.data, key.len);
     buf_close(&key);
+    const struct clone_damage declared = cloning.damage;
     /* A replica that does not respond may have the keys. */
     prepare(first, second, false);
     failing_call = 0;
@@ -444,6 +445,7 @@ static void test_lost_keys_are_reported_and_omitted(void **state)
     assert_int_equal(range_repair(&cloning, UINT64_MAX, true, NULL), TG_UNREACHABLE);
     close_sources();
     prepare(first, first, false);
+    cloning.request.discard = declared;
     assert_int_equal(range_repair(&cloning, UINT64_MAX, true, NULL), 0);
     assert_int_equal(count_rows(4), 60 - 6);
     check_read((struct msg_read_tablet){.version = 1}, 6, 27, false);
@@ -489,7 +491,7 @@ static void test_corrupt_packs_heal_each_other(void **state)
     rot_pack(second, 3);
     rot_pack(second, 12);
     assert_int_equal(repair(first, first, false), TG_CORRUPT);
-    assert_int_equal(cloning.damage.after, 4);
+    assert_int_equal(cloning.damage.changes, 8);
     assert_int_equal(cloning.damage.last, 8);
     assert_int_equal(repair(second, first, false), 0);
     assert_int_equal(first_corrupt(second), 0);
@@ -555,6 +557,126 @@ static void test_missing_part_keeps_other_runs(void **state)
     check_first();
 }
 
+/* ---- data that was declared lost ---- */
+
+/* The rounds that the leader requests of a single replica after declare-lost. */
+static int continue_without(struct clone_damage damage)
+{
+    prepare(first, first, false);
+    cloning.request.last = damage.intact;
+    cloning.request.discard = damage;
+    int err = run_round();
+    if (err != 0)
+        return err;
+    prepare(first, first, false);
+    cloning.request.catching_up = true;
+    cloning.request.last = cloning.request.missed = damage.intact;
+    cloning.request.verify_to = world.version;
+    assert_int_equal(run_round(), 0);
+    assert_int_equal(result.bound, damage.intact);
+    restart(first);
+    assert_int_equal(first_corrupt(first), 0);
+    return 0;
+}
+
+static void test_lost_pack_costs_no_rows(void **state)
+{
+    for (version_t lost = 4; lost <= 12; lost += 4) {
+        open_world(true, false, 1);
+        for (uint32_t v = 1; v <= 13; v++) {
+            load_keys(v);
+            if (v % 4 == 0)
+                pack(first);
+        }
+        expire_all(2, 0);
+        rot_pack(first, lost);
+        assert_int_equal(repair(first, first, false), TG_CORRUPT);
+        assert_int_equal(cloning.damage.changes, lost);
+        assert_int_equal(continue_without(cloning.damage), 0);
+        check_local_scans();
+        struct msg_read_tablet feed = {
+            .tablet = TABLET, .mode = READ_TABLET_CHANGES, .after = lost, .version = 13};
+        check_read(feed, 0, INT32_MAX, false);
+        feed.after--;
+        struct tablet_cursor *cursor;
+        assert_int_equal(tablet_cursor_open(local->store, local->tablets, &feed, &cursor, NULL),
+                         TG_EXPIRED);
+        prepare(second, first, true);
+        cloning.request.replace = true;
+        assert_int_equal(run_round(), 0);
+        check_all_modes(3);
+        close_world(state);
+    }
+}
+
+static void test_only_declared_keys_are_discarded(void **state)
+{
+    (void)state;
+    open_cleaned_world(true);
+    rot_run(first, 0, 1);
+    assert_int_equal(repair(first, first, false), TG_CORRUPT);
+    rot_run(first, 0, 9);
+    assert_int_equal(continue_without(cloning.damage), TG_CORRUPT);
+    assert_int_equal(continue_without(cloning.damage), 0);
+    assert_int_equal(count_rows(4), 60 - 6);
+}
+
+static void test_lost_keys_do_not_revert_to_older_rows(void **state)
+{
+    (void)state;
+    open_world(true, false, 1);
+    load_keys(30);
+    expire_all(1, 0);
+    load_keys(9);
+    expire_all(2, 0);
+    rot_run(first, 1, 1);
+    assert_int_equal(repair(first, first, false), TG_CORRUPT);
+    assert_int_equal(continue_without(cloning.damage), 0);
+    assert_int_equal(count_rows(2), 30 - 3);
+}
+
+/* Version 6 is corrupt in the tail, or its record is corrupt and its rows are in a run. */
+static void test_lost_versions_of_cleaned_tablet(void **state)
+{
+    for (int flushed = 0; flushed < 2; flushed++) {
+        open_cleaned_world(true);
+        publish(false, true);
+        load_one(71, false);
+        load_one(72, false);
+        if (flushed) {
+            struct rot rot = {local->store->db_version, .from_end = 1};
+            assert_int_equal(flush(first), 0);
+            store_key_version(&rot.key, TABLET, 6);
+            rot_record(local->store, rot);
+            restart(first);
+        } else {
+            rot_block(first, world.rowset - 1, 0);
+        }
+        assert_int_equal(repair(first, first, false), TG_CORRUPT);
+        assert_int_equal(cloning.damage.intact, 4);
+        assert_int_equal(result.expired, 3);
+        assert_int_equal(continue_without(cloning.damage), 0);
+        assert_true(manifest()->flushed <= 4);
+        check_all_modes(1);
+        check_all_modes(4);
+        close_world(state);
+    }
+}
+
+static void test_read_from_before_loss_fails(void **state)
+{
+    (void)state;
+    open_cleaned_world(true);
+    prepare(first, second, true);
+    cloning.request.loss_generation = 1;
+    cloning.request.replace = true;
+    assert_int_equal(run_round(), 0);
+    assert_int_equal(flush(first), 0);
+    restart(first);
+    assert_int_equal(count_rows(4), TG_STALE);
+    check_read((struct msg_read_tablet){.version = 4, .loss_generation = 1}, 0, INT32_MAX, false);
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_teardown(f, close_world)
@@ -573,6 +695,11 @@ int main(void)
         TEST(test_corrupt_bulk_rowsets_heal_each_other),
         cmocka_unit_test(test_corrupt_records_never_yield_an_empty_tablet),
         TEST(test_missing_part_keeps_other_runs),
+        cmocka_unit_test(test_lost_pack_costs_no_rows),
+        TEST(test_only_declared_keys_are_discarded),
+        TEST(test_lost_keys_do_not_revert_to_older_rows),
+        cmocka_unit_test(test_lost_versions_of_cleaned_tablet),
+        TEST(test_read_from_before_loss_fails),
     };
 
     throttle_init(&unlimited, clock_system(), 0);

@@ -219,6 +219,35 @@ static void test_all_versions_and_batch_sizes(void **state)
     expect(f, 0, 0, READ_TABLET_ROWS, 0, "");
 }
 
+static uint64_t digest_at(struct fixture *f, version_t version, uint64_t limit, unsigned blocks)
+{
+    struct served served = {0};
+    uint64_t sum = 0;
+
+    while (!served.reply.done && blocks-- > 0) {
+        struct msg_read_tablet message = message_of(f, version, 0, READ_TABLET_ROWS);
+
+        message.digest = true;
+        message.row_limit = limit;
+        message.position = served.reply.position;
+        serve(f, &message, &served);
+        assert_true(served.err == 0 && served.payload.len == 0);
+        sum += served.reply.digest;
+    }
+    served_close(&served);
+    return sum;
+}
+
+static void test_digest_depends_only_on_rows(void **state)
+{
+    struct fixture *f = *state;
+
+    load_three(f);
+    assert_int_equal(digest_at(f, 3, 1, 10), digest_at(f, 3, 0, 10));
+    assert_int_equal(digest_at(f, 1, 1, 1), digest_at(f, 2, 1, 1));
+    assert_int_not_equal(digest_at(f, 1, 1, 2), digest_at(f, 2, 1, 2)); /* 2=b and 2=B */
+}
+
 static void test_changes_in_version_order(void **state)
 {
     struct fixture *f = *state;
@@ -510,6 +539,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_all_versions_and_batch_sizes),
+        TEST(test_digest_depends_only_on_rows),
         TEST(test_changes_in_version_order),
         TEST(test_truncate_keeps_changes),
         TEST_DUPLICATE(test_duplicate_table_order),
