@@ -135,7 +135,7 @@ def test_all_versions_match_model(cluster, key_model):
 
 
 def test_files_level_off_and_shrink(cluster):
-    c = cluster(1, 1, participant=["heartbeat_ms=50"])
+    c = cluster(1, 1, participant=["heartbeat_ms=50", "compaction_flush_rowsets=0"])
     node = c.participants[0]
     c.sql("CREATE DATABASE d")
     c.create_table("t", "k INT, v STRING", "UNIQUE")

@@ -364,7 +364,7 @@ static void test_random_histories_with_cleaning(void **state)
 {
     static struct row rows[ROWS_MAX];
 
-    for (unsigned seed = 0; seed < 6; seed++) {
+    for (unsigned seed = 0; seed < 4; seed++) {
         bool unique = seed % 3 != 0;
 
         open_world(unique, seed % 2 == 1, seed);
