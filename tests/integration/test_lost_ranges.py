@@ -2,6 +2,7 @@
 """declare-lost on compacted, packed and cleaned tablets gives up only what is corrupt."""
 
 import random
+import re
 from pathlib import Path
 
 import pytest
@@ -66,13 +67,13 @@ def corrupt(node, *keys):
 
 def declare_lost(c):
     def declared():
-        response = post(c, "_declare_lost")
-        tablet = response["code"] == 0 and response["data"]["tablets"][0]
-        return tablet and tablet["lost"] and tablet
+        text = tide.run("tidegate", "declare-lost", "d", "t", "--url", c.address(), status=None)
+        return "loads can resume" in text and text
 
-    tablet = wait_until("the loss is declared", declared)
+    text = wait_until("the loss is declared", declared)
+    assert "data after version" not in text
     c.wait_repaired()
-    return tablet
+    return text
 
 
 @pytest.mark.parametrize("key_model,participants", [("UNIQUE", 3), ("DUPLICATE", 1)])
@@ -92,9 +93,8 @@ def test_corrupt_block_costs_its_keys(cluster, key_model, participants):
     c.start_stopped()
 
     lost = declare_lost(c)
-    first, last = int(lost["keys"]["first"]), int(lost["keys"]["last"])
+    first, last = map(int, re.search(r'keys from "(\d+)" to "(\d+)" are lost', lost).groups())
     assert first <= 100 <= last < first + 16
-    assert lost["kept_version"] == lost["last_version"]
     load(c, [1001])
     expected = rows_of([*range(first), *range(last + 1, LOADS * ROWS), 1000, 1001])
     for node in c.participants:
@@ -120,7 +120,8 @@ def test_corrupt_bulk_load_costs_only_itself(cluster, cleaned):
     node.start()
 
     lost = declare_lost(c)
-    assert (lost["first_bulk_version"], lost["last_bulk_version"]) == (2, 2)
+    assert "bulk loads in versions 2 to 2 are lost" in lost
+    assert ("feed up to version 2 is lost" in lost) != cleaned
     node.stop()
     node.start()
     load(c, [3])
