@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The corrupt versions found on this node, reported in every heartbeat until they are repaired.
- * Thread-safe. */
+/* The corrupt versions found on this node, reported in every heartbeat until they are repaired or
+ * their tablet is dropped. Thread-safe. */
 #ifndef TG_PARTICIPANT_MAINTAIN_CORRUPTION_LIST_H
 #define TG_PARTICIPANT_MAINTAIN_CORRUPTION_LIST_H
 

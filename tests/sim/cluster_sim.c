@@ -197,7 +197,7 @@ static void cluster_settle(struct cluster *cluster)
 static bool cluster_has_corruption(const struct cluster *cluster)
 {
     for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
-        if (cluster->participants[i].corruption.count > 0)
+        if (cluster->participants[i].up && cluster->participants[i].corruption.count > 0)
             return true;
     return false;
 }
@@ -264,6 +264,8 @@ static void cluster_finish(struct cluster *cluster)
             last_move_us = world->now_us;
         moves = sim_check_moves(cluster->check);
     }
+    if (cluster_has_corruption(cluster))
+        sim_net_fail(&cluster->net, "corruption is still being reported");
     cluster->net.result->moves = moves;
     cluster_wait_cleaned(cluster);
     cluster_read_all(cluster, true);

@@ -390,8 +390,10 @@ void sim_participant_heartbeat_response(struct sim_participant *participant,
     for (uint32_t i = 0; i < reply->dead_count && !leaks; i++)
         gc_drop_txn(participant->gc, reply->dead[i]);
     bool keeps = participant->net->options->mutant == MUTANT_KEEPS_MOVED;
-    for (uint32_t i = 0; i < reply->dropped_count && !keeps; i++)
+    for (uint32_t i = 0; i < reply->dropped_count && !keeps; i++) {
         gc_drop_tablet(participant->gc, reply->dropped[i]);
+        corruption_list_remove(&participant->corruption, reply->dropped[i]);
+    }
     compactor_on_heartbeat_response(participant->compactor, reply);
     if (reply->read_epoch < read_pins_epoch(&participant->pins))
         participant->pins_lost_us = participant->net->world.now_us;
