@@ -369,6 +369,7 @@ def main():
             bad += len(violations)
             add(total, counts)
         bad += stop_all(cluster) + len(crashed_threads)
+        total["snapshot clones"] = sum(n.log().count("snapshot_installed") for n in cluster.nodes())
         if bad or options.keep:
             cluster.keep()
     report(total, options.seed, bad)

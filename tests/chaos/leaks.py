@@ -8,7 +8,7 @@ from collections import Counter
 
 FILES = {"lock", "coordinators", "reserve", "blocks-64k", "blocks-256k", "meta", "error_log"}
 VERSION_COUNT = 12  # offset of the rowset count in a version record: docs/formats.md
-VERSION_HEADER = 48  # offset of the first rowset
+VERSION_HEADER = 56  # offset of the first rowset
 ROWSET_ITEM = 24
 
 

@@ -120,6 +120,41 @@ static void test_stale_point_is_resolved_again(void **state)
     assert_int_equal(read_pins_count(&f->pins), 0);
 }
 
+static void expire_below(struct read_node *node, version_t horizon)
+{
+    struct retention retention = {.seq = 1, .horizon = horizon};
+    struct tablet_set *set = node->context.tablets;
+
+    for (tablet_id tablet = 0; tablet_set_list(set, tablet, &tablet, 1) > 0;) {
+        struct tablet_state before;
+
+        tablet_set_state(set, tablet, &before);
+        assert_int_equal(
+            tablet_set_commit(set, &before, &(struct manifest_edit){.retention = &retention}), 0);
+        tablet_state_close(&before);
+    }
+}
+
+/* As after a lost pin, only the replicas know that the version has expired. */
+static void test_version_expired_on_replicas(void **state)
+{
+    static const char *const targets[] = {"/api/db/t/_get?key=2&version=1&format=csv",
+                                          "/api/db/t/_changes?after=1"};
+    struct read_api *f = *state;
+    struct test_response response;
+
+    load_three(f);
+    expire_below(&f->nodes[0], 2);
+    expect(f, targets[0], 200, "2,b\n");
+    expire_below(&f->nodes[1], 2);
+    for (size_t i = 0; i < sizeof targets / sizeof targets[0]; i++) {
+        get(f, targets[i], &response);
+        assert_int_equal(response.status, 410);
+        assert_non_null(strstr(response.body, "\"earliest_version\":2,"));
+        test_response_close(&response);
+    }
+}
+
 static void test_read_at_version_or_time(void **state)
 {
     struct read_api *f = *state;
@@ -560,6 +595,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_small_response),
         TEST(test_stale_point_is_resolved_again),
+        TEST(test_version_expired_on_replicas),
         TEST(test_read_at_version_or_time),
         TEST(test_error_before_first_row),
         TEST(test_corrupt_table_fails),
