@@ -1,0 +1,136 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Repair and decommission of tablets whose changelog has been trimmed."""
+
+import hashlib
+import json
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+import tide
+from tide import wait_until
+
+KEYS = 600
+
+
+def value(k, version):
+    """Incompressible, so that it can be found in the data files."""
+    return hashlib.sha256(f"{k} {version}".encode()).hexdigest()
+
+
+class Table:
+    """A table that retains its latest version and a savepoint at version 1, and its model."""
+
+    def __init__(self, cluster, key_model):
+        options = [*tide.AGGRESSIVE_COMPACTION, "heartbeat_ms=100"]
+        self.cluster = cluster(1, 3, ["clean_interval_ms=200"], options)
+        self.unique = key_model == "UNIQUE"
+        self.version = 0
+        self.rows = []
+        self.cluster.sql("CREATE DATABASE d")
+        self.cluster.create_table("t", "k INT, v STRING", key_model)
+        self.load(range(KEYS))
+        self.post("/api/d/t/_savepoint?name=first")
+        self.cluster.sql('ALTER TABLE t SET ("retention_seconds" = "0")', "d")
+
+    def post(self, path):
+        response = tide.request(self.cluster.address(), "POST", path).json()
+        assert response["code"] == 0, response
+        return response["data"]
+
+    def load(self, keys=range(10)):
+        self.version += 1
+        rows = [(k, value(k, self.version)) for k in keys]
+        body = "".join(f"{k}\t{v}\n" for k, v in rows).encode()
+        node = self.cluster.participants[1]
+        self.cluster.load_eventually("t", body, {"label": f"v{self.version}"}, node=node.http)
+        self.rows += rows
+
+    def clean(self):
+        wait_until(
+            "clean completes", lambda: self.post("/api/d/t/_clean?keep=1")["state"] == "COMPLETED"
+        )
+
+    def check(self, node):
+        latest = dict(self.rows).items() if self.unique else self.rows
+        for query, expected in (("", latest), ("savepoint=first", self.rows[:KEYS])):
+            response = node.get(f"/api/d/t/_scan?{query}")
+            assert response.status == 200, response.text()
+            rows = [(row["k"], row["v"]) for row in map(json.loads, response.body.splitlines())]
+            assert sorted(rows) == sorted(expected)
+
+
+def corrupt(node, text):
+    """Overwrites every stored copy of the text, even if part of it is in another extent."""
+    found = False
+    for path in Path(node.data).rglob("*.mdb"):
+        content = original = path.read_bytes()
+        for at in range(0, len(text), 16):
+            content = content.replace(text[at : at + 16].encode(), b"x" * 16)
+        if content != original:
+            path.write_bytes(content)
+            found = True
+    assert found
+
+
+def test_repair_and_decommission_under_load(cluster):
+    table = Table(cluster, "UNIQUE")
+    c = table.cluster
+    lagging, _, leaving = c.participants
+    lagging.kill()
+
+    def snapshots(node):
+        return node.metric("tidegate_clone_snapshots")
+
+    table.load()
+    wait_until(
+        "the missed version expires",
+        lambda: table.load() or leaving.get("/api/d/t/_scan?version=2").status == 410,
+    )
+    table.clean()
+    stop = threading.Event()
+
+    def load():
+        while not stop.is_set():
+            table.load()
+
+    with ThreadPoolExecutor() as pool:
+        loader = pool.submit(load)
+        try:
+            lagging.start()
+            c.wait_healthy()
+            joining = c.add_participant()
+            table.post(f"/api/nodes/{leaving.id}/decommission")
+            wait_until("the replica has moved", lambda: snapshots(joining) and not leaving.tablets())
+        finally:
+            stop.set()
+        loader.result()
+    c.wait_repaired()
+    assert snapshots(lagging) > 0
+    table.check(lagging)
+    table.check(joining)
+
+
+@pytest.mark.parametrize("key_model", ["UNIQUE", "DUPLICATE"])
+def test_replicas_corrupt_in_different_blocks_heal(cluster, key_model):
+    table = Table(cluster, key_model)
+    c = table.cluster
+    table.load()
+    c.wait_equal_tablets()
+    table.clean()
+    for node in c.participants:
+        node.stop()
+        corrupt(node, value(150 * node.id, 1))
+    c.start_stopped()  # the scrubber starts with a pass
+    for node in c.participants:
+        wait_until(
+            f"{node} is repaired",
+            lambda: node.metric("tidegate_clone_snapshots") + node.metric("tidegate_range_repairs"),
+        )
+    c.wait_healthy()
+    assert any(node.metric("tidegate_range_repairs") for node in c.participants)
+    table.load()
+    for node in c.participants:
+        table.check(node)
