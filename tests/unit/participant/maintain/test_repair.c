@@ -451,6 +451,23 @@ static void test_lost_keys_are_reported_and_omitted(void **state)
     check_read((struct msg_read_tablet){.version = 1}, 6, 27, false);
 }
 
+static void test_versions_are_cut_inside_a_run(void **state)
+{
+    for (int unique = 0; unique < 2; unique++) {
+        open_world(unique, false, 1);
+        for (uint32_t keys = 8; keys > 3; keys--)
+            load_keys(keys);
+        pack(first);
+        expire_all(3, 1);
+        prepare(first, first, false);
+        assert_int_equal(range_repair(&cloning, 2, false, NULL), TG_EXPIRED);
+        assert_int_equal(range_repair(&cloning, 4, false, NULL), 0);
+        world.row_count -= 4; /* version 5 no longer touches the tablet */
+        check_first();
+        close_world(state);
+    }
+}
+
 static void test_peer_with_other_versions_is_not_used(void **state)
 {
     (void)state;
@@ -689,6 +706,7 @@ int main(void)
         TEST(test_long_changelog_is_copied_as_snapshot),
         cmocka_unit_test(test_corrupt_runs_heal_each_other),
         TEST(test_lost_keys_are_reported_and_omitted),
+        cmocka_unit_test(test_versions_are_cut_inside_a_run),
         TEST(test_peer_with_other_versions_is_not_used),
         TEST(test_single_replica_rebuilds_recent_runs),
         TEST(test_corrupt_packs_heal_each_other),
