@@ -402,10 +402,11 @@ static void refresh_metrics(void *data)
     metric_set_count(metric_counter("tidegate_clone_bytes", "bytes fetched by clones", NULL, 0),
                      cloner_bytes(p->cloner));
     metric_set_count(
-        metric_counter("tidegate_clone_snapshots", "snapshots installed by clones", NULL, 0),
+        metric_counter("tidegate_clone_snapshots_total", "snapshots installed by clones", NULL, 0),
         cloner_snapshots(p->cloner));
-    metric_set_count(metric_counter("tidegate_range_repairs", "repairs that rebuilt runs", NULL, 0),
-                     cloner_range_repairs(p->cloner));
+    metric_set_count(
+        metric_counter("tidegate_range_repairs_total", "repairs that rebuilt runs", NULL, 0),
+        cloner_range_repairs(p->cloner));
     struct load_memory *memory = &api_load_context(p->api.load)->memory;
     metric_set(metric_gauge("tidegate_loads_memory_bytes", "memory used by loads", NULL, 0),
                (int64_t)atomic_load(&memory->used));

@@ -26,7 +26,7 @@ class Point(Nemesis):
         names = [
             name
             for name, (role, _, _) in POINTS.items()
-            if (role == "participant") == (node.role == "participant")
+            if (role in ("participant", "cloning")) == (node.role == "participant")
         ]
         name = self.random.choice(names)
         _, highest, action = POINTS[name]

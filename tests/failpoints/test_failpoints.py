@@ -171,7 +171,7 @@ class Run:
     def trigger(self, name, action, number, role, victim=None):
         """Arms a failpoint, waits until a node logs it, and returns that node."""
         offsets = {node: node.log_size() for node in self.cluster.nodes()}
-        if role == "installed":
+        if victim:
             self.arm(name, action, number)
             victim.start(wait=False)
         elif role != "leader":
@@ -200,6 +200,8 @@ class Run:
         number, victim = self.random.randint(1, most), None
         if role == "installed":
             victim = self.stop_until_lagging()
+        elif role == "cloning":
+            victim = self.stop_until_trimmed()
         self.trigger(name, action, number, role, victim).wait_exit()
         self.recover()
 
@@ -217,6 +219,23 @@ class Run:
         metric = "tidegate_raft_snapshots_taken"
         before = leader.metric(metric)
         wait_until("four snapshots are taken", lambda: leader.metric(metric) >= before + 4)
+        return victim
+
+    def stop_until_trimmed(self):
+        """Keeps a participant down until the others have deleted a version that it missed."""
+        self.cluster.wait_healthy()
+        victim, other, _ = self.random.sample(self.cluster.participants, 3)
+        victim.kill()
+        wait_until("a load succeeds", lambda: self.probe(other))
+        missed = wait_until("a read succeeds", lambda: other.get(f"{self.table.path}_scan?limit=1").headers.get("x-tidegate-version"))
+
+        def trimmed():
+            if other.get(f"{self.table.path}_scan?version={missed}&limit=1").status != 410:
+                return False
+            response = tide.request(self.cluster.address(), "POST", f"{self.table.path}_clean?keep=1")
+            return response.status == 200 and response.json()["data"]["state"] == "COMPLETED"
+
+        wait_until(f"version {missed} is trimmed", trimmed)
         return victim
 
     def settle(self):

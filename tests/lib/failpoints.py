@@ -16,6 +16,8 @@ POINTS = {
     "compact.mid_delete": ("participant", 5, "kill"),
     "changelog.before_commit": ("participant", 3, "kill"),
     "changelog.after_commit": ("participant", 3, "kill"),
+    "clone.before_swap": ("cloning", 1, "kill"),
+    "clone.after_swap": ("cloning", 1, "kill"),
     "feed.cursor_saved": ("participant", 3, "kill"),
     "coord.precommit_applied": ("leader", 4, "kill"),
     "coord.commit_proposed": ("leader", 9, "kill"),

@@ -74,6 +74,7 @@ struct cluster_sim_result {
         trimmed_reads;   /* requests below a replica's horizon; to a trimmed replica */
     uint64_t pack_reads; /* requests for packed changes */
     uint64_t clones;     /* completed */
+    uint64_t snapshot_clones, range_repairs;
     uint64_t nodes_added, decommissions, recommissions, nodes_dropped, moves;
     uint64_t archived, archive_reads; /* transactions evicted; reads of the archive store */
     uint64_t lost_sectors, syncs;

@@ -48,6 +48,8 @@ void sim_participant_collect_stats(struct sim_participant *participant)
     uint64_t discards = tablet_set_run_stats(participant->tablets).discards;
     result->flushes += stats.flushes;
     result->merges += stats.merges;
+    result->snapshot_clones += cloner_snapshots(participant->cloner);
+    result->range_repairs += cloner_range_repairs(participant->cloner);
     result->run_discards += discards;
     /* Reads fall back to the changelog, which would hide runs that are malformed or deleted early. */
     if (discards > 0 && !participant->has_rot)

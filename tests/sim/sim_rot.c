@@ -79,9 +79,10 @@ static bool is_intact(const struct store *store, MDB_dbi database, const struct 
     struct staged_value staged;
     struct version_value version;
     struct rowset_value rowset;
-    struct slice manifest;
-    if (database == store->db_manifest)
-        return record_value_decode(at->key, at->value, &manifest) == 0;
+    struct slice record;
+    if (database == store->db_manifest || database == store->db_pack ||
+        database == store->db_checkpoint)
+        return record_value_decode(at->key, at->value, &record) == 0;
     if (database == store->db_tablet)
         return tablet_value_decode(at->key, at->value, &tablet) == 0;
     if (database == store->db_staged)
@@ -95,8 +96,9 @@ static bool is_intact(const struct store *store, MDB_dbi database, const struct 
 static unsigned rot_record(struct sim_participant *participant, tablet_id tablet)
 {
     struct store *store = participant->store;
-    const MDB_dbi databases[] = {store->db_tablet, store->db_staged, store->db_version,
-                                 store->db_rowset, store->db_run,    store->db_manifest};
+    const MDB_dbi databases[] = {store->db_tablet, store->db_staged,    store->db_version,
+                                 store->db_rowset, store->db_run,       store->db_manifest,
+                                 store->db_pack,   store->db_checkpoint};
     unsigned kind = below(participant, sizeof databases / sizeof *databases);
     unsigned skip = below(participant, 8);
     unsigned bit = sim_world_chance(&participant->net->world, 500)

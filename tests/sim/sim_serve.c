@@ -133,6 +133,10 @@ static void serve_clone(struct sim_participant *participant, struct sim_request 
     struct msg_clone message;
     struct msg_clone_reply reply;
     TG_CHECK(msg_clone_decode(request_header(request), &message) == 0);
+    /* Only one participant is corrupted, so its source is always healthy. Distrusting it is safe, and
+     * exercises range repair. */
+    if (participant->has_rot && sim_world_chance(&participant->net->world, 400))
+        message.trusted = false;
     int err =
         message.node != participant->node || message.epoch != participant->epoch ? TG_FENCED : 0;
     const struct sim_participant *source = &participant->all[message.source - 1];

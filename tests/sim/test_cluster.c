@@ -63,6 +63,7 @@ static void test_with_faults(void **state)
         sum.kept_reads += result.kept_reads;
         sum.trimmed_reads += result.trimmed_reads;
         sum.pack_reads += result.pack_reads;
+        sum.snapshot_clones += result.snapshot_clones;
         sum.clones += result.clones;
     }
     print_message(
@@ -74,7 +75,7 @@ static void test_with_faults(void **state)
         (unsigned long)sum.visible, (unsigned long)sum.leaders, (unsigned long)sum.crashes,
         (unsigned long)sum.restarts, (unsigned long)sum.snapshots, (unsigned long)sum.installs,
         (unsigned long)sum.reads, (unsigned long)sum.refused_reads, (unsigned long)sum.clones);
-    assert_true(sum.clones > 0);
+    assert_true(sum.clones > 0 && sum.snapshot_clones > 0);
     assert_true(sum.merges > 0 && sum.history_reads > 0 && sum.resumes > 0);
     assert_true(sum.archive_reads > 0);
     assert_true(sum.pinned_reads > 0 && sum.released_reads > 0 && sum.kept_reads > 0);

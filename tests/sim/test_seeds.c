@@ -110,6 +110,8 @@ static void add(struct sum *sum, const struct report *report)
     all->kept_reads += one->kept_reads;
     all->trimmed_reads += one->trimmed_reads;
     all->pack_reads += one->pack_reads;
+    all->snapshot_clones += one->snapshot_clones;
+    all->range_repairs += one->range_repairs;
     all->clones += one->clones;
     all->archived += one->archived;
     all->archive_reads += one->archive_reads;
@@ -214,6 +216,8 @@ static void print_sum(const struct sum *sum, double seconds)
            "%lu snapshots (%lu installed), %lu clones, %lu syncs\n",
            all->leaders, all->transfers, all->joins, all->leaves, all->snapshots, all->installs,
            all->clones, all->syncs);
+    printf("repair: %lu snapshot clones, %lu range repairs\n", all->snapshot_clones,
+           all->range_repairs);
     printf("participants: %lu added, %lu decommissioned, %lu recommissioned, %lu dropped, "
            "%lu wiped; %lu move steps\n",
            all->nodes_added, all->decommissions, all->recommissions, all->nodes_dropped, all->wipes,
