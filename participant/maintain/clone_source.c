@@ -84,15 +84,16 @@ static uint64_t on_idle(void *data)
     return EXPIRE_POLL_MS;
 }
 
-/* Finds the round's lease. A snapshot request creates it, and ends those of earlier rounds. */
+/* Finds the round's lease, which a snapshot request creates, and shortens those of earlier rounds. */
 static void acquire_lease(struct request *r)
 {
     struct clone_source *source = r->source;
     bool create = r->type == MSG_CLONE_SNAPSHOT && r->ref.tablet != 0;
     struct lease *unused = NULL;
+    uint64_t now_ms = clock_monotonic_ms(source->clock);
 
     pthread_mutex_lock(&source->lock);
-    expire_leases(source, clock_monotonic_ms(source->clock));
+    expire_leases(source, now_ms);
     for (struct lease *lease = source->leases; lease < source->leases + CLONE_LEASES_MAX; lease++) {
         if (lease->ref.tablet == 0)
             unused = lease;
@@ -100,8 +101,8 @@ static void acquire_lease(struct request *r)
             continue;
         else if (lease->ref.round == r->ref.round)
             r->lease = lease;
-        else if (create && lease->ref.round < r->ref.round)
-            lease->expires_ms = 0;
+        else if (lease->ref.round < r->ref.round && lease->expires_ms > now_ms + CLONE_LINGER_MS)
+            lease->expires_ms = now_ms + CLONE_LINGER_MS;
     }
     if (create && r->lease == NULL && unused != NULL) {
         r->lease = unused;

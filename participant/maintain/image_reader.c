@@ -15,7 +15,7 @@ static bool is_wanted(const struct manifest *manifest, const struct msg_clone_im
                       struct merge_input input)
 {
     version_t first = input.version;
-    version_t last = input.version;
+    version_t last = first;
 
     for (uint32_t i = 0; i < manifest->run_count && first == 0; i++) {
         if (manifest->runs[i].newest.id == input.rowset) {
