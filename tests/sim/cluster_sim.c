@@ -23,6 +23,7 @@
 #include "tests/sim/sim_participant.h"
 #include "tests/sim/sim_reader.h"
 #include "tests/sim/sim_retention.h"
+#include "tests/sim/sim_rot.h"
 #include "tests/sim/sim_rpc.h"
 #include "tests/sim/sim_setup.h"
 
@@ -249,9 +250,12 @@ static void cluster_finish(struct cluster *cluster)
     if (cluster->net.result->failure[0] != '\0')
         return;
     /* Wait until corruption is repaired. One seed in four skips the reads, so that only the
-     * scrubber can detect it. */
-    if (cluster->net.options->seed % 4 != 3)
+     * scrubber can detect it. It adds more, because compaction has come across most of the earlier. */
+    uint64_t seed = cluster->net.options->seed;
+    if (seed % 4 != 3)
         cluster_read_all(cluster, false);
+    else
+        sim_rot(&cluster->participants[seed % SIM_INITIAL_PARTICIPANTS]);
     uint64_t until = world->now_us + SETTLE_US_MAX;
     sim_world_run(world, COLLECT_US);
     uint64_t moves = sim_check_moves(cluster->check);

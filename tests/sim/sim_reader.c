@@ -395,7 +395,7 @@ static void on_point(void *data, int err, struct slice header)
 {
     struct read *read = data;
     struct sim_readers *readers = read->readers;
-    if (err == TG_EXPIRED)
+    if (err == TG_EXPIRED && readers->net->options->mutant != MUTANT_READS_LAST_ACKED)
         check_expired(read);
     if (err != 0) {
         read->refused = true;

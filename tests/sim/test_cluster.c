@@ -145,5 +145,7 @@ int main(void)
         cmocka_unit_test(test_mutants_detected),
     };
     sim_log_init();
+    if (getenv("FAULT") != NULL)
+        cmocka_set_test_filter("test_mutants_detected");
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
