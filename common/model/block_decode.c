@@ -2,6 +2,7 @@
 /* Decodes the columns of a block. A valid checksum does not prove that a block is well formed, so
  * every count, width, length and code is checked before use. */
 #include <lz4.h>
+#include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -32,7 +33,11 @@ struct block_window {
 
 struct block_decoder *block_decoder_open(void)
 {
-    return calloc(1, sizeof(struct block_decoder));
+    struct block_decoder *decoder = malloc(sizeof *decoder);
+
+    if (decoder != NULL) /* clearing the entries would cost more than decoding a small block */
+        memset(decoder, 0, offsetof(struct block_decoder, entry_at));
+    return decoder;
 }
 
 void block_decoder_close(struct block_decoder *decoder)
@@ -421,7 +426,9 @@ static int append_bytes(struct block_decoder *decoder, struct slice stored, bool
         uint8_t *all = buf_extend(&decoder->dictionary, sum);
         if (all == NULL)
             return TG_NOMEM;
-        if (!unpack(stored, sum, all)) {
+        int needed = (int)(skip + len);
+        if (LZ4_decompress_safe_partial((const char *)stored.data, (char *)all, (int)stored.len,
+                                        needed, (int)sum) < needed) {
             cursor_fail(cursor, TG_CORRUPT);
             return 0;
         }

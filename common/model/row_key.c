@@ -193,3 +193,21 @@ int row_key_compare(const struct vector *const *a, uint32_t a_row, const struct 
     }
     return 0;
 }
+
+bool row_key_is_complete(const struct schema *schema, struct slice key)
+{
+    struct cursor in;
+
+    cursor_init(&in, key.data, key.len);
+    for (uint32_t i = 0; i < schema->key_count; i++) {
+        struct column_type type = schema->columns[i].type;
+
+        if (cursor_u8(&in) == MARK_NULL)
+            continue;
+        (void)cursor_bytes(&in, type_width(type));
+        for (bool more = type_is_bytes(type); more && in.err == 0;)
+            if (cursor_u8(&in) == 0)
+                more = cursor_u8(&in) == ESCAPE;
+    }
+    return cursor_finish(&in) == 0;
+}

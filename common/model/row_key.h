@@ -15,7 +15,9 @@ enum { ROW_KEY_BYTES_MAX = 256 * 1024 };
 /* Appends the encoding of columns[0..count) at `row`. Allocation failure sets out->err. */
 void row_key_encode(const struct vector *const *columns, uint32_t count, uint32_t row,
                     struct buf *out);
-/* The first eight bytes of that encoding as a big-endian number (padded with zeros), without
+/* Whether `key` is the encoding of all key columns of the schema, as opposed to a prefix. */
+bool row_key_is_complete(const struct schema *schema, struct slice key);
+/* The first eight bytes of the encoding as a big-endian number (padded with zeros), without
  * building it: the sort prefix. */
 uint64_t row_key_prefix(const struct vector *const *columns, uint32_t count, uint32_t row);
 /* Compares two rows over `count` columns of matching types. Returns <0, 0 or >0. */

@@ -382,8 +382,8 @@ static int allocate(struct merge_cursor *c, const struct merge_input *inputs, ui
     c->decoder = block_decoder_open();
     c->inputs = calloc((size_t)input_count + 1, sizeof *c->inputs);
     c->readers = calloc(readers, sizeof *c->readers);
-    c->a_keys = calloc(COLUMNS_MAX, sizeof *c->a_keys);
-    c->b_keys = calloc(COLUMNS_MAX, sizeof *c->b_keys);
+    c->a_keys = calloc(options->schema->key_count + 1, sizeof *c->a_keys);
+    c->b_keys = calloc(options->schema->key_count + 1, sizeof *c->b_keys);
     if (c->from.err != 0 || c->to.err != 0 || c->decoder == NULL || c->inputs == NULL ||
         c->readers == NULL || c->a_keys == NULL || c->b_keys == NULL)
         return TG_NOMEM;
@@ -477,7 +477,7 @@ static int add_span(struct merge_cursor *c, uint32_t run, uint32_t row, uint32_t
         }
     }
     if (c->span_count == c->span_capacity) {
-        uint32_t capacity = c->span_capacity == 0 ? 256 : c->span_capacity * 2;
+        uint32_t capacity = c->span_capacity == 0 ? 16 : c->span_capacity * 2;
         struct merge_span *spans = realloc(c->spans, capacity * sizeof *spans);
 
         if (spans == NULL)
@@ -710,6 +710,29 @@ static void prime(struct merge_cursor *c)
         sift_down(c, i);
 }
 
+/* Probes the runs from newest to oldest, and stops at a row that hides all older ones. */
+static int prime_single_key(struct merge_cursor *c, struct tg_errmsg *msg)
+{
+    uint64_t hash = checksum64(c->plan.from.data, c->plan.from.len);
+
+    c->primed = true;
+    for (uint32_t i = c->run_count; i-- > 0;) {
+        int err = run_cursor_find(&c->runs[i], hash, c->decoder, msg);
+
+        if (err != 0)
+            return err;
+        if (!c->runs[i].loaded) {
+            run_cursor_close(&c->runs[i]);
+            continue;
+        }
+        update_prefix(c, i);
+        push(c, i);
+        if (c->options.newest_wins)
+            break;
+    }
+    return 0;
+}
+
 /* Advances a run to its next row or block. At its end, clears *more, copies out the selected rows
  * and frees its buffers. */
 static int step(struct merge_cursor *c, uint32_t run, bool *more, const struct batch *batch)
@@ -861,7 +884,9 @@ static int next_merged(struct merge_cursor *c, const struct batch *batch)
 {
     int err = 0;
 
-    if (!c->primed)
+    if (!c->primed && c->options.single_key)
+        err = prime_single_key(c, batch->msg);
+    else if (!c->primed)
         prime(c);
     while (err == 0 && c->heap_count > 0 && !is_full(c, batch->max, *batch->rows)) {
         if (!c->runs[c->heap[0]].loaded) {

@@ -39,6 +39,9 @@ struct merge_options {
     version_t version;       /* parts return only the images visible at this version; 0: all */
     struct vector *ordinals; /* if not NULL, each row's ordinal is appended as BIGINT */
     bool *part_failed;       /* if not NULL, set when an error comes from a run part */
+    /* When merging: `from` is a complete key and the only one in the range, and the inputs are ordered
+     * by the versions of their visible rows. */
+    bool single_key;
 };
 
 struct merge_cursor;

@@ -11,6 +11,7 @@
 
 #include "common/base/check.h"
 #include "common/model/row_key.h"
+#include "participant/store/key_filter.h"
 
 void run_cursor_open(struct run_cursor *run, struct rowset_reader *reader,
                      const struct run_plan *plan, version_t version, uint32_t load,
@@ -190,6 +191,19 @@ static int fill_nulls(struct vector *vector, uint32_t rows)
     return err;
 }
 
+/* The windows that overlap the rows in range; a point lookup needs just one. */
+static uint32_t windows_begin(const struct run_cursor *run)
+{
+    return run->row / BLOCK_WINDOW_ROWS * BLOCK_WINDOW_ROWS;
+}
+
+static uint32_t windows_end(const struct run_cursor *run)
+{
+    uint32_t end = (run->rows + BLOCK_WINDOW_ROWS - 1) / BLOCK_WINDOW_ROWS * BLOCK_WINDOW_ROWS;
+
+    return end < run->bytes.rows ? end : run->bytes.rows;
+}
+
 /* Decodes rows [begin, end) of a column, aligned to BLOCK_WINDOW_ROWS. */
 static int decode_column(struct run_cursor *run, uint32_t index, uint32_t begin, uint32_t end,
                          struct block_decoder *decoder, struct tg_errmsg *msg)
@@ -251,12 +265,14 @@ static int decode_hidden(struct run_cursor *run, struct block_decoder *decoder,
     static const uint32_t ids[] = {COLUMN_ID_VERSION, COLUMN_ID_ORDINAL, COLUMN_ID_SUPERSEDED};
     int err = 0;
 
+    run->hidden_from = windows_begin(run);
     for (int i = 0; i < RUN_HIDDEN_COUNT && err == 0; i++) {
         int column = block_find(&run->bytes, ids[i]);
 
         vector_clear(&run->hidden[i]);
         if (column >= 0)
-            err = block_decode_column(decoder, &run->bytes, (uint32_t)column, &run->hidden[i], msg);
+            err = block_decode_rows(decoder, &run->bytes, (uint32_t)column, run->hidden_from,
+                                    windows_end(run), &run->hidden[i], msg);
         else if (i == RUN_VERSIONS || (i == RUN_ORDINALS && run->plan->has_ordinals))
             err = tg_fail(msg, TG_CORRUPT, "block has no column %#x", ids[i]);
     }
@@ -288,10 +304,11 @@ static int keep_rows(struct run_cursor *run, uint32_t *rows, uint32_t count)
     uint32_t *filled_rows = rows + count;
     int err = 0;
 
+    TG_CHECK(run->filled_from == run->hidden_from);
     for (uint32_t i = 0; i < count; i++)
         filled_rows[i] = rows[i] - run->filled_from;
     for (uint32_t i = 0; i < vector_count(run) && err == 0; i++) {
-        bool whole = i >= run->plan->column_count || run_cursor_loads_first(run->plan, i);
+        bool whole = i < run->plan->column_count && run_cursor_loads_first(run->plan, i);
         struct vector all = run->vectors[i];
 
         vector_init(&run->vectors[i], all.type);
@@ -299,7 +316,7 @@ static int keep_rows(struct run_cursor *run, uint32_t *rows, uint32_t count)
             err = vector_gather(&run->vectors[i], &all, whole ? rows : filled_rows, count);
         vector_close(&all);
     }
-    run->row = run->filled_from = 0;
+    run->row = run->filled_from = run->hidden_from = 0;
     run->rows = count;
     return err;
 }
@@ -374,11 +391,8 @@ int run_cursor_fill(struct run_cursor *run, struct block_decoder *decoder, struc
     if (run->filled)
         return 0;
     TG_CHECK(run->loaded && run->row < run->rows);
-    /* Decode only the windows that overlap the range; a point lookup needs just one. */
-    uint32_t begin = run->row / BLOCK_WINDOW_ROWS * BLOCK_WINDOW_ROWS;
-    uint32_t end = (run->rows + BLOCK_WINDOW_ROWS - 1) / BLOCK_WINDOW_ROWS * BLOCK_WINDOW_ROWS;
-    end = end < run->bytes.rows ? end : run->bytes.rows;
-    int err = decode(run, false, begin, end, decoder, msg);
+    uint32_t begin = run->is_part ? run->hidden_from : windows_begin(run);
+    int err = decode(run, false, begin, windows_end(run), decoder, msg);
     for (uint32_t i = 0; i < run->plan->column_count && err == 0; i++) {
         const struct vector *v = &run->vectors[i];
         bytes += v->rows > 0 ? v->width + v->bytes_len / v->rows : 0;
@@ -387,4 +401,49 @@ int run_cursor_fill(struct run_cursor *run, struct block_decoder *decoder, struc
     run->filled_from = begin;
     run->filled = err == 0;
     return wrap_error(run, err, msg);
+}
+
+/* ---- point lookups ---- */
+
+/* The key vectors must hold the whole rowset. Without memory, the rowset stays unfiltered. */
+static void build_filter(struct run_cursor *run, uint32_t words)
+{
+    const struct vector *columns[COLUMNS_MAX];
+    uint64_t *filter = calloc(words, sizeof *filter);
+    struct buf key = BUF_INIT;
+    bool complete = filter != NULL;
+
+    TG_CHECK(run->vectors[0].rows == run->reader->meta->rows);
+    for (uint32_t i = 0; i < run->plan->key_count; i++)
+        columns[i] = &run->vectors[i];
+    for (uint32_t row = 0; row < run->bytes.rows && complete; row++) {
+        buf_clear(&key);
+        row_key_encode(columns, run->plan->key_count, row, &key);
+        key_filter_add(filter, words, checksum64(key.data, key.len));
+        complete = key.err == 0;
+    }
+    if (complete)
+        rowset_reader_set_filter(run->reader, filter);
+    else
+        free(filter);
+    buf_close(&key);
+}
+
+int run_cursor_find(struct run_cursor *run, uint64_t hash, struct block_decoder *decoder,
+                    struct tg_errmsg *msg)
+{
+    uint32_t words = run->is_part ? 0 : key_filter_words(run->reader->meta);
+    const uint64_t *filter = rowset_reader_filter(run->reader);
+
+    if (filter != NULL && key_filter_excludes(filter, words, hash))
+        return 0;
+    while (run_cursor_move(run) && !run->loaded) {
+        int err = run_cursor_load(run, decoder, msg);
+
+        if (err != 0)
+            return err;
+        if (filter == NULL && words > 0)
+            build_filter(run, words);
+    }
+    return 0;
 }

@@ -65,6 +65,7 @@ struct run_cursor {
     struct block bytes;     /* that block; points into scratch or the store's cache */
     struct buf scratch;
     struct vector *hidden; /* of a part: indexed by enum run_hidden; follows `vectors` */
+    uint32_t hidden_from;  /* their first decoded row */
 };
 
 /* Whether run_cursor_load decodes this column. run_cursor_fill decodes the others. */
@@ -82,7 +83,8 @@ static inline uint64_t run_cursor_hidden(const struct run_cursor *run, enum run_
                                          uint32_t row)
 {
     uint64_t value;
-    memcpy(&value, run->hidden[column].fixed + row * sizeof value, sizeof value);
+    memcpy(&value, run->hidden[column].fixed + (row - run->hidden_from) * sizeof value,
+           sizeof value);
     return value;
 }
 static inline version_t run_cursor_version(const struct run_cursor *run, uint32_t row)
@@ -113,6 +115,10 @@ bool run_cursor_move(struct run_cursor *run);
  * have no row in range, so call run_cursor_move again. Errors: TG_CORRUPT, TG_NOT_FOUND, TG_IO,
  * TG_NOMEM. */
 int run_cursor_load(struct run_cursor *run, struct block_decoder *decoder, struct tg_errmsg *msg);
+/* For a range of one complete key, whose checksum64 is `hash`: moves and loads up to its first row.
+ * run->loaded then tells whether there is one. Uses and builds key filters. Errors as above. */
+int run_cursor_find(struct run_cursor *run, uint64_t hash, struct block_decoder *decoder,
+                    struct tg_errmsg *msg);
 /* Decodes the remaining columns of the loaded block. Idempotent. Errors as above. */
 int run_cursor_fill(struct run_cursor *run, struct block_decoder *decoder, struct tg_errmsg *msg);
 /* A lower bound on the row_key_prefix of the next block to load. */

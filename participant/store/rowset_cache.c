@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/err.h"
+#include "participant/store/key_filter.h"
 
 enum {
     CACHE_BUCKETS = 8192,
@@ -50,6 +51,7 @@ void rowset_cached_release(struct rowset_cached *cached)
         return;
     rowset_meta_close(&cached->meta);
     buf_close(&cached->content);
+    free(atomic_load(&cached->key_filter));
     free(cached);
 }
 
@@ -104,8 +106,8 @@ struct rowset_cached *rowset_cache_find(struct rowset_cache *cache, tablet_id ta
 void rowset_cache_put(struct rowset_cache *cache, struct rowset_cached *cached)
 {
     size_t refs = cached->meta.block_capacity * sizeof *cached->meta.blocks;
-    size_t bytes =
-        sizeof *cached + refs + cached->meta.key_bytes.capacity + cached->content.capacity;
+    size_t bytes = sizeof *cached + refs + cached->meta.key_bytes.capacity +
+                   cached->content.capacity + key_filter_words(&cached->meta) * sizeof(uint64_t);
     if (bytes > cache->bytes_max / CACHE_LARGE_SHARE)
         return;
     pthread_mutex_lock(&cache->lock);

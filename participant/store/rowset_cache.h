@@ -19,7 +19,8 @@ struct rowset_cached {
     size_t bytes;
     bool is_inline;
     struct rowset_meta meta;
-    struct buf content; /* set if is_inline */
+    struct buf content;             /* set if is_inline */
+    _Atomic(uint64_t *) key_filter; /* set at most once; see key_filter.h */
 };
 
 int rowset_cache_init(uint64_t bytes_max, struct rowset_cache **cache);

@@ -2,6 +2,7 @@
 /* Reads sealed rowsets: metadata through the cache, content from extents. */
 #include "participant/store/rowset_reader.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "common/base/log.h"
@@ -164,6 +165,18 @@ void rowset_reader_close(struct rowset_reader *reader)
 void rowset_reader_evict(struct store *store, tablet_id tablet, rowset_id rowset)
 {
     rowset_cache_remove(store->cache, tablet, rowset);
+}
+
+const uint64_t *rowset_reader_filter(const struct rowset_reader *reader)
+{
+    return atomic_load(&reader->cached->key_filter);
+}
+
+void rowset_reader_set_filter(struct rowset_reader *reader, uint64_t *filter)
+{
+    uint64_t *none = NULL;
+    if (!atomic_compare_exchange_strong(&reader->cached->key_filter, &none, filter))
+        free(filter);
 }
 
 /* Finds the extent that covers `offset` and returns its bytes from that offset onward. */

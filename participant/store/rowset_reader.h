@@ -37,6 +37,11 @@ void rowset_reader_close(struct rowset_reader *reader);
 /* Removes a rowset that is unlikely to be read again from the cache. Open readers are unaffected. */
 void rowset_reader_evict(struct store *store, tablet_id tablet, rowset_id rowset);
 
+/* The rowset's key filter (key_filter.h), or NULL if no reader has set one since it was cached. */
+const uint64_t *rowset_reader_filter(const struct rowset_reader *reader);
+/* Takes ownership of a complete filter, allocated with malloc. */
+void rowset_reader_set_filter(struct rowset_reader *reader, uint64_t *filter);
+
 /* Returns block `index`. *bytes is valid until `scratch` is reused or the reader is closed. The
  * bytes are unverified; block_open checks their checksum. Errors: TG_CORRUPT (missing or short
  * extent), TG_NOT_FOUND (dropped meanwhile), TG_NOMEM, TG_IO. */

@@ -6,6 +6,7 @@
 #include "participant/tablet/tablet_cursor.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "participant/rowset/merge_cursor.h"
 #include "participant/store/rowset_reader.h"
@@ -47,21 +48,36 @@ static version_t era_of(const struct tablet_state *state, version_t version)
     return flushed > logged ? flushed : logged;
 }
 
-static void add_runs(struct tablet_cursor *c, version_t era_first)
+static void add_span(struct buf *inputs, struct version_view view, const struct bulk_span *span)
+{
+    add_rowsets(inputs, version_view_between(view, span->after, span->last));
+}
+
+/* Adds the runs, and the view's bulk versions to `bulk`. No run of a keyed tablet crosses a bulk
+ * version, so its inputs end up in version order. */
+static void add_flushed(struct tablet_cursor *c, version_t era, struct version_view view,
+                        struct buf *bulk)
 {
     const struct manifest *manifest = c->state.manifest;
+    uint32_t end = manifest_count_runs(manifest, c->request.version);
+    uint32_t begin = end;
+    uint32_t span = 0;
 
-    for (uint32_t i = manifest_count_runs(manifest, c->request.version); i-- > 0;) {
+    while (begin > 0 && manifest->runs[begin - 1].last >= era)
+        if (manifest->runs[--begin].base)
+            break;
+    for (uint32_t i = begin; i < end; i++) {
         const struct run *run = &manifest->runs[i];
 
-        if (run->last < era_first)
-            break;
+        while (span < manifest->span_count && manifest->spans[span].last < run->first)
+            add_span(bulk, view, &manifest->spans[span++]);
+        /* At most one of the two parts has a visible image of a key. */
         add_input(&c->merged, 0, run->newest.id);
         if (c->request.version < run->last)
             add_input(&c->merged, 0, run->history.id);
-        if (run->base)
-            break;
     }
+    while (span < manifest->span_count)
+        add_span(bulk, view, &manifest->spans[span++]);
 }
 
 /* Assigns each version of the tail to the phase that it will have once it is flushed. */
@@ -158,10 +174,7 @@ static int choose_inputs(struct tablet_cursor *c, struct tg_errmsg *msg)
         return err;
     version_t era = era_of(&c->state, r->version);
     view = version_view_between(view, era > 0 ? era - 1 : 0, r->version);
-    add_runs(c, era);
-    for (uint32_t i = 0; i < manifest->span_count; i++)
-        add_rowsets(ordered ? &c->merged : &c->sequential,
-                    version_view_between(view, manifest->spans[i].after, manifest->spans[i].last));
+    add_flushed(c, era, view, ordered ? &c->merged : &c->sequential);
     struct version_view tail = version_view_between(view, manifest->flushed, UINT64_MAX);
     if (!ordered)
         return split_tail(c, tail, msg);
@@ -184,6 +197,14 @@ int tablet_cursor_inputs(struct tablet_state *state, version_t version, bool key
     return err != 0 ? err : inputs->err;
 }
 
+/* Recognizes the range of a get, [key, key + one byte), if the key is complete. */
+static bool is_single_key(const struct msg_read_tablet *r)
+{
+    return r->from.len > 0 && r->to.len == r->from.len + 1 &&
+           memcmp(r->from.data, r->to.data, r->from.len) == 0 &&
+           row_key_is_complete(&r->schema, slice_of(r->from.data, r->from.len));
+}
+
 static int open_phase(struct tablet_cursor *c, bool merge, struct slice position,
                       struct tg_errmsg *msg)
 {
@@ -201,6 +222,7 @@ static int open_phase(struct tablet_cursor *c, bool merge, struct slice position
         .to = slice_of(r->to.data, r->to.len),
         .version = r->version,
         .part_failed = &c->part_failed,
+        .single_key = is_single_key(r),
     };
 
     merge_cursor_close(c->phase);

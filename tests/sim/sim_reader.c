@@ -283,8 +283,12 @@ static void make_request(struct tablet_read *part, const struct schema *schema)
             message->columns[message->column_count++] = schema_stored_id(schema, i);
     if (query->from > 0)
         encode_key(query->from, &message->from);
-    if (query->to < SIM_KEYS)
+    if (query->to == query->from + 1) { /* a get */
+        encode_key(query->from, &message->to);
+        buf_append_u8(&message->to, 0xFF);
+    } else if (query->to < SIM_KEYS) {
         encode_key(query->to, &message->to);
+    }
 }
 
 /* Completes the query with random options and runs it. Final reads cover all keys in one page. */

@@ -69,6 +69,18 @@ static int sign(int value)
     return (value > 0) - (value < 0);
 }
 
+static void check_completeness(const struct column_type types[COLUMNS], const struct buf *key)
+{
+    struct schema_column columns[COLUMNS] = {0};
+    struct schema schema = {.key_count = COLUMNS, .columns = columns};
+    for (uint32_t c = 0; c < COLUMNS; c++)
+        columns[c].type = types[c];
+    for (size_t len = 0; len <= key->len; len++)
+        assert_int_equal(row_key_is_complete(&schema, slice_of(key->data, len)), len == key->len);
+    schema.key_count--;
+    assert_false(row_key_is_complete(&schema, slice_of(key->data, key->len)));
+}
+
 static void check_ordering(const struct column_type types[COLUMNS], uint64_t seed)
 {
     struct vector vectors[COLUMNS];
@@ -83,6 +95,7 @@ static void check_ordering(const struct column_type types[COLUMNS], uint64_t see
     for (uint32_t i = 0; i < ROWS; i++) {
         row_key_encode(columns, COLUMNS, i, &keys[i]);
         assert_int_equal(keys[i].err, 0);
+        check_completeness(types, &keys[i]);
         uint8_t first[8] = {0};
         memcpy(first, keys[i].data, keys[i].len < 8 ? keys[i].len : 8);
         assert_int_equal(row_key_prefix(columns, COLUMNS, i), load_u64be(first));

@@ -400,8 +400,12 @@ static inline void check_read(struct msg_read_tablet read, int32_t from, int32_t
     read.column_count = 2;
     if (from > 0)
         encode_key(from, &read.from);
-    if (to < INT32_MAX)
+    if (to == from + 1) { /* a get */
+        encode_key(from, &read.to);
+        buf_append_u8(&read.to, 0xFF);
+    } else if (to < INT32_MAX) {
         encode_key(to, &read.to);
+    }
     for (int i = 0; i < 2; i++)
         vector_init(&out[i], world.schema.columns[i].type);
     vector_init(&keys, out[0].type);

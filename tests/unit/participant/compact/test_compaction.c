@@ -49,6 +49,31 @@ static void test_random_histories(void **state)
     assert_true(frozen > 0);
 }
 
+/* A run with blocks of several windows, a bulk version, another run, and a tail with key filters. */
+static void test_gets_across_all_kinds_of_input(void **state)
+{
+    (void)state;
+    open_world(true, false, 1);
+    local->block_rows = 1000;
+    for (int32_t version = 1; version <= 7; version++) {
+        uint32_t count = 0;
+
+        for (int32_t k = 0; k < 900; k += version, count++)
+            add_row(k, below(5) == 0);
+        stage(count, count);
+        publish(false, true);
+        first->flush_memory = version == 4 ? 1500 : UINT64_MAX;
+        if (version >= 3 && version <= 5)
+            assert_int_equal(flush(first), 0);
+    }
+    assert_true(manifest()->run_count == 3 && manifest()->runs[1].bulk);
+    for (struct msg_read_tablet read = {.version = 1}; read.version <= 7; read.version++) {
+        for (int32_t k = 0; k <= 900; k += read.version == 7 ? 1 : 11)
+            check_read(read, k, k + 1, false);
+        check_read(read, 500, 850, false);
+    }
+}
+
 /* GreptimeTeam/greptimedb#9146: merging made old rows look newer than a delete and an update. */
 static void test_merge_does_not_revive_old_rows(void **state)
 {
@@ -636,6 +661,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_random_histories),
         cmocka_unit_test(test_long_packed_changelog),
+        cmocka_unit_test_teardown(test_gets_across_all_kinds_of_input, close_world),
         cmocka_unit_test(test_merge_does_not_revive_old_rows),
         cmocka_unit_test_teardown(test_only_visible_versions_are_flushed, close_world),
         cmocka_unit_test_teardown(test_bulk_versions_are_not_copied, close_world),
