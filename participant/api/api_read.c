@@ -117,7 +117,7 @@ void api_read(struct loop *loop, struct read_service *service, enum read_kind ki
               struct http_exchange *exchange, const struct http_params *params)
 {
     const struct http_request *http = http_exchange_request(exchange);
-    struct http_read *read = calloc(1, sizeof *read);
+    struct http_read *read = malloc(sizeof *read);
     struct tg_errmsg msg = {{0}};
 
     if (read == NULL) {

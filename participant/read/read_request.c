@@ -351,8 +351,11 @@ int read_request_parse(enum read_kind kind, const char *db, const char *table,
                        read_request_lookup *lookup, void *ctx, struct read_request *request,
                        struct tg_errmsg *msg)
 {
-    struct parser p = {.lookup = lookup, .ctx = ctx, .msg = msg};
+    struct parser p; /* its buffers are too large to clear for every get */
 
+    p.lookup = lookup;
+    p.ctx = ctx;
+    p.msg = msg;
     memset(request, 0, sizeof *request);
     request->kind = kind;
     if (strlen(db) >= sizeof request->db || strlen(table) >= sizeof request->table)

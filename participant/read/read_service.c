@@ -3,10 +3,17 @@
  *
  * Slow clients can occupy every thread of the main pool. So that small reads still complete, the
  * express pool steals reads from the main pool's queue. Its threads never wait for a client: if the
- * output exceeds one chunk, it is discarded and the read queues again, for the main pool only. */
+ * output exceeds one chunk, it is discarded and the read queues again, for the main pool only.
+ *
+ * Waking a thread costs about as much as a get, so the gets that are resolved in one turn of the loop
+ * go to one thread as a batch. A batch never waits for a client or a peer. A get that would, or that
+ * the batch has no time for, is scheduled like any other read. */
 #include "participant/read/read_service.h"
 
+#include <utlist.h>
+
 #include "common/base/check.h"
+#include "common/base/clock.h"
 #include "common/base/thread_pool.h"
 #include "common/proto/message.h"
 
@@ -15,6 +22,8 @@ enum {
     STALE_POINTS_MAX = 8,
     POLL_MS = 100,
     EXPRESS_THREADS = 2,
+    BATCH_GETS_MAX = 16,
+    BATCH_US = 1000, /* gets that wait for the disk are better run in parallel */
     STACK_BYTES = 1024 * 1024
 };
 
@@ -27,6 +36,9 @@ struct read_service {
     struct thread_pool *express_pool;
     struct thread_pool_job express_work; /* steals one read */
     atomic_bool express_queued;
+    atomic_uint refs; /* the owner, and turn_end while it is armed */
+    struct loop_turn_hook turn_end;
+    struct read_job *gets; /* resolved in this turn; loop only */
 };
 
 /* Owned by the loop until it is submitted to a pool. */
@@ -43,7 +55,15 @@ struct read_job {
     struct thread_pool_job work;
     bool express;
     bool blocked;
+    bool succeeded; /* in a batch */
     struct buf rest;
+    struct read_job *prev, *next;
+};
+
+struct batch {
+    struct read_job *jobs;
+    struct thread_pool_job work;
+    struct loop_call post;
 };
 
 static void finish(struct read_job *job, int err, const char *message)
@@ -127,6 +147,93 @@ bool read_job_set_blocked(struct read_job *job, bool blocked)
     return thread_pool_is_exhausted(job->service->main_pool);
 }
 
+/* ---- Batches ---- */
+
+static struct read_job *pop(struct read_job **jobs)
+{
+    struct read_job *job = *jobs;
+
+    if (job != NULL)
+        DL_DELETE(*jobs, job);
+    return job;
+}
+
+/* A stopped read must not use the pools, which may be closed. */
+static void end_batch(struct loop_call *post)
+{
+    struct batch *batch = post->data;
+
+    for (struct read_job *job; (job = pop(&batch->jobs)) != NULL;) {
+        if (job->succeeded)
+            finish(job, 0, "");
+        else if (atomic_load(job->sink.stop))
+            finish(job, TG_CANCELED, "");
+        else
+            schedule(job);
+    }
+    free(batch);
+}
+
+static void run_batch(void *data)
+{
+    struct batch *batch = data;
+    const struct read_service *service = batch->jobs->service;
+    struct table_reader_context local = service->context;
+    uint64_t deadline_us = clock_monotonic_us(clock_system()) + BATCH_US;
+
+    local.peers = NULL;
+    for (struct read_job *job = batch->jobs; job != NULL; job = job->next) {
+        struct tg_errmsg ignored = {{0}};
+        bool overflow = false;
+
+        job->succeeded = read_output_run(&local, job->request, &job->point, &job->sink, &job->rest,
+                                         &overflow, &ignored) == 0;
+        if (clock_monotonic_us(clock_system()) > deadline_us)
+            break;
+    }
+    loop_post(service->loop, &batch->post);
+}
+
+static void start_batch(struct read_service *service)
+{
+    struct batch *batch = tg_must_malloc(sizeof *batch);
+    unsigned active = 0;
+
+    *batch = (struct batch){.work = {.run = run_batch, .data = batch},
+                            .post = {.run = end_batch, .data = batch}};
+    for (struct read_job *job; active < BATCH_GETS_MAX && (job = pop(&service->gets)) != NULL;) {
+        DL_APPEND(batch->jobs, job);
+        active += !atomic_load(job->sink.stop);
+    }
+    if (active < 2 || thread_pool_try_run(service->main_pool, &batch->work) != 0)
+        end_batch(&batch->post);
+}
+
+static void release(struct read_service *service)
+{
+    if (atomic_fetch_sub(&service->refs, 1) == 1)
+        free(service);
+}
+
+static void on_turn_end(struct loop_turn_hook *hook)
+{
+    struct read_service *service = hook->data;
+
+    while (service->gets != NULL)
+        start_batch(service);
+    release(service);
+}
+
+static void schedule_get(struct read_job *job)
+{
+    struct read_service *service = job->service;
+
+    DL_APPEND(service->gets, job);
+    if (!service->turn_end.armed)
+        atomic_fetch_add(&service->refs, 1);
+    loop_turn_hook_arm(service->loop, &service->turn_end);
+}
+
 /* ---- Resolution ---- */
 
 static void resolve(struct read_job *job);
@@ -172,7 +279,10 @@ static void pin_and_schedule(struct read_job *job)
     bool with_history = job->request->kind == READ_CHANGES || job->request->include_deleted;
 
     if (read_pins_acquire(job->service->pins, &job->point, with_history, &job->pin)) {
-        schedule(job);
+        if (job->request->kind == READ_GET)
+            schedule_get(job);
+        else
+            schedule(job);
     } else if (++job->stale_points < STALE_POINTS_MAX) {
         discard_point(job);
         resolve(job);
@@ -255,6 +365,8 @@ int read_service_open(struct loop *loop, struct leader_client *leader,
         return TG_NOMEM;
     *s = (struct read_service){.loop = loop, .leader = leader, .context = *context, .pins = pins};
     s->express_work = (struct thread_pool_job){.run = run_express, .data = s};
+    s->turn_end = (struct loop_turn_hook){.run = on_turn_end, .data = s};
+    atomic_init(&s->refs, 1);
     int err = thread_pool_open(&options, &s->express_pool);
     options.threads_max = options.spares_max = threads;
     if (err == 0)
@@ -272,5 +384,5 @@ void read_service_close(struct read_service *service)
         return;
     thread_pool_close(service->express_pool); /* first, because it submits to the main pool */
     thread_pool_close(service->main_pool);
-    free(service);
+    release(service);
 }

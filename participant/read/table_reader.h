@@ -27,7 +27,7 @@ enum {
 struct table_reader_context {
     struct store *store;
     struct tablet_set *tablets;
-    struct peer_clients *peers;
+    struct peer_clients *peers; /* if NULL, a read that needs a peer fails with TG_UNREACHABLE */
     const struct node_identity *identity;
 };
 

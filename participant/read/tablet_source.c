@@ -223,6 +223,8 @@ int tablet_source_next(struct tablet_source *source, uint32_t max, struct vector
     for (uint8_t tried = 0; tried < source->tablet->ready; tried++) {
         node_id node = source->tablet->replicas[source->replica];
 
+        if (node != self && source->context->peers == NULL)
+            return TG_UNREACHABLE;
         reason.text[0] = 0;
         err = node == self ? next_local(source, max, out, versions, rows, &reason)
                            : next_from_peer(source, max, out, versions, rows, &reason);

@@ -559,6 +559,74 @@ static void send_request(struct read_api *f, int *fd, const char *target)
     test_socket_send_text(*fd, text);
 }
 
+struct burst {
+    struct read_api *api;
+    atomic_bool stop;
+    struct burst_get {
+        struct read_request request;
+        struct buf text;
+        int err;
+        atomic_bool done;
+    } gets[40];
+};
+
+static void ignore_point(void *data, const struct msg_read_point_reply *point, const char *token)
+{
+    (void)data, (void)point, (void)token;
+}
+
+static void on_burst_done(void *data, int err, const char *message, struct buf *rest)
+{
+    struct burst_get *read = data;
+
+    (void)message;
+    read->err = err;
+    buf_append(&read->text, rest->data, rest->len);
+    atomic_store(&read->done, true);
+}
+
+static void start_burst(void *data)
+{
+    struct burst *burst = data;
+
+    for (size_t i = 0; i < sizeof burst->gets / sizeof *burst->gets; i++) {
+        struct burst_get *read = &burst->gets[i];
+        struct read_sink sink = {.describe = ignore_point, .stop = &burst->stop, .data = read};
+
+        read->request = (struct read_request){.kind = READ_GET,
+                                              .db = "db",
+                                              .table = "t",
+                                              .bound = {.at = READ_VERSION, .value = 1 + i % 4},
+                                              .format = RESULT_CSV,
+                                              .from_count = 1};
+        buf_append_str(&read->request.from[0], i % 5 == 0 ? "invalid" : "1");
+        read_start(burst->api->api, &read->request, &sink, on_burst_done);
+    }
+}
+
+/* Gets that start together run in batches. Some fail, and version 4 is only on the peer. */
+static void test_burst_of_gets(void **state)
+{
+    static const char *const rows[] = {"1,a\n", "1,a\n", "", "1,peer\n"};
+    static struct burst burst;
+    struct read_api *f = burst.api = *state;
+
+    load_three(f);
+    read_table_load(&f->table, &(struct made_row){1, "peer", 0}, 1, 1, 2);
+    loop_thread_call(&f->thread, start_burst, &burst);
+    for (size_t i = 0; i < sizeof burst.gets / sizeof *burst.gets; i++) {
+        struct burst_get *read = &burst.gets[i];
+
+        while (!atomic_load(&read->done))
+            usleep(1000);
+        assert_int_equal(read->err, i % 5 == 0 ? TG_INVALID : 0);
+        assert_string_equal(buf_cstr(&read->text), i % 5 == 0 ? "" : rows[i % 4]);
+        buf_close(&read->text);
+        read_request_close(&read->request);
+    }
+    assert_int_equal(read_pins_count(&f->pins), 0);
+}
+
 static void test_shutdown_with_pending_reads(void **state)
 {
     struct read_api *f = *state;
@@ -594,6 +662,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_small_response),
+        TEST(test_burst_of_gets),
         TEST(test_stale_point_is_resolved_again),
         TEST(test_version_expired_on_replicas),
         TEST(test_read_at_version_or_time),
