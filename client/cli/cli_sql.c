@@ -8,6 +8,15 @@
 
 enum { STATEMENT_BYTES_MAX = 1024 * 1024 };
 
+static void print_no_effect(const struct json_value *list)
+{
+    for (size_t i = 0; list != NULL && i < json_value_count(list); i++) {
+        struct slice text = json_value_text(json_value_at(list, i));
+
+        printf("note: %.*s has no effect\n", (int)text.len, (const char *)text.data);
+    }
+}
+
 static int run_statement(struct client *client, const char *db, const char *statement, bool as_json)
 {
     struct tg_errmsg msg = {{0}};
@@ -24,6 +33,7 @@ static int run_statement(struct client *client, const char *db, const char *stat
         buf_close(&text);
     } else if (!table_print(data, stdout)) {
         puts("ok");
+        print_no_effect(json_value_get(data, "no_effect"));
     }
     json_doc_close(doc);
     return CLI_OK;

@@ -2,6 +2,8 @@
 /* Parses type names. */
 #include "common/expr/sql_type.h"
 
+#include <string.h>
+
 /* Each type name, with the parameters it has when none are given. */
 static const struct {
     const char *name;
@@ -35,12 +37,14 @@ static const struct {
     {"TEXT", {.kind = TYPE_STRING}},
     {"JSON", {.kind = TYPE_JSON}},
     {"JSONB", {.kind = TYPE_JSON}},
+    {"VARIANT", {.kind = TYPE_VARIANT}},
+    {"IPV4", {.kind = TYPE_IPV4}},
+    {"IPV6", {.kind = TYPE_IPV6}},
 };
 
-static const char *const unsupported_types[] = {
-    "AGG_STATE", "ARRAY",       "BITMAP",         "HLL",     "IPV4",
-    "IPV6",      "MAP",         "QUANTILE_STATE", "STRUCT",  "TIME",
-    "TIMESTAMP", "TIMESTAMPTZ", "VARBINARY",      "VARIANT", NULL};
+static const char *const unsupported_types[] = {"AGG_STATE", "ARRAY",          "BITMAP",    "HLL",
+                                                "MAP",       "QUANTILE_STATE", "STRUCT",    "TIME",
+                                                "TIMESTAMP", "TIMESTAMPTZ",    "VARBINARY", NULL};
 
 uint32_t sql_type_parameter(struct sql_lexer *lexer, const char *what, uint32_t max)
 {
@@ -84,9 +88,69 @@ int sql_type_parse(struct sql_lexer *lexer, struct column_type *type)
         *type = types[i].type;
         if (type->kind == TYPE_DOUBLE)
             sql_lexer_take(lexer, "PRECISION");
+        if (type->kind == TYPE_VARIANT && sql_lexer_is(lexer, "<"))
+            sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
+                              "VARIANT<...> is not supported; use VARIANT or STRUCT<...>");
         if (sql_lexer_take(lexer, "("))
             parse_type_parameters(lexer, type);
         return lexer->err;
     }
     return sql_lexer_fail(lexer, "a column type");
+}
+
+/* Appends the nodes of one type, which is a STRUCT's field if `named`. */
+static struct column_type parse_node(struct sql_lexer *lexer, bool named, unsigned depth,
+                                     struct buf *nodes)
+{
+    struct type_node node = {0};
+    const size_t start = nodes->len;
+
+    if (depth > TYPE_DEPTH_MAX)
+        sql_lexer_fail_at(lexer, TG_LIMIT, "types are nested more than %d deep", TYPE_DEPTH_MAX);
+    if (start / sizeof node >= TYPE_NODES_MAX)
+        sql_lexer_fail_at(lexer, TG_LIMIT, "more than %d element types", TYPE_NODES_MAX);
+    if (buf_extend(nodes, sizeof node) == NULL)
+        sql_lexer_fail_at(lexer, TG_NOMEM, "out of memory");
+    if (named && sql_lexer_name(lexer, "a field name", node.name, sizeof node.name) == 0)
+        sql_lexer_expect(lexer, ":");
+
+    if (sql_lexer_take(lexer, "ARRAY"))
+        node.type.kind = TYPE_ARRAY;
+    else if (sql_lexer_take(lexer, "MAP"))
+        node.type.kind = TYPE_MAP;
+    else if (sql_lexer_take(lexer, "STRUCT"))
+        node.type.kind = TYPE_STRUCT;
+    else
+        sql_type_parse(lexer, &node.type);
+    if (type_is_nested(node.type) && sql_lexer_expect(lexer, "<") == 0) {
+        do
+            parse_node(lexer, node.type.kind == TYPE_STRUCT, depth + 1, nodes);
+        while (sql_lexer_take(lexer, ","));
+        sql_lexer_expect(lexer, ">");
+    }
+    if (named && sql_lexer_take(lexer, "COMMENT")) {
+        if (lexer->token.kind != SQL_STRING)
+            sql_lexer_fail(lexer, "a comment in quotes");
+        sql_lexer_step(lexer);
+    }
+    node.size = (uint32_t)((nodes->len - start) / sizeof node);
+    if (lexer->err == 0)
+        memcpy(nodes->data + start, &node, sizeof node);
+    return node.type;
+}
+
+int sql_type_parse_tree(struct sql_lexer *lexer, struct column_type *type, struct type_node **tree,
+                        uint32_t *count)
+{
+    struct buf nodes = BUF_INIT;
+
+    *type = parse_node(lexer, false, 0, &nodes);
+    if (lexer->err == 0 && type_is_nested(*type)) {
+        size_t len;
+
+        *tree = (void *)buf_take(&nodes, &len);
+        *count = (uint32_t)(len / sizeof **tree);
+    }
+    buf_close(&nodes);
+    return lexer->err;
 }

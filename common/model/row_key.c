@@ -108,6 +108,33 @@ void row_key_encode(const struct vector *const *columns, uint32_t count, uint32_
     }
 }
 
+bool row_key_may_be_too_long(const struct schema *schema)
+{
+    size_t len = 0;
+    for (uint32_t i = 0; i < schema->key_count; i++) {
+        struct column_type type = schema->columns[i].type;
+        len += 1 + (type_is_bytes(type) ? 2 * (size_t)type.length + 2 : type_width(type));
+    }
+    return len >= ROW_KEY_BYTES_MAX;
+}
+
+size_t row_key_length(const struct vector *columns, uint32_t count, uint32_t row)
+{
+    size_t len = count; /* the markers */
+    for (uint32_t i = 0; i < count; i++) {
+        if (vector_is_null(&columns[i], row))
+            continue;
+        len += columns[i].width;
+        if (columns[i].width > 0)
+            continue;
+        struct slice bytes = vector_bytes(&columns[i], row);
+        len += bytes.len + 2;
+        for (size_t at = 0; at < bytes.len; at++)
+            len += bytes.data[at] == 0;
+    }
+    return len;
+}
+
 static void print_bytes(struct slice bytes, char out[ROW_KEY_TEXT_MAX])
 {
     size_t len = 0;

@@ -9,8 +9,13 @@
 #include "common/model/schema.h"
 #include "common/model/vector.h"
 
-/* The longest encoded key: schema_validate refuses keys whose worst case is longer. */
+/* Encoded keys are shorter than this. Loads filter the rows whose keys are not. */
 enum { ROW_KEY_BYTES_MAX = 256 * 1024 };
+
+/* Whether the declared lengths of the key columns allow a key of ROW_KEY_BYTES_MAX. */
+bool row_key_may_be_too_long(const struct schema *schema);
+/* The length of the encoding of columns[0..count) at `row`. */
+size_t row_key_length(const struct vector *columns, uint32_t count, uint32_t row);
 
 /* Appends the encoding of columns[0..count) at `row`. Allocation failure sets out->err. */
 void row_key_encode(const struct vector *const *columns, uint32_t count, uint32_t row,

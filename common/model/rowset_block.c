@@ -203,7 +203,7 @@ static uint64_t check_column(const struct block *block, const struct block_colum
     const uint8_t *reserved = entry + ENTRY_AT_RESERVED;
     if (column->offset != begin || (reserved[0] | reserved[1] | reserved[2]) != 0)
         return 0;
-    if (column->type.kind < TYPE_BOOLEAN || column->type.kind > TYPE_JSON)
+    if (column->type.kind < TYPE_BOOLEAN || column->type.kind > TYPE_KIND_LAST)
         return 0;
     if (column->encoding < BLOCK_PLAIN || column->encoding > BLOCK_DICTIONARY)
         return 0;

@@ -6,8 +6,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/base/check.h"
 #include "common/base/utf8.h"
-#include "common/model/row_key.h"
 
 static const struct column_type DELETE_SIGN_TYPE = {.kind = TYPE_TINYINT};
 
@@ -23,6 +23,7 @@ static void close_column(struct schema_column *column)
 {
     free(column->default_text);
     free(column->comment);
+    free(column->tree);
 }
 
 void schema_close(struct schema *schema)
@@ -39,7 +40,11 @@ static int copy_column(const struct schema_column *from, struct schema_column *t
     *to = *from;
     to->default_text = from->default_text != NULL ? strdup(from->default_text) : NULL;
     to->comment = from->comment != NULL ? strdup(from->comment) : NULL;
-    if ((from->default_text != NULL && to->default_text == NULL) ||
+    to->tree = from->tree_size > 0 ? malloc(from->tree_size * sizeof *to->tree) : NULL;
+    if (to->tree != NULL)
+        memcpy(to->tree, from->tree, from->tree_size * sizeof *to->tree);
+    if ((from->tree_size > 0 && to->tree == NULL) ||
+        (from->default_text != NULL && to->default_text == NULL) ||
         (from->comment != NULL && to->comment == NULL)) {
         close_column(to);
         return TG_NOMEM;
@@ -84,13 +89,30 @@ static int check_name(const char *name, struct tg_errmsg *msg)
     return 0;
 }
 
+int schema_validate_type(const struct schema_column *column, struct tg_errmsg *msg)
+{
+    if (!type_is_nested(column->type) && column->tree_size == 0)
+        return type_validate(column->type, msg);
+    if (column->tree_size < 2 || column->tree->type.kind != column->type.kind)
+        return tg_fail(msg, TG_INVALID, "the element types do not match the type");
+    return type_tree_validate(column->tree, column->tree_size, msg);
+}
+
+void schema_print_type(const struct schema_column *column, struct buf *out)
+{
+    if (column->tree != NULL)
+        type_tree_print(column->tree, out);
+    else
+        type_print_name(column->type, out);
+}
+
 int schema_add_column(struct schema *schema, const struct schema_column *column,
                       struct tg_errmsg *msg)
 {
     int err = check_name(column->name, msg);
     if (err != 0)
         return err;
-    err = type_validate(column->type, msg);
+    err = schema_validate_type(column, msg);
     if (err != 0)
         return tg_wrap(msg, err, "column '%s'", column->name);
     if ((column->default_kind == DEFAULT_TEXT) != (column->default_text != NULL))
@@ -104,6 +126,11 @@ int schema_add_column(struct schema *schema, const struct schema_column *column,
         return tg_fail(msg, TG_EXISTS, "column '%s' is specified more than once", column->name);
     if (schema->column_count >= COLUMNS_MAX)
         return tg_fail(msg, TG_LIMIT, "more than %d columns", COLUMNS_MAX);
+    uint32_t nodes = column->tree_size;
+    for (uint32_t i = 0; i < schema->column_count; i++)
+        nodes += schema->columns[i].tree_size;
+    if (nodes > TYPE_NODES_MAX)
+        return tg_fail(msg, TG_LIMIT, "more than %d element types", TYPE_NODES_MAX);
     struct schema_column *columns =
         realloc(schema->columns, (schema->column_count + 1) * sizeof *columns);
     if (columns == NULL)
@@ -119,9 +146,26 @@ int schema_add_column(struct schema *schema, const struct schema_column *column,
     return 0;
 }
 
-static int check_default(const struct schema_column *column, struct tg_errmsg *msg)
+static enum type_parse_result parse_default(const struct schema_column *column)
 {
+    const struct type_rules rules = {.tree = column->tree};
+    const char *text = column->default_text;
+    struct buf document = BUF_INIT;
     union type_value value;
+
+    if (!type_is_bytes(column->type))
+        return type_parse(column->type, text, strlen(text), &rules, &value);
+    if (!type_is_nested(column->type))
+        return type_check_bytes(column->type, text, strlen(text));
+    enum type_parse_result result = type_parse_nested(slice_str(text), &rules, &document);
+    TG_CHECK_MEMORY(document.err == 0);
+    buf_close(&document);
+    return result;
+}
+
+static int check_default(const struct schema *schema, const struct schema_column *column,
+                         struct tg_errmsg *msg)
+{
     switch (column->default_kind) {
     case DEFAULT_NONE:
         return 0;
@@ -137,6 +181,16 @@ static int check_default(const struct schema_column *column, struct tg_errmsg *m
                            "DATETIME",
                            column->name);
         return 0;
+    case DEFAULT_AUTO_INCREMENT:
+        if (column->type.kind != TYPE_BIGINT || column->nullable)
+            return tg_fail(msg, TG_INVALID, "column '%s': AUTO_INCREMENT requires BIGINT NOT NULL",
+                           column->name);
+        if (column != schema_auto_column(schema) || schema->key_model == KEY_AGGREGATE)
+            return tg_fail(msg, TG_INVALID,
+                           "column '%s': AUTO_INCREMENT is limited to one column of a DUPLICATE or "
+                           "UNIQUE table",
+                           column->name);
+        return 0;
     case DEFAULT_TEXT:
         break;
     default:
@@ -144,9 +198,7 @@ static int check_default(const struct schema_column *column, struct tg_errmsg *m
     }
     const char *text = column->default_text;
     size_t len = strlen(text);
-    enum type_parse_result result = type_is_bytes(column->type)
-                                        ? type_check_bytes(column->type, text, len)
-                                        : type_parse(column->type, text, len, 0, &value);
+    enum type_parse_result result = parse_default(column);
     if (result == TYPE_TOO_LONG)
         return tg_fail(msg, TG_INVALID, "column '%s': the default of %zu bytes is too long",
                        column->name, len);
@@ -157,39 +209,9 @@ static int check_default(const struct schema_column *column, struct tg_errmsg *m
     return 0;
 }
 
-static int check_key_column(const struct schema_column *column, struct tg_errmsg *msg)
-{
-    switch (column->type.kind) {
-    case TYPE_FLOAT:
-    case TYPE_DOUBLE:
-    case TYPE_STRING:
-    case TYPE_JSON: {
-        struct buf name = BUF_INIT;
-        type_print_name(column->type, &name);
-        const char *text = buf_cstr(&name);
-        int err = tg_fail(msg, TG_INVALID,
-                          "column '%s': %s cannot be a key column; use an integer, DECIMAL, DATE, "
-                          "DATETIME, CHAR or VARCHAR",
-                          column->name, text != NULL ? text : "this type");
-        buf_close(&name);
-        return err;
-    }
-    default:
-        return 0;
-    }
-}
-
-/* The longest encoding of a key column: a null marker and the value. Escaping may double a string,
- * and its terminator takes two bytes. */
-static uint64_t key_bytes_max(struct column_type type)
-{
-    return type_is_bytes(type) ? 3 + 2 * (uint64_t)type.length : 1 + type_width(type);
-}
-
 static int check_keys(const struct schema *schema, struct tg_errmsg *msg)
 {
     uint32_t keys = 0;
-    uint64_t bytes = 0;
     for (uint32_t i = 0; i < schema->column_count; i++) {
         const struct schema_column *column = &schema->columns[i];
         if (!column->is_key)
@@ -199,10 +221,11 @@ static int check_keys(const struct schema *schema, struct tg_errmsg *msg)
                            "key column '%s' follows non-key column '%s'; declare the key columns "
                            "first, in key order",
                            column->name, schema->columns[i - 1].name);
-        int err = check_key_column(column, msg);
-        if (err != 0)
-            return err;
-        bytes += key_bytes_max(column->type);
+        if (!type_can_be_key(column->type))
+            return tg_fail(msg, TG_INVALID,
+                           "column '%s': %s cannot be a key column; use an integer, DECIMAL, DATE, "
+                           "DATETIME, CHAR, VARCHAR, IPV4 or IPV6",
+                           column->name, type_schema_name(column->type));
         keys++;
     }
     if (keys == 0)
@@ -210,10 +233,6 @@ static int check_keys(const struct schema *schema, struct tg_errmsg *msg)
     if (keys != schema->key_count)
         return tg_fail(msg, TG_INVALID, "%u columns are marked as key, but the key has %u", keys,
                        schema->key_count);
-    if (bytes > ROW_KEY_BYTES_MAX)
-        return tg_fail(msg, TG_INVALID,
-                       "the key may need %llu bytes, more than %d: shorten its VARCHAR columns",
-                       (unsigned long long)bytes, ROW_KEY_BYTES_MAX);
     return 0;
 }
 
@@ -228,7 +247,7 @@ int schema_validate(const struct schema *schema, struct tg_errmsg *msg)
         return tg_fail(msg, TG_INVALID, "the table has no columns");
     int err = check_keys(schema, msg);
     for (uint32_t i = 0; err == 0 && i < schema->column_count; i++)
-        err = check_default(&schema->columns[i], msg);
+        err = check_default(schema, &schema->columns[i], msg);
     return err;
 }
 
@@ -251,6 +270,15 @@ int schema_find_id(const struct schema *schema, uint32_t column_id)
             return (int)i;
     }
     return -1;
+}
+
+const struct schema_column *schema_auto_column(const struct schema *schema)
+{
+    for (uint32_t i = 0; i < schema->column_count; i++) {
+        if (schema->columns[i].default_kind == DEFAULT_AUTO_INCREMENT)
+            return &schema->columns[i];
+    }
+    return NULL;
 }
 
 uint32_t schema_stored_count(const struct schema *schema)

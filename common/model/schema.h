@@ -9,7 +9,7 @@
 #include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/model/ids.h"
-#include "common/model/types.h"
+#include "common/model/type_tree.h"
 
 enum { SCHEMA_COMMENT_MAX = 4096 }; /* bytes of a column's comment */
 
@@ -25,16 +25,25 @@ enum key_model { KEY_DUPLICATE = 1, KEY_UNIQUE = 2, KEY_AGGREGATE = 3 };
 
 #define COLUMN_NAME_DELETE_SIGN "__DORIS_DELETE_SIGN__"
 
-enum schema_default { DEFAULT_NONE = 0, DEFAULT_TEXT = 1, DEFAULT_NULL = 2, DEFAULT_NOW = 3 };
+enum schema_default {
+    DEFAULT_NONE = 0,
+    DEFAULT_TEXT = 1,
+    DEFAULT_NULL = 2,
+    DEFAULT_NOW = 3,
+    DEFAULT_AUTO_INCREMENT = 4
+};
 
 struct schema_column {
     uint32_t id; /* stable across schema changes */
     char name[NAME_BYTES];
     struct column_type type;
+    struct type_node *tree; /* of a nested type, otherwise NULL; owned */
+    uint32_t tree_size;
     bool nullable;
     bool is_key;
     uint8_t default_kind;  /* enum schema_default */
     uint8_t default_scale; /* DEFAULT_NOW: fractional digits, at most type.scale */
+    uint64_t auto_start;   /* DEFAULT_AUTO_INCREMENT: the first value, at most INT64_MAX */
     char *default_text;    /* for DEFAULT_TEXT, owned */
     char *comment;         /* owned, NULL if none */
 };
@@ -55,12 +64,18 @@ int schema_copy(const struct schema *from, struct schema *to); /* 0 or TG_NOMEM 
  * TG_NOMEM. */
 int schema_add_column(struct schema *schema, const struct schema_column *column,
                       struct tg_errmsg *msg);
-/* Checks a complete schema: key columns exist, come first and are not FLOAT, DOUBLE, STRING or
- * JSON, and all defaults parse. */
+/* Checks a complete schema: key columns exist, come first and pass type_can_be_key, and all
+ * defaults parse. */
 int schema_validate(const struct schema *schema, struct tg_errmsg *msg);
+/* Checks a column's type, including its tree. Returns 0 or TG_INVALID. */
+int schema_validate_type(const struct schema_column *column, struct tg_errmsg *msg);
+/* Appends a column's complete type as SQL. */
+void schema_print_type(const struct schema_column *column, struct buf *out);
 /* Index by name, ASCII case-insensitive; -1 if none. */
 int schema_find(const struct schema *schema, const char *name, size_t len);
 int schema_find_id(const struct schema *schema, uint32_t column_id);
+/* The AUTO_INCREMENT column, or NULL. */
+const struct schema_column *schema_auto_column(const struct schema *schema);
 
 /* The columns of a rowset: the visible ones in order, then for UNIQUE tables the delete sign. */
 uint32_t schema_stored_count(const struct schema *schema);

@@ -8,23 +8,34 @@
 static bool validate_column(void *record)
 {
     const struct schema_column *column = record;
-    return type_validate(column->type, NULL) == 0 && column->name[0] != '\0' &&
+    return schema_validate_type(column, NULL) == 0 && column->name[0] != '\0' &&
            (column->default_kind == DEFAULT_TEXT) == (column->default_text != NULL);
 }
 
-#define COLUMN_FIELDS(F)                                       \
-    F(RANGE(uint32_t, 1, UINT32_MAX), id)                      \
-    F(CHARS(NAME_BYTES), name)                                 \
-    F(UINT(uint8_t), type.kind)                                \
-    F(UINT(uint8_t), type.precision)                           \
-    F(UINT(uint8_t), type.scale)                               \
-    F(UINT(uint32_t), type.length)                             \
-    F(BOOL, nullable)                                          \
-    F(BOOL, is_key)                                            \
-    F(RANGE(uint8_t, DEFAULT_NONE, DEFAULT_NOW), default_kind) \
-    F(TEXT(STRING_BYTES_MAX), default_text)                    \
-    F(TEXT(STRING_BYTES_MAX), comment)                         \
-    F(ADDED(RANGE(uint8_t, 0, DATETIME_SCALE_MAX)), default_scale)
+#define TYPE_NODE_FIELDS(F)          \
+    F(UINT(uint8_t), type.kind)      \
+    F(UINT(uint8_t), type.precision) \
+    F(UINT(uint8_t), type.scale)     \
+    F(UINT(uint32_t), type.length)   \
+    F(UINT(uint32_t), size)          \
+    F(CHARS(NAME_BYTES), name)
+static RECORD_DEFINE(type_node, TYPE_NODE_FIELDS, );
+
+#define COLUMN_FIELDS(F)                                                  \
+    F(RANGE(uint32_t, 1, UINT32_MAX), id)                                 \
+    F(CHARS(NAME_BYTES), name)                                            \
+    F(UINT(uint8_t), type.kind)                                           \
+    F(UINT(uint8_t), type.precision)                                      \
+    F(UINT(uint8_t), type.scale)                                          \
+    F(UINT(uint32_t), type.length)                                        \
+    F(BOOL, nullable)                                                     \
+    F(BOOL, is_key)                                                       \
+    F(RANGE(uint8_t, DEFAULT_NONE, DEFAULT_AUTO_INCREMENT), default_kind) \
+    F(TEXT(STRING_BYTES_MAX), default_text)                               \
+    F(TEXT(STRING_BYTES_MAX), comment)                                    \
+    F(ADDED(RANGE(uint8_t, 0, DATETIME_SCALE_MAX)), default_scale)        \
+    F(ADDED(LIST(RECORD(type_node), tree_size, TYPE_NODES_MAX)), tree)    \
+    F(ADDED(RANGE(uint64_t, 0, INT64_MAX)), auto_start)
 static RECORD_DEFINE(schema_column, COLUMN_FIELDS, .validate = validate_column);
 
 /* Derives key_count. Key columns must come first, and ids and names must be unique. */

@@ -12,12 +12,15 @@
 #include "common/base/json.h"
 #include "common/model/type_fast.h"
 #include "common/model/type_internal.h"
+#include "common/model/type_tree.h"
 
 enum {
     COPY_SHORT = 16, /* strings up to this length are copied with one move */
     TILE_ROWS = 256,
     TILE_BACKOFF = 15 /* tiles that skip stage 1 after it fails */
 };
+
+enum { CONVERT_FAILED = CONVERT_NOMEM | CONVERT_LIMIT };
 
 struct convert {
     struct column_type type;
@@ -184,6 +187,15 @@ static void convert_datetime(struct convert *c, uint32_t at, uint32_t end)
     }
 }
 
+static void convert_address(struct convert *c)
+{
+    for (uint32_t i = 0; i < c->count; i++) {
+        uint32_t len;
+        const char *p = field(c, i, &len);
+        convert_slow(c, i, p, len);
+    }
+}
+
 /* ---- tiles ---- */
 
 /* Loads a field's digits into the top of a word. Sets bits in *bad unless it is 1 to 8 digits. */
@@ -326,34 +338,61 @@ static enum type_parse_result check_json(struct convert *c, struct json_pool *po
     return TYPE_PARSED;
 }
 
-static void convert_json(struct convert *c)
+/* Replaces *text with the document to store, which may be in `scratch`. */
+static enum type_parse_result make_document(struct convert *c, struct json_pool *pool,
+                                            struct slice *text, struct buf *scratch)
 {
-    const struct convert job = *c;
-    struct vector *out = c->out;
-    uint32_t *row_ends = out->ends + out->rows;
-    uint8_t *to = out->bytes + out->bytes_len;
-    struct json_pool *pool = json_pool_open();
-    for (uint32_t i = 0; i < job.count; i++) {
-        uint32_t len;
-        const char *p = field(&job, i, &len);
-        enum type_parse_result result = TYPE_PARSED;
-        bool null = is_null_field(p, len);
-        if (!null)
-            result = check_json(c, pool, p, len);
-        if (result != TYPE_PARSED)
-            set_bad(c, i, result == TYPE_BAD ? CONVERT_BAD_VALUE : CONVERT_BAD_TOO_LONG);
-        if (null || result != TYPE_PARSED) {
-            set_null(c, i);
-            len = 0;
-        }
-        memcpy(to, p, len);
-        to += len;
-        row_ends[i] = (uint32_t)(to - out->bytes);
+    enum type_parse_result result;
+
+    if (type_is_nested(c->type)) {
+        TG_CHECK(c->rules != NULL && c->rules->tree != NULL);
+        result = type_parse_nested(*text, c->rules, scratch);
+    } else {
+        result = check_json(c, pool, (const char *)text->data, (uint32_t)text->len);
+        if (result != TYPE_BAD || c->type.kind != TYPE_VARIANT || text->len == 0)
+            return result;
+        buf_clear(scratch);
+        json_append_string(scratch, *text);
+        result = scratch->len > STRING_BYTES_MAX ? TYPE_TOO_LONG : TYPE_PARSED;
     }
-    if (pool != NULL)
-        json_pool_close(pool);
-    if ((c->flags & CONVERT_NOMEM) == 0)
-        out->bytes_len = (size_t)(to - out->bytes);
+    if (scratch->err != 0)
+        c->flags |= CONVERT_NOMEM;
+    *text = slice_of(scratch->data, scratch->len);
+    return result;
+}
+
+static void convert_documents(struct convert *c)
+{
+    struct vector *out = c->out;
+    const size_t start = out->bytes_len;
+    struct json_pool *pool = json_pool_open();
+    struct buf scratch = BUF_INIT;
+
+    for (uint32_t i = 0; i < c->count && (c->flags & CONVERT_FAILED) == 0; i++) {
+        uint32_t len;
+        const char *p = field(c, i, &len);
+        struct slice text = slice_of(p, len);
+        bool null = is_null_field(p, len);
+        enum type_parse_result result =
+            null ? TYPE_PARSED : make_document(c, pool, &text, &scratch);
+        int err;
+
+        if (result != TYPE_PARSED)
+            set_bad(c, i, result == TYPE_TOO_LONG ? CONVERT_BAD_TOO_LONG : CONVERT_BAD_VALUE);
+        if (null || result == TYPE_BAD || result == TYPE_TOO_LONG || scratch.err != 0) {
+            set_null(c, i);
+        } else if ((err = vector_reserve(out, c->count, text.len)) != 0) { /* it may have grown */
+            c->flags |= err == TG_LIMIT ? CONVERT_LIMIT : CONVERT_NOMEM;
+        } else {
+            memcpy(out->bytes + out->bytes_len, text.data, text.len);
+            out->bytes_len += text.len;
+        }
+        out->ends[out->rows + i] = (uint32_t)out->bytes_len;
+    }
+    buf_close(&scratch);
+    json_pool_close(pool);
+    if ((c->flags & CONVERT_FAILED) != 0)
+        out->bytes_len = start;
 }
 
 static void convert_all(struct convert *c)
@@ -392,8 +431,16 @@ static void convert_all(struct convert *c)
     case TYPE_DATETIME:
         convert_fixed(c, NULL, convert_datetime);
         break;
+    case TYPE_IPV4:
+    case TYPE_IPV6:
+        convert_address(c);
+        break;
     case TYPE_JSON:
-        convert_json(c);
+    case TYPE_VARIANT:
+    case TYPE_ARRAY:
+    case TYPE_MAP:
+    case TYPE_STRUCT:
+        convert_documents(c);
         break;
     case TYPE_CHAR:
     case TYPE_VARCHAR:
@@ -422,7 +469,7 @@ uint64_t type_convert_column(struct column_type type, const char *text, const ui
     struct convert c = {type, text, begins, ends, stride, count, rules, out, bad, 0};
     prepare_nulls(&c);
     convert_all(&c);
-    if ((c.flags & CONVERT_NOMEM) == 0)
+    if ((c.flags & CONVERT_FAILED) == 0)
         out->rows += count;
     return c.flags;
 }

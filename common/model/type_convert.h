@@ -20,8 +20,9 @@ enum type_convert_flags {
 
 /* Values of bad[i]. */
 enum type_convert_bad {
-    CONVERT_BAD_VALUE = 1, /* malformed or out of range; the row is NULL */
-    /* Too long: strings are truncated at a character boundary, JSON becomes NULL. */
+    /* Malformed or out of range. The row is NULL, unless only an element of it is at fault. */
+    CONVERT_BAD_VALUE = 1,
+    /* Too long: strings are truncated at a character boundary, documents become NULL. */
     CONVERT_BAD_TOO_LONG = 2,
     CONVERT_BAD_INEXACT = 3 /* see TYPE_INEXACT; the row is NULL */
 };

@@ -2,6 +2,7 @@
 /* Parses and validates single values. For whole columns see type_convert.h. */
 #include "common/model/type_internal.h"
 
+#include <arpa/inet.h>
 #include <string.h>
 
 #include "common/base/check.h"
@@ -70,6 +71,23 @@ static bool parse_integer(const char *text, size_t len, unsigned width, union ty
     return true;
 }
 
+static bool parse_address(const char *text, size_t len, unsigned width, union type_value *value)
+{
+    char terminated[INET6_ADDRSTRLEN] = {0};
+    uint8_t address[16];
+
+    type_trim(&text, &len);
+    if (len >= sizeof terminated || memchr(text, 0, len) != NULL)
+        return false;
+    memcpy(terminated, text, len);
+    if (inet_pton(width == 4 ? AF_INET : AF_INET6, terminated, address) != 1)
+        return false;
+    address[0] ^= 0x80;
+    for (unsigned i = 0; i < width; i++)
+        value->bytes[i] = address[width - 1 - i];
+    return true;
+}
+
 static bool parse_slow(struct column_type type, const char *text, size_t len,
                        const struct type_rules *rules, union type_value *value, bool *inexact)
 {
@@ -105,6 +123,9 @@ static bool parse_slow(struct column_type type, const char *text, size_t len,
     }
     case TYPE_DATETIME:
         return type_parse_datetime(text, len, type.scale, rules, &value->i64, inexact);
+    case TYPE_IPV4:
+    case TYPE_IPV6:
+        return parse_address(text, len, type_width(type), value);
     default:
         TG_UNREACHABLE();
     }
@@ -136,7 +157,7 @@ enum type_parse_result type_check_bytes(struct column_type type, const char *tex
 {
     if (len > bytes_limit(type))
         return TYPE_TOO_LONG;
-    if (type.kind != TYPE_JSON)
+    if (!type_is_document(type))
         return TYPE_PARSED;
     struct json_doc *doc;
     int err = json_doc_parse(text, len, NULL, &doc, NULL);

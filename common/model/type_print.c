@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Formats fixed-width values as text that type_parse reads back. Scans spend most of their time
  * here, so digits are written in pairs from a table and each type has its own function. */
+#include <arpa/inet.h>
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -278,6 +279,28 @@ static char *print_datetime(const void *value, unsigned scale, char *to)
     return to + 10 + (scale < DATETIME_SCALE_MAX ? scale : DATETIME_SCALE_MAX);
 }
 
+static char *put_address(char *to, const uint8_t *value, unsigned width)
+{
+    uint8_t address[16] = {0};
+    for (unsigned i = 0; i < width; i++)
+        address[i] = value[width - 1 - i];
+    address[0] ^= 0x80;
+    inet_ntop(width == 4 ? AF_INET : AF_INET6, address, to, TYPE_TEXT_MAX);
+    return to + strlen(to);
+}
+
+static char *print_ipv4(const void *value, unsigned scale, char *to)
+{
+    (void)scale;
+    return put_address(to, value, 4);
+}
+
+static char *print_ipv6(const void *value, unsigned scale, char *to)
+{
+    (void)scale;
+    return put_address(to, value, 16);
+}
+
 type_printer *type_printer_of(struct column_type type)
 {
     switch (type.kind) {
@@ -303,6 +326,10 @@ type_printer *type_printer_of(struct column_type type)
         return print_date;
     case TYPE_DATETIME:
         return print_datetime;
+    case TYPE_IPV4:
+        return print_ipv4;
+    case TYPE_IPV6:
+        return print_ipv6;
     default:
         TG_UNREACHABLE();
     }

@@ -32,11 +32,17 @@ static const struct type_info TYPES[] = {
     [TYPE_VARCHAR] = {"VARCHAR", "VARCHAR", 0, false},
     [TYPE_STRING] = {"STRING", "STRING", 0, false},
     [TYPE_JSON] = {"JSON", "JSONB", 0, false},
+    [TYPE_VARIANT] = {"VARIANT", "VARIANT", 0, false},
+    [TYPE_IPV4] = {"IPV4", "IPV4", 4, false},
+    [TYPE_IPV6] = {"IPV6", "IPV6", 16, false},
+    [TYPE_ARRAY] = {"ARRAY", "ARRAY", 0, false},
+    [TYPE_MAP] = {"MAP", "MAP", 0, false},
+    [TYPE_STRUCT] = {"STRUCT", "STRUCT", 0, false},
 };
 
 static bool is_known(struct column_type type)
 {
-    return type.kind >= TYPE_BOOLEAN && type.kind <= TYPE_JSON;
+    return type.kind >= TYPE_BOOLEAN && type.kind <= TYPE_KIND_LAST;
 }
 
 unsigned type_width(struct column_type type)
@@ -51,6 +57,22 @@ unsigned type_width(struct column_type type)
 bool type_is_bytes(struct column_type type)
 {
     return type_width(type) == 0;
+}
+
+bool type_is_nested(struct column_type type)
+{
+    return type.kind == TYPE_ARRAY || type.kind == TYPE_MAP || type.kind == TYPE_STRUCT;
+}
+
+bool type_is_document(struct column_type type)
+{
+    return type.kind == TYPE_JSON || type.kind == TYPE_VARIANT || type_is_nested(type);
+}
+
+bool type_can_be_key(struct column_type type)
+{
+    return type.kind != TYPE_FLOAT && type.kind != TYPE_DOUBLE && type.kind != TYPE_STRING &&
+           !type_is_document(type);
 }
 
 bool type_json_is_bare(struct column_type type)

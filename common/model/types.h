@@ -27,7 +27,14 @@ enum type_kind {
     TYPE_CHAR = 12,
     TYPE_VARCHAR = 13,
     TYPE_STRING = 14,
-    TYPE_JSON = 15
+    TYPE_JSON = 15,
+    TYPE_VARIANT = 16,
+    TYPE_IPV4 = 17,
+    TYPE_IPV6 = 18,
+    TYPE_ARRAY = 19,
+    TYPE_MAP = 20,
+    TYPE_STRUCT = 21,
+    TYPE_KIND_LAST = TYPE_STRUCT
 };
 
 enum {
@@ -36,7 +43,7 @@ enum {
     DATETIME_SCALE_MAX = 6,
     CHAR_LENGTH_MAX = 255,
     VARCHAR_LENGTH_MAX = 65533,
-    STRING_BYTES_MAX = 1048576, /* longest STRING or JSON value */
+    STRING_BYTES_MAX = 1048576, /* longest STRING or document */
     TYPE_TEXT_MAX = 64          /* longest text of a fixed-width value, including the NUL */
 };
 
@@ -53,9 +60,15 @@ struct column_type {
  *   DECIMAL(p,s) the unscaled integer: 8 bytes for p ≤ 18, else 16
  *   DATE 4: year << 9 | month << 5 | day, as an unsigned number that sorts as the date does
  *   DATETIME 8: that packed date << 37 | microseconds of the day
- *   CHAR, VARCHAR, STRING, JSON: bytes (width 0) */
+ *   IPV4 4, IPV6 16: the address with its top bit flipped, so that it sorts as a signed number
+ *   CHAR, VARCHAR, STRING and documents: bytes (width 0) */
 unsigned type_width(struct column_type type);
 bool type_is_bytes(struct column_type type);
+/* ARRAY, MAP or STRUCT, whose element types are described in type_tree.h. */
+bool type_is_nested(struct column_type type);
+/* JSON, VARIANT or a nested type. Their values are JSON text. */
+bool type_is_document(struct column_type type);
+bool type_can_be_key(struct column_type type);
 
 /* "VARCHAR(20)", "DECIMAL(15,2)", "DATETIME(3)". */
 void type_print_name(struct column_type type, struct buf *out);
@@ -106,12 +119,14 @@ enum type_parse_result {
 };
 
 struct time_zone;
+struct type_node;
 
 /* How text is converted. Passing NULL is the same as all zero: lenient, in UTC. */
 struct type_rules {
     const struct time_zone *zone; /* dates and times with a UTC offset are converted to it */
     bool strict;                  /* reject dates that need a guess, such as two-digit years */
     bool exact;                   /* report lossy conversions, except to FLOAT and DOUBLE */
+    const struct type_node *tree; /* required for a nested type */
 };
 
 /* Parses a fixed-width value. Surrounding whitespace is ignored, as in Doris. */
@@ -121,7 +136,7 @@ enum type_parse_result type_parse(struct column_type type, const char *text, siz
  * outside 0..9999. */
 bool type_from_instant(struct column_type type, int64_t unix_us, const struct time_zone *zone,
                        union type_value *value);
-/* Checks bytes for CHAR/VARCHAR (length), STRING (limit), JSON (well formed). */
+/* Checks bytes for CHAR/VARCHAR (length), STRING (limit), documents (well-formed JSON). */
 enum type_parse_result type_check_bytes(struct column_type type, const char *text, size_t len);
 /* The length of the longest prefix that fits the column and ends at a character boundary. */
 size_t type_truncated_len(struct column_type type, const char *text, size_t len);

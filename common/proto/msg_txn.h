@@ -63,7 +63,10 @@ RECORD_DECLARE(load_plan_node, LOAD_PLAN_NODE_FIELDS);
     /* Schema indexes of the distribution columns. */                             \
     F(LIST(UINT(uint32_t), distribution_count, COLUMNS_MAX), distribution)        \
     /* Every node that appears in tablets. */                                     \
-    F(LIST(RECORD(load_plan_node), node_count, NODES_MAX), nodes)
+    F(LIST(RECORD(load_plan_node), node_count, NODES_MAX), nodes)                 \
+    /* The load's AUTO_INCREMENT values: [auto_first, auto_end). */               \
+    F(ADDED(UINT(uint64_t)), auto_first)                                          \
+    F(ADDED(UINT(uint64_t)), auto_end)
 MESSAGE_DECLARE(msg_txn_begin_reply, MSG_TXN_BEGIN_REPLY_FIELDS);
 
 /* Required before encoding: a zeroed schema is not a valid one. */
@@ -97,7 +100,8 @@ RECORD_DECLARE(load_report_tablet, LOAD_REPORT_TABLET_FIELDS);
     F(UINT(uint64_t), rows)            /* loaded */                              \
     F(UINT(uint64_t), bytes)           /* received */                            \
     /* Only the tablets that received rows. */                                   \
-    F(LIST(RECORD(load_report_tablet), tablet_count, BUCKETS_MAX), tablets)
+    F(LIST(RECORD(load_report_tablet), tablet_count, BUCKETS_MAX), tablets)      \
+    F(ADDED(UINT(uint64_t)), auto_used) /* AUTO_INCREMENT values generated */
 MESSAGE_DECLARE(msg_load_done, MSG_LOAD_DONE_FIELDS);
 
 /* A state of COMMITTED means not visible within the wait. Errors: TG_QUORUM (too few healthy

@@ -154,7 +154,9 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
     F(CHARS(NAME_BYTES), table)
 
 /* LOAD_DONE records a load's seals, and precommits or commits a single-load transaction. */
-#define COMMAND_LOAD_DONE_FIELDS(F) F(INLINE_AS(msg_load_done, logged_load_done), message)
+#define COMMAND_LOAD_DONE_FIELDS(F)                        \
+    F(INLINE_AS(msg_load_done, logged_load_done), message) \
+    F(ADDED(UINT(uint64_t)), auto_used) /* from the message; an INLINE record cannot grow */
 
 #define COMMAND_LOAD_FAILED_FIELDS(F)                                                 \
     F(INLINE(request_key), key)                                                       \

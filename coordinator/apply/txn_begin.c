@@ -8,6 +8,7 @@
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_transition.h"
 #include "coordinator/state/alloc.h"
+#include "coordinator/state/auto_increment.h"
 
 static int check_label(const struct state *state, db_id db, const struct command_begin *command,
                        struct apply_result *result)
@@ -31,6 +32,12 @@ static int check_limits(const struct state *state, const struct database *databa
                        "current running txns on db %" PRIu64 " is %u, larger than limit %u",
                        database->id, database->running_txns, limits->running_txns_per_db_max);
     return txn_check_state_size(state, msg);
+}
+
+static int check_table(const struct state *state, const struct table *table, struct tg_errmsg *msg)
+{
+    int err = txn_check_unpublished(state, table, msg);
+    return err != 0 ? err : auto_increment_check(state, table, msg);
 }
 
 /* If the request was applied before, fills in its original result and returns true. */
@@ -78,6 +85,7 @@ static struct txn_load *add_load(struct state *state, struct txn *txn, struct ta
                               .key = *key,
                               .seen_version = table->visible,
                               .placement_epoch = table->placement_epoch};
+    auto_increment_lend(state, table, txn->id, load->rowset);
     return load;
 }
 
@@ -105,7 +113,7 @@ int apply_txn_begin(struct state *state, const struct command_begin *command,
     if (err == 0 && database->id != SYSTEM_DB_ID) /* archiving is what frees memory */
         err = check_limits(state, database, msg);
     if (err == 0 && table != NULL)
-        err = txn_check_unpublished(state, table, msg);
+        err = check_table(state, table, msg);
     if (err != 0)
         return err;
 
@@ -148,7 +156,7 @@ static int check_join(const struct state *state, const struct txn *txn, const st
     if (!known && txn->table_count >= TABLES_PER_TXN_MAX)
         return tg_fail(msg, TG_LIMIT, "transaction [%" PRIu64 "] writes too many tables (limit %d)",
                        txn->id, TABLES_PER_TXN_MAX);
-    return txn_check_unpublished(state, table, msg);
+    return check_table(state, table, msg);
 }
 
 int apply_load_start(struct state *state, const struct command_load_start *command,

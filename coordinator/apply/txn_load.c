@@ -10,6 +10,7 @@
 #include "coordinator/apply/txn_precheck.h"
 #include "coordinator/apply/txn_transition.h"
 #include "coordinator/state/alloc.h"
+#include "coordinator/state/auto_increment.h"
 
 static int compare_tablets(const void *a, const void *b)
 {
@@ -169,7 +170,7 @@ int apply_load_done(struct state *state, const struct command_load_done *command
         return err;
 
     struct txn_load *load = txn_find_load(txn, message->rowset);
-    const struct table *table = catalog_table_by_id(&state->catalog, load->table);
+    struct table *table = catalog_table_by_id(&state->catalog, load->table);
     struct txn_load_tablet *tablets = NULL;
     err = check_request(state, load, message, msg);
     if (err == 0)
@@ -198,6 +199,7 @@ int apply_load_done(struct state *state, const struct command_load_done *command
     } else if (message->finish == LOAD_FINISH_PRECOMMIT) {
         txn_set_precommitted(state, txn);
     }
+    auto_increment_return(table, message->rowset, command->auto_used);
     txn_report(txn, result);
     result->time_us = state->timestamp_us;
     return 0;

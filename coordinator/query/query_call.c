@@ -42,6 +42,17 @@ void query_respond(struct query_call *call, struct buf *json)
     query_free(call);
 }
 
+static void print_no_effect(const struct buf *list, struct json_writer *out)
+{
+    const char *entries = (const char *)list->data;
+
+    json_writer_key(out, "no_effect");
+    json_writer_array(out);
+    for (size_t at = 0; at < list->len; at += strlen(entries + at) + 1)
+        json_writer_str(out, entries + at);
+    json_writer_array_end(out);
+}
+
 void query_respond_ok(struct query_call *call)
 {
     struct buf json = BUF_INIT;
@@ -53,6 +64,8 @@ void query_respond_ok(struct query_call *call)
     json_writer_key(&out, "status");
     json_writer_object(&out);
     json_writer_object_end(&out);
+    if (call->has_ddl && call->ddl.no_effect.len > 0)
+        print_no_effect(&call->ddl.no_effect, &out);
     json_member_uint(&out, "time", query_now_ms(call) - call->started_ms);
     json_writer_object_end(&out);
     query_respond(call, &json);

@@ -88,7 +88,7 @@ int query_print_describe(const struct query_call *call, struct json_writer *out,
         json_writer_array(out);
         json_writer_str(out, column->name);
         buf_clear(&text);
-        type_print_name(column->type, &text);
+        schema_print_type(column, &text);
         json_writer_slice(out, slice_of(text.data, text.len));
         json_writer_str(out, column->nullable ? "Yes" : "No");
         json_writer_str(out, column->is_key ? "true" : "false");
@@ -98,9 +98,10 @@ int query_print_describe(const struct query_call *call, struct json_writer *out,
             json_writer_str(out, ddl_now_default_text(column));
         else
             json_writer_null(out);
-        json_writer_str(out, column->is_key                          ? ""
-                             : table->schema.key_model == KEY_UNIQUE ? "REPLACE"
-                                                                     : "NONE");
+        json_writer_str(out, column->default_kind == DEFAULT_AUTO_INCREMENT ? "AUTO_INCREMENT"
+                             : column->is_key                               ? ""
+                             : table->schema.key_model == KEY_UNIQUE        ? "REPLACE"
+                                                                            : "NONE");
         json_writer_array_end(out);
     }
     query_result_end(out, query_now_ms(call) - call->started_ms);

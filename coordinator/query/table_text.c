@@ -37,7 +37,7 @@ static void print_column(const struct schema_column *column, struct buf *out)
     buf_append_str(out, "  ");
     print_name(out, column->name);
     buf_append_u8(out, ' ');
-    type_print_name(column->type, out);
+    schema_print_type(column, out);
     buf_append_str(out, column->nullable ? " NULL" : " NOT NULL");
     switch ((enum schema_default)column->default_kind) {
     case DEFAULT_NONE:
@@ -48,6 +48,9 @@ static void print_column(const struct schema_column *column, struct buf *out)
         break;
     case DEFAULT_NULL:
         buf_append_str(out, " DEFAULT NULL");
+        break;
+    case DEFAULT_AUTO_INCREMENT:
+        buf_printf(out, " AUTO_INCREMENT(%" PRIu64 ")", column->auto_start);
         break;
     case DEFAULT_NOW:
         buf_printf(out, " DEFAULT %s", ddl_now_default_text(column));

@@ -240,6 +240,13 @@ static bool validate_table(void *record)
     return retention_fits(table);
 }
 
+#define AUTO_RANGE_FIELDS(F)                     \
+    F(RANGE(uint64_t, 0, AUTO_VALUES_END), next) \
+    F(RANGE(uint64_t, 0, AUTO_VALUES_END), end)  \
+    F(UINT(txn_id), txn)                         \
+    F(UINT(rowset_id), load)
+static RECORD_DEFINE(auto_range, AUTO_RANGE_FIELDS, );
+
 #define TABLE_FIELDS(F)                                                                \
     F(UINT(table_id), id)                                                              \
     F(UINT(db_id), db)                                                                 \
@@ -262,7 +269,8 @@ static bool validate_table(void *record)
     F(UINT(uint64_t), row_estimate)                                                    \
     F(LIST(UINT(version_t), truncation_count, UINT32_MAX), truncations)                \
     F(UINT(version_t), times_dropped)                                                  \
-    F(CUSTOM(struct time_index, times_hooks), times)
+    F(CUSTOM(struct time_index, times_hooks), times)                                   \
+    F(ADDED(LIST(RECORD(auto_range), auto_range_count, AUTO_RANGES_MAX)), auto_ranges)
 static RECORD_DEFINE(table, TABLE_FIELDS, .validate = validate_table);
 
 #define DATABASE_FIELDS(F)     \

@@ -14,6 +14,7 @@ void ddl_close(struct ddl *ddl)
     schema_close(&ddl->schema);
     free(ddl->comment);
     ddl->comment = NULL;
+    buf_close(&ddl->no_effect);
 }
 
 const char *ddl_now_default_text(const struct schema_column *column)
@@ -227,6 +228,8 @@ int ddl_parse(const char *text, size_t len, struct ddl *ddl, struct tg_errmsg *m
         sql_lexer_take(&lexer, ";");
     if (lexer.err == 0 && lexer.token.kind != SQL_END)
         sql_lexer_fail(&lexer, "the end of the statement");
+    if (ddl->no_effect.err != 0)
+        sql_lexer_fail_at(&lexer, TG_NOMEM, "out of memory");
     err = err != 0 ? err : lexer.err;
     sql_lexer_close(&lexer);
     if (err != 0)

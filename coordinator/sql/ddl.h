@@ -54,6 +54,7 @@ struct ddl {
     bool has_retention_seconds;
     uint64_t retention_seconds;
     uint64_t retention_versions; /* 0 = not given */
+    struct buf no_effect;        /* ignored clauses and properties, each followed by a NUL; owned */
     /* SHOW */
     enum ddl_filter filter;
     uint64_t filter_id;

@@ -73,6 +73,16 @@ static int parse_default(struct sql_lexer *lexer, struct schema_column *column)
     return sql_lexer_expect(lexer, ")");
 }
 
+static void parse_auto_increment(struct sql_lexer *lexer, struct schema_column *column)
+{
+    column->default_kind = DEFAULT_AUTO_INCREMENT;
+    column->auto_start = 1;
+    if (sql_lexer_take(lexer, "(")) {
+        sql_lexer_uint(lexer, "the first value", INT64_MAX, &column->auto_start);
+        sql_lexer_expect(lexer, ")");
+    }
+}
+
 /* ---- attributes ---- */
 
 static void reject_unsupported_attribute(struct sql_lexer *lexer)
@@ -81,8 +91,8 @@ static void reject_unsupported_attribute(struct sql_lexer *lexer)
         "SUM",     "MIN",       "MAX",          "REPLACE",        "REPLACE_IF_NOT_NULL",
         "GENERIC", "HLL_UNION", "BITMAP_UNION", "QUANTILE_UNION", NULL};
     static const char *const attributes[] = {
-        "AUTO_INCREMENT", "ON UPDATE", "GENERATED ALWAYS AS", "AS (generated column)", "UNSIGNED",
-        "PRIMARY KEY",    NULL};
+        "ON UPDATE", "GENERATED ALWAYS AS", "AS (generated column)",
+        "UNSIGNED",  "PRIMARY KEY",         NULL};
 
     sql_lexer_reject(lexer, "the aggregation type", aggregations);
     sql_lexer_reject(lexer, "the column attribute", attributes);
@@ -104,6 +114,10 @@ static void parse_attributes(struct sql_lexer *lexer, struct schema_column *colu
             sql_lexer_expect(lexer, "NULL");
         } else if (column->default_kind == DEFAULT_NONE && sql_lexer_take(lexer, "DEFAULT")) {
             parse_default(lexer, column);
+        } else if (column->default_kind == DEFAULT_NONE &&
+                   sql_lexer_take(lexer, "AUTO_INCREMENT")) {
+            parse_auto_increment(lexer, column);
+            column->nullable &= has_nullability;
         } else if (column->comment == NULL && sql_lexer_take(lexer, "COMMENT")) {
             sql_lexer_string(lexer, "a comment in quotes", &column->comment);
         } else {
@@ -142,7 +156,7 @@ int ddl_column_parse(struct sql_lexer *lexer, struct schema *schema)
         sql_lexer_fail_at(
             lexer, TG_UNSUPPORTED,
             "PRIMARY KEY is not supported; use UNIQUE KEY(...) after the column list");
-    sql_type_parse(lexer, &column.type);
+    sql_type_parse_tree(lexer, &column.type, &column.tree, &column.tree_size);
     parse_attributes(lexer, &column);
     int err = lexer->err == 0 ? add_column(schema, &column, &reason) : 0;
     if (err != 0) {
@@ -151,5 +165,6 @@ int ddl_column_parse(struct sql_lexer *lexer, struct schema *schema)
     }
     free(column.default_text);
     free(column.comment);
+    free(column.tree);
     return lexer->err;
 }

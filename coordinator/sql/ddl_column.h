@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Parses a column definition, following the columnDef rule of Doris's grammar:
  *
- *   name type [KEY] [[NOT] NULL] [DEFAULT value] [COMMENT 'text']
+ *   name type [KEY] [[NOT] NULL] [DEFAULT value | AUTO_INCREMENT[(start)]] [COMMENT 'text']
  *
  * As in MySQL, the attributes may come in any order. */
 #ifndef TG_COORDINATOR_SQL_DDL_COLUMN_H

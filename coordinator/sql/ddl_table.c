@@ -8,6 +8,7 @@
 #include <strings.h>
 
 #include "coordinator/sql/ddl_column.h"
+#include "coordinator/sql/ddl_tuning.h"
 
 /* Parses (a, b, …) into column indexes. Returns their number, or 0 on error. */
 static uint32_t parse_column_list(struct sql_lexer *lexer, const struct schema *schema,
@@ -78,7 +79,7 @@ static void default_keys(struct schema *schema)
     for (uint32_t i = 0; i < schema->column_count && i < 3; i++) {
         uint8_t kind = schema->columns[i].type.kind;
 
-        if (kind == TYPE_FLOAT || kind == TYPE_DOUBLE || kind == TYPE_STRING || kind == TYPE_JSON)
+        if (!type_can_be_key(schema->columns[i].type))
             break;
         schema->columns[i].is_key = true;
         schema->key_count = i + 1;
@@ -90,48 +91,6 @@ static void default_keys(struct schema *schema)
 static bool value_is_true(const char *value)
 {
     return strcasecmp(value, "true") == 0;
-}
-
-/* Properties that only tune Doris's storage or background jobs. They are accepted and ignored. */
-static bool has_no_effect(const char *name)
-{
-    static const char *const names[] = {"binlog.enable",
-                                        "binlog.ttl_seconds",
-                                        "binlog.max_bytes",
-                                        "binlog.max_history_nums",
-                                        "bloom_filter_columns",
-                                        "colocate_with",
-                                        "compaction_policy",
-                                        "compression",
-                                        "disable_auto_compaction",
-                                        "enable_mow_light_delete",
-                                        "enable_single_replica_compaction",
-                                        "estimate_partition_size",
-                                        "file_cache_ttl_seconds",
-                                        "group_commit_data_bytes",
-                                        "group_commit_interval_ms",
-                                        "in_memory",
-                                        "inverted_index_storage_format",
-                                        "is_being_synced",
-                                        "light_schema_change",
-                                        "min_load_replica_num",
-                                        "row_store_page_size",
-                                        "skip_write_index_on_load",
-                                        "storage_cooldown_time",
-                                        "storage_format",
-                                        "storage_medium",
-                                        "storage_page_size",
-                                        "storage_policy",
-                                        "store_row_column",
-                                        "row_store_columns",
-                                        "variant_max_subcolumns_count",
-                                        "version_info"};
-    static const char compaction[] = "time_series_compaction_";
-
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++)
-        if (strcasecmp(name, names[i]) == 0)
-            return true;
-    return strncasecmp(name, compaction, sizeof compaction - 1) == 0;
 }
 
 static uint64_t parse_count(struct sql_lexer *lexer, const char *name, const char *value,
@@ -155,7 +114,9 @@ static int apply_property(struct sql_lexer *lexer, struct ddl *ddl, const char *
         ddl->retention_seconds = parse_count(lexer, name, value, 0);
     } else if (strcasecmp(name, "retention_versions") == 0) {
         ddl->retention_versions = parse_count(lexer, name, value, 1);
-    } else if (ddl->kind == DDL_ALTER_TABLE && !has_no_effect(name)) {
+    } else if (ddl_tuning_is_property(name)) {
+        ddl_no_effect(ddl, "%s", name);
+    } else if (ddl->kind == DDL_ALTER_TABLE) {
         return sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
                                  "property '%s' cannot be changed; ALTER TABLE sets "
                                  "retention_seconds and retention_versions",
@@ -193,7 +154,7 @@ static int apply_property(struct sql_lexer *lexer, struct ddl *ddl, const char *
         return sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "sequence columns are not supported");
     } else if (strncasecmp(name, "dynamic_partition.", 18) == 0) {
         return sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "partitions are not supported");
-    } else if (!has_no_effect(name)) {
+    } else {
         return sql_lexer_fail_at(lexer, TG_INVALID, "unknown property '%s'", name);
     }
     return lexer->err;
@@ -235,7 +196,10 @@ static int parse_distribution(struct sql_lexer *lexer, struct ddl *ddl)
     sql_lexer_expect(lexer, "HASH");
     ddl->distribution_count =
         parse_column_list(lexer, &ddl->schema, ddl->distribution, DDL_DISTRIBUTION_MAX);
-    if (sql_lexer_take(lexer, "BUCKETS") && !sql_lexer_take(lexer, "AUTO")) {
+    bool has_buckets = sql_lexer_take(lexer, "BUCKETS");
+    if (has_buckets && sql_lexer_take(lexer, "AUTO")) {
+        ddl_no_effect(ddl, "BUCKETS AUTO");
+    } else if (has_buckets) {
         sql_lexer_uint(lexer, "the number of buckets", BUCKETS_MAX, &buckets);
         if (lexer->err == 0 && buckets == 0)
             return sql_lexer_fail_at(lexer, TG_INVALID, "a table needs at least one bucket");
@@ -246,8 +210,7 @@ static int parse_distribution(struct sql_lexer *lexer, struct ddl *ddl)
 
 static int parse_clause(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    static const char *const unsupported[] = {"CLUSTER BY",  "ORDER BY",  "ROLLUP",
-                                              "PRIMARY KEY", "AS SELECT", NULL};
+    static const char *const unsupported[] = {"PRIMARY KEY", "AS SELECT", NULL};
     struct schema *schema = &ddl->schema;
     bool is_key_clause = sql_lexer_is(lexer, "DUPLICATE") || sql_lexer_is(lexer, "UNIQUE");
 
@@ -256,6 +219,8 @@ static int parse_clause(struct sql_lexer *lexer, struct ddl *ddl)
         (sql_lexer_is(lexer, "DISTRIBUTED") && ddl->distribution_count > 0))
         return sql_lexer_fail_at(lexer, TG_SYNTAX, "%s conflicts with an earlier clause",
                                  lexer->token.text);
+    if (ddl_tuning_take_clause(lexer, ddl))
+        return lexer->err;
     if (sql_lexer_take(lexer, "ENGINE")) {
         char engine[NAME_BYTES];
 
@@ -292,9 +257,7 @@ int ddl_table_parse(struct sql_lexer *lexer, struct ddl *ddl)
     sql_lexer_reject(lexer, "CREATE TABLE", (const char *const[]){"LIKE", "AS SELECT", NULL});
     sql_lexer_expect(lexer, "(");
     do {
-        if (sql_lexer_is(lexer, "INDEX"))
-            sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "INDEX is not supported");
-        else
+        if (!ddl_tuning_take_index(lexer, ddl))
             ddl_column_parse(lexer, schema);
     } while (sql_lexer_take(lexer, ",") && !sql_lexer_is(lexer, ")"));
     sql_lexer_expect(lexer, ")");

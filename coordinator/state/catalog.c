@@ -130,6 +130,7 @@ void table_free(struct table *table)
     }
     free(table->tablets);
     free(table->truncations);
+    free(table->auto_ranges);
     time_index_close(&table->times);
     free(table->distribution);
     free(table->comment);

@@ -86,6 +86,16 @@ struct tablet {
     UT_hash_handle hh;                          /* catalog.tablets by id */
 };
 
+/* Unused AUTO_INCREMENT values, [next, end). See auto_increment.h. */
+struct auto_range {
+    uint64_t next;
+    uint64_t end;
+    txn_id txn; /* this and `load`: the borrower, or 0 */
+    rowset_id load;
+};
+enum { AUTO_RANGES_MAX = 4096 };
+#define AUTO_VALUES_END (UINT64_C(1) << 63)
+
 struct table {
     table_id id;
     db_id db;
@@ -113,7 +123,9 @@ struct table {
     version_t times_dropped; /* the first so many have expired and left the index */
     /* Unfinished transactions that reference it. A dropped table is freed when this reaches 0. */
     uint32_t txn_refs;
-    uint64_t row_estimate;  /* rows loaded and visible since the last TRUNCATE */
+    uint64_t row_estimate;          /* rows loaded and visible since the last TRUNCATE */
+    struct auto_range *auto_ranges; /* disjoint; owned */
+    uint32_t auto_range_count;
     UT_hash_handle hh;      /* catalog.tables by id */
     UT_hash_handle hh_name; /* database.tables by name */
 };

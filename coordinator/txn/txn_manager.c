@@ -448,6 +448,7 @@ void txn_manager_load_done(struct txn_manager *m, const struct msg_load_done *me
     call->txn = message->txn;
     call->until_ms = wait_until(m, message->wait_visible_ms);
     copy_report(message, &call->command.load_done.message);
+    call->command.load_done.auto_used = message->auto_used;
     call->respond = respond_to_load;
     propose(call);
 }

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/state/auto_increment.h"
+
 static void add_node(const struct state *state, node_id node, struct msg_txn_begin_reply *reply)
 {
     const struct member *member = members_find(&state->members, node);
@@ -68,6 +70,11 @@ int txn_plan_fill(const struct state *state, const struct txn *txn, rowset_id ro
     reply->timeout_ms = txn->timeout_ms;
     reply->write_all = table->write_all;
     snprintf(reply->label, sizeof reply->label, "%s", txn->label != NULL ? txn->label : "");
+    const struct auto_range *range = auto_increment_find(table, rowset);
+    if (range != NULL) {
+        reply->auto_first = range->next;
+        reply->auto_end = range->end;
+    }
     int err = schema_copy(&table->schema, &reply->schema);
     return err != 0 ? err : fill_tablets(state, table, reply);
 }

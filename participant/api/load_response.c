@@ -54,7 +54,10 @@ void load_response_print(const struct load_options *options, const struct load_r
     json_writer_int(&json, result->txn != 0 ? (int64_t)result->txn : -1);
     text(&json, "Label", options->label[0] != 0 ? options->label : result->label);
     text(&json, "Comment", options->comment);
-    text(&json, "TwoPhaseCommit", options->two_phase_commit ? "true" : "false");
+    if (options->group_commit)
+        json_member_bool(&json, "GroupCommit", true);
+    else
+        text(&json, "TwoPhaseCommit", options->two_phase_commit ? "true" : "false");
     text(&json, "Status", status_text(result->status));
     if (result->status == LOAD_LABEL_EXISTS)
         text(&json, "ExistingJobStatus", txn_state_job_status(result->existing));
@@ -65,12 +68,14 @@ void load_response_print(const struct load_options *options, const struct load_r
     number(&json, "NumberUnselectedRows", 0);
     number(&json, "LoadBytes", result->bytes);
     milliseconds(&json, "LoadTimeMs", result->load_ms);
-    milliseconds(&json, "BeginTxnTimeMs", result->begin_ms);
+    if (!options->group_commit)
+        milliseconds(&json, "BeginTxnTimeMs", result->begin_ms);
     milliseconds(&json, "StreamLoadPutTimeMs", 0); /* planning is part of begin */
     milliseconds(&json, "ReadDataTimeMs", result->read_ms);
     milliseconds(&json, "WriteDataTimeMs", result->write_ms);
     milliseconds(&json, "ReceiveDataTimeMs", result->read_ms);
-    milliseconds(&json, "CommitAndPublishTimeMs", result->commit_ms);
+    if (!options->group_commit)
+        milliseconds(&json, "CommitAndPublishTimeMs", result->commit_ms);
     if (result->error_file[0] != 0) {
         snprintf(url, sizeof url, "http://%s/api/_load_error_log?file=%s", address,
                  result->error_file);

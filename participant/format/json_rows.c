@@ -28,7 +28,7 @@ struct field_rule {
     bool rejects_absent;
     bool is_stored; /* feeds a visible column */
     bool is_unique_key;
-    bool is_document; /* feeds a JSON column */
+    bool is_document; /* feeds a JSON or VARIANT column */
 };
 
 /* Results of find_field besides a field index. */
@@ -103,7 +103,7 @@ static void fill_fields(struct json_rows *r)
         rule->rejects_null = !target->nullable;
         rule->rejects_absent = target->absent == NULL;
         rule->is_unique_key = target->is_unique_key;
-        rule->is_document = target->type.kind == TYPE_JSON;
+        rule->is_document = target->type.kind == TYPE_JSON || target->type.kind == TYPE_VARIANT;
         if (target->absent != NULL)
             rule->absent = add_shared(r, target->absent);
         if (rule->is_document) {

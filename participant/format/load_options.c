@@ -122,6 +122,26 @@ static int read_transaction(const struct reader *r)
     return 0;
 }
 
+/* Concurrent loads already share Raft entries and fsyncs, so both modes run an ordinary load. */
+static int read_group_commit(const struct reader *r)
+{
+    struct load_options *o = r->options;
+    const char *mode = header(r, "group_commit");
+    const char *update = header(r, "unique_key_update_mode");
+
+    if (mode == NULL || strcasecmp(mode, "off_mode") == 0)
+        return 0;
+    if (strcasecmp(mode, "sync_mode") != 0 && strcasecmp(mode, "async_mode") != 0)
+        return tg_fail(r->msg, TG_INVALID,
+                       INVALID "group_commit can only be [async_mode, sync_mode, off_mode]");
+    o->group_commit = !o->two_phase_commit && header(r, "label") == NULL &&
+                      header(r, "partitions") == NULL && !header_bool(r, "partial_columns") &&
+                      (update == NULL || strcasecmp(update, "UPSERT") == 0);
+    if (o->group_commit)
+        snprintf(o->label, sizeof o->label, "group_commit_%s", r->default_label);
+    return 0;
+}
+
 static int read_format(const struct reader *r)
 {
     static const struct {
@@ -373,7 +393,6 @@ static int refuse_unsupported(const struct reader *r)
         {"trim_space", "false"},
         {"envelope", "none"},
     };
-    const char *group = header(r, "group_commit");
 
     for (size_t i = 0; i < sizeof REFUSED / sizeof REFUSED[0]; i++) {
         const char *value = header(r, REFUSED[i].name);
@@ -381,14 +400,7 @@ static int refuse_unsupported(const struct reader *r)
             (REFUSED[i].neutral == NULL || strcasecmp(value, REFUSED[i].neutral) != 0))
             return unsupported(r, REFUSED[i].name, value);
     }
-    if (group == NULL || strcasecmp(group, "off_mode") == 0)
-        return 0;
-    if (strcasecmp(group, "sync_mode") != 0 && strcasecmp(group, "async_mode") != 0)
-        return tg_fail(r->msg, TG_INVALID,
-                       INVALID "group_commit can only be [async_mode, sync_mode, off_mode]");
-    if (r->options->two_phase_commit) /* Doris ignores group_commit here too */
-        return 0;
-    return unsupported(r, "group_commit", group);
+    return 0;
 }
 
 /* Validates headers that have no effect here. */
@@ -412,9 +424,9 @@ int load_options_parse(load_header_lookup *lookup, void *ctx, const char *defaul
 {
     /* The transaction and label come first, because error responses echo them. */
     static int (*const READERS[])(const struct reader *) = {
-        read_transaction, read_label,     read_format,        read_compression,
-        read_limits,      read_time_zone, read_csv,           read_json,
-        read_columns,     read_merge,     refuse_unsupported, check_ignored};
+        read_transaction, read_label,         read_group_commit, read_format, read_compression,
+        read_limits,      read_time_zone,     read_csv,          read_json,   read_columns,
+        read_merge,       refuse_unsupported, check_ignored};
     struct reader reader = {lookup, ctx, default_label, options, msg};
 
     *options = (struct load_options){.enclose = -1, .escape = -1};

@@ -38,7 +38,8 @@ struct load_options {
     enum load_compression compression;
     uint64_t timeout_ms;
     bool two_phase_commit;
-    txn_id join; /* txn_id header: the transaction to join; 0 to begin a new one */
+    bool group_commit; /* changes only the label and the fields of the response */
+    txn_id join;       /* txn_id header: the transaction to join; 0 to begin a new one */
 
     double max_filter_ratio;
     bool strict_mode;

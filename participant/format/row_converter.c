@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/model/row_key.h"
 #include "common/model/type_convert.h"
 
 enum { EXCERPT_BYTES = 32 };
@@ -13,11 +14,12 @@ enum { EXCERPT_BYTES = 32 };
 /* Why a row was dropped. */
 enum drop {
     DROP_NONE = 0,
-    DROP_VALUE,  /* invalid value in strict mode */
-    DROP_LENGTH, /* too long, in strict mode or for a unique key */
-    DROP_KEY,    /* a unique key that the column cannot hold exactly */
-    DROP_NULL,   /* NULL in a NOT NULL column */
-    DROP_SIGN    /* a delete in a DUPLICATE table */
+    DROP_VALUE,      /* invalid value in strict mode */
+    DROP_LENGTH,     /* too long, in strict mode or for a unique key */
+    DROP_KEY,        /* a unique key that the column cannot hold exactly */
+    DROP_KEY_LENGTH, /* the key columns together are too long */
+    DROP_NULL,       /* NULL in a NOT NULL column */
+    DROP_SIGN        /* a delete in a DUPLICATE table */
 };
 
 /* Builds a one-row vector with the default of a column that has no field. */
@@ -26,7 +28,7 @@ static int make_constant(const struct row_target *target, const struct time_zone
 {
     if (target->absent == NULL) /* valid only in rows that are deletes */
         return vector_append_null(constant);
-    const struct type_rules rules = {.zone = zone};
+    const struct type_rules rules = {.zone = zone, .tree = target->tree};
     size_t len = strlen(target->absent);
     char *text = calloc(1, len + 64); /* the converter reads ahead */
     uint32_t begin = 0;
@@ -146,10 +148,11 @@ static uint64_t push_literal(struct row_converter *c, uint32_t row, struct vecto
 }
 
 static uint64_t convert_field(struct row_converter *c, const struct field_rows *rows,
-                              uint32_t field, bool exact, struct vector *out)
+                              uint32_t field, bool exact, const struct type_node *tree,
+                              struct vector *out)
 {
     const struct type_rules rules = {
-        .zone = &c->options->zone, .strict = c->options->strict_mode, .exact = exact};
+        .zone = &c->options->zone, .strict = c->options->strict_mode, .exact = exact, .tree = tree};
     uint64_t flags = 0;
     uint32_t done = 0;
 
@@ -251,7 +254,8 @@ static int convert_target(struct row_converter *c, const struct field_rows *rows
         int err = vector_gather(column, &c->constants[index], c->zeros, rows->rows);
         return err != 0 ? err : target->absent == NULL && filter_column(c, rows->rows, index);
     }
-    uint64_t flags = convert_field(c, rows, (uint32_t)target->field, is_exact(target), column);
+    uint64_t flags =
+        convert_field(c, rows, (uint32_t)target->field, is_exact(target), target->tree, column);
     if (flags & CONVERT_NOMEM)
         return TG_NOMEM;
     if (flags & CONVERT_LIMIT)
@@ -268,7 +272,7 @@ static int check_sign(struct row_converter *c, const struct field_rows *rows)
     int any = 0;
 
     vector_clear(&c->sign);
-    uint64_t flags = convert_field(c, rows, (uint32_t)c->mapping->sign_field, true, &c->sign);
+    uint64_t flags = convert_field(c, rows, (uint32_t)c->mapping->sign_field, true, NULL, &c->sign);
     if (flags & CONVERT_NOMEM)
         return TG_NOMEM;
     for (uint32_t r = 0; r < rows->rows; r++) {
@@ -280,6 +284,49 @@ static int check_sign(struct row_converter *c, const struct field_rows *rows)
         }
     }
     return any;
+}
+
+/* Replaces the NULLs of an AUTO_INCREMENT column. Returns 1 if rows were dropped, 0 or TG_LIMIT. */
+static int generate_values(struct row_converter *c, uint32_t rows, uint32_t index)
+{
+    struct vector *column = &c->columns[index];
+    const uint8_t *deletes = c->columns[c->mapping->target_count - 1].fixed;
+    int any = 0;
+
+    for (uint32_t r = 0; r < rows; r++) {
+        if (!vector_is_null(column, r) || c->dropped[r] != DROP_NONE)
+            continue;
+        if (c->mapping->targets[index].is_unique_key && deletes[r] != 0) {
+            drop(c, r, DROP_NULL, index); /* a delete must name its key */
+            any = 1;
+            continue;
+        }
+        c->auto_exhausted = c->auto_next >= c->auto_end;
+        if (c->auto_exhausted)
+            return TG_LIMIT;
+        memcpy(column->fixed + (size_t)r * column->width, &c->auto_next, sizeof c->auto_next);
+        c->auto_next++;
+    }
+    column->has_nulls = false;
+    return any;
+}
+
+/* The steps that need all columns. Returns 1 if rows were dropped, 0 or TG_LIMIT. */
+static int finish_rows(struct row_converter *c, uint32_t rows)
+{
+    const uint32_t keys = c->mapping->long_key_count;
+    int result = 0;
+
+    for (uint32_t i = 0; i < c->mapping->target_count; i++)
+        if (c->mapping->targets[i].is_auto)
+            result = generate_values(c, rows, i);
+    for (uint32_t r = 0; result >= 0 && keys > 0 && r < rows; r++) {
+        if (row_key_length(c->columns, keys, r) >= ROW_KEY_BYTES_MAX) {
+            drop(c, r, DROP_KEY_LENGTH, 0);
+            result = 1;
+        }
+    }
+    return result;
 }
 
 /* ---- error reporting ---- */
@@ -313,6 +360,11 @@ static void print_drop(const struct row_converter *c, const struct field_rows *r
         buf_printf(out, "column(%s) is %s and cannot hold the value exactly, src value is %.*s",
                    target->name, target->is_sign ? "the delete sign" : "part of the unique key",
                    len < ERROR_LOG_LINE_MAX ? len : ERROR_LOG_LINE_MAX, text);
+        break;
+    case DROP_KEY_LENGTH:
+        buf_printf(out, "the key columns together take %zu bytes; the limit is %d",
+                   row_key_length(c->columns, c->mapping->long_key_count, row),
+                   ROW_KEY_BYTES_MAX - 1);
         break;
     case DROP_NULL:
         buf_printf(out, "column(%s) values is null while columns is not nullable", target->name);
@@ -406,6 +458,10 @@ int row_converter_run(struct row_converter *converter, const struct field_rows *
     }
     if (err >= 0 && rows->rows > 0 && has_field(rows, c->mapping->sign_field)) {
         err = check_sign(c, rows);
+        any_dropped |= err > 0;
+    }
+    if (err >= 0) {
+        err = finish_rows(c, rows->rows);
         any_dropped |= err > 0;
     }
     if (err < 0)

@@ -25,6 +25,10 @@ struct row_converter {
     struct error_log *log;
     uint64_t total;    /* rows seen */
     uint64_t filtered; /* rows rejected */
+    /* The AUTO_INCREMENT values that remain, [auto_next, auto_end). The caller sets them after init. */
+    uint64_t auto_next;
+    uint64_t auto_end;
+    bool auto_exhausted; /* the reason for a TG_LIMIT */
     struct vector *columns;
     struct vector *constants; /* one row each: for targets without a field */
     struct vector sign;       /* scratch for row_mapping.sign_field */

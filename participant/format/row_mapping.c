@@ -7,6 +7,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/model/row_key.h"
+
 #define ANALYSIS "[ANALYSIS_ERROR]TStatus: errCode = 2, detailMessage = "
 
 void row_mapping_close(struct row_mapping *mapping)
@@ -28,6 +30,8 @@ static const char *default_text(const struct schema_column *column, bool is_uniq
 
     if (column->default_kind == DEFAULT_TEXT)
         return column->default_text;
+    if (column->default_kind == DEFAULT_AUTO_INCREMENT)
+        return "\\N";
     if (column->default_kind == DEFAULT_NOW &&
         type_from_instant(now_type, (int64_t)now_us, zone, &now)) {
         type_print(column->type, &now, buffer);
@@ -52,7 +56,9 @@ static int fill_targets(const struct schema *schema, const struct load_options *
         if (i < schema->column_count) {
             const struct schema_column *column = &schema->columns[i];
             target->name = column->name;
-            target->nullable = column->nullable;
+            target->tree = column->tree;
+            target->is_auto = column->default_kind == DEFAULT_AUTO_INCREMENT;
+            target->nullable = column->nullable || target->is_auto;
             target->is_unique_key = mapping->unique && i < schema->key_count;
             absent = default_text(column, target->is_unique_key, now_us, &options->zone, now);
         } else {
@@ -167,6 +173,7 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
                        ANALYSIS "load by MERGE or DELETE is only supported in unique tables.");
     uint32_t capacity =
         (options->columns.count > 0 ? options->columns.count : schema->column_count) + 1;
+    mapping->long_key_count = row_key_may_be_too_long(schema) ? schema->key_count : 0;
     mapping->target_count = schema_stored_count(schema);
     mapping->targets = calloc(mapping->target_count, sizeof *mapping->targets);
     mapping->fields = calloc(capacity, sizeof *mapping->fields);

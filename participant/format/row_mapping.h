@@ -19,11 +19,13 @@ struct row_field {
 
 struct row_target {
     struct column_type type;
+    const struct type_node *tree; /* of a nested type; points into the schema */
     uint32_t column_id;
     const char *name; /* points into the schema */
     bool nullable;
     bool is_unique_key; /* identifies the row, so it is never converted with loss */
     bool is_sign;       /* the delete sign */
+    bool is_auto;       /* AUTO_INCREMENT: accepts NULL, which is then replaced */
     int field;          /* -1 if every row gets `absent` */
     /* The text for rows that omit the value (\N for NULL), or NULL if it is required. Owned. */
     char *absent;
@@ -39,6 +41,7 @@ struct row_mapping {
     /* The last field is a delete sign that hidden_columns announces but `columns` does not list.
      * Connectors send that combination both with and without the field. */
     bool sign_optional;
+    uint32_t long_key_count; /* the number of key columns if a key may be too long, otherwise 0 */
 };
 
 /* Whether a field of this name is a delete sign: Doris's hidden column or StarRocks's __op. */

@@ -105,6 +105,12 @@ int load_run_no_memory(struct load_run *run, size_t want)
 
 static int internal_error(struct load_run *run, int err)
 {
+    if (run->converter.auto_exhausted)
+        return tg_fail(&run->msg, err,
+                       "[INTERNAL_ERROR]the load has used all %" PRIu64
+                       " AUTO_INCREMENT values available to it; split the load, or use a table "
+                       "with a lower first value",
+                       run->plan.auto_end - run->plan.auto_first);
     return tg_fail(
         &run->msg, err, "[INTERNAL_ERROR]%s",
         err == TG_TOO_LARGE
@@ -305,6 +311,8 @@ static int prepare(struct load_run *run)
     if (err != 0)
         return err;
     err = row_converter_init(&run->converter, &run->mapping, run->options, &run->log);
+    run->converter.auto_next = run->plan.auto_first;
+    run->converter.auto_end = run->plan.auto_end;
     if (err == 0)
         err = tablet_router_init(&run->router, &run->plan, emit, run);
     if (err == 0)
@@ -341,6 +349,7 @@ static int make_report(struct load_run *run, struct msg_load_done *message)
     struct tablet_router *router = &run->router;
 
     message->rows = router->rows;
+    message->auto_used = run->converter.auto_next - run->plan.auto_first;
     message->bytes = run->source->received;
     message->tablets = calloc((size_t)router->touched_count + 1, sizeof *message->tablets);
     if (message->tablets == NULL)

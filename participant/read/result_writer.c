@@ -19,7 +19,7 @@ struct result_slot {
     unsigned scale;
     bool is_real;  /* may be inf or nan */
     bool is_bare;  /* JSON: without quotes */
-    bool is_json;  /* a JSON column */
+    bool is_json;  /* the value is JSON text */
     uint8_t *lead; /* JSON: comma, key and colon, padded by COPY_BYTES */
     size_t before;
 };
@@ -64,7 +64,7 @@ int result_writer_open(struct result_writer *writer, enum result_format format,
         slot->scale = type.scale;
         slot->is_real = type.kind == TYPE_FLOAT || type.kind == TYPE_DOUBLE;
         slot->is_bare = type_json_is_bare(type);
-        slot->is_json = type.kind == TYPE_JSON;
+        slot->is_json = type_is_document(type);
         if (format == RESULT_JSON && make_lead(slot, columns[i].name, i == 0) != 0) {
             result_writer_close(writer);
             return TG_NOMEM;

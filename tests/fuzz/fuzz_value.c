@@ -63,7 +63,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     if (size < HEAD_BYTES || size > TEXT_MAX)
         return 0;
-    struct column_type type = {.kind = (uint8_t)(1 + data[0] % TYPE_JSON)};
+    struct column_type type = {.kind = (uint8_t)(1 + data[0] % TYPE_IPV6)};
     if (type.kind == TYPE_DECIMAL) {
         type.precision = (uint8_t)(1 + data[1] % DECIMAL_PRECISION_MAX);
         type.scale = (uint8_t)(data[2] % (type.precision + 1));

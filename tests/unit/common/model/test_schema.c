@@ -275,7 +275,7 @@ static void test_key_rules(void **state)
     add(&schema, "b", VARCHAR(255), true);
     assert_int_equal(schema_validate(&schema, NULL), 0);
     add(&schema, "c", VARCHAR(VARCHAR_LENGTH_MAX), true);
-    assert_invalid(&schema, TG_INVALID, "shorten its VARCHAR columns");
+    assert_int_equal(schema_validate(&schema, NULL), 0);
     schema.key_model = KEY_AGGREGATE;
     assert_invalid(&schema, TG_UNSUPPORTED, "AGGREGATE KEY");
     schema.key_model = 77;

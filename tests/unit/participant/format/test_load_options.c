@@ -169,7 +169,6 @@ static void test_error_messages(void **state)
         {"escape", "\xBF", "escape must be an ASCII character"},
         {"escape", "ab", "escape must be single-char, actually is ab"},
         {"group_commit", "x", "group_commit can only be [async_mode, sync_mode, off_mode]"},
-        {"group_commit", "sync_mode", "not supported"},
         {"where", "k > 1", "header 'where' is not supported"},
         {"partitions", "p1", "not supported"},
         {"partial_columns", "true", "not supported"},
