@@ -145,9 +145,20 @@ static void schedule_manifest_deletion(struct tablet_set *set, tablet_id tablet)
     part_pin_release(tablet_set_new_part(set, tablet));
 }
 
-static void discard_runs(struct tablet_set *set, struct tablet *tablet)
+/* Invalidates running jobs. That includes a trim that waits for readers: it may never be retried, so
+ * its manifest must not keep the old runs. */
+static void next_generation(struct tablet_set *set, struct tablet *tablet)
 {
     tablet->generation = ++set->generation;
+    if (tablet->earlier_readers == NULL)
+        return;
+    manifest_release(tablet->earlier_readers->manifest);
+    tablet->earlier_readers->manifest = manifest_empty();
+}
+
+static void discard_runs(struct tablet_set *set, struct tablet *tablet)
+{
+    next_generation(set, tablet);
     if (tablet->manifest == manifest_empty())
         return;
     set_manifest(set, tablet, manifest_empty());
@@ -710,7 +721,7 @@ static void expose_change(struct tablet_set *set, struct tablet *tablet,
     version_map_init(map);
     if (manifest == NULL)
         return;
-    tablet->generation = ++set->generation;
+    next_generation(set, tablet);
     set_manifest(set, tablet, manifest);
     mark_changed(set, tablet);
 }

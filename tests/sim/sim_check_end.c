@@ -416,6 +416,8 @@ static bool has_unlisted(struct sim_participant *participant, struct lmdb_env *e
                  0);
         found = (fields == 1 || is_run_part(key[1])) && !is_listed(participant, key[0], key[1]);
     }
+    if (found)
+        sim_world_trace(&participant->net->world, "unlisted tablet=%lu part=%lu", key[0], key[1]);
     lmdb_cursor_close(&cursor);
     lmdb_txn_abort(&txn);
     return found;

@@ -345,6 +345,19 @@ static void test_trim_waits_for_readers_and_clones(void **state)
     check(&a, LAST, LAST, 0);
 }
 
+static void test_abandoned_trim_keeps_no_runs(void **state)
+{
+    uint64_t freed = 0;
+
+    (void)state;
+    flush(&a, LAST, LAST, 0);
+    struct tablet_state reader = state_of(&a);
+    assert_int_equal(changelog_trim(a.set, TABLET, 0, &freed), TG_BUSY);
+    assert_int_equal(changelog_truncate(a.set, TABLET, 0, NULL), 0);
+    assert_int_equal(atomic_load(&reader.manifest->refs), 1);
+    tablet_state_close(&reader);
+}
+
 /* ---- repair ---- */
 
 static void test_truncate(void **state)
@@ -538,6 +551,7 @@ int main(void)
         TEST(test_repeated_publish),
         TEST(test_trim_keeps_what_reads_need),
         TEST(test_trim_waits_for_readers_and_clones),
+        TEST(test_abandoned_trim_keeps_no_runs),
         TEST(test_truncate),
         TEST(test_replicas_repair_each_other),
         TEST(test_import),
