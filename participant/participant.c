@@ -128,6 +128,7 @@ static int fill_heartbeat(void *data, struct msg_heartbeat *message)
     p->staged_after = message->staged_count == HEARTBEAT_STAGED_MAX
                           ? message->staged[message->staged_count - 1]
                           : 0;
+    corruption_list_prune(&p->corruption, p->tablets);
     message->tablet_count =
         tablet_set_list(p->tablets, p->tablets_after, message->tablets, HEARTBEAT_TABLETS_MAX);
     p->tablets_after = message->tablet_count == HEARTBEAT_TABLETS_MAX
@@ -155,10 +156,8 @@ static void on_heartbeat_response(void *data, struct msg_heartbeat_reply *reply)
         gc_drop_txn(p->gc, reply->dead[i]);
     /* A tablet that moved away may have been assigned here again since this response was built. */
     for (uint32_t i = 0; i < reply->dropped_count && !p->stopping; i++)
-        if (!cloner_requested_since(p->cloner, reply->dropped[i], atomic_load(&p->heartbeat_ms))) {
+        if (!cloner_requested_since(p->cloner, reply->dropped[i], atomic_load(&p->heartbeat_ms)))
             gc_drop_tablet(p->gc, reply->dropped[i]);
-            corruption_list_remove(&p->corruption, reply->dropped[i]);
-        }
     if (!p->stopping)
         compactor_on_heartbeat_response(p->compactor, reply);
     read_pins_set_epoch(&p->pins, reply->read_epoch);

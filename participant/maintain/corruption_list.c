@@ -57,6 +57,19 @@ void corruption_list_remove(struct corruption_list *self, tablet_id tablet)
     pthread_mutex_unlock(&self->lock);
 }
 
+void corruption_list_prune(struct corruption_list *self, struct tablet_set *tablets)
+{
+    pthread_mutex_lock(&self->lock);
+    for (uint32_t i = self->count; i-- > 0;) {
+        tablet_id tablet = self->list[i].tablet;
+        tablet_id found;
+
+        if (tablet_set_list(tablets, tablet - 1, &found, 1) == 0 || found != tablet)
+            self->list[i] = self->list[--self->count];
+    }
+    pthread_mutex_unlock(&self->lock);
+}
+
 int corruption_list_copy(struct corruption_list *self, struct corrupt_version **list,
                          uint32_t *count)
 {

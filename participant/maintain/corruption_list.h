@@ -8,6 +8,7 @@
 #include <stdbool.h>
 
 #include "common/proto/msg_member.h"
+#include "participant/tablet/tablet_set.h"
 
 struct corruption_list {
     pthread_mutex_t lock;
@@ -22,6 +23,8 @@ bool corruption_list_add(struct corruption_list *self, tablet_id tablet, version
 /* The tablet's first corrupt version, or 0. */
 version_t corruption_list_find(struct corruption_list *self, tablet_id tablet);
 void corruption_list_remove(struct corruption_list *self, tablet_id tablet);
+/* Removes the entries of tablets that no longer exist. */
+void corruption_list_prune(struct corruption_list *self, struct tablet_set *tablets);
 /* The caller frees *list, which is NULL if there are no entries. Returns 0 or TG_NOMEM. */
 int corruption_list_copy(struct corruption_list *self, struct corrupt_version **list,
                          uint32_t *count);

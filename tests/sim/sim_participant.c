@@ -377,6 +377,7 @@ void sim_participant_fill_heartbeat(struct sim_participant *participant,
     TG_CHECK(read_pins_report(&participant->pins, message) == 0);
     if (participant->net->options->mutant == MUTANT_FORGETS_PINS)
         message->pin_count = 0;
+    corruption_list_prune(&participant->corruption, participant->tablets);
     TG_CHECK(corruption_list_copy(&participant->corruption, &message->corrupt,
                                   &message->corrupt_count) == 0);
     TG_CHECK(
@@ -392,10 +393,8 @@ void sim_participant_heartbeat_response(struct sim_participant *participant,
     for (uint32_t i = 0; i < reply->dead_count && !leaks; i++)
         gc_drop_txn(participant->gc, reply->dead[i]);
     bool keeps = participant->net->options->mutant == MUTANT_KEEPS_MOVED;
-    for (uint32_t i = 0; i < reply->dropped_count && !keeps; i++) {
+    for (uint32_t i = 0; i < reply->dropped_count && !keeps; i++)
         gc_drop_tablet(participant->gc, reply->dropped[i]);
-        corruption_list_remove(&participant->corruption, reply->dropped[i]);
-    }
     compactor_on_heartbeat_response(participant->compactor, reply);
     if (reply->read_epoch < read_pins_epoch(&participant->pins))
         participant->pins_lost_us = participant->net->world.now_us;
