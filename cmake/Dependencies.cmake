@@ -49,6 +49,12 @@ tidegate_pkg(crypto libcrypto)
 tidegate_pkg(sodium libsodium)
 tidegate_pkg(archive libarchive)
 tidegate_pkg(curl libcurl)
+tidegate_pkg(pcre2 libpcre2-8)
+
+find_program(LEMON lemon)
+if(NOT LEMON)
+  message(FATAL_ERROR "the parser generator lemon was not found; ${SETUP_HINT}")
+endif()
 
 # consensus/libraft_compat works around defects of this exact raft release, relying on its private
 # structures and trace messages. Review those workarounds before changing the version.

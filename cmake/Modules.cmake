@@ -27,6 +27,19 @@ function(tidegate_module module)
   set_property(GLOBAL PROPERTY "TIDEGATE_FOREIGN_${target}" ${arg_FOREIGN})
 endfunction()
 
+# tidegate_grammar(MODULE NAME): adds the parser that Lemon generates from MODULE/NAME.y.
+function(tidegate_grammar module name)
+  tidegate_module_target("${module}" target)
+  set(grammar "${CMAKE_SOURCE_DIR}/${module}/${name}.y")
+  set(dir "${CMAKE_BINARY_DIR}/generated/${module}")
+  file(MAKE_DIRECTORY "${dir}")
+  add_custom_command(OUTPUT "${dir}/${name}.c" BYPRODUCTS "${dir}/${name}.h"
+                     COMMAND "${LEMON}" -q "-d${dir}" "${grammar}" DEPENDS "${grammar}" VERBATIM)
+  set_source_files_properties("${dir}/${name}.c" PROPERTIES COMPILE_OPTIONS -w)
+  target_sources(${target} PRIVATE "${dir}/${name}.c")
+  target_include_directories(${target} PRIVATE "${CMAKE_BINARY_DIR}/generated")
+endfunction()
+
 # tidegate_program(NAME MODULE): build/bin/NAME from MODULE/main.c.
 function(tidegate_program name module)
   tidegate_module_target("${module}" target)

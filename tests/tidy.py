@@ -28,6 +28,7 @@ LIBRARY_HEADERS = {
     "zstd_errors": "dep_zstd",
     "msgpack": "dep_msgpack",
     "openssl/": "dep_crypto",
+    "pcre2.h": "dep_pcre2",
     "raft": "dep_raft",
     "sodium.h": "dep_sodium",
     "uv.h": "dep_uv",

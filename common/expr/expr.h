@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Typed expressions over column batches; docs/expressions.md describes the language.
+ *
+ * A program holds the expressions of one load or read. Bind them once; then for each batch call
+ * expr_begin, expr_feed for the inputs, and expr_eval. Constants are folded, and an input is
+ * converted to each type only once. A program is used by one thread at a time. */
+#ifndef TG_COMMON_EXPR_EXPR_H
+#define TG_COMMON_EXPR_EXPR_H
+
+#include "common/base/random.h"
+#include "common/expr/sql_tree.h"
+#include "common/model/time_zone.h"
+#include "common/model/vector.h"
+
+enum { EXPR_MEMORY_MAX = 256 * 1024 * 1024 /* of a program's results, for one batch */ };
+
+/* In inputs and results, a row's byte in vector.nulls says why it has no value. A fault is an error
+ * in one row. It propagates like NULL, but only a branch that is not taken can discard it. The
+ * consumer of a result must check for faults. */
+enum expr_state {
+    EXPR_VALUE = 0,
+    EXPR_NULL = 1,
+    EXPR_MALFORMED = 2, /* NULL because text could not be converted */
+    EXPR_OVERFLOW = 4,
+    EXPR_TOO_LONG = 8,
+    EXPR_TOO_SLOW = 16,
+    EXPR_INEXACT = 32,
+    EXPR_FAULTS = EXPR_OVERFLOW | EXPR_TOO_LONG | EXPR_TOO_SLOW | EXPR_INEXACT
+};
+
+static inline uint8_t expr_state_at(const struct vector *result, uint32_t row)
+{
+    return result->has_nulls ? result->nulls[row] : EXPR_VALUE;
+}
+const char *expr_fault_text(uint8_t state);
+
+/* Everything outside the inputs that a result may depend on. The pointers are borrowed. */
+struct expr_env {
+    const struct time_zone *zone; /* NULL is UTC */
+    uint64_t now_us;              /* Unix time */
+    struct random_source *random; /* if NULL, uuid() is refused */
+};
+
+struct expr_program;
+struct expr; /* owned by its program */
+
+struct expr_program *expr_program_open(const struct expr_env *env); /* NULL if out of memory */
+void expr_program_close(struct expr_program *p);                    /* accepts NULL */
+size_t expr_program_memory(const struct expr_program *p);           /* accepts NULL */
+/* Errors are sticky: after the first, the functions below accept and return NULL. This returns 0,
+ * TG_INVALID, TG_UNSUPPORTED, TG_TOO_LARGE or TG_NOMEM. */
+int expr_program_error(const struct expr_program *p, struct tg_errmsg *msg);
+
+/* Returns the input or other expression that a name stands for, or NULL if it is unknown. */
+typedef struct expr *expr_resolver(void *ctx, const char *name);
+
+struct expr *expr_input(struct expr_program *p, struct column_type type);
+/* The tree is not needed afterwards. */
+struct expr *expr_bind(struct expr_program *p, const struct sql_node *node, expr_resolver *resolve,
+                       void *ctx);
+/* Binds a condition. The result is a BOOLEAN whose byte is 0 if it is false or has no value. */
+struct expr *expr_bind_predicate(struct expr_program *p, const struct sql_node *node,
+                                 expr_resolver *resolve, void *ctx);
+/* Converts a value for a column of `type`; with `exact`, any loss is EXPR_INEXACT. For
+ * variable-length types the result is text, which the caller must still check against the type. */
+struct expr *expr_assign(struct expr_program *p, struct expr *value, struct column_type type,
+                         bool exact);
+
+/* Starts a batch of rows > 0. */
+void expr_begin(struct expr_program *p, uint32_t rows);
+/* Borrows `column` for this batch. It is first read by an expr_eval that depends on it. */
+void expr_feed(struct expr *input, const struct vector *column);
+/* The result is valid until the next call of expr_eval. */
+const struct vector *expr_eval(struct expr_program *p, struct expr *e);
+
+#endif

@@ -1,0 +1,326 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Resolves names and applies Doris's implicit conversions. */
+#include <ctype.h>
+#include <stdlib.h>
+#include <strings.h>
+#include <sys/param.h>
+
+#include "common/expr/decimal.h"
+#include "common/expr/expr_node.h"
+
+enum { DOUBLE_DIGITS = 15 /* that survive a conversion to DOUBLE */ };
+
+/* Gives a number the narrowest type that holds it. Returns NULL if the text is not a number. */
+static struct expr *number_literal(struct expr_program *p, struct slice number)
+{
+    const char *text = (const char *)number.data;
+    const char *point = memchr(text, '.', number.len);
+    const bool plain =
+        memchr(text, 'e', number.len) == NULL && memchr(text, 'E', number.len) == NULL;
+    union type_value parsed;
+
+    if (plain && point == NULL &&
+        type_parse(EXPR_TYPE(LARGEINT), text, number.len, NULL, &parsed) == TYPE_PARSED) {
+        struct column_type type = EXPR_TYPE(TINYINT);
+        __int128 bits = parsed.i128 < 0 ? ~parsed.i128 : parsed.i128;
+        while (bits >> (8 * type_width(type) - 1) != 0)
+            type.kind++;
+        return expr_literal(p, type, &(struct expr_value){.i = parsed.i128});
+    }
+    int scale = point != NULL ? (int)(text + number.len - point - 1) : 0;
+    if (plain && scale <= DECIMAL_PRECISION_MAX &&
+        type_parse(decimal_type(DECIMAL_PRECISION_MAX, scale), text, number.len, NULL, &parsed) ==
+            TYPE_PARSED) {
+        int digits = scale;
+        while (parsed.i128 / decimal_power(digits) != 0)
+            digits++;
+        return expr_literal(p, decimal_type(digits - scale, scale),
+                            &(struct expr_value){.i = parsed.i128});
+    }
+    if (type_parse(EXPR_TYPE(DOUBLE), text, number.len, NULL, &parsed) != TYPE_PARSED)
+        return NULL;
+    return expr_literal(p, EXPR_TYPE(DOUBLE), &(struct expr_value){.f = parsed.f64});
+}
+
+static bool is_constant_text(const struct expr *e)
+{
+    return type_is_bytes(e->type) && e->is_constant && !vector_is_null(e->column, 0);
+}
+
+/* ---- Implicit conversions ---- */
+
+static struct expr *as_time(struct expr_program *p, struct expr *e)
+{
+    struct column_type type = {.kind = TYPE_DATETIME,
+                               .scale = e->family == CLASS_TEXT ? DATETIME_SCALE_MAX : 0};
+
+    if (e->family == CLASS_TIME)
+        return e;
+    if (is_constant_text(e)) { /* a literal has the precision that it is written with */
+        struct slice text = vector_bytes(e->column, 0);
+        const uint8_t *point = memrchr(text.data, '.', text.len);
+        type.scale =
+            (uint8_t)(point != NULL ? MIN(text.data + text.len - point - 1, DATETIME_SCALE_MAX)
+                                    : 0);
+        if (text.len <= strlen("2000-01-01"))
+            type = EXPR_TYPE(DATE);
+    }
+    return expr_cast(p, e, type);
+}
+
+/* The type of a result that may come from either of two branches. */
+static struct column_type common_type(struct column_type a, struct column_type b)
+{
+    const enum expr_class x = expr_class_of(a), y = expr_class_of(b);
+
+    if (expr_same_type(a, b))
+        return a;
+    if (x == CLASS_TIME && y == CLASS_TIME)
+        return (struct column_type){.kind = TYPE_DATETIME, .scale = MAX(a.scale, b.scale)};
+    if (x > CLASS_REAL || y > CLASS_REAL)
+        return EXPR_TYPE(STRING);
+    if (x == CLASS_REAL || y == CLASS_REAL)
+        return EXPR_TYPE(DOUBLE);
+    if (a.kind != TYPE_DECIMAL && b.kind != TYPE_DECIMAL)
+        return a.kind > b.kind ? a : b;
+    return decimal_type(MAX(decimal_whole_digits(a), decimal_whole_digits(b)),
+                        MAX(a.scale, b.scale));
+}
+
+static bool has_class(struct expr *const *args, uint32_t count, enum expr_class family)
+{
+    for (uint32_t i = 0; i < count; i++)
+        if (args[i]->family == family && !args[i]->is_untyped)
+            return true;
+    return false;
+}
+
+/* A malformed literal would compare as NULL and silently select nothing, so it is an error. */
+static struct expr *comparand(struct expr_program *p, struct expr *literal, bool time)
+{
+    struct slice text = vector_bytes(literal->column, 0);
+    struct expr *e = time ? as_time(p, literal) : number_literal(p, text);
+
+    if (e == NULL && !time)
+        e = expr_cast(p, literal, EXPR_TYPE(BOOLEAN));
+    if (e == NULL || vector_is_null(e->column, 0))
+        return expr_fail(p, TG_INVALID, "'%.*s' is not a valid %s", (int)MIN(text.len, 64),
+                         text.data, time ? "date" : "number");
+    return e;
+}
+
+/* Converts the operands of a comparison to one class. */
+static void make_comparable(struct expr_program *p, struct expr **args, uint32_t count)
+{
+    const bool time = has_class(args, count, CLASS_TIME);
+    int whole = 0, scale = 0;
+
+    if (!time && !has_class(args, count, CLASS_EXACT) && !has_class(args, count, CLASS_REAL))
+        return;
+    for (uint32_t i = 0; i < count; i++) {
+        if (is_constant_text(args[i]) && (args[i] = comparand(p, args[i], time)) == NULL)
+            return;
+        if (args[i]->family == CLASS_EXACT) {
+            whole = MAX(whole, decimal_whole_digits(args[i]->type));
+            scale = MAX(scale, args[i]->type.scale);
+        }
+    }
+    /* Text is compared as DOUBLE, unless that could make two long identifiers equal. */
+    const bool real = has_class(args, count, CLASS_REAL) ||
+                      (has_class(args, count, CLASS_TEXT) && whole + scale <= DOUBLE_DIGITS);
+    scale = MAX(scale, MIN(9, DECIMAL_PRECISION_MAX - whole));
+    for (uint32_t i = 0; i < count; i++) {
+        if (time)
+            args[i] = as_time(p, args[i]);
+        else if (real)
+            args[i] = expr_cast(p, args[i], EXPR_TYPE(DOUBLE));
+        else if (args[i]->family == CLASS_TEXT)
+            args[i] = expr_cast(p, args[i], decimal_type(DECIMAL_PRECISION_MAX, scale));
+    }
+}
+
+/* ---- Calls ---- */
+
+static bool has_name(const char *names, const char *name)
+{
+    const size_t len = strlen(name);
+
+    while (*names != 0) {
+        size_t n = strcspn(names, " ");
+        if (n == len && strncasecmp(names, name, len) == 0)
+            return true;
+        names += n + (names[n] == ' ');
+    }
+    return false;
+}
+
+/* The letter of argument `index`, or 0 if the function does not take that many. */
+static char parameter(const char *signature, uint32_t index, uint32_t count)
+{
+    if (*signature == 'w')
+        return index % 2 == 0 && index + 1 < count ? 'b' : 'c';
+    for (const char *at = signature; *at != ':'; at++) {
+        if (*at == '*')
+            return at[-1];
+        if (*at != '|' && index-- == 0)
+            return *at;
+    }
+    return 0;
+}
+
+static bool takes(const struct expr_function *f, uint32_t count)
+{
+    return count >= strcspn(f->signature, "|*:") &&
+           (count == 0 || parameter(f->signature, count - 1, count) != 0);
+}
+
+/* Among functions of the same name, prefers the one that takes `count` arguments. */
+static const struct expr_function *find_function(const char *name, uint32_t count)
+{
+    static const struct expr_function *const TABLES[] = {EXPR_LOGIC,   EXPR_NUMERIC, EXPR_STRING,
+                                                         EXPR_PATTERN, EXPR_TIME,    EXPR_JSON};
+    const struct expr_function *found = NULL;
+
+    for (size_t i = 0; i < sizeof TABLES / sizeof TABLES[0]; i++)
+        for (const struct expr_function *f = TABLES[i]; f->names != NULL; f++)
+            if (has_name(f->names, name) && (found == NULL || takes(f, count)))
+                found = f;
+    return found;
+}
+
+static struct column_type letter_type(int letter, struct column_type common)
+{
+    switch (letter) {
+    case 's':
+        return EXPR_TYPE(STRING);
+    case 'i':
+        return EXPR_TYPE(BIGINT);
+    case 'f':
+        return EXPR_TYPE(DOUBLE);
+    case 'b':
+        return EXPR_TYPE(BOOLEAN);
+    case 'd':
+        return EXPR_TYPE(DATE);
+    case 't':
+        return EXPR_TYPE(DATETIME);
+    case 'j':
+        return EXPR_TYPE(JSON);
+    default:
+        return common;
+    }
+}
+
+static struct expr *convert(struct expr_program *p, struct expr *e, int letter,
+                            struct column_type common, bool real)
+{
+    if (letter == 't')
+        return as_time(p, e);
+    if (letter == 'n' && (real || e->family == CLASS_TIME))
+        return expr_cast(p, e, real ? EXPR_TYPE(DOUBLE) : EXPR_TYPE(BIGINT));
+    if (strchr("na=", letter) != NULL || (letter == 's' && type_is_bytes(e->type)) ||
+        (letter == 'i' && e->type.kind <= TYPE_BIGINT))
+        return e;
+    return expr_cast(p, e, letter_type(letter, common));
+}
+
+static struct expr *apply(struct expr_program *p, const struct expr_function *f, const char *name,
+                          struct expr **args, uint32_t count)
+{
+    struct column_type common = EXPR_TYPE(BOOLEAN);
+    bool typed = false, real = false;
+
+    if (f->signature[0] == '=' || f->signature[0] == 'o')
+        make_comparable(p, args, count);
+    for (uint32_t i = 0; i < count && p->err == 0; i++) {
+        char letter = parameter(f->signature, i, count);
+        if (isupper((unsigned char)letter) &&
+            (!args[i]->is_constant || vector_is_null(args[i]->column, 0)))
+            return expr_fail(p, TG_INVALID, "argument %u of %s must be a constant other than NULL",
+                             i + 1, name);
+        real |= letter == 'n' && (args[i]->family == CLASS_REAL || args[i]->family == CLASS_TEXT);
+        if ((letter == 'c' || letter == 'o') && !args[i]->is_untyped) {
+            common = typed ? common_type(common, args[i]->type) : args[i]->type;
+            typed = true;
+        }
+    }
+    for (uint32_t i = 0; i < count && p->err == 0; i++)
+        args[i] = convert(p, args[i], tolower(parameter(f->signature, i, count)), common, real);
+    if (p->err != 0)
+        return NULL;
+    char result = f->signature[strlen(f->signature) - 1];
+    return expr_call(p, f, result == '1' ? args[0]->type : letter_type(result, common), args,
+                     count);
+}
+
+static struct expr *bind_call(struct expr_program *p, const struct sql_node *node,
+                              expr_resolver *resolve, void *ctx)
+{
+    const uint32_t count = node->count;
+    const struct expr_function *f = find_function(node->text, count);
+
+    if (f == NULL &&
+        (strcasestr(node->text, "bitmap") != NULL || strncasecmp(node->text, "hll_", 4) == 0))
+        return expr_fail(p, TG_UNSUPPORTED,
+                         "function '%.64s' is not supported: there are no BITMAP or HLL columns",
+                         node->text);
+    if (f == NULL)
+        return expr_fail(p, TG_INVALID, "unknown function '%.64s'", node->text);
+    if (!takes(f, count))
+        return expr_fail(p, TG_INVALID, "function '%s' does not take %u argument%s", node->text,
+                         count, count == 1 ? "" : "s");
+    if (f->is_random && p->env.random == NULL)
+        return expr_fail(p, TG_UNSUPPORTED, "function '%s' is only available in loads", node->text);
+    struct expr **args = calloc(count + 1, sizeof(struct expr *));
+    if (args == NULL)
+        return expr_fail(p, TG_NOMEM, "out of memory");
+    for (uint32_t i = 0; i < count; i++) {
+        args[i] = expr_bind(p, node->args[i], resolve, ctx);
+        /* Functions see a type without a class of its own as text. */
+        if (p->err == 0 && args[i]->family == CLASS_TEXT && !type_is_bytes(args[i]->type))
+            args[i] = expr_cast(p, args[i], EXPR_TYPE(STRING));
+    }
+    struct expr *e = p->err == 0 ? apply(p, f, node->text, args, count) : NULL;
+    free(args);
+    return e;
+}
+
+struct expr *expr_bind(struct expr_program *p, const struct sql_node *node, expr_resolver *resolve,
+                       void *ctx)
+{
+    struct expr *e;
+
+    if (p->err != 0)
+        return NULL;
+    switch (node->kind) {
+    case SQL_NODE_NULL:
+        e = expr_literal(p, EXPR_TYPE(TINYINT), &(struct expr_value){.state = EXPR_NULL});
+        if (e != NULL)
+            e->is_untyped = true;
+        return e;
+    case SQL_NODE_NUMBER:
+        e = number_literal(p, slice_str(node->text));
+        return e != NULL ? e
+                         : expr_fail(p, TG_INVALID, "the number %.64s is out of range", node->text);
+    case SQL_NODE_STRING:
+        return expr_literal(p, EXPR_TYPE(STRING), &(struct expr_value){.s = slice_str(node->text)});
+    case SQL_NODE_COLUMN:
+        e = resolve(ctx, node->text);
+        return e != NULL ? e : expr_fail(p, TG_INVALID, "unknown column '%.64s'", node->text);
+    case SQL_NODE_CAST:
+        p->err = type_validate(node->type, &p->msg);
+        return expr_cast(p, expr_bind(p, node->args[0], resolve, ctx), node->type);
+    case SQL_NODE_CALL:
+        break;
+    }
+    return bind_call(p, node, resolve, ctx);
+}
+
+struct expr *expr_bind_predicate(struct expr_program *p, const struct sql_node *node,
+                                 expr_resolver *resolve, void *ctx)
+{
+    /* A condition in quotes would be NULL for every row. */
+    if (node->kind == SQL_NODE_STRING)
+        return expr_fail(p, TG_INVALID,
+                         "expected a condition, found a string; remove the quotes around it");
+    return expr_cast(p, expr_bind(p, node, resolve, ctx), EXPR_TYPE(BOOLEAN));
+}

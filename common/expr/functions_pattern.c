@@ -1,0 +1,233 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* LIKE and regular expressions. Both backtrack, so each value gets a number of steps that is linear
+ * in its length. Steps, unlike a timer, do not depend on the machine's load. */
+#define PCRE2_CODE_UNIT_WIDTH 8
+#include <ctype.h>
+#include <pcre2.h>
+#include <stdlib.h>
+
+#include "common/base/utf8.h"
+#include "common/expr/expr_node.h"
+
+enum { STEPS_MIN = 20000, STEPS_PER_BYTE = 200, BYTES_PER_STEP = 16, REGEX_HEAP_KIB = 4096 };
+
+static int64_t step_budget(struct slice text)
+{
+    return STEPS_MIN + STEPS_PER_BYTE * (int64_t)text.len;
+}
+
+/* Backtracks only to the most recent '%'. */
+static uint8_t like(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    const struct slice text = v[0].s, pattern = v[1].s;
+    size_t t = 0, p = 0, retry = 0, after_percent = 0;
+
+    for (int64_t steps = step_budget(text); t < text.len; steps--) {
+        const int c = p < pattern.len ? pattern.data[p] : -1;
+        const bool escaped = c == '\\' && p + 1 < pattern.len;
+
+        if (steps == 0)
+            return EXPR_TOO_SLOW;
+        if (c == '%') {
+            after_percent = ++p;
+            retry = t = p == pattern.len ? text.len : t;
+        } else if (c == '_') {
+            p++;
+            t = expr_next_char(text, t);
+        } else if (c >= 0 && pattern.data[p + escaped] == text.data[t]) {
+            p += escaped ? 2 : 1;
+            t++;
+        } else if (after_percent > 0) {
+            p = after_percent;
+            t = retry = expr_next_char(text, retry);
+        } else {
+            return EXPR_VALUE;
+        }
+    }
+    while (p < pattern.len && pattern.data[p] == '%')
+        p++;
+    out->i = p == pattern.len;
+    return EXPR_VALUE;
+}
+
+struct regex {
+    pcre2_code *code;
+    pcre2_match_data *match;
+    pcre2_match_context *context;
+    const uint8_t *pattern;
+    int64_t steps; /* left for the current value */
+    size_t position;
+};
+
+/* Runs before each item of the pattern. PCRE2's own match limit is not enough: it restarts at every
+ * position and ignores the bytes that a repeat scans. */
+static int count_step(pcre2_callout_block *block, void *data)
+{
+    struct regex *r = data;
+    const uint8_t *item = r->pattern + block->pattern_position;
+    const uint8_t *brace = memrchr(item, '{', block->next_item_length);
+    int64_t repeats = 0; /* x{n} may scan n bytes and then fail without moving */
+
+    while (brace != NULL && ++brace < item + block->next_item_length && isdigit(*brace) &&
+           repeats < UINT16_MAX)
+        repeats = repeats * 10 + (*brace - '0');
+    r->steps -=
+        1 + (repeats + labs((long)block->current_position - (long)r->position)) / BYTES_PER_STEP;
+    r->position = block->current_position;
+    return r->steps > 0 ? 0 : PCRE2_ERROR_MATCHLIMIT;
+}
+
+static void regex_close(void *data)
+{
+    struct regex *r = data;
+
+    pcre2_match_context_free(r->context);
+    pcre2_code_free(r->code);
+    free(r);
+}
+
+static void regex_open(struct expr *e)
+{
+    const uint32_t options = PCRE2_UTF | PCRE2_DOTALL | PCRE2_DOLLAR_ENDONLY |
+                             PCRE2_NEVER_BACKSLASH_C | PCRE2_AUTO_CALLOUT;
+    const struct slice pattern = expr_constant(e->args[1]).s;
+    struct regex *r = e->data = calloc(1, sizeof *r);
+    uint32_t references = 0;
+    size_t offset, size = 0;
+    int code;
+
+    if (r == NULL || (r->context = pcre2_match_context_create(NULL)) == NULL) {
+        expr_no_memory(e->program);
+        return;
+    }
+    r->pattern = pattern.data;
+    r->code = pcre2_compile(pattern.data, pattern.len, options, &code, &offset, NULL);
+    if (r->code == NULL) {
+        uint8_t reason[128];
+        pcre2_get_error_message(code, reason, sizeof reason);
+        expr_fail(e->program, TG_INVALID, "invalid regular expression at offset %zu: %s", offset,
+                  reason);
+        return;
+    }
+    pcre2_pattern_info(r->code, PCRE2_INFO_SIZE, &size);
+    e->program->memory += size;
+    pcre2_pattern_info(r->code, PCRE2_INFO_BACKREFMAX, &references);
+    if (references > 0)
+        expr_fail(e->program, TG_UNSUPPORTED,
+                  "backreferences in regular expressions are not supported");
+    pcre2_set_callout(r->context, count_step, r);
+    pcre2_set_heap_limit(r->context, REGEX_HEAP_KIB);
+}
+
+/* The match data holds the backtracking memory, so only one node has it at a time. */
+static void regex_batch(struct expr *e, uint32_t rows)
+{
+    struct regex *r = e->data;
+
+    r->match = pcre2_match_data_create_from_pattern(r->code, NULL);
+    if (r->match == NULL)
+        expr_no_memory(e->program);
+    expr_map(e, rows, e->function->row, e->values, e->count);
+    pcre2_match_data_free(r->match);
+}
+
+/* Sets *groups to 0 if there is no match. The first search in a value starts at 0. */
+static uint8_t search(struct expr *e, struct slice text, size_t start, int *groups)
+{
+    struct regex *r = e->data;
+
+    *groups = 0;
+    if (start == 0) {
+        r->steps = step_budget(text);
+        r->position = 0;
+        if (!utf8_valid(text.data, text.len))
+            return EXPR_MALFORMED;
+    }
+    int rc =
+        pcre2_match(r->code, text.data, text.len, start, PCRE2_NO_UTF_CHECK, r->match, r->context);
+    if (rc == PCRE2_ERROR_NOMEMORY)
+        return expr_no_memory(e->program);
+    if (rc > 0)
+        *groups = rc;
+    return rc > 0 || rc == PCRE2_ERROR_NOMATCH ? EXPR_VALUE : EXPR_TOO_SLOW;
+}
+
+static struct slice group(const struct regex *r, struct slice text, int groups, int64_t index)
+{
+    if (index < 0 || index >= groups)
+        return slice_of(text.data, 0);
+    const size_t *at = pcre2_get_ovector_pointer(r->match) + 2 * index;
+    return at[0] == PCRE2_UNSET || at[0] > at[1] ? slice_of(text.data, 0)
+                                                 : slice_of(text.data + at[0], at[1] - at[0]);
+}
+
+static uint8_t regexp(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    int groups;
+    uint8_t state = search(e, v[0].s, 0, &groups);
+
+    out->i = groups > 0;
+    return state;
+}
+
+static uint8_t regexp_extract(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    int groups;
+    uint8_t state = search(e, v[0].s, 0, &groups);
+
+    out->s = group(e->data, v[0].s, groups, (int64_t)v[2].i);
+    return state;
+}
+
+/* Appends the replacement, in which \0 to \9 stand for groups. */
+static void substitute(struct expr *e, struct slice text, int groups, struct slice with)
+{
+    struct regex *r = e->data;
+    struct buf *result = &e->program->text;
+
+    r->steps -= (int64_t)with.len / BYTES_PER_STEP;
+    for (size_t i = 0; i < with.len && result->len <= STRING_BYTES_MAX; i++) {
+        bool escaped = with.data[i] == '\\' && i + 1 < with.len;
+        i += escaped;
+        struct slice part = escaped && isdigit(with.data[i])
+                                ? group(r, text, groups, with.data[i] - '0')
+                                : slice_of(with.data + i, 1);
+        buf_append(result, part.data, part.len);
+    }
+}
+
+static uint8_t regexp_replace(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    const struct slice text = v[0].s;
+    struct buf *result = &e->program->text;
+    size_t copied = 0;
+
+    for (size_t start = 0; start <= text.len && result->len <= STRING_BYTES_MAX;) {
+        int groups;
+        uint8_t state = search(e, text, start, &groups);
+        if (state != EXPR_VALUE)
+            return state;
+        struct slice match = group(e->data, text, groups, 0);
+        size_t at = (size_t)(match.data - text.data);
+        if (groups == 0 || at < start)
+            break;
+        buf_append(result, text.data + copied, at - copied);
+        if (match.len > 0 || at > copied || start == 0) /* not an empty match right after another */
+            substitute(e, text, groups, v[2].s);
+        copied = at + match.len;
+        start = match.len > 0 ? copied : expr_next_char(text, copied);
+    }
+    buf_append(result, text.data + copied, text.len - copied);
+    return expr_return_text(e, out);
+}
+
+#define REGEX .prepare = regex_open, .release = regex_close, .batch = regex_batch
+
+const struct expr_function EXPR_PATTERN[] = {
+    {"like", "ss:b", .row = like},
+    {"regexp rlike", "sS:b", .row = regexp, REGEX},
+    {"regexp_extract", "sSi:s", .row = regexp_extract, REGEX},
+    {"regexp_replace", "sSs:s", .row = regexp_replace, REGEX},
+    {0},
+};

@@ -1,0 +1,339 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Date and time functions. Unix times are converted with the zone of the program. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <strings.h>
+#include <sys/param.h>
+
+#include "common/expr/civil_time.h"
+#include "common/expr/decimal.h"
+#include "common/expr/expr_node.h"
+#include "common/model/calendar.h"
+
+static int64_t us_of(const struct expr_value *time)
+{
+    return civil_to_us((int64_t)time->i);
+}
+
+static uint8_t return_time(__int128 us, struct expr_value *out)
+{
+    int64_t time;
+
+    if (!civil_from_us(us, &time))
+        return EXPR_OVERFLOW;
+    out->i = time;
+    return EXPR_VALUE;
+}
+
+static uint8_t return_local(const struct time_zone *zone, __int128 unix_us, struct expr_value *out)
+{
+    if (unix_us > INT64_MAX / 2 || unix_us < INT64_MIN / 2)
+        return EXPR_OVERFLOW;
+    int64_t seconds = calendar_floor_div((int64_t)unix_us, US_PER_SECOND);
+    return return_time(unix_us + time_zone_offset(zone, seconds) * US_PER_SECOND, out);
+}
+
+/* A local time that is repeated or skipped uses the offset from before the transition. */
+static int64_t to_unix_us(const struct time_zone *zone, int64_t local_us)
+{
+    const int64_t local = calendar_floor_div(local_us, US_PER_SECOND);
+    const int32_t before = time_zone_offset(zone, local - SECONDS_PER_DAY);
+    const int32_t after = time_zone_offset(zone, local - before);
+
+    return local_us -
+           (time_zone_offset(zone, local - after) == after ? after : before) * US_PER_SECOND;
+}
+
+static void now_type(struct expr *e)
+{
+    __int128 scale = e->count > 0 ? expr_constant(e->args[0]).i : 0;
+
+    if (scale < 0 || scale > DATETIME_SCALE_MAX)
+        expr_fail(e->program, TG_INVALID, "the precision of now must be 0 to %d",
+                  DATETIME_SCALE_MAX);
+    else
+        e->type.scale = (uint8_t)scale;
+}
+
+static uint8_t now(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)v;
+    const struct expr_env *env = &e->program->env;
+    const __int128 unit = decimal_power(DATETIME_SCALE_MAX - e->type.scale);
+
+    return return_local(env->zone, env->now_us / unit * unit, out);
+}
+
+static uint8_t field(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    out->i = civil_field((int64_t)v[0].i, (int)e->function->variant);
+    return EXPR_VALUE;
+}
+
+static uint8_t field_name(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    const char format[] = {'%', (char)e->function->variant};
+
+    civil_print((int64_t)v[0].i, slice_of(format, sizeof format), &e->program->text);
+    return expr_return_text(e, out);
+}
+
+static uint8_t same_time(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    *out = v[0];
+    return EXPR_VALUE;
+}
+
+static void with_clock(struct expr *e)
+{
+    e->type.kind = TYPE_DATETIME;
+}
+
+static uint8_t add_time(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    return return_time(us_of(&v[0]) + v[1].i * e->function->variant, out);
+}
+
+/* The day is clamped to the length of the new month. */
+static uint8_t add_months(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    const int64_t time = (int64_t)v[0].i;
+    const __int128 months =
+        civil_field(time, 'Y') * 12 + civil_field(time, 'm') - 1 + v[1].i * e->function->variant;
+
+    if (months < 0 || months >= 10000 * 12)
+        return EXPR_OVERFLOW;
+    uint32_t year = (uint32_t)months / 12, month = (uint32_t)months % 12 + 1;
+    uint32_t day = MIN((uint32_t)civil_field(time, 'd'), civil_month_days(year, month));
+    out->i = type_pack_datetime(type_pack_date(year, month, day), type_datetime_us(time));
+    return EXPR_VALUE;
+}
+
+static uint8_t last_day(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    const int64_t time = (int64_t)v[0].i;
+    int64_t days = calendar_days(civil_field(time, 'Y'), (uint32_t)civil_field(time, 'm') + 1, 0);
+
+    return return_time(days * US_PER_DAY, out);
+}
+
+static uint8_t date_diff(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    out->i =
+        calendar_floor_div(us_of(&v[0]), US_PER_DAY) - calendar_floor_div(us_of(&v[1]), US_PER_DAY);
+    return EXPR_VALUE;
+}
+
+static uint8_t time_diff(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    out->i = (us_of(&v[0]) - us_of(&v[1])) / e->function->variant;
+    return EXPR_VALUE;
+}
+
+static const struct unit {
+    const char *name;
+    int64_t months, us;
+} UNITS[] = {{"year", 12, 0},
+             {"quarter", 3, 0},
+             {"month", 1, 0},
+             {"week", 0, 7 * US_PER_DAY},
+             {"day", 0, US_PER_DAY},
+             {"hour", 0, US_PER_HOUR},
+             {"minute", 0, US_PER_MINUTE},
+             {"second", 0, US_PER_SECOND}};
+
+static void find_unit(struct expr *e)
+{
+    const struct slice name = vector_bytes(e->args[1]->column, 0);
+
+    for (size_t i = 0; i < sizeof UNITS / sizeof UNITS[0]; i++)
+        if (name.len == strlen(UNITS[i].name) &&
+            strncasecmp((const char *)name.data, UNITS[i].name, name.len) == 0)
+            e->data = (void *)&UNITS[i];
+    if (e->data == NULL)
+        expr_fail(e->program, TG_INVALID,
+                  "date_trunc takes year, quarter, month, week, day, hour, minute or second");
+}
+
+static uint8_t date_trunc(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    const struct unit *unit = e->data;
+    const int64_t time = (int64_t)v[0].i, monday = calendar_days(1970, 1, 5) * US_PER_DAY;
+
+    if (unit->months == 0)
+        return return_time(
+            monday + calendar_floor_div(civil_to_us(time) - monday, unit->us) * unit->us, out);
+    int64_t month = (civil_field(time, 'm') - 1) / unit->months * unit->months + 1;
+    return return_time(calendar_days(civil_field(time, 'Y'), (uint32_t)month, 1) * US_PER_DAY, out);
+}
+
+static uint8_t date_format(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    civil_print((int64_t)v[0].i, civil_format(v[1].s), &e->program->text);
+    return expr_return_text(e, out);
+}
+
+static void check_format(struct expr *e)
+{
+    int letter = civil_format_find(expr_constant(e->args[1]).s, "DjUuVvwXx");
+
+    if (letter != 0)
+        expr_fail(e->program, TG_UNSUPPORTED, "%%%c is not supported for parsing dates", letter);
+}
+
+static void parsed_type(struct expr *e)
+{
+    const struct slice format = civil_format(expr_constant(e->args[1]).s);
+
+    check_format(e);
+    if (civil_format_find(format, "f") != 0)
+        e->type.scale = DATETIME_SCALE_MAX;
+    else if (civil_format_find(format, "HhIiklrSsT") == 0)
+        e->type = EXPR_TYPE(DATE);
+}
+
+static uint8_t str_to_date(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    (void)e;
+    int64_t time;
+
+    if (!civil_parse(v[0].s, civil_format(v[1].s), &time))
+        return EXPR_MALFORMED;
+    out->i = time;
+    return EXPR_VALUE;
+}
+
+/* As in Doris, times before 1970 give 0. */
+static uint8_t unix_timestamp(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    const struct expr_env *env = &e->program->env;
+    int64_t us = e->count == 0 ? (int64_t)env->now_us : to_unix_us(env->zone, us_of(&v[0]));
+
+    out->i = MAX(us, 0) / US_PER_SECOND;
+    return EXPR_VALUE;
+}
+
+static uint8_t parse_timestamp(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    struct expr_value time = {.i = 0};
+    uint8_t state = str_to_date(e, v, &time);
+
+    return state != EXPR_VALUE ? state : unix_timestamp(e, &time, out);
+}
+
+/* `variant` is the number of fractional digits in the argument. */
+static void epoch_type(struct expr *e)
+{
+    e->type.scale = (uint8_t)e->function->variant;
+}
+
+static uint8_t from_epoch(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    if (v[0].i < 0)
+        return EXPR_MALFORMED;
+    return return_local(e->program->env.zone,
+                        v[0].i * decimal_power(DATETIME_SCALE_MAX - e->type.scale), out);
+}
+
+static uint8_t format_epoch(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    struct expr_value args[2] = {v[0], v[1]};
+    uint8_t state = from_epoch(e, v, &args[0]);
+
+    return state != EXPR_VALUE ? state : date_format(e, args, out);
+}
+
+static void open_zones(struct expr *e)
+{
+    struct time_zone *zones = e->data = calloc(2, sizeof *zones);
+
+    with_clock(e);
+    if (zones == NULL)
+        expr_no_memory(e->program);
+    for (int i = 0; zones != NULL && i < 2; i++) {
+        struct slice text = vector_bytes(e->args[i + 1]->column, 0);
+        struct time_zone zone;
+        char name[128] = "";
+
+        memcpy(name, text.data, MIN(text.len, sizeof name - 1));
+        int err = time_zone_open(name, &zone);
+        if (err == 0)
+            zones[i] = zone;
+        else
+            expr_fail(e->program, TG_INVALID, "could not open time zone '%s': %s", name,
+                      tg_strerror(err));
+    }
+}
+
+static void close_zones(void *data)
+{
+    struct time_zone *zones = data;
+
+    time_zone_close(&zones[0]);
+    time_zone_close(&zones[1]);
+    free(zones);
+}
+
+static uint8_t convert_tz(struct expr *e, const struct expr_value *v, struct expr_value *out)
+{
+    const struct time_zone *zones = e->data;
+
+    return return_local(&zones[1], to_unix_us(&zones[0], us_of(&v[0])), out);
+}
+
+const struct expr_function EXPR_TIME[] = {
+    {"now current_timestamp", "|I:t", .row = now, .prepare = now_type},
+    {"curdate current_date", ":d", .row = now},
+    {"date to_date", "t:d", .row = same_time},
+    {"timestamp", "t:1", .row = same_time, .prepare = with_clock},
+    {"year", "t:i", .row = field, .variant = 'Y'},
+    {"quarter", "t:i", .row = field, .variant = 'Q'},
+    {"month", "t:i", .row = field, .variant = 'm'},
+    {"day dayofmonth", "t:i", .row = field, .variant = 'd'},
+    {"hour", "t:i", .row = field, .variant = 'H'},
+    {"minute", "t:i", .row = field, .variant = 'i'},
+    {"second", "t:i", .row = field, .variant = 's'},
+    {"microsecond", "t:i", .row = field, .variant = 'f'},
+    {"dayofyear", "t:i", .row = field, .variant = 'j'},
+    {"dayofweek", "t:i", .row = field, .variant = 'a'},
+    {"weekday", "t:i", .row = field, .variant = 'W'},
+    {"week", "t:i", .row = field, .variant = 'U'},
+    {"weekofyear", "t:i", .row = field, .variant = 'v'},
+    {"years_add", "ti:1", .row = add_months, .variant = 12},
+    {"years_sub", "ti:1", .row = add_months, .variant = -12},
+    {"quarters_add", "ti:1", .row = add_months, .variant = 3},
+    {"quarters_sub", "ti:1", .row = add_months, .variant = -3},
+    {"months_add", "ti:1", .row = add_months, .variant = 1},
+    {"months_sub", "ti:1", .row = add_months, .variant = -1},
+    {"weeks_add", "ti:1", .row = add_time, .variant = 7 * US_PER_DAY},
+    {"weeks_sub", "ti:1", .row = add_time, .variant = -7 * US_PER_DAY},
+    {"days_add date_add adddate", "ti:1", .row = add_time, .variant = US_PER_DAY},
+    {"days_sub date_sub subdate", "ti:1", .row = add_time, .variant = -US_PER_DAY},
+    {"hours_add", "ti:1", .row = add_time, .variant = US_PER_HOUR, .prepare = with_clock},
+    {"hours_sub", "ti:1", .row = add_time, .variant = -US_PER_HOUR, .prepare = with_clock},
+    {"minutes_add", "ti:1", .row = add_time, .variant = US_PER_MINUTE, .prepare = with_clock},
+    {"minutes_sub", "ti:1", .row = add_time, .variant = -US_PER_MINUTE, .prepare = with_clock},
+    {"seconds_add", "ti:1", .row = add_time, .variant = US_PER_SECOND, .prepare = with_clock},
+    {"seconds_sub", "ti:1", .row = add_time, .variant = -US_PER_SECOND, .prepare = with_clock},
+    {"dayname", "t:s", .row = field_name, .variant = 'W'},
+    {"monthname", "t:s", .row = field_name, .variant = 'M'},
+    {"last_day", "t:d", .row = last_day},
+    {"datediff", "tt:i", .row = date_diff},
+    {"hours_diff", "tt:i", .row = time_diff, .variant = US_PER_HOUR},
+    {"minutes_diff", "tt:i", .row = time_diff, .variant = US_PER_MINUTE},
+    {"seconds_diff", "tt:i", .row = time_diff, .variant = US_PER_SECOND},
+    {"date_trunc", "tS:1", .row = date_trunc, .prepare = find_unit},
+    {"date_format", "ts:s", .row = date_format},
+    {"str_to_date", "sS:t", .row = str_to_date, .prepare = parsed_type},
+    {"unix_timestamp", "|t:i", .row = unix_timestamp},
+    {"unix_timestamp", "sS:i", .row = parse_timestamp, .prepare = check_format},
+    {"from_unixtime from_second", "i:t", .row = from_epoch},
+    {"from_unixtime", "is:s", .row = format_epoch},
+    {"from_millisecond", "i:t", .row = from_epoch, .variant = 3, .prepare = epoch_type},
+    {"from_microsecond", "i:t", .row = from_epoch, .variant = 6, .prepare = epoch_type},
+    {"convert_tz", "tSS:1", .row = convert_tz, .prepare = open_zones, .release = close_zones},
+    {0},
+};
