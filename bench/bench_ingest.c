@@ -2,11 +2,12 @@
 /* Measures bulk loads until visible: MB/s (10^6 input bytes), rows/s and CPU time per MB, in three
  * interleaved rounds.
  *
- *   bench_ingest CLUSTER_DIR [MEGABYTES] [csv1,csv3,json1,bare,memory]
+ *   bench_ingest CLUSTER_DIR [MEGABYTES] [csv1,expr1,csv3,json1,bare,memory]
  *
  * The digit is the replica count. "bare" is a single-threaded baseline that splits fields,
  * compresses 64 KiB chunks with LZ4 and syncs a file every 16 MB. "memory" loads ten times the size
- * into one bucket and reports the participant's peak RssAnon + RssShmem. */
+ * into one bucket and reports the participant's peak RssAnon + RssShmem. "expr1" is csv1 with three
+ * computed columns, which should cost under 20 %. */
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -83,6 +84,7 @@ struct job {
     unsigned times;
     unsigned replicas;
     unsigned buckets;
+    const char *headers;
 };
 
 static void load(const struct bench_cluster *cluster, const struct job *job, unsigned round)
@@ -99,8 +101,8 @@ static void load(const struct bench_cluster *cluster, const struct job *job, uns
     snprintf(target, sizeof target, "/api/bench/%s/_stream_load", table);
     snprintf(headers, sizeof headers,
              "label: bulk-%s-%u-%ld\r\nformat: %s\r\n"
-             "read_json_by_line: true\r\ncolumn_separator: ,\r\n",
-             job->name, round, (long)getpid(), job->format);
+             "read_json_by_line: true\r\ncolumn_separator: ,\r\n%s",
+             job->name, round, (long)getpid(), job->format, job->headers);
     double mb = (double)job->body->len * job->times / 1e6;
     struct bench_watch *watch = bench_watch_start(cluster->participants[0].pid);
     bench_usage_take(cluster, &usage);
@@ -143,19 +145,22 @@ int main(int argc, char **argv)
     uint64_t json_rows = 0;
 
     if (argc < 2)
-        bench_die("usage: bench_ingest CLUSTER_DIR [MEGABYTES] [csv1,csv3,json1,bare,memory]");
+        bench_die(
+            "usage: bench_ingest CLUSTER_DIR [MEGABYTES] [csv1,expr1,csv3,json1,bare,memory]");
     bench_cluster_read(argv[1], &cluster);
     size_t bytes = (argc > 2 ? strtoull(argv[2], NULL, 10) : 200) * 1000000;
-    const char *list = argc > 3 ? argv[3] : "bare,csv1,csv3,json1";
+    const char *list = argc > 3 ? argv[3] : "bare,csv1,expr1,csv3,json1";
     for (; csv.len < bytes; csv_rows += 10000)
         bench_rows(csv_rows, 10000, &csv);
     for (; wanted(list, "json1") && json.len < bytes; json_rows += 10000)
         bench_rows_json(json_rows, 10000, &json);
     const struct job jobs[] = {
-        {"csv1", &csv, "csv", csv_rows, 1, 1, BUCKETS},
-        {"csv3", &csv, "csv", csv_rows, 1, 3, BUCKETS},
-        {"json1", &json, "json", json_rows, 1, 1, BUCKETS},
-        {"memory", &csv, "csv", csv_rows, MEMORY_TIMES, 1, 1},
+        {"csv1", &csv, "csv", csv_rows, 1, 1, BUCKETS, ""},
+        {"expr1", &csv, "csv", csv_rows, 1, 1, BUCKETS,
+         "columns: custkey = custkey + 1, revenue = revenue * 2, shipmode = lower(shipmode)\r\n"},
+        {"csv3", &csv, "csv", csv_rows, 1, 3, BUCKETS, ""},
+        {"json1", &json, "json", json_rows, 1, 1, BUCKETS, ""},
+        {"memory", &csv, "csv", csv_rows, MEMORY_TIMES, 1, 1, ""},
     };
     for (unsigned round = 1; round <= ROUNDS; round++) {
         if (wanted(list, "bare"))

@@ -145,6 +145,8 @@ int cli_load(int argc, char **argv)
     const char *label = NULL;
     const char *format = NULL;
     const char *separator = NULL;
+    const char *columns = NULL;
+    const char *where = NULL;
     const char *txn = NULL;
     bool two_phase = false;
     bool quiet = false;
@@ -155,6 +157,8 @@ int cli_load(int argc, char **argv)
         {"label", 'l', CLI_TEXT, &label, 0, "TEXT", "label; a label is loaded at most once"},
         {"format", 'f', CLI_TEXT, &format, 0, "FORMAT", "format of the file (default csv)"},
         {"separator", 's', CLI_TEXT, &separator, 0, "TEXT", "column separator (default tab)"},
+        {"columns", 0, CLI_TEXT, &columns, 0, "A,B,C=EXPR", "input fields and computed columns"},
+        {"where", 0, CLI_TEXT, &where, 0, "CONDITION", "load only rows that match"},
         {"two-phase", 0, CLI_BOOL, &two_phase, 0, NULL, "precommit only; commit it with txn"},
         {"txn", 0, CLI_TEXT, &txn, 0, "ID", "add the load to an open transaction"},
         {"header", 'H', CLI_LIST, &headers, 0, "NAME:VALUE", "additional Stream Load header"},
@@ -179,6 +183,11 @@ int cli_load(int argc, char **argv)
         return rc;
     if (args.count != 1 || table == NULL || connect.db[0] == '\0')
         return cli_usage_error(&usage, "--db, --table and one FILE are required");
+    if ((columns != NULL && strpbrk(columns, "\r\n") != NULL) ||
+        (where != NULL && strpbrk(where, "\r\n") != NULL))
+        return cli_usage_error(&usage, "--columns and --where must each be one line");
+    add_header(&lines, "columns", columns);
+    add_header(&lines, "where", where);
     add_header(&lines, "label", label);
     add_header(&lines, "format", format);
     add_header(&lines, "column_separator", separator);

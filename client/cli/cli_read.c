@@ -12,6 +12,7 @@ struct read_flags {
     const char *as_of;
     const char *savepoint;
     const char *columns;
+    const char *where;
     const char *limit;
     const char *format;
     bool in_order;
@@ -29,6 +30,8 @@ struct read_flags {
     CLI_CONNECT_TABLE((read).connect),                                                            \
         {"table", 't', CLI_TEXT, &(read).table, 0, "NAME", "table"},                              \
         {"columns", 'c', CLI_TEXT, &(read).columns, 0, "A,B", "only these columns"},              \
+        {"where", 0, CLI_TEXT, &(read).where, 0, "CONDITION", "only rows that match"},            \
+        {"timezone", 0, CLI_TEXT, &(read).zone, 0, "ZONE", "time zone (default +08:00)"},         \
         {"limit", 'n', CLI_TEXT, &(read).limit, 0, "N", "maximum number of rows"},                \
         {"format", 'f', CLI_TEXT, &(read).format, 0, "json|csv", "output format (default json)"}, \
     {                                                                                             \
@@ -49,12 +52,6 @@ struct read_flags {
         "key-order", 'o', CLI_BOOL, &(read).in_order, 0, NULL, "rows in key order"        \
     }
 
-#define ZONE_FLAG(read)                                   \
-    {                                                     \
-        "timezone", 0, CLI_TEXT, &(read).zone, 0, "ZONE", \
-            "for keys with an offset (default +08:00)"    \
-    }
-
 static void add_list(struct buf *target, const char *name, const struct string_list *list)
 {
     for (size_t i = 0; i < list->count; i++)
@@ -71,6 +68,7 @@ static int run(struct read_flags *read, const char *route, const char *from_name
         return rc;
     cli_target(&target, read->connect.db, read->table, route);
     cli_parameter(&target, "columns", read->columns);
+    cli_parameter(&target, "where", read->where);
     cli_parameter(&target, "limit", read->limit);
     cli_parameter(&target, "format", read->format);
     cli_parameter(&target, "version", read->version);
@@ -122,7 +120,7 @@ int cli_scan(int argc, char **argv)
 int cli_get(int argc, char **argv)
 {
     struct read_flags read = {.connect = CLI_CONNECT_INIT};
-    const struct cli_flag flags[] = {READ_FLAGS(read), POINT_FLAGS(read), ZONE_FLAG(read)};
+    const struct cli_flag flags[] = {READ_FLAGS(read), POINT_FLAGS(read)};
     const struct cli_usage usage = {"tidegate get --db NAME --table NAME [FLAGS] KEY…",
                                     "Prints one row; KEY is the value of each key column.", flags,
                                     sizeof flags / sizeof flags[0]};
@@ -139,7 +137,6 @@ int cli_range(int argc, char **argv)
     const struct cli_flag flags[] = {
         READ_FLAGS(read),
         POINT_FLAGS(read),
-        ZONE_FLAG(read),
         {"from", 0, CLI_LIST, &read.from, 0, "KEY", "inclusive lower bound; repeat per key column"},
         {"to", 0, CLI_LIST, &read.to, 0, "KEY", "exclusive upper bound; repeat per key column"}};
     const struct cli_usage usage = {"tidegate range --db NAME --table NAME --from KEY --to KEY",

@@ -109,12 +109,32 @@ static struct expr *comparand(struct expr_program *p, struct expr *literal, bool
     return e;
 }
 
+/* If any operand is an IP address, converts all to its type and returns true. */
+static bool make_addresses(struct expr_program *p, struct expr **args, uint32_t count)
+{
+    struct column_type type = {0};
+
+    for (uint32_t i = 0; i < count; i++)
+        if (args[i]->family == CLASS_ADDRESS && type.kind != TYPE_IPV6)
+            type = args[i]->type;
+    for (uint32_t i = 0; i < count && type.kind != 0; i++) {
+        args[i] = expr_cast(p, args[i], type);
+        if (args[i] != NULL && args[i]->is_constant &&
+            expr_state_at(args[i]->column, 0) == EXPR_MALFORMED)
+            expr_fail(p, TG_INVALID, "a constant is not a valid %s address",
+                      type_schema_name(type));
+    }
+    return type.kind != 0;
+}
+
 /* Converts the operands of a comparison to one class. */
 static void make_comparable(struct expr_program *p, struct expr **args, uint32_t count)
 {
     const bool time = has_class(args, count, CLASS_TIME);
     int whole = 0, scale = 0;
 
+    if (make_addresses(p, args, count))
+        return;
     if (!time && !has_class(args, count, CLASS_EXACT) && !has_class(args, count, CLASS_REAL))
         return;
     for (uint32_t i = 0; i < count; i++) {
@@ -237,7 +257,7 @@ static struct expr *apply(struct expr_program *p, const struct expr_function *f,
             (!args[i]->is_constant || vector_is_null(args[i]->column, 0)))
             return expr_fail(p, TG_INVALID, "argument %u of %s must be a constant other than NULL",
                              i + 1, name);
-        real |= letter == 'n' && (args[i]->family == CLASS_REAL || args[i]->family == CLASS_TEXT);
+        real |= letter == 'n' && (args[i]->family == CLASS_REAL || args[i]->family > CLASS_TIME);
         if ((letter == 'c' || letter == 'o') && !args[i]->is_untyped) {
             common = typed ? common_type(common, args[i]->type) : args[i]->type;
             typed = true;
@@ -273,12 +293,8 @@ static struct expr *bind_call(struct expr_program *p, const struct sql_node *nod
     struct expr **args = calloc(count + 1, sizeof(struct expr *));
     if (args == NULL)
         return expr_fail(p, TG_NOMEM, "out of memory");
-    for (uint32_t i = 0; i < count; i++) {
+    for (uint32_t i = 0; i < count; i++)
         args[i] = expr_bind(p, node->args[i], resolve, ctx);
-        /* Functions see a type without a class of its own as text. */
-        if (p->err == 0 && args[i]->family == CLASS_TEXT && !type_is_bytes(args[i]->type))
-            args[i] = expr_cast(p, args[i], EXPR_TYPE(STRING));
-    }
     struct expr *e = p->err == 0 ? apply(p, f, node->text, args, count) : NULL;
     free(args);
     return e;

@@ -190,7 +190,7 @@ struct expr *expr_cast(struct expr_program *p, struct expr *value, struct column
     if (from == CLASS_TIME && to == CLASS_TIME &&
         (type.kind == TYPE_DATE || type.scale >= value->type.scale)) {
         function = &COPY;
-    } else if (from == CLASS_TEXT || to == CLASS_TEXT || to == CLASS_TIME) {
+    } else if (from > CLASS_TIME || to >= CLASS_TIME) {
         value = as_text(p, value);
         function = type_is_bytes(type) ? &TEXT_TO_TEXT : &PARSE;
     } else if (from == CLASS_TIME) {

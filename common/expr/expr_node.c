@@ -86,7 +86,12 @@ enum expr_class expr_class_of(struct column_type type)
         return CLASS_EXACT;
     if (type.kind == TYPE_FLOAT || type.kind == TYPE_DOUBLE)
         return CLASS_REAL;
-    return type.kind == TYPE_DATE || type.kind == TYPE_DATETIME ? CLASS_TIME : CLASS_TEXT;
+    if (type.kind == TYPE_IPV4 || type.kind == TYPE_IPV6)
+        return CLASS_ADDRESS;
+    if (type.kind == TYPE_DATE || type.kind == TYPE_DATETIME)
+        return CLASS_TIME;
+    TG_CHECK(type_is_bytes(type));
+    return CLASS_TEXT;
 }
 
 bool expr_same_type(struct column_type a, struct column_type b)

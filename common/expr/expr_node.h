@@ -6,14 +6,15 @@
 #include "common/expr/expr.h"
 
 #define EXPR_TYPE(name) ((struct column_type){.kind = TYPE_##name})
-#define EXPR_INLINE     static inline __attribute__((always_inline))
+#define EXPR_INLINE     inline __attribute__((always_inline))
 
 /* The types of one class share a member of expr_value. */
 enum expr_class {
-    CLASS_EXACT, /* i: unscaled; booleans and integers have scale 0 */
-    CLASS_REAL,  /* f */
-    CLASS_TIME,  /* i: a packed DATETIME, also for DATE */
-    CLASS_TEXT   /* s: UTF-8 */
+    CLASS_EXACT,   /* i: unscaled; booleans and integers have scale 0 */
+    CLASS_REAL,    /* f */
+    CLASS_TIME,    /* i: a packed DATETIME, also for DATE */
+    CLASS_ADDRESS, /* i: as stored, which sorts correctly */
+    CLASS_TEXT     /* s: UTF-8 */
 };
 
 enum expr_layout {
@@ -135,7 +136,7 @@ static inline size_t expr_next_char(struct slice text, size_t at)
 
 /* ---- The row loop ---- */
 
-EXPR_INLINE void expr_load(const struct expr *e, uint32_t row, struct expr_value *v)
+static EXPR_INLINE void expr_load(const struct expr *e, uint32_t row, struct expr_value *v)
 {
     const void *fixed = e->column->fixed;
 
@@ -179,7 +180,8 @@ static inline struct expr_value expr_constant(const struct expr *e)
     return value;
 }
 
-EXPR_INLINE void expr_store(struct expr *e, uint32_t row, uint8_t state, struct expr_value *v)
+static EXPR_INLINE void expr_store(struct expr *e, uint32_t row, uint8_t state,
+                                   struct expr_value *v)
 {
     struct vector *result = &e->result;
     void *fixed = result->fixed;
@@ -230,8 +232,8 @@ EXPR_INLINE void expr_store(struct expr *e, uint32_t row, uint8_t state, struct 
     }
 }
 
-EXPR_INLINE void expr_map(struct expr *e, uint32_t rows, expr_row *function,
-                          struct expr_value *values, uint32_t count)
+static EXPR_INLINE void expr_map(struct expr *e, uint32_t rows, expr_row *function,
+                                 struct expr_value *values, uint32_t count)
 {
     const bool sees_nulls = e->function->sees_nulls;
 

@@ -8,7 +8,8 @@
 enum { LESS = 1, EQUAL = 2, GREATER = 4 };
 
 /* Orders two arguments that have values. NaN is the largest number, as in type_compare. */
-EXPR_INLINE int order(const struct expr *e, const struct expr_value *v, uint32_t a, uint32_t b)
+static EXPR_INLINE int order(const struct expr *e, const struct expr_value *v, uint32_t a,
+                             uint32_t b)
 {
     const struct expr *x = e->args[a], *y = e->args[b];
     int sign;

@@ -39,14 +39,15 @@ static void arithmetic_type(struct expr *e)
     }
 }
 
-EXPR_INLINE uint8_t real_result(double value, struct expr_value *out)
+static EXPR_INLINE uint8_t real_result(double value, struct expr_value *out)
 {
     out->f = value;
     return isfinite(value) ? EXPR_VALUE : isnan(value) ? EXPR_NULL : EXPR_OVERFLOW;
 }
 
 /* Brings both operands to the larger scale. */
-EXPR_INLINE bool align(const struct expr *e, const struct expr_value *v, __int128 *a, __int128 *b)
+static EXPR_INLINE bool align(const struct expr *e, const struct expr_value *v, __int128 *a,
+                              __int128 *b)
 {
     const int shift = e->args[1]->type.scale - e->args[0]->type.scale;
 

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/clock.h"
 #include "common/base/json.h"
 #include "participant/api/read_stream.h"
 
@@ -135,6 +136,8 @@ void api_read(struct loop *loop, struct read_service *service, enum read_kind ki
         free_read(read);
         return;
     }
+    if (read->request.where.root != NULL)
+        read->request.now_us = clock_wall_us(clock_system());
     struct read_sink sink = {.describe = set_headers,
                              .write = write_chunk,
                              .stop = read_stream_stop(read->stream),

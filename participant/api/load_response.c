@@ -65,7 +65,7 @@ void load_response_print(const struct load_options *options, const struct load_r
     number(&json, "NumberTotalRows", result->total_rows);
     number(&json, "NumberLoadedRows", result->loaded_rows);
     number(&json, "NumberFilteredRows", result->filtered_rows);
-    number(&json, "NumberUnselectedRows", 0);
+    number(&json, "NumberUnselectedRows", result->unselected_rows);
     number(&json, "LoadBytes", result->bytes);
     milliseconds(&json, "LoadTimeMs", result->load_ms);
     if (!options->group_commit)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decompresses gzip and raw deflate with zlib, and bzip2 and LZ4 with libarchive. */
+/* Decompresses gzip and raw deflate with zlib, bzip2, LZ4 and zstd with libarchive, and lzop. */
 #include "participant/format/decompressor.h"
 
 #include <archive.h>
@@ -8,6 +8,7 @@
 #include <zlib.h>
 
 #include "common/base/check.h"
+#include "participant/format/lzop.h"
 
 enum { GZIP_WINDOW = 15 + 16, RAW_WINDOW = -15 };
 
@@ -24,6 +25,10 @@ struct decompressor {
     bool z_open;
     bool in_member; /* inside a gzip member or deflate stream */
     bool complete;  /* the raw deflate stream has ended */
+    /* lzop */
+    struct lzop lzop;
+    struct buf packed, block;
+    size_t block_at;
     /* libarchive */
     struct archive *archive;
     bool header_read;
@@ -83,6 +88,35 @@ static int inflate_more(struct decompressor *d, uint8_t *out, size_t cap, size_t
     return 0;
 }
 
+static int lzop_more(struct decompressor *d, uint8_t *out, size_t cap, size_t *n,
+                     struct tg_errmsg *msg)
+{
+    while (d->block_at == d->block.len) {
+        size_t len = 0;
+
+        buf_clear(&d->block);
+        d->block_at = 0;
+        int err = lzop_step(&d->lzop, slice_of(d->packed.data, d->packed.len), &len, &d->block);
+        if (err == TG_NOMEM || d->packed.err != 0)
+            return tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
+        if (err == TG_CORRUPT)
+            return fail_corrupt(msg, "the body is not a valid lzop file");
+        if (err == 0)
+            buf_consume(&d->packed, len);
+        else if (d->inner_ended)
+            return d->lzop.in_file || d->packed.len > 0 ? fail_corrupt(msg, "the body is truncated")
+                                                        : 0;
+        else if ((err = refill(d, &len, msg)) != 0)
+            return err;
+        else
+            buf_append(&d->packed, d->input, len);
+    }
+    *n = d->block.len - d->block_at < cap ? d->block.len - d->block_at : cap;
+    memcpy(out, d->block.data + d->block_at, *n);
+    d->block_at += *n;
+    return 0;
+}
+
 static la_ssize_t on_archive_read(struct archive *archive, void *data, const void **bytes)
 {
     struct decompressor *d = data;
@@ -109,7 +143,9 @@ static int archive_failed(struct decompressor *d, struct tg_errmsg *msg)
 static int read_header(struct decompressor *d, struct tg_errmsg *msg)
 {
     struct archive_entry *entry;
-    int wanted = d->kind == LOAD_BZ2 ? ARCHIVE_FILTER_BZIP2 : ARCHIVE_FILTER_LZ4;
+    int wanted = d->kind == LOAD_BZ2    ? ARCHIVE_FILTER_BZIP2
+                 : d->kind == LOAD_ZSTD ? ARCHIVE_FILTER_ZSTD
+                                        : ARCHIVE_FILTER_LZ4;
 
     d->header_read = true;
     int rc = archive_read_open(d->archive, d, NULL, on_archive_read, NULL);
@@ -157,7 +193,9 @@ static int decompressor_read(struct load_source *source, uint8_t *out, size_t ca
 
     d->deadline_ms = deadline_ms;
     *n = 0;
-    int err = d->z_open ? inflate_more(d, out, cap, n, msg) : archive_more(d, out, cap, n, msg);
+    int err = d->z_open              ? inflate_more(d, out, cap, n, msg)
+              : d->kind == LOAD_LZOP ? lzop_more(d, out, cap, n, msg)
+                                     : archive_more(d, out, cap, n, msg);
     source->received = d->inner->received;
     d->output += *n;
     if (err == 0 && d->output > d->output_max)
@@ -181,8 +219,9 @@ static int open_archive(struct decompressor *d)
     d->archive = archive_read_new();
     if (d->archive == NULL)
         return TG_NOMEM;
-    int rc = d->kind == LOAD_BZ2 ? archive_read_support_filter_bzip2(d->archive)
-                                 : archive_read_support_filter_lz4(d->archive);
+    int rc = d->kind == LOAD_BZ2    ? archive_read_support_filter_bzip2(d->archive)
+             : d->kind == LOAD_ZSTD ? archive_read_support_filter_zstd(d->archive)
+                                    : archive_read_support_filter_lz4(d->archive);
     if (rc != ARCHIVE_OK)
         return TG_UNSUPPORTED;
     if (archive_read_support_format_raw(d->archive) != ARCHIVE_OK ||
@@ -207,7 +246,7 @@ int decompressor_open(enum load_compression kind, struct load_source *inner, uin
     if (kind == LOAD_GZ || kind == LOAD_DEFLATE) {
         d->z_open = inflateInit2(&d->z, kind == LOAD_GZ ? GZIP_WINDOW : RAW_WINDOW) == Z_OK;
         err = d->z_open ? 0 : TG_NOMEM;
-    } else {
+    } else if (kind != LOAD_LZOP) {
         err = open_archive(d);
     }
     if (err != 0) {
@@ -226,6 +265,8 @@ void decompressor_close(struct decompressor *decompressor)
         inflateEnd(&decompressor->z);
     if (decompressor->archive != NULL)
         archive_read_free(decompressor->archive);
+    buf_close(&decompressor->packed);
+    buf_close(&decompressor->block);
     free(decompressor);
 }
 

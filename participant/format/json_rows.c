@@ -26,7 +26,7 @@ struct field_rule {
     struct shared_text bools[2];
     bool rejects_null;
     bool rejects_absent;
-    bool is_stored; /* feeds a visible column */
+    bool is_stored; /* feeds a visible column or an expression */
     bool is_unique_key;
     bool is_document; /* feeds a JSON or VARIANT column */
 };
@@ -96,8 +96,8 @@ static void fill_fields(struct json_rows *r)
         rule->absent = rule->null = field->is_sign ? zero : null;
         rule->bools[0] = zero;
         rule->bools[1] = one;
-        rule->is_stored = field->target >= 0 && !field->is_sign;
-        if (!rule->is_stored)
+        rule->is_stored = (field->target >= 0 || field->input != NULL) && !field->is_sign;
+        if (field->target < 0 || field->is_sign)
             continue;
         const struct row_target *target = &r->mapping->targets[field->target];
         rule->rejects_null = !target->nullable;
@@ -368,7 +368,7 @@ static int find_field(const struct json_rows *r, struct slice name, uint32_t gue
             memcmp(name.data, r->mapping->fields[field].name, name.len) == 0)
             return (int)field;
     }
-    return signs_matter(r) && row_mapping_is_sign_name(name) ? FIELD_STRAY_SIGN : FIELD_UNKNOWN;
+    return signs_matter(r) && load_text_is_sign_name(name) ? FIELD_STRAY_SIGN : FIELD_UNKNOWN;
 }
 
 /* Other text is ordinary data: Debezium, for one, puts a letter in __op. */
@@ -390,7 +390,7 @@ static const struct json_value *find_delete_mark(const struct json_rows *r,
         return NULL;
     json_iter_init(&iter, object);
     while (json_iter_member(&iter, &name, &value))
-        if (row_mapping_is_sign_name(name) &&
+        if (load_text_is_sign_name(name) &&
             (means_delete(json_value_text(value)) || json_value_bool(value)))
             return value;
     return NULL;
@@ -492,7 +492,7 @@ static bool may_be_delete(const struct json_rows *r)
     const struct row_target *sign = &r->mapping->targets[r->mapping->target_count - 1];
 
     if (!sign->is_sign || sign->field < 0)
-        return r->options->delete_rows;
+        return r->options->delete_rows || (sign->is_sign && sign->expr != NULL);
     size_t at = (size_t)r->rows * r->columns + (uint32_t)sign->field;
     return !slice_equal_str(slice_of(r->text.data + r->begins[at], r->ends[at] - r->begins[at]),
                             "0");

@@ -179,7 +179,8 @@ static int read_compression(const struct reader *r)
         enum load_compression compression;
     } KINDS[] = {{"gz", LOAD_GZ},        {"gzip", LOAD_GZ},       {"deflate", LOAD_DEFLATE},
                  {"bz2", LOAD_BZ2},      {"bzip2", LOAD_BZ2},     {"lz4", LOAD_LZ4},
-                 {"lz4frame", LOAD_LZ4}, {"lz4_frame", LOAD_LZ4}, {"plain", LOAD_PLAIN}};
+                 {"lz4frame", LOAD_LZ4}, {"lz4_frame", LOAD_LZ4}, {"zstd", LOAD_ZSTD},
+                 {"lzo", LOAD_LZOP},     {"lzop", LOAD_LZOP},     {"plain", LOAD_PLAIN}};
     const char *value = aliased_header(r, "compress_type");
 
     if (value == NULL)
@@ -335,14 +336,22 @@ static int read_json(const struct reader *r)
                                      : tg_fail(r->msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
 }
 
+static int read_condition(const struct reader *r, const char *name, struct sql_tree *tree)
+{
+    const char *text = header(r, name);
+    int err = text != NULL ? sql_parse_expression(text, NULL, tree, r->msg) : 0;
+
+    return err != 0 ? load_text_failed(r->msg, err, name, NULL) : 0;
+}
+
 static int read_columns(const struct reader *r)
 {
     struct load_options *o = r->options;
     const char *columns = header(r, "columns");
     const char *hidden = header(r, "hidden_columns");
-    int err = 0;
+    int err = read_condition(r, "where", &o->where);
 
-    if (columns != NULL)
+    if (err == 0 && columns != NULL)
         err = load_names_parse(columns, &o->columns, r->msg);
     if (err != 0 || hidden == NULL)
         return err;
@@ -361,7 +370,7 @@ static int read_merge(const struct reader *r)
         if (predicate == NULL)
             return tg_fail(r->msg, TG_INVALID,
                            ANALYSIS "Excepted DELETE ON clause when merge type is MERGE.");
-        return unsupported(r, "merge_type", merge);
+        return read_condition(r, "delete", &r->options->delete_when);
     }
     if (merge != NULL && strcasecmp(merge, "APPEND") != 0 && strcasecmp(merge, "DELETE") != 0)
         return tg_fail(r->msg, TG_INVALID, INVALID "Invalid merge type %.64s", merge);
@@ -379,7 +388,6 @@ static int refuse_unsupported(const struct reader *r)
         const char *name;
         const char *neutral; /* the value that disables the feature, if any */
     } REFUSED[] = {
-        {"where", NULL},
         {"partitions", NULL},
         {"temporary_partitions", NULL},
         {"function_column.sequence_col", NULL},
@@ -451,6 +459,8 @@ void load_options_close(struct load_options *options)
 {
     time_zone_close(&options->zone);
     load_names_close(&options->columns);
+    sql_tree_close(&options->where);
+    sql_tree_close(&options->delete_when);
     json_path_close(&options->json_root);
     json_paths_close(&options->jsonpaths);
     free(options->jsonpaths_text);

@@ -21,7 +21,9 @@ enum load_compression {
     LOAD_GZ = 1,
     LOAD_DEFLATE = 2, /* raw, without a zlib header */
     LOAD_BZ2 = 3,
-    LOAD_LZ4 = 4 /* frames */
+    LOAD_LZ4 = 4, /* frames */
+    LOAD_ZSTD = 5,
+    LOAD_LZOP = 6
 };
 
 enum {
@@ -46,7 +48,9 @@ struct load_options {
     struct time_zone zone;
     bool delete_rows; /* merge_type DELETE: every row deletes its key */
     struct load_names columns;
-    bool hidden_delete_sign; /* hidden_columns announces a delete sign field */
+    struct sql_tree where;       /* empty if absent */
+    struct sql_tree delete_when; /* the header `delete` of merge_type MERGE */
+    bool hidden_delete_sign;     /* hidden_columns announces a delete sign field */
 
     struct load_separator column_separator;
     struct load_separator line_delimiter;

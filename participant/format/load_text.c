@@ -8,6 +8,7 @@
 #include <strings.h>
 
 #include "common/base/utf8.h"
+#include "common/model/schema.h"
 
 #define ANALYSIS "[ANALYSIS_ERROR]TStatus: errCode = 2, detailMessage = "
 
@@ -105,11 +106,20 @@ void load_text_print_separator(const struct load_separator *separator, struct bu
     }
 }
 
+int load_text_failed(struct tg_errmsg *msg, int err, const char *header, const char *column)
+{
+    if (column != NULL)
+        tg_wrap(msg, err, "%s", column);
+    return tg_wrap(msg, err, "%s%s", err == TG_NOMEM ? "[INTERNAL_ERROR]" : ANALYSIS, header);
+}
+
 void load_names_close(struct load_names *names)
 {
+    for (uint32_t i = 0; i < names->assignment_count; i++)
+        sql_tree_close(&names->assignments[i].value);
+    free(names->assignments);
     free(names->names);
-    names->names = NULL;
-    names->count = 0;
+    *names = (struct load_names){0};
 }
 
 static const char *skip_blanks(const char *p)
@@ -153,6 +163,26 @@ static int parse_name(const char **at, char name[NAME_BYTES], struct tg_errmsg *
     return 0;
 }
 
+/* Parses the expression after the '=' at *at. */
+static int parse_assignment(const char **at, const char *name, struct load_names *names,
+                            struct tg_errmsg *msg)
+{
+    struct load_assignment *all =
+        realloc(names->assignments, (names->assignment_count + 1) * sizeof *all);
+    size_t used;
+
+    if (all == NULL)
+        return tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
+    names->assignments = all;
+    struct load_assignment *assignment = &all[names->assignment_count++];
+    memcpy(assignment->name, name, NAME_BYTES);
+    int err = sql_parse_expression(*at + 1, &used, &assignment->value, msg);
+    if (err != 0)
+        return load_text_failed(msg, err, "columns", name);
+    *at += 1 + used;
+    return 0;
+}
+
 int load_names_parse(const char *value, struct load_names *names, struct tg_errmsg *msg)
 {
     const char *p = value;
@@ -161,24 +191,36 @@ int load_names_parse(const char *value, struct load_names *names, struct tg_errm
     for (const char *q = value; *q != 0; q++)
         capacity += *q == ',';
     if (capacity > LOAD_COLUMNS_MAX)
-        return tg_fail(msg, TG_LIMIT, ANALYSIS "columns: more than %d names", LOAD_COLUMNS_MAX);
+        capacity = LOAD_COLUMNS_MAX;
     names->names = calloc(capacity, NAME_BYTES);
     if (names->names == NULL)
         return tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
     for (;;) {
+        if (names->count == LOAD_COLUMNS_MAX || names->assignment_count == LOAD_COLUMNS_MAX)
+            return tg_fail(msg, TG_LIMIT, ANALYSIS "columns: more than %d names", LOAD_COLUMNS_MAX);
         char *name = names->names[names->count];
         int err = parse_name(&p, name, msg);
         if (err != 0)
             return err;
-        if (*p == '=')
-            return tg_fail(msg, TG_UNSUPPORTED,
-                           "[INVALID_ARGUMENT]columns: expressions are not supported (column %s)",
-                           name);
+        if (*p != '=')
+            names->count++;
+        else if ((err = parse_assignment(&p, name, names, msg)) != 0)
+            return err;
         if (*p != ',' && *p != 0)
             return tg_fail(msg, TG_INVALID, ANALYSIS "columns: syntax error at '%.20s'", p);
-        names->count++;
         if (*p == 0)
             return 0;
         p++;
     }
+}
+
+static bool is_named(struct slice name, const char *expected)
+{
+    return name.len == strlen(expected) &&
+           strncasecmp((const char *)name.data, expected, name.len) == 0;
+}
+
+bool load_text_is_sign_name(struct slice name)
+{
+    return is_named(name, COLUMN_NAME_DELETE_SIGN) || is_named(name, "__op");
 }

@@ -10,10 +10,14 @@
 #include "common/model/type_convert.h"
 
 enum { EXCERPT_BYTES = 32 };
+enum { BAD_EXPR = 0xFF /* in c->bad, besides type_convert_bad */ };
 
 /* Why a row was dropped. */
 enum drop {
     DROP_NONE = 0,
+    DROP_UNSELECTED, /* by `where`; not an error */
+    DROP_WHERE,      /* a fault in `where` */
+    DROP_EXPR,       /* a fault in the expression of a column */
     DROP_VALUE,      /* invalid value in strict mode */
     DROP_LENGTH,     /* too long, in strict mode or for a unique key */
     DROP_KEY,        /* a unique key that the column cannot hold exactly */
@@ -73,7 +77,12 @@ int row_converter_init(struct row_converter *converter, const struct row_mapping
         if (err != 0)
             return err;
     }
-    return 0;
+    if (mapping->program == NULL)
+        return 0;
+    c->texts = calloc(mapping->field_count, sizeof *c->texts);
+    for (uint32_t i = 0; c->texts != NULL && i < mapping->field_count; i++)
+        vector_init(&c->texts[i], (struct column_type){.kind = TYPE_STRING});
+    return c->texts != NULL ? 0 : TG_NOMEM;
 }
 
 void row_converter_close(struct row_converter *converter)
@@ -86,6 +95,9 @@ void row_converter_close(struct row_converter *converter)
         vector_close(&c->columns[i]);
         vector_close(&c->constants[i]);
     }
+    for (uint32_t i = 0; c->texts != NULL && i < c->mapping->field_count; i++)
+        vector_close(&c->texts[i]);
+    free(c->texts);
     vector_close(&c->sign);
     free(c->columns);
     free(c->constants);
@@ -226,7 +238,9 @@ static bool filter_column(struct row_converter *c, uint32_t rows, uint32_t index
     for (uint32_t r = 0; r < rows; r++) {
         uint8_t bad = c->bad[r];
         enum drop reason = DROP_NONE;
-        if (bad == CONVERT_BAD_TOO_LONG && (strict || is_exact(target)))
+        if (bad == BAD_EXPR)
+            reason = DROP_EXPR;
+        else if (bad == CONVERT_BAD_TOO_LONG && (strict || is_exact(target)))
             reason = DROP_LENGTH;
         else if (bad == CONVERT_BAD_VALUE && strict)
             reason = DROP_VALUE;
@@ -243,6 +257,68 @@ static bool filter_column(struct row_converter *c, uint32_t rows, uint32_t index
     return any;
 }
 
+static bool is_null_marker(const struct vector *text, uint32_t row)
+{
+    struct slice value = vector_bytes(text, row);
+
+    return value.len == 2 && memcmp(value.data, "\\N", 2) == 0;
+}
+
+/* Checks computed text against the column's type, as if it were a field that has no NULL marker. */
+static int store_text(struct row_converter *c, const struct vector *text, uint32_t index)
+{
+    const struct type_rules rules = {.zone = &c->options->zone,
+                                     .tree = c->mapping->targets[index].tree};
+    const uint32_t zero = 0;
+    struct vector *out = &c->columns[index];
+    uint64_t flags = 0;
+
+    for (uint32_t row = 0, end; row < text->rows; row = end) {
+        end = row + 1;
+        if (vector_is_null(text, row)) {
+            flags |= vector_append_null(out) != 0 ? CONVERT_NOMEM : 0;
+        } else if (is_null_marker(text, row)) {
+            flags |= push_literal(c, row, out);
+        } else {
+            while (row > 0 && end < text->rows && !vector_is_null(text, end) &&
+                   !is_null_marker(text, end))
+                end++;
+            flags |= type_convert_column(out->type, (const char *)text->bytes,
+                                         row > 0 ? &text->ends[row - 1] : &zero, &text->ends[row],
+                                         1, end - row, &rules, out, c->bad + row);
+        }
+    }
+    return flags & (CONVERT_NOMEM | CONVERT_LIMIT) ? TG_NOMEM : flags != 0;
+}
+
+/* As in Doris, strict mode accepts a computed NULL, whatever its cause. */
+static int compute_target(struct row_converter *c, uint32_t rows, uint32_t index)
+{
+    const struct row_target *target = &c->mapping->targets[index];
+    const struct vector *value = expr_eval(c->mapping->program, target->expr);
+    const int refused = EXPR_FAULTS | (target->is_unique_key ? EXPR_MALFORMED : 0);
+    struct vector *column = &c->columns[index];
+
+    if (value == NULL)
+        return expr_program_error(c->mapping->program, NULL);
+    int result = column->width > 0 ? vector_append_range(column, value, 0, rows)
+                                   : store_text(c, value, index);
+    if (result < 0 || (result == 0 && !value->has_nulls))
+        return result;
+    for (uint32_t r = 0; r < rows; r++) {
+        if (expr_state_at(value, r) & refused)
+            c->bad[r] = BAD_EXPR;
+        else if (c->bad[r] == CONVERT_BAD_VALUE && !is_exact(target))
+            c->bad[r] = 0;
+        if (vector_is_null(column, r))
+            column->nulls[r] = 1;
+    }
+    result = filter_column(c, rows, index);
+    if (target->is_sign)
+        column->has_nulls = false;
+    return result;
+}
+
 /* 1 if rows were dropped, 0, or a negative error. */
 static int convert_target(struct row_converter *c, const struct field_rows *rows, uint32_t index)
 {
@@ -250,6 +326,8 @@ static int convert_target(struct row_converter *c, const struct field_rows *rows
     struct vector *column = &c->columns[index];
 
     vector_clear(column);
+    if (target->expr != NULL)
+        return compute_target(c, rows->rows, index);
     if (!has_field(rows, target->field)) {
         int err = vector_gather(column, &c->constants[index], c->zeros, rows->rows);
         return err != 0 ? err : target->absent == NULL && filter_column(c, rows->rows, index);
@@ -329,6 +407,73 @@ static int finish_rows(struct row_converter *c, uint32_t rows)
     return result;
 }
 
+/* ---- expressions ---- */
+
+static int feed_field(struct row_converter *c, const struct field_rows *rows, uint32_t field)
+{
+    struct vector *text = &c->texts[field];
+
+    vector_clear(text);
+    uint64_t flags = convert_field(c, rows, field, false, NULL, text);
+    if ((flags & (CONVERT_NOMEM | CONVERT_LIMIT)) ||
+        ((flags & CONVERT_BAD) && vector_use_nulls(text) != 0))
+        return TG_NOMEM;
+    for (uint32_t r = 0; (flags & CONVERT_BAD) && r < rows->rows; r++) {
+        if (c->bad[r] != 0)
+            text->nulls[r] = EXPR_TOO_LONG;
+        c->bad[r] = 0;
+    }
+    expr_feed(c->mapping->fields[field].input, text);
+    return c->options->empty_field_as_null && c->options->format == LOAD_CSV
+               ? null_empty(c, rows, field, text, &flags)
+               : 0;
+}
+
+static int feed_program(struct row_converter *c, const struct field_rows *rows)
+{
+    const struct row_mapping *m = c->mapping;
+    const uint32_t sign = m->target_count - 1;
+    int err = 0;
+
+    expr_begin(m->program, rows->rows);
+    for (uint32_t i = 0; i < m->field_count && err == 0; i++)
+        if (m->fields[i].input != NULL)
+            err = feed_field(c, rows, i);
+    for (uint32_t i = 0; i < m->target_count; i++)
+        if (m->targets[i].input != NULL)
+            expr_feed(m->targets[i].input, &c->columns[i]);
+    if (err != 0 || c->options->delete_when.root == NULL)
+        return err;
+    /* `delete` reads columns whose checks depend on its result, so they get a first pass whose
+     * verdicts are discarded. */
+    vector_clear(&c->columns[sign]);
+    err = vector_gather(&c->columns[sign], &c->constants[sign], c->zeros, rows->rows);
+    for (uint32_t i = 0; i < sign && err >= 0; i++)
+        if (m->targets[i].input != NULL)
+            err = convert_target(c, rows, i);
+    memset(c->dropped, DROP_NONE, rows->rows);
+    return err < 0 ? err : 0;
+}
+
+/* 1 if rows were dropped, 0, or a negative error. As in Doris, a filtered row stays filtered. */
+static int apply_where(struct row_converter *c, uint32_t rows)
+{
+    const struct vector *result = expr_eval(c->mapping->program, c->mapping->where);
+    int any = 0;
+
+    if (result == NULL)
+        return expr_program_error(c->mapping->program, NULL);
+    for (uint32_t r = 0; r < rows; r++) {
+        if (result->fixed[r] != 0 || c->dropped[r] != DROP_NONE)
+            continue;
+        bool fault = expr_state_at(result, r) & EXPR_FAULTS;
+        drop(c, r, fault ? DROP_WHERE : DROP_UNSELECTED, 0);
+        c->unselected += !fault;
+        any = 1;
+    }
+    return any;
+}
+
 /* ---- error reporting ---- */
 
 static void print_drop(const struct row_converter *c, const struct field_rows *rows, uint32_t row,
@@ -343,7 +488,22 @@ static void print_drop(const struct row_converter *c, const struct field_rows *r
         text = rows->text + rows->begins[at];
         len = (int)(rows->ends[at] - rows->begins[at]);
     }
+    struct expr *expr = c->dropped[row] == DROP_WHERE ? c->mapping->where : target->expr;
+    const struct vector *value = expr != NULL ? expr_eval(c->mapping->program, expr) : NULL;
+    const char *fault = value != NULL ? expr_fault_text(expr_state_at(value, row)) : "";
+    if (value != NULL && value->width == 0) {
+        text = (const char *)vector_bytes(value, row).data;
+        len = (int)vector_bytes(value, row).len;
+    }
     switch ((enum drop)c->dropped[row]) {
+    case DROP_UNSELECTED:
+        break;
+    case DROP_WHERE:
+        buf_printf(out, "could not evaluate where: %s", fault);
+        break;
+    case DROP_EXPR:
+        buf_printf(out, "could not compute column(%s): %s", target->name, fault);
+        break;
     case DROP_VALUE:
         buf_printf(out,
                    "column(%s) value is incorrect while strict mode is true, src value is %.*s",
@@ -420,7 +580,7 @@ static void log_bad_rows(struct row_converter *c, const struct field_rows *rows,
         log_row(c, &reason, rows->bad[i].line);
     }
     for (uint32_t r = 0; any_dropped && r < rows->rows && error_log_has_space(c->log); r++) {
-        if (c->dropped[r] == DROP_NONE)
+        if (c->dropped[r] == DROP_NONE || c->dropped[r] == DROP_UNSELECTED)
             continue;
         print_drop(c, rows, r, &reason);
         log_row(c, &reason, rows->lines[r]);
@@ -447,13 +607,20 @@ int row_converter_run(struct row_converter *converter, const struct field_rows *
 {
     struct row_converter *c = converter;
     int any_dropped = 0;
+    const uint64_t unselected_before = c->unselected;
     int err = reserve_rows(c, rows->rows);
 
+    if (err == 0 && rows->rows > 0 && c->mapping->program != NULL)
+        err = feed_program(c, rows);
     /* The delete sign is stored last but converted first: the checks of other columns need it. */
     const uint32_t count = c->mapping->target_count;
     const uint32_t first = c->mapping->unique ? count - 1 : 0;
     for (uint32_t i = 0; err >= 0 && rows->rows > 0 && i < count; i++) {
         err = convert_target(c, rows, (first + i) % count);
+        any_dropped |= err > 0;
+    }
+    if (err >= 0 && rows->rows > 0 && c->mapping->where != NULL) {
+        err = apply_where(c, rows->rows);
         any_dropped |= err > 0;
     }
     if (err >= 0 && rows->rows > 0 && has_field(rows, c->mapping->sign_field)) {
@@ -475,6 +642,7 @@ int row_converter_run(struct row_converter *converter, const struct field_rows *
     if (any_dropped)
         select_rows(c, rows->rows, batch);
     c->total += (uint64_t)rows->rows + rows->bad_count;
-    c->filtered += (uint64_t)rows->bad_count + (rows->rows - batch->count);
+    c->filtered += (uint64_t)rows->bad_count + (rows->rows - batch->count) -
+                   (c->unselected - unselected_before);
     return 0;
 }

@@ -23,8 +23,10 @@ struct row_converter {
     const struct row_mapping *mapping;
     const struct load_options *options;
     struct error_log *log;
-    uint64_t total;    /* rows seen */
-    uint64_t filtered; /* rows rejected */
+    uint64_t total;       /* rows seen */
+    uint64_t filtered;    /* rows rejected */
+    uint64_t unselected;  /* rows left out by `where` */
+    struct vector *texts; /* per field, for expressions; NULL without any */
     /* The AUTO_INCREMENT values that remain, [auto_next, auto_end). The caller sets them after init. */
     uint64_t auto_next;
     uint64_t auto_end;
@@ -46,7 +48,8 @@ int row_converter_init(struct row_converter *converter, const struct row_mapping
                        const struct load_options *options, struct error_log *log);
 void row_converter_close(struct row_converter *converter);
 
-/* *batch is valid until the next call. Returns 0, TG_NOMEM or TG_LIMIT. */
+/* *batch is valid until the next call. Returns 0, TG_NOMEM, TG_LIMIT or the error of
+ * mapping->program. */
 int row_converter_run(struct row_converter *converter, const struct field_rows *rows,
                       struct row_batch *batch);
 

@@ -2,6 +2,7 @@
 /* Builds the mapping from input fields to table columns. */
 #include "participant/format/row_mapping.h"
 
+#include "participant/format/row_exprs.h"
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -15,6 +16,7 @@ void row_mapping_close(struct row_mapping *mapping)
 {
     for (uint32_t i = 0; mapping->targets != NULL && i < mapping->target_count; i++)
         free(mapping->targets[i].absent);
+    expr_program_close(mapping->program);
     free(mapping->targets);
     free(mapping->fields);
     *mapping = (struct row_mapping){.sign_field = -1};
@@ -72,17 +74,6 @@ static int fill_targets(const struct schema *schema, const struct load_options *
     return 0;
 }
 
-static bool is_named(struct slice name, const char *expected)
-{
-    return name.len == strlen(expected) &&
-           strncasecmp((const char *)name.data, expected, name.len) == 0;
-}
-
-bool row_mapping_is_sign_name(struct slice name)
-{
-    return is_named(name, COLUMN_NAME_DELETE_SIGN) || is_named(name, "__op");
-}
-
 /* Appends a field and links it to the column of the same name, if there is one. */
 static int add_field(const struct schema *schema, const struct load_options *options,
                      struct row_mapping *mapping, const char *name, struct tg_errmsg *msg)
@@ -93,7 +84,7 @@ static int add_field(const struct schema *schema, const struct load_options *opt
     field->target = schema_find(schema, name, strlen(name));
     if (field->target < 0 && strcasecmp(name, "__DORIS_SEQUENCE_COL__") == 0)
         return tg_fail(msg, TG_INVALID, ANALYSIS "columns: %s is not supported", name);
-    field->is_sign = field->target < 0 && row_mapping_is_sign_name(slice_str(name));
+    field->is_sign = field->target < 0 && load_text_is_sign_name(slice_str(name));
     if (field->is_sign && !mapping->unique)
         mapping->sign_field = (int)mapping->field_count;
     else if (field->is_sign && !options->delete_rows) /* merge_type DELETE overrides the field */
@@ -112,7 +103,7 @@ static bool is_sign_path(const struct json_path *path)
 {
     const char *last = path->count > 0 ? path->steps[path->count - 1].name : NULL;
 
-    return last != NULL && row_mapping_is_sign_name(slice_str(last));
+    return last != NULL && load_text_is_sign_name(slice_str(last));
 }
 
 static int fill_fields(const struct schema *schema, const struct load_options *options,
@@ -124,12 +115,22 @@ static int fill_fields(const struct schema *schema, const struct load_options *o
     bool has_column = false;
 
     for (uint32_t i = 0; i < count; i++) {
+        if (listed->count == 0 && row_exprs_is_constant(listed, schema->columns[i].name))
+            continue;
         int err = add_field(schema, options, mapping,
                             listed->count > 0 ? listed->names[i] : schema->columns[i].name, msg);
         if (err != 0)
             return err;
-        has_sign |= mapping->fields[i].is_sign;
-        has_column |= mapping->fields[i].target >= 0 && !mapping->fields[i].is_sign;
+        const struct row_field *field = &mapping->fields[mapping->field_count - 1];
+        has_sign |= field->is_sign;
+        has_column |= field->target >= 0 && !field->is_sign;
+    }
+    if (mapping->field_count == 0)
+        return tg_fail(msg, TG_INVALID,
+                       ANALYSIS "columns: every column is constant; name the input fields");
+    for (uint32_t i = 0; i < listed->assignment_count; i++) {
+        const char *name = listed->assignments[i].name;
+        has_column |= schema_find(schema, name, strlen(name)) >= 0;
     }
     if (!has_column)
         return tg_fail(msg, TG_INVALID,
@@ -168,7 +169,7 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
                       uint64_t now_us, struct row_mapping *mapping, struct tg_errmsg *msg)
 {
     *mapping = (struct row_mapping){.sign_field = -1, .unique = schema->key_model == KEY_UNIQUE};
-    if (options->delete_rows && !mapping->unique)
+    if ((options->delete_rows || options->delete_when.root != NULL) && !mapping->unique)
         return tg_fail(msg, TG_INVALID,
                        ANALYSIS "load by MERGE or DELETE is only supported in unique tables.");
     uint32_t capacity =
@@ -181,12 +182,16 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
         fill_targets(schema, options, now_us, mapping) != 0)
         return tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
     int err = fill_fields(schema, options, mapping, msg);
+    if (err == 0)
+        err = row_exprs_bind(schema, options, now_us, mapping, msg);
     /* A delete needs only its key; other rows that lack a value are filtered one by one. */
-    bool may_delete = mapping->unique &&
-                      (options->delete_rows || mapping->targets[schema->column_count].field >= 0);
+    bool may_delete =
+        mapping->unique &&
+        (options->delete_rows || row_target_is_loaded(&mapping->targets[schema->column_count]));
     for (uint32_t i = 0; i < mapping->target_count && err == 0; i++) {
         const struct row_target *target = &mapping->targets[i];
-        if (target->field < 0 && target->absent == NULL && (target->is_unique_key || !may_delete))
+        if (!row_target_is_loaded(target) && target->absent == NULL &&
+            (target->is_unique_key || !may_delete))
             err = tg_fail(msg, TG_INVALID, ANALYSIS "Column has no default value. column: %s",
                           target->name);
     }

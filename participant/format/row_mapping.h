@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "common/expr/expr.h"
 #include "common/model/schema.h"
 #include "common/model/vector.h"
 #include "participant/format/load_options.h"
@@ -15,6 +16,7 @@ struct row_field {
     char name[NAME_BYTES]; /* as listed; matched against JSON keys */
     int target;            /* index of the stored column; -1 if the field is not stored */
     bool is_sign;
+    struct expr *input; /* set if an expression reads the text */
 };
 
 struct row_target {
@@ -29,9 +31,13 @@ struct row_target {
     int field;          /* -1 if every row gets `absent` */
     /* The text for rows that omit the value (\N for NULL), or NULL if it is required. Owned. */
     char *absent;
+    struct expr *expr;  /* if set, it computes the column, and `field` is -1 */
+    struct expr *input; /* set if a condition reads the converted column */
 };
 
 struct row_mapping {
+    struct expr_program *program; /* NULL if the load has no expressions */
+    struct expr *where;
     uint32_t field_count;
     struct row_field *fields;
     uint32_t target_count; /* stored columns, in stored order */
@@ -44,11 +50,14 @@ struct row_mapping {
     uint32_t long_key_count; /* the number of key columns if a key may be too long, otherwise 0 */
 };
 
-/* Whether a field of this name is a delete sign: Doris's hidden column or StarRocks's __op. */
-bool row_mapping_is_sign_name(struct slice name);
+/* Whether the load supplies the column, as opposed to leaving it to its default. */
+static inline bool row_target_is_loaded(const struct row_target *target)
+{
+    return target->field >= 0 || target->expr != NULL;
+}
 
-/* now_us is the Unix time for CURRENT_TIMESTAMP defaults. `schema` must outlive the mapping.
- * Returns 0, TG_INVALID or TG_NOMEM; the caller closes `mapping` in either case. */
+/* now_us is the Unix time for CURRENT_TIMESTAMP defaults. `schema` and `options` must outlive the
+ * mapping. Fails as expr_program_error; the caller closes `mapping` in either case. */
 int row_mapping_build(const struct schema *schema, const struct load_options *options,
                       uint64_t now_us, struct row_mapping *mapping, struct tg_errmsg *msg);
 /* The CSV syntax of the load. */

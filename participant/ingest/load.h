@@ -72,6 +72,7 @@ struct load_result {
     uint64_t total_rows;
     uint64_t loaded_rows;
     uint64_t filtered_rows;
+    uint64_t unselected_rows;
     uint64_t bytes; /* received, before decompression */
     uint64_t load_ms;
     uint64_t begin_ms;

@@ -111,6 +111,8 @@ static int internal_error(struct load_run *run, int err)
                        " AUTO_INCREMENT values available to it; split the load, or use a table "
                        "with a lower first value",
                        run->plan.auto_end - run->plan.auto_first);
+    if (run->mapping.program != NULL && expr_program_error(run->mapping.program, &run->msg) != 0)
+        return tg_wrap(&run->msg, err, "[INTERNAL_ERROR]could not evaluate expressions");
     return tg_fail(
         &run->msg, err, "[INTERNAL_ERROR]%s",
         err == TG_TOO_LARGE
@@ -129,7 +131,8 @@ static size_t queue_memory(const struct load_run *run)
 static int charge_memory(struct load_run *run, const struct reader *reader)
 {
     struct load_memory *memory = &run->context->memory;
-    size_t other = reader_memory(reader) + queue_memory(run);
+    size_t other =
+        reader_memory(reader) + queue_memory(run) + expr_program_memory(run->mapping.program);
 
     if (load_memory_change(memory, &run->held, other + run->router.memory))
         return 0;
@@ -192,7 +195,7 @@ static int fill(struct load_run *run, struct load_source *source, struct reader 
 /* Enforces max_filter_ratio. Before the end of input, only a ratio of 0 can be decided. */
 static int check_quality(struct load_run *run, bool at_end)
 {
-    uint64_t total = run->converter.total;
+    uint64_t total = run->converter.total - run->converter.unselected;
     uint64_t filtered = run->converter.filtered;
     double ratio = run->options->max_filter_ratio;
 
@@ -381,6 +384,7 @@ int load_body_run(struct load_run *run)
     snprintf(result->error_file, sizeof result->error_file, "%s", file != NULL ? file : "");
     snprintf(result->first_error, sizeof result->first_error, "%s", run->log.first);
     result->total_rows = run->converter.total;
+    result->unselected_rows = run->converter.unselected;
     result->filtered_rows = run->converter.filtered;
     result->bytes = run->source->received;
 

@@ -8,6 +8,9 @@
 
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
+#include "participant/read/read_filter.h"
+
+enum { SMALL_READ_ROWS = 65536 };
 
 struct output {
     const struct read_request *request;
@@ -16,13 +19,15 @@ struct output {
     struct result_writer writer;
     const struct read_sink *sink;
     struct buf text;
+    struct read_filter *filter; /* NULL without where= */
+    uint64_t rows_seen;         /* by the filter */
+    uint64_t rows_written;
+    bool limited; /* the limit is reached or the page is full */
     /* Change feed only. */
     uint32_t next_version; /* next unvisited index in point->versions */
     version_t row_version; /* version of the last row */
     uint64_t row_skip;     /* rows of that version seen so far */
     uint64_t to_skip;      /* rows of the first version returned by earlier pages */
-    uint64_t rows_written;
-    bool limited; /* the page is full */
     bool flushed;
     bool *overflow;
 };
@@ -43,16 +48,33 @@ static int flush(struct output *out)
     return out->sink->write(out->sink->data, &out->text);
 }
 
+static int filter_batch(struct output *out, const struct vector *columns, uint32_t rows)
+{
+    /* With a filter, little output no longer implies little work. */
+    if (out->filter != NULL && out->overflow != NULL &&
+        (out->rows_seen += rows) > SMALL_READ_ROWS) {
+        *out->overflow = true;
+        return TG_LIMIT;
+    }
+    return read_filter_run(out->filter, columns, rows);
+}
+
 static int write_rows(void *data, const struct vector *columns, const struct vector *versions,
                       uint32_t rows)
 {
     struct output *out = data;
     int sign = out->terms->delete_sign;
+    int err = filter_batch(out, columns, rows);
 
     (void)versions;
-    for (uint32_t row = 0; row < rows; row++) {
+    for (uint32_t row = 0; row < rows && err == 0 && !out->limited; row++) {
         struct result_prefix prefix = {"", ""};
 
+        if (out->filter != NULL) {
+            if ((err = read_filter_selects(out->filter, row)) <= 0)
+                continue;
+            out->limited = ++out->rows_written == out->request->limit;
+        }
         if (sign >= 0 && out->request->include_deleted) {
             bool deleted = *(const int8_t *)vector_fixed(&columns[sign], row) != 0;
 
@@ -60,11 +82,9 @@ static int write_rows(void *data, const struct vector *columns, const struct vec
             prefix.csv = deleted ? "1," : "0,";
         }
         result_writer_row(&out->writer, columns, row, &prefix, &out->text);
-        int err = flush(out);
-        if (err != 0)
-            return err;
+        err = flush(out);
     }
-    return 0;
+    return err == 0 && out->limited ? TG_LIMIT : err;
 }
 
 /* ---- Change feed ---- */
@@ -117,6 +137,10 @@ static int write_change(struct output *out, const struct vector *columns, uint32
     out->row_skip++;
     if (version == out->point->after + 1 && out->row_skip <= out->to_skip)
         return 0;
+    /* Tokens count unselected rows too, so they do not depend on the condition. */
+    int selected = out->filter != NULL ? read_filter_selects(out->filter, row) : 1;
+    if (selected <= 0)
+        return selected;
     if (out->terms->delete_sign >= 0)
         op = *(const int8_t *)vector_fixed(&columns[out->terms->delete_sign], row) != 0 ? "delete"
                                                                                         : "upsert";
@@ -134,7 +158,7 @@ static int write_changes(void *data, const struct vector *columns, const struct 
                          uint32_t rows)
 {
     struct output *out = data;
-    int err = 0;
+    int err = filter_batch(out, columns, rows);
 
     for (uint32_t row = 0; row < rows && err == 0 && !out->limited; row++) {
         int64_t version;
@@ -182,14 +206,14 @@ static int run_rows(struct output *out, const struct table_reader_context *conte
         .bucket = out->terms->bucket,
         .from = slice_of(out->terms->from.data, out->terms->from.len),
         .to = slice_of(out->terms->to.data, out->terms->to.len),
-        .limit = changes ? 0 : request->limit,
+        .limit = changes || out->filter != NULL ? 0 : request->limit,
         .stop = out->sink->stop,
     };
 
     if (changes && out->point->version <= out->point->after)
         return 0;
     int err = table_reader_run(context, &read, changes ? write_changes : write_rows, out, msg);
-    if (err == TG_LIMIT && out->limited)
+    if (err == TG_LIMIT && out->limited && (out->overflow == NULL || !*out->overflow))
         return 0;
     if (err == 0 && changes)
         advance_to(out, out->point->version);
@@ -210,14 +234,17 @@ int read_output_run(const struct table_reader_context *context, const struct rea
 
     int err = read_terms_resolve(request, point, &terms, msg);
     if (err == 0)
+        err = read_filter_open(request, &point->schema, &terms, &out->filter, msg);
+    if (err == 0)
         err = result_writer_open(&out->writer, request->format, terms.output, terms.output_count);
     if (err == 0) {
         describe(out);
         err = run_rows(out, context, msg);
-        if (err == 0 && out->limited)
+        if (err == 0 && out->limited && request->kind == READ_CHANGES)
             describe(out); /* again, with the token for the end of the page */
     }
     result_writer_close(&out->writer);
+    read_filter_close(out->filter);
     read_terms_close(&terms);
     if (err == 0)
         err = out->text.err;

@@ -280,6 +280,16 @@ static int get_time_zone(struct parser *p, struct time_zone *zone)
     return err != 0 ? tg_fail(p->msg, err, "could not read time zone '%.64s'", p->text) : 0;
 }
 
+static int get_where(struct parser *p, struct sql_tree *tree)
+{
+    int err = get(p, "where");
+
+    if (err != 0)
+        return err == TG_NOT_FOUND ? 0 : err;
+    err = sql_parse_expression(p->text, NULL, tree, p->msg);
+    return err != 0 ? tg_wrap(p->msg, err == TG_NOMEM ? err : TG_INVALID, "parameter where") : 0;
+}
+
 static int get_all(struct parser *p, struct read_request *request)
 {
     bool csv = false;
@@ -302,6 +312,8 @@ static int get_all(struct parser *p, struct read_request *request)
         err = get_bool(p, "include_deleted", &request->include_deleted);
     if (err == 0)
         err = get_time_zone(p, &request->zone);
+    if (err == 0)
+        err = get_where(p, &request->where);
     if (err == 0 && (err = get(p, "columns")) == 0)
         memcpy(request->columns, p->text, sizeof request->columns);
     err = err == TG_NOT_FOUND ? 0 : err;
@@ -321,14 +333,15 @@ static int get_all(struct parser *p, struct read_request *request)
     return err;
 }
 
-#define COMMON_PARAMETERS \
-    "version", "as_of", "savepoint", "columns", "limit", "format", "consistency", "include_deleted"
+#define COMMON_PARAMETERS                                                               \
+    "version", "as_of", "savepoint", "columns", "where", "timezone", "limit", "format", \
+        "consistency", "include_deleted"
 
 const char *const *read_request_parameters(enum read_kind kind, size_t *count)
 {
     static const char *const scan[] = {COMMON_PARAMETERS, "order"};
-    static const char *const get[] = {COMMON_PARAMETERS, "order", "timezone", "key"};
-    static const char *const range[] = {COMMON_PARAMETERS, "order", "timezone", "from", "to"};
+    static const char *const get[] = {COMMON_PARAMETERS, "order", "key"};
+    static const char *const range[] = {COMMON_PARAMETERS, "order", "from", "to"};
     static const char *const changes[] = {COMMON_PARAMETERS, "after", "until", "token", "wait_ms"};
 
     switch (kind) {
@@ -368,6 +381,7 @@ int read_request_parse(enum read_kind kind, const char *db, const char *table,
 
 void read_request_close(struct read_request *request)
 {
+    sql_tree_close(&request->where);
     time_zone_close(&request->zone);
     for (uint32_t i = 0; i < READ_KEYS_MAX; i++) {
         buf_close(&request->from[i]);

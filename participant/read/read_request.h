@@ -8,6 +8,7 @@
 
 #include "common/base/buf.h"
 #include "common/base/err.h"
+#include "common/expr/sql_parse.h"
 #include "common/model/ids.h"
 #include "common/model/time_zone.h"
 #include "common/proto/msg_read.h"
@@ -34,6 +35,8 @@ struct read_request {
     bool local;                    /* consistency=local */
     char columns[READ_TEXT_BYTES]; /* "" = all visible columns */
     uint64_t limit;                /* 0 = all */
+    struct sql_tree where;         /* empty if absent; owned */
+    uint64_t now_us;               /* for now() in `where`; the caller sets it */
     bool in_key_order;
     bool include_deleted;
     enum result_format format;
@@ -60,7 +63,7 @@ void read_request_point(const struct read_request *request, struct msg_read_poin
 /* A request resolved against the schema. */
 struct read_terms {
     uint32_t column_count;
-    uint32_t *ids; /* ids of the output columns, then the delete sign if needed; owned */
+    uint32_t *ids; /* the output columns, then the delete sign; space for all columns; owned */
     uint32_t output_count;
     struct result_column *output; /* names point into the schema: owned */
     int delete_sign;              /* index in ids, -1 if not read */

@@ -279,7 +279,8 @@ static void pin_and_schedule(struct read_job *job)
     bool with_history = job->request->kind == READ_CHANGES || job->request->include_deleted;
 
     if (read_pins_acquire(job->service->pins, &job->point, with_history, &job->pin)) {
-        if (job->request->kind == READ_GET)
+        /* A condition may be slow, and must not delay a batch of gets. */
+        if (job->request->kind == READ_GET && job->request->where.root == NULL)
             schedule_get(job);
         else
             schedule(job);

@@ -69,12 +69,13 @@ static int decompress(enum load_compression kind, const uint8_t *bytes, size_t l
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static const enum load_compression kinds[] = {LOAD_GZ, LOAD_DEFLATE, LOAD_BZ2, LOAD_LZ4};
+    static const enum load_compression kinds[] = {LOAD_GZ,  LOAD_DEFLATE, LOAD_BZ2,
+                                                  LOAD_LZ4, LOAD_ZSTD,    LOAD_LZOP};
     struct digest whole, pieces;
     if (size == 0)
         return 0;
-    enum load_compression kind = kinds[data[0] % 4];
-    size_t piece = 1 + data[0] / 4;
+    enum load_compression kind = kinds[data[0] < 192 ? data[0] % 4 : 4 + data[0] % 2];
+    size_t piece = 1 + data[0] % 192 / 4;
     int err = decompress(kind, data + 1, size - 1, SIZE_MAX, &whole);
     int cut = decompress(kind, data + 1, size - 1, piece, &pieces);
     TG_CHECK((err == 0) == (cut == 0));

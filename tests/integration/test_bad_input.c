@@ -90,7 +90,7 @@ static void test_invalid_headers(void **state)
     assert_rejected("column_separator: \\x0\r\n", "1\n", "Hex str");
     assert_rejected("skip_lines: -3\r\n", "1\n", "Invalid 'skip_lines': -3");
     assert_rejected("columns: k, nowhere, k\r\ncolumn_separator: ,\r\n", "1,2,3\n", "");
-    assert_rejected("compress_type: zstd\r\n", "1\n", "unknown data format");
+    assert_rejected("compress_type: xz\r\n", "1\n", "unknown data format");
     assert_rejected("format: json\r\njsonpaths: nonsense\r\n", "{}\n", "");
     assert_rejected("txn_id: abc\r\ntwo_phase_commit: true\r\n", "1\n", "");
     assert_rejected("compress_type: gz\r\n", "this is not gzip", "");
@@ -143,7 +143,7 @@ static void test_invalid_read_parameters(void **state)
         {"_scan?limit=-1", 400, "limit"},
         {"_scan?format=xml", 400, "format"},
         {"_scan?columns=%zz", 400, "columns"},
-        {"_scan?where=k=1", 400, "where"},
+        {"_scan?where=k=", 400, "where"},
         {"_get", 400, "key"},
         {"_get?key=abc", 400, "k"},
         {"_get?key=1&key=2&key=3&key=4", 400, "key"},

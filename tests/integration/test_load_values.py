@@ -155,7 +155,7 @@ CASES["starrocks"] = [
     (KV, {"row_delimiter": ";", "skip_header": "1"}, "k,v;1,a;2,b", AB),
     (KV, {"compression": "GZIP"}, gzip.compress(b"1,a\n2,b"), AB),
     (HELD, {"columns": "k,v,__op"}, "1,a,1\n2,b,0", [(2, "b")]),
-    (HELD, {"columns": "k,v,__op='delete'"}, "1,a", Fail("expressions")),
+    (HELD, {"columns": "k,v,__op='delete'"}, "1,a", Fail("0 or 1")),
     (HELD, LINES, '{"k":2,"v":"b","__op":0}\n{"k":1,"v":"x","__op":1}', Filtered("__op", AB)),
     (HELD, LINES, '{"k":2,"v":"b","__op":"c"}', AB),
 ]

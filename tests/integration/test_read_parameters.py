@@ -135,4 +135,4 @@ def test_keys_with_offset_are_converted_as_in_loads(table, zone):
 
 def test_unknown_parameter_lists_only_supported_ones(table):
     text = table("k INT", "1")("_scan?colour=red").text()
-    assert "as_of" in text and "where" not in text
+    assert "as_of" in text and "wait_ms" not in text

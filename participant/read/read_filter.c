@@ -1,0 +1,96 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Binds and evaluates the condition of a read. */
+#include "participant/read/read_filter.h"
+
+#include <stdlib.h>
+
+struct read_filter {
+    const struct schema *schema;
+    struct read_terms *terms;
+    struct tg_errmsg *msg;
+    struct expr_program *program;
+    struct expr *condition;
+    bool reads_values; /* columns outside the key */
+    const struct vector *columns, *result;
+    struct expr *inputs[]; /* parallel to terms->ids */
+};
+
+static struct expr *resolve(void *ctx, const char *name)
+{
+    struct read_filter *f = ctx;
+    struct read_terms *terms = f->terms;
+    int index = schema_find(f->schema, name, strlen(name));
+    uint32_t at = 0;
+
+    if (index < 0)
+        return NULL;
+    const struct schema_column *column = &f->schema->columns[index];
+    while (at < terms->column_count && terms->ids[at] != column->id)
+        at++;
+    if (at == terms->column_count)
+        terms->ids[terms->column_count++] = column->id;
+    if (f->inputs[at] == NULL)
+        f->inputs[at] = expr_input(f->program, column->type);
+    f->reads_values |= (uint32_t)index >= f->schema->key_count;
+    return f->inputs[at];
+}
+
+static int check(const struct read_filter *f)
+{
+    int err = expr_program_error(f->program, f->msg);
+
+    return err != 0 ? tg_wrap(f->msg, err, "parameter where") : 0;
+}
+
+int read_filter_open(const struct read_request *request, const struct schema *schema,
+                     struct read_terms *terms, struct read_filter **filter, struct tg_errmsg *msg)
+{
+    *filter = NULL;
+    if (request->where.root == NULL)
+        return 0;
+    struct read_filter *f = *filter =
+        calloc(1, sizeof *f + (terms->column_count + schema->column_count) * sizeof(struct expr *));
+    if (f == NULL)
+        return TG_NOMEM;
+    f->schema = schema;
+    f->terms = terms;
+    f->msg = msg;
+    f->program = expr_program_open(&(struct expr_env){&request->zone, request->now_us, NULL});
+    if (f->program == NULL)
+        return TG_NOMEM;
+    f->condition = expr_bind_predicate(f->program, request->where.root, resolve, f);
+    return check(f);
+}
+
+void read_filter_close(struct read_filter *filter)
+{
+    if (filter != NULL)
+        expr_program_close(filter->program);
+    free(filter);
+}
+
+int read_filter_run(struct read_filter *filter, const struct vector *columns, uint32_t rows)
+{
+    if (filter == NULL)
+        return 0;
+    expr_begin(filter->program, rows);
+    for (uint32_t i = 0; i < filter->terms->column_count; i++)
+        if (filter->inputs[i] != NULL)
+            expr_feed(filter->inputs[i], &columns[i]);
+    filter->columns = columns;
+    filter->result = expr_eval(filter->program, filter->condition);
+    return check(filter);
+}
+
+int read_filter_selects(const struct read_filter *filter, uint32_t row)
+{
+    const int sign = filter->terms->delete_sign;
+    const uint8_t state = expr_state_at(filter->result, row);
+
+    /* A delete has only a key, and the row that it removes may have matched. */
+    if (filter->reads_values && sign >= 0 && filter->columns[sign].fixed[row] != 0)
+        return 1;
+    if (state & EXPR_FAULTS)
+        return tg_fail(filter->msg, TG_INVALID, "parameter where: %s", expr_fault_text(state));
+    return filter->result->fixed[row] != 0;
+}

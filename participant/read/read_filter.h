@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The where= parameter of a read. It sees rows after they are merged, so an older row of a key never
+ * stands in for a newer one that does not match. */
+#ifndef TG_PARTICIPANT_READ_READ_FILTER_H
+#define TG_PARTICIPANT_READ_READ_FILTER_H
+
+#include "common/expr/expr.h"
+#include "participant/read/read_request.h"
+
+struct read_filter;
+
+/* Appends the columns that the condition needs to terms->ids. *filter is NULL if the request has no
+ * condition; close it even on failure. The arguments must outlive it. Fails as expr_program_error. */
+int read_filter_open(const struct read_request *request, const struct schema *schema,
+                     struct read_terms *terms, struct read_filter **filter, struct tg_errmsg *msg);
+void read_filter_close(struct read_filter *filter);
+/* Evaluates a batch whose columns are those of terms->ids. Accepts NULL. */
+int read_filter_run(struct read_filter *filter, const struct vector *columns, uint32_t rows);
+/* Returns 1 if a row of that batch is selected, 0 if not, or TG_INVALID if it has a fault. */
+int read_filter_selects(const struct read_filter *filter, uint32_t row);
+
+#endif

@@ -1,0 +1,54 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Fuzzes the parser, binder and evaluator. The first line is an expression, and the rest is the
+ * value of every column. Evaluation must give valid UTF-8, and the same result for equal rows. */
+#include "common/base/check.h"
+#include "common/base/utf8.h"
+#include "common/expr/expr.h"
+#include "common/expr/sql_parse.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static struct expr *resolve(void *input, const char *name)
+{
+    (void)name;
+    return input;
+}
+
+static void run(const struct sql_node *root, const char *value)
+{
+    const struct column_type string = {.kind = TYPE_STRING};
+    struct expr_program *p = expr_program_open(&(struct expr_env){0});
+    struct expr *input = expr_input(p, string);
+    struct expr *e = expr_assign(p, expr_bind(p, root, resolve, input), string, false);
+    struct vector column;
+
+    vector_init(&column, string);
+    for (int row = 0; row < 3; row++)
+        TG_CHECK((row == 1 ? vector_append_null(&column)
+                           : vector_append_bytes(&column, value, strlen(value))) == 0);
+    expr_begin(p, column.rows);
+    expr_feed(input, &column);
+    const struct vector *result = expr_eval(p, e);
+    TG_CHECK((result == NULL) == (expr_program_error(p, NULL) != 0));
+    TG_CHECK(result == NULL || (vector_compare(result, 0, result, 2) == 0 &&
+                                utf8_valid(result->bytes, result->bytes_len)));
+    vector_close(&column);
+    expr_program_close(p);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    if (size == 0 || !utf8_valid(data, size))
+        return 0;
+    char *text = strndup((const char *)data, size);
+    char *value = strchrnul(text, '\n');
+    struct sql_tree tree;
+
+    if (*value != 0)
+        *value++ = 0;
+    if (sql_parse_expression(text, NULL, &tree, NULL) == 0)
+        run(tree.root, value);
+    sql_tree_close(&tree);
+    free(text);
+    return 0;
+}

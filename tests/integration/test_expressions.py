@@ -1,0 +1,155 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Expressions in loads and reads, and the zstd and lzop formats."""
+
+import itertools
+import json
+import random
+import subprocess
+import time
+from urllib.parse import urlencode
+
+import pytest
+
+import tide
+
+NUMBERS = itertools.count()
+
+
+@pytest.fixture(scope="module")
+def c():
+    with tide.Cluster(1, 1) as started:
+        started.sql("CREATE DATABASE IF NOT EXISTS d")
+        yield started
+
+
+def create(c, columns, buckets=1):
+    name = f"t{next(NUMBERS)}"
+    c.create_table(name, columns, "UNIQUE", buckets)
+    return name
+
+
+def load(c, table, rows, **headers):
+    """Returns the numbers of filtered and unselected rows."""
+    headers = {"column_separator": ",", "max_filter_ratio": "1", **headers}
+    response = c.load_ok(table, rows.replace(" ", "\n"), headers)
+    return response["NumberFilteredRows"], response["NumberUnselectedRows"]
+
+
+def read(c, table, route, **query):
+    return tide.request(c.address(), "GET", f"/api/d/{table}/{route}?{urlencode(query)}")
+
+
+def rows_of(response):
+    assert response.status == 200, response.text()
+    return [json.loads(line) for line in response.text().splitlines()]
+
+
+@pytest.mark.parametrize(
+    "value, headers, body, stored, counts",
+    [
+        ("INT", {"columns": "k,x,t=x+1,v=t*2"}, r"1,2 2,\N", r"1,6 2,\N", (0, 0)),
+        ("INT", {"columns": "k=k*10,v=7"}, "1 2", "10,7 20,7", (0, 0)),
+        ("INT", {"columns": "v=v+1", "strict_mode": "true"}, "1,x", r"1,\N", (0, 0)),
+        ("INT NOT NULL", {"columns": "v=v+1"}, "1,x 2,2147483647 3,1", "3,2", (2, 0)),
+        ("BIGINT", {"columns": "v=v+0"}, "1,9007199254740993 2,5", "2,5", (1, 0)),
+        ("INT", {"columns": "k=k/2"}, "2,1 3,2 x,3", "1,1", (2, 0)),
+        ("CHAR(2)", {"columns": "v=upper(v)"}, r"1,abc 2,\n 3,\N", r'1,AB 2,"\N" 3,\N', (0, 0)),
+        ("CHAR(2)", {"columns": "v=upper(v)", "strict_mode": "true"}, "1,abc 2,a", "2,A", (1, 0)),
+        ("INT", {"columns": "v=length(v)", "empty_field_as_null": "true"}, "1,", r"1,\N", (0, 0)),
+        (
+            "INT",
+            {"columns": "v=hour(from_unixtime(v))", "timezone": "+03:00"},
+            "1,0",
+            "1,3",
+            (0, 0),
+        ),
+        ("INT", {"columns": "a,k=a,v=-a", "format": "json"}, '{"a":4} {"b":1}', "4,-4", (1, 0)),
+        ("INT", {"where": "v>1", "max_filter_ratio": "0"}, r"1,1 2,2 3,\N", "2,2", (0, 2)),
+        ("INT", {"columns": "v=v*2", "where": "v=2"}, "1,1 2,2", "1,2", (0, 1)),
+        ("INT", {"where": "cast(v AS TINYINT)"}, "1,1 2,0 3,999", "1,1", (1, 1)),
+        ("INT", {"merge_type": "MERGE", "delete": "v<0"}, r"1,1 1,-1 2,\N", r"2,\N", (0, 0)),
+        ("INT NOT NULL", {"merge_type": "MERGE", "delete": "v IS NULL"}, r"1,1 1,\N", "", (0, 0)),
+        ("INT", {"columns": "k,v,o,__op=o='D'"}, "1,1,I 2,2,I 1,,D", "2,2", (0, 0)),
+        ("ARRAY<INT>", {"columns": "v=concat('[',v,']')"}, "1,07", "1,[7]", (0, 0)),
+        ("IPV4", {"where": "v>'9.0.0.0'"}, "1,10.0.0.1 2,8.0.0.1", "1,10.0.0.1", (0, 1)),
+        ("INT", {"columns": "v=uuid()!=uuid()"}, "1", "1,1", (0, 0)),
+    ],
+)
+def test_load(c, value, headers, body, stored, counts):
+    table = create(c, f"k INT, v {value}")
+    assert load(c, table, body, **headers) == counts
+    assert c.scan(table) == [row.split(",") for row in stored.split()]
+
+
+def test_many_batches(c):
+    table = create(c, "k INT, v STRING", 3)
+    body = " ".join(f"{k},{k if k % 9000 else 'x'}" for k in range(40000))
+    assert load(c, table, body, columns="v=ifnull(v+1,'none')", where="k%2=0") == (0, 20000)
+    expected = ([str(k), str(k + 1) if k % 9000 else "none"] for k in range(0, 40000, 2))
+    assert c.scan(table) == sorted(expected)
+
+
+def test_ratio_excludes_unselected_rows(c):
+    headers = {"where": "k = 1", "max_filter_ratio": "0.4"}
+    tide.assert_load_failed(c.load(create(c, "k INT"), "1\n2\n3\nx", headers), "too many filtered")
+
+
+@pytest.mark.parametrize("name", ["nope", "to_bitmap"])
+def test_unknown_function_fails_without_the_body(c, name):
+    path = f"/api/d/{create(c, 'k INT')}/_stream_load"
+    headers = {"columns": f"k={name}(k)", "Content-Length": "1000000", "Expect": "100-continue"}
+    with tide.connect(c.participants[0].http) as sock:
+        sock.sendall(tide.request_header("PUT", path, headers))
+        tide.assert_load_failed(tide.read_response(sock).json(), f"function '{name}'")
+
+
+def test_reads(c):
+    table = create(c, "k INT, v INT", 3)
+    load(c, table, " ".join(f"{k},{k % 5}" for k in range(30)))
+    load(c, table, "4,0")
+    load(c, table, "9,0", merge_type="DELETE")
+
+    def keys(route, where="v = 4", **query):
+        return [r["k"] for r in rows_of(read(c, table, route, where=where, columns="k", **query))]
+
+    assert keys("_scan", order="key", limit=2) == [14, 19]
+    assert keys("_range", to=20, include_deleted="true") == [9, 14, 19]
+    assert keys("_get", key=4) == []
+    assert keys("_get", key=4, version=1) == [4]
+    assert keys("_get", f"abs(unix_timestamp() - {time.time()}) < 3600", key=4) == [4]
+    assert keys("_changes", "k = 4", after=0) == [4, 4]
+    assert keys("_changes", after=1) == [9]
+    for where in ("", "x = 1", "'v = 4'", "k * 9223372036854775807 > 0"):
+        assert read(c, table, "_scan", where=where).status == 400
+
+    paged, position = [], {"after": 0}
+    for _ in range(5):
+        page = read(c, table, "_changes", where="v = 4", limit=2, **position)
+        paged += [row["k"] for row in rows_of(page)]
+        position = {"token": page.headers["x-tidegate-token"]}
+    assert sorted(paged) == [4, 9, 9, 14, 19, 24, 29]
+
+
+def test_command_line(c, tmp_path):
+    flags = ["--url", c.address(), "--db", "d", "--table", create(c, "k INT")]
+    (tmp_path / "rows").write_text("1\n2\n3\n")
+    tide.run("tidegate", "load", *flags, "--columns", "k=k+1", "--where", "k>2", tmp_path / "rows")
+    assert tide.run("tidegate", "scan", *flags, "--where", "k + 1 < 5").strip() == '{"k":3}'
+
+
+@pytest.mark.parametrize("command", ["zstd", "lzop", "lzop -9 --crc32"])
+def test_compression(c, command):
+    def pack(rows):
+        text = "".join(f"{k}\t{v}\n" for k, v in rows).encode()
+        return subprocess.run(command.split(), input=text, capture_output=True, check=True).stdout
+
+    rng = random.Random(1)
+    words = [rng.randbytes(rng.randint(1, 200)).hex() for _ in range(300)]
+    rows = [[str(k), rng.choice(words)] for k in range(2000)]
+    table, headers = create(c, "k INT, v STRING"), {"compress_type": command.split()[0]}
+    body = pack(rows[:1]) + pack(rows[1:])
+    flipped = body[:900] + bytes([body[900] ^ 1]) + body[901:]
+    for bad in (body[:-1], body[:-4], body[:5000], body + b"x", flipped, b"1\ta\n"):
+        assert c.load(table, bad, headers)["Status"] == "Fail"
+    c.load_ok(table, body, headers)
+    assert c.scan(table) == sorted(rows)

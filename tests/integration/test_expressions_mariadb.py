@@ -1,0 +1,132 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Compares random expressions over random rows with MariaDB, where its dialect and Doris's agree."""
+
+import getpass
+import json
+import random
+import re
+import shutil
+import subprocess
+from datetime import datetime, timedelta
+from decimal import Decimal
+
+import pytest
+
+import tide
+
+pytestmark = pytest.mark.slow
+
+COLUMNS = {"i": "INT", "n": "DECIMAL(9,3)", "s": "VARCHAR(40)", "t": "DATETIME"}
+# @i is an integer, @n a decimal, @s a string, @t a time, @b a condition, and @k a small number.
+FORMS = {
+    "i": """@i + @i; @i - @i * @k; @i DIV @i; @i % @i; mod(@i, @k); - @i; abs(@i); sign(@n); @b;
+        length(@s); char_length(@s); ascii(@s); instr(@s, 'a'); locate('b', @s, @k);
+        year(@t); quarter(@t); month(@t); day(@t); hour(@t); minute(@t); second(@t); week(@t);
+        dayofyear(@t); dayofweek(@t); weekday(@t); weekofyear(@t); datediff(@t, @t);
+        unix_timestamp(@t); nullif(@i, @i); least(@i, @i); round(@i, -1);
+        CASE @i WHEN 1 THEN @i WHEN 2 THEN @k END""",
+    "n": """@n + @n; @n - @i; @n * n; @n % @n; round(@n, @k); truncate(@n, 1); floor(@n); ceil(@n);
+        abs(@n); greatest(@n, @i); coalesce(@n, @i); cast(@n AS DECIMAL(30,1)); round(n / @i, 7);
+        cast(sqrt(i) + ln(n) + log2(n) + log10(n) + exp(i) + pow(n, 2) AS DECIMAL(20,3))""",
+    "s": """concat(@s, @i); concat_ws('-', @s, @s); upper(@s); lower(@s); substr(@s, i);
+        substring(@s, i, @k); left(@s, @k); right(@s, @k); trim(@s); ltrim(@s); rtrim(@s);
+        lpad(@s, @k, 'x€'); rpad(@s, 9, 'xy'); repeat(@s, @k); replace(@s, 'a', 'bb'); reverse(@s);
+        substring_index(@s, 'a', i); md5(@s); sha1(@s); sha2(@s, 256); concat(crc32(@s));
+        to_base64(s); if(@b, @s, @s); ifnull(@s, @s); concat(dayname(@t), monthname(@t));
+        concat(last_day(@t), date(@t)); regexp_replace(@s, '[ab]+', '_');
+        date_format(@t, '%a %b %c %D %e %f %j %k %l %r %T %U %u %V %v %w %X %x %y %%')""",
+    "t": """@t + INTERVAL i DAY; date_sub(@t, INTERVAL i MONTH); @t - INTERVAL i HOUR;
+        date_add(@t, INTERVAL @k YEAR); from_unixtime(unix_timestamp(@t)); greatest(@t, @t);
+        convert_tz(@t, '+01:00', '-05:30');
+        str_to_date(date_format(@t, '%d %M %Y %r'), '%d %M %Y %r')""",
+    "b": """@i < @n; @n >= @n; @s <= @s; @t > @t; @i <=> @i; @i != @i; @b AND @b OR @b; @b XOR @b;
+        NOT @b; @s IS NULL; @b IS NOT FALSE; @i IN (1, 2, @i); @i NOT IN (3, @i);
+        @n BETWEEN @i AND @n; @s LIKE '%a_%'; @s NOT LIKE s; @s REGEXP '^a|b.$'""",
+}
+
+
+def expand(rng, form, depth):
+    def operand(match):
+        kind = match[1]
+        if kind == "k":
+            return str(rng.randint(1, 4))
+        if depth == 0:
+            return "(i > 0)" if kind == "b" else kind
+        return f"({expand(rng, rng.choice(FORMS[kind].split(';')), rng.randrange(depth))})"
+
+    return re.sub(r"@(\w)", operand, form.strip())
+
+
+def random_row(rng):
+    days = rng.choice([rng.randint(-7, 7), rng.randrange(365)])
+    values = [
+        rng.randint(-6, 6),
+        Decimal(rng.randint(-9999, 9999)) / rng.choice([10, 200, 1000]),
+        "".join(rng.choices("aabB €%_", k=rng.randrange(8))),
+        datetime(rng.randint(1990, 2020), 1, 1) + timedelta(days, rng.randrange(86400)),
+    ]
+    return [None if rng.random() < 0.1 else str(value) for value in values]
+
+
+@pytest.fixture
+def mariadb(tmp_path):
+    server = shutil.which("mariadbd", path="/usr/sbin")
+    if server is None or shutil.which("mariadb") is None:
+        pytest.skip("needs MariaDB; run scripts/setup ci")
+    common = ["--no-defaults", "--socket=socket"]  # relative, because its length is limited
+    flags = "--skip-networking --skip-grant-tables --skip-innodb --default-storage-engine=MEMORY"
+
+    def query(text):
+        command = ["mariadb", *common, "-NBr", "--default-character-set=utf8mb4"]
+        return subprocess.run(
+            command, input=text, capture_output=True, encoding="utf-8", cwd=tmp_path, check=False
+        )
+
+    own = [f"--datadir={tmp_path}", f"--user={getpass.getuser()}"]
+    with subprocess.Popen([server, *common, *own, *flags.split()]) as process:
+        try:
+            tide.wait_until("MariaDB is ready", lambda: query("SELECT 1").returncode == 0)
+            yield query
+        finally:
+            process.kill()
+
+
+def test_same_results(cluster, mariadb):
+    rng = random.Random(9)
+    rows = [[str(k), *random_row(rng)] for k in range(100)]
+    cases = [
+        (kind, expand(rng, form, depth))
+        for kind, forms in FORMS.items()
+        for form in forms.split(";")
+        for depth in (0, 1, 2, 2)
+    ]
+    values = ",".join(str(tuple(row)).replace("None", "NULL") for row in rows)
+    reference = mariadb(f"""
+        SET NAMES utf8mb4 COLLATE utf8mb4_nopad_bin, time_zone = '+08:00';
+        CREATE DATABASE d COLLATE utf8mb4_nopad_bin;
+        CREATE TABLE d.r (k INT, {",".join(map(" ".join, COLUMNS.items()))});
+        INSERT INTO d.r VALUES {values};
+        SELECT {",".join(text for _, text in cases)} FROM d.r ORDER BY k""")
+    assert reference.returncode == 0, reference.stderr[-500:]
+    expected = [line.split("\t") for line in reference.stdout.splitlines()]
+
+    c = cluster(1, 1)
+    c.sql("CREATE DATABASE IF NOT EXISTS d")
+    body = "\n".join("\t".join(r"\N" if v is None else v for v in row) for row in rows).encode()
+    fields = ["k", *COLUMNS, *(f"{name}=cast({name} AS {to})" for name, to in COLUMNS.items())]
+    differences = {}
+    for start in range(0, len(cases), 50):
+        group = dict(enumerate(cases[start : start + 50], start))
+        c.create_table(f"r{start}", "k INT," + ",".join(f"c{i} STRING" for i in group))
+        columns = ",".join(fields + [f"c{i}={text}" for i, (_, text) in group.items()])
+        c.load_ok(f"r{start}", body, {"columns": columns.encode()})
+        scan = tide.request(c.address(), "GET", f"/api/d/r{start}/_scan?order=key").text()
+        for ours, theirs in zip(map(json.loads, scan.splitlines()), expected, strict=True):
+            for i, (kind, text) in group.items():
+                parse = Decimal if kind in "in" else str
+                a, b = (
+                    None if v in (None, "NULL") else parse(v) for v in (ours[f"c{i}"], theirs[i])
+                )
+                if a != b:
+                    differences[text] = f"{text} of {rows[ours['k']]}: {a!r}, MariaDB {b!r}"
+    assert not differences, "\n".join(differences.values())

@@ -1,0 +1,253 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Expressions from text to result. Batches are covered by tests/integration/test_expressions.py. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "common/expr/expr.h"
+#include "common/expr/sql_parse.h"
+
+static struct expr *no_columns(void *ctx, const char *name)
+{
+    (void)ctx;
+    (void)name;
+    return NULL;
+}
+
+/* The value of the last row as text, or the error message. */
+static const char *evaluate(const char *text, uint32_t rows)
+{
+    static struct tg_errmsg out;
+    struct sql_tree tree;
+
+    if (sql_parse_expression(text, NULL, &tree, &out) != 0)
+        return out.text;
+    struct expr_program *p = expr_program_open(&(struct expr_env){.now_us = 1700000000123999});
+    struct expr *e = expr_assign(p, expr_bind(p, tree.root, no_columns, NULL),
+                                 (struct column_type){.kind = TYPE_STRING}, false);
+    sql_tree_close(&tree);
+    expr_begin(p, rows);
+    const struct vector *result = expr_eval(p, e);
+    if (expr_program_error(p, &out) == 0) {
+        uint8_t state = expr_state_at(result, rows - 1);
+        struct slice value = state == EXPR_VALUE
+                                 ? vector_bytes(result, rows - 1)
+                                 : slice_str(state & EXPR_FAULTS ? "FAULT" : "NULL");
+        tg_fail(&out, 0, "%.*s", (int)value.len, value.data);
+    }
+    expr_program_close(p);
+    return out.text;
+}
+
+struct example {
+    const char *text, *expected;
+};
+
+static void check(const struct example *example)
+{
+    for (; example->text != NULL; example++) {
+        const char *actual = evaluate(example->text, 3);
+        if (strcmp(actual, example->expected) != 0)
+            fail_msg("%s gives %s, expected %s", example->text, actual, example->expected);
+    }
+}
+
+static void test_numbers(void **state)
+{
+    static const struct example EXAMPLES[] = {
+        {"1 + 2 * 3 - -4", "11"},
+        {"127 + 127", "254"},
+        {"7 / 2", "3.5"},
+        {"-7 DIV 2", "-3"},
+        {"1 / 0", "NULL"},
+        {"'12' + 1", "13"},
+        {"0.1 + 0.2", "0.3"},
+        {"2.00 / 3", "0.666667"},
+        {"cast(12345.5 AS DECIMAL(38,18)) * cast(-1000.25 AS DECIMAL(38,18))", "-12348586.375000"},
+        {"cast(2 AS DECIMAL(38,20)) / cast(3 AS DECIMAL(38,20))", "0.666666666666666666666667"},
+        {"170141183460469231731687303715884105727 > 0.5", "1"},
+        {"round(-2.5)", "-3"},
+        {"round(149, -2)", "100"},
+        {"cast(1.005e0 AS DECIMAL(5,2))", "1.01"},
+        {"cast(-1.9 AS SIGNED INTEGER)", "-1"},
+        {"'9007199254740993' = 9007199254740992", "0"},
+        {"6 & 3 | 8 ^ 1", "11"},
+        {0},
+    };
+
+    (void)state;
+    check(EXAMPLES);
+}
+
+static void test_overflow(void **state)
+{
+    static const struct example EXAMPLES[] = {
+        {"9223372036854775807 + 1", "FAULT"},
+        {"170141183460469231731687303715884105727 + 1", "FAULT"},
+        {"170141183460469231731687303715884105727 * 2", "FAULT"},
+        {"cast(128 AS TINYINT)", "FAULT"},
+        {"cast(99.995 AS DECIMAL(4,2))", "FAULT"},
+        {"1e308 * 10", "FAULT"},
+        {"'9007199254740993' % 2", "FAULT"},
+        {"DATE '9999-12-31' + INTERVAL 1 DAY", "FAULT"},
+        {"repeat('ab', 600000)", "FAULT"},
+        {"replace(repeat('a', 2000), 'a', repeat('b', 2000))", "FAULT"},
+        {"concat(repeat('a', 40), 'b') REGEXP '^(a+)+$'", "FAULT"},
+        {"repeat('a', 9000) LIKE concat('%', repeat('a', 3000), 'b')", "FAULT"},
+        {0},
+    };
+
+    (void)state;
+    check(EXAMPLES);
+}
+
+static void test_faults_are_not_null(void **state)
+{
+    static const struct example EXAMPLES[] = {
+        {"coalesce(1e308 * 10, 1)", "FAULT"},    {"1e308 * 10 IS NULL", "FAULT"},
+        {"1e308 * 10 <=> NULL", "FAULT"},        {"if(1e308 * 10, 1, 2)", "FAULT"},
+        {"concat_ws(',', 1e308 * 10)", "FAULT"}, {"if(true, 1, 1e308 * 10)", "1"},
+        {"false AND 1e308 * 10", "0"},           {0},
+    };
+
+    (void)state;
+    check(EXAMPLES);
+}
+
+static void test_logic(void **state)
+{
+    static const struct example EXAMPLES[] = {
+        {"NULL AND false", "0"},
+        {"cast('200.0.0.1' AS IPV4) > '9.0.0.1'", "1"},
+        {"upper(cast('0::a' AS IPV6))", "::A"},
+        {"NULL OR false", "NULL"},
+        {"NULL IS NOT TRUE", "1"},
+        {"1 NOT IN (2, NULL)", "NULL"},
+        {"'a' IN (NULL, 'a')", "1"},
+        {"NOT 2 BETWEEN 1 AND 3 AND true", "0"},
+        {"CASE 2 WHEN 1 THEN 1.25 WHEN 2 THEN 7 END", "7.00"},
+        {"greatest('9', 10)", "10"},
+        {0},
+    };
+
+    (void)state;
+    check(EXAMPLES);
+}
+
+static void test_strings(void **state)
+{
+    static const struct example EXAMPLES[] = {
+        {"substr('häßlich', -6, 2)", "äß"},
+        {"cast('häß' AS CHAR(2))", "hä"},
+        {"cast(123 AS CHAR)", "123"},
+        {"'ä%' LIKE '_\\%'", "1"},
+        {"split_part('a,b,c', ',', -1)", "c"},
+        {"split_part('a,b', ',', 3)", "NULL"},
+        {"trim('xxaxx', 'x')", "a"},
+        {"starts_with('ab', 'a') AND ends_with('ab', 'b')", "1"},
+        {"from_base64('/w==')", "NULL"},
+        {"regexp_extract('id=42', '=(\\\\d+)', 1)", "42"},
+        {"regexp_replace('äbc', '(b*)', '<\\\\1>')", "<>ä<b>c<>"},
+        {0},
+    };
+
+    (void)state;
+    check(EXAMPLES);
+}
+
+static void test_times(void **state)
+{
+    static const struct example EXAMPLES[] = {
+        {"now(3)", "2023-11-14 22:13:20.123"},
+        {"current_date", "2023-11-14"},
+        {"unix_timestamp()", "1700000000"},
+        {"unix_timestamp('02/01/1970', '%d/%m/%Y')", "86400"},
+        {"from_unixtime(86400, 'yyyyMMdd')", "19700102"},
+        {"from_millisecond(1500)", "1970-01-01 00:00:01.500"},
+        {"date_add('2024-01-31', INTERVAL 1 MONTH)", "2024-02-29"},
+        {"date_trunc('2024-03-03 10:00:00', 'week')", "2024-02-26 00:00:00"},
+        {"date_trunc('2024-06-03', 'quarter')", "2024-04-01"},
+        {"hours_diff('2024-01-02', '2024-01-01 00:30:00')", "23"},
+        {"str_to_date('30 Feb 2024', '%d %b %Y')", "NULL"},
+        {"convert_tz('2024-10-27 02:30:00', 'Europe/Berlin', 'UTC')", "2024-10-27 00:30:00"},
+        {"convert_tz('2024-10-27 03:30:00', 'Europe/Berlin', 'UTC')", "2024-10-27 02:30:00"},
+        {0},
+    };
+
+    (void)state;
+    check(EXAMPLES);
+}
+
+static void test_json(void **state)
+{
+    static const struct example EXAMPLES[] = {
+        {"json_extract('{\"a\":[\"x\"]}', '$.a[0]')", "\"x\""},
+        {"get_json_string('{\"a\":\"x\"}', '$.a')", "x"},
+        {"json_extract_bigint('[-9007199254740993]', '$[0]')", "-9007199254740993"},
+        {"json_extract_double('[1.5]', '$[0]')", "1.5"},
+        {"json_extract_bool('[true]', '$[0]')", "1"},
+        {"json_extract_isnull('[null]', '$[0]')", "1"},
+        {"json_exists_path('{}', '$.a')", "0"},
+        {"json_unquote(json_quote('a'))", "a"},
+        {"json_length('[1,2]')", "2"},
+        {"json_extract_int('{', '$.a')", "NULL"},
+        {0},
+    };
+
+    (void)state;
+    check(EXAMPLES);
+}
+
+static void test_errors(void **state)
+{
+    static const struct example EXAMPLES[] = {
+        {"1 +", "line 1, column 4: expected an expression, found the end of the statement"},
+        {"(1 2)", "line 1, column 4: expected an operator or ')', found '2'"},
+        {"end + date", "unknown column 'end'"},
+        {"nope(1)", "unknown function 'nope'"},
+        {"abs(1, 2)", "function 'abs' does not take 2 arguments"},
+        {"hll_hash(1)", "function 'hll_hash' is not supported: there are no BITMAP or HLL columns"},
+        {"now() > '2024-13-01'", "'2024-13-01' is not a valid date"},
+        {"round(1, NULL)", "argument 2 of round must be a constant other than NULL"},
+        {0},
+    };
+
+    (void)state;
+    check(EXAMPLES);
+}
+
+static void test_limits(void **state)
+{
+    static const char *const REPEATED[][2] = {
+        {"+1", "too deeply"}, {"+(1", "too deeply"}, {" BETWEEN 1 AND 2", "terms"}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof REPEATED / sizeof REPEATED[0]; i++) {
+        struct buf text = BUF_INIT;
+        buf_append_str(&text, "1");
+        for (int n = 0; n < 1000; n++)
+            buf_append_str(&text, REPEATED[i][0]);
+        assert_non_null(strstr(evaluate(buf_cstr(&text), 1), REPEATED[i][1]));
+        buf_close(&text);
+    }
+    assert_non_null(strstr(evaluate("repeat('a', 100000)", 8192), "256 MiB"));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_numbers),
+        cmocka_unit_test(test_overflow),
+        cmocka_unit_test(test_faults_are_not_null),
+        cmocka_unit_test(test_logic),
+        cmocka_unit_test(test_strings),
+        cmocka_unit_test(test_times),
+        cmocka_unit_test(test_json),
+        cmocka_unit_test(test_errors),
+        cmocka_unit_test(test_limits),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
