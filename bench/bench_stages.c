@@ -94,11 +94,13 @@ static void open_pipeline(struct pipeline *p, uint32_t buckets)
     }
     p->plan.schema.id = 1;
     p->plan.txn = p->plan.rowset = p->plan.table = 1;
-    p->plan.bucket_count = buckets;
+    p->plan.tablet_count = buckets;
     p->plan.tablets = calloc(buckets, sizeof *p->plan.tablets);
     p->plan.distribution_count = 1;
     p->plan.distribution = calloc(1, sizeof *p->plan.distribution);
-    if (p->plan.tablets == NULL || p->plan.distribution == NULL)
+    if (p->plan.tablets == NULL || p->plan.distribution == NULL ||
+        partition_map_append(&p->plan.partitions, &(struct partition){.bucket_count = buckets}) ==
+            NULL)
         bench_die("out of memory");
     for (uint32_t i = 0; i < buckets; i++)
         p->plan.tablets[i].tablet = i + 1;
@@ -179,7 +181,7 @@ static void run(struct pipeline *p, const struct buf *body, size_t chunk)
             write_text(&batch, RESULT_CSV, &text, &p->csv_seconds);
             write_text(&batch, RESULT_JSON, &text, &p->json_seconds);
             since = thread_s();
-            check(tablet_router_add(&router, &batch, SIZE_MAX), "route");
+            check(tablet_router_add(&router, &batch, NULL, SIZE_MAX), "route");
             since = lap(&p->seconds[ROUTE], since);
         } while (!rows.done);
     }

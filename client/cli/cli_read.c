@@ -11,6 +11,7 @@ struct read_flags {
     const char *version;
     const char *as_of;
     const char *savepoint;
+    const char *partitions;
     const char *columns;
     const char *where;
     const char *limit;
@@ -32,6 +33,7 @@ struct read_flags {
         {"columns", 'c', CLI_TEXT, &(read).columns, 0, "A,B", "only these columns"},              \
         {"where", 0, CLI_TEXT, &(read).where, 0, "CONDITION", "only rows that match"},            \
         {"timezone", 0, CLI_TEXT, &(read).zone, 0, "ZONE", "time zone (default +08:00)"},         \
+        {"partitions", 0, CLI_TEXT, &(read).partitions, 0, "P,Q", "only these partitions"},       \
         {"limit", 'n', CLI_TEXT, &(read).limit, 0, "N", "maximum number of rows"},                \
         {"format", 'f', CLI_TEXT, &(read).format, 0, "json|csv", "output format (default json)"}, \
     {                                                                                             \
@@ -67,6 +69,7 @@ static int run(struct read_flags *read, const char *route, const char *from_name
     if (rc != CLI_OK)
         return rc;
     cli_target(&target, read->connect.db, read->table, route);
+    cli_parameter(&target, "partitions", read->partitions);
     cli_parameter(&target, "columns", read->columns);
     cli_parameter(&target, "where", read->where);
     cli_parameter(&target, "limit", read->limit);

@@ -58,6 +58,10 @@ static inline struct slice slice_of(const void *data, size_t len)
 {
     return (struct slice){(const uint8_t *)data, len};
 }
+static inline struct slice buf_slice(const struct buf *buf)
+{
+    return slice_of(buf->data, buf->len);
+}
 struct slice slice_str(const char *text);
 bool slice_equal(struct slice a, struct slice b);
 bool slice_equal_str(struct slice a, const char *text);

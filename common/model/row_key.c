@@ -135,6 +135,49 @@ size_t row_key_length(const struct vector *columns, uint32_t count, uint32_t row
     return len;
 }
 
+static void decode_fixed(struct column_type type, const uint8_t *encoded,
+                         uint8_t value[KEY_FIXED_MAX - 1])
+{
+    unsigned width = type_width(type);
+    bool inverted = (type.kind == TYPE_FLOAT || type.kind == TYPE_DOUBLE) && encoded[0] < 0x80;
+
+    for (unsigned i = 0; i < width && i < KEY_FIXED_MAX - 1; i++) {
+        uint8_t sign = i == width - 1 ? 0x80 : 0;
+        value[i] = (uint8_t)(encoded[width - 1 - i] ^ (inverted ? 0xFF : sign));
+    }
+}
+
+/* Returns the length of the column's encoding, or 0. */
+static size_t decode_value(struct column_type type, struct slice key, struct buf *value)
+{
+    uint8_t fixed[KEY_FIXED_MAX - 1] = {0};
+    size_t width = type_width(type);
+
+    if (key.len <= width || key.data[0] != MARK_VALUE)
+        return 0;
+    if (width > 0) {
+        decode_fixed(type, key.data + 1, fixed);
+        buf_append(value, fixed, width);
+        return 1 + width;
+    }
+    for (size_t i = 1; i + 1 < key.len; i += key.data[i] == 0 ? 2 : 1) {
+        if (key.data[i] == 0 && key.data[i + 1] != ESCAPE)
+            return key.data[i + 1] == END ? i + 2 : 0;
+        buf_append_u8(value, key.data[i]);
+    }
+    return 0;
+}
+
+bool row_key_decode_column(struct column_type type, struct slice *key, bool *is_null,
+                           struct buf *value)
+{
+    *is_null = key->len > 0 && key->data[0] == MARK_NULL;
+    size_t len = *is_null ? 1 : decode_value(type, *key, value);
+    if (len > 0)
+        *key = slice_of(key->data + len, key->len - len);
+    return len > 0;
+}
+
 static void print_bytes(struct slice bytes, char out[ROW_KEY_TEXT_MAX])
 {
     size_t len = 0;
@@ -157,9 +200,7 @@ bool row_key_print_first(struct column_type type, struct slice key, char out[ROW
         print_bytes(slice_of(key.data + 1, key.len - 1), out);
         return true;
     }
-    bool inverted = (type.kind == TYPE_FLOAT || type.kind == TYPE_DOUBLE) && key.data[1] < 0x80;
-    for (unsigned i = 0; i < width && i < sizeof value; i++)
-        value[i] = (uint8_t)(key.data[width - i] ^ (inverted ? 0xFF : i == width - 1 ? 0x80 : 0));
+    decode_fixed(type, key.data + 1, value);
     type_print(type, value, out);
     return true;
 }

@@ -29,6 +29,10 @@ uint64_t row_key_prefix(const struct vector *const *columns, uint32_t count, uin
 int row_key_compare(const struct vector *const *a, uint32_t a_row, const struct vector *const *b,
                     uint32_t b_row, uint32_t count);
 
+/* Consumes one column of an untrusted key, and appends its value as a vector holds it. Returns false
+ * if it is malformed. Allocation failure sets value->err. */
+bool row_key_decode_column(struct column_type type, struct slice *key, bool *is_null,
+                           struct buf *value);
 /* Formats the first column of an encoded key, which is untrusted and may be truncated. A string that is
  * incomplete or not printable ends in "...". Returns false if there is no value, or it is NULL. */
 enum { ROW_KEY_TEXT_MAX = 128 };

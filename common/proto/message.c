@@ -155,7 +155,8 @@ static bool validate_read_point_tablet(void *record)
 static bool validate_read_point_reply(void *record)
 {
     const struct msg_read_point_reply *reply = record;
-    return columns_exist(&reply->schema, reply->distribution, reply->distribution_count);
+    return columns_exist(&reply->schema, reply->distribution, reply->distribution_count) &&
+           partition_map_is_valid(&reply->partitions, &reply->schema, reply->tablet_count);
 }
 
 void msg_read_point_reply_init(struct msg_read_point_reply *reply)
@@ -217,7 +218,11 @@ static bool validate_load_plan_tablet(void *record)
 static bool validate_txn_begin_reply(void *record)
 {
     const struct msg_txn_begin_reply *reply = record;
-    return columns_exist(&reply->schema, reply->distribution, reply->distribution_count);
+    for (uint32_t i = 0; i < reply->partitions.count; i++)
+        if (reply->partitions.list[i].bucket_count == 0)
+            return false;
+    return columns_exist(&reply->schema, reply->distribution, reply->distribution_count) &&
+           partition_map_is_valid(&reply->partitions, &reply->schema, reply->tablet_count);
 }
 
 void msg_txn_begin_reply_init(struct msg_txn_begin_reply *reply)

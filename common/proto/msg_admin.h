@@ -44,7 +44,8 @@ MESSAGE_DECLARE(msg_declare_lost, MSG_DECLARE_LOST_FIELDS);
 RECORD_DECLARE(lost_tablet, LOST_TABLET_FIELDS);
 
 /* Errors: TG_NOT_FOUND, TG_REFUSED (nothing is lost), and those of lost_plan(). */
-#define MSG_DECLARE_LOST_REPLY_FIELDS(F) F(LIST(RECORD(lost_tablet), count, BUCKETS_MAX), tablets)
+#define MSG_DECLARE_LOST_REPLY_FIELDS(F) \
+    F(LIST(RECORD(lost_tablet), count, TABLE_TABLETS_MAX), tablets)
 MESSAGE_DECLARE(msg_declare_lost_reply, MSG_DECLARE_LOST_REPLY_FIELDS);
 
 /* ---- MSG_BACKENDS: the participants that clients may use; draining ones are omitted ---- */

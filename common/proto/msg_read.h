@@ -5,6 +5,7 @@
 #define TG_COMMON_PROTO_MSG_READ_H
 
 #include "common/model/ids.h"
+#include "common/model/partition.h"
 #include "common/model/row_key.h"
 #include "common/model/schema.h"
 #include "common/proto/message.h"
@@ -53,27 +54,30 @@ RECORD_DECLARE(read_point_tablet, READ_POINT_TABLET_FIELDS);
     F(CHARS(ADDRESS_BYTES), rpc)
 RECORD_DECLARE(read_point_node, READ_POINT_NODE_FIELDS);
 
-#define READ_POINT_VERSION_FIELDS(F)                 \
-    F(UINT(version_t), version)                      \
-    F(UINT(uint64_t), time_us) /* completion time */ \
-    F(BOOL, replace)           /* TRUNCATE: hides all earlier versions */
+#define READ_POINT_VERSION_FIELDS(F)                                               \
+    F(UINT(version_t), version)                                                    \
+    F(UINT(uint64_t), time_us)          /* completion time */                      \
+    F(BOOL, replace)                    /* TRUNCATE: hides all earlier versions */ \
+    F(ADDED(BOOL), replaces_partitions) /* it drops or truncates some partitions */
 RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
 
 /* Errors: TG_NOT_FOUND, TG_NOT_YET (no such version yet), TG_FUTURE (more than 500 ms ahead),
  * TG_EXPIRED (the message ends with "the earliest version is N"). */
-#define MSG_READ_POINT_REPLY_FIELDS(F)                                                    \
-    F(UINT(table_id), table)                                                              \
-    F(UINT(version_t), version)                                                           \
-    F(UINT(uint64_t), time_us) /* its completion time; the creation time for version 0 */ \
-    F(UINT(version_t), after)  /* with_changes: the resolved exclusive lower bound */     \
-    F(RECORD(schema), schema)                                                             \
-    F(LIST(UINT(uint32_t), distribution_count, COLUMNS_MAX), distribution)                \
-    /* Indexed by bucket. */                                                              \
-    F(LIST(RECORD(read_point_tablet), tablet_count, BUCKETS_MAX), tablets)                \
-    F(LIST(RECORD(read_point_node), node_count, NODES_MAX), nodes)                        \
-    /* with_changes only. If the list is truncated, `version` is its last entry. */       \
-    F(LIST(RECORD(read_point_version), version_count, READ_VERSIONS_MAX), versions)       \
-    /* Raised by whatever invalidates a read point. */                                    \
+#define MSG_READ_POINT_REPLY_FIELDS(F)                                                            \
+    F(UINT(table_id), table)                                                                      \
+    F(UINT(version_t), version)                                                                   \
+    F(UINT(uint64_t), time_us) /* its completion time; the creation time for version 0 */         \
+    F(UINT(version_t), after)  /* with_changes: the resolved exclusive lower bound */             \
+    F(RECORD(schema), schema)                                                                     \
+    F(LIST(UINT(uint32_t), distribution_count, COLUMNS_MAX), distribution)                        \
+    /* Those that exist in a version being read. One with nothing to read may have no buckets. */ \
+    F(RECORD(partition_map), partitions)                                                          \
+    /* By partition, then by bucket. */                                                           \
+    F(LIST(RECORD(read_point_tablet), tablet_count, TABLE_TABLETS_MAX), tablets)                  \
+    F(LIST(RECORD(read_point_node), node_count, NODES_MAX), nodes)                                \
+    /* with_changes only. If the list is truncated, `version` is its last entry. */               \
+    F(LIST(RECORD(read_point_version), version_count, READ_VERSIONS_MAX), versions)               \
+    /* Raised by whatever invalidates a read point. */                                            \
     F(ADDED(UINT(uint64_t)), read_epoch)
 MESSAGE_DECLARE(msg_read_point_reply, MSG_READ_POINT_REPLY_FIELDS);
 

@@ -6,6 +6,7 @@
 
 #include "common/base/checksum.h"
 #include "common/model/ids.h"
+#include "common/model/partition.h"
 #include "common/model/schema.h"
 #include "common/model/txn.h"
 #include "common/proto/message.h"
@@ -16,18 +17,22 @@
  * or it would retry without ever seeing the refusal. */
 enum { TXN_BEGIN_DELAY_MS_MAX = 1000 };
 
-#define MSG_TXN_BEGIN_FIELDS(F)                                                    \
-    /* The idempotency key: the participant, its epoch and a counter within it. */ \
-    F(UINT(node_id), node)                                                         \
-    F(UINT(uint64_t), epoch)                                                       \
-    F(UINT(uint64_t), request_id)                                                  \
-    F(CHARS(NAME_BYTES), db)                                                       \
-    F(CHARS(NAME_BYTES), table)                                                    \
-    F(CHARS(LABEL_BYTES), label)                                                   \
-    F(CHARS(NAME_BYTES), user)                                                     \
-    F(UINT(txn_id), join) /* an explicitly begun transaction, or 0 to begin one */ \
-    F(BOOL, two_phase)                                                             \
-    F(UINT(uint64_t), timeout_ms) /* 0 for the default */
+#define MSG_TXN_BEGIN_FIELDS(F)                                                            \
+    /* The idempotency key: the participant, its epoch and a counter within it. */         \
+    F(UINT(node_id), node)                                                                 \
+    F(UINT(uint64_t), epoch)                                                               \
+    F(UINT(uint64_t), request_id)                                                          \
+    F(CHARS(NAME_BYTES), db)                                                               \
+    F(CHARS(NAME_BYTES), table)                                                            \
+    F(CHARS(LABEL_BYTES), label)                                                           \
+    F(CHARS(NAME_BYTES), user)                                                             \
+    F(UINT(txn_id), join) /* an explicitly begun transaction, or 0 to begin one */         \
+    F(BOOL, two_phase)                                                                     \
+    F(UINT(uint64_t), timeout_ms) /* 0 for the default */                                  \
+    /* A running load repeats its request with these fields set to get more partitions. */ \
+    F(ADDED(BOOL), all_partitions)                                                         \
+    F(ADDED(UINT(table_id)), planned_table)                                                \
+    F(ADDED(RECORD(partition_map)), create) /* AUTO partitions to add to that table first */
 MESSAGE_DECLARE(msg_txn_begin, MSG_TXN_BEGIN_FIELDS);
 
 #define LOAD_PLAN_TABLET_FIELDS(F)                                                             \
@@ -47,25 +52,27 @@ RECORD_DECLARE(load_plan_node, LOAD_PLAN_NODE_FIELDS);
 /* The load plan. Errors: TG_LABEL_EXISTS (txn and state identify the label's owner), TG_NOT_FOUND
  * (database or table), TG_LIMIT, TG_FENCED (stale epoch); when joining, also TG_TXN_NOT_FOUND,
  * TG_TXN_STATE and TG_TXN_ABORTED. */
-#define MSG_TXN_BEGIN_REPLY_FIELDS(F)                                             \
-    F(UINT(txn_id), txn)                                                          \
-    F(RANGE(enum txn_state, 0, TXN_PRECOMMITTED), state)                          \
-    F(UINT(rowset_id), rowset)                                                    \
-    F(UINT(uint32_t), load_no)                                                    \
-    F(UINT(table_id), table)                                                      \
-    F(UINT(uint64_t), placement_epoch)                                            \
-    F(UINT(uint64_t), timeout_ms) /* counted from the start of the transaction */ \
-    F(BOOL, write_all)            /* write_quorum = all */                        \
-    F(CHARS(LABEL_BYTES), label)                                                  \
-    F(RECORD(schema), schema)                                                     \
-    /* Indexed by bucket. */                                                      \
-    F(LIST(RECORD(load_plan_tablet), bucket_count, BUCKETS_MAX), tablets)         \
-    /* Schema indexes of the distribution columns. */                             \
-    F(LIST(UINT(uint32_t), distribution_count, COLUMNS_MAX), distribution)        \
-    /* Every node that appears in tablets. */                                     \
-    F(LIST(RECORD(load_plan_node), node_count, NODES_MAX), nodes)                 \
-    /* The load's AUTO_INCREMENT values: [auto_first, auto_end). */               \
-    F(ADDED(UINT(uint64_t)), auto_first)                                          \
+#define MSG_TXN_BEGIN_REPLY_FIELDS(F)                                                      \
+    F(UINT(txn_id), txn)                                                                   \
+    F(RANGE(enum txn_state, 0, TXN_PRECOMMITTED), state)                                   \
+    F(UINT(rowset_id), rowset)                                                             \
+    F(UINT(uint32_t), load_no)                                                             \
+    F(UINT(table_id), table)                                                               \
+    F(UINT(uint64_t), placement_epoch)                                                     \
+    F(UINT(uint64_t), timeout_ms) /* counted from the start of the transaction */          \
+    F(BOOL, write_all)            /* write_quorum = all */                                 \
+    F(CHARS(LABEL_BYTES), label)                                                           \
+    F(RECORD(schema), schema)                                                              \
+    /* By partition, then by bucket. */                                                    \
+    F(LIST(RECORD(load_plan_tablet), tablet_count, TABLE_TABLETS_MAX), tablets)            \
+    /* Schema indexes of the distribution columns; none for RANDOM. */                     \
+    F(LIST(UINT(uint32_t), distribution_count, COLUMNS_MAX), distribution)                 \
+    /* Every node that appears in tablets. */                                              \
+    F(LIST(RECORD(load_plan_node), node_count, NODES_MAX), nodes)                          \
+    F(RECORD(partition_map), partitions)                                                   \
+    F(BOOL, has_more_partitions) /* only those that are likely to be written are listed */ \
+    /* The load's AUTO_INCREMENT values: [auto_first, auto_end). */                        \
+    F(ADDED(UINT(uint64_t)), auto_first)                                                   \
     F(ADDED(UINT(uint64_t)), auto_end)
 MESSAGE_DECLARE(msg_txn_begin_reply, MSG_TXN_BEGIN_REPLY_FIELDS);
 
@@ -100,7 +107,7 @@ RECORD_DECLARE(load_report_tablet, LOAD_REPORT_TABLET_FIELDS);
     F(UINT(uint64_t), rows)            /* loaded */                              \
     F(UINT(uint64_t), bytes)           /* received */                            \
     /* Only the tablets that received rows. */                                   \
-    F(LIST(RECORD(load_report_tablet), tablet_count, BUCKETS_MAX), tablets)      \
+    F(LIST(RECORD(load_report_tablet), tablet_count, LOAD_TABLETS_MAX), tablets) \
     F(ADDED(UINT(uint64_t)), auto_used) /* AUTO_INCREMENT values generated */
 MESSAGE_DECLARE(msg_load_done, MSG_LOAD_DONE_FIELDS);
 

@@ -78,11 +78,12 @@ RECORD_DECLARE(limits, LIMITS_FIELDS);
     F(UINT(uint64_t), versions)
 RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
 
-#define COMMAND_ALTER_TABLE_FIELDS(F) \
-    F(CHARS(NAME_BYTES), db)          \
-    F(CHARS(NAME_BYTES), table)       \
-    F(INLINE(request_key), key)       \
-    F(RECORD(retention_change), retention)
+#define COMMAND_ALTER_TABLE_FIELDS(F)      \
+    F(CHARS(NAME_BYTES), db)               \
+    F(CHARS(NAME_BYTES), table)            \
+    F(INLINE(request_key), key)            \
+    F(RECORD(retention_change), retention) \
+    F(ADDED(RECORD(dynamic_properties)), dynamic)
 
 /* The candidates are the live participants, in the leader's order of preference. */
 #define COMMAND_CREATE_TABLE_FIELDS(F)                                                   \
@@ -98,7 +99,22 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
     F(TEXT(TABLE_COMMENT_MAX), comment)                                                  \
     F(ARRAY(UINT(node_id), candidate_count, NODES_MAX), candidates)                      \
     F(INLINE(request_key), key)                                                          \
-    F(ADDED(RECORD(retention_change)), retention)
+    F(ADDED(RECORD(retention_change)), retention)                                        \
+    F(ADDED(RECORD(partition_map)), partitions)                                          \
+    F(ADDED(RECORD(dynamic_properties)), dynamic)                                        \
+    F(ADDED(RECORD(partition_map)), window) /* the dynamic partitions for the current date */
+
+/* Adds, drops or truncates partitions, all or none. The last two use only their names and, if set,
+ * their ids. */
+#define COMMAND_PARTITIONS_FIELDS(F)                                                            \
+    F(UINT(table_id), table)                                                                    \
+    F(INLINE(request_key), key)                                                                 \
+    F(RECORD(partition_map), partitions)                                                        \
+    F(BOOL, if_exists) /* for ADD: IF NOT EXISTS */                                             \
+    F(BOOL, force)     /* DROP: even under a precommitted transaction */                        \
+    F(BOOL, automatic) /* ADD: skip those that overlap, and rename those whose name is taken */ \
+    F(UINT(uint64_t), dynamic_seq) /* if nonzero, refused if the table's has changed */         \
+    F(ARRAY(UINT(node_id), candidate_count, NODES_MAX), candidates)
 
 /* ---- Retention (see coordinator/state/table_retention.h) ---- */
 
@@ -288,6 +304,10 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(TIMELINE_SUMMARIZE, 92, summarize, apply_timeline_summarize, 1)                          \
     BODY(alter_table, COMMAND_ALTER_TABLE_FIELDS, )                                                \
         X(ALTER_TABLE, 15, alter_table, apply_alter_table, 1, STATEMENT(alter_table))              \
+    BODY(partitions, COMMAND_PARTITIONS_FIELDS, )                                                  \
+        X(PARTITION_ADD, 100, partitions, apply_partition_add, 1, STATEMENT(partitions), NEW_WORK) \
+        X(PARTITION_DROP, 101, partitions, apply_partition_drop, 1, STATEMENT(partitions))         \
+        X(PARTITION_TRUNCATE, 102, partitions, apply_partition_truncate, 1, STATEMENT(partitions)) \
     BODY(keep, COMMAND_KEEP_FIELDS, )                                                              \
         X(SAVEPOINT_CREATE, 80, keep, apply_savepoint_create, 1, STATEMENT(keep))                  \
         X(SAVEPOINT_DROP, 81, keep, apply_savepoint_drop, 1, STATEMENT(keep))                      \

@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* DDL statements: creating, altering, dropping and truncating databases and tables. */
-#include <inttypes.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "coordinator/apply/handlers.h"
+#include "coordinator/apply/partitions.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_transition.h"
 #include "coordinator/state/alloc.h"
@@ -82,51 +81,8 @@ int apply_drop_db(struct state *state, const struct command_name *command,
     return 0;
 }
 
-static uint32_t gcd(uint32_t a, uint32_t b)
-{
-    return b == 0 ? a : gcd(b, a % b);
-}
-
-/* Places replicas round-robin, continuing where the previous table ended, so that the candidates'
- * counts differ by at most one. Whenever the same set of nodes recurs it is rotated by one, so that
- * each node is equally often the first replica, which reads prefer. */
-static void place_replicas(uint64_t *turn, const node_id *candidates, uint32_t count,
-                           struct table *table)
-{
-    uint32_t copies = table->replication;
-    TG_CHECK(copies > 0 && copies <= count);
-    uint32_t round = count / gcd(count, copies); /* buckets until a set recurs */
-    for (uint32_t bucket = 0; bucket < table->bucket_count; bucket++) {
-        struct tablet *tablet = table->tablets[bucket];
-        tablet->replica_count = table->replication;
-        uint64_t rotation = *turn / copies / round;
-        for (uint32_t i = 0; i < copies; i++) {
-            uint64_t slot = (i + rotation) % copies;
-            tablet->replicas[slot] = (struct replica){.node = candidates[(*turn + i) % count]};
-        }
-        *turn += copies;
-    }
-}
-
-/* Selects the distinct candidates that are registered and not draining. Returns their number. */
-static uint32_t eligible_candidates(const struct state *state,
-                                    const struct command_create_table *command,
-                                    node_id eligible[NODES_MAX])
-{
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < command->candidate_count && i < NODES_MAX; i++) {
-        const struct member *member = members_find(&state->members, command->candidates[i]);
-        bool is_new = member != NULL && !member->draining;
-        for (uint32_t j = 0; j < count; j++)
-            is_new = is_new && eligible[j] != command->candidates[i];
-        if (is_new)
-            eligible[count++] = command->candidates[i];
-    }
-    return count;
-}
-
 static int check_table(const struct state *state, const struct command_create_table *command,
-                       uint32_t available, struct tg_errmsg *msg)
+                       const struct placement *placement, struct tg_errmsg *msg)
 {
     if (command->table[0] == '\0' || command->schema.column_count == 0)
         return tg_fail(msg, TG_INVALID, "a table must have a name and at least one column");
@@ -140,16 +96,16 @@ static int check_table(const struct state *state, const struct command_create_ta
         if (command->distribution[i] >= command->schema.column_count)
             return tg_fail(msg, TG_INVALID, "a distribution column does not exist");
     }
-    if (available < command->replication)
-        return tg_fail(msg, TG_REFUSED,
-                       "Failed to find enough backend, please check the replication num, "
-                       "replication num: %u, available backends: %u",
-                       command->replication, available);
-    if (HASH_CNT(hh, state->catalog.tables) >= TABLES_MAX ||
-        HASH_CNT(hh, state->catalog.tablets) + command->bucket_count > TABLETS_MAX)
-        return tg_fail(msg, TG_LIMIT, "too many tables or tablets (limits: %d tables, %d tablets)",
-                       TABLES_MAX, TABLETS_MAX);
-    return 0;
+    if (HASH_CNT(hh, state->catalog.tables) >= TABLES_MAX)
+        return tg_fail(msg, TG_LIMIT, "too many tables (limit %d)", TABLES_MAX);
+    if (command->distribution_count == 0 && command->schema.key_model != KEY_DUPLICATE)
+        return tg_fail(msg, TG_INVALID, "only a DUPLICATE table can be distributed randomly");
+    struct dynamic_policy policy;
+    int err = partition_map_check_columns(&command->partitions, &command->schema, msg);
+    if (err == 0)
+        err = dynamic_policy_parse(&command->dynamic, &command->partitions, &command->schema,
+                                   &policy, msg);
+    return err != 0 ? err : placement_check(placement, command->replication, msg);
 }
 
 static void change_retention(struct table *table, const struct retention_change *change)
@@ -160,11 +116,10 @@ static void change_retention(struct table *table, const struct retention_change 
         table->retention.versions = change->versions;
 }
 
-static struct table *build_table(struct state *state, const struct database *database,
+static struct table *build_table(const struct database *database,
                                  const struct command_create_table *command)
 {
     struct table *table = state_alloc(1, sizeof *table);
-    table->id = state->next_table++;
     table->db = database->id;
     memcpy(table->name, command->table, sizeof table->name);
     schema_init(&table->schema);
@@ -174,35 +129,46 @@ static struct table *build_table(struct state *state, const struct database *dat
     table->distribution = state_alloc(command->distribution_count, sizeof *table->distribution);
     memcpy(table->distribution, command->distribution,
            command->distribution_count * sizeof *table->distribution);
-    table->bucket_count = command->bucket_count;
+    table->default_buckets = command->bucket_count;
     table->replication = command->replication;
     table->write_all = command->write_all;
     table->occ = command->occ;
     table->retention =
         (struct table_retention){.seconds = RETENTION_SECONDS_DEFAULT, .versions = 1};
     change_retention(table, &command->retention);
-    table->partition = state->next_partition++;
-    table->created_us = state_take_time(state);
-    table->placement_epoch = 1;
-    table->tablets = state_alloc(table->bucket_count, sizeof(struct tablet *));
-    for (uint32_t i = 0; i < table->bucket_count; i++) {
-        struct tablet *tablet = state_alloc(1, sizeof *tablet);
-        tablet->id = state->next_tablet++;
-        tablet->table = table;
-        tablet->bucket = i;
-        tablet->chain_known = true;
-        table->tablets[i] = tablet;
-    }
+    table->partitions = partition_map_like(&command->partitions);
+    table->dynamic = command->dynamic;
+    table->dynamic_seq = table->placement_epoch = 1;
     return table;
 }
 
-static void add_table(struct state *state, struct table *table, const node_id *candidates,
-                      uint32_t count)
+static void add_table(struct state *state, struct table *table, const struct partition *partitions,
+                      uint32_t count, const struct placement *placement)
 {
-    place_replicas(&state->members.placement_cursor, candidates, count, table);
+    table->id = state->next_table++;
+    table->created_us = state_take_time(state);
     catalog_add_table(&state->catalog, table);
-    for (uint32_t i = 0; i < table->bucket_count; i++)
-        catalog_add_tablet(&state->catalog, table->tablets[i]);
+    for (uint32_t i = 0; i < count; i++)
+        partition_create(state, table, &partitions[i], placement);
+}
+
+/* Stages the partitions of the statement, then the dynamic ones that overlap none of them. */
+static int stage_partitions(const struct state *state, const struct table *table,
+                            const struct command_create_table *command,
+                            struct partition_map *staged, struct tg_errmsg *msg)
+{
+    struct command_partitions add = {.partitions = command->partitions};
+    struct partition only = {0};
+
+    if (table->partitions.kind == PARTITION_NONE) { /* named after the table, as in Doris */
+        memcpy(only.name, table->name, sizeof only.name);
+        add.partitions = (struct partition_map){.count = 1, .list = &only};
+    }
+    int err = partitions_stage(state, table, &add, staged, msg);
+    if (err != 0 || table->partitions.kind != PARTITION_RANGE)
+        return err;
+    add = (struct command_partitions){.partitions = command->window, .automatic = true};
+    return partitions_stage(state, table, &add, staged, msg);
 }
 
 int apply_create_table(struct state *state, const struct command_create_table *command,
@@ -220,19 +186,26 @@ int apply_create_table(struct state *state, const struct command_create_table *c
             return 0;
         return tg_fail(&result->msg, TG_EXISTS, "Table '%s' already exists", command->table);
     }
-    node_id candidates[NODES_MAX];
-    uint32_t available = eligible_candidates(state, command, candidates);
-    err = check_table(state, command, available, &result->msg);
+    struct placement placement = {0};
+    placement_add(state, command->candidates, command->candidate_count, &placement);
+    err = check_table(state, command, &placement, &result->msg);
     if (err == 0)
         err = txn_check_state_size(state, &result->msg);
     if (err != 0)
         return err;
 
-    table = build_table(state, database, command);
-    add_table(state, table, candidates, available);
-    result->table = table->id;
-    result->time_us = table->created_us;
-    return 0;
+    struct partition_map staged = {0};
+    table = build_table(database, command);
+    err = stage_partitions(state, table, command, &staged, &result->msg);
+    if (err == 0) {
+        add_table(state, table, staged.list, staged.count, &placement);
+        result->table = table->id;
+        result->time_us = table->created_us;
+    } else {
+        table_free(table);
+    }
+    partition_map_close(&staged);
+    return err;
 }
 
 /* The columns hold text of up to two bytes per byte; see participant/format/archive_text.h. */
@@ -258,11 +231,10 @@ int apply_archive_create(struct state *state, const struct command_archive_creat
     struct command_create_table create = {.table = ARCHIVE_TABLE,
                                           .distribution_count = 1,
                                           .bucket_count = 1,
-                                          .retention = {.has_seconds = true, .seconds = 0},
-                                          .candidate_count = command->count};
-    memcpy(create.candidates, command->nodes, sizeof command->nodes);
-    node_id candidates[NODES_MAX];
-    create.replication = (uint8_t)eligible_candidates(state, &create, candidates);
+                                          .retention = {.has_seconds = true, .seconds = 0}};
+    struct placement placement = {0};
+    placement_add(state, command->nodes, command->count, &placement);
+    create.replication = (uint8_t)placement.count;
     if (create.replication == 0)
         return tg_fail(&result->msg, TG_REFUSED, "no participant can hold the archive");
 
@@ -271,9 +243,27 @@ int apply_archive_create(struct state *state, const struct command_archive_creat
         (struct database){.id = SYSTEM_DB_ID, .name = SYSTEM_DB, .created_us = state->timestamp_us};
     catalog_add_database(&state->catalog, database);
     init_archive_schema(&create.schema);
-    add_table(state, build_table(state, database, &create), candidates, create.replication);
+    add_table(state, build_table(database, &create),
+              &(struct partition){.name = ARCHIVE_TABLE, .bucket_count = 1}, 1, &placement);
     schema_close(&create.schema);
     return 0;
+}
+
+static int change_dynamic(struct table *table, const struct dynamic_properties *change,
+                          struct tg_errmsg *msg)
+{
+    struct dynamic_properties merged = table->dynamic;
+    struct dynamic_policy policy;
+
+    for (uint32_t i = 0; i < change->count; i++)
+        dynamic_properties_set(&merged, dynamic_property_name(&change->list[i]),
+                               change->list[i].value, NULL);
+    int err = dynamic_policy_parse(&merged, &table->partitions, &table->schema, &policy, msg);
+    if (err == 0) {
+        table->dynamic = merged;
+        table->dynamic_seq++;
+    }
+    return err;
 }
 
 int apply_alter_table(struct state *state, const struct command_alter_table *command,
@@ -284,6 +274,8 @@ int apply_alter_table(struct state *state, const struct command_alter_table *com
     int err = catalog_find_db(&state->catalog, command->db, &database, &result->msg);
     if (err == 0)
         err = catalog_find_table(database, command->table, &table, &result->msg);
+    if (err == 0)
+        err = change_dynamic(table, &command->dynamic, &result->msg);
     if (err == 0)
         change_retention(table, &command->retention);
     return err;
@@ -309,16 +301,6 @@ int apply_drop_table(struct state *state, const struct command_name *command,
     return 0;
 }
 
-/* Generates an unused label; a client may have taken "truncate_<id>", but cannot use a dot. */
-static void truncate_label(const struct state *state, db_id db, char label[LABEL_BYTES])
-{
-    txn_id id = state->next_txn;
-    snprintf(label, LABEL_BYTES, "truncate_%" PRIu64, id);
-    if (txn_table_find_label(&state->txns, db, label) != NULL ||
-        txn_table_needs_lookup(&state->txns, db, label, 0))
-        snprintf(label, LABEL_BYTES, "truncate.%" PRIu64, id);
-}
-
 int apply_truncate_table(struct state *state, const struct command_name *command,
                          struct apply_result *result)
 {
@@ -336,10 +318,7 @@ int apply_truncate_table(struct state *state, const struct command_name *command
     if (err != 0)
         return err;
 
-    char label[LABEL_BYTES];
-    truncate_label(state, database->id, label);
-    struct txn *txn = txn_create(state, database, label, "");
-    txn_commit_truncate(state, txn, table);
+    const struct txn *txn = txn_commit_truncate(state, table, NULL);
     txn_report(txn, result);
     result->table = table->id;
     result->time_us = txn->commit_us;

@@ -211,7 +211,7 @@ static int check_lost(const struct tablet *tablet, const struct command_lost *co
     if (tablet_required_version(tablet, command->kept) != command->kept)
         return tg_fail(msg, TG_NOT_FOUND, "version %" PRIu64 " did not touch tablet %" PRIu64,
                        command->kept, tablet->id);
-    version_t truncation = table_last_truncation(tablet->table, tablet->table->visible);
+    version_t truncation = tablet_last_truncation(tablet);
     if (command->kept > 0 && command->kept < truncation)
         return tg_fail(msg, TG_REFUSED,
                        "keeping version %" PRIu64 " of tablet %" PRIu64

@@ -8,6 +8,7 @@
 #include "coordinator/apply/instants.h"
 #include "coordinator/state/alloc.h"
 #include "coordinator/state/horizon.h"
+#include "coordinator/state/partitions.h"
 
 #define APPEND(list, count, item)                                  \
     do {                                                           \
@@ -241,6 +242,7 @@ int apply_clean_end(struct state *state, const struct command_clean_end *command
                        command->record.seq, table->name);
     retention_close(issued);
     TG_CHECK_MEMORY(retention_copy(issued, &command->record) == 0);
+    partitions_remove_unused(state, table);
     return 0;
 }
 

@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "coordinator/state/alloc.h"
 #include "coordinator/state/replica.h"
 
 void txn_report(const struct txn *txn, struct apply_result *result)
@@ -101,7 +102,7 @@ int txn_fail_quorum(const struct txn *txn, const struct tablet *tablet, uint8_t 
                    " succ replica num %d < load required replica num %u. table %s, partition: "
                    "[id=%" PRIu64 "], this tablet detail: %s",
                    txn->id, tablet->id, __builtin_popcount(healthy), tablet_write_quorum(tablet),
-                   tablet->table->name, tablet->table->partition, detail);
+                   tablet->table->name, tablet->partition, detail);
 }
 
 int txn_check_state_size(const struct state *state, struct tg_errmsg *msg)
@@ -167,43 +168,79 @@ int txn_check_conflicts(const struct state *state, const struct txn *txn, struct
     return 0;
 }
 
+int txn_check_partition(const struct tablet *tablet, struct tg_errmsg *msg)
+{
+    const struct partition *partition = tablet_partition(tablet);
+    if (partition->dropped != 0)
+        return tg_fail(msg, TG_NOT_FOUND,
+                       "partition '%s' of table %s was dropped before the transaction could commit",
+                       partition->name, tablet->table->name);
+    return 0;
+}
+
+static int compare_writes(const void *a, const void *b)
+{
+    tablet_id left = ((const struct tablet_writes *)a)->tablet->id;
+    tablet_id right = ((const struct tablet_writes *)b)->tablet->id;
+    return (left > right) - (left < right);
+}
+
+/* Sorts the list and merges the entries of each tablet. Returns the new length. */
+static uint32_t merge_writes(struct tablet_writes *list, uint32_t count)
+{
+    uint32_t merged = 0;
+    qsort(list, count, sizeof *list, compare_writes);
+    for (uint32_t i = 0; i < count; i++) {
+        if (merged == 0 || list[merged - 1].tablet != list[i].tablet)
+            list[merged++] = list[i];
+        list[merged - 1].sealed &= list[i].sealed;
+        list[merged - 1].planned |= list[i].planned;
+    }
+    return merged;
+}
+
 uint32_t txn_summarize_writes(const struct state *state, const struct txn *txn,
-                              const struct table *table, struct bucket_writes *written)
+                              const struct table *table, struct tablet_writes **written)
 {
     uint32_t count = 0;
-    memset(written, 0, table->bucket_count * sizeof *written);
+    *written = NULL;
     for (uint32_t i = 0; i < txn->load_count; i++) {
         const struct txn_load *load = &txn->loads[i];
         if (load->table != table->id)
             continue;
         TG_CHECK(load->state == LOAD_DONE);
+        *written = state_realloc(*written, (size_t)count + load->tablet_count, sizeof **written);
         for (uint32_t j = 0; j < load->tablet_count; j++) {
-            const struct tablet *tablet = catalog_tablet(&state->catalog, load->tablets[j].tablet);
+            struct tablet *tablet = catalog_tablet(&state->catalog, load->tablets[j].tablet);
             TG_CHECK(tablet != NULL && tablet->table == table);
-            struct bucket_writes *w = &written[tablet->bucket];
             uint8_t sealed = load->tablets[j].sealed;
-            count += !w->any;
-            w->sealed = w->any ? w->sealed & sealed : sealed;
-            w->planned |= (uint8_t)(tablet_planned(tablet, load->rowset) & (unsigned)~sealed);
-            w->any = true;
+            uint8_t planned = (uint8_t)(tablet_planned(tablet, load->rowset) & (unsigned)~sealed);
+            (*written)[count++] = (struct tablet_writes){tablet, sealed, planned};
         }
     }
-    return count;
+    return txn->load_count > 1 && count > 0 ? merge_writes(*written, count) : count;
 }
 
 int txn_check_quorum(const struct state *state, const struct txn *txn, struct tg_errmsg *msg)
 {
-    for (uint32_t i = 0; i < txn->table_count; i++) {
+    uint32_t total = 0;
+    int err = 0;
+    for (uint32_t i = 0; err == 0 && i < txn->table_count; i++) {
         const struct table *table = catalog_table_by_id(&state->catalog, txn->tables[i].table);
-        struct bucket_writes written[BUCKETS_MAX];
-        txn_summarize_writes(state, txn, table, written);
-        for (uint32_t j = 0; j < table->bucket_count; j++) {
-            const struct tablet *tablet = table->tablets[j];
+        struct tablet_writes *written;
+        uint32_t count = txn_summarize_writes(state, txn, table, &written);
+        for (uint32_t j = 0; err == 0 && j < count; j++) {
+            const struct tablet *tablet = written[j].tablet;
             uint8_t healthy = (uint8_t)(written[j].sealed & ~tablet_lagging(tablet));
-            if (written[j].any &&
-                (uint32_t)__builtin_popcount(healthy) < tablet_write_quorum(tablet))
-                return txn_fail_quorum(txn, tablet, healthy, msg);
+            if ((uint32_t)__builtin_popcount(healthy) < tablet_write_quorum(tablet))
+                err = txn_fail_quorum(txn, tablet, healthy, msg);
         }
+        free(written);
+        total += count;
     }
-    return 0;
+    if (err == 0 && total > TXN_TABLETS_MAX)
+        return tg_fail(msg, TG_LIMIT,
+                       "transaction [%" PRIu64 "] writes %u tablets (limit %d); abort and split it",
+                       txn->id, total, TXN_TABLETS_MAX);
+    return err;
 }

@@ -32,17 +32,22 @@ int txn_check_unpublished(const struct state *state, const struct table *table,
                           struct tg_errmsg *msg);
 /* TG_REFUSED if a table with concurrency = occ had a concurrent write to one of the same tablets. */
 int txn_check_conflicts(const struct state *state, const struct txn *txn, struct tg_errmsg *msg);
-/* TG_QUORUM unless each written tablet has a quorum of healthy replicas that hold all its rowsets. */
+/* TG_QUORUM unless each written tablet has a quorum of healthy replicas that hold all its rowsets.
+ * TG_LIMIT if there are too many tablets. */
 int txn_check_quorum(const struct state *state, const struct txn *txn, struct tg_errmsg *msg);
 
-/* Summary of a transaction's writes to one bucket. */
-struct bucket_writes {
-    bool any;
+/* TG_NOT_FOUND if the tablet's partition is dropped. */
+int txn_check_partition(const struct tablet *tablet, struct tg_errmsg *msg);
+
+/* Summary of a transaction's writes to one tablet. */
+struct tablet_writes {
+    struct tablet *tablet;
     uint8_t sealed;  /* slots that hold every load's rowset */
     uint8_t planned; /* slots that were in some load's plan but do not hold its rowset */
 };
-/* Fills written[bucket] for one table. Returns the number of buckets that received rows. */
+/* Lists the tablets of one table that received rows, by id, and returns their number. The caller
+ * frees the list. */
 uint32_t txn_summarize_writes(const struct state *state, const struct txn *txn,
-                              const struct table *table, struct bucket_writes *written);
+                              const struct table *table, struct tablet_writes **written);
 
 #endif

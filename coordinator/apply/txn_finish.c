@@ -38,6 +38,13 @@ static int check_tables(const struct state *state, const struct txn *txn, struct
             return tg_fail(msg, TG_NOT_FOUND, "table not found, tableName=%s",
                            table != NULL ? table->name : "");
     }
+    for (uint32_t i = 0; i < txn->load_count; i++) {
+        const struct txn_load *load = &txn->loads[i];
+        for (uint32_t j = 0; j < load->tablet_count; j++)
+            if (txn_check_partition(catalog_tablet(&state->catalog, load->tablets[j].tablet),
+                                    msg) != 0)
+                return TG_NOT_FOUND;
+    }
     return 0;
 }
 

@@ -64,9 +64,15 @@ static int check_tablet(const struct state *state, const struct txn *txn,
                         struct tg_errmsg *msg)
 {
     const struct tablet *tablet = catalog_tablet(&state->catalog, report->tablet);
+    if (tablet == NULL && table->partitions.kind != PARTITION_NONE)
+        return tg_fail(msg, TG_NOT_FOUND,
+                       "a partition of table %s was dropped before the transaction could commit",
+                       table->name);
     if (tablet == NULL || tablet->table != table)
         return tg_fail(msg, TG_INVALID, "tablet %" PRIu64 " does not belong to table %s",
                        report->tablet, table->name);
+    if (txn_check_partition(tablet, msg) != 0)
+        return TG_NOT_FOUND;
     if (table->placement_epoch == load->placement_epoch &&
         (report->sealed & (unsigned)~tablet_all(tablet)) != 0)
         return tg_fail(msg, TG_INVALID, "tablet %" PRIu64 " has only %u replicas", report->tablet,
@@ -91,9 +97,8 @@ static int check_report(const struct state *state, const struct txn *txn,
                         struct tg_errmsg *msg)
 {
     *tablets = NULL;
-    if (message->tablet_count > table->bucket_count)
-        return tg_fail(msg, TG_INVALID, "table %s has only %u tablets", table->name,
-                       table->bucket_count);
+    if (message->tablet_count > LOAD_TABLETS_MAX)
+        return tg_fail(msg, TG_INVALID, "a load writes at most %d tablets", LOAD_TABLETS_MAX);
     struct txn_load_tablet *checked = state_alloc(message->tablet_count, sizeof *checked);
     for (uint32_t i = 0; i < message->tablet_count; i++) {
         const struct load_report_tablet *report = &message->tablets[i];

@@ -2,6 +2,8 @@
 /* Transaction state transitions and their effects on the catalog. */
 #include "coordinator/apply/txn_transition.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "common/base/check.h"
@@ -10,6 +12,7 @@
 #include "coordinator/apply/instants.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/state/alloc.h"
+#include "coordinator/state/partitions.h"
 #include "coordinator/state/replica.h"
 
 struct txn *txn_create(struct state *state, struct database *database, const char *label,
@@ -69,20 +72,19 @@ static bool commit_table(struct state *state, struct txn *txn, uint32_t table_in
 {
     struct txn_table_ref *ref = &txn->tables[table_index];
     struct table *table = catalog_table_by_id(&state->catalog, ref->table);
-    struct bucket_writes buckets[BUCKETS_MAX];
-    uint32_t written = txn_summarize_writes(state, txn, table, buckets);
+    struct tablet_writes *writes;
+    uint32_t written = txn_summarize_writes(state, txn, table, &writes);
     ref->version = table_add_version(table, false);
     bool marked = false;
     txn->publish =
         state_realloc(txn->publish, txn->publish_count + (size_t)written, sizeof *txn->publish);
-    for (uint32_t i = 0; written > 0 && i < table->bucket_count; i++) {
-        if (!buckets[i].any)
-            continue;
-        add_publish(txn, table_index, table->tablets[i], ref->version);
-        marked = replica_missed(&state->catalog, table->tablets[i], buckets[i].sealed,
-                                buckets[i].planned, ref->version) ||
+    for (uint32_t i = 0; i < written; i++) {
+        add_publish(txn, table_index, writes[i].tablet, ref->version);
+        marked = replica_missed(&state->catalog, writes[i].tablet, writes[i].sealed,
+                                writes[i].planned, ref->version) ||
                  marked;
     }
+    free(writes);
     return marked;
 }
 
@@ -105,9 +107,24 @@ void txn_set_committed(struct state *state, struct txn *txn, const struct reques
         txn_finish_all_complete(state);
 }
 
-void txn_commit_truncate(struct state *state, struct txn *txn, struct table *table)
+/* Generates an unused label; a client may have taken "truncate_<id>", but cannot use a dot. */
+static void statement_label(const struct state *state, db_id db, const char *statement,
+                            char label[LABEL_BYTES])
 {
-    TG_CHECK(txn->state == TXN_PREPARE && txn->table_count == 0);
+    snprintf(label, LABEL_BYTES, "%s_%" PRIu64, statement, state->next_txn);
+    if (txn_table_find_label(&state->txns, db, label) != NULL ||
+        txn_table_needs_lookup(&state->txns, db, label, 0))
+        snprintf(label, LABEL_BYTES, "%s.%" PRIu64, statement, state->next_txn);
+}
+
+/* Commits a replacecommit that so far publishes nothing. */
+static struct txn *commit_statement(struct state *state, struct table *table, const char *statement,
+                                    bool whole_table)
+{
+    char label[LABEL_BYTES];
+    statement_label(state, table->db, statement, label);
+    struct txn *txn =
+        txn_create(state, catalog_database_by_id(&state->catalog, table->db), label, "");
     txn->state = TXN_COMMITTED;
     txn->commit_us = txn->begin_us;
     txn->commit_elapsed_ms = state->elapsed_ms;
@@ -115,14 +132,66 @@ void txn_commit_truncate(struct state *state, struct txn *txn, struct table *tab
     txn->tables = state_alloc(1, sizeof *txn->tables);
     txn->table_count = 1;
     catalog_table_ref(table);
-    version_t version = table_add_version(table, true);
+    version_t version = table_add_version(table, whole_table);
     txn->tables[0] =
         (struct txn_table_ref){.table = table->id, .version = version, .truncate = true};
-    txn->publish = state_alloc(table->bucket_count, sizeof *txn->publish);
-    for (uint32_t i = 0; i < table->bucket_count; i++)
-        add_publish(txn, 0, table->tablets[i], version);
     txn_list_remove(&state->txns.open, txn);
     txn_list_append(&state->txns.publishing, txn);
+    return txn;
+}
+
+struct txn *txn_commit_truncate(struct state *state, struct table *table, const bool *named)
+{
+    struct txn *txn = commit_statement(state, table, "truncate", named == NULL);
+    txn->publish = state_alloc(table->tablet_count, sizeof *txn->publish);
+    for (uint32_t i = 0; i < table->partitions.count; i++) {
+        struct partition *partition = &table->partitions.list[i];
+        if (partition->dropped != 0 || (named != NULL && !named[i]))
+            continue;
+        if (named != NULL)
+            partition_add_truncation(partition, table->committed);
+        for (uint32_t bucket = 0; bucket < partition->bucket_count; bucket++)
+            add_publish(txn, 0, table->tablets[partition->first_tablet + bucket], table->committed);
+    }
+    return txn;
+}
+
+/* The replicas are not involved: read points of later versions no longer list their tablets. */
+struct txn *txn_commit_drop(struct state *state, struct table *table, const bool *named)
+{
+    struct txn *txn = commit_statement(state, table, "drop_partition", false);
+    for (uint32_t i = 0; i < table->partitions.count; i++)
+        if (named[i])
+            table->partitions.list[i].dropped = table->committed;
+    return txn;
+}
+
+/* Accounts for the rows that the table's visible version has removed. */
+static void record_replacement(struct table *table)
+{
+    bool whole_table = table_last_truncation(table, table->visible) == table->visible;
+    table->row_estimate = 0;
+    for (uint32_t i = 0; i < table->partitions.count; i++) {
+        struct partition *partition = &table->partitions.list[i];
+        if (whole_table || partition->dropped == table->visible ||
+            partition_is_truncated_by(partition, table->visible))
+            partition->row_estimate = 0;
+        table->row_estimate += partition->row_estimate;
+    }
+}
+
+static void record_visible_write(const struct txn *txn, const struct txn_table_ref *ref,
+                                 struct tablet *tablet)
+{
+    struct partition *partition = tablet_partition(tablet);
+    partition->written = ref->version;
+    if (ref->truncate)
+        partition->emptied = ref->version;
+    for (uint32_t i = 0; i < txn->load_count; i++) {
+        const struct txn_load_tablet *part = txn_load_part(&txn->loads[i], tablet->id);
+        partition->row_estimate += part != NULL ? part->rows : 0;
+    }
+    tablet_forget_touches(tablet);
 }
 
 void txn_set_visible(struct state *state, struct txn *txn)
@@ -142,12 +211,13 @@ void txn_set_visible(struct state *state, struct txn *txn)
         time_index_append(&table->times, txn->visible_us);
         table->visible = ref->version;
         if (ref->truncate)
-            table->row_estimate = 0;
+            record_replacement(table);
         for (uint32_t j = 0; j < txn->load_count; j++)
             table->row_estimate += txn->loads[j].table == table->id ? txn->loads[j].rows : 0;
     }
     for (uint32_t i = 0; i < txn->publish_count; i++)
-        tablet_forget_touches(catalog_tablet(&state->catalog, txn->publish[i].tablet));
+        record_visible_write(txn, &txn->tables[txn->publish[i].table_index],
+                             catalog_tablet(&state->catalog, txn->publish[i].tablet));
     instant_add_txn(state, txn);
     struct database *database = catalog_database_by_id(&state->catalog, txn->db);
     TG_CHECK(database == NULL || database->running_txns > 0);
@@ -176,6 +246,8 @@ static void set_finished(struct state *state, struct txn *txn)
     txn->publish_count = 0;
     for (uint32_t i = 0; i < txn->table_count; i++) {
         struct table *table = catalog_table_by_id(&state->catalog, txn->tables[i].table);
+        if (txn->state == TXN_ABORTED)
+            partitions_remove_unused(state, table);
         catalog_table_unref(&state->catalog, table);
     }
     txn_table_add_finished(&state->txns, txn);

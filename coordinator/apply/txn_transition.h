@@ -15,8 +15,10 @@ struct txn *txn_create(struct state *state, struct database *database, const cha
 void txn_set_precommitted(struct state *state, struct txn *txn);
 /* Assigns a version in every table, builds the publish list and marks replicas that missed it. */
 void txn_set_committed(struct state *state, struct txn *txn, const struct request_key *key);
-/* Commits a newly created transaction as a version that empties every tablet of the table. */
-void txn_commit_truncate(struct state *state, struct txn *txn, struct table *table);
+/* Create and commit a transaction that empties or drops each partition i with named[i] set. For a
+ * truncation, NULL is the whole table. */
+struct txn *txn_commit_truncate(struct state *state, struct table *table, const bool *named);
+struct txn *txn_commit_drop(struct state *state, struct table *table, const bool *named);
 void txn_set_visible(struct state *state, struct txn *txn);
 void txn_set_aborted(struct state *state, struct txn *txn, const struct request_key *key,
                      const char *reason);

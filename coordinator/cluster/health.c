@@ -341,6 +341,23 @@ const char *health_target_error(const struct health *health, node_id node, uint6
     return is_disk_low(n) ? DISK_LOW : NULL;
 }
 
+uint32_t health_candidates(const struct health *health, const struct members *members,
+                           uint64_t now_ms, node_id out[NODES_MAX])
+{
+    uint32_t count = 0;
+
+    for (int pass = 0; pass < 2; pass++)
+        for (uint32_t i = 0; i < members->count; i++) {
+            node_id node = members->list[i].node;
+            bool full = health_target_error(health, node, now_ms) != NULL;
+
+            if (full == (pass == 1) && health_is_online(health, node, now_ms) &&
+                !members->list[i].draining)
+                out[count++] = node;
+        }
+    return count;
+}
+
 void health_exclude_target(struct health *health, node_id node, const char *reason, uint64_t now_ms)
 {
     struct health_node *n = (struct health_node *)health_find(health, node);

@@ -104,6 +104,9 @@ int health_build_response(const struct state *state, const struct msg_heartbeat 
 /* Returns why the node should receive no new replicas (it is excluded, or has less than 10% of its
  * disk free), or NULL. The string is valid until `health` changes. */
 const char *health_target_error(const struct health *health, node_id node, uint64_t now_ms);
+/* Lists the online participants that are not draining, those with a target error last. */
+uint32_t health_candidates(const struct health *health, const struct members *members,
+                           uint64_t now_ms, node_id out[NODES_MAX]);
 /* Excludes a node on which a clone keeps failing, each time for twice as long. No effect if it is
  * already excluded. A restart of the node lifts the exclusion. */
 void health_exclude_target(struct health *health, node_id node, const char *reason,

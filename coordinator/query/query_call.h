@@ -108,6 +108,7 @@ query_printer query_print_cluster;
 query_printer query_print_nodes;
 query_printer query_print_databases;
 query_printer query_print_tables;
+query_printer query_print_partitions;
 query_printer query_print_create_table;
 query_printer query_print_describe;
 

@@ -50,7 +50,7 @@ static uint64_t count_replicas(const struct table *table, uint8_t (*slots)(const
 {
     uint64_t count = 0;
 
-    for (uint32_t i = 0; i < table->bucket_count; i++)
+    for (uint32_t i = 0; i < table->tablet_count; i++)
         count += (uint64_t)__builtin_popcount(slots(table->tablets[i]));
     return count;
 }
@@ -62,7 +62,7 @@ static void print_table(const struct database *db, const struct table *table,
     json_member_str(out, "db", db->name);
     json_member_str(out, "table", table->name);
     json_member_uint(out, "id", table->id);
-    json_member_uint(out, "buckets", table->bucket_count);
+    json_member_uint(out, "buckets", table->default_buckets);
     json_member_uint(out, "replication", table->replication);
     json_member_uint(out, "version", table->visible);
     json_member_uint(out, "committed", table->committed);

@@ -25,6 +25,8 @@ static void print_tablet(const struct table *table, const struct tablet *tablet,
     json_writer_object(out);
     json_member_uint(out, "tablet", tablet->id);
     json_member_str(out, "table", table->name);
+    if (table->partitions.kind != PARTITION_NONE)
+        json_member_str(out, "partition", tablet_partition(tablet)->name);
     json_member_uint(out, "bucket", tablet->bucket);
     json_member_uint(out, "version", tablet_required_version(tablet, UINT64_MAX));
     print_digest(tablet, out);
@@ -67,7 +69,7 @@ int query_print_replicas(const struct query_call *call, struct json_writer *out,
              table = table->hh_name.next) {
             bool wanted = call->table[0] == '\0' || strcmp(call->table, table->name) == 0;
 
-            for (uint32_t i = 0; wanted && i < table->bucket_count; i++)
+            for (uint32_t i = 0; wanted && i < table->tablet_count; i++)
                 if (count++ < QUERY_ROWS_MAX)
                     print_tablet(table, table->tablets[i], out);
             err = query_check_size(out, msg);

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* SHOW DATABASES, SHOW TABLES, DESCRIBE, SHOW CREATE TABLE. */
+/* SHOW DATABASES, SHOW TABLES, SHOW PARTITIONS, DESCRIBE, SHOW CREATE TABLE. */
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
+#include "common/model/partition_key.h"
 #include "coordinator/query/query_call.h"
 #include "coordinator/query/query_result.h"
 #include "coordinator/query/table_text.h"
@@ -67,6 +69,52 @@ int query_print_tables(const struct query_call *call, struct json_writer *out,
         names[count++] = table->name;
     strcat(column, db->name);
     return print_names(call, column, names, count, out, msg);
+}
+
+static void print_partition(const struct table *table, const struct partition *partition,
+                            struct json_writer *out)
+{
+    const struct partition_map *map = &table->partitions;
+    struct buf key = BUF_INIT;
+    struct buf values = BUF_INIT;
+
+    for (uint32_t i = 0; i < map->column_count; i++)
+        buf_printf(&key, "%s%s", i > 0 ? ", " : "", table->schema.columns[map->columns[i]].name);
+    partition_print_values(map, &table->schema, partition, &values);
+    TG_CHECK_MEMORY(buf_cstr(&key) != NULL && buf_cstr(&values) != NULL);
+    json_writer_array(out);
+    json_writer_uint(out, partition->id);
+    json_writer_str(out, partition->name);
+    json_writer_uint(out, partition->written);
+    json_writer_slice(out, buf_slice(&key));
+    json_writer_slice(out, buf_slice(&values));
+    json_writer_uint(out, partition->bucket_count);
+    json_writer_uint(out, partition->row_estimate);
+    json_writer_array_end(out);
+    buf_close(&key);
+    buf_close(&values);
+}
+
+int query_print_partitions(const struct query_call *call, struct json_writer *out,
+                           struct tg_errmsg *msg)
+{
+    static const struct query_column columns[] = {
+        {"PartitionId", "BIGINT"}, {"PartitionName", "CHAR"}, {"VisibleVersion", "BIGINT"},
+        {"PartitionKey", "CHAR"},  {"Range", "CHAR"},         {"Buckets", "BIGINT"},
+        {"RowCount", "BIGINT"}};
+    const struct table *table;
+    uint32_t count;
+    int err = query_find_table(call, &table, msg);
+
+    if (err != 0)
+        return err;
+    const struct partition **sorted = table_sorted_partitions(table, &count);
+    query_result_begin(out, columns, sizeof columns / sizeof columns[0]);
+    for (uint32_t i = 0; i < count; i++)
+        print_partition(table, sorted[i], out);
+    query_result_end(out, query_now_ms(call) - call->started_ms);
+    free(sorted);
+    return 0;
 }
 
 int query_print_describe(const struct query_call *call, struct json_writer *out,

@@ -28,30 +28,31 @@ static void statement_applied(struct consensus_request *request, int err,
         query_fail(call, err, "");
     else if (result->err != 0)
         query_fail(call, result->err, result->msg.text);
-    else if (call->ddl.kind == DDL_TRUNCATE_TABLE && result->txn != 0)
+    else if (result->txn != 0)
         wait_visible(call, result->txn);
     else
         query_respond_ok(call);
 }
 
-/* Lists the live participants that are not draining. Those with under 10% free space come last. */
 static uint32_t find_candidates(const struct query_call *call, node_id out[NODES_MAX])
 {
-    const struct state *state = query_state(call);
-    const struct health *health = call->context.health;
-    uint64_t now = query_now_ms(call);
-    uint32_t count = 0;
+    return health_candidates(call->context.health, &query_state(call)->members, query_now_ms(call),
+                             out);
+}
 
-    for (int pass = 0; pass < 2; pass++)
-        for (uint32_t i = 0; i < state->members.count; i++) {
-            node_id node = state->members.list[i].node;
-            bool full = health_target_error(health, node, now) != NULL;
+/* A new table can be loaded at once. Invalid properties are reported when the command is applied. */
+static void build_window(const struct query_call *call, struct partition_map *window)
+{
+    const struct ddl *ddl = &call->ddl;
+    struct dynamic_policy policy;
+    struct time_zone zone;
 
-            if (full == (pass == 1) && health_is_online(health, node, now) &&
-                !state->members.list[i].draining)
-                out[count++] = node;
-        }
-    return count;
+    if (dynamic_policy_parse(&ddl->dynamic, &ddl->partitions, &ddl->schema, &policy, NULL) != 0 ||
+        !policy.enabled || time_zone_open(policy.time_zone, &zone) != 0)
+        return;
+    TG_CHECK_MEMORY(dynamic_policy_missing(&policy, &(struct partition_map){0}, &zone,
+                                           clock_wall_us(call->context.clock), window) == 0);
+    time_zone_close(&zone);
 }
 
 static struct retention_change retention_of(const struct ddl *ddl)
@@ -87,6 +88,9 @@ static void build_create_table(const struct query_call *call, const char *db,
     create->occ = ddl->occ;
     create->retention = retention_of(ddl);
     create->comment = ddl->comment;
+    create->partitions = ddl->partitions;
+    create->dynamic = ddl->dynamic;
+    build_window(call, &create->window);
     create->candidate_count = find_candidates(call, create->candidates);
 }
 
@@ -98,6 +102,7 @@ static void build_alter_table(const struct query_call *call, const char *db,
     alter->key = call->key;
     snprintf(alter->db, sizeof alter->db, "%s", db);
     memcpy(alter->table, call->ddl.table, sizeof alter->table);
+    alter->dynamic = call->ddl.dynamic;
     alter->retention = retention_of(&call->ddl);
 }
 
@@ -108,6 +113,60 @@ static void build_name(const struct query_call *call, const char *db, struct com
     memcpy(command->name.table, call->ddl.table, sizeof command->name.table);
     command->name.if_exists = call->ddl.if_exists;
     command->name.force = call->ddl.force;
+}
+
+static int parse_added(struct query_call *call, const struct table *table, struct tg_errmsg *msg)
+{
+    struct ddl *ddl = &call->ddl;
+    int err = ddl_parse_added((const char *)call->text.data, call->text.len, &table->schema,
+                              &table->partitions, ddl, msg);
+
+    if (err == 0 && ddl->bucket_count > 0 &&
+        (ddl->distribution_count != table->distribution_count ||
+         memcmp(ddl->distribution, table->distribution,
+                ddl->distribution_count * sizeof *ddl->distribution) != 0))
+        return tg_fail(msg, TG_INVALID,
+                       "a partition must be distributed like table %s; only BUCKETS may differ",
+                       table->name);
+    return err;
+}
+
+static void propose_partitions(struct consensus_request *request, int err,
+                               const struct apply_result *result)
+{
+    struct query_call *call = request->data;
+    const struct ddl *ddl = &call->ddl;
+    const struct table *table = NULL;
+    struct tg_errmsg msg = {{0}};
+
+    (void)result;
+    if (err == 0)
+        err = query_find_table(call, &table, &msg);
+    if (err == 0 && ddl->kind == DDL_ADD_PARTITIONS)
+        err = parse_added(call, table, &msg);
+    if (err != 0) {
+        query_fail(call, err, msg.text);
+        return;
+    }
+    struct command command = {.type = ddl->kind == DDL_ADD_PARTITIONS ? COMMAND_PARTITION_ADD
+                                      : ddl->kind == DDL_DROP_PARTITIONS
+                                          ? COMMAND_PARTITION_DROP
+                                          : COMMAND_PARTITION_TRUNCATE,
+                              .partitions = {.table = table->id,
+                                             .key = call->key,
+                                             .partitions = ddl->partitions,
+                                             .if_exists = ddl->if_exists,
+                                             .force = ddl->force}};
+    command.partitions.candidate_count = find_candidates(call, command.partitions.candidates);
+    request->done = statement_applied;
+    consensus_propose(call->context.consensus, &command, request);
+}
+
+/* The command depends on the table, so the state must be current first. */
+static void change_partitions(struct query_call *call)
+{
+    call->request.done = propose_partitions;
+    consensus_barrier(call->context.consensus, 0, &call->request);
 }
 
 /* A statement either builds a command or prints a result. */
@@ -123,6 +182,10 @@ static const struct statement_handler {
     [DDL_ALTER_TABLE] = {.command = COMMAND_ALTER_TABLE, .build = build_alter_table},
     [DDL_DROP_TABLE] = {.command = COMMAND_DROP_TABLE, .build = build_name},
     [DDL_TRUNCATE_TABLE] = {.command = COMMAND_TRUNCATE_TABLE, .build = build_name},
+    [DDL_ADD_PARTITIONS] = {.run = change_partitions},
+    [DDL_DROP_PARTITIONS] = {.run = change_partitions},
+    [DDL_TRUNCATE_PARTITIONS] = {.run = change_partitions},
+    [DDL_SHOW_PARTITIONS] = {.print = query_print_partitions},
     [DDL_SHOW_DATABASES] = {.print = query_print_databases},
     [DDL_SHOW_TABLES] = {.print = query_print_tables},
     [DDL_SHOW_CREATE_TABLE] = {.print = query_print_create_table},
@@ -154,5 +217,7 @@ void query_statement(struct query_call *call)
         handler->build(call, db, &command);
         call->request.done = statement_applied;
         consensus_propose(call->context.consensus, &command, &call->request);
+        if (command.type == COMMAND_CREATE_TABLE)
+            partition_map_close(&command.create_table.window);
     }
 }

@@ -4,7 +4,10 @@
 
 #include <inttypes.h>
 
+#include "common/model/partition_key.h"
+#include "common/model/period.h"
 #include "coordinator/sql/ddl.h"
+#include "coordinator/state/alloc.h"
 
 static void print_name(struct buf *out, const char *name)
 {
@@ -62,11 +65,72 @@ static void print_column(const struct schema_column *column, struct buf *out)
     }
 }
 
+static void print_columns(const struct schema *schema, const uint32_t *columns, uint32_t count,
+                          struct buf *out)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        buf_append_str(out, i > 0 ? ", " : "");
+        print_name(out, schema->columns[columns[i]].name);
+    }
+}
+
+static int by_first_value(const void *a, const void *b)
+{
+    const struct partition *x = *(const struct partition *const *)a;
+    const struct partition *y = *(const struct partition *const *)b;
+    return slice_compare(buf_slice(&x->ranges[0].from), buf_slice(&y->ranges[0].from));
+}
+
+const struct partition **table_sorted_partitions(const struct table *table, uint32_t *count)
+{
+    const struct partition_map *map = &table->partitions;
+    const struct partition **sorted = state_alloc(map->count, sizeof(struct partition *));
+
+    *count = 0;
+    for (uint32_t i = 0; i < map->count; i++)
+        if (map->list[i].dropped == 0)
+            sorted[(*count)++] = &map->list[i];
+    if (map->kind != PARTITION_NONE)
+        qsort(sorted, *count, sizeof(struct partition *), by_first_value);
+    return sorted;
+}
+
+static void print_partitions(const struct table *table, struct buf *out)
+{
+    const struct partition_map *map = &table->partitions;
+    uint32_t count;
+    const struct partition **sorted = table_sorted_partitions(table, &count);
+
+    buf_printf(out, "%sPARTITION BY %s(%s", map->automatic ? "AUTO " : "",
+               map->kind == PARTITION_LIST ? "LIST" : "RANGE",
+               map->unit != PERIOD_NONE ? "date_trunc(" : "");
+    print_columns(&table->schema, map->columns, map->column_count, out);
+    if (map->unit != PERIOD_NONE)
+        buf_printf(out, ", '%s')", period_unit_name(map->unit));
+    buf_append_str(out, ") (\n");
+    for (uint32_t i = 0; i < count; i++) {
+        buf_append_str(out, "  PARTITION ");
+        print_name(out, sorted[i]->name);
+        buf_append_str(out, " VALUES ");
+        partition_print_values(map, &table->schema, sorted[i], out);
+        if (sorted[i]->bucket_count != table->default_buckets)
+            buf_printf(out, " BUCKETS %u", sorted[i]->bucket_count);
+        buf_append_str(out, i + 1 < count ? ",\n" : "\n");
+    }
+    buf_append_str(out, ")\n");
+    free(sorted);
+}
+
 static void print_properties(const struct table *table, struct buf *out)
 {
     buf_printf(out, "PROPERTIES (\n\"replication_num\" = \"%u\",\n\"write_quorum\" = \"%s\"",
                table->replication, table->write_all ? "all" : "majority");
     buf_printf(out, ",\n\"concurrency\" = \"%s\"", table->occ ? "occ" : "nbcc");
+    for (uint32_t i = 0; i < table->dynamic.count; i++) {
+        buf_printf(
+            out, ",\n\"" DYNAMIC_PREFIX "%s\" = ", dynamic_property_name(&table->dynamic.list[i]));
+        print_string(out, table->dynamic.list[i].value);
+    }
     buf_printf(out, ",\n\"retention_seconds\" = \"%" PRIu64 "\"", table->retention.seconds);
     buf_printf(out, ",\n\"retention_versions\" = \"%" PRIu64 "\"\n)", table->retention.versions);
 }
@@ -96,12 +160,12 @@ void table_text_print(const struct table *table, struct buf *out)
         print_string(out, table->comment);
         buf_append_u8(out, '\n');
     }
-    buf_append_str(out, "DISTRIBUTED BY HASH(");
-    for (uint32_t i = 0; i < table->distribution_count; i++) {
-        buf_append_str(out, i > 0 ? ", " : "");
-        print_name(out, schema->columns[table->distribution[i]].name);
-    }
-    buf_printf(out, ") BUCKETS %u\n", table->bucket_count);
+    if (table->partitions.kind != PARTITION_NONE)
+        print_partitions(table, out);
+    bool hashed = table->distribution_count > 0;
+    buf_printf(out, "DISTRIBUTED BY %s", hashed ? "HASH(" : "RANDOM");
+    print_columns(schema, table->distribution, table->distribution_count, out);
+    buf_printf(out, "%s BUCKETS %u\n", hashed ? ")" : "", table->default_buckets);
     print_properties(table, out);
     buf_append_u8(out, ';');
 }

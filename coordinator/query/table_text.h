@@ -9,4 +9,7 @@
 /* Appends a CREATE TABLE statement that ddl_parse() accepts. */
 void table_text_print(const struct table *table, struct buf *out);
 
+/* Lists the partitions that are not dropped, in order of their values. The caller frees the list. */
+const struct partition **table_sorted_partitions(const struct table *table, uint32_t *count);
+
 #endif

@@ -60,8 +60,7 @@ static struct candidate candidate_of(const struct tablet *tablet, const struct r
     struct candidate candidate = {.diverged = replica->diverged, .salvage.survivor = replica->node};
     version_t kept = tablet_required_version(tablet, report->intact);
 
-    if (kept == 0 || kept < report->expired ||
-        kept < table_last_truncation(tablet->table, tablet->table->visible))
+    if (kept == 0 || kept < report->expired || kept < tablet_last_truncation(tablet))
         return candidate;
     candidate.kept = kept;
     candidate.salvage.damage = report->damage;

@@ -253,10 +253,10 @@ static bool is_moving(const struct tablet *tablet)
 static void count_table(struct plan *p, const struct table *table)
 {
     memset(p->has, 0, sizeof p->has);
-    for (uint32_t i = 0; i < table->bucket_count; i++)
+    for (uint32_t i = 0; i < table->tablet_count; i++)
         count_replicas(p, table->tablets[i]);
     memcpy(p->of_table, p->has, sizeof p->of_table);
-    for (uint32_t i = 0; i < table->bucket_count; i++) {
+    for (uint32_t i = 0; i < table->tablet_count; i++) {
         const struct tablet *tablet = table->tablets[i];
         unsigned old = tablet_all(tablet) & (unsigned)~tablet_joining(tablet);
         int victim = is_moving(tablet) ? choose_victim(p, tablet, old) : -1;
@@ -268,7 +268,7 @@ static void count_table(struct plan *p, const struct table *table)
 
 static void plan_table(struct plan *p, const struct table *table)
 {
-    for (uint32_t i = 0; i < table->bucket_count && p->count < MOVE_STEPS_MAX; i++) {
+    for (uint32_t i = 0; i < table->tablet_count && p->count < MOVE_STEPS_MAX; i++) {
         const struct tablet *tablet = table->tablets[i];
 
         if (tablet_joining(tablet) != 0) {
@@ -315,7 +315,7 @@ static const struct tablet *find_movable(const struct plan *p, const struct tabl
 {
     const struct members *members = &p->state->members;
 
-    for (uint32_t i = 0; i < table->bucket_count; i++) {
+    for (uint32_t i = 0; i < table->tablet_count; i++) {
         const struct tablet *tablet = table->tablets[i];
 
         if (tablet_slot(tablet, members->list[from].node) >= 0 &&
@@ -374,7 +374,7 @@ static void count_cluster(struct plan *p)
 {
     for (const struct table *table = p->state->catalog.tables; table != NULL;
          table = table->hh.next) {
-        for (uint32_t i = 0; i < table->bucket_count && !table->dropped; i++) {
+        for (uint32_t i = 0; i < table->tablet_count && !table->dropped; i++) {
             const struct tablet *tablet = table->tablets[i];
             int slot = tablet_joining(tablet) != 0 ? __builtin_ctz(tablet_joining(tablet)) : -1;
             int index = slot >= 0 ? member_index(p, tablet->replicas[slot].node) : -1;

@@ -8,8 +8,11 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "coordinator/retention/clean_plan.h"
+#include "coordinator/retention/partition_plan.h"
 
 enum { ROUND_COMMANDS = 512 }; /* then the remaining tables wait for the next round */
+
+enum { WARNING_INTERVAL_MS = 60000 };
 
 struct clean_daemon {
     struct consensus *consensus;
@@ -18,6 +21,7 @@ struct clean_daemon {
     uint64_t interval_ms;
     uint64_t due_ms;    /* of the next automatic pass */
     table_id resume_at; /* where that pass continues */
+    uint64_t next_warning_ms;
     uint32_t in_flight;
     bool closed;
 };
@@ -58,6 +62,27 @@ static void on_applied(struct consensus_request *request, int err,
         free(daemon);
 }
 
+static void warn_partitions(struct clean_daemon *daemon, table_id table, const char *reason)
+{
+    uint64_t now_ms = clock_monotonic_ms(daemon->clock);
+
+    if (now_ms < daemon->next_warning_ms)
+        return;
+    daemon->next_warning_ms = now_ms + WARNING_INTERVAL_MS;
+    log_warn("clean", "dynamic_partitions_failed table=%" PRIu64 " reason=%s", table,
+             log_quote(reason));
+}
+
+static void on_partitions_applied(struct consensus_request *request, int err,
+                                  const struct apply_result *result)
+{
+    struct clean_daemon *daemon = request->data;
+
+    if (err == 0 && result->err != 0 && !daemon->closed)
+        warn_partitions(daemon, result->table, result->msg.text);
+    on_applied(request, err, result);
+}
+
 static void reset_job_work(struct clean_daemon *daemon, const struct command_job *end)
 {
     const struct table *table =
@@ -76,6 +101,8 @@ static void propose(void *data, const struct command *command)
 
     TG_CHECK_MEMORY(request != NULL);
     *request = (struct consensus_request){.done = on_applied, .data = daemon};
+    if (command->type == COMMAND_PARTITION_ADD || command->type == COMMAND_PARTITION_DROP)
+        request->done = on_partitions_applied;
     if (command->type == COMMAND_JOB_END)
         reset_job_work(daemon, &command->job);
     if (command->type == COMMAND_HOLD_EXPIRE)
@@ -83,6 +110,25 @@ static void propose(void *data, const struct command *command)
                  log_quote(command->keep.name));
     daemon->in_flight++;
     consensus_propose(daemon->consensus, command, request);
+}
+
+static void plan_partitions(struct clean_daemon *daemon, const struct clean_view *view,
+                            const struct table *table)
+{
+    struct dynamic_policy policy;
+    struct time_zone zone;
+
+    if (table->dropped || table->dynamic.count == 0 ||
+        dynamic_policy_parse(&table->dynamic, &table->partitions, &table->schema, &policy, NULL) !=
+            0 ||
+        !policy.enabled)
+        return;
+    if (time_zone_open(policy.time_zone, &zone) != 0) {
+        warn_partitions(daemon, table->id, "could not read the time zone; install tzdata");
+        return;
+    }
+    partition_plan(view, table, &policy, &zone, clock_wall_us(daemon->clock), propose, daemon);
+    time_zone_close(&zone);
 }
 
 void clean_daemon_run(struct clean_daemon *daemon)
@@ -97,8 +143,13 @@ void clean_daemon_run(struct clean_daemon *daemon)
     bool is_due = view.now_ms >= daemon->due_ms;
     const struct table *table = view.state->catalog.tables; /* in order of id */
 
-    for (; table != NULL && daemon->in_flight < ROUND_COMMANDS; table = table->hh.next)
-        clean_plan(&view, table, is_due && table->id >= daemon->resume_at, propose, daemon);
+    for (; table != NULL && daemon->in_flight < ROUND_COMMANDS; table = table->hh.next) {
+        bool automatic = is_due && table->id >= daemon->resume_at;
+
+        clean_plan(&view, table, automatic, propose, daemon);
+        if (automatic)
+            plan_partitions(daemon, &view, table);
+    }
     if (!is_due)
         return;
     daemon->resume_at = table != NULL ? table->id : 0;

@@ -155,7 +155,7 @@ static bool is_done(const struct plan *plan, const struct table_job *job)
 {
     const struct health *health = plan->view->health;
 
-    for (uint32_t i = 0; i < plan->table->bucket_count; i++) {
+    for (uint32_t i = 0; i < plan->table->tablet_count; i++) {
         const struct tablet *tablet = plan->table->tablets[i];
         unsigned awaited = tablet_last_touched(tablet) > 0 ? tablet_healthy(tablet) : 0;
 

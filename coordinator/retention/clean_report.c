@@ -69,9 +69,9 @@ static struct usage collect_usage(const struct replica_reports *reports, const s
 {
     struct usage usage = {.table = table};
 
-    usage.spans = state_alloc((size_t)table->bucket_count * REPLICAS_MAX * REPORT_SPANS_MAX,
+    usage.spans = state_alloc((size_t)table->tablet_count * REPLICAS_MAX * REPORT_SPANS_MAX,
                               sizeof *usage.spans);
-    for (uint32_t i = 0; i < table->bucket_count; i++) {
+    for (uint32_t i = 0; i < table->tablet_count; i++) {
         const struct tablet *tablet = table->tablets[i];
 
         for (unsigned slot = 0; slot < tablet->replica_count; slot++) {

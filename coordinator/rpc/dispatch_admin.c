@@ -135,8 +135,8 @@ static int find_lost(struct dispatch_request *request, struct tg_errmsg *msg)
 
     if (table == NULL)
         return tg_fail(msg, TG_NOT_FOUND, "table not found, tableName=%s", message->table);
-    reply->tablets = tg_must_calloc(table->bucket_count, sizeof *reply->tablets);
-    for (uint32_t i = 0; err == 0 && i < table->bucket_count; i++) {
+    reply->tablets = tg_must_calloc(table->tablet_count, sizeof *reply->tablets);
+    for (uint32_t i = 0; err == 0 && i < table->tablet_count; i++) {
         const struct tablet *tablet = table->tablets[i];
 
         if ((message->tablet != 0 && message->tablet != tablet->id) || tablet_healthy(tablet) != 0)

@@ -211,11 +211,27 @@ static bool retention_fits(const struct table *table)
            (table->times_dropped == 0 || table->times_dropped < retention->horizon);
 }
 
+static bool link_partitions(struct table *table)
+{
+    const struct partition_map *map = &table->partitions;
+    if (!partition_map_is_valid(map, &table->schema, table->tablet_count))
+        return false;
+    for (uint32_t i = 0; i < map->count; i++) {
+        const struct partition *partition = &map->list[i];
+        if (partition->bucket_count == 0 || partition->dropped > table->committed)
+            return false;
+        for (uint32_t bucket = 0; bucket < partition->bucket_count; bucket++) {
+            table->tablets[partition->first_tablet + bucket]->partition = partition->id;
+            table->tablets[partition->first_tablet + bucket]->bucket = bucket;
+        }
+    }
+    return map->kind != PARTITION_NONE || map->count == 1;
+}
+
 static bool validate_table(void *record)
 {
     struct table *table = record;
-    /* bucket_count is also a field, so it can be nonzero beside an empty list. */
-    if (table->tablets == NULL || !is_ascending(table->truncations, table->truncation_count) ||
+    if (!link_partitions(table) || !is_ascending(table->truncations, table->truncation_count) ||
         table_last_truncation(table, UINT64_MAX) > table->committed ||
         table->visible > table->committed ||
         table->times_dropped + table->times.count != table->visible)
@@ -226,10 +242,9 @@ static bool validate_table(void *record)
         if (table->distribution[i] >= table->schema.column_count)
             return false;
     }
-    for (uint32_t i = 0; i < table->bucket_count; i++) {
+    for (uint32_t i = 0; i < table->tablet_count; i++) {
         struct tablet *tablet = table->tablets[i];
         tablet->table = table;
-        tablet->bucket = i;
         int replicas = __builtin_popcount(tablet_all(tablet));
         if ((replicas == 0 && !table->dropped) || replicas > table->replication + 1 ||
             tablet_last_touched(tablet) > table->committed ||
@@ -247,29 +262,31 @@ static bool validate_table(void *record)
     F(UINT(rowset_id), load)
 static RECORD_DEFINE(auto_range, AUTO_RANGE_FIELDS, );
 
-#define TABLE_FIELDS(F)                                                                \
-    F(UINT(table_id), id)                                                              \
-    F(UINT(db_id), db)                                                                 \
-    F(CHARS(NAME_BYTES), name)                                                         \
-    F(RECORD(schema), schema)                                                          \
-    F(TEXT(TABLE_COMMENT_MAX), comment)                                                \
-    F(LIST(UINT(uint32_t), distribution_count, COLUMNS_MAX), distribution)             \
-    F(RANGE(uint32_t, 1, BUCKETS_MAX), bucket_count)                                   \
-    F(RANGE(uint8_t, 1, REPLICATION_MAX), replication)                                 \
-    F(BOOL, write_all)                                                                 \
-    F(BOOL, occ)                                                                       \
-    F(RECORD(table_retention), retention)                                              \
-    F(BOOL, dropped)                                                                   \
-    F(UINT(partition_id), partition)                                                   \
-    F(UINT(uint64_t), created_us)                                                      \
-    F(UINT(uint64_t), placement_epoch)                                                 \
-    F(LIST(CUSTOM(struct tablet *, tablet_hooks), bucket_count, BUCKETS_MAX), tablets) \
-    F(UINT(version_t), committed)                                                      \
-    F(UINT(version_t), visible)                                                        \
-    F(UINT(uint64_t), row_estimate)                                                    \
-    F(LIST(UINT(version_t), truncation_count, UINT32_MAX), truncations)                \
-    F(UINT(version_t), times_dropped)                                                  \
-    F(CUSTOM(struct time_index, times_hooks), times)                                   \
+#define TABLE_FIELDS(F)                                                                      \
+    F(UINT(table_id), id)                                                                    \
+    F(UINT(db_id), db)                                                                       \
+    F(CHARS(NAME_BYTES), name)                                                               \
+    F(RECORD(schema), schema)                                                                \
+    F(TEXT(TABLE_COMMENT_MAX), comment)                                                      \
+    F(LIST(UINT(uint32_t), distribution_count, COLUMNS_MAX), distribution)                   \
+    F(RANGE(uint32_t, 1, BUCKETS_MAX), default_buckets)                                      \
+    F(RANGE(uint8_t, 1, REPLICATION_MAX), replication)                                       \
+    F(BOOL, write_all)                                                                       \
+    F(BOOL, occ)                                                                             \
+    F(RECORD(table_retention), retention)                                                    \
+    F(BOOL, dropped)                                                                         \
+    F(RECORD(partition_map), partitions)                                                     \
+    F(RECORD(dynamic_properties), dynamic)                                                   \
+    F(UINT(uint64_t), dynamic_seq)                                                           \
+    F(UINT(uint64_t), created_us)                                                            \
+    F(UINT(uint64_t), placement_epoch)                                                       \
+    F(LIST(CUSTOM(struct tablet *, tablet_hooks), tablet_count, TABLE_TABLETS_MAX), tablets) \
+    F(UINT(version_t), committed)                                                            \
+    F(UINT(version_t), visible)                                                              \
+    F(UINT(uint64_t), row_estimate)                                                          \
+    F(LIST(UINT(version_t), truncation_count, UINT32_MAX), truncations)                      \
+    F(UINT(version_t), times_dropped)                                                        \
+    F(CUSTOM(struct time_index, times_hooks), times)                                         \
     F(ADDED(LIST(RECORD(auto_range), auto_range_count, AUTO_RANGES_MAX)), auto_ranges)
 static RECORD_DEFINE(table, TABLE_FIELDS, .validate = validate_table);
 
@@ -309,7 +326,7 @@ static void decode_database(struct cursor *cursor, struct catalog *catalog)
 /* The table's ids and name must be unused, and its database must exist. */
 static bool fits_catalog(const struct catalog *catalog, const struct table *table)
 {
-    for (uint32_t i = 0; i < table->bucket_count; i++) {
+    for (uint32_t i = 0; i < table->tablet_count; i++) {
         if (catalog_tablet(catalog, table->tablets[i]->id) != NULL)
             return false;
     }
@@ -330,8 +347,13 @@ static void decode_table(struct cursor *cursor, struct catalog *catalog)
         return;
     }
     catalog_add_table(catalog, table);
-    for (uint32_t i = 0; i < table->bucket_count; i++)
+    for (uint32_t i = 0; i < table->tablet_count; i++)
         catalog_add_tablet(catalog, table->tablets[i]);
+}
+
+static int compare_tablets(const struct tablet *a, const struct tablet *b)
+{
+    return (a->id > b->id) - (a->id < b->id);
 }
 
 void catalog_decode(struct cursor *cursor, struct catalog *catalog)
@@ -343,4 +365,5 @@ void catalog_decode(struct cursor *cursor, struct catalog *catalog)
     uint32_t tables = mp_read_array(cursor, TABLES_MAX + 1);
     for (uint32_t i = 0; cursor->err == 0 && i < tables; i++)
         decode_table(cursor, catalog);
+    HASH_SRT(hh, catalog->tablets, compare_tablets); /* the order in which they were created */
 }

@@ -7,11 +7,13 @@
 #include <string.h>
 
 #include "common/expr/sql_lexer.h"
+#include "coordinator/sql/ddl_partition.h"
 #include "coordinator/sql/ddl_table.h"
 
 void ddl_close(struct ddl *ddl)
 {
     schema_close(&ddl->schema);
+    partition_map_close(&ddl->partitions);
     free(ddl->comment);
     ddl->comment = NULL;
     buf_close(&ddl->no_effect);
@@ -63,13 +65,43 @@ static int parse_create(struct sql_lexer *lexer, struct ddl *ddl)
     return lexer->err != 0 ? lexer->err : ddl_table_parse(lexer, ddl);
 }
 
+static bool take_partition_keyword(struct sql_lexer *lexer)
+{
+    return sql_lexer_take(lexer, "PARTITION") || sql_lexer_take(lexer, "PARTITIONS");
+}
+
+/* ADD PARTITION ... | DROP PARTITION [IF EXISTS] name [FORCE] */
+static int parse_alter_partitions(struct sql_lexer *lexer, struct ddl *ddl)
+{
+    bool add = sql_lexer_is(lexer, "ADD");
+
+    sql_lexer_step(lexer);
+    if (!take_partition_keyword(lexer))
+        return sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
+                                 "ALTER TABLE %s is not supported, except for a PARTITION",
+                                 add ? "ADD" : "DROP");
+    ddl->kind = add ? DDL_ADD_PARTITIONS : DDL_DROP_PARTITIONS;
+    if (add) {
+        ddl->definitions_at = (size_t)(lexer->token.at - lexer->text);
+        while (lexer->err == 0 && lexer->token.kind != SQL_END)
+            sql_lexer_step(lexer);
+        return lexer->err;
+    }
+    parse_if(lexer, ddl, false);
+    ddl_partition_parse_names(lexer, ddl);
+    ddl->force = sql_lexer_take(lexer, "FORCE");
+    return lexer->err;
+}
+
 static int parse_alter(struct sql_lexer *lexer, struct ddl *ddl)
 {
     ddl->kind = DDL_ALTER_TABLE;
     sql_lexer_expect(lexer, "TABLE");
     parse_table_name(lexer, ddl);
+    if (sql_lexer_is(lexer, "ADD") || sql_lexer_is(lexer, "DROP"))
+        return parse_alter_partitions(lexer, ddl);
     sql_lexer_reject(lexer, "ALTER TABLE",
-                     (const char *const[]){"ADD", "DROP", "MODIFY", "RENAME", "REPLACE", NULL});
+                     (const char *const[]){"MODIFY", "RENAME", "REPLACE", NULL});
     sql_lexer_expect(lexer, "SET");
     return ddl_table_parse_properties(lexer, ddl);
 }
@@ -178,6 +210,11 @@ static int parse_show(struct sql_lexer *lexer, struct ddl *ddl)
         sql_lexer_expect(lexer, "TABLE");
         return parse_table_name(lexer, ddl);
     }
+    if (sql_lexer_take(lexer, "PARTITIONS")) {
+        ddl->kind = DDL_SHOW_PARTITIONS;
+        sql_lexer_expect(lexer, "FROM");
+        return parse_table_name(lexer, ddl);
+    }
     if (sql_lexer_take(lexer, "TRANSACTION")) {
         ddl->kind = DDL_SHOW_TRANSACTION;
         parse_from(lexer, ddl);
@@ -185,7 +222,8 @@ static int parse_show(struct sql_lexer *lexer, struct ddl *ddl)
     }
     return lexer->err != 0
                ? lexer->err
-               : sql_lexer_fail(lexer, "DATABASES, TABLES, CREATE TABLE or TRANSACTION");
+               : sql_lexer_fail(lexer,
+                                "DATABASES, TABLES, PARTITIONS, CREATE TABLE or TRANSACTION");
 }
 
 static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
@@ -200,7 +238,11 @@ static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
     if (sql_lexer_take(lexer, "TRUNCATE")) {
         ddl->kind = DDL_TRUNCATE_TABLE;
         sql_lexer_expect(lexer, "TABLE");
-        return parse_table_name(lexer, ddl);
+        parse_table_name(lexer, ddl);
+        if (!take_partition_keyword(lexer))
+            return lexer->err;
+        ddl->kind = DDL_TRUNCATE_PARTITIONS;
+        return ddl_partition_parse_names(lexer, ddl);
     }
     if (sql_lexer_take(lexer, "SHOW"))
         return parse_show(lexer, ddl);
@@ -211,6 +253,15 @@ static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
     return lexer->err != 0
                ? lexer->err
                : sql_lexer_fail(lexer, "CREATE, ALTER, DROP, TRUNCATE, SHOW or DESCRIBE");
+}
+
+static int parse_end(struct sql_lexer *lexer)
+{
+    if (lexer->err == 0)
+        sql_lexer_take(lexer, ";");
+    if (lexer->err == 0 && lexer->token.kind != SQL_END)
+        sql_lexer_fail(lexer, "the end of the statement");
+    return lexer->err;
 }
 
 int ddl_parse(const char *text, size_t len, struct ddl *ddl, struct tg_errmsg *msg)
@@ -224,15 +275,37 @@ int ddl_parse(const char *text, size_t len, struct ddl *ddl, struct tg_errmsg *m
     err = sql_lexer_open(&lexer, text, len, msg);
     if (err == 0)
         parse_statement(&lexer, ddl);
-    if (lexer.err == 0)
-        sql_lexer_take(&lexer, ";");
-    if (lexer.err == 0 && lexer.token.kind != SQL_END)
-        sql_lexer_fail(&lexer, "the end of the statement");
+    parse_end(&lexer);
     if (ddl->no_effect.err != 0)
         sql_lexer_fail_at(&lexer, TG_NOMEM, "out of memory");
     err = err != 0 ? err : lexer.err;
     sql_lexer_close(&lexer);
     if (err != 0)
         ddl_close(ddl);
+    return err;
+}
+
+int ddl_parse_added(const char *text, size_t len, const struct schema *schema,
+                    const struct partition_map *partitions, struct ddl *ddl, struct tg_errmsg *msg)
+{
+    struct sql_lexer lexer;
+
+    if (partitions->kind == PARTITION_NONE)
+        return tg_fail(msg, TG_INVALID, "table %s is not partitioned", ddl->table);
+    ddl->partitions = partition_map_like(partitions);
+    int err = sql_lexer_open(&lexer, text, len, msg);
+    if (err == 0)
+        err = schema_copy(schema, &ddl->schema);
+    if (err == 0) {
+        lexer.next = ddl->definitions_at;
+        sql_lexer_step(&lexer);
+        ddl_partition_parse(&lexer, ddl);
+        if (sql_lexer_take(&lexer, "DISTRIBUTED"))
+            ddl_table_parse_distribution(&lexer, ddl);
+        err = parse_end(&lexer);
+    }
+    sql_lexer_close(&lexer);
+    for (uint32_t i = 0; ddl->bucket_count > 0 && i < ddl->partitions.count; i++)
+        ddl->partitions.list[i].bucket_count = ddl->bucket_count;
     return err;
 }

@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "common/base/err.h"
+#include "common/model/dynamic_partition.h"
 #include "common/model/ids.h"
 #include "common/model/schema.h"
 
@@ -20,6 +21,10 @@ enum ddl_kind {
     DDL_ALTER_TABLE,
     DDL_DROP_TABLE,
     DDL_TRUNCATE_TABLE,
+    DDL_ADD_PARTITIONS,
+    DDL_DROP_PARTITIONS,
+    DDL_TRUNCATE_PARTITIONS,
+    DDL_SHOW_PARTITIONS,
     DDL_SHOW_DATABASES,
     DDL_SHOW_TABLES,
     DDL_SHOW_CREATE_TABLE,
@@ -51,6 +56,9 @@ struct ddl {
     bool occ;
     char *comment; /* owned, NULL if none */
     /* CREATE TABLE and ALTER TABLE */
+    struct partition_map partitions; /* owned; only names for DROP and TRUNCATE */
+    struct dynamic_properties dynamic;
+    size_t definitions_at; /* ADD PARTITION: offset of the text that is not parsed yet */
     bool has_retention_seconds;
     uint64_t retention_seconds;
     uint64_t retention_versions; /* 0 = not given */
@@ -65,6 +73,10 @@ struct ddl {
  * TG_UNSUPPORTED (valid in Doris only), TG_INVALID (such as a STRING key). Call ddl_close only
  * after success. */
 int ddl_parse(const char *text, size_t len, struct ddl *ddl, struct tg_errmsg *msg);
+/* Partition values have the types of their columns, so ddl_parse stops after ADD PARTITION. This
+ * parses the rest of the same text for the given table. The caller still closes ddl. */
+int ddl_parse_added(const char *text, size_t len, const struct schema *schema,
+                    const struct partition_map *partitions, struct ddl *ddl, struct tg_errmsg *msg);
 void ddl_close(struct ddl *ddl);
 
 /* Returns the SQL for a DEFAULT_NOW default, as a static string. */

@@ -168,3 +168,26 @@ int ddl_column_parse(struct sql_lexer *lexer, struct schema *schema)
     free(column.tree);
     return lexer->err;
 }
+
+int ddl_column_parse_name(struct sql_lexer *lexer, const struct schema *schema, uint32_t *indexes,
+                          uint32_t *count, uint32_t max)
+{
+    struct sql_token start = lexer->token;
+    char name[NAME_BYTES];
+
+    if (sql_lexer_name(lexer, "a column name", name, sizeof name) != 0)
+        return lexer->err;
+    int index = schema_find(schema, name, strlen(name));
+    bool repeated = false;
+    for (uint32_t i = 0; i < *count; i++)
+        repeated |= indexes[i] == (uint32_t)index;
+    if (index >= 0 && !repeated && *count < max) {
+        indexes[(*count)++] = (uint32_t)index;
+        return 0;
+    }
+    lexer->token = start;
+    if (index < 0 || repeated)
+        return sql_lexer_fail_at(lexer, TG_INVALID, "%s column '%s'",
+                                 repeated ? "duplicate" : "unknown", name);
+    return sql_lexer_fail_at(lexer, TG_LIMIT, "more than %u columns", max);
+}

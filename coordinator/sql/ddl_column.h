@@ -13,4 +13,8 @@
 /* Appends the column to the schema, stopping at ',' or ')'. Returns lexer->err. */
 int ddl_column_parse(struct sql_lexer *lexer, struct schema *schema);
 
+/* Parses the name of a column that is not yet in indexes[0..*count), and appends its index. */
+int ddl_column_parse_name(struct sql_lexer *lexer, const struct schema *schema, uint32_t *indexes,
+                          uint32_t *count, uint32_t max);
+
 #endif

@@ -8,6 +8,7 @@
 #include <strings.h>
 
 #include "coordinator/sql/ddl_column.h"
+#include "coordinator/sql/ddl_partition.h"
 #include "coordinator/sql/ddl_tuning.h"
 
 /* Parses (a, b, …) into column indexes. Returns their number, or 0 on error. */
@@ -17,29 +18,9 @@ static uint32_t parse_column_list(struct sql_lexer *lexer, const struct schema *
     uint32_t count = 0;
 
     sql_lexer_expect(lexer, "(");
-    do {
-        char name[NAME_BYTES];
-        struct sql_token start = lexer->token;
-
-        if (sql_lexer_name(lexer, "a column name", name, sizeof name) != 0)
-            return 0;
-        int index = schema_find(schema, name, strlen(name));
-        if (index < 0 || count == max) {
-            lexer->token = start;
-            if (index < 0)
-                sql_lexer_fail_at(lexer, TG_INVALID, "unknown column '%s'", name);
-            else
-                sql_lexer_fail_at(lexer, TG_LIMIT, "more than %u columns", max);
-            return 0;
-        }
-        for (uint32_t i = 0; i < count; i++)
-            if (indexes[i] == (uint32_t)index) {
-                lexer->token = start;
-                sql_lexer_fail_at(lexer, TG_INVALID, "duplicate column '%s'", name);
-                return 0;
-            }
-        indexes[count++] = (uint32_t)index;
-    } while (sql_lexer_take(lexer, ","));
+    do
+        ddl_column_parse_name(lexer, schema, indexes, &count, max);
+    while (sql_lexer_take(lexer, ","));
     sql_lexer_expect(lexer, ")");
     return lexer->err == 0 ? count : 0;
 }
@@ -116,10 +97,12 @@ static int apply_property(struct sql_lexer *lexer, struct ddl *ddl, const char *
         ddl->retention_versions = parse_count(lexer, name, value, 1);
     } else if (ddl_tuning_is_property(name)) {
         ddl_no_effect(ddl, "%s", name);
+    } else if (strncasecmp(name, DYNAMIC_PREFIX, strlen(DYNAMIC_PREFIX)) == 0) {
+        return ddl_partition_set_property(lexer, ddl, name, value);
     } else if (ddl->kind == DDL_ALTER_TABLE) {
         return sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
                                  "property '%s' cannot be changed; ALTER TABLE sets "
-                                 "retention_seconds and retention_versions",
+                                 "retention_seconds, retention_versions and dynamic_partition.*",
                                  name);
     } else if (strcasecmp(name, "replication_num") == 0) {
         if (strlen(value) != 1 || value[0] < '1' || value[0] > '0' + REPLICATION_MAX)
@@ -152,8 +135,6 @@ static int apply_property(struct sql_lexer *lexer, struct ddl *ddl, const char *
                 "set enable_unique_key_merge_on_write to false");
     } else if (strncasecmp(name, "function_column.", 16) == 0) {
         return sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "sequence columns are not supported");
-    } else if (strncasecmp(name, "dynamic_partition.", 18) == 0) {
-        return sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "partitions are not supported");
     } else {
         return sql_lexer_fail_at(lexer, TG_INVALID, "unknown property '%s'", name);
     }
@@ -185,17 +166,14 @@ int ddl_table_parse_properties(struct sql_lexer *lexer, struct ddl *ddl)
     return sql_lexer_expect(lexer, ")");
 }
 
-static int parse_distribution(struct sql_lexer *lexer, struct ddl *ddl)
+int ddl_table_parse_distribution(struct sql_lexer *lexer, struct ddl *ddl)
 {
     uint64_t buckets = DDL_BUCKETS_DEFAULT;
 
     sql_lexer_expect(lexer, "BY");
-    if (sql_lexer_is(lexer, "RANDOM"))
-        return sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
-                                 "DISTRIBUTED BY RANDOM is not supported: name columns with HASH");
-    sql_lexer_expect(lexer, "HASH");
-    ddl->distribution_count =
-        parse_column_list(lexer, &ddl->schema, ddl->distribution, DDL_DISTRIBUTION_MAX);
+    if (!sql_lexer_take(lexer, "RANDOM") && sql_lexer_expect(lexer, "HASH") == 0)
+        ddl->distribution_count =
+            parse_column_list(lexer, &ddl->schema, ddl->distribution, DDL_DISTRIBUTION_MAX);
     bool has_buckets = sql_lexer_take(lexer, "BUCKETS");
     if (has_buckets && sql_lexer_take(lexer, "AUTO")) {
         ddl_no_effect(ddl, "BUCKETS AUTO");
@@ -216,7 +194,7 @@ static int parse_clause(struct sql_lexer *lexer, struct ddl *ddl)
 
     sql_lexer_reject(lexer, "the clause", unsupported);
     if ((is_key_clause && schema->key_model != 0) ||
-        (sql_lexer_is(lexer, "DISTRIBUTED") && ddl->distribution_count > 0))
+        (sql_lexer_is(lexer, "DISTRIBUTED") && ddl->bucket_count > 0))
         return sql_lexer_fail_at(lexer, TG_SYNTAX, "%s conflicts with an earlier clause",
                                  lexer->token.text);
     if (ddl_tuning_take_clause(lexer, ddl))
@@ -239,14 +217,26 @@ static int parse_clause(struct sql_lexer *lexer, struct ddl *ddl)
     if (sql_lexer_is(lexer, "AGGREGATE"))
         return sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "AGGREGATE KEY tables are not supported");
     if (sql_lexer_is(lexer, "PARTITION") || sql_lexer_is(lexer, "AUTO"))
-        return sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "partitions are not supported");
+        return ddl_partition_parse_clause(lexer, ddl);
     if (sql_lexer_take(lexer, "COMMENT"))
         return sql_lexer_string(lexer, "a comment in quotes", &ddl->comment);
     if (sql_lexer_take(lexer, "DISTRIBUTED"))
-        return parse_distribution(lexer, ddl);
+        return ddl_table_parse_distribution(lexer, ddl);
     if (sql_lexer_take(lexer, "PROPERTIES"))
         return ddl_table_parse_properties(lexer, ddl);
-    return sql_lexer_fail(lexer, "KEY, COMMENT, DISTRIBUTED BY, PROPERTIES or the end");
+    return sql_lexer_fail(lexer,
+                          "KEY, COMMENT, PARTITION BY, DISTRIBUTED BY, PROPERTIES or the end");
+}
+
+/* Without HASH, rows are distributed randomly, unless equal keys must meet in one tablet. */
+static void default_distribution(struct ddl *ddl)
+{
+    bool by_key = ddl->schema.key_model != KEY_DUPLICATE || ddl->occ;
+
+    for (uint32_t i = 0; by_key && i < ddl->schema.key_count && i < DDL_DISTRIBUTION_MAX; i++)
+        ddl->distribution[ddl->distribution_count++] = i;
+    if (ddl->bucket_count == 0)
+        ddl->bucket_count = DDL_BUCKETS_DEFAULT;
 }
 
 int ddl_table_parse(struct sql_lexer *lexer, struct ddl *ddl)
@@ -270,7 +260,7 @@ int ddl_table_parse(struct sql_lexer *lexer, struct ddl *ddl)
     if (schema_validate(schema, &reason) != 0)
         return sql_lexer_fail_at(lexer, TG_INVALID, "%s", reason.text);
     if (ddl->distribution_count == 0)
-        return sql_lexer_fail(lexer, "DISTRIBUTED BY HASH (columns) BUCKETS number");
+        default_distribution(ddl);
     for (uint32_t i = 0; i < ddl->distribution_count; i++)
         if (schema->key_model == KEY_UNIQUE && !schema->columns[ddl->distribution[i]].is_key)
             return sql_lexer_fail_at(

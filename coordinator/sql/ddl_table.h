@@ -11,4 +11,7 @@ int ddl_table_parse(struct sql_lexer *lexer, struct ddl *ddl);
 /* Parses ("name" = "value", ...) for CREATE TABLE or ALTER TABLE. Returns lexer->err. */
 int ddl_table_parse_properties(struct sql_lexer *lexer, struct ddl *ddl);
 
+/* Parses what follows DISTRIBUTED. Returns lexer->err. */
+int ddl_table_parse_distribution(struct sql_lexer *lexer, struct ddl *ddl);
+
 #endif

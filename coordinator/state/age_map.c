@@ -47,3 +47,18 @@ uint64_t age_map_timestamp(const struct age_map *map, uint64_t elapsed_ms)
     }
     return low > 0 ? map->samples[low - 1].timestamp_us : 0;
 }
+
+uint64_t age_map_settled_time(const struct age_map *map, uint64_t now_ms, uint64_t window_ms)
+{
+    uint64_t lowest_us = UINT64_MAX;
+    uint64_t age_ms = 0;
+
+    for (uint32_t i = map->count; age_ms < window_ms && i-- > 0;) {
+        const struct age_sample *sample = &map->samples[i];
+
+        age_ms = now_ms > sample->elapsed_ms ? now_ms - sample->elapsed_ms : 0;
+        if (sample->timestamp_us != 0 && sample->timestamp_us + age_ms * 1000 < lowest_us)
+            lowest_us = sample->timestamp_us + age_ms * 1000;
+    }
+    return lowest_us;
+}

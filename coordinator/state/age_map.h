@@ -25,4 +25,8 @@ void age_map_advance(struct age_map *map, struct age_sample last, uint64_t now_m
 /* The latest timestamp known to have been assigned at or before elapsed_ms, or 0. */
 uint64_t age_map_timestamp(const struct age_map *map, uint64_t elapsed_ms);
 
+/* The lowest estimate of the wall time at now_ms, from the samples of the last window_ms and the one
+ * before. So a forward jump counts only once it has lasted that long. UINT64_MAX without samples. */
+uint64_t age_map_settled_time(const struct age_map *map, uint64_t now_ms, uint64_t window_ms);
+
 #endif

@@ -118,16 +118,21 @@ void catalog_update_lagging(struct catalog *catalog, struct tablet *tablet)
         tablet->lagging_prev = tablet->lagging_next = NULL;
 }
 
+static void tablet_free(struct tablet *tablet)
+{
+    if (tablet == NULL)
+        return;
+    free(tablet->touched);
+    free(tablet->losses);
+    free(tablet->salvage);
+    free(tablet);
+}
+
 void table_free(struct table *table)
 {
-    for (uint32_t i = 0; table->tablets != NULL && i < table->bucket_count; i++) {
-        if (table->tablets[i] == NULL)
-            continue;
-        free(table->tablets[i]->touched);
-        free(table->tablets[i]->losses);
-        free(table->tablets[i]->salvage);
-        free(table->tablets[i]);
-    }
+    for (uint32_t i = 0; table->tablets != NULL && i < table->tablet_count; i++)
+        tablet_free(table->tablets[i]);
+    partition_map_close(&table->partitions);
     free(table->tablets);
     free(table->truncations);
     free(table->auto_ranges);
@@ -139,15 +144,39 @@ void table_free(struct table *table)
     free(table);
 }
 
+static void unindex_tablet(struct catalog *catalog, struct tablet *tablet)
+{
+    catalog->lagging_count -= (uint32_t)__builtin_popcount(tablet_lagging(tablet));
+    if (tablet->lagging_prev != NULL)
+        DL_DELETE2(catalog->lagging, tablet, lagging_prev, lagging_next);
+    HASH_DELETE(hh, catalog->tablets, tablet);
+}
+
+void catalog_remove_partition(struct catalog *catalog, struct table *table, uint32_t index)
+{
+    struct partition_map *map = &table->partitions;
+    uint32_t first = map->list[index].first_tablet;
+    uint32_t count = map->list[index].bucket_count;
+
+    for (uint32_t i = first; i < first + count; i++) {
+        unindex_tablet(catalog, table->tablets[i]);
+        tablet_free(table->tablets[i]);
+    }
+    table->tablet_count -= count;
+    memmove(table->tablets + first, table->tablets + first + count,
+            (table->tablet_count - first) * sizeof(struct tablet *));
+    record_close(partition_record, &map->list[index]);
+    for (map->count--; index < map->count; index++) {
+        map->list[index] = map->list[index + 1];
+        map->list[index].first_tablet -= count;
+    }
+}
+
 static void remove_table(struct catalog *catalog, struct table *table)
 {
     TG_CHECK(table->dropped && table->txn_refs == 0);
-    for (uint32_t i = 0; i < table->bucket_count; i++) {
-        catalog->lagging_count -= (uint32_t)__builtin_popcount(tablet_lagging(table->tablets[i]));
-        if (table->tablets[i]->lagging_prev != NULL)
-            DL_DELETE2(catalog->lagging, table->tablets[i], lagging_prev, lagging_next);
-        HASH_DELETE(hh, catalog->tablets, table->tablets[i]);
-    }
+    for (uint32_t i = 0; i < table->tablet_count; i++)
+        unindex_tablet(catalog, table->tablets[i]);
     HASH_DELETE(hh, catalog->tables, table);
     table_free(table);
 }
@@ -199,14 +228,27 @@ bool catalog_has_lagging(const struct catalog *catalog, node_id node)
     return false;
 }
 
+uint64_t partitions_bytes(const struct partition_map *map)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < map->count; i++) {
+        const struct partition *partition = &map->list[i];
+        bytes += sizeof *partition + partition->truncation_count * sizeof(version_t);
+        for (uint32_t r = 0; r < partition->range_count; r++)
+            bytes += sizeof partition->ranges[r] + partition->ranges[r].from.len +
+                     partition->ranges[r].to.len;
+    }
+    return bytes;
+}
+
 uint64_t catalog_bytes(const struct catalog *catalog)
 {
     uint64_t bytes = 0;
     for (const struct table *table = catalog->tables; table != NULL; table = table->hh.next) {
         bytes += sizeof *table + (table->comment != NULL ? strlen(table->comment) : 0) +
                  table->truncation_count * sizeof(version_t) + time_index_bytes(&table->times) +
-                 table_retention_bytes(&table->retention);
-        for (uint32_t i = 0; i < table->bucket_count; i++)
+                 table_retention_bytes(&table->retention) + partitions_bytes(&table->partitions);
+        for (uint32_t i = 0; i < table->tablet_count; i++)
             bytes += sizeof(struct tablet) + table->tablets[i]->touched_count * sizeof(version_t) +
                      table->tablets[i]->loss_count * sizeof(struct lost_versions);
     }
@@ -258,10 +300,33 @@ version_t table_last_truncation(const struct table *table, version_t at)
     return count > 0 ? table->truncations[count - 1] : 0;
 }
 
+struct partition *tablet_partition(const struct tablet *tablet)
+{
+    struct partition *partition = partition_by_id(&tablet->table->partitions, tablet->partition);
+    TG_CHECK(partition != NULL);
+    return partition;
+}
+
+void partition_add_truncation(struct partition *partition, version_t version)
+{
+    partition->truncations = state_realloc(partition->truncations,
+                                           partition->truncation_count + (size_t)1, sizeof version);
+    partition->truncations[partition->truncation_count++] = version;
+}
+
+version_t tablet_last_truncation(const struct tablet *tablet)
+{
+    return tablet_partition(tablet)->emptied;
+}
+
 void table_forget_before(struct table *table, version_t horizon)
 {
     TG_CHECK(horizon <= table->visible);
     remove_superseded(table->truncations, &table->truncation_count, horizon);
+    for (uint32_t i = 0; i < table->partitions.count; i++) {
+        struct partition *partition = &table->partitions.list[i];
+        remove_superseded(partition->truncations, &partition->truncation_count, horizon);
+    }
 }
 
 void tablet_touch(struct tablet *tablet, version_t version)
@@ -336,7 +401,7 @@ const struct lost_versions *tablet_find_loss(const struct tablet *tablet, versio
 
 bool table_version_is_lost(const struct table *table, version_t version)
 {
-    for (uint32_t i = 0; i < table->bucket_count; i++) {
+    for (uint32_t i = 0; i < table->tablet_count; i++) {
         if (tablet_find_loss(table->tablets[i], version) != NULL)
             return true;
     }

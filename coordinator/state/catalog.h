@@ -8,6 +8,7 @@
 
 #include "common/base/checksum.h"
 #include "common/base/hash.h"
+#include "common/model/dynamic_partition.h"
 #include "common/model/ids.h"
 #include "common/model/schema.h"
 #include "common/proto/msg_archive.h"
@@ -59,6 +60,7 @@ RECORD_DECLARE(salvage, SALVAGE_FIELDS);
 struct tablet {
     tablet_id id;
     struct table *table;
+    partition_id partition;
     uint32_t bucket;
     uint8_t replica_count;                 /* number of slots, including free ones */
     struct replica replicas[REPLICAS_MAX]; /* a replica never changes its slot */
@@ -103,17 +105,20 @@ struct table {
     struct schema schema;
     char *comment;
     uint32_t distribution_count;
-    uint32_t *distribution;
-    uint32_t bucket_count;
+    uint32_t *distribution;   /* none for RANDOM */
+    uint32_t default_buckets; /* of a new partition */
     uint8_t replication;
     bool write_all;
     bool occ;
-    bool dropped;           /* kept while unfinished transactions reference it */
-    partition_id partition; /* the one implicit partition */
+    bool dropped;                    /* kept while unfinished transactions reference it */
+    struct partition_map partitions; /* includes dropped ones that a stored version has */
+    struct dynamic_properties dynamic;
+    uint64_t dynamic_seq; /* incremented when they change */
     uint64_t created_us;
     struct table_retention retention;
     uint64_t placement_epoch;
-    struct tablet **tablets; /* bucket order, owned */
+    uint32_t tablet_count;
+    struct tablet **tablets; /* by partition and bucket, and so by id; owned */
     version_t committed;     /* latest committed version */
     version_t visible;       /* latest visible version; all earlier ones are visible */
     /* The TRUNCATE versions above the horizon and the last one before; ascending; owned. */
@@ -173,6 +178,7 @@ int catalog_find_any_db(const struct catalog *catalog, const char *name, struct 
 
 /* Memory of the tables, tablets and versions, excluding schemas. Visits every tablet. */
 uint64_t catalog_bytes(const struct catalog *catalog);
+uint64_t partitions_bytes(const struct partition_map *map);
 
 /* True if the node has any lagging replica. */
 bool catalog_has_lagging(const struct catalog *catalog, node_id node);
@@ -212,7 +218,10 @@ version_t tablet_next_touched(const struct tablet *tablet, version_t after);
 const struct lost_versions *tablet_find_loss(const struct tablet *tablet, version_t version);
 /* True if a loss of any tablet includes the version. */
 bool table_version_is_lost(const struct table *table, version_t version);
-/* The latest TRUNCATE at or before `at`, or 0. `at` must not be below the horizon. */
+struct partition *tablet_partition(const struct tablet *tablet);
+/* The latest visible version that emptied the tablet, or 0. */
+version_t tablet_last_truncation(const struct tablet *tablet);
+/* The latest TRUNCATE of the whole table at or before `at`, or 0. `at` must not be below the horizon. */
 version_t table_last_truncation(const struct table *table, version_t at);
 /* The latest visible version that completed at or before `us`, or 0. A result below the horizon
  * may be too high. */
@@ -231,6 +240,8 @@ static inline version_t tablet_last_touched(const struct tablet *tablet)
 void catalog_add_database(struct catalog *catalog, struct database *database);
 void catalog_add_table(struct catalog *catalog, struct table *table);
 void catalog_add_tablet(struct catalog *catalog, struct tablet *tablet);
+/* Frees a partition and its tablets. Later ones move down in both lists. */
+void catalog_remove_partition(struct catalog *catalog, struct table *table, uint32_t index);
 void catalog_close(struct catalog *catalog);
 /* References from unfinished transactions. Releasing the last one frees a dropped table. */
 void catalog_table_ref(struct table *table);
@@ -241,6 +252,7 @@ void catalog_update_lagging(struct catalog *catalog, struct tablet *tablet);
 void table_free(struct table *table);
 /* Appends a committed version and returns its number. */
 version_t table_add_version(struct table *table, bool truncate);
+void partition_add_truncation(struct partition *partition, version_t version);
 /* Forgets the truncations that only versions below the horizon need. */
 void table_forget_before(struct table *table, version_t horizon);
 void tablet_touch(struct tablet *tablet, version_t version);

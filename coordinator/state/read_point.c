@@ -115,7 +115,7 @@ static int check_changes_exist(const struct table *table, enum read_at after,
                                struct msg_read_point_reply *reply, struct tg_errmsg *msg)
 {
     version_t lost = 0;
-    for (uint32_t i = 0; i < table->bucket_count; i++)
+    for (uint32_t i = 0; i < table->tablet_count; i++)
         lost = MAX(lost, table->tablets[i]->changes_lost);
     if (after == READ_EARLIEST)
         reply->after = MAX(reply->after, lost);
@@ -148,7 +148,41 @@ static int fill_versions(const struct table *table, struct msg_read_point_reply 
     return 0;
 }
 
-static int fill_table(const struct table *table, struct msg_read_point_reply *reply)
+/* Flags the version if the feed includes it. */
+static bool mark_replacement(struct msg_read_point_reply *reply, version_t version)
+{
+    if (version <= reply->after || version - reply->after > reply->version_count)
+        return false;
+    reply->versions[version - reply->after - 1].replaces_partitions = true;
+    return true;
+}
+
+static int fill_partition(const struct table *table, const struct partition *partition,
+                          bool with_changes, struct msg_read_point_reply *reply)
+{
+    if (partition->dropped != 0 &&
+        partition->dropped <= (with_changes ? reply->after : reply->version))
+        return 0;
+    struct partition *copy = partition_map_append(&reply->partitions, partition);
+    if (copy == NULL)
+        return TG_NOMEM;
+    copy->dropped = partition->dropped;
+    mark_replacement(reply, partition->dropped);
+    for (uint32_t i = 0; with_changes && i < partition->truncation_count; i++)
+        if (mark_replacement(reply, partition->truncations[i]))
+            partition_add_truncation(copy, partition->truncations[i]);
+    /* Tablets are most of the response, and a feed usually needs those of few partitions. */
+    if (table->partitions.kind != PARTITION_NONE &&
+        partition->written <= (with_changes ? reply->after : 0))
+        copy->bucket_count = 0;
+    for (uint32_t i = 0; i < copy->bucket_count; i++)
+        fill_tablet(table->tablets[partition->first_tablet + i], reply->version,
+                    &reply->tablets[reply->tablet_count++]);
+    return 0;
+}
+
+static int fill_table(const struct table *table, bool with_changes,
+                      struct msg_read_point_reply *reply)
 {
     reply->table = table->id;
     reply->time_us = table_version_time(table, reply->version);
@@ -156,14 +190,15 @@ static int fill_table(const struct table *table, struct msg_read_point_reply *re
         return TG_NOMEM;
     reply->distribution =
         calloc(table->distribution_count > 0 ? table->distribution_count : 1, sizeof(uint32_t));
-    reply->tablets = calloc(table->bucket_count, sizeof *reply->tablets);
+    reply->tablets = calloc(table->tablet_count + 1, sizeof *reply->tablets);
     if (reply->distribution == NULL || reply->tablets == NULL)
         return TG_NOMEM;
     reply->distribution_count = table->distribution_count;
     memcpy(reply->distribution, table->distribution, table->distribution_count * sizeof(uint32_t));
-    reply->tablet_count = table->bucket_count;
-    for (uint32_t i = 0; i < table->bucket_count; i++)
-        fill_tablet(table->tablets[i], reply->version, &reply->tablets[i]);
+    reply->partitions = partition_map_like(&table->partitions);
+    for (uint32_t i = 0; i < table->partitions.count; i++)
+        if (fill_partition(table, &table->partitions.list[i], with_changes, reply) != 0)
+            return TG_NOMEM;
     return 0;
 }
 
@@ -195,6 +230,6 @@ int catalog_read_point(const struct state *state, const struct msg_read_point *m
     }
     reply->read_epoch = state->read_epoch;
     if (err == 0)
-        err = fill_table(table, reply);
+        err = fill_table(table, message->with_changes, reply);
     return err == 0 ? 0 : tg_fail(msg, err, "%s", tg_strerror(err));
 }

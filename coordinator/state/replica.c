@@ -113,7 +113,7 @@ static version_t tablet_horizon_limit(const struct tablet *tablet, version_t lim
 version_t table_horizon_limit(const struct state *state, const struct table *table)
 {
     version_t limit = table->visible;
-    for (uint32_t i = 0; i < table->bucket_count; i++)
+    for (uint32_t i = 0; i < table->tablet_count; i++)
         limit = tablet_horizon_limit(table->tablets[i], limit);
     /* An unconfirmed version may be published again. The list is in commit order. */
     for (const struct txn *txn = state->txns.publishing.first; txn != NULL && table->txn_refs > 0;

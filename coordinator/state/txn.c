@@ -44,6 +44,26 @@ const struct txn_load_tablet *txn_load_part(const struct txn_load *load, tablet_
                                              sizeof *load->tablets, compare_tablet);
 }
 
+static int compare_publish(const void *a, const void *b)
+{
+    const struct txn_publish_tablet *x = a;
+    const struct txn_publish_tablet *y = b;
+    if (x->table_index != y->table_index)
+        return x->table_index < y->table_index ? -1 : 1;
+    return (x->tablet > y->tablet) - (x->tablet < y->tablet);
+}
+
+const struct txn_publish_tablet *txn_find_publish(const struct txn *txn, table_id table,
+                                                  tablet_id tablet)
+{
+    struct txn_publish_tablet key = {.tablet = tablet};
+    while (key.table_index < txn->table_count && txn->tables[key.table_index].table != table)
+        key.table_index++;
+    return txn->publish_count == 0
+               ? NULL
+               : bsearch(&key, txn->publish, txn->publish_count, sizeof key, compare_publish);
+}
+
 bool txn_can_be_bound(const struct txn *txn, tablet_id tablet)
 {
     if (txn->state != TXN_COMMITTED)
@@ -73,7 +93,7 @@ version_t txn_table_version(const struct txn *txn, table_id table)
 
 /* ---- Encoding: here rather than in coordinator/snapshot, because txn_chunk.c caches it ---- */
 
-enum { REASON_MAX = 512, PUBLISH_TABLETS_MAX = TABLES_PER_TXN_MAX * BUCKETS_MAX };
+enum { REASON_MAX = 512 };
 
 #define LOAD_TABLET_FIELDS(F)     \
     F(UINT(tablet_id), tablet)    \
@@ -102,7 +122,7 @@ static bool validate_load(void *record)
     F(UINT(uint64_t), placement_epoch)                  \
     F(UINT(uint64_t), rows)                             \
     F(UINT(uint64_t), bytes)                            \
-    F(LIST(RECORD(txn_load_tablet), tablet_count, BUCKETS_MAX), tablets)
+    F(LIST(RECORD(txn_load_tablet), tablet_count, LOAD_TABLETS_MAX), tablets)
 static RECORD_DEFINE(txn_load, LOAD_FIELDS, .validate = validate_load);
 
 #define TABLE_REF_FIELDS(F)     \
@@ -165,5 +185,5 @@ static bool validate_txn(void *record)
     F(TEXT(REASON_MAX), reason)                                             \
     F(LIST(RECORD(txn_load), load_count, LOADS_PER_TXN_MAX), loads)         \
     F(LIST(RECORD(txn_table_ref), table_count, TABLES_PER_TXN_MAX), tables) \
-    F(LIST(RECORD(txn_publish_tablet), publish_count, PUBLISH_TABLETS_MAX), publish)
+    F(LIST(RECORD(txn_publish_tablet), publish_count, TXN_TABLETS_MAX), publish)
 RECORD_DEFINE(txn, TXN_FIELDS, .validate = validate_txn);

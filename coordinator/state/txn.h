@@ -38,10 +38,10 @@ struct txn_table_ref {
     table_id table;
     version_t version; /* from COMMITTED on */
     bool dropped;      /* dropped after COMMITTED: counts as published (rule 15) */
-    bool truncate;     /* a version that replaces everything before it */
+    bool truncate;     /* a replacecommit: it empties the tablets that it publishes */
 };
 
-/* A tablet to publish. The list is fixed at COMMITTED, in table and bucket order. */
+/* A tablet to publish. The list is fixed at COMMITTED, in order of table index and tablet id. */
 struct txn_publish_tablet {
     tablet_id tablet;
     uint32_t table_index; /* in tables */
@@ -90,6 +90,9 @@ struct txn_load *txn_find_load(const struct txn *txn, rowset_id rowset);
 struct txn_load *txn_find_request_load(const struct txn *txn, const struct request_key *key);
 /* The load's rows in the tablet, or NULL if it wrote none. */
 const struct txn_load_tablet *txn_load_part(const struct txn_load *load, tablet_id tablet);
+/* The tablet's entry in the publish list, or NULL. */
+const struct txn_publish_tablet *txn_find_publish(const struct txn *txn, table_id table,
+                                                  tablet_id tablet);
 /* True if the transaction is COMMITTED and each of its rowsets in the tablet has a sealed copy. */
 bool txn_can_be_bound(const struct txn *txn, tablet_id tablet);
 /* True if the transaction ended at least keep_ms before the elapsed time elapsed_ms. */

@@ -83,7 +83,7 @@ struct backpressure backpressure_plan(const struct state *state, const struct he
         catalog_table(db, joins ? command->load_start.table : command->begin.table);
     struct backpressure worst = {.delay_ms = archive_ms,
                                  .refuse = archive_ms == TXN_BEGIN_DELAY_MS_MAX};
-    for (uint32_t i = 0; table != NULL && i < table->bucket_count; i++) {
+    for (uint32_t i = 0; table != NULL && i < table->tablet_count; i++) {
         struct backpressure plan = plan_tablet(health, table->tablets[i], now_ms);
 
         if (plan.delay_ms > worst.delay_ms)

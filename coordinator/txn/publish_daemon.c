@@ -17,7 +17,7 @@
 #include "coordinator/txn/publish_message.h"
 
 enum { VISIBLE_TXN_BYTES = 32 /* encoded size per transaction, plus one byte per tablet */ };
-_Static_assert(TABLES_PER_TXN_MAX *BUCKETS_MAX + VISIBLE_TXN_BYTES <= PUBLISH_VISIBLE_BYTES_MAX,
+_Static_assert(TXN_TABLETS_MAX + VISIBLE_TXN_BYTES <= PUBLISH_VISIBLE_BYTES_MAX,
                "any single transaction must fit in one command");
 
 /* Publish responses received for one transaction. */
@@ -198,20 +198,18 @@ static void record_status(struct publish_daemon *d, node_id node, const struct p
 
     if (txn == NULL || txn->confirmed || slot < 0)
         return;
-    for (uint32_t i = 0; i < txn->publish_count; i++) {
-        if (txn->publish[i].tablet != bind->tablet)
-            continue;
-        if (status == PUBLISH_MISSING || status == PUBLISH_DIGEST)
-            progress_of(d, txn)->missing[i] |= (uint8_t)(1u << slot);
-        if (status == PUBLISH_BOUND) {
-            progress_of(d, txn)->bound[i] |= (uint8_t)(1u << slot);
-        } else if (status == PUBLISH_MISSING || status == PUBLISH_DIGEST ||
-                   (status == PUBLISH_LAGGING &&
-                    !predecessor_is_pending(d, bind, (unsigned)slot))) {
-            if (!tablet->replicas[slot].lagging)
-                propose_lagging(d, bind->tablet, node, bind->txn);
-        }
+    const struct txn_publish_tablet *publish = txn_find_publish(txn, bind->table, bind->tablet);
+    if (publish == NULL)
         return;
+    size_t i = (size_t)(publish - txn->publish);
+    if (status == PUBLISH_MISSING || status == PUBLISH_DIGEST)
+        progress_of(d, txn)->missing[i] |= (uint8_t)(1u << slot);
+    if (status == PUBLISH_BOUND) {
+        progress_of(d, txn)->bound[i] |= (uint8_t)(1u << slot);
+    } else if (status == PUBLISH_MISSING || status == PUBLISH_DIGEST ||
+               (status == PUBLISH_LAGGING && !predecessor_is_pending(d, bind, (unsigned)slot))) {
+        if (!tablet->replicas[slot].lagging)
+            propose_lagging(d, bind->tablet, node, bind->txn);
     }
 }
 

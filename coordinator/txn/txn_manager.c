@@ -44,6 +44,7 @@ struct txn_call {
     bool waiting;        /* for VISIBLE or for admission; no proposal or search is in flight */
     bool delayed;        /* a begin that back-pressure has held back */
     uint64_t arrived_ms; /* of a begin */
+    bool all_partitions; /* likewise */
 };
 
 struct txn_manager {
@@ -253,7 +254,7 @@ static void respond_to_begin(struct txn_call *call, const struct apply_result *r
             err = TG_TXN_ABORTED;
             error_message = txn->reason != NULL ? txn->reason : "transaction is aborted";
         } else {
-            err = txn_plan_fill(state_of(call), txn, result->rowset, &reply);
+            err = txn_plan_fill(state_of(call), txn, result->rowset, call->all_partitions, &reply);
             error_message = tg_strerror(err);
         }
     }
@@ -319,6 +320,35 @@ struct txn_manager_stats txn_manager_stats(const struct txn_manager *m)
     return m->stats;
 }
 
+static void on_partitions_added(struct consensus_request *request, int err,
+                                const struct apply_result *result)
+{
+    struct txn_call *call = request->data;
+
+    if (free_if_orphaned(call))
+        return;
+    if (err != 0)
+        fail_call(call, err, "");
+    else if (result->err != 0)
+        fail_call(call, result->err, result->msg.text);
+    else
+        propose(call);
+}
+
+static void add_partitions(struct txn_call *call, const struct msg_txn_begin *message)
+{
+    struct command command = {.type = COMMAND_PARTITION_ADD,
+                              .partitions = {.table = message->planned_table,
+                                             .partitions = message->create,
+                                             .automatic = true}};
+
+    command.partitions.candidate_count =
+        health_candidates(call->manager->health, &state_of(call)->members, call->arrived_ms,
+                          command.partitions.candidates);
+    call->request.done = on_partitions_added;
+    consensus_propose(call->manager->consensus, &command, &call->request);
+}
+
 void txn_manager_begin(struct txn_manager *m, const struct msg_txn_begin *message,
                        txn_manager_done *done, void *data)
 {
@@ -345,7 +375,11 @@ void txn_manager_begin(struct txn_manager *m, const struct msg_txn_begin *messag
     call->txn = message->join;
     call->respond = respond_to_begin;
     call->arrived_ms = clock_monotonic_ms(m->clock);
-    admit(call, call->arrived_ms);
+    call->all_partitions = message->all_partitions;
+    if (message->create.count > 0)
+        add_partitions(call, message);
+    else
+        admit(call, call->arrived_ms);
 }
 
 /* ---- Responses ---- */

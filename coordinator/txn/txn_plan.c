@@ -8,6 +8,10 @@
 
 #include "coordinator/state/auto_increment.h"
 
+/* The plan for a table with more tablets lists only the partitions that recent versions wrote, so that
+ * the cost of a small load does not grow with the table. The load asks if it needs others. */
+enum { FULL_PLAN_TABLETS = 128, RECENT_VERSIONS = 32 };
+
 static void add_node(const struct state *state, node_id node, struct msg_txn_begin_reply *reply)
 {
     const struct member *member = members_find(&state->members, node);
@@ -20,31 +24,49 @@ static void add_node(const struct state *state, node_id node, struct msg_txn_beg
     snprintf(added->rpc, sizeof added->rpc, "%s", member != NULL ? member->rpc : "");
 }
 
-static int fill_tablets(const struct state *state, const struct table *table,
+static void add_tablet(const struct state *state, const struct tablet *tablet,
+                       struct msg_txn_begin_reply *reply)
+{
+    struct load_plan_tablet *plan = &reply->tablets[reply->tablet_count++];
+
+    plan->tablet = tablet->id;
+    plan->replica_count = tablet->replica_count;
+    plan->lagging = tablet_lagging(tablet);
+    plan->catching_up = tablet_catching_up(tablet);
+    plan->quorum = (uint8_t)tablet_write_quorum(tablet);
+    for (uint8_t r = 0; r < tablet->replica_count; r++) {
+        plan->replicas[r] = tablet->replicas[r].node;
+        if (plan->replicas[r] == 0)
+            plan->lagging |= (uint8_t)(1u << r);
+        else
+            add_node(state, tablet->replicas[r].node, reply);
+    }
+}
+
+static int fill_tablets(const struct state *state, const struct table *table, bool all,
                         struct msg_txn_begin_reply *reply)
 {
-    reply->tablets = calloc(table->bucket_count, sizeof *reply->tablets);
+    reply->tablets = malloc((table->tablet_count + 1) * sizeof *reply->tablets);
     reply->nodes = calloc(NODES_MAX, sizeof *reply->nodes);
-    reply->distribution = calloc(table->distribution_count, sizeof *reply->distribution);
+    reply->distribution = calloc(table->distribution_count + 1, sizeof *reply->distribution);
     if (reply->tablets == NULL || reply->nodes == NULL || reply->distribution == NULL)
         return TG_NOMEM;
-    reply->bucket_count = table->bucket_count;
-    for (uint32_t i = 0; i < table->bucket_count; i++) {
-        const struct tablet *tablet = table->tablets[i];
-        struct load_plan_tablet *plan = &reply->tablets[i];
+    all |= table->partitions.count == 1 || table->tablet_count <= FULL_PLAN_TABLETS;
+    reply->partitions = partition_map_like(&table->partitions);
+    for (uint32_t i = 0; i < table->partitions.count; i++) {
+        const struct partition *partition = &table->partitions.list[i];
 
-        plan->tablet = tablet->id;
-        plan->replica_count = tablet->replica_count;
-        plan->lagging = tablet_lagging(tablet);
-        plan->catching_up = tablet_catching_up(tablet);
-        plan->quorum = (uint8_t)tablet_write_quorum(tablet);
-        for (uint8_t r = 0; r < tablet->replica_count; r++) {
-            plan->replicas[r] = tablet->replicas[r].node;
-            if (plan->replicas[r] == 0)
-                plan->lagging |= (uint8_t)(1u << r);
-            else
-                add_node(state, tablet->replicas[r].node, reply);
+        if (partition->dropped != 0)
+            continue;
+        if (!all &&
+            (partition->written == 0 || table->visible - partition->written >= RECENT_VERSIONS)) {
+            reply->has_more_partitions = true;
+            continue;
         }
+        if (partition_map_append(&reply->partitions, partition) == NULL)
+            return TG_NOMEM;
+        for (uint32_t bucket = 0; bucket < partition->bucket_count; bucket++)
+            add_tablet(state, table->tablets[partition->first_tablet + bucket], reply);
     }
     reply->distribution_count = table->distribution_count;
     memcpy(reply->distribution, table->distribution,
@@ -53,7 +75,7 @@ static int fill_tablets(const struct state *state, const struct table *table,
 }
 
 int txn_plan_fill(const struct state *state, const struct txn *txn, rowset_id rowset,
-                  struct msg_txn_begin_reply *reply)
+                  bool all_partitions, struct msg_txn_begin_reply *reply)
 {
     const struct txn_load *load = txn_find_load(txn, rowset);
     const struct table *table =
@@ -76,5 +98,5 @@ int txn_plan_fill(const struct state *state, const struct txn *txn, rowset_id ro
         reply->auto_end = range->end;
     }
     int err = schema_copy(&table->schema, &reply->schema);
-    return err != 0 ? err : fill_tablets(state, table, reply);
+    return err != 0 ? err : fill_tablets(state, table, all_partitions, reply);
 }

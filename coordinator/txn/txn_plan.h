@@ -9,6 +9,6 @@
 /* Fills an initialized reply for the load `rowset` of `txn`; the caller closes it. Returns 0,
  * TG_NOT_FOUND (the table was dropped) or TG_NOMEM. */
 int txn_plan_fill(const struct state *state, const struct txn *txn, rowset_id rowset,
-                  struct msg_txn_begin_reply *reply);
+                  bool all_partitions, struct msg_txn_begin_reply *reply);
 
 #endif

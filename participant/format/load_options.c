@@ -381,6 +381,15 @@ static int read_merge(const struct reader *r)
     return 0;
 }
 
+static int read_partitions(const struct reader *r)
+{
+    const char *names = header(r, "partitions");
+
+    if (names != NULL && (r->options->partitions = strdup(names)) == NULL)
+        return tg_fail(r->msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
+    return 0;
+}
+
 /* Unsupported headers that would change what is stored must fail the load. */
 static int refuse_unsupported(const struct reader *r)
 {
@@ -388,7 +397,6 @@ static int refuse_unsupported(const struct reader *r)
         const char *name;
         const char *neutral; /* the value that disables the feature, if any */
     } REFUSED[] = {
-        {"partitions", NULL},
         {"temporary_partitions", NULL},
         {"function_column.sequence_col", NULL},
         {"sql", NULL},
@@ -432,9 +440,9 @@ int load_options_parse(load_header_lookup *lookup, void *ctx, const char *defaul
 {
     /* The transaction and label come first, because error responses echo them. */
     static int (*const READERS[])(const struct reader *) = {
-        read_transaction, read_label,         read_group_commit, read_format, read_compression,
-        read_limits,      read_time_zone,     read_csv,          read_json,   read_columns,
-        read_merge,       refuse_unsupported, check_ignored};
+        read_transaction, read_label,      read_group_commit,  read_format,  read_compression,
+        read_limits,      read_time_zone,  read_csv,           read_json,    read_columns,
+        read_merge,       read_partitions, refuse_unsupported, check_ignored};
     struct reader reader = {lookup, ctx, default_label, options, msg};
 
     *options = (struct load_options){.enclose = -1, .escape = -1};
@@ -457,6 +465,8 @@ bool load_options_is_document(const struct load_options *options)
 
 void load_options_close(struct load_options *options)
 {
+    free(options->partitions);
+    options->partitions = NULL;
     time_zone_close(&options->zone);
     load_names_close(&options->columns);
     sql_tree_close(&options->where);

@@ -43,6 +43,7 @@ struct load_options {
     bool group_commit; /* changes only the label and the fields of the response */
     txn_id join;       /* txn_id header: the transaction to join; 0 to begin a new one */
 
+    char *partitions; /* comma-separated names; owned; NULL for all */
     double max_filter_ratio;
     bool strict_mode;
     struct time_zone zone;

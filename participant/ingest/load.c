@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/base/completion.h"
 #include "common/base/log.h"
 #include "common/base/thread_pool.h"
 #include "common/proto/message.h"
@@ -29,7 +30,23 @@ enum {
 };
 _Static_assert(CALL_MS >= 2 * TXN_BEGIN_DELAY_MS_MAX, "a delayed begin must not time out");
 
-enum load_phase { BEGINNING, PREFETCHING, WRITING, REPORTING, PUBLISHING, ABORTING, DONE };
+enum load_phase {
+    BEGINNING,
+    PREFETCHING,
+    WRITING,
+    EXTENDING,
+    REPORTING,
+    PUBLISHING,
+    ABORTING,
+    DONE
+};
+
+/* The worker's request for more partitions. It waits while the loop asks the leader. */
+struct plan_fetch {
+    const struct partition_map *create;
+    struct msg_txn_begin_reply *plan;
+    struct completion done;
+};
 
 struct load {
     enum load_phase state;
@@ -41,6 +58,8 @@ struct load {
     uint64_t state_deadline_ms; /* when to stop retrying the current request */
     bool report_may_have_applied;
     int worker_err;
+    struct plan_fetch *fetch; /* while EXTENDING */
+    struct loop_call fetch_post;
     struct thread_pool_job job;
     struct loop_call post;
     struct loop_timer *timer; /* created on first use */
@@ -100,7 +119,8 @@ static bool retry(struct load *load, int err)
     if (!tg_err_retry_at_leader(err) || err == TG_CANCELED /* shutdown */)
         return false;
     /* A stopped load still has to learn its outcome. */
-    bool stoppable = load->state == BEGINNING || load->state == REPORTING;
+    bool stoppable =
+        load->state == BEGINNING || load->state == EXTENDING || load->state == REPORTING;
     if (stoppable ? load_run_check(&load->run, &load->run.msg) != 0 : time_left(load, 1) == 0)
         return false;
     start_timer(load, RETRY_MS);
@@ -271,6 +291,44 @@ static void on_begin_reply(void *data, const struct rpc_reply *reply)
     }
 }
 
+/* ---- EXTENDING: repeat the begin for a plan with more partitions ---- */
+
+static void on_extend_reply(void *data, const struct rpc_reply *reply)
+{
+    struct load *load = data;
+    struct plan_fetch *fetch = load->fetch;
+
+    if (retry(load, reply->err))
+        return;
+    int err = reply->err != 0 ? reply->err : msg_txn_begin_reply_decode(reply->header, fetch->plan);
+    if (err == 0 && fetch->plan->rowset != load->run.plan.rowset) /* ours has ended and expired */
+        err = TG_TXN_ABORTED;
+    if (err != 0)
+        set_leader_error(load, err, reply->message);
+    load->state = WRITING; /* with the same worker */
+    completion_signal(&fetch->done, err);
+}
+
+static void on_fetch_posted(struct loop_call *post)
+{
+    enter(post->data, EXTENDING);
+}
+
+/* Runs on the worker. An error message is in run.msg. */
+static int fetch_plan(void *data, const struct partition_map *create,
+                      struct msg_txn_begin_reply *plan)
+{
+    struct load *load = data;
+    struct plan_fetch fetch = {.create = create, .plan = plan, .done = COMPLETION_INIT};
+
+    load->fetch = &fetch;
+    load->fetch_post = (struct loop_call){.run = on_fetch_posted, .data = load};
+    loop_post(load->run.context->loop, &load->fetch_post);
+    int err = completion_wait(&fetch.done);
+    load->fetch = NULL;
+    return err;
+}
+
 static void send_begin(struct load *load)
 {
     const struct load_options *options = load->request.options;
@@ -286,8 +344,14 @@ static void send_begin(struct load *load)
     copy_text(message.table, sizeof message.table, load->request.table);
     copy_text(message.label, sizeof message.label, options->label);
     copy_text(message.user, sizeof message.user, load->request.user);
+    message.all_partitions = load->state == EXTENDING || options->partitions != NULL;
+    if (load->state == EXTENDING) {
+        message.planned_table = load->run.plan.table;
+        message.create = *load->fetch->create;
+    }
     msg_txn_begin_encode(&message, &header);
-    call_leader(load, MSG_TXN_BEGIN, &header, on_begin_reply);
+    call_leader(load, MSG_TXN_BEGIN, &header,
+                load->state == EXTENDING ? on_extend_reply : on_begin_reply);
 }
 
 /* ---- PREFETCHING and WRITING: turn the input into sealed rowsets ---- */
@@ -439,7 +503,8 @@ static const struct {
     [BEGINNING] = {send_begin,
                    1 << BEGINNING | 1 << PREFETCHING | 1 << WRITING | 1 << ABORTING | 1 << DONE},
     [PREFETCHING] = {prefetch, 1 << WRITING},
-    [WRITING] = {start_worker, 1 << REPORTING | 1 << ABORTING},
+    [WRITING] = {start_worker, 1 << EXTENDING | 1 << REPORTING | 1 << ABORTING},
+    [EXTENDING] = {send_begin, 1 << EXTENDING},
     [REPORTING] = {send_report, 1 << REPORTING | 1 << PUBLISHING | 1 << ABORTING | 1 << DONE},
     [PUBLISHING] = {send_report, 1 << PUBLISHING | 1 << DONE},
     [ABORTING] = {send_abort, 1 << ABORTING | 1 << DONE},
@@ -511,6 +576,10 @@ struct load *load_start(struct load_context *context, const struct load_request 
                                   .options = request->options,
                                   .source = request->source,
                                   .result = &load->result,
+                                  .partitioner = {.plan = &load->run.plan,
+                                                  .log = &load->run.log,
+                                                  .fetch = fetch_plan,
+                                                  .ctx = load},
                                   .live = {.on_stop = on_stop, .data = &load->request},
                                   .deadline_ms = load->state_deadline_ms};
     load->run.node = atomic_load(&context->identity->node);

@@ -7,6 +7,8 @@
  *       |                            |           |                         ^
  *       +----------------------------+-----------+------> ABORTING --------+
  *
+ * WRITING pauses for EXTENDING when a row needs a partition that the plan does not list.
+ *
  * Once its transaction has begun, a load fails only if the leader confirms the abort. Otherwise its
  * status is LOAD_UNKNOWN (rule 11 in docs/transactions.md). */
 #ifndef TG_PARTICIPANT_INGEST_LOAD_H

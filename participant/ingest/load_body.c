@@ -223,6 +223,25 @@ static size_t memory_share(struct load_run *run)
     return share < LOAD_SHARE_MIN ? LOAD_SHARE_MIN : (size_t)share;
 }
 
+static int route(struct load_run *run, const struct field_rows *rows, struct row_batch *batch)
+{
+    uint32_t converted = batch->count;
+    int err = partitioner_run(&run->partitioner, batch, rows->lines, &run->msg);
+
+    run->converter.filtered += converted - batch->count;
+    if (err == 0)
+        err = replicator_follow_plan(run->replicator);
+    if (err == 0)
+        err =
+            tablet_router_add(&run->router, batch, run->partitioner.partitions, memory_share(run));
+    if (err == TG_LIMIT && run->router.touched_count == LOAD_TABLETS_MAX)
+        return tg_fail(
+            &run->msg, err,
+            "[INTERNAL_ERROR]the load writes more than %d tablets; split it by partition",
+            LOAD_TABLETS_MAX);
+    return err;
+}
+
 /* Converts and routes all complete rows in the parser's buffer. */
 static int process_rows(struct load_run *run, struct reader *reader, bool final)
 {
@@ -236,7 +255,7 @@ static int process_rows(struct load_run *run, struct reader *reader, bool final)
         if (err == 0)
             err = row_converter_run(&run->converter, &rows, &batch);
         if (err == 0)
-            err = tablet_router_add(&run->router, &batch, memory_share(run));
+            err = route(run, &rows, &batch);
         if (err != 0)
             return run->msg.text[0] != 0 ? err : internal_error(run, err);
         if (rows.broken)
@@ -316,6 +335,9 @@ static int prepare(struct load_run *run)
     err = row_converter_init(&run->converter, &run->mapping, run->options, &run->log);
     run->converter.auto_next = run->plan.auto_first;
     run->converter.auto_end = run->plan.auto_end;
+    if (err == 0 && (err = partitioner_open(&run->partitioner, run->options->partitions,
+                                            &run->msg)) == TG_INVALID)
+        return err;
     if (err == 0)
         err = tablet_router_init(&run->router, &run->plan, emit, run);
     if (err == 0)
@@ -390,6 +412,7 @@ int load_body_run(struct load_run *run)
 
     (void)load_memory_change(&run->context->memory, &run->held, 0);
     replicator_close(run->replicator);
+    partitioner_close(&run->partitioner);
     tablet_router_close(&run->router);
     row_converter_close(&run->converter);
     row_mapping_close(&run->mapping);

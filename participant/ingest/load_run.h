@@ -5,6 +5,7 @@
 
 #include "common/proto/msg_txn.h"
 #include "participant/ingest/load.h"
+#include "participant/ingest/partitioner.h"
 #include "participant/ingest/replicator.h"
 #include "participant/ingest/tablet_router.h"
 
@@ -25,6 +26,7 @@ struct load_run {
     struct error_log log;
     struct row_mapping mapping;
     struct row_converter converter;
+    struct partitioner partitioner;
     struct tablet_router router;
     struct replicator *replicator;
     size_t held;          /* bytes charged to context->memory */

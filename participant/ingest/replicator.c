@@ -55,6 +55,7 @@ struct replicator {
     /* link of replica i of bucket b: link_of[b * REPLICAS_MAX + i] */
     uint8_t *link_of;
     bool *touched;
+    uint32_t tablet_count; /* of the plan, when the arrays were last sized */
 };
 
 /* A message in flight. */
@@ -88,7 +89,7 @@ static void shared_release(struct shared *shared)
     free(shared);
 }
 
-static struct shared *shared_open(const struct msg_txn_begin_reply *plan)
+static struct shared *shared_open(void)
 {
     struct shared *shared = calloc(1, sizeof *shared);
 
@@ -97,12 +98,6 @@ static struct shared *shared_open(const struct msg_txn_begin_reply *plan)
     pthread_mutex_init(&shared->lock, NULL);
     cond_init(&shared->changed);
     shared->refcount = 1;
-    shared->links = calloc((size_t)plan->node_count + 1, sizeof *shared->links);
-    shared->sealed = calloc(plan->bucket_count, 1);
-    if (shared->links == NULL || shared->sealed == NULL) {
-        shared_release(shared);
-        return NULL;
-    }
     return shared;
 }
 
@@ -117,9 +112,9 @@ static void wait_for_change(struct replicator *r)
 static void complete_request(struct request *request, int err)
 {
     struct shared *shared = request->shared;
-    struct link *link = &shared->links[request->link];
 
     pthread_mutex_lock(&shared->lock);
+    struct link *link = &shared->links[request->link];
     link->backlog -= request->bytes;
     link->in_flight--;
     shared->in_flight--;
@@ -159,9 +154,63 @@ static uint32_t find_link(const struct shared *shared, node_id node)
     return UINT32_MAX;
 }
 
+/* Returns the array with zeroed elements appended. On failure sets *err and returns it unchanged. */
+static void *extend(void *array, size_t count, size_t new_count, size_t size, int *err)
+{
+    uint8_t *extended = realloc(array, (new_count + 1) * size);
+
+    if (extended == NULL) {
+        *err = TG_NOMEM;
+        return array;
+    }
+    memset(extended + count * size, 0, (new_count - count) * size);
+    return extended;
+}
+
+static int link_replicas(struct replicator *r, uint32_t index)
+{
+    const struct load_plan_tablet *tablet = &r->options.plan->tablets[index];
+
+    for (uint32_t i = 0; i < tablet->replica_count; i++) {
+        bool vacant = tablet->replicas[i] == 0 && (tablet->lagging >> i & 1) != 0;
+        uint32_t link = vacant ? NO_LINK : find_link(r->shared, tablet->replicas[i]);
+
+        if (!vacant && link >= NO_LINK)
+            return TG_CORRUPT; /* the plan has a replica on an unlisted node */
+        r->link_of[(size_t)index * REPLICAS_MAX + i] = (uint8_t)link;
+    }
+    return 0;
+}
+
+int replicator_follow_plan(struct replicator *replicator)
+{
+    struct replicator *r = replicator;
+    const struct msg_txn_begin_reply *plan = r->options.plan;
+    struct shared *shared = r->shared;
+    int err = 0;
+
+    if (r->tablet_count == plan->tablet_count)
+        return 0;
+    r->link_of = extend(r->link_of, r->tablet_count, plan->tablet_count, REPLICAS_MAX, &err);
+    r->touched = extend(r->touched, r->tablet_count, plan->tablet_count, sizeof *r->touched, &err);
+    pthread_mutex_lock(&shared->lock);
+    shared->sealed = extend(shared->sealed, r->tablet_count, plan->tablet_count, 1, &err);
+    shared->links =
+        extend(shared->links, shared->link_count, plan->node_count, sizeof(struct link), &err);
+    for (uint32_t i = shared->link_count; err == 0 && i < plan->node_count; i++) {
+        struct link *link = &shared->links[shared->link_count++];
+        link->node = plan->nodes[i].node;
+        link->local = link->node == r->options.node;
+        memcpy(link->address, plan->nodes[i].rpc, sizeof link->address);
+    }
+    pthread_mutex_unlock(&shared->lock);
+    while (err == 0 && r->tablet_count < plan->tablet_count)
+        err = link_replicas(r, r->tablet_count++);
+    return err;
+}
+
 int replicator_open(const struct replicator_options *options, struct replicator **replicator)
 {
-    const struct msg_txn_begin_reply *plan = options->plan;
     struct replicator *r = calloc(1, sizeof *r);
 
     if (r == NULL)
@@ -169,35 +218,13 @@ int replicator_open(const struct replicator_options *options, struct replicator 
     r->options = *options;
     if (r->options.backlog_bytes == 0)
         r->options.backlog_bytes = REPLICATOR_BACKLOG_BYTES;
-    r->shared = shared_open(plan);
-    r->link_of = calloc((size_t)plan->bucket_count, REPLICAS_MAX);
-    r->touched = calloc(plan->bucket_count, sizeof *r->touched);
-    if (r->shared == NULL || r->link_of == NULL || r->touched == NULL) {
+    r->shared = shared_open();
+    int err = r->shared != NULL ? replicator_follow_plan(r) : TG_NOMEM;
+    if (err != 0)
         replicator_close(r);
-        return TG_NOMEM;
-    }
-    for (uint32_t i = 0; i < plan->node_count; i++) {
-        struct link *link = &r->shared->links[r->shared->link_count++];
-        link->node = plan->nodes[i].node;
-        link->local = link->node == options->node;
-        memcpy(link->address, plan->nodes[i].rpc, sizeof link->address);
-    }
-    for (uint32_t b = 0; b < plan->bucket_count; b++) {
-        for (uint32_t i = 0; i < plan->tablets[b].replica_count; i++) {
-            uint32_t link = find_link(r->shared, plan->tablets[b].replicas[i]);
-            if (plan->tablets[b].replicas[i] == 0 && (plan->tablets[b].lagging >> i & 1) != 0) {
-                r->link_of[(size_t)b * REPLICAS_MAX + i] = NO_LINK;
-                continue;
-            }
-            if (link == UINT32_MAX || plan->node_count > NODES_MAX) {
-                replicator_close(r);
-                return TG_CORRUPT; /* the plan has a replica on an unlisted node */
-            }
-            r->link_of[(size_t)b * REPLICAS_MAX + i] = (uint8_t)link;
-        }
-    }
-    *replicator = r;
-    return 0;
+    else
+        *replicator = r;
+    return err;
 }
 
 void replicator_close(struct replicator *replicator)
@@ -292,7 +319,7 @@ static int check_quorums(struct replicator *r, struct tg_errmsg *msg)
         }
         failed |= link->err != 0;
     }
-    for (uint32_t b = 0; failed && b < r->options.plan->bucket_count; b++)
+    for (uint32_t b = 0; failed && b < r->options.plan->tablet_count; b++)
         if (r->touched[b] && count_healthy(r, b, false) < quorum_of(r, b))
             return no_quorum(r, b, false, msg);
     return 0;

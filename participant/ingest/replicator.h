@@ -3,7 +3,7 @@
  *
  * A replica that fails or stalls is dropped from the load and lags once the load commits. The
  * load continues as long as every tablet has a quorum (rule 20 in docs/transactions.md). A
- * replicator is used by one thread. */
+ * replicator is used by one thread. A bucket, of whichever partition, is an index into the plan's tablets. */
 #ifndef TG_PARTICIPANT_INGEST_REPLICATOR_H
 #define TG_PARTICIPANT_INGEST_REPLICATOR_H
 
@@ -41,6 +41,8 @@ struct replicator;
 /* Copies options; what they point to must outlive the replicator. Returns TG_NOMEM, or TG_CORRUPT
  * if the plan has a replica on an unlisted node. */
 int replicator_open(const struct replicator_options *options, struct replicator **replicator);
+/* Must be called after tablets or nodes were appended to the plan. Errors as above. */
+int replicator_follow_plan(struct replicator *replicator);
 /* Does not wait for requests in flight. Accepts NULL. */
 void replicator_close(struct replicator *replicator);
 

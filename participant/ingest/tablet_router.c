@@ -11,22 +11,13 @@ int tablet_router_init(struct tablet_router *router, const struct msg_txn_begin_
                        tablet_router_emit *emit, void *ctx)
 {
     struct tablet_router *r = router;
-    uint32_t count = plan->bucket_count;
 
     *r = (struct tablet_router){.plan = plan, .emit = emit, .ctx = ctx};
-    r->memtables = calloc(count, sizeof *r->memtables);
-    r->writers = calloc(count, sizeof *r->writers);
-    r->opened = calloc(count, sizeof *r->opened);
-    r->touched = calloc(count, sizeof *r->touched);
-    r->starts = calloc((size_t)count + 1, sizeof *r->starts);
     r->distribution = calloc((size_t)plan->distribution_count + 1, sizeof *r->distribution);
     r->scratch = memtable_scratch_open();
     r->encoder = block_encoder_open();
-    if (r->memtables == NULL || r->writers == NULL || r->opened == NULL || r->touched == NULL ||
-        r->starts == NULL || r->distribution == NULL || r->scratch == NULL || r->encoder == NULL)
+    if (r->distribution == NULL || r->scratch == NULL || r->encoder == NULL)
         return TG_NOMEM;
-    for (uint32_t i = 0; i < count; i++)
-        memtable_init(&r->memtables[i], &plan->schema);
     return 0;
 }
 
@@ -34,15 +25,13 @@ void tablet_router_close(struct tablet_router *router)
 {
     struct tablet_router *r = router;
 
-    for (uint32_t i = 0; r->plan != NULL && i < r->plan->bucket_count; i++) {
-        if (r->memtables != NULL)
-            memtable_close(&r->memtables[i]);
-        if (r->opened != NULL && r->opened[i])
-            rowset_writer_close(&r->writers[i]);
+    for (uint32_t i = 0; i < r->touched_count; i++) {
+        struct tablet_output *output = r->outputs[r->touched[i]];
+        memtable_close(&output->memtable);
+        rowset_writer_close(&output->writer);
+        free(output);
     }
-    free(r->memtables);
-    free(r->writers);
-    free(r->opened);
+    free(r->outputs);
     free(r->touched);
     free(r->starts);
     free(r->distribution);
@@ -55,43 +44,39 @@ void tablet_router_close(struct tablet_router *router)
     *r = (struct tablet_router){0};
 }
 
-static int open_writer(struct tablet_router *r, uint32_t bucket)
+static int open_output(struct tablet_router *r, uint32_t bucket)
 {
-    struct rowset_writer *writer = &r->writers[bucket];
-
-    if (r->opened[bucket])
-        return 0;
+    if (r->touched_count == LOAD_TABLETS_MAX)
+        return TG_LIMIT;
+    struct tablet_output *output = r->outputs[bucket] = malloc(sizeof *output);
+    if (output == NULL)
+        return TG_NOMEM;
+    r->touched[r->touched_count++] = bucket;
+    memtable_init(&output->memtable, &r->plan->schema);
+    struct rowset_writer *writer = &output->writer;
     int err = rowset_writer_init(writer, &r->plan->schema);
-    if (err != 0) {
-        rowset_writer_close(writer);
-        return err;
-    }
     writer->meta.tablet = r->plan->tablets[bucket].tablet;
     writer->meta.rowset = r->plan->rowset;
     writer->meta.table = r->plan->table;
     writer->meta.txn = r->plan->txn;
     writer->meta.schema_id = r->plan->schema.id;
     writer->meta.load_no = r->plan->load_no;
-    r->opened[bucket] = true;
-    r->touched[r->touched_count++] = bucket;
-    return 0;
+    return err;
 }
 
 /* Sorts a bucket's memtable and emits it as one segment. */
 static int flush(struct tablet_router *r, uint32_t bucket)
 {
-    struct memtable *memtable = &r->memtables[bucket];
+    struct memtable *memtable = &r->outputs[bucket]->memtable;
     const struct vector *const *columns;
     uint32_t rows;
 
     if (memtable->rows == 0)
         return 0;
-    int err = open_writer(r, bucket);
-    if (err == 0)
-        err = memtable_sort(memtable, r->scratch, &columns, &rows);
+    int err = memtable_sort(memtable, r->scratch, &columns, &rows);
     if (err != 0)
         return err;
-    struct rowset_writer *writer = &r->writers[bucket];
+    struct rowset_writer *writer = &r->outputs[bucket]->writer;
     uint64_t offset = writer->meta.bytes;
     buf_clear(&r->content);
     err = rowset_writer_segment(writer, r->encoder, columns, rows, &r->content);
@@ -105,9 +90,10 @@ static int flush(struct tablet_router *r, uint32_t bucket)
 static int append(struct tablet_router *r, uint32_t bucket, const struct vector *columns,
                   const uint32_t *order, uint32_t count)
 {
-    struct memtable *memtable = &r->memtables[bucket];
+    int err = count > 0 && r->outputs[bucket] == NULL ? open_output(r, bucket) : 0;
 
-    while (count > 0) {
+    while (err == 0 && count > 0) {
+        struct memtable *memtable = &r->outputs[bucket]->memtable;
         uint32_t space = MEMTABLE_ROWS_MAX - memtable->rows;
         uint32_t take = count < space ? count : space;
         /* A NULL order always starts at row 0, so a split batch needs an explicit one. */
@@ -117,17 +103,36 @@ static int append(struct tablet_router *r, uint32_t bucket, const struct vector 
             order = r->order;
         }
         r->memory -= memtable->memory;
-        int err = memtable_append(memtable, columns, order, take);
+        err = memtable_append(memtable, columns, order, take);
         r->memory += memtable->memory;
         if (err == 0 && memtable->rows == MEMTABLE_ROWS_MAX)
             err = flush(r, bucket);
-        if (err != 0)
-            return err;
         count -= take;
         if (order != NULL)
             order += take;
     }
-    return 0;
+    return err;
+}
+
+static int follow_plan(struct tablet_router *r)
+{
+    size_t count = r->plan->tablet_count;
+
+    if (count == r->bucket_count)
+        return 0;
+    struct tablet_output **outputs = realloc(r->outputs, count * sizeof(struct tablet_output *));
+    if (outputs == NULL)
+        return TG_NOMEM;
+    r->outputs = outputs;
+    while (r->bucket_count < count)
+        outputs[r->bucket_count++] = NULL;
+    uint32_t *touched = realloc(r->touched, count * sizeof *touched);
+    if (touched == NULL)
+        return TG_NOMEM;
+    r->touched = touched;
+    free(r->starts);
+    r->starts = malloc((count + 1) * sizeof *r->starts);
+    return r->starts != NULL ? 0 : TG_NOMEM;
 }
 
 static int reserve(struct tablet_router *r, uint32_t rows)
@@ -147,19 +152,37 @@ static int reserve(struct tablet_router *r, uint32_t rows)
     return TG_NOMEM;
 }
 
-/* Sorts the selected rows by bucket: bucket b's are order[starts[b] .. starts[b + 1]). */
-static void sort_by_bucket(struct tablet_router *r, const struct row_batch *batch)
+static void hash_rows(struct tablet_router *r, const struct row_batch *batch)
 {
-    const uint32_t buckets = r->plan->bucket_count;
-
     for (uint32_t i = 0; i < r->plan->distribution_count; i++)
         r->distribution[i] = &batch->columns[r->plan->distribution[i]];
-    row_key_hash(r->distribution, r->plan->distribution_count, 0, batch->rows, r->hashes);
+    if (r->plan->distribution_count > 0) {
+        row_key_hash(r->distribution, r->plan->distribution_count, 0, batch->rows, r->hashes);
+        return;
+    }
+    /* RANDOM changes buckets once per segment, so that a small load writes one tablet. Multiples of
+     * the golden ratio are spread evenly (Knuth, TAOCP 6.4). */
+    for (uint32_t i = 0; i < batch->count; i++)
+        r->hashes[batch->selected != NULL ? batch->selected[i] : i] =
+            (r->plan->rowset + (r->rows + i) / MEMTABLE_ROWS_MAX) * UINT64_C(0x9E3779B97F4A7C15);
+}
+
+/* Sorts the selected rows by bucket: bucket b's are order[starts[b] .. starts[b + 1]). */
+static void sort_by_bucket(struct tablet_router *r, const struct row_batch *batch,
+                           const uint32_t *partitions)
+{
+    const struct partition *list = r->plan->partitions.list;
+    const uint32_t buckets = r->bucket_count;
+
+    hash_rows(r, batch);
     memset(r->starts, 0, ((size_t)buckets + 1) * sizeof *r->starts);
-    for (uint32_t i = 0; i < batch->count; i++) {
+    for (uint32_t i = 0, count = batch->count; i < count; i++) {
         uint32_t row = batch->selected != NULL ? batch->selected[i] : i;
-        r->buckets[i] = (uint16_t)row_key_bucket(r->hashes[row], buckets);
-        r->starts[r->buckets[i] + 1]++;
+        const struct partition *partition = partitions != NULL ? &list[partitions[row]] : list;
+        uint32_t bucket =
+            partition->first_tablet + row_key_bucket(r->hashes[row], partition->bucket_count);
+        r->buckets[i] = bucket;
+        r->starts[bucket + 1]++;
     }
     for (uint32_t b = 0; b < buckets; b++)
         r->starts[b + 1] += r->starts[b];
@@ -177,36 +200,38 @@ int tablet_router_shrink(struct tablet_router *router, size_t memory_limit)
     struct tablet_router *r = router;
 
     while (r->memory > memory_limit) {
-        uint32_t largest = 0;
-        for (uint32_t b = 1; b < r->plan->bucket_count; b++)
-            if (r->memtables[b].memory > r->memtables[largest].memory)
-                largest = b;
+        uint32_t largest = r->touched[0];
+        for (uint32_t i = 1; i < r->touched_count; i++)
+            if (r->outputs[r->touched[i]]->memtable.memory > r->outputs[largest]->memtable.memory)
+                largest = r->touched[i];
         int err = flush(r, largest);
         if (err != 0)
             return err;
-        r->memory -= r->memtables[largest].memory;
-        memtable_close(&r->memtables[largest]);
+        r->memory -= r->outputs[largest]->memtable.memory;
+        memtable_close(&r->outputs[largest]->memtable);
     }
     return 0;
 }
 
 int tablet_router_add(struct tablet_router *router, const struct row_batch *batch,
-                      size_t memory_limit)
+                      const uint32_t *partitions, size_t memory_limit)
 {
     struct tablet_router *r = router;
     int err = reserve(r, batch->rows);
 
+    if (err == 0)
+        err = follow_plan(r);
     if (err != 0 || batch->count == 0)
         return err;
-    r->rows += batch->count;
-    if (r->plan->bucket_count == 1) {
+    if (r->plan->tablet_count == 1) {
         err = append(r, 0, batch->columns, batch->selected, batch->count);
     } else {
-        sort_by_bucket(r, batch);
-        for (uint32_t b = 0; b < r->plan->bucket_count && err == 0; b++)
+        sort_by_bucket(r, batch, partitions);
+        for (uint32_t b = 0; b < r->plan->tablet_count && err == 0; b++)
             err = append(r, b, batch->columns, r->order + r->starts[b],
                          r->starts[b + 1] - r->starts[b]);
     }
+    r->rows += batch->count;
     return err != 0 ? err : tablet_router_shrink(r, memory_limit);
 }
 
@@ -215,12 +240,13 @@ int tablet_router_finish(struct tablet_router *router)
     struct tablet_router *r = router;
     int err = 0;
 
-    for (uint32_t b = 0; b < r->plan->bucket_count && err == 0; b++) {
+    for (uint32_t i = 0; i < r->touched_count && err == 0; i++) {
+        uint32_t b = r->touched[i];
         err = flush(r, b);
-        r->memory -= r->memtables[b].memory;
-        memtable_close(&r->memtables[b]);
+        r->memory -= r->outputs[b]->memtable.memory;
+        memtable_close(&r->outputs[b]->memtable);
     }
     for (uint32_t i = 0; i < r->touched_count && err == 0; i++)
-        rowset_writer_finish(&r->writers[r->touched[i]]);
+        rowset_writer_finish(&r->outputs[r->touched[i]]->writer);
     return err;
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Routes a load's rows to one memtable per tablet and encodes full memtables as rowset segments.
- * When over its memory limit, it flushes the largest memtable early. Not thread-safe. */
+ * When over its memory limit, it flushes the largest memtable early. A bucket, of whichever partition, is an index into the plan's tablets, which may grow between batches. Not thread-safe. */
 #ifndef TG_PARTICIPANT_INGEST_TABLET_ROUTER_H
 #define TG_PARTICIPANT_INGEST_TABLET_ROUTER_H
 
@@ -15,16 +15,20 @@
 /* Receives the next bytes of a tablet's rowset, valid during the call. An error ends the load. */
 typedef int tablet_router_emit(void *ctx, uint32_t bucket, uint64_t offset, struct slice content);
 
+struct tablet_output {
+    struct memtable memtable;
+    struct rowset_writer writer;
+};
+
 struct tablet_router {
     const struct msg_txn_begin_reply *plan; /* borrowed */
     tablet_router_emit *emit;
     void *ctx;
-    size_t memory;                 /* bytes in all memtables */
-    uint64_t rows;                 /* added so far */
-    struct memtable *memtables;    /* per bucket */
-    struct rowset_writer *writers; /* per bucket; opened at the first flush */
-    bool *opened;
-    uint32_t *touched; /* buckets with an open writer, in order of their first segment */
+    size_t memory; /* bytes in all memtables */
+    uint64_t rows; /* added so far */
+    uint32_t bucket_count;
+    struct tablet_output **outputs; /* per bucket; NULL until it gets a row */
+    uint32_t *touched;              /* buckets with an output, in order of their first row */
     uint32_t touched_count;
     struct memtable_scratch *scratch;
     struct block_encoder *encoder;
@@ -32,7 +36,7 @@ struct tablet_router {
     uint32_t capacity; /* of hashes, order and buckets, in rows */
     uint64_t *hashes;
     uint32_t *order;
-    uint16_t *buckets;
+    uint32_t *buckets;
     uint32_t *starts; /* bucket_count + 1 */
     const struct vector **distribution;
 };
@@ -42,10 +46,10 @@ int tablet_router_init(struct tablet_router *router, const struct msg_txn_begin_
                        tablet_router_emit *emit, void *ctx);
 void tablet_router_close(struct tablet_router *router);
 
-/* Adds the batch's selected rows, then shrinks to memory_limit bytes. Returns TG_NOMEM,
+/* Adds the batch's selected rows, then shrinks to memory_limit bytes. partitions[row] is an index into the plan's partitions; NULL means 0. Returns TG_NOMEM,
  * TG_TOO_LARGE (a rowset is full), TG_LIMIT or emit's error on failure. */
 int tablet_router_add(struct tablet_router *router, const struct row_batch *batch,
-                      size_t memory_limit);
+                      const uint32_t *partitions, size_t memory_limit);
 
 /* Flushes and frees memtables, largest first, until at most memory_limit bytes remain. Errors as
  * above. */
@@ -56,7 +60,7 @@ int tablet_router_finish(struct tablet_router *router);
 /* Returns a touched bucket's rowset metadata, complete after tablet_router_finish(). */
 static inline struct rowset_meta *tablet_router_meta(struct tablet_router *router, uint32_t bucket)
 {
-    return &router->writers[bucket].meta;
+    return &router->outputs[bucket]->writer.meta;
 }
 
 #endif

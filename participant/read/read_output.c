@@ -8,6 +8,8 @@
 
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
+#include "common/base/json.h"
+#include "common/model/partition_key.h"
 #include "participant/read/read_filter.h"
 
 enum { SMALL_READ_ROWS = 65536 };
@@ -89,17 +91,61 @@ static int write_rows(void *data, const struct vector *columns, const struct vec
 
 /* ---- Change feed ---- */
 
-static void write_truncate(struct output *out, const struct read_point_version *v)
+static void write_event_field(struct output *out, const char *name, struct slice text)
 {
-    if (out->request->format == RESULT_JSON)
-        buf_printf(&out->text,
-                   "{\"_version\":%" PRIu64 ",\"_time_us\":%" PRIu64 ",\"_op\":\"truncate\"}\n",
-                   v->version, v->time_us);
-    else
-        buf_printf(&out->text, "%" PRIu64 ",%" PRIu64 ",truncate\n", v->version, v->time_us);
+    if (out->request->format == RESULT_JSON) {
+        buf_printf(&out->text, ",\"%s\":", name);
+        json_append_string(&out->text, text);
+        return;
+    }
+    buf_append_str(&out->text, ",\"");
+    for (size_t i = 0; i < text.len; i++) {
+        if (text.data[i] == '"')
+            buf_append_u8(&out->text, '"');
+        buf_append_u8(&out->text, text.data[i]);
+    }
+    buf_append_u8(&out->text, '"');
 }
 
-/* Advances to version, writing a record for each truncation passed. Returns the version's entry, or
+/* Reports that a partition, or the table if that is NULL, has lost all its rows. */
+static void write_event(struct output *out, const struct read_point_version *v, const char *op,
+                        const struct partition *partition)
+{
+    bool json = out->request->format == RESULT_JSON;
+    struct buf values = BUF_INIT;
+
+    buf_printf(&out->text,
+               json ? "{\"_version\":%" PRIu64 ",\"_time_us\":%" PRIu64 ",\"_op\":\"%s\""
+                    : "%" PRIu64 ",%" PRIu64 ",%s",
+               v->version, v->time_us, op);
+    if (partition != NULL) {
+        partition_print_values(&out->point->partitions, &out->point->schema, partition, &values);
+        write_event_field(out, "_partition", slice_str(partition->name));
+        write_event_field(out, "_values", buf_slice(&values));
+    }
+    buf_append_str(&out->text, json ? "}\n" : "\n");
+    if (values.err != 0)
+        out->text.err = values.err;
+    buf_close(&values);
+}
+
+static void write_events(struct output *out, const struct read_point_version *v)
+{
+    const struct partition_map *map = &out->point->partitions;
+
+    if (v->replace)
+        write_event(out, v, "truncate", NULL);
+    for (uint32_t i = 0; v->replaces_partitions && i < map->count; i++) {
+        if (out->terms->named != NULL && !out->terms->named[i])
+            continue;
+        if (map->list[i].dropped == v->version)
+            write_event(out, v, "drop_partition", &map->list[i]);
+        else if (partition_is_truncated_by(&map->list[i], v->version))
+            write_event(out, v, "truncate_partition", &map->list[i]);
+    }
+}
+
+/* Advances to version, writing the events of those passed. Returns the version's entry, or
  * NULL if the read point does not list it. */
 static const struct read_point_version *advance_to(struct output *out, version_t version)
 {
@@ -109,10 +155,8 @@ static const struct read_point_version *advance_to(struct output *out, version_t
            point->versions[out->next_version].version <= version) {
         const struct read_point_version *v = &point->versions[out->next_version++];
 
-        if (v->replace && out->request->skip == 0)
-            write_truncate(out, v);
-        else if (v->replace && v->version > out->request->after.value + 1)
-            write_truncate(out, v);
+        if (out->request->skip == 0 || v->version > out->request->after.value + 1)
+            write_events(out, v);
     }
     if (out->next_version == 0 || point->versions[out->next_version - 1].version != version)
         return NULL;
@@ -203,7 +247,8 @@ static int run_rows(struct output *out, const struct table_reader_context *conte
         .columns = out->terms->ids,
         .include_deleted = request->include_deleted,
         .in_key_order = request->in_key_order,
-        .bucket = out->terms->bucket,
+        .tablet_count = out->terms->tablet_count,
+        .tablets = out->terms->tablets,
         .from = slice_of(out->terms->from.data, out->terms->from.len),
         .to = slice_of(out->terms->to.data, out->terms->to.len),
         .limit = changes || out->filter != NULL ? 0 : request->limit,

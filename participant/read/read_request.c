@@ -290,6 +290,16 @@ static int get_where(struct parser *p, struct sql_tree *tree)
     return err != 0 ? tg_wrap(p->msg, err == TG_NOMEM ? err : TG_INVALID, "parameter where") : 0;
 }
 
+static int get_partitions(struct parser *p, struct read_request *request)
+{
+    int err = get(p, "partitions");
+
+    if (err != 0)
+        return err == TG_NOT_FOUND ? 0 : err;
+    request->partitions = strdup(p->text);
+    return request->partitions != NULL ? 0 : TG_NOMEM;
+}
+
 static int get_all(struct parser *p, struct read_request *request)
 {
     bool csv = false;
@@ -308,6 +318,8 @@ static int get_all(struct parser *p, struct read_request *request)
         err = get_choice(p, "order", "none", "key", &request->in_key_order);
     if (err == 0)
         err = get_limit(p, request);
+    if (err == 0)
+        err = get_partitions(p, request);
     if (err == 0)
         err = get_bool(p, "include_deleted", &request->include_deleted);
     if (err == 0)
@@ -335,7 +347,7 @@ static int get_all(struct parser *p, struct read_request *request)
 
 #define COMMON_PARAMETERS                                                               \
     "version", "as_of", "savepoint", "columns", "where", "timezone", "limit", "format", \
-        "consistency", "include_deleted"
+        "consistency", "include_deleted", "partitions"
 
 const char *const *read_request_parameters(enum read_kind kind, size_t *count)
 {
@@ -382,6 +394,8 @@ int read_request_parse(enum read_kind kind, const char *db, const char *table,
 void read_request_close(struct read_request *request)
 {
     sql_tree_close(&request->where);
+    free(request->partitions);
+    request->partitions = NULL;
     time_zone_close(&request->zone);
     for (uint32_t i = 0; i < READ_KEYS_MAX; i++) {
         buf_close(&request->from[i]);

@@ -34,6 +34,7 @@ struct read_request {
     uint64_t skip;                 /* _changes: rows of version after+1 already returned */
     bool local;                    /* consistency=local */
     char columns[READ_TEXT_BYTES]; /* "" = all visible columns */
+    char *partitions;              /* comma-separated names; owned; NULL = all */
     uint64_t limit;                /* 0 = all */
     struct sql_tree where;         /* empty if absent; owned */
     uint64_t now_us;               /* for now() in `where`; the caller sets it */
@@ -68,9 +69,11 @@ struct read_terms {
     struct result_column *output; /* names point into the schema: owned */
     int delete_sign;              /* index in ids, -1 if not read */
     struct buf from, to;          /* encoded keys: owned */
-    int64_t bucket;               /* the only tablet that can hold the key, -1 if unknown */
+    uint32_t tablet_count;
+    uint32_t *tablets; /* indexes of the point's tablets that can hold matching rows; owned */
+    bool *named;       /* per partition of the point; owned; NULL = all */
 };
-/* Fails with TG_INVALID (unknown column, invalid or too many key values) or TG_NOMEM. Close terms
+/* Fails with TG_INVALID (unknown column or partition, invalid or too many key values) or TG_NOMEM. Close terms
  * even on failure. */
 int read_terms_resolve(const struct read_request *request, const struct msg_read_point_reply *point,
                        struct read_terms *terms, struct tg_errmsg *msg);

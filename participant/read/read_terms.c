@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Resolves a read against the schema: column ids, encoded key bounds and the bucket of a key. */
+/* Resolves a read against the schema: column ids, encoded key bounds and the tablets to read. */
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -113,6 +113,8 @@ static int key_open(const struct schema *schema, const struct time_zone *zone,
     if (count > schema->key_count)
         return tg_fail(msg, TG_INVALID, "got %u key values, but the table has %u key columns",
                        count, schema->key_count);
+    if (count == 0)
+        return 0;
     key->vectors = calloc(count + 1, sizeof *key->vectors);
     key->columns = calloc(count + 1, sizeof *key->columns);
     if (key->vectors == NULL || key->columns == NULL)
@@ -126,50 +128,109 @@ static int key_open(const struct schema *schema, const struct time_zone *zone,
     return err;
 }
 
-static int encode_key(const struct schema *schema, const struct time_zone *zone,
-                      const struct buf *texts, uint32_t count, struct buf *out,
-                      struct tg_errmsg *msg)
-{
-    struct key key;
-    int err = key_open(schema, zone, texts, count, &key, msg);
+/* ---- Pruning ---- */
 
-    if (err == 0) {
-        row_key_encode(key.columns, count, 0, out);
-        err = check_key(out, msg);
+/* Encodes the leading partition columns that the key has, and returns their number. A bound of a
+ * range says nothing about a column unless all key columns before it are included. */
+static uint32_t encode_partition_prefix(const struct partition_map *map, const struct key *key,
+                                        bool is_bound, struct buf *out)
+{
+    uint32_t i = 0;
+
+    for (; i < map->column_count && map->columns[i] < key->count &&
+           (!is_bound || map->columns[i] == i);
+         i++)
+        row_key_encode(&key->columns[map->columns[i]], 1, 0, out);
+    return i;
+}
+
+/* Returns false unless the key has all distribution columns. */
+static bool hash_key(const struct msg_read_point_reply *point, const struct key *key,
+                     uint64_t *hash)
+{
+    const struct vector *distribution[READ_KEYS_MAX];
+
+    if (point->distribution_count == 0 || point->distribution_count > key->count)
+        return false;
+    for (uint32_t i = 0; i < point->distribution_count; i++) {
+        if (point->distribution[i] >= key->count)
+            return false;
+        distribution[i] = key->columns[point->distribution[i]];
     }
-    key_close(&key);
+    row_key_hash(distribution, point->distribution_count, 0, 1, hash);
+    return true;
+}
+
+/* For a get, `from` and `to` are the same object. */
+static int select_tablets(const struct msg_read_point_reply *point, const struct key *from,
+                          const struct key *to, struct read_terms *terms)
+{
+    const struct partition_map *map = &point->partitions;
+    struct buf low = BUF_INIT;
+    struct buf high = BUF_INIT;
+    uint64_t hash = 0;
+    bool is_range = from != to;
+    bool has_hash = !is_range && hash_key(point, from, &hash);
+
+    encode_partition_prefix(map, from, is_range, &low);
+    uint32_t encoded = encode_partition_prefix(map, to, is_range, &high);
+    bool is_exclusive = is_range && encoded > 0 && encoded == to->count;
+    if (!is_exclusive && map->kind != PARTITION_NONE)
+        buf_append_u8(&high, PARTITION_KEY_END);
+    terms->tablets = malloc((point->tablet_count + 1) * sizeof *terms->tablets);
+    int err = terms->tablets == NULL || low.err != 0 || high.err != 0 ? TG_NOMEM : 0;
+    for (uint32_t i = 0; err == 0 && i < map->count; i++) {
+        const struct partition *partition = &map->list[i];
+
+        if (partition->bucket_count == 0 || (terms->named != NULL && !terms->named[i]) ||
+            !partition_overlaps(partition, buf_slice(&low), buf_slice(&high)))
+            continue;
+        uint32_t first = has_hash ? row_key_bucket(hash, partition->bucket_count) : 0;
+        for (uint32_t bucket = first; bucket < (has_hash ? first + 1 : partition->bucket_count);
+             bucket++)
+            terms->tablets[terms->tablet_count++] = partition->first_tablet + bucket;
+    }
+    buf_close(&low);
+    buf_close(&high);
     return err;
+}
+
+static int select_partitions(const struct read_request *request, const struct partition_map *map,
+                             struct read_terms *terms, struct tg_errmsg *msg)
+{
+    if (request->partitions == NULL)
+        return 0;
+    terms->named = calloc(map->count + 1, sizeof *terms->named);
+    return terms->named == NULL ? TG_NOMEM
+                                : partition_map_select(map, request->partitions, terms->named, msg);
 }
 
 /* A get is the range [key, key + 0xFF), which also covers a key prefix: no column encoding
  * starts with 0xFF. */
-static int make_get(const struct read_request *request, const struct msg_read_point_reply *point,
-                    struct read_terms *terms, struct tg_errmsg *msg)
+static int select_keys(const struct read_request *request, const struct msg_read_point_reply *point,
+                       struct read_terms *terms, struct tg_errmsg *msg)
 {
-    const struct schema *schema = &point->schema;
-    const struct vector *distribution[READ_KEYS_MAX];
-    struct key key;
-    uint64_t hash;
-    int err = key_open(schema, &request->zone, request->from, request->from_count, &key, msg);
+    struct key from;
+    struct key to = {0};
+    const struct key *end = request->kind == READ_GET ? &from : &to;
+    int err =
+        key_open(&point->schema, &request->zone, request->from, request->from_count, &from, msg);
 
+    if (err == 0)
+        err = key_open(&point->schema, &request->zone, request->to, request->to_count, &to, msg);
     if (err == 0) {
-        row_key_encode(key.columns, key.count, 0, &terms->from);
-        row_key_encode(key.columns, key.count, 0, &terms->to);
-        buf_append_u8(&terms->to, 0xFF);
+        row_key_encode(from.columns, from.count, 0, &terms->from);
+        row_key_encode(end->columns, end->count, 0, &terms->to);
+        if (request->kind == READ_GET)
+            buf_append_u8(&terms->to, 0xFF);
+        err = check_key(&terms->from, msg);
+    }
+    if (err == 0)
         err = check_key(&terms->to, msg);
-    }
-    bool routable = err == 0 && point->distribution_count > 0 &&
-                    point->distribution_count <= READ_KEYS_MAX && point->tablet_count > 0;
-    for (uint32_t i = 0; routable && i < point->distribution_count; i++) {
-        routable = point->distribution[i] < key.count;
-        if (routable)
-            distribution[i] = key.columns[point->distribution[i]];
-    }
-    if (routable) {
-        row_key_hash(distribution, point->distribution_count, 0, 1, &hash);
-        terms->bucket = row_key_bucket(hash, point->tablet_count);
-    }
-    key_close(&key);
+    if (err == 0)
+        err = select_tablets(point, &from, end, terms);
+    key_close(&from);
+    key_close(&to);
     return err;
 }
 
@@ -191,7 +252,6 @@ int read_terms_resolve(const struct read_request *request, const struct msg_read
     int err;
 
     memset(terms, 0, sizeof *terms);
-    terms->bucket = -1;
     terms->delete_sign = -1;
     err = select_columns(request, schema, terms, msg);
     if (err != 0)
@@ -208,18 +268,14 @@ int read_terms_resolve(const struct read_request *request, const struct msg_read
                            "column '%s' conflicts with a metadata field of this response; "
                            "use format=csv, or omit the column with columns=",
                            terms->output[i].name);
-    if (request->kind == READ_GET)
-        return make_get(request, point, terms, msg);
-    if (request->from_count > 0)
-        err = encode_key(schema, &request->zone, request->from, request->from_count, &terms->from,
-                         msg);
-    if (err == 0 && request->to_count > 0)
-        err = encode_key(schema, &request->zone, request->to, request->to_count, &terms->to, msg);
-    return err;
+    err = select_partitions(request, &point->partitions, terms, msg);
+    return err != 0 ? err : select_keys(request, point, terms, msg);
 }
 
 void read_terms_close(struct read_terms *terms)
 {
+    free(terms->tablets);
+    free(terms->named);
     free(terms->ids);
     free(terms->output);
     buf_close(&terms->from);

@@ -58,11 +58,14 @@ static int columns_open(struct columns *columns, const struct table_read *read)
     return 0;
 }
 
+enum { OPEN_INPUTS_MAX = BUCKETS_MAX /* that keep their cursors between batches */ };
+
 /* A tablet and its current batch of rows. */
 struct input {
     struct tablet_source source;
     struct vector *vectors; /* columns.count, and one for versions */
     uint32_t rows, row;
+    bool open;
 };
 
 struct reader {
@@ -72,6 +75,9 @@ struct reader {
     struct unresponsive_nodes unresponsive;
     uint32_t input_count;
     struct input *inputs;
+    uint32_t open_count;
+    struct input **heap; /* a merge's inputs that have rows, the next one first */
+    uint32_t heap_count;
     table_reader_rows *rows;
     void *data;
     uint64_t left; /* rows until the limit */
@@ -108,9 +114,17 @@ static int refill(struct reader *r, struct input *input, uint32_t max, struct tg
     input->row = 0;
     if (must_stop(r))
         return tg_fail(msg, TG_CANCELED, "read was canceled");
-    return tablet_source_next(&input->source, max, input->vectors,
-                              changes ? &input->vectors[r->columns.count] : NULL, &input->rows,
-                              msg);
+    /* A merge starts all of its inputs, but those of different partitions mostly take turns. */
+    bool may_wait = !input->source.begun && r->input_count > OPEN_INPUTS_MAX;
+    int err =
+        tablet_source_next(&input->source, max, input->vectors,
+                           changes ? &input->vectors[r->columns.count] : NULL, &input->rows, msg);
+    r->open_count -= input->open;
+    input->open = !input->source.done && !may_wait && r->open_count < OPEN_INPUTS_MAX;
+    r->open_count += input->open;
+    if (!input->open)
+        tablet_source_suspend(&input->source);
+    return err;
 }
 
 static int emit(struct reader *r, const struct vector *vectors, uint32_t rows)
@@ -159,21 +173,55 @@ static int compare_rows(const struct reader *r, const struct input *a, const str
     return order;
 }
 
-/* Returns the input with the smallest key (for changes, version), or NULL at the end. Ties go to
- * the first tablet. A linear search suffices for typical bucket counts. */
-static struct input *min_input(struct reader *r)
+/* Ties go to the tablet with the lower id. Feed tokens count rows in this order, which does not depend
+ * on which other partitions exist. */
+static bool precedes(const struct reader *r, const struct input *a, const struct input *b)
 {
-    struct input *best = NULL;
+    int order = compare_rows(r, a, b);
 
-    for (uint32_t i = 0; i < r->input_count; i++) {
-        struct input *input = &r->inputs[i];
+    return order < 0 || (order == 0 && a < b);
+}
 
-        if (input->rows == 0)
-            continue;
-        if (best == NULL || compare_rows(r, input, best) < 0)
-            best = input;
+static void sift_down(struct reader *r, uint32_t at)
+{
+    struct input *input = r->heap[at];
+
+    for (uint32_t child; (child = 2 * at + 1) < r->heap_count; at = child) {
+        if (child + 1 < r->heap_count && precedes(r, r->heap[child + 1], r->heap[child]))
+            child++;
+        if (!precedes(r, r->heap[child], input))
+            break;
+        r->heap[at] = r->heap[child];
     }
-    return best;
+    r->heap[at] = input;
+}
+
+static int start_merge(struct reader *r, uint32_t batch, struct tg_errmsg *msg)
+{
+    for (uint32_t i = 0; i < r->input_count; i++) {
+        int err = refill(r, &r->inputs[i], batch, msg);
+
+        if (err != 0)
+            return err;
+        if (r->inputs[i].rows > 0)
+            r->heap[r->heap_count++] = &r->inputs[i];
+    }
+    for (uint32_t i = r->heap_count / 2; i-- > 0;)
+        sift_down(r, i);
+    return 0;
+}
+
+static int advance_merge(struct reader *r, uint32_t batch, struct tg_errmsg *msg)
+{
+    struct input *input = r->heap[0];
+    int err = ++input->row == input->rows ? refill(r, input, batch, msg) : 0;
+
+    if (err != 0)
+        return err;
+    if (input->rows == 0)
+        r->heap[0] = r->heap[--r->heap_count];
+    sift_down(r, 0);
+    return 0;
 }
 
 static bool is_large(const struct vector *vectors, uint32_t count)
@@ -188,22 +236,18 @@ static bool is_large(const struct vector *vectors, uint32_t count)
 static int merge_inputs(struct reader *r, struct vector *out, uint32_t batch, struct tg_errmsg *msg)
 {
     uint32_t rows = 0;
-    int err = 0;
+    int err = start_merge(r, batch, msg);
 
-    for (uint32_t i = 0; i < r->input_count && err == 0; i++)
-        err = refill(r, &r->inputs[i], batch, msg);
-    while (err == 0 && r->left > rows) {
-        struct input *input = min_input(r);
+    while (err == 0 && r->left > rows && r->heap_count > 0) {
+        const struct input *input = r->heap[0];
 
-        if (input == NULL)
-            break;
         TG_CHECK(input->row < input->rows);
         for (uint32_t c = 0; c <= r->columns.count && err == 0; c++)
             if (input->vectors[c].rows > 0)
                 err = vector_append_row(&out[c], &input->vectors[c], input->row);
         rows++;
-        if (err == 0 && ++input->row == input->rows && r->left > rows)
-            err = refill(r, input, batch, msg);
+        if (err == 0 && r->left > rows)
+            err = advance_merge(r, batch, msg);
         if (err == 0 && (rows == BLOCK_ROWS || is_large(out, r->columns.count))) {
             err = emit(r, out, rows);
             rows = 0;
@@ -218,7 +262,8 @@ static int run_in_order(struct reader *r, struct tg_errmsg *msg)
 {
     uint32_t batch = TABLE_READER_ORDERED_ROWS / (r->input_count + 1) + 64;
     struct vector *out = new_vectors(&r->columns);
-    int err = out == NULL ? TG_NOMEM : 0;
+    r->heap = calloc(r->input_count + 1, sizeof(struct input *));
+    int err = out == NULL || r->heap == NULL ? TG_NOMEM : 0;
 
     if (batch > BLOCK_ROWS)
         batch = BLOCK_ROWS;
@@ -233,6 +278,7 @@ static int run_in_order(struct reader *r, struct tg_errmsg *msg)
     for (uint32_t i = 0; i < r->input_count; i++)
         close_vectors(r->inputs[i].vectors, &r->columns);
     close_vectors(out, &r->columns);
+    free(r->heap);
     return err;
 }
 
@@ -249,13 +295,13 @@ int table_reader_run(const struct table_reader_context *context, const struct ta
     };
     int err = columns_open(&r.columns, read);
 
-    r.inputs = calloc(point->tablet_count + 1, sizeof *r.inputs);
+    uint32_t count = read->tablets != NULL ? read->tablet_count : point->tablet_count;
+    r.inputs = calloc(count + 1, sizeof *r.inputs);
     if (r.inputs == NULL)
         err = TG_NOMEM;
-    for (uint32_t i = 0; i < point->tablet_count && err == 0; i++) {
-        if (read->bucket >= 0 && read->bucket != i)
-            continue;
-        err = tablet_source_open(&r.inputs[r.input_count].source, context, read, &point->tablets[i],
+    for (uint32_t i = 0; i < count && err == 0; i++) {
+        err = tablet_source_open(&r.inputs[r.input_count].source, context, read,
+                                 &point->tablets[read->tablets != NULL ? read->tablets[i] : i],
                                  r.columns.ids, r.columns.count, &r.unresponsive);
         r.input_count++;
     }

@@ -37,8 +37,9 @@ struct table_read {
     uint32_t column_count;
     const uint32_t *columns; /* stored column ids, in output order */
     bool include_deleted;
-    bool in_key_order;       /* merge the tablets instead of concatenating them */
-    int64_t bucket;          /* only this tablet; -1 = all */
+    bool in_key_order; /* merge the tablets instead of concatenating them */
+    uint32_t tablet_count;
+    const uint32_t *tablets; /* ascending indexes into the point's; NULL = all */
     struct slice from, to;   /* encoded keys: [from, to) */
     uint64_t limit;          /* rows; 0 = all */
     const atomic_bool *stop; /* optional cancellation flag, checked between blocks */

@@ -75,10 +75,17 @@ int tablet_source_open(struct tablet_source *source, const struct table_reader_c
     return message->from.err != 0 ? message->from.err : message->to.err;
 }
 
-void tablet_source_close(struct tablet_source *source)
+void tablet_source_suspend(struct tablet_source *source)
 {
     tablet_cursor_close(source->cursor);
     block_decoder_close(source->decoder);
+    source->cursor = NULL;
+    source->decoder = NULL;
+}
+
+void tablet_source_close(struct tablet_source *source)
+{
+    tablet_source_suspend(source);
     buf_close(&source->message.from);
     buf_close(&source->message.to);
     buf_close(&source->message.position);

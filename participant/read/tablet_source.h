@@ -34,6 +34,8 @@ int tablet_source_open(struct tablet_source *source, const struct table_reader_c
                        const uint32_t *columns, uint32_t column_count,
                        struct unresponsive_nodes *unresponsive);
 void tablet_source_close(struct tablet_source *source);
+/* Frees the cursor and the decoder. The next call resumes from the position. */
+void tablet_source_suspend(struct tablet_source *source);
 /* Replaces out with up to max rows; *rows is 0 at the end. Errors: TG_UNREACHABLE (no replica could
  * serve it), TG_CORRUPT (from the last replica tried), TG_EXPIRED (from any), TG_CANCELED, or one that failover cannot
  * fix, such as TG_INVALID or TG_NOMEM. */

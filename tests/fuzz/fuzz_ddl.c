@@ -6,9 +6,25 @@
 #include <string.h>
 
 #include "common/base/check.h"
+#include "common/model/partition_key.h"
 #include "coordinator/sql/ddl.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+/* Whatever parses goes into the log, so it must decode again. */
+static void check_partitions(const struct ddl *ddl)
+{
+    struct buf bytes = BUF_INIT;
+    struct partition_map again;
+    struct dynamic_policy policy;
+    record_encode(partition_map_record, &ddl->partitions, &bytes);
+    TG_CHECK(record_decode(partition_map_record, buf_slice(&bytes), &again) == 0);
+    for (uint32_t i = 0; i < again.count; i++)
+        TG_CHECK(partition_print_values(&again, &ddl->schema, &again.list[i], &bytes));
+    (void)dynamic_policy_parse(&ddl->dynamic, &again, &ddl->schema, &policy, NULL);
+    partition_map_close(&again);
+    buf_close(&bytes);
+}
 
 static void check(const struct ddl *ddl)
 {
@@ -27,6 +43,7 @@ static void check(const struct ddl *ddl)
         schema_close(&again);
         buf_close(&bytes);
     }
+    check_partitions(ddl);
     if (ddl->filter == DDL_FILTER_LIKE)
         (void)ddl_like(ddl->pattern, "a_b%c\\d");
 }

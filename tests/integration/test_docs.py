@@ -77,6 +77,10 @@ def test_retention(cluster):
     run_commands(commands("docs/retention.md"), cluster(start=False))
 
 
+def test_partitions(cluster):
+    run_commands(commands("docs/partitions.md"), cluster(start=False))
+
+
 def test_demo(cluster):
     c = cluster(start=False)
     env = {"TIDEGATE_BIN": tide.BIN, "TMPDIR": c.top, "PORT_OFFSET": str(c.ports.offset)}

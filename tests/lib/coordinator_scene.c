@@ -85,12 +85,12 @@ void coordinator_scene_done(const struct coordinator_scene *scene, node_id node,
     message->rowset = rowset;
     message->placement_epoch = table->placement_epoch;
     message->finish = finish;
-    message->rows = 10 * table->bucket_count;
+    message->rows = 10 * table->tablet_count;
     message->bytes = 100;
-    message->tablet_count = table->bucket_count;
-    message->tablets = calloc(table->bucket_count, sizeof *message->tablets);
+    message->tablet_count = table->tablet_count;
+    message->tablets = calloc(table->tablet_count, sizeof *message->tablets);
     TG_CHECK(message->tablets != NULL);
-    for (uint32_t i = 0; i < table->bucket_count; i++) {
+    for (uint32_t i = 0; i < table->tablet_count; i++) {
         struct load_report_tablet *report = &message->tablets[i];
 
         report->tablet = table->tablets[i]->id;

@@ -27,7 +27,7 @@ void fake_load_world_plan(const struct fake_load_world *w, struct msg_txn_begin_
     plan->timeout_ms = 1000000;
     plan->write_all = w->write_all;
     schema_copy(&w->schema, &plan->schema);
-    plan->bucket_count = w->buckets;
+    plan->tablet_count = w->buckets;
     plan->tablets = calloc(w->buckets, sizeof *plan->tablets);
     for (uint32_t b = 0; b < w->buckets; b++) {
         plan->tablets[b].tablet = 100 + b;
@@ -36,6 +36,7 @@ void fake_load_world_plan(const struct fake_load_world *w, struct msg_txn_begin_
         for (uint32_t i = 0; i < w->replicas; i++)
             plan->tablets[b].replicas[i] = i + 1;
     }
+    partition_map_append(&plan->partitions, &(struct partition){.bucket_count = w->buckets});
     plan->distribution_count = 1;
     plan->distribution = calloc(1, sizeof *plan->distribution);
     plan->node_count = w->replicas;

@@ -303,6 +303,9 @@ static void fill_tablets(const struct read_table *table, struct msg_read_point_r
     reply->tablet_count = table->tablet_count;
     reply->tablets = calloc(table->tablet_count, sizeof *reply->tablets);
     TG_CHECK(reply->tablets != NULL);
+    TG_CHECK(partition_map_append(&reply->partitions,
+                                  &(struct partition){.bucket_count = table->tablet_count}) !=
+             NULL);
     for (uint32_t i = 0; i < table->tablet_count; i++) {
         struct read_point_tablet *tablet = &reply->tablets[i];
 

@@ -239,7 +239,7 @@ int state_builder_done(struct state_builder *builder, txn_id id, rowset_id rowse
                           : txn->two_phase    ? LOAD_FINISH_PRECOMMIT
                                               : LOAD_FINISH_COMMIT;
     }
-    for (uint32_t i = 0; table != NULL && i < table->bucket_count && i < 64; i++) {
+    for (uint32_t i = 0; table != NULL && i < table->tablet_count && i < 64; i++) {
         if ((buckets >> i & 1) == 0)
             continue;
         struct load_report_tablet *report = &reports[message->tablet_count++];
@@ -352,9 +352,10 @@ static void check_table(const struct state *state, const struct table *table)
                                         txn_table_version(txn, table->id) == v));
         }
     }
-    for (uint32_t i = 0; i < table->bucket_count; i++) {
+    for (uint32_t i = 0; i < table->tablet_count; i++) {
         const struct tablet *tablet = table->tablets[i];
-        TG_CHECK(tablet->table == table && tablet->bucket == i);
+        TG_CHECK(tablet->table == table &&
+                 tablet_partition(tablet)->first_tablet + tablet->bucket == i);
         TG_CHECK(catalog_tablet(&state->catalog, tablet->id) == tablet);
         for (uint32_t j = 0; j < tablet->touched_count; j++) {
             TG_CHECK(tablet->touched[j] <= table->committed);

@@ -95,9 +95,13 @@ enum sim_fate sim_check_fate(const struct sim_check *check, table_id table, vers
 
 /* ---- building the model from applied state ---- */
 
-void sim_check_load(struct sim_check *check, txn_id txn, table_id table, rowset_id rowset)
+void sim_check_load(struct sim_check *check, const struct msg_txn_begin_reply *plan)
 {
-    buf_append(&check->loads, &(struct check_load){txn, table, rowset}, sizeof(struct check_load));
+    struct check_load load = {.txn = plan->txn, .table = plan->table, .rowset = plan->rowset};
+    for (uint32_t i = 0; i < plan->tablet_count; i++)
+        load.tablets |=
+            sim_tablet_bit(sim_check_table(check, plan->table), plan->tablets[i].tablet);
+    buf_append(&check->loads, &load, sizeof load);
     TG_CHECK(check->loads.err == 0);
 }
 
@@ -109,6 +113,7 @@ static void record_rowsets(struct sim_check *check, const struct txn *txn, table
     for (size_t i = 0; i < check->loads.len / sizeof *loads; i++)
         if (loads[i].txn == txn->id && loads[i].table == table) {
             TG_CHECK(version->rowset_count < SIM_VERSION_LOADS_MAX);
+            version->written[version->rowset_count] = loads[i].tablets;
             version->rowsets[version->rowset_count++] = loads[i].rowset;
         }
     for (uint32_t i = 0; i < txn->load_count; i++)
@@ -116,6 +121,24 @@ static void record_rowsets(struct sim_check *check, const struct txn *txn, table
     if (logged != version->rowset_count)
         sim_net_fail(check->net, "transaction %lu has %u loads into table %lu, expected %u",
                      txn->id, logged, table, version->rowset_count);
+}
+
+static void record_partitions(const struct table *table, struct check_table *model,
+                              version_t number)
+{
+    struct check_version *version = &model->versions[number - 1];
+    uint64_t dropped_before = number > 1 ? version[-1].dropped : 0;
+
+    version->dropped = dropped_before;
+    for (uint32_t i = 0; i < table->tablet_count; i++) {
+        const struct partition *partition = tablet_partition(table->tablets[i]);
+        uint64_t bit = sim_tablet_bit(model, table->tablets[i]->id);
+        version->dropped |= partition->dropped == number ? bit : 0;
+        version->emptied |= partition_is_truncated_by(partition, number) ? bit : 0;
+    }
+    version->truncate &= version->emptied == 0 && version->dropped == dropped_before;
+    if (version->truncate)
+        version->emptied = ~version->dropped;
 }
 
 static void record_version(struct sim_check *check, const struct state *state,
@@ -128,6 +151,7 @@ static void record_version(struct sim_check *check, const struct state *state,
         .txn = txn != NULL ? txn->id : 0,
         .truncate = txn != NULL && txn->tables[0].truncate,
     };
+    record_partitions(table, model, number);
     if (version->time_us == 0 ||
         (model->count > 0 && version->time_us <= model->versions[model->count - 1].time_us))
         sim_net_fail(check->net, "%s: the timestamp of version %lu is out of order", table->name,
@@ -141,6 +165,10 @@ static void record_version(struct sim_check *check, const struct state *state,
                      (unsigned long)number);
     else if (!version->truncate)
         record_rowsets(check, txn, table->id, version);
+    for (uint32_t i = 0; i < version->rowset_count; i++)
+        if ((version->written[i] & version->dropped) != 0)
+            sim_net_fail(check->net, "%s: version %lu writes a dropped partition", table->name,
+                         number);
     model->count++;
 }
 
@@ -148,7 +176,8 @@ static void record_version(struct sim_check *check, const struct state *state,
 static void check_flushed(struct sim_check *check, const struct check_table *model)
 {
     for (unsigned i = 0; i < SIM_PARTICIPANTS; i++)
-        for (unsigned bucket = 0; bucket < SIM_BUCKETS && check->participants[i].up; bucket++) {
+        for (unsigned bucket = 0; bucket < model->tablet_count && check->participants[i].up;
+             bucket++) {
             struct tablet_state state;
             tablet_set_state(check->participants[i].tablets, model->tablets[bucket], &state);
             if (state.visible > model->count || state.manifest->flushed > model->count)
@@ -176,6 +205,11 @@ static void record_table(struct sim_check *check, const struct state *state,
         TG_CHECK(model->versions != NULL && model->committed_us != NULL && model->lost != NULL);
     }
     TG_CHECK(table->committed < CHECK_VERSIONS_MAX);
+    for (uint32_t i = 0; i < table->tablet_count; i++)
+        if (sim_tablet_bit(model, table->tablets[i]->id) == 0) {
+            TG_CHECK(model->tablet_count < SIM_TABLETS_MAX);
+            model->tablets[model->tablet_count++] = table->tablets[i]->id;
+        }
     if (model->count < table->visible)
         check_flushed(check, model);
     while (model->count < table->visible)
@@ -187,7 +221,7 @@ static void record_table(struct sim_check *check, const struct state *state,
 /* Moves and decommissions must never leave a tablet under-replicated. */
 static void check_redundancy(struct sim_check *check, const struct table *table)
 {
-    for (uint32_t i = 0; i < table->bucket_count; i++)
+    for (uint32_t i = 0; i < table->tablet_count; i++)
         if (__builtin_popcount(tablet_all(table->tablets[i])) < table->replication)
             sim_net_fail(check->net, "%s: tablet %lu has %d replicas, expected %u", table->name,
                          (unsigned long)table->tablets[i]->id,
@@ -309,6 +343,28 @@ void sim_check_as_of(struct sim_check *check, table_id table, uint64_t us, versi
 }
 
 /* ---- read results ---- */
+
+void sim_check_point_tablets(struct sim_check *check, const struct msg_read_point_reply *point,
+                             bool changes)
+{
+    const struct check_table *model = sim_check_table(check, point->table);
+    version_t first = changes ? point->after : point->version;
+    uint64_t listed = 0;
+    uint64_t written = 0;
+
+    if (model == NULL || point->version > model->count)
+        return; /* reported with the rows */
+    uint64_t dropped = first > 0 ? model->versions[first - 1].dropped : 0;
+    for (uint32_t i = 0; i < point->tablet_count; i++)
+        listed |= sim_tablet_bit(model, point->tablets[i].tablet);
+    for (version_t v = changes ? point->after : 0; v < point->version; v++)
+        for (uint32_t i = 0; i < model->versions[v].rowset_count; i++)
+            written |= model->versions[v].written[i];
+    if ((listed & dropped) != 0 || (written & ~dropped & ~listed) != 0)
+        sim_net_fail(check->net,
+                     "version %lu of table %lu lists tablets %lx; %lx were written and %lx dropped",
+                     point->version, point->table, listed, written, dropped);
+}
 
 void sim_check_versions(struct sim_check *check, const struct msg_read_point_reply *reply)
 {

@@ -7,6 +7,7 @@
 #define TG_TESTS_SIM_SIM_CHECK_H
 
 #include "common/proto/msg_read.h"
+#include "common/proto/msg_txn.h"
 #include "tests/sim/sim_coordinator.h"
 #include "tests/sim/sim_net.h"
 #include "tests/sim/sim_participant.h"
@@ -35,7 +36,10 @@ void sim_check_applied(struct sim_check *check, unsigned coordinator);
 
 /* ---- client observations ---- */
 /* Records a load. If its transaction commits, its rows must become visible. */
-void sim_check_load(struct sim_check *check, txn_id txn, table_id table, rowset_id rowset);
+void sim_check_load(struct sim_check *check, const struct msg_txn_begin_reply *plan);
+/* A read point must list each tablet that has rows for it, and none of a partition dropped before. */
+void sim_check_point_tablets(struct sim_check *check, const struct msg_read_point_reply *point,
+                             bool changes);
 /* Records that the transaction was reported as visible. */
 void sim_check_acknowledged(struct sim_check *check, txn_id txn);
 /* Records a read of the latest version. Its transaction and all earlier ones of the table must now

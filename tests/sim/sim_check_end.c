@@ -144,7 +144,7 @@ static void report_unsettled(struct sim_check *check)
 /* All replicas of a tablet must have the same digest chain. */
 static void check_replicas(struct sim_check *check, const struct table *table)
 {
-    for (uint32_t bucket = 0; bucket < table->bucket_count; bucket++) {
+    for (uint32_t bucket = 0; bucket < table->tablet_count; bucket++) {
         const struct tablet *tablet = table->tablets[bucket];
         struct digest first = {{0}};
         node_id node = 0; /* the source of `first` */

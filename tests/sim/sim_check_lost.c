@@ -115,10 +115,9 @@ static void drop_moved_survivors(struct sim_check *check, const struct tablet *t
 void sim_check_record_lost(struct sim_check *check, const struct state *state,
                            const struct table *table, struct check_table *model)
 {
-    for (uint32_t bucket = 0; bucket < table->bucket_count; bucket++) {
+    for (uint32_t bucket = 0; bucket < table->tablet_count; bucket++) {
         struct lost_version lost = {.table = table, .tablet = table->tablets[bucket]};
-        uint8_t bit = (uint8_t)(1u << bucket);
-        model->tablets[bucket] = lost.tablet->id;
+        uint64_t bit = sim_tablet_bit(model, lost.tablet->id);
         drop_moved_survivors(check, lost.tablet);
         for (lost.version = table->committed; lost.version > 0; lost.version--) {
             if (tablet_find_loss(lost.tablet, lost.version) == NULL)
@@ -128,16 +127,14 @@ void sim_check_record_lost(struct sim_check *check, const struct state *state,
                 check->net->result->lost_versions++;
                 check_lost_version(check, state, &lost);
             }
-            lost.replaced = lost.replaced || (lost.version <= model->count &&
-                                              model->versions[lost.version - 1].truncate);
+            lost.replaced =
+                lost.replaced || (lost.version <= model->count &&
+                                  (model->versions[lost.version - 1].emptied & bit) != 0);
         }
     }
 }
 
 bool sim_check_is_lost(const struct check_table *model, tablet_id tablet, version_t version)
 {
-    for (unsigned bucket = 0; bucket < SIM_BUCKETS; bucket++)
-        if (model->tablets[bucket] == tablet)
-            return (model->lost[version - 1] >> bucket & 1) != 0;
-    return false;
+    return (model->lost[version - 1] & sim_tablet_bit(model, tablet)) != 0;
 }

@@ -8,7 +8,7 @@
 enum {
     CHECK_INDEXES_MAX = 1 << 16,
     CHECK_VERSIONS_MAX = 1 << 12,
-    CHECK_SURVIVORS_MAX = SIM_TABLES * SIM_BUCKETS * REPLICAS_MAX * 4
+    CHECK_SURVIVORS_MAX = SIM_TABLES * SIM_TABLETS_MAX * REPLICAS_MAX * 4
 };
 
 struct check_version {
@@ -16,7 +16,9 @@ struct check_version {
     txn_id txn;
     uint32_t rowset_count;
     rowset_id rowsets[SIM_VERSION_LOADS_MAX]; /* in load order */
-    bool truncate;
+    uint64_t written[SIM_VERSION_LOADS_MAX];  /* tablet masks, like the following */
+    uint64_t emptied, dropped;
+    bool truncate; /* the whole table */
 };
 
 struct check_table {
@@ -24,8 +26,9 @@ struct check_table {
     bool unique;
     version_t count; /* visible */
     struct check_version *versions;
-    tablet_id tablets[SIM_BUCKETS];
-    uint8_t *lost; /* per version: bitmask of buckets declared lost */
+    uint32_t tablet_count;
+    tablet_id tablets[SIM_TABLETS_MAX]; /* all it ever had; a mask has one bit for each */
+    uint64_t *lost;                     /* per version: the tablets declared lost */
     version_t committed;
     uint64_t *committed_us; /* per version, in virtual time */
     struct retention readable, issued;
@@ -42,6 +45,7 @@ struct check_load {
     txn_id txn;
     table_id table;
     rowset_id rowset;
+    uint64_t tablets;
 };
 
 struct check_as_of {
@@ -74,5 +78,14 @@ struct sim_check {
 };
 
 struct check_table *sim_check_table(const struct sim_check *check, table_id id);
+
+/* The tablet's bit in a mask, or 0. */
+static inline uint64_t sim_tablet_bit(const struct check_table *model, tablet_id tablet)
+{
+    for (uint32_t i = 0; i < model->tablet_count; i++)
+        if (model->tablets[i] == tablet)
+            return UINT64_C(1) << i;
+    return 0;
+}
 
 #endif

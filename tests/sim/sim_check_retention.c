@@ -90,7 +90,7 @@ static const char *check_table(const struct sim_check *check, const struct table
         return "old versions did not expire";
     if (!retention_is_subset(&model->issued, &model->readable))
         return "expired versions were not released";
-    for (uint32_t bucket = 0; bucket < table->bucket_count; bucket++) {
+    for (uint32_t bucket = 0; bucket < table->tablet_count; bucket++) {
         const struct tablet *tablet = table->tablets[bucket];
         for (unsigned i = 0; i < tablet->replica_count && problem == NULL; i++)
             if (tablet->replicas[i].node != 0)

@@ -20,10 +20,10 @@ static const struct sim_row *row_at(const struct buf *rows, size_t i)
     return i < count_of(rows) ? (const struct sim_row *)(const void *)rows->data + i : &end;
 }
 
-static bool is_bulk(const struct check_version *version)
+static bool is_bulk(const struct check_version *version, uint64_t tablet)
 {
     for (uint32_t i = 0; i < version->rowset_count; i++)
-        if (sim_content_is_bulk(version->rowsets[i]))
+        if ((version->written[i] & tablet) != 0 && sim_content_is_bulk(version->rowsets[i]))
             return true;
     return false;
 }
@@ -33,6 +33,8 @@ static void append_version(const struct check_table *model, const struct sim_que
 {
     const struct check_version *version = &model->versions[number - 1];
     for (uint32_t i = 0; i < version->rowset_count; i++) {
+        if ((version->written[i] & sim_tablet_bit(model, query->tablet)) == 0)
+            continue;
         struct sim_row rows[SIM_ROWSET_ROWS_MAX];
         uint32_t count = sim_content_rows(query->tablet, version->rowsets[i], model->unique, rows);
         for (struct sim_row *row = rows; row < rows + count; row++) {
@@ -66,16 +68,17 @@ static void expect_rows(const struct check_table *model, const struct sim_query 
                         version_t lost_kept, struct buf *out)
 {
     struct buf log = BUF_INIT;
+    uint64_t tablet = sim_tablet_bit(model, query->tablet);
     bool unordered = !model->unique && !query->in_key_order;
     for (version_t v = query->changes ? query->after + 1 : 1; v <= query->version; v++) {
         const struct check_version *version = &model->versions[v - 1];
-        if (version->truncate && !query->changes) {
+        if ((version->emptied & tablet) != 0 && !query->changes) {
             buf_clear(&log);
             buf_clear(out);
         }
         if (v <= lost_kept || !sim_check_is_lost(model, query->tablet, v))
             append_version(model, query, v,
-                           query->changes || (unordered && is_bulk(version)) ? out : &log);
+                           query->changes || (unordered && is_bulk(version, tablet)) ? out : &log);
     }
     append_by_key(model, query, &log, out);
     buf_close(&log);

@@ -217,12 +217,12 @@ static void load_report(struct sim_load *load)
                                     .wait_visible_ms = SIM_WAIT_VISIBLE_MS,
                                     .rows = SIM_BUCKETS,
                                     .bytes = 100,
-                                    .tablet_count = SIM_BUCKETS,
+                                    .tablet_count = load->plan.tablet_count,
                                     .tablets = tablets};
     message.finish = load_is_plain(load)                ? LOAD_FINISH_COMMIT
                      : load->history->kind == SIM_MULTI ? LOAD_FINISH_NONE
                                                         : LOAD_FINISH_PRECOMMIT;
-    for (unsigned i = 0; i < SIM_BUCKETS; i++)
+    for (unsigned i = 0; i < load->plan.tablet_count; i++)
         tablets[i] = (struct load_report_tablet){.tablet = load->plan.tablets[i].tablet,
                                                  .sealed = load->sealed[i],
                                                  .rows = load->metas[i].rows,
@@ -313,9 +313,9 @@ static void on_write(void *data)
 
 static void load_stage(struct sim_load *load)
 {
-    TG_CHECK(load->plan.bucket_count == SIM_BUCKETS);
+    TG_CHECK(load->plan.tablet_count <= SIM_BUCKETS);
     load->staging = 0;
-    for (unsigned bucket = 0; bucket < SIM_BUCKETS; bucket++) {
+    for (unsigned bucket = 0; bucket < load->plan.tablet_count; bucket++) {
         load->sealed[bucket] = 0;
         const struct load_plan_tablet *tablet = &load->plan.tablets[bucket];
         load->metas[bucket] = (struct rowset_meta){.tablet = tablet->tablet,
@@ -376,7 +376,7 @@ static void on_begun(void *data, int err, struct slice header)
     TG_CHECK(msg_txn_begin_reply_decode(header, &load->plan) == 0);
     load->planned = true;
     load->history->txn = load->plan.txn;
-    sim_check_load(load->clients->check, load->plan.txn, load->plan.table, load->plan.rowset);
+    sim_check_load(load->clients->check, &load->plan);
     load_stage(load);
 }
 

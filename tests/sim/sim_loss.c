@@ -55,7 +55,7 @@ static void inject_loss(struct sim_loss *loss)
                       : table_of(state, single ? 0 : (unsigned)sim_world_below(world, SIM_TABLES));
     if (table == NULL || table->visible == 0)
         return;
-    const struct tablet *tablet = table->tablets[sim_world_below(world, table->bucket_count)];
+    const struct tablet *tablet = table->tablets[sim_world_below(world, table->tablet_count)];
     unsigned spared = REPLICAS_MAX;
     if (!single && chance(loss, 400))
         spared = (unsigned)sim_world_below(world, tablet->replica_count);
@@ -92,7 +92,7 @@ static void on_declared(void *data, int err, struct slice header)
 static void declare_all(struct sim_loss *loss, const struct table *table)
 {
     for (unsigned i = 0; i < SIM_COORDINATORS; i++)
-        for (uint32_t k = 0; k < table->bucket_count; k++) {
+        for (uint32_t k = 0; k < table->tablet_count; k++) {
             struct command command = {.type = COMMAND_DECLARE_LOST,
                                       .lost = {.tablet = table->tablets[k]->id}};
             if (sim_coordinator_is_leader(loss->coordinators[i]) &&
@@ -103,7 +103,7 @@ static void declare_all(struct sim_loss *loss, const struct table *table)
 
 static bool has_lost(const struct table *table)
 {
-    for (uint32_t i = 0; i < table->bucket_count; i++)
+    for (uint32_t i = 0; i < table->tablet_count; i++)
         if (tablet_healthy(table->tablets[i]) == 0)
             return true;
     return false;

@@ -16,9 +16,10 @@ enum {
     SIM_INITIAL_PARTICIPANTS = 4, /* node ids start at 1 */
     SIM_PARTICIPANTS = 6,         /* including those added later */
     SIM_NODES = SIM_COORDINATORS + SIM_PARTICIPANTS,
-    SIM_CLIENT = -1, /* pseudo node that is never partitioned */
-    SIM_TABLES = 3,  /* db.t0 and up; the last is dropped and recreated */
-    SIM_BUCKETS = 3,
+    SIM_CLIENT = -1,           /* pseudo node that is never partitioned */
+    SIM_TABLES = 3,            /* db.t0 and up; the last is dropped and recreated */
+    SIM_BUCKETS = 3,           /* of all partitions that a table has at one time */
+    SIM_TABLETS_MAX = 64,      /* that a table ever has */
     SIM_VERSION_LOADS_MAX = 3, /* of one transaction into one table */
     SIM_LOADS_MAX = 4096
 };

@@ -386,7 +386,12 @@ static void read_tablets(void *data)
         read_free(read);
         return;
     }
+    sim_check_point_tablets(read->readers->check, &read->point, read->kind == READ_FOLLOW);
     read->left = read->point.tablet_count;
+    if (read->left == 0) {
+        read_end(read);
+        return;
+    }
     struct sim_query query = {.table = read->point.table,
                               .version = read->point.version,
                               .changes = read->kind == READ_FOLLOW,
@@ -509,7 +514,8 @@ void sim_readers_read(struct sim_readers *readers)
 
 struct statement {
     struct sim_readers *readers;
-    bool create; /* follows a DROP */
+    bool create;    /* follows a DROP */
+    bool partition; /* about p1 of t0 instead of the last table */
 };
 
 static void on_statement(void *data, int err, struct slice header);
@@ -519,7 +525,10 @@ static void create_again(struct statement *statement)
     struct sim_readers *readers = statement->readers;
     struct buf text = BUF_INIT;
     statement->create = false;
-    sim_setup_create_text(readers->net, SIM_TABLES - 1, &text);
+    if (statement->partition)
+        buf_append_str(&text, "ALTER TABLE t0 ADD PARTITION IF NOT EXISTS p1 VALUES IN (1)");
+    else
+        sim_setup_create_text(readers->net, SIM_TABLES - 1, &text);
     sim_setup_statement(readers->net, readers->coordinators, &text, on_statement, statement);
 }
 
@@ -544,7 +553,14 @@ void sim_readers_statement(struct sim_readers *readers)
     TG_CHECK(statement != NULL);
     statement->readers = readers;
     statement->create = sim_world_chance(world, 400);
-    if (statement->create)
+    statement->partition = sim_setup_has_partitions(readers->net) &&
+                           readers->net->result->statements < SIM_TABLETS_MAX - SIM_BUCKETS &&
+                           sim_world_chance(world, 700);
+    if (statement->partition && statement->create)
+        buf_append_str(&text, "ALTER TABLE t0 DROP PARTITION p1");
+    else if (statement->partition)
+        buf_printf(&text, "TRUNCATE TABLE t0 PARTITION p%u", (unsigned)sim_world_below(world, 2));
+    else if (statement->create)
         buf_printf(&text, "DROP TABLE IF EXISTS t%d", SIM_TABLES - 1);
     else
         buf_printf(&text, "TRUNCATE TABLE t%u", (unsigned)sim_world_below(world, SIM_TABLES));
@@ -590,7 +606,7 @@ void sim_readers_finish(struct sim_readers *readers, bool strict)
     const struct state *state =
         sim_coordinator_state(sim_coordinator_newest(readers->coordinators));
     for (const struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
-        for (uint32_t bucket = 0; bucket < table->bucket_count; bucket++)
+        for (uint32_t bucket = 0; bucket < table->tablet_count; bucket++)
             finish_tablet(readers, table, table->tablets[bucket]);
     for (unsigned number = 0; strict && number < SIM_TABLES; number++) {
         read_begin(readers, READ_FOLLOW, number);

@@ -17,7 +17,7 @@ struct sim_readers *sim_readers_open(struct sim_net *net, struct sim_coordinator
 void sim_readers_close(struct sim_readers *readers);
 /* Starts a random read. */
 void sim_readers_read(struct sim_readers *readers);
-/* Truncates a random table, or drops and recreates the last one. */
+/* Truncates a random table, or drops and recreates the last one; or does that to a partition. */
 void sim_readers_statement(struct sim_readers *readers);
 /* Reads every replica. If `strict`, every version is read, every retained one must succeed and the change feeds are drained;
  * otherwise the reads only serve to detect corruption. */

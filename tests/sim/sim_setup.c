@@ -277,16 +277,26 @@ void sim_setup_load_state(struct sim_net *net, struct sim_coordinator **coordina
     send_query(net, coordinators, &message, done, data);
 }
 
+bool sim_setup_has_partitions(const struct sim_net *net)
+{
+    return net->options->seed % 5 >= 3;
+}
+
 void sim_setup_create_text(const struct sim_net *net, unsigned number, struct buf *text)
 {
     bool all = number == 1 && net->options->seed % 4 == 0;
+    bool partitioned = number == 0 && sim_setup_has_partitions(net);
     bool single = number == 0 && sim_net_has_single_copies(net);
     buf_printf(text,
-               "CREATE TABLE IF NOT EXISTS t%u (%s) %s KEY(k) DISTRIBUTED BY HASH(k) "
+               "CREATE TABLE IF NOT EXISTS t%u (%s) %s KEY(k) %s DISTRIBUTED BY HASH(k) "
                "BUCKETS %d PROPERTIES (\"replication_num\" = \"%d\"%s",
                number, SIM_COLUMNS_SQL,
-               (net->options->seed / 3 + number) % 2 == 0 ? "UNIQUE" : "DUPLICATE", SIM_BUCKETS,
-               single ? 1 : 3, all ? ", \"write_quorum\" = \"all\"" : "");
+               (net->options->seed / 3 + number) % 2 == 0 ? "UNIQUE" : "DUPLICATE",
+               partitioned ? "PARTITION BY LIST(k) (PARTITION p0 VALUES IN (0) BUCKETS 2, "
+                             "PARTITION p1 VALUES IN (1))"
+                           : "",
+               partitioned ? 1 : SIM_BUCKETS, single ? 1 : 3,
+               all ? ", \"write_quorum\" = \"all\"" : "");
     struct sim_policy policy = sim_net_policy(net, number);
     buf_printf(text, ", \"retention_seconds\" = \"%u\", \"retention_versions\" = \"%u\")",
                policy.seconds, policy.versions);

@@ -24,6 +24,8 @@ void sim_setup_init(struct sim_setup *setup, struct sim_net *net,
                     struct sim_coordinator **coordinators, struct sim_participant *participants);
 /* Starts the participants and runs the world until they are registered and the tables exist. */
 bool sim_setup_prepare(struct sim_setup *setup);
+/* Whether t0 has the partitions p0 and p1. The latter is dropped and added again. */
+bool sim_setup_has_partitions(const struct sim_net *net);
 /* Appends the CREATE TABLE statement for table `number`. */
 void sim_setup_create_text(const struct sim_net *net, unsigned number, struct buf *text);
 /* Sends a statement to the leader. Takes ownership of `text`. */

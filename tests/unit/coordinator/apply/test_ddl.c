@@ -124,7 +124,7 @@ static void test_drop_and_recreate_table(void **state)
 /* Counts each node's replicas and first replicas. */
 static void count_replicas(const struct table *table, uint32_t *all, uint32_t *first)
 {
-    for (uint32_t i = 0; i < table->bucket_count; i++) {
+    for (uint32_t i = 0; i < table->tablet_count; i++) {
         const struct tablet *tablet = table->tablets[i];
         first[tablet->replicas[0].node]++;
         for (uint32_t j = 0; j < tablet->replica_count; j++) {

@@ -61,7 +61,7 @@ static uint32_t joining(struct fixture *f)
     const struct table *table = coordinator_scene_table(&f->scene, "t");
     uint32_t count = 0;
 
-    for (uint32_t i = 0; i < table->bucket_count; i++)
+    for (uint32_t i = 0; i < table->tablet_count; i++)
         count += tablet_joining(table->tablets[i]) != 0;
     return count;
 }
@@ -70,7 +70,7 @@ static void heal(struct fixture *f, node_id node)
 {
     const struct table *table = coordinator_scene_table(&f->scene, "t");
 
-    for (uint32_t i = 0; i < table->bucket_count; i++) {
+    for (uint32_t i = 0; i < table->tablet_count; i++) {
         if (tablet_joining(table->tablets[i]) == 0)
             continue;
         struct command command = {.type = COMMAND_REPLICA_CATCH_UP,

@@ -134,7 +134,7 @@ static uint32_t replicas(struct fixture *f, const char *name, node_id node)
     const struct table *t = state_builder_find(&f->b, "d", name);
     uint32_t count = 0;
 
-    for (uint32_t i = 0; i < t->bucket_count; i++)
+    for (uint32_t i = 0; i < t->tablet_count; i++)
         count += tablet_slot(t->tablets[i], node) >= 0;
     return count;
 }

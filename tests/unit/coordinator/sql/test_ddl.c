@@ -128,9 +128,6 @@ static void test_error_positions(void **state)
          "line 2, column 4: the type HLL is not supported"},
         {"CREATE TABLE t (a INT) DISTRIBUTED BY HASH(b)", TG_INVALID,
          "line 1, column 44: unknown column 'b'"},
-        {"CREATE TABLE t (a INT)", TG_SYNTAX,
-         "line 1, column 23: expected DISTRIBUTED BY HASH (columns) BUCKETS number, found the end "
-         "of the statement"},
         {"CREATE TABLE t (a INT) DISTRIBUTED BY HASH(a) BUCKETS 0", TG_INVALID,
          "line 1, column 56: a table needs at least one bucket"},
         {"CREATE TABLE t (a INT) DISTRIBUTED BY HASH(a) BUCKETS 99999999999999999999999",
@@ -141,8 +138,8 @@ static void test_error_positions(void **state)
         {"CREATE TABLE t (a INT) DISTRIBUTED BY HASH(a) PROPERTIES ('replication_num'='4')",
          TG_INVALID, "line 1, column 59: replication_num must be 1 to 3"},
         {"CREATE TABLE t (a INT) DISTRIBUTED BY HASH(a) PROPERTIES "
-         "('dynamic_partition.enable'='true')",
-         TG_UNSUPPORTED, "line 1, column 59: partitions are not supported"},
+         "('dynamic_partition.enabel'='true')",
+         TG_INVALID, "line 1, column 59: unknown property 'dynamic_partition.enabel'"},
         {"SHOW TRANSACTION WHERE status = 'visble'", TG_INVALID,
          "line 1, column 33: status must be prepare, precommitted, committed, visible or aborted"},
         {"DROP TABLE 'x'", TG_SYNTAX, "line 1, column 12: expected a table name, found ''x''"},

@@ -168,7 +168,7 @@ static void test_begin_returns_plan(void **state)
     begin(f, 1, "l", false, &response, &reply);
     assert_int_equal(response.err, 0);
     assert_int_equal(reply.txn, 1);
-    assert_int_equal(reply.bucket_count, 2);
+    assert_int_equal(reply.tablet_count, 2);
     assert_int_equal(reply.tablets[0].replica_count, 3);
     assert_int_equal(reply.node_count, 3);
     assert_string_equal(reply.nodes[0].rpc, "127.0.0.1:8060");

@@ -170,7 +170,6 @@ static void test_error_messages(void **state)
         {"escape", "ab", "escape must be single-char, actually is ab"},
         {"group_commit", "x", "group_commit can only be [async_mode, sync_mode, off_mode]"},
         {"where", "k >", "where: line 1, column 4: expected an expression"},
-        {"partitions", "p1", "not supported"},
         {"partial_columns", "true", "not supported"},
         {"function_column.sequence_col", "s", "not supported"},
         {"columns", "a, b = a +", "columns: b: line 1"},

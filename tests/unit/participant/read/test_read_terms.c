@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/model/period.h"
 #include "common/model/row_key.h"
 #include "participant/read/read_request.h"
 
@@ -37,6 +38,8 @@ static int setup(void **state)
     point->distribution[1] = 0;
     point->tablet_count = BUCKETS;
     point->tablets = calloc(BUCKETS, sizeof *point->tablets);
+    assert_non_null(
+        partition_map_append(&point->partitions, &(struct partition){.bucket_count = BUCKETS}));
     *state = point;
     return 0;
 }
@@ -62,6 +65,46 @@ static int make(struct msg_read_point_reply *point, struct read_request *request
     return err;
 }
 
+/* Partition i holds 1970-01-(i + 1) in tablets 4i to 4i + 3. */
+static void test_partition_pruning(void **state)
+{
+    static const struct {
+        enum read_kind kind;
+        const char *from[2], *to[2];
+        uint32_t first_partition, tablets;
+    } cases[] = {
+        {READ_GET, {"1970-01-02", "7"}, {0}, 1, 1},
+        {READ_GET, {"1970-01-02"}, {0}, 1, 4},
+        {READ_GET, {"1970-01-05"}, {0}, 0, 0},
+        {READ_RANGE, {"1970-01-02", "7"}, {"1970-01-03"}, 1, 4},
+        {READ_RANGE, {"1970-01-02"}, {"1970-01-03", "7"}, 1, 8},
+        {READ_RANGE, {"1970-01-03"}, {0}, 2, 8},
+        {READ_RANGE, {0}, {"1970-01-02"}, 0, 4},
+    };
+    struct msg_read_point_reply *point = *state;
+
+    partition_map_close(&point->partitions);
+    point->partitions = (struct partition_map){.kind = PARTITION_RANGE, .column_count = 1};
+    for (int64_t i = 0; i < 4; i++)
+        period_add_partition(&point->partitions, point->schema.columns[0].type, "p", PERIOD_DAY,
+                             i * 86400, (i + 1) * 86400)
+            ->bucket_count = 4;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct read_request request = {.kind = cases[i].kind};
+        struct read_terms terms;
+        struct tg_errmsg msg;
+
+        for (int k = 0; k < 2 && cases[i].from[k] != NULL; k++)
+            add_text(request.from, &request.from_count, cases[i].from[k]);
+        for (int k = 0; k < 2 && cases[i].to[k] != NULL; k++)
+            add_text(request.to, &request.to_count, cases[i].to[k]);
+        assert_int_equal(make(point, &request, &terms, &msg), 0);
+        assert_int_equal(terms.tablet_count, cases[i].tablets);
+        assert_true(terms.tablet_count == 0 || terms.tablets[0] / 4 == cases[i].first_partition);
+        read_terms_close(&terms);
+    }
+}
+
 static void test_default_columns(void **state)
 {
     struct msg_read_point_reply *point = *state;
@@ -75,7 +118,7 @@ static void test_default_columns(void **state)
     assert_int_equal(terms.delete_sign, -1);
     assert_string_equal(terms.output[3].name, "amount");
     assert_int_equal(terms.ids[3], point->schema.columns[3].id);
-    assert_int_equal(terms.bucket, -1);
+    assert_int_equal(terms.tablet_count, BUCKETS);
     assert_int_equal(terms.from.len + terms.to.len, 0);
     read_terms_close(&terms);
 }
@@ -176,10 +219,12 @@ static void test_get_by_key_prefix(void **state)
                                 slice_of(prefix.data, prefix.len)));
         assert_int_equal(terms.to.len, terms.from.len + 1);
         /* The bucket is known once all distribution columns are given. */
-        if (given >= 2)
-            assert_int_equal(terms.bucket, row_key_bucket(hash, BUCKETS));
-        else
-            assert_int_equal(terms.bucket, -1);
+        if (given >= 2) {
+            assert_int_equal(terms.tablet_count, 1);
+            assert_int_equal(terms.tablets[0], row_key_bucket(hash, BUCKETS));
+        } else {
+            assert_int_equal(terms.tablet_count, BUCKETS);
+        }
         read_terms_close(&terms);
         buf_close(&prefix);
     }
@@ -205,7 +250,7 @@ static void test_range_bounds(void **state)
     assert_true(
         slice_equal(slice_of(terms.from.data, terms.from.len), slice_of(from.data, from.len)));
     assert_true(slice_equal(slice_of(terms.to.data, terms.to.len), slice_of(to.data, to.len)));
-    assert_int_equal(terms.bucket, -1);
+    assert_int_equal(terms.tablet_count, BUCKETS);
     read_terms_close(&terms);
     buf_close(&from);
     buf_close(&to);
@@ -241,7 +286,7 @@ static void test_null_key(void **state)
     add_text(request.from, &request.from_count, "\\N");
     assert_int_equal(make(point, &request, &terms, &msg), 0);
     assert_int_equal(terms.from.data[terms.from.len - 1], 0);
-    assert_true(terms.bucket >= 0);
+    assert_int_equal(terms.tablet_count, 1);
     read_terms_close(&terms);
 }
 
@@ -266,9 +311,15 @@ static void test_oversized_key(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_default_columns),   TEST(test_column_selection), TEST(test_delete_sign),
-        TEST(test_get_by_key_prefix), TEST(test_range_bounds),     TEST(test_invalid_keys),
-        TEST(test_null_key),          TEST(test_oversized_key),
+        cmocka_unit_test_setup_teardown(test_partition_pruning, setup, teardown),
+        TEST(test_default_columns),
+        TEST(test_column_selection),
+        TEST(test_delete_sign),
+        TEST(test_get_by_key_prefix),
+        TEST(test_range_bounds),
+        TEST(test_invalid_keys),
+        TEST(test_null_key),
+        TEST(test_oversized_key),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -127,7 +127,7 @@ static void expect(struct fixture *f, unsigned reader, version_t version, versio
     buf_close(&t.text);
 }
 
-static const struct table_read ORDERED = {.in_key_order = true, .bucket = -1};
+static const struct table_read ORDERED = {.in_key_order = true};
 
 /* ---- random histories ---- */
 
@@ -244,8 +244,7 @@ static void check_changes(struct fixture *f, struct history *h)
             if (version > after)
                 buf_append(&expected, h->changes[version].data, h->changes[version].len);
             expect(f, (unsigned)(version % 2), version, after,
-                   (struct table_read){.mode = READ_TABLET_CHANGES, .bucket = -1},
-                   buf_cstr(&expected));
+                   (struct table_read){.mode = READ_TABLET_CHANGES}, buf_cstr(&expected));
         }
         buf_close(&expected);
     }
@@ -402,7 +401,7 @@ static void test_failover_mid_read(void **state)
     for (unsigned round = 0; round < 3; round++) {
         struct taking t = {.rows = 0};
         struct tg_errmsg msg = {{0}};
-        struct table_read read = {.bucket = -1, .in_key_order = round == 1};
+        struct table_read read = {.in_key_order = round == 1};
 
         /* Node 1 does not act as a replica and tries node 2 first; node 2 reads locally. */
         atomic_store(&f->nodes[0].identity.node, round == 2 ? 1 : 9);
@@ -459,7 +458,8 @@ static void test_bucket_pruning(void **state)
 
     read_table_load(&f->table, rows, 8, 8, 3);
     for (int32_t k = 0; k < 10; k++) {
-        struct table_read read = {.bucket = read_table_bucket(&f->table, k)};
+        struct table_read read = {.tablet_count = 1,
+                                  .tablets = &(uint32_t){read_table_bucket(&f->table, k)}};
         struct buf from = BUF_INIT, to = BUF_INIT;
         char expected[16] = "";
 
@@ -487,7 +487,7 @@ static void test_row_limit(void **state)
 
         for (size_t i = 0; i < sizeof limits / sizeof limits[0]; i++) {
             struct taking t = {.rows = 0};
-            struct table_read read = {.in_key_order = round == 1, .bucket = -1};
+            struct table_read read = {.in_key_order = round == 1};
             struct tg_errmsg msg;
 
             read.limit = limits[i];
@@ -509,7 +509,7 @@ static void test_callback_error_and_stop(void **state)
 
     load_many(f, 20000, 1000, 3, &expected);
     for (unsigned round = 0; round < 2; round++) {
-        struct table_read read = {.in_key_order = round == 1, .bucket = -1};
+        struct table_read read = {.in_key_order = round == 1};
         struct taking failing = {.fail_after = 1};
         struct taking stopping = {.stop_after = 1};
 

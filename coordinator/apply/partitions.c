@@ -1,0 +1,304 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Adding, dropping and truncating partitions. */
+#include "coordinator/apply/partitions.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "common/model/partition_key.h"
+#include "coordinator/apply/handlers.h"
+#include "coordinator/apply/txn_check.h"
+#include "coordinator/apply/txn_transition.h"
+#include "coordinator/state/alloc.h"
+#include "coordinator/state/partitions.h"
+
+enum { DEFINITIONS_BYTES_MAX = 2 * 1024 * 1024 /* of a table, so that they fit in a response */ };
+
+/* ---- Placement ---- */
+
+void placement_add(const struct state *state, const node_id *nodes, uint32_t count,
+                   struct placement *placement)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        const struct member *member = members_find(&state->members, nodes[i]);
+        bool is_new = member != NULL && !member->draining;
+        for (uint32_t j = 0; j < placement->count; j++)
+            is_new = is_new && placement->nodes[j] != nodes[i];
+        if (is_new)
+            placement->nodes[placement->count++] = nodes[i];
+    }
+}
+
+int placement_check(const struct placement *placement, uint32_t replication, struct tg_errmsg *msg)
+{
+    if (placement->count < replication)
+        return tg_fail(msg, TG_REFUSED,
+                       "Failed to find enough backend, please check the replication num, "
+                       "replication num: %u, available backends: %u",
+                       replication, placement->count);
+    return 0;
+}
+
+static uint32_t gcd(uint32_t a, uint32_t b)
+{
+    return b == 0 ? a : gcd(b, a % b);
+}
+
+/* Places replicas round-robin, continuing where the previous tablet ended, so that the nodes' counts
+ * differ by at most one. Whenever the same set of nodes recurs it is rotated by one, so that each
+ * node is equally often the first replica, which reads prefer. */
+static void place_replicas(uint64_t *turn, const struct placement *placement, struct tablet *tablet)
+{
+    uint32_t copies = tablet->replica_count = tablet->table->replication;
+    TG_CHECK(copies > 0 && copies <= placement->count);
+    uint32_t round = placement->count / gcd(placement->count, copies); /* until a set recurs */
+    uint64_t rotation = *turn / copies / round;
+    for (uint32_t i = 0; i < copies; i++)
+        tablet->replicas[(i + rotation) % copies].node =
+            placement->nodes[(*turn + i) % placement->count];
+    *turn += copies;
+}
+
+/* ---- Adding ---- */
+
+struct staging {
+    const struct state *state;
+    const struct table *table;
+    const struct command_partitions *command;
+    struct partition_map *staged;
+    struct partition_index index; /* numbers the staged partitions after the table's */
+    struct tg_errmsg *msg;
+};
+
+static bool name_is_taken(const struct staging *s, const char *name)
+{
+    return partition_by_name(&s->table->partitions, name) != NULL ||
+           partition_by_name(s->staged, name) != NULL;
+}
+
+static int check_definition(const struct staging *s, const struct partition *partition)
+{
+    struct buf text = BUF_INIT;
+    bool valid = partition_print_values(&s->table->partitions, &s->table->schema, partition, &text);
+
+    buf_close(&text);
+    if (!valid || (partition->less_than && s->table->partitions.kind != PARTITION_RANGE))
+        return tg_fail(s->msg, TG_INVALID, "the values of partition '%s' do not fit table %s",
+                       partition->name, s->table->name);
+    if (partition->range_count > 0 &&
+        (partition->name[0] == '\0' || strpbrk(partition->name, ", `") != NULL))
+        return tg_fail(
+            s->msg, TG_INVALID,
+            "partition name '%s' must not be empty or contain commas, spaces or backquotes",
+            partition->name);
+    return 0;
+}
+
+static void start_after_previous(const struct partition_index *index, struct partition_range *range)
+{
+    uint32_t at = partition_index_seek(index, buf_slice(&range->to));
+
+    if (at == 0 || slice_equal(index->entries[at - 1].to, buf_slice(&range->to)))
+        return;
+    buf_clear(&range->from);
+    buf_append(&range->from, index->entries[at - 1].to.data, index->entries[at - 1].to.len);
+    TG_CHECK_MEMORY(range->from.err == 0);
+}
+
+static int index_range(struct staging *s, uint32_t staged, struct partition_range *range)
+{
+    const struct partition_map *map = &s->table->partitions;
+    const struct partition_entry *overlap =
+        partition_index_overlap(&s->index, &(struct partition){.range_count = 1, .ranges = range});
+
+    if (overlap != NULL) {
+        uint32_t other = overlap->partition;
+        return tg_fail(
+            s->msg, TG_INVALID, "the values of partition '%s' overlap those of partition '%s'",
+            s->staged->list[staged].name,
+            other < map->count ? map->list[other].name : s->staged->list[other - map->count].name);
+    }
+    struct partition_entry entry = {buf_slice(&range->from), buf_slice(&range->to),
+                                    map->count + staged};
+    TG_CHECK_MEMORY(partition_index_insert(&s->index, entry) == 0);
+    return 0;
+}
+
+static int stage(struct staging *s, const struct partition *given)
+{
+    struct partition named = *given;
+    int err = check_definition(s, given);
+
+    if (err != 0 || (s->command->automatic && partition_index_overlap(&s->index, given) != NULL))
+        return err;
+    for (partition_id n = s->state->next_partition + s->staged->count; name_is_taken(s, named.name);
+         n++) {
+        if (!s->command->automatic)
+            return s->command->if_exists
+                       ? 0
+                       : tg_fail(s->msg, TG_EXISTS, "Duplicate partition name %s", given->name);
+        snprintf(named.name, sizeof named.name, "%.43s_%" PRIu64, given->name, n);
+    }
+    if (named.bucket_count == 0)
+        named.bucket_count = s->table->default_buckets;
+    struct partition *added = partition_map_append(s->staged, &named);
+    TG_CHECK_MEMORY(added != NULL);
+    if (given->less_than)
+        start_after_previous(&s->index, &added->ranges[0]);
+    for (uint32_t i = 0; err == 0 && i < added->range_count; i++)
+        err = index_range(s, s->staged->count - 1, &added->ranges[i]);
+    return err;
+}
+
+static int check_limits(const struct staging *s)
+{
+    const struct partition *last = &s->staged->list[s->staged->count - 1];
+    const struct partition_map *map = &s->table->partitions;
+    uint32_t tablets = last->first_tablet + last->bucket_count;
+
+    if (map->count + s->staged->count > PARTITIONS_MAX ||
+        s->table->tablet_count + tablets > TABLE_TABLETS_MAX ||
+        partitions_bytes(map) + partitions_bytes(s->staged) > DEFINITIONS_BYTES_MAX)
+        return tg_fail(
+            s->msg, TG_LIMIT,
+            "table %s would exceed %d partitions, %d tablets or %d bytes of partition values; use "
+            "wider partitions or fewer buckets, or drop and clean old partitions",
+            s->table->name, PARTITIONS_MAX, TABLE_TABLETS_MAX, DEFINITIONS_BYTES_MAX);
+    if (HASH_CNT(hh, s->state->catalog.tablets) + tablets > TABLETS_MAX)
+        return tg_fail(s->msg, TG_LIMIT, "too many tablets (limit %d)", TABLETS_MAX);
+    return txn_check_state_size(s->state, s->msg);
+}
+
+int partitions_stage(const struct state *state, const struct table *table,
+                     const struct command_partitions *command, struct partition_map *staged,
+                     struct tg_errmsg *msg)
+{
+    struct staging s = {
+        .state = state, .table = table, .command = command, .staged = staged, .msg = msg};
+    int err = 0;
+
+    TG_CHECK_MEMORY(partition_index_open(&s.index, &table->partitions) == 0);
+    for (uint32_t i = 0; i < staged->count; i++)
+        for (uint32_t r = 0; err == 0 && r < staged->list[i].range_count; r++)
+            err = index_range(&s, i, &staged->list[i].ranges[r]);
+    for (uint32_t i = 0; err == 0 && i < command->partitions.count; i++)
+        err = stage(&s, &command->partitions.list[i]);
+    partition_index_close(&s.index);
+    return err == 0 && staged->count > 0 ? check_limits(&s) : err;
+}
+
+void partition_create(struct state *state, struct table *table, const struct partition *staged,
+                      const struct placement *placement)
+{
+    struct partition *partition = partition_map_append(&table->partitions, staged);
+
+    TG_CHECK_MEMORY(partition != NULL);
+    TG_CHECK(partition->first_tablet == table->tablet_count);
+    partition->id = state->next_partition++;
+    partition->created = table->committed;
+    table->tablets =
+        state_realloc(table->tablets, (size_t)table->tablet_count + partition->bucket_count,
+                      sizeof(struct tablet *));
+    for (uint32_t i = 0; i < partition->bucket_count; i++) {
+        struct tablet *tablet = state_alloc(1, sizeof *tablet);
+        tablet->id = state->next_tablet++;
+        tablet->table = table;
+        tablet->partition = partition->id;
+        tablet->bucket = i;
+        tablet->chain_known = true;
+        place_replicas(&state->members.placement_cursor, placement, tablet);
+        table->tablets[table->tablet_count++] = tablet;
+        catalog_add_tablet(&state->catalog, tablet);
+    }
+}
+
+static int find_table(const struct state *state, const struct command_partitions *command,
+                      struct table **table, struct apply_result *result)
+{
+    result->table = command->table;
+    *table = catalog_table_by_id(&state->catalog, command->table);
+    if (*table == NULL || (*table)->dropped)
+        return tg_fail(&result->msg, TG_NOT_FOUND, "table %" PRIu64 " was dropped", command->table);
+    if ((*table)->partitions.kind == PARTITION_NONE)
+        return tg_fail(&result->msg, TG_INVALID, "table %s is not partitioned", (*table)->name);
+    if (command->dynamic_seq != 0 && command->dynamic_seq != (*table)->dynamic_seq)
+        return tg_fail(&result->msg, TG_STALE, "the dynamic partition properties have changed");
+    return 0;
+}
+
+/* Takes no version and leaves the placement epoch alone, so open loads are not affected. */
+int apply_partition_add(struct state *state, const struct command_partitions *command,
+                        struct apply_result *result)
+{
+    struct placement placement = {0};
+    struct partition_map staged = {0};
+    struct table *table;
+    int err = find_table(state, command, &table, result);
+
+    if (err != 0)
+        return err;
+    placement_add(state, command->candidates, command->candidate_count, &placement);
+    /* Loads must go on while a participant is down. Its replicas lag once they miss a write. */
+    for (uint32_t i = 0; i < state->members.count && placement.count < table->replication; i++)
+        placement_add(state, &state->members.list[i].node, 1, &placement);
+    err = partitions_stage(state, table, command, &staged, &result->msg);
+    if (err == 0 && staged.count > 0)
+        err = placement_check(&placement, table->replication, &result->msg);
+    for (uint32_t i = 0; err == 0 && i < staged.count; i++)
+        partition_create(state, table, &staged.list[i], &placement);
+    result->repeated = err == 0 && staged.count == 0;
+    partition_map_close(&staged);
+    return err;
+}
+
+/* ---- Dropping and truncating ---- */
+
+static int replace(struct state *state, const struct command_partitions *command, bool drop,
+                   struct apply_result *result)
+{
+    bool named[PARTITIONS_MAX] = {0};
+    bool any = false;
+    struct table *table;
+    int err = find_table(state, command, &table, result);
+
+    if (err != 0)
+        return err;
+    for (uint32_t i = 0; i < command->partitions.count; i++) {
+        const struct partition *given = &command->partitions.list[i];
+        const struct partition *partition = partition_by_name(&table->partitions, given->name);
+        if (partition == NULL || (given->id != 0 && given->id != partition->id)) {
+            if (command->if_exists)
+                continue;
+            return tg_fail(&result->msg, TG_NOT_FOUND, "Unknown partition '%s' in table '%s'",
+                           given->name, table->name);
+        }
+        const struct txn *txn =
+            drop && !command->force ? partition_open_txn(state, table, partition, true) : NULL;
+        if (txn != NULL)
+            return tg_fail(&result->msg, TG_REFUSED,
+                           "could not drop partition '%s': transaction [%" PRIu64
+                           "] has precommitted rows in it; commit or abort it, or add FORCE",
+                           partition->name, txn->id);
+        any = named[partition - table->partitions.list] = true;
+    }
+    result->repeated = !any;
+    if (!any || (err = txn_check_unpublished(state, table, &result->msg)) != 0)
+        return err;
+    const struct txn *txn =
+        drop ? txn_commit_drop(state, table, named) : txn_commit_truncate(state, table, named);
+    txn_report(txn, result);
+    result->time_us = txn->commit_us;
+    return 0;
+}
+
+int apply_partition_drop(struct state *state, const struct command_partitions *command,
+                         struct apply_result *result)
+{
+    return replace(state, command, true, result);
+}
+
+int apply_partition_truncate(struct state *state, const struct command_partitions *command,
+                             struct apply_result *result)
+{
+    return replace(state, command, false, result);
+}

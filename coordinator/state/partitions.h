@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What keeps a partition from being dropped or removed. */
+#ifndef TG_COORDINATOR_STATE_PARTITIONS_H
+#define TG_COORDINATOR_STATE_PARTITIONS_H
+
+#include "coordinator/state/state.h"
+
+/* An open transaction with a finished load into the partition, or NULL. */
+const struct txn *partition_open_txn(const struct state *state, const struct table *table,
+                                     const struct partition *partition, bool precommitted_only);
+/* Removes the dropped partitions that no stored version and no open transaction refers to. Their
+ * replicas are then deleted like those of a dropped table. */
+void partitions_remove_unused(struct state *state, struct table *table);
+
+#endif

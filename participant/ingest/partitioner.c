@@ -1,0 +1,302 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Looks up partition keys, defines AUTO partitions and extends the plan. */
+#include "participant/ingest/partitioner.h"
+
+#include <ctype.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/model/partition_key.h"
+#include "common/model/period.h"
+#include "common/model/row_key.h"
+
+#define NO_PARTITION UINT32_MAX
+
+enum {
+    CREATE_BYTES_MAX = 128 * 1024 /* of definitions in one request, which becomes a log entry */
+};
+
+int partitioner_open(struct partitioner *p, const char *names, struct tg_errmsg *msg)
+{
+    const struct partition_map *map = &p->plan->partitions;
+    struct tg_errmsg reason;
+
+    if (names != NULL) {
+        p->named = calloc(map->count + 1, sizeof *p->named);
+        if (p->named == NULL)
+            return TG_NOMEM;
+        if (partition_map_select(map, names, p->named, &reason) != 0)
+            return tg_fail(msg, TG_INVALID,
+                           "[ANALYSIS_ERROR]TStatus: errCode = 2, detailMessage = %.400s",
+                           reason.text);
+    }
+    return map->kind == PARTITION_NONE ? 0 : partition_index_open(&p->index, map);
+}
+
+void partitioner_close(struct partitioner *p)
+{
+    free(p->partitions);
+    free(p->selected);
+    free(p->named);
+    partition_index_close(&p->index);
+    buf_close(&p->key);
+}
+
+static uint32_t row_at(const struct row_batch *batch, uint32_t i)
+{
+    return batch->selected != NULL ? batch->selected[i] : i;
+}
+
+/* Valid until the next call. Allocation failure is sticky in p->key. */
+static struct slice key_of(struct partitioner *p, const struct row_batch *batch, uint32_t row)
+{
+    const struct partition_map *map = &p->plan->partitions;
+    const struct vector *columns[PARTITION_COLUMNS_MAX];
+
+    for (uint32_t i = 0; i < map->column_count; i++)
+        columns[i] = &batch->columns[map->columns[i]];
+    p->key.len = 0;
+    row_key_encode(columns, map->column_count, row, &p->key);
+    return buf_slice(&p->key);
+}
+
+/* Returns whether every row has a partition. */
+static bool look_up(struct partitioner *p, const struct row_batch *batch)
+{
+    const struct partition_entry *entry = NULL;
+    bool complete = true;
+
+    for (uint32_t i = 0; i < batch->count; i++) {
+        uint32_t row = row_at(batch, i);
+        struct slice key = key_of(p, batch, row);
+
+        /* Consecutive rows tend to share a partition. */
+        if (entry == NULL || slice_compare(key, entry->from) < 0 ||
+            slice_compare(key, entry->to) >= 0)
+            entry = partition_index_find(&p->index, key);
+        bool found = entry != NULL && (p->named == NULL || p->named[entry->partition]);
+        p->partitions[row] = found ? entry->partition : NO_PARTITION;
+        complete &= found;
+    }
+    return complete;
+}
+
+/* ---- AUTO partitions ---- */
+
+/* Like Doris: "p", then each value with other bytes than letters and digits in hex, and its length.
+ * The leader makes the name unique. */
+static int name_list_partition(const struct partition_map *map, const struct row_batch *batch,
+                               uint32_t row, char name[NAME_BYTES])
+{
+    struct buf out = BUF_INIT;
+    char fixed[TYPE_TEXT_MAX];
+
+    for (uint32_t c = 0; c < map->column_count; c++) {
+        const struct vector *column = &batch->columns[map->columns[c]];
+        if (vector_is_null(column, row)) {
+            buf_append_u8(&out, 'X');
+            continue;
+        }
+        struct slice text =
+            column->width == 0
+                ? vector_bytes(column, row)
+                : slice_of(fixed, type_print(column->type, vector_fixed(column, row), fixed));
+        for (size_t i = 0; i < text.len && out.len < NAME_BYTES; i++)
+            buf_printf(&out, isalnum(text.data[i]) ? "%c" : "%02x", text.data[i]);
+        buf_printf(&out, "%zu", text.len);
+    }
+    const char *text = buf_cstr(&out);
+    int err = text != NULL ? 0 : TG_NOMEM;
+    snprintf(name, NAME_BYTES, "p%.49s", err == 0 ? text : "");
+    buf_close(&out);
+    return err;
+}
+
+/* Appends the partition for the row, whose key is in p->key. Returns NULL if out of memory. */
+static const struct partition *define(const struct partitioner *p, const struct row_batch *batch,
+                                      uint32_t row, struct partition_map *create)
+{
+    const struct partition_map *map = &p->plan->partitions;
+
+    if (map->kind == PARTITION_RANGE) {
+        const struct vector *column = &batch->columns[map->columns[0]];
+        int64_t time = period_time_of(column->type, vector_fixed(column, row));
+        return period_add_partition(create, column->type, "p", PERIOD_SECOND,
+                                    period_start(map->unit, time, 0),
+                                    period_start(map->unit, time, 1));
+    }
+    struct partition *added = partition_map_append(create, &(struct partition){0});
+    if (added == NULL || name_list_partition(map, batch, row, added->name) != 0 ||
+        partition_add_value(added, buf_slice(&p->key)) != 0)
+        return NULL;
+    return added;
+}
+
+static int define_missing(struct partitioner *p, const struct row_batch *batch,
+                          struct partition_map *create)
+{
+    const struct partition_map *map = &p->plan->partitions;
+    struct partition_index defined = {0};
+    size_t bytes = 0;
+    int err = 0;
+
+    for (uint32_t i = 0; err == 0 && i < batch->count && bytes < CREATE_BYTES_MAX; i++) {
+        uint32_t row = row_at(batch, i);
+        if (p->partitions[row] != NO_PARTITION ||
+            (map->kind == PARTITION_RANGE && vector_is_null(&batch->columns[map->columns[0]], row)))
+            continue;
+        struct slice key = key_of(p, batch, row);
+        if (key.len > PARTITION_KEY_BYTES_MAX || partition_index_find(&defined, key) != NULL)
+            continue;
+        const struct partition *added = define(p, batch, row, create);
+        err = added == NULL
+                  ? TG_NOMEM
+                  : partition_index_insert(&defined, (struct partition_entry){
+                                                         .from = buf_slice(&added->ranges[0].from),
+                                                         .to = buf_slice(&added->ranges[0].to)});
+        bytes += NAME_BYTES + 2 * key.len;
+    }
+    partition_index_close(&defined);
+    return err != 0 ? err : p->key.err;
+}
+
+/* ---- Extending the plan ---- */
+
+static int merge_nodes(struct msg_txn_begin_reply *plan, const struct msg_txn_begin_reply *fetched)
+{
+    struct load_plan_node *nodes =
+        realloc(plan->nodes, ((size_t)plan->node_count + fetched->node_count + 1) * sizeof *nodes);
+
+    if (nodes == NULL)
+        return TG_NOMEM;
+    plan->nodes = nodes;
+    for (uint32_t i = 0; i < fetched->node_count; i++) {
+        uint32_t at = 0;
+        while (at < plan->node_count && nodes[at].node != fetched->nodes[i].node)
+            at++;
+        if (at == plan->node_count)
+            nodes[plan->node_count++] = fetched->nodes[i];
+    }
+    return 0;
+}
+
+/* Known tablets keep their replicas, which may already have received rows. */
+static int merge_plan(struct msg_txn_begin_reply *plan, struct msg_txn_begin_reply *fetched)
+{
+    struct load_plan_tablet *tablets = realloc(
+        plan->tablets, ((size_t)plan->tablet_count + fetched->tablet_count + 1) * sizeof *tablets);
+
+    if (tablets == NULL)
+        return TG_NOMEM;
+    plan->tablets = tablets;
+    for (uint32_t i = 0; i < fetched->partitions.count; i++) {
+        struct partition *partition = &fetched->partitions.list[i];
+        const struct partition *known = partition_by_id(&plan->partitions, partition->id);
+
+        if (known != NULL) {
+            partition->first_tablet = known->first_tablet;
+            partition->bucket_count = known->bucket_count;
+            continue;
+        }
+        memcpy(tablets + plan->tablet_count, fetched->tablets + partition->first_tablet,
+               partition->bucket_count * sizeof *tablets);
+        partition->first_tablet = plan->tablet_count;
+        plan->tablet_count += partition->bucket_count;
+    }
+    struct partition_map old = plan->partitions;
+    plan->partitions.count = fetched->partitions.count;
+    plan->partitions.list = fetched->partitions.list;
+    plan->has_more_partitions = false;
+    fetched->partitions = old;
+    return merge_nodes(plan, fetched);
+}
+
+static int extend_plan(struct partitioner *p, const struct partition_map *create)
+{
+    struct msg_txn_begin_reply fetched = {0};
+    int err = p->fetch(p->ctx, create, &fetched);
+
+    partition_index_close(&p->index);
+    if (err == 0)
+        err = merge_plan(p->plan, &fetched);
+    msg_txn_begin_reply_close(&fetched);
+    return err != 0 ? err : partition_index_open(&p->index, &p->plan->partitions);
+}
+
+/* Extends the plan until it has every partition that the batch can get. */
+static int find_missing(struct partitioner *p, const struct row_batch *batch, struct tg_errmsg *msg)
+{
+    bool progress = true;
+    bool done = false;
+    int err = 0;
+
+    while (err == 0 && !done) {
+        struct partition_map create = {0};
+        uint32_t tablets = p->plan->tablet_count;
+
+        if (p->plan->partitions.automatic)
+            err = define_missing(p, batch, &create);
+        done = create.count == 0 && !p->plan->has_more_partitions;
+        if (err == 0 && create.count > 0 && !progress)
+            err = tg_fail(msg, TG_REFUSED,
+                          "[ANALYSIS_ERROR]could not create partition %s: it overlaps another "
+                          "partition; add one for the rest of its range",
+                          create.list[0].name);
+        if (err == 0 && !done) {
+            err = extend_plan(p, &create);
+            progress = p->plan->tablet_count > tablets;
+            done = err == 0 && look_up(p, batch);
+        }
+        partition_map_close(&create);
+    }
+    return err;
+}
+
+/* ---- Batches ---- */
+
+static void filter(struct partitioner *p, struct row_batch *batch, const struct slice *lines)
+{
+    struct buf reason = BUF_INIT;
+    uint32_t kept = 0;
+
+    for (uint32_t i = 0; i < batch->count; i++) {
+        uint32_t row = row_at(batch, i);
+
+        if (p->partitions[row] != NO_PARTITION) {
+            p->selected[kept++] = row;
+        } else if (error_log_has_space(p->log)) {
+            buf_clear(&reason);
+            buf_append_str(&reason, "no partition for this tuple. tuple=");
+            partition_key_print(&p->plan->partitions, &p->plan->schema, key_of(p, batch, row),
+                                &reason);
+            if (buf_cstr(&reason) != NULL)
+                error_log_add(p->log, (const char *)reason.data, lines[row]);
+        }
+    }
+    batch->selected = p->selected;
+    batch->count = kept;
+    buf_close(&reason);
+}
+
+int partitioner_run(struct partitioner *p, struct row_batch *batch, const struct slice *lines,
+                    struct tg_errmsg *msg)
+{
+    if (p->plan->partitions.kind == PARTITION_NONE)
+        return 0;
+    if (batch->rows > p->capacity) {
+        free(p->partitions);
+        free(p->selected);
+        p->partitions = malloc(batch->rows * sizeof *p->partitions);
+        p->selected = malloc(batch->rows * sizeof *p->selected);
+        if (p->partitions == NULL || p->selected == NULL)
+            return TG_NOMEM;
+        p->capacity = batch->rows;
+    }
+    if (!look_up(p, batch)) {
+        int err = p->named == NULL ? find_missing(p, batch, msg) : 0;
+        if (err != 0)
+            return err;
+        filter(p, batch, lines);
+    }
+    return p->key.err;
+}

@@ -1,0 +1,229 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Partitioned tables. State transitions and dynamic windows are in unit/coordinator/retention."""
+
+import datetime
+import json
+
+import tide
+from tide import assert_load_failed, wait_until
+
+TENS = "PARTITION BY RANGE(k) (FROM (0) TO (30) INTERVAL 10) DISTRIBUTED BY HASH(k) BUCKETS 2"
+
+
+def start(cluster, participants=1):
+    c = cluster(
+        1, participants, coordinator=["clean_interval_ms=50"], participant=["heartbeat_ms=50"]
+    )
+    c.sql("CREATE DATABASE d")
+    return c
+
+
+def partitions(c):
+    return [f"{row[1]} {row[4]}" for row in c.sql("SHOW PARTITIONS FROM d.t")["data"]]
+
+
+def lines(values):
+    return "".join(f"{value}\n" for value in values).encode()
+
+
+def get(c, route):
+    response = c.participants[0].get(f"/api/d/t/{route}")
+    assert response.status == 200, response.text()
+    return response
+
+
+def records(response):
+    return [json.loads(line) for line in response.text().splitlines()]
+
+
+def keys(c, route="_scan?order=key"):
+    return [record["k"] for record in records(get(c, route))]
+
+
+def stored_tablets(c):
+    return {t["tablet"] for t in c.participants[0].get("/api/_tablets").json()["data"]["tablets"]}
+
+
+DEFINITIONS = {
+    "RANGE(i) (PARTITION a VALUES LESS THAN (-5), PARTITION b VALUES LESS THAN MAXVALUE)": [
+        'a [("-2147483648"), ("-5"))',
+        'b [("-5"), (MAXVALUE))',
+    ],
+    "RANGE(d, i) (PARTITION b VALUES [('2024-02-01', 5), ('2024-03-01', MAXVALUE)) BUCKETS 3,"
+    "PARTITION a VALUES LESS THAN ('2024-01-01'))": [
+        'a [("0000-01-01"), ("2024-01-01"))',
+        'b [("2024-02-01", "5"), ("2024-03-01", MAXVALUE))',
+    ],
+    "RANGE(d) (FROM ('2023-12-31') TO ('2024-02-29') INTERVAL 2 MONTH)": [
+        'p_202312 [("2023-12-31"), ("2024-02-01"))',
+        'p_202402 [("2024-02-01"), ("2024-02-29"))',
+    ],
+    "RANGE(t) (FROM ('2024-01-01 22') TO ('2024-01-02') INTERVAL 2 HOUR)": [
+        'p_2024010122 [("2024-01-01 22:00:00"), ("2024-01-02 00:00:00"))'
+    ],
+    r"""LIST(s) (PARTITION a VALUES IN ('x"\\', '', NULL), PARTITION b VALUES IN ('x'))""": [
+        'b IN ("x")',
+        r'a IN ("x\"\\", "", NULL)',
+    ],
+    "LIST(i, s) (PARTITION a VALUES IN ((1, 'x'), (2, NULL)))": ['a IN (("1", "x"), ("2", NULL))'],
+    "RANGE(date_trunc(t, 'hour')) ()": [],
+}
+ERRORS = {
+    "RANGE(s) ()": "must be an integer, DATE or DATETIME",
+    "RANGE(i) () UNIQUE KEY(d)": "must be a key column",
+    "RANGE(i) (PARTITION a VALUES LESS THAN (1.5))": "not a valid value",
+    "RANGE(i) (PARTITION a VALUES [(2), (2)))": "must be below",
+    "RANGE(i) (PARTITION a VALUES LESS THAN (2), PARTITION b VALUES LESS THAN (2))": "overlap",
+    "RANGE(i) (PARTITION a VALUES LESS THAN (2), PARTITION A VALUES LESS THAN (3))": "Duplicate",
+    "RANGE(i) (FROM (0) TO (2000000000) INTERVAL 1)": "more than 4096 partitions",
+    "RANGE(i) (FROM (0) TO (4000) INTERVAL 1)": "32768 tablets",
+    "LIST(i) (PARTITION a VALUES IN (1, '01'))": "overlap",
+    "LIST(i) (PARTITION a)": "default partition is not supported",
+    "LIST(d) () PROPERTIES ('dynamic_partition.end' = '1')": "need PARTITION BY RANGE",
+    "RANGE(d) () PROPERTIES ('dynamic_partition.time_unit' = 'HOUR')": "time_unit must be",
+}
+
+
+def test_definitions(cluster):
+    c = start(cluster)
+    create = "CREATE TABLE t (d DATE, i INT, s VARCHAR(9), t DATETIME) PARTITION BY "
+    for clause, expected in DEFINITIONS.items():
+        texts = [create + clause]
+        for _ in range(2):
+            c.sql(texts[-1], "d")
+            assert partitions(c) == expected
+            assert keys(c) == []
+            texts.append(c.sql("SHOW CREATE TABLE d.t")["data"][0][1])
+            c.sql("DROP TABLE d.t")
+        assert texts[1] == texts[2]
+    for clause, message in ERRORS.items():
+        assert message in c.sql(create + clause, "d", fails=True)
+
+
+def test_routing_and_pruning(cluster):
+    c = start(cluster)
+    c.sql(f"CREATE TABLE d.t (k INT) UNIQUE KEY(k) {TENS}")
+    rows = lines([r"\N", -1, 0, 9, 10, 29, 30])
+    response = c.load("t", rows)
+    assert_load_failed(response, "too many filtered rows")
+    assert "no partition for this tuple. tuple=(NULL)" in response["FirstErrorMsg"]
+    assert_load_failed(c.load("t", rows, {"partitions": "p_0"}), "Unknown partition 'p_0'")
+    response = c.load_ok("t", rows, {"partitions": "p_0_10, P_20_30", "max_filter_ratio": "1"})
+    assert (response["NumberLoadedRows"], response["NumberFilteredRows"]) == (3, 4)
+
+    txn = c.load_ok("t", lines([11]), {"two_phase_commit": "true"})["TxnId"]
+    add = "ALTER TABLE d.t ADD PARTITION "
+    c.sql(add + "low VALUES LESS THAN (0)")
+    c.sql(add + "IF NOT EXISTS low VALUES LESS THAN (0)")
+    c.sql(add + "high VALUES LESS THAN (40) DISTRIBUTED BY HASH(k) BUCKETS 5")
+    assert "only BUCKETS" in c.sql(
+        add + "x VALUES LESS THAN (50) DISTRIBUTED BY RANDOM", fails=True
+    )
+    assert "add FORCE" in c.sql("ALTER TABLE d.t DROP PARTITION p_10_20", fails=True)
+    c.commit(txn)
+    c.load_ok("t", rows)
+    assert keys(c) == [None, -1, 0, 9, 10, 11, 29, 30]
+    assert keys(c, "_scan?order=key&partitions=high,low") == [None, -1, 30]
+    assert keys(c, "_range?from=9&to=30") == [9, 10, 11, 29]
+    for key in -1, 0, 9, 10, 29, 30:
+        assert keys(c, f"_get?key={key}") == [key]
+    assert c.participants[0].get("/api/d/t/_scan?partitions=x").status == 400
+
+
+def test_history_of_a_dropped_partition(cluster):
+    c = start(cluster)
+    c.sql(f"CREATE TABLE d.t (k INT) {TENS}")
+    c.load_ok("t", lines(range(30)))
+    assert tide.request(c.address(), "POST", "/api/d/t/_savepoint?name=s").status == 200
+    before = records(get(c, "_changes?after=0"))
+    page = get(c, "_changes?after=0&limit=7")
+    c.sql("ALTER TABLE d.t DROP PARTITION p_0_10")
+    c.sql("TRUNCATE TABLE d.t PARTITIONS (p_10_20)")
+    c.sql("ALTER TABLE d.t ADD PARTITION p_0_10 VALUES [(5), (10))")
+    c.load_ok("t", lines([5]))
+
+    feed = []
+    while records(page):
+        feed += records(page)
+        page = get(c, f"_changes?limit=1&token={page.headers['x-tidegate-token']}")
+    assert feed[:30] == before
+    assert [[v for name, v in r.items() if name != "_time_us"] for r in feed[30:]] == [
+        [2, "drop_partition", "p_0_10", '[("0"), ("10"))'],
+        [3, "truncate_partition", "p_10_20", '[("10"), ("20"))'],
+        [4, "insert", 5],
+    ]
+    (event,) = get(c, "_changes?after=1&format=csv&partitions=p_10_20").text().splitlines()
+    assert event.endswith(',truncate_partition,"p_10_20","[(""10""), (""20""))"')
+    assert keys(c, "_scan?order=key&version=2") == [*range(10, 30)]
+
+    assert tide.request(c.address(), "POST", "/api/d/t/_clean?keep=1").status == 200
+    assert keys(c, "_scan?order=key&savepoint=s") == [*range(30)]
+    assert keys(c, "_get?key=5&savepoint=s") == [5]
+    stored = stored_tablets(c)
+    tide.request(c.address(), "DELETE", "/api/d/t/_savepoint?name=s")
+    wait_until("the tablets are deleted", lambda: len(stored - stored_tablets(c)) == 2)
+    assert keys(c) == [5, *range(20, 30)]
+
+
+def test_more_tablets_than_a_plan_or_a_merge_holds(cluster):
+    c = start(cluster)
+    c.sql(
+        "CREATE TABLE d.t (k INT) PARTITION BY RANGE(k) (FROM (0) TO (1100000) INTERVAL 1000) "
+        "DISTRIBUTED BY RANDOM BUCKETS 1"
+    )
+    first, second = [*range(5000, 7000)], [*range(0, 1100000, 1000)]
+    c.load_ok("t", lines(first))
+    c.load_ok("t", lines(second))
+    assert keys(c) == sorted(first + second)
+    assert keys(c, "_changes?after=0") == first + second
+
+
+def test_auto_partitions_while_a_participant_is_down(cluster):
+    c = start(cluster, 3)
+    c.sql("CREATE TABLE d.t (k DATE) AUTO PARTITION BY RANGE (date_trunc(k, 'month')) ()")
+    c.participants[2].kill()
+    via = {"node": c.participants[0].http}
+    # The later partitions are created when rows of the first have been replicated.
+    rows = lines(["2024-02-29"] * 300000 + ["9999-12-31", r"\N", "2024-03-01", "2024-02-01"])
+    response = c.load_ok("t", rows, {"max_filter_ratio": "0.1", "two_phase_commit": "true"}, **via)
+    assert response["NumberFilteredRows"] == 1
+    c.commit(response["TxnId"])
+    assert partitions(c) == [
+        'p20240201000000 [("2024-02-01"), ("2024-03-01"))',
+        'p20240301000000 [("2024-03-01"), ("2024-04-01"))',
+        'p99991201000000 [("9999-12-01"), (MAXVALUE))',
+    ]
+    assert get(c, "_scan?format=csv").text().count("\n") == 300003
+    c.sql("ALTER TABLE d.t ADD PARTITION half VALUES LESS THAN ('2024-04-15')")
+    assert_load_failed(c.load("t", lines(["2024-04-20"]), **via), "overlaps another partition")
+    c.start_stopped()
+    c.wait_healthy()
+    c.wait_equal_tablets()
+
+
+def test_auto_list(cluster):
+    c = start(cluster)
+    c.sql("CREATE TABLE d.t (k VARCHAR(99)) UNIQUE KEY(k) AUTO PARTITION BY LIST (k) ()")
+    values = ["A", "a", "a b", "x" * 98, "x" * 99]
+    for _ in range(2):
+        c.load_ok("t", lines([*values, r"\N"]))
+    assert len({line.split()[0].lower() for line in partitions(c)}) == 6
+    assert keys(c) == [None, *values]
+    assert keys(c, "_scan?partitions=pa20b3") == ["a b"]
+
+
+def test_dynamic_partitions(cluster):
+    c = start(cluster)
+    c.sql(
+        "CREATE TABLE d.t (k DATE) PARTITION BY RANGE(k) (PARTITION old VALUES LESS THAN "
+        "('2001-01-01')) PROPERTIES ('dynamic_partition.time_unit' = 'DAY', "
+        "'dynamic_partition.end' = '5', 'dynamic_partition.time_zone' = 'UTC')"
+    )
+    today = datetime.datetime.now(datetime.UTC).date()
+    soon, later = (str(today + datetime.timedelta(days)) for days in (2, 8))
+    c.load_ok("t", lines(["2000-01-01", soon]))
+    c.sql("ALTER TABLE d.t SET ('dynamic_partition.start' = '-3', 'dynamic_partition.end' = '9')")
+    wait_until("the window moves", lambda: keys(c) == [soon] and later in str(partitions(c)))
+    assert keys(c, "_scan?order=key&version=1") == ["2000-01-01", soon]
+    c.sql("CREATE DATABASE copy")
+    c.sql(c.sql("SHOW CREATE TABLE d.t")["data"][0][1], "copy")
