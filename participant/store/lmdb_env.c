@@ -139,7 +139,7 @@ static void on_assert(MDB_env *env, const char *text)
 static void truncate_partial_file(const char *file)
 {
     int fd = open(file, O_RDWR | O_CLOEXEC);
-    if (fd >= 0 && ftruncate(fd, 0) != 0)
+    if (fd >= 0 && (ftruncate(fd, 0) != 0 || fsync(fd) != 0))
         log_warn("store", "could not truncate partially created file path=%s", file);
     if (fd >= 0)
         close(fd);
