@@ -181,6 +181,7 @@ def test_reader_that_lost_its_lease_fails(cluster):
     with stalled_read(reader, "_scan?version=1") as response:
         reader.signal(signal.SIGSTOP)
         clean(c, keep=1, earliest=2)  # completes only when the lease has expired
+        wait_until("the replicas clean", lambda: holder.metric("tidegate_clean_freed_bytes_total"))
         assert_expired(holder.get("/api/d/t/_scan?version=1"), 2)
         reader.signal(signal.SIGCONT)
         with pytest.raises(tide.NETWORK_ERRORS):
