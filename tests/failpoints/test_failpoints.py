@@ -227,12 +227,17 @@ class Run:
         victim, other, _ = self.random.sample(self.cluster.participants, 3)
         victim.kill()
         wait_until("a load succeeds", lambda: self.probe(other))
-        missed = wait_until("a read succeeds", lambda: other.get(f"{self.table.path}_scan?limit=1").headers.get("x-tidegate-version"))
+        missed = wait_until(
+            "a read succeeds",
+            lambda: other.get(f"{self.table.path}_scan?limit=1").headers.get("x-tidegate-version"),
+        )
 
         def trimmed():
             if other.get(f"{self.table.path}_scan?version={missed}&limit=1").status != 410:
                 return False
-            response = tide.request(self.cluster.address(), "POST", f"{self.table.path}_clean?keep=1")
+            response = tide.request(
+                self.cluster.address(), "POST", f"{self.table.path}_clean?keep=1"
+            )
             return response.status == 200 and response.json()["data"]["state"] == "COMPLETED"
 
         wait_until(f"version {missed} is trimmed", trimmed)

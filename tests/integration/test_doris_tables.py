@@ -5,6 +5,7 @@ import json
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+
 import tide
 
 JSON = {"format": "json"}

@@ -82,7 +82,9 @@ def test_state_size_limit(cluster):
     c.create_table("t", "k INT")
     c.create_table("wide", "k INT", buckets=1024)
     tide.wait_until("a refused load", lambda: c.load("t", b"1\n")["Status"] != "Success")
-    assert_load_failed(c.load("t", b"1\n"), ANALYSIS + "the cluster's metadata has reached state_memory_max")
+    assert_load_failed(
+        c.load("t", b"1\n"), ANALYSIS + "the cluster's metadata has reached state_memory_max"
+    )
     c.sql("DROP TABLE d.wide")
     tide.wait_until("an accepted load", lambda: c.load("t", b"1\n")["Status"] == "Success")
 

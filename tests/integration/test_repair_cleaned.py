@@ -103,7 +103,10 @@ def test_repair_and_decommission_under_load(cluster):
             c.wait_healthy()
             joining = c.add_participant()
             table.post(f"/api/nodes/{leaving.id}/decommission")
-            wait_until("the replica has moved", lambda: snapshots(joining) and leaving.metric("tidegate_run_bytes") == 0)
+            wait_until(
+                "the replica has moved",
+                lambda: snapshots(joining) and leaving.metric("tidegate_run_bytes") == 0,
+            )
         finally:
             stop.set()
         loader.result()
@@ -127,7 +130,10 @@ def test_replicas_corrupt_in_different_blocks_heal(cluster, key_model):
     for node in c.participants:
         wait_until(
             f"{node} is repaired",
-            lambda: node.metric("tidegate_clone_snapshots_total") + node.metric("tidegate_range_repairs_total"),
+            lambda: (
+                node.metric("tidegate_clone_snapshots_total")
+                + node.metric("tidegate_range_repairs_total")
+            ),
         )
     c.wait_healthy()
     assert any(node.metric("tidegate_range_repairs_total") for node in c.participants)

@@ -10,7 +10,10 @@ from tide import wait_until
 def start(cluster, coordinators):
     """Version n of the table has the one row (1, n), for n up to 6."""
     c = cluster(
-        coordinators, 1, coordinator=["clean_interval_ms=50"], participant=["heartbeat_ms=50", "compaction_idle_ms=3600000"],
+        coordinators,
+        1,
+        coordinator=["clean_interval_ms=50"],
+        participant=["heartbeat_ms=50", "compaction_idle_ms=3600000"],
     )
     c.sql("CREATE DATABASE d")
     c.create_table("t", "k INT, v INT", "UNIQUE", buckets=2)
