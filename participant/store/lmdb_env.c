@@ -237,6 +237,22 @@ int lmdb_env_open(struct lmdb_env *env, const char *dir, const char *name, uint6
     return err;
 }
 
+bool lmdb_env_open_read_only(struct lmdb_env *env, const char *dir, const char *name)
+{
+    char *path;
+    if (asprintf(&path, "%s/%s", dir, name) < 0)
+        return false;
+    *env = (struct lmdb_env){.name = name, .path = path, .lock_fd = -1};
+    /* LMDB raises the map size to that of the data. */
+    if (mdb_env_create(&env->env) == 0 && mdb_env_set_mapsize(env->env, 1) == 0 &&
+        mdb_env_set_maxdbs(env->env, LMDB_DATABASES_MAX) == 0 &&
+        mdb_env_open(env->env, path, MDB_RDONLY | MDB_NOLOCK | MDB_NOTLS, FILE_MODE) == 0 &&
+        mdb_env_set_assert(env->env, on_assert) == 0 && check_length(env) == 0)
+        return true;
+    lmdb_env_close(env);
+    return false;
+}
+
 void lmdb_env_close(struct lmdb_env *env)
 {
     if (env->path != NULL)

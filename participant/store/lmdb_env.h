@@ -31,6 +31,9 @@ struct lmdb_env {
  * rounded down to whole pages. `name` must be a static string. */
 int lmdb_env_open(struct lmdb_env *env, const char *dir, const char *name, uint64_t map_bytes,
                   struct tg_errmsg *msg);
+/* Opens an existing environment without writing to any file, not even LMDB's lock file. The caller
+ * must keep other processes out. Returns false on any error; lmdb_env_open then describes it. */
+bool lmdb_env_open_read_only(struct lmdb_env *env, const char *dir, const char *name);
 void lmdb_env_close(struct lmdb_env *env);
 
 /* Durably replaces the file with a copy that has no free pages, adds the difference to *freed_bytes

@@ -157,7 +157,6 @@ static int read_format(struct lmdb_txn *txn, uint32_t *format)
     return txn->err != 0 ? txn->err : err;
 }
 
-/* Runs before anything is written, so that a store in another format is left as it was. */
 static int check_format(struct store *store, bool *is_new, struct tg_errmsg *msg)
 {
     struct lmdb_txn txn;
@@ -246,6 +245,11 @@ static int open_parts(struct store *store, struct tg_errmsg *msg)
 {
     bool is_new = false;
     int err = lock_directory(store, msg);
+    /* A store in another format must be left as it was. */
+    if (err == 0 && lmdb_env_open_read_only(&store->meta, store->dir, "meta")) {
+        err = check_format(store, &is_new, msg);
+        lmdb_env_close(&store->meta);
+    }
     if (err == 0)
         err = lmdb_env_open(&store->meta, store->dir, "meta", store->options.meta_map_bytes, msg);
     if (err == 0)

@@ -65,11 +65,11 @@ static void test_missing_identity_is_corrupt(void **state)
     assert_int_equal(store_identity_load(fixture->store, &identity), TG_CORRUPT);
 }
 
-/* Hashes all names and contents, except LMDB's reader table, which every open resets. */
+/* Hashes all names and contents. */
 static void hash_directory(const char *dir, char hash[64])
 {
     struct buf command = BUF_INIT;
-    buf_printf(&command, "find '%s' -type f ! -name lock.mdb -exec cksum {} + | sort | cksum", dir);
+    buf_printf(&command, "find '%s' -type f -exec cksum {} + | sort | cksum", dir);
     FILE *output = popen(buf_cstr(&command), "r");
     assert_non_null(fgets(hash, 64, output));
     assert_int_equal(pclose(output), 0);
