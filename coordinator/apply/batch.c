@@ -84,6 +84,8 @@ int batch_apply(struct state *state, struct slice bytes, struct apply_result *re
         return tg_fail(msg, err, "could not decode a batch of %zu bytes: %s", bytes.len,
                        decode_error(err));
     *count = header.count;
+    if (header.timestamp_us == BATCH_TIMESTAMP_NEXT)
+        header.timestamp_us = state->timestamp_us + 1;
     if (state_begin_batch(state, &header) != 0) {
         skip_batch(results, results_max, header.count, header.timestamp_us);
         return 0;

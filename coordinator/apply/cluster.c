@@ -3,6 +3,8 @@
 #include <string.h>
 
 #include "coordinator/apply/handlers.h"
+#include "coordinator/apply/txn_transition.h"
+#include "coordinator/state/replica.h"
 
 int apply_cluster_init(struct state *state, const struct command_cluster_init *command,
                        struct apply_result *result)
@@ -29,5 +31,30 @@ int apply_set_limits(struct state *state, const struct command_limits *command,
     state->limits.label_memory_max = limits->label_memory_max;
     state->limits.label_keep_ms = limits->label_keep_ms;
     state->limits.state_full = limits->state_full;
+    return 0;
+}
+
+/* Versions cannot be skipped. Instead, a replica that has bound one that the log lacks fails its
+ * verification, so no load is committed on top of it. */
+int apply_recover(struct state *state, const struct command_recover *command,
+                  struct apply_result *result)
+{
+    uint64_t *counters[] = {&state->next_db,     &state->next_table,        &state->next_partition,
+                            &state->next_tablet, &state->next_txn,          &state->next_rowset,
+                            &state->read_epoch,  &state->members.next_epoch};
+
+    (void)result;
+    for (size_t i = 0; i < sizeof counters / sizeof counters[0]; i++)
+        *counters[i] += command->skipped_ids;
+    for (struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
+        table->retention.issued.seq += command->skipped_ids;
+    for (struct tablet *tablet = state->catalog.tablets; tablet != NULL; tablet = tablet->hh.next) {
+        /* Reads of the versions in the log continue. */
+        for (unsigned i = 0; i < tablet->replica_count; i++)
+            if (tablet->replicas[i].node != 0)
+                replica_mark_lagging(&state->catalog, tablet, &tablet->replicas[i],
+                                     tablet->table->committed + 1);
+    }
+    txn_finish_all_complete(state);
     return 0;
 }

@@ -42,6 +42,10 @@ enum {
 RECORD_DECLARE(limits, LIMITS_FIELDS);
 #define COMMAND_LIMITS_FIELDS(F) F(INLINE(limits), limits)
 
+/* RECOVER is written by --recover-alone: participants and clients may have seen entries that this log
+ * lacks. It skips the ids that those can have used, and has every replica verified. */
+#define COMMAND_RECOVER_FIELDS(F) F(UINT(uint32_t), skipped_ids)
+
 /* MEMBER_REGISTER starts a new epoch of a participant. MEMBER_REJOIN does so for one whose data
  * directory is lost or outdated; its replicas lag until they are verified. */
 #define COMMAND_MEMBER_FIELDS(F) F(INLINE_AS(msg_register, logged_register), message)
@@ -200,7 +204,9 @@ RECORD_DECLARE(visible_txn, VISIBLE_TXN_FIELDS);
 #define COMMAND_VISIBLE_FIELDS(F) F(LIST(INLINE(visible_txn), count, BATCH_BYTES_MAX), txns)
 
 /* Evicts the finished transactions up to this position. They must be in the archive (rule 21). */
-#define COMMAND_EVICT_FIELDS(F) F(UINT(uint64_t), until)
+#define COMMAND_EVICT_FIELDS(F) \
+    F(UINT(uint64_t), until)    \
+    F(ADDED(UINT(uint64_t)), losses) /* of the archive before the put; refused after another */
 
 /* ---- Timelines and the archive ---- */
 
@@ -276,6 +282,8 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(CLUSTER_INIT, 1, cluster_init, apply_cluster_init, 1)                                    \
     BODY(limits, COMMAND_LIMITS_FIELDS, )                                                          \
         X(SET_LIMITS, 70, limits, apply_set_limits, 1)                                             \
+    BODY(recover, COMMAND_RECOVER_FIELDS, )                                                        \
+        X(RECOVER, 71, recover, apply_recover, 1)                                                  \
     BODY(member, COMMAND_MEMBER_FIELDS, )                                                          \
         X(MEMBER_REGISTER, 2, member, apply_member_register, 1)                                    \
         X(MEMBER_REJOIN, 61, member, apply_member_rejoin, 1)                                       \

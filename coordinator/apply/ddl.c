@@ -238,10 +238,13 @@ int apply_archive_create(struct state *state, const struct command_archive_creat
     if (create.replication == 0)
         return tg_fail(&result->msg, TG_REFUSED, "no participant can hold the archive");
 
-    struct database *database = state_alloc(1, sizeof *database);
-    *database =
-        (struct database){.id = SYSTEM_DB_ID, .name = SYSTEM_DB, .created_us = state->timestamp_us};
-    catalog_add_database(&state->catalog, database);
+    struct database *database = catalog_database_by_id(&state->catalog, SYSTEM_DB_ID);
+    if (database == NULL) {
+        database = state_alloc(1, sizeof *database);
+        *database = (struct database){
+            .id = SYSTEM_DB_ID, .name = SYSTEM_DB, .created_us = state->timestamp_us};
+        catalog_add_database(&state->catalog, database);
+    }
     init_archive_schema(&create.schema);
     add_table(state, build_table(database, &create),
               &(struct partition){.name = ARCHIVE_TABLE, .bucket_count = 1}, 1, &placement);
@@ -281,11 +284,14 @@ int apply_alter_table(struct state *state, const struct command_alter_table *com
     return err;
 }
 
+/* FORCE also drops the archive, as the last resort when it cannot be repaired or has grown too large. */
 int apply_drop_table(struct state *state, const struct command_name *command,
                      struct apply_result *result)
 {
     struct database *database;
-    int err = catalog_find_db(&state->catalog, command->db, &database, &result->msg);
+    int err = command->force
+                  ? catalog_find_any_db(&state->catalog, command->db, &database, &result->msg)
+                  : catalog_find_db(&state->catalog, command->db, &database, &result->msg);
     if (err != 0)
         return err;
     struct table *table = catalog_table(database, command->table);
@@ -297,6 +303,8 @@ int apply_drop_table(struct state *state, const struct command_name *command,
     }
     result->table = table->id;
     result->time_us = state_take_time(state);
+    if (database->id == SYSTEM_DB_ID)
+        label_filter_set_lost(&state->txns.evicted_labels);
     drop_table(state, database, table);
     return 0;
 }

@@ -257,6 +257,8 @@ int apply_declare_lost(struct state *state, const struct command_lost *command,
         return 0;
     if (salvages)
         start_salvage(tablet, &command->salvage);
+    if (tablet->table->db == SYSTEM_DB_ID)
+        label_filter_set_lost(&state->txns.evicted_labels);
     tablet->generation++;
     tablet->loss_generation++;
     state->read_epoch++;

@@ -18,6 +18,8 @@ int apply_txn_evict(struct state *state, const struct command_evict *command,
     result->repeated = command->until <= txns->evicted;
     if (result->repeated)
         return 0;
+    if (command->losses != txns->evicted_labels.losses)
+        return tg_fail(&result->msg, TG_STALE, "the archive has lost rows since the put");
     label_filter_expire(&txns->evicted_labels, state->elapsed_ms, limits->label_keep_ms);
     /* Aborted labels are added too. They are free, but a retried begin or abort must find its
      * original transaction instead of acting on a new one. */

@@ -16,7 +16,8 @@ struct txn_archiver {
     struct clock *clock;
     uint64_t after_ms;
     struct consensus_request request;
-    uint64_t until; /* position of the last transaction of the batch in flight; 0 if idle */
+    uint64_t until;  /* position of the last transaction of the batch in flight; 0 if idle */
+    uint64_t losses; /* of the archive when that batch started */
     uint64_t retry_at_ms;
     bool failing, closed;
     struct metric *failures;
@@ -85,14 +86,15 @@ static void end_batch(struct txn_archiver *a, int err, const char *error)
 static void on_evicted(struct consensus_request *request, int err,
                        const struct apply_result *result)
 {
-    TG_CHECK(err != 0 || result->err == 0);
+    if (err == 0)
+        err = result->err;
     end_batch(request->data, err, tg_strerror(err));
 }
 
 static void on_put(void *data, int err, const char *error, struct slice rows)
 {
     struct txn_archiver *a = data;
-    struct command command = {.type = COMMAND_TXN_EVICT, .evict.until = a->until};
+    struct command command = {.type = COMMAND_TXN_EVICT, .evict = {a->until, a->losses}};
 
     (void)rows;
     if (err != 0 || a->closed) {
@@ -133,6 +135,7 @@ void txn_archiver_run(struct txn_archiver *a)
 
     if (count == 0)
         return;
+    a->losses = state->txns.evicted_labels.losses;
     a->until = state->txns.evicted + encode_batch(a, state, count, &rows);
     if (rows.err == 0)
         a->store->ops->put(a->store, slice_of(rows.data, rows.len), on_put, a);

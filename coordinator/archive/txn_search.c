@@ -2,6 +2,7 @@
 /* Searches memory, then pages through a key range of the archive. */
 #include "coordinator/archive/txn_search.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,6 +20,7 @@ struct search {
     void *data;
     uint64_t elapsed_ms, keep_ms; /* from the state */
     txn_id lowest_id;             /* of the archived transactions that may be unexpired */
+    uint64_t lost_until_ms; /* until then, an unexpired match may be missing from the archive */
 
     struct buf from, to; /* the keys still to read */
     bool by_id;          /* they are keys of groups, not of labels */
@@ -240,6 +242,32 @@ static bool has_enough(const struct search *s)
             s->last_id / TXN_GROUP < s->found[s->count - 1]->id / TXN_GROUP);
 }
 
+/* Whether a lost transaction could change the result. One that took a label after the newest found
+ * would have needed that to be aborted or expired. */
+static bool is_uncertain(const struct search *s)
+{
+    if (s->elapsed_ms >= s->lost_until_ms || s->query.kind == TXN_SEARCH_NEWEST)
+        return false;
+    if (s->query.kind == TXN_SEARCH_LABEL && s->count > 0)
+        return s->found[0]->state == TXN_ABORTED ||
+               txn_has_expired(s->found[0], s->elapsed_ms, s->keep_ms);
+    return s->count < s->query.limit;
+}
+
+static void finish_scan(struct search *s)
+{
+    struct tg_errmsg msg = {{0}};
+    int err = 0;
+
+    if (is_uncertain(s))
+        err = tg_fail(&msg, TG_REFUSED,
+                      "the outcome is unknown because archived transactions were lost; check the "
+                      "table for the rows, then use another label or wait %" PRIu64
+                      " s for the lost labels to expire (label_keep_s)",
+                      (s->lost_until_ms - s->elapsed_ms + 999) / 1000);
+    finish(s, err, msg.text);
+}
+
 static void on_rows(void *data, int err, const char *error, struct slice rows)
 {
     struct search *s = data;
@@ -258,7 +286,7 @@ static void on_rows(void *data, int err, const char *error, struct slice rows)
         tg_fail(&msg, err, "could not read the transaction archive: %s; retry later", error);
         finish(s, TG_QUORUM, msg.text);
     } else if (end || has_enough(s)) {
-        finish(s, 0, "");
+        finish_scan(s);
     } else if (s->scanned < TXN_SEARCH_SCAN_MAX) {
         if (!s->by_id)
             skip_mismatch(s);
@@ -289,6 +317,10 @@ void txn_search(struct archive_store *store, const struct state *state,
         finish(s, 0, "");
         return;
     }
+    bool by_label = query->kind == TXN_SEARCH_LABEL;
+    if (!by_label || s->count == 0) /* else the label's newest transaction is in memory */
+        s->lost_until_ms = label_filter_lost_until(&state->txns.evicted_labels, query->db,
+                                                   by_label ? query->label : NULL, s->keep_ms);
     metric_add(metric_counter("tidegate_archive_lookups_total",
                               "searches for transactions that had to read the archive", NULL, 0),
                1);

@@ -34,7 +34,8 @@ struct txn_query {
 
 /* Called once; before txn_search returns if the archive is not needed. `newest` is NULL if nothing
  * matched. It is linked to the other results through older_label, and all are valid only during the
- * call. Errors: TG_QUORUM (the archive could not be read; retry) and TG_TOO_LARGE. */
+ * call. Errors: TG_QUORUM (the archive could not be read; retry), TG_REFUSED (the result may be among
+ * rows that the archive has lost) and TG_TOO_LARGE. */
 typedef void txn_search_done(void *data, int err, const char *error, const struct txn *newest);
 
 /* Copies the query, and does not use the state after it returns. */

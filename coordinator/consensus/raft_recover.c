@@ -1,15 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Appends a single-server configuration to an offline log. */
+/* Appends COMMAND_RECOVER and a single-server configuration to an offline log. */
 #include "coordinator/consensus/raft_recover.h"
 
 #include <raft.h>
 #include <raft/uv.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/net/loop.h"
+#include "coordinator/apply/batch.h"
 #include "coordinator/consensus/libraft_compat/raft_dir.h"
 #include "coordinator/consensus/libraft_compat/raft_err.h"
+
+/* More than the lost entries can have used: a month of 100 loads a second. */
+enum { SKIPPED_IDS = 1 << 28 };
 
 /* ---- no-op transport and state machine, required by raft_init ---- */
 
@@ -111,9 +116,44 @@ static int read_log_end(struct raft_recover *recover, struct raft_io *io, struct
                : tg_fail(msg, TG_REFUSED, "Raft log in \"%s\" is empty", recover->dir);
 }
 
-static int append_configuration(const struct raft_recover *recover, struct raft *raft,
+static void on_appended(struct raft_io_append *request, int status)
+{
+    *(int *)request->data = status;
+}
+
+static int append_command(struct raft_recover *recover, struct raft *raft, struct loop *loop,
+                          struct tg_errmsg *msg)
+{
+    const struct command command = {.type = COMMAND_RECOVER, .recover.skipped_ids = SKIPPED_IDS};
+    struct buf batch = BUF_INIT;
+    int status = -1;
+    struct raft_io_append request = {.data = &status};
+    int err = read_log_end(recover, raft->io, msg);
+
+    if (err != 0 || !recover->write)
+        return err;
+    batch_begin(&(struct batch_header){.timestamp_us = BATCH_TIMESTAMP_NEXT, .count = 1}, &batch);
+    command_encode(&command, &batch);
+    batch_end(&batch);
+    TG_CHECK_MEMORY(batch.err == 0);
+    const struct raft_entry entry = {.term = recover->last_term,
+                                     .type = RAFT_COMMAND,
+                                     .buf = {.base = batch.data, .len = batch.len}};
+    int rc = raft->io->append(raft->io, &request, &entry, 1, on_appended);
+    while (rc == 0 && status == -1)
+        uv_run(loop_uv(loop), UV_RUN_ONCE);
+    buf_close(&batch);
+    rc = rc != 0 ? rc : status;
+    if (rc != 0)
+        return tg_fail(msg, raft_err(rc), "could not append to the Raft log in \"%s\": %s (%s)",
+                       recover->dir, raft->io->errmsg, raft_err_name(rc));
+    return 0;
+}
+
+static int append_configuration(struct raft_recover *recover, struct raft *raft, struct loop *loop,
                                 struct tg_errmsg *msg)
 {
+    (void)loop;
     struct raft_configuration configuration;
     raft_configuration_init(&configuration);
     int rc = raft_configuration_add(&configuration, recover->id, recover->address, RAFT_VOTER);
@@ -124,7 +164,7 @@ static int append_configuration(const struct raft_recover *recover, struct raft 
         return tg_fail(msg, raft_err(rc), "could not write Raft configuration to \"%s\": %s (%s)",
                        recover->dir, raft->io->errmsg, raft_err_name(rc));
     log_info("raft", "recovered as the only member id=%lu dir=%s index=%lu",
-             (unsigned long)recover->id, recover->dir, (unsigned long)recover->last_index + 1);
+             (unsigned long)recover->id, recover->dir, (unsigned long)recover->last_index + 2);
     return 0;
 }
 
@@ -134,7 +174,10 @@ static void on_closed(struct raft *raft)
     *(bool *)raft->data = true;
 }
 
-int raft_recover_alone(struct raft_recover *recover, struct tg_errmsg *msg)
+typedef int recover_step(struct raft_recover *recover, struct raft *raft, struct loop *loop,
+                         struct tg_errmsg *msg);
+
+static int with_open_log(struct raft_recover *recover, recover_step *step, struct tg_errmsg *msg)
 {
     struct raft_uv_transport transport = {.version = 1,
                                           .init = noop_init,
@@ -170,12 +213,19 @@ int raft_recover_alone(struct raft_recover *recover, struct tg_errmsg *msg)
                        recover->dir, io.errmsg, raft_err_name(rc));
     }
     raft.data = &closed;
-    err = read_log_end(recover, &io, msg);
-    if (err == 0 && recover->write)
-        err = append_configuration(recover, &raft, msg);
+    err = step(recover, &raft, loop, msg);
     raft_close(&raft, on_closed);
     while (!closed)
         uv_run(loop_uv(loop), UV_RUN_ONCE);
     loop_close(loop);
     return err;
+}
+
+/* The command comes first, so that the coordinator can never lead without it. The log is closed in
+ * between, because raft_recover loads it again. */
+int raft_recover_alone(struct raft_recover *recover, struct tg_errmsg *msg)
+{
+    int err = with_open_log(recover, append_command, msg);
+
+    return err == 0 && recover->write ? with_open_log(recover, append_configuration, msg) : err;
 }

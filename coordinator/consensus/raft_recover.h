@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Recovery from permanent loss of quorum: appends a configuration that makes a surviving
- * coordinator the only member. Entries that never reached the survivor are lost. */
+/* Recovery from permanent loss of quorum: appends COMMAND_RECOVER and a configuration that makes a
+ * surviving coordinator the only member. Entries that never reached the survivor are lost. */
 #ifndef TG_COORDINATOR_CONSENSUS_RAFT_RECOVER_H
 #define TG_COORDINATOR_CONSENSUS_RAFT_RECOVER_H
 

@@ -356,8 +356,13 @@ static void on_proposed(struct consensus_request *request, int err,
         health_target_succeeded(d->health, (node_id)key.node);
     if (err != 0 || result->err != 0) {
         /* The replica has missed more versions, or leadership was lost. Run another round. */
+        const struct tablet *tablet =
+            catalog_tablet(&consensus_state(d->consensus)->catalog, key.tablet);
+        bool ahead_of_log = tablet != NULL && repair->bound > tablet->table->committed;
+
         repair->done = false;
-        wait_longer(d, repair, REPAIR_POLL_MS_MIN, REPAIR_RETRY_MS_MAX);
+        wait_longer(d, repair, ahead_of_log ? REPAIR_RETRY_MS_MAX : REPAIR_POLL_MS_MIN,
+                    REPAIR_RETRY_MS_MAX);
     }
     d->next_plan_ms = 0;
 }

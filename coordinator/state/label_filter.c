@@ -45,18 +45,35 @@ static uint32_t bit_of(const struct digest *hash, size_t word)
     return UINT32_C(1) << (hash->bytes[word] % 32);
 }
 
+static bool may_contain(const struct label_generation *generation, const struct digest *hash)
+{
+    const uint8_t *block = block_of(generation, hash);
+    uint32_t missing = 0;
+    for (size_t word = 0; word < BLOCK_WORDS; word++)
+        missing |= bit_of(hash, word) & ~load_u32le(block + 4 * word);
+    return missing == 0;
+}
+
 bool label_filter_may_contain(const struct label_filter *filter, db_id db, const char *label)
 {
     struct digest hash = hash_label(db, label);
     for (uint32_t i = 0; i < filter->count; i++) {
-        const uint8_t *block = block_of(&filter->generations[i], &hash);
-        uint32_t missing = 0;
-        for (size_t word = 0; word < BLOCK_WORDS; word++)
-            missing |= bit_of(&hash, word) & ~load_u32le(block + 4 * word);
-        if (missing == 0)
+        if (may_contain(&filter->generations[i], &hash))
             return true;
     }
     return false;
+}
+
+uint64_t label_filter_lost_until(const struct label_filter *filter, db_id db, const char *label,
+                                 uint64_t keep_ms)
+{
+    struct digest hash = hash_label(db, label != NULL ? label : "");
+    for (uint32_t i = filter->count; i-- > 0;) {
+        const struct label_generation *generation = &filter->generations[i];
+        if (generation->lost && (label == NULL || may_contain(generation, &hash)))
+            return generation->last_ms + keep_ms;
+    }
+    return 0;
 }
 
 uint64_t label_filter_bytes(const struct label_filter *filter)
@@ -86,7 +103,7 @@ static uint32_t next_size(const struct label_filter *filter, uint64_t ended_ms, 
     if (filter->count == 0)
         return size;
     const struct label_generation *newest = &filter->generations[filter->count - 1];
-    if (newest->labels < newest->size / BYTES_PER_LABEL &&
+    if (!newest->lost && newest->labels < newest->size / BYTES_PER_LABEL &&
         ended_ms <= newest->first_ms + keep_ms / GENERATION_SHARE)
         return 0;
     while (size / BYTES_PER_LABEL / 2 < newest->labels && size < LABEL_GENERATION_BYTES_MAX &&
@@ -129,4 +146,11 @@ void label_filter_expire(struct label_filter *filter, uint64_t elapsed_ms, uint6
         filter->generations[filter->count] = (struct label_generation){0};
         filter->has_expired = true;
     }
+}
+
+void label_filter_set_lost(struct label_filter *filter)
+{
+    for (uint32_t i = 0; i < filter->count; i++)
+        filter->generations[i].lost = true;
+    filter->losses++;
 }

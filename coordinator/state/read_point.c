@@ -88,6 +88,14 @@ static int resolve(const struct state *state, const struct table *table, struct 
     return tg_fail(msg, TG_INVALID, "unknown kind of read bound %d", (int)bound.at);
 }
 
+/* A lagging replica that lacks no version of the tablet may have some that the log has lost. */
+static bool can_serve(const struct tablet *tablet, const struct replica *replica, version_t version)
+{
+    if (!replica->joining && replica->first_missing > tablet_last_touched(tablet))
+        return replica->first_missing > version;
+    return replica->first_missing > tablet_required_version(tablet, version);
+}
+
 /* Lists replicas in order of preference: healthy ones, lagging ones that have the required version,
  * then the rest. This is only a hint; each replica checks the required version itself. */
 static void fill_tablet(const struct tablet *tablet, version_t version,
@@ -99,9 +107,7 @@ static void fill_tablet(const struct tablet *tablet, version_t version,
     for (int turn = 0; turn < 3; turn++) {
         for (unsigned i = 0; i < tablet->replica_count && i < REPLICAS_MAX; i++) {
             const struct replica *replica = &tablet->replicas[i];
-            int rank = !replica->lagging                                ? 0
-                       : replica->first_missing > out->required_version ? 1
-                                                                        : 2;
+            int rank = !replica->lagging ? 0 : can_serve(tablet, replica, version) ? 1 : 2;
             if (rank == turn && replica->node != 0)
                 out->replicas[out->replica_count++] = replica->node;
         }

@@ -62,8 +62,12 @@ static bool is_finished(const struct txn *txn)
 void state_raise_low_water(struct state *state)
 {
     while (state->txn_low_water < state->next_txn &&
-           is_finished(txn_table_find(&state->txns, state->txn_low_water)))
-        state->txn_low_water++;
+           is_finished(txn_table_find(&state->txns, state->txn_low_water))) {
+        txn_id next = state->txn_low_water + 1;
+        if (next < state->next_txn) /* COMMAND_RECOVER leaves a large gap */
+            next = txn_ids_next(&state->txns.by_id, next);
+        state->txn_low_water = next < state->next_txn ? next : state->next_txn;
+    }
 }
 
 /* A clone stages rowsets of long finished transactions until it can bind them. So on a node with a

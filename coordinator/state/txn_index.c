@@ -25,6 +25,18 @@ struct txn *txn_ids_find(const struct txn_ids *ids, txn_id id)
     return at == NULL ? NULL : at->txns[id % TXN_PAGE];
 }
 
+txn_id txn_ids_next(const struct txn_ids *ids, txn_id from)
+{
+    txn_id id = from / TXN_PAGE < ids->first_page ? ids->first_page * TXN_PAGE : from;
+    while (id / TXN_PAGE - ids->first_page < ids->page_count) {
+        const struct txn_page *page = ids->pages[id / TXN_PAGE - ids->first_page];
+        if (page != NULL && page->txns[id % TXN_PAGE] != NULL)
+            return id;
+        id += page != NULL ? 1 : TXN_PAGE - id % TXN_PAGE;
+    }
+    return UINT64_MAX;
+}
+
 /* Extends the page directory to cover [from, from + count). */
 static void cover(struct txn_ids *ids, uint64_t from, uint64_t count)
 {

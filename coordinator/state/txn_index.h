@@ -27,6 +27,8 @@ struct txn_ids {
 
 void txn_ids_close(struct txn_ids *ids);
 struct txn *txn_ids_find(const struct txn_ids *ids, txn_id id);
+/* The lowest id in the index that is at least `from`, or UINT64_MAX. */
+txn_id txn_ids_next(const struct txn_ids *ids, txn_id from);
 void txn_ids_add(struct txn_ids *ids, txn_id id, struct txn *txn);
 void txn_ids_remove(struct txn_ids *ids, txn_id id);
 

@@ -27,6 +27,7 @@ struct operation {
     struct buf rows; /* of a put */
     archive_done *done;
     void *data;
+    table_id table; /* of the last attempt */
     uint32_t attempts;
     node_id tried[ATTEMPTS_MAX];
     int err;
@@ -93,13 +94,22 @@ static const struct member *choose_member(const struct operation *op)
     return chosen;
 }
 
+/* 0 if the archive has been dropped. */
+static table_id current_table(const struct operation *op)
+{
+    const struct table *table = archive_table(consensus_state(op->archive->consensus));
+
+    return table != NULL ? table->id : 0;
+}
+
 static rpc_done on_reply;
 
 /* Returns false if no further attempt is possible. */
 static bool attempt(struct operation *op)
 {
-    if (op->archive->shut_down || op->attempts == ATTEMPTS_MAX)
+    if (op->archive->shut_down || op->attempts == ATTEMPTS_MAX || current_table(op) == 0)
         return false;
+    op->table = current_table(op);
     const struct member *member = choose_member(op);
     struct rpc_client *client =
         member != NULL ? rpc_pool_client(&op->archive->pool, member->node, member->rpc, &op->msg)
@@ -129,6 +139,11 @@ static void on_reply(void *data, const struct rpc_reply *reply)
 {
     struct operation *op = data;
 
+    /* A load into a dropped table can still succeed, and a read may have seen its successor. */
+    if (!op->archive->shut_down && op->table != current_table(op)) {
+        finish(op, tg_fail(&op->msg, op->err, "the archive was dropped"), slice_of(NULL, 0));
+        return;
+    }
     if (reply->err == 0) {
         finish(op, 0, reply->payload);
         return;
@@ -196,7 +211,7 @@ static void start(struct archive_store *store, struct operation *op, archive_don
     } else if (op->type == MSG_ARCHIVE_PUT) {
         create_table(op);
     } else {
-        op->err = 0; /* nothing was ever archived */
+        op->err = 0; /* nothing is archived */
         finish_later(op);
     }
 }

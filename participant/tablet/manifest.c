@@ -230,13 +230,27 @@ static bool has_inputs(const struct manifest *manifest, const struct manifest_ed
     return end > 0 && manifest->runs[end - 1].last == edit->merged;
 }
 
+/* After --recover-alone, a later record may keep versions that are already deleted. So only what both
+ * keep is kept. */
+static int adopt_retention(const struct retention *old, const struct retention *offered,
+                           struct retention *adopted)
+{
+    int err = retention_copy(adopted, offered->horizon >= old->horizon ? offered : old);
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < adopted->kept_count; i++)
+        if (retention_keeps(old, adopted->kept[i]) && retention_keeps(offered, adopted->kept[i]))
+            adopted->kept[count++] = adopted->kept[i];
+    adopted->kept_count = count;
+    adopted->seq = offered->seq;
+    return err;
+}
+
 int manifest_apply(const struct manifest *old, const struct manifest_edit *edit,
                    struct manifest **result)
 {
     bool flush = edit->flushed != 0;
     bool adopt = edit->retention != NULL && edit->retention->seq > old->retention.seq;
-    if (adopt && !retention_is_subset(edit->retention, &old->retention))
-        return TG_INVALID;
     TG_CHECK(!flush || edit->flushed > old->flushed);
     if (edit->merged != 0 && !has_inputs(old, edit))
         return TG_STALE;
@@ -254,7 +268,8 @@ int manifest_apply(const struct manifest *old, const struct manifest_edit *edit,
                           .spans = calloc(old->span_count + edit->span_count + 1, sizeof *m->spans),
                           .refs = 1};
     if (m->runs == NULL || m->spans == NULL ||
-        retention_copy(&m->retention, adopt ? edit->retention : &old->retention) != 0) {
+        adopt_retention(&old->retention, adopt ? edit->retention : &old->retention,
+                        &m->retention) != 0) {
         manifest_release(m);
         return TG_NOMEM;
     }

@@ -102,7 +102,7 @@ struct manifest_edit {
     const struct bulk_span *spans;
 };
 /* Creates an edited copy without the runs and spans that no retained version reads. Errors: TG_STALE
- * (an input of the merge is gone), TG_INVALID (the record keeps an expired version), TG_NOMEM, TG_LIMIT. */
+ * (an input of the merge is gone), TG_NOMEM, TG_LIMIT. */
 int manifest_apply(const struct manifest *manifest, const struct manifest_edit *edit,
                    struct manifest **result);
 

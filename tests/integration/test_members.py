@@ -259,6 +259,7 @@ def test_quorum_loss_and_recovery(cluster):
     assert c.scan("t") == expected
     assert c.load_state("open") == "PRECOMMITTED"
     c.commit(open_txn)
+    c.wait_repaired()
     c.load_ok("t", b"100\n", {"label": "after"})
     assert len(c.scan("t")) == 22
     running = subprocess.run(

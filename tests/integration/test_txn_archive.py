@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Labels and transaction ids keep their outcomes after they move to the archive."""
 
+import json
 from concurrent.futures import ThreadPoolExecutor
+
+import pytest
 
 import tide
 
@@ -74,3 +77,106 @@ def test_unreachable_archive_is_an_error(cluster):
     c.start_stopped()
     c.wait_load_state("a", "VISIBLE")
     assert "already visible" in c.end_txn(txn, "commit")["msg"]
+
+
+def start(cluster):
+    c = cluster(1, 1, ["archive_after_s=0", "timeline_memory=1"], ["heartbeat_ms=50"])
+    c.sql("CREATE DATABASE d")
+    c.create_table("t", "k INT")
+    return c
+
+
+def restart(c):
+    for node in c.nodes():
+        node.kill()
+    c.start_stopped()
+    c.wait_healthy()
+
+
+def test_feed_has_a_transaction_that_was_open_while_others_were_archived(cluster):
+    c = start(cluster)
+
+    def pull(position):
+        page = tide.request(c.address(), "GET", f"/api/d/t/_changes?{position}")
+        keys = [json.loads(line)["k"] for line in page.text().splitlines()]
+        return keys, f"token={page.headers['x-tidegate-token']}"
+
+    late, loads = precommit(c, "late"), tide.scale(100, 200, 1000)
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(lambda _: c.load_ok("t", b"2\n"), range(loads)))
+    wait_archived(c, loads)
+    tide.wait_until(
+        "instants are archived", lambda: c.leader().metric("tidegate_timeline_archived_pages_total")
+    )
+    keys, position = pull("after=0")
+    assert keys == [2] * loads
+    restart(c)
+    c.commit(late)
+    keys, position = pull(position)
+    assert keys == [1] and pull(position)[0] == []
+    newest = c.status("/api/d/t/_timeline?action=deltacommit&limit=1")["instants"][0]
+    assert (newest["txn"], newest["version"]) == (late, loads + 1)
+
+
+def test_retries_of_a_load_whose_response_was_lost(cluster):
+    c = start(cluster)
+    headers = {"label": "a", "Content-Length": "2"}
+    with tide.connect(c.participants[0].http) as sock:
+        sock.sendall(tide.request_header("PUT", "/api/d/t/_stream_load", headers) + b"1\n")
+        c.wait_load_state("a", "VISIBLE")
+
+    def retry():
+        for _ in range(5):
+            response = c.load("t", b"1\n", {"label": "a"})
+            assert response.get("ExistingJobStatus") == "FINISHED", response
+            assert "relate to txn [1]" in response["Message"]
+
+    retry()
+    wait_archived(c, 1)
+    retry()
+    restart(c)
+    c.wait_load_state("a", "VISIBLE")
+    retry()
+    assert c.status("/api/d/t/_timeline")["version"] == 1 and c.scan("t") == [["1"]]
+
+
+def lose_disk(c):
+    c.sql("DROP TABLE t", "d")
+    node = c.participants[0]
+    node.kill()
+    node.wipe()
+    c.tool("restart", node.name, "--rejoin")
+
+    def declared():
+        args = ("declare-lost", "__tidegate", "archive", "--url", c.address())
+        tide.run("tidegate", *args, status=None)
+        return "declared_lost" in c.leader().log()
+
+    tide.wait_until("the loss is declared", declared)
+    c.wait_repaired()
+    c.create_table("t", "k INT")
+
+
+def drop_archive(c):
+    c.sql("DROP TABLE __tidegate.archive FORCE")
+
+
+@pytest.mark.parametrize("lose", [lose_disk, drop_archive])
+def test_lost_outcomes_are_unknown(cluster, lose):
+    c = start(cluster)
+    txn = precommit(c, "old")
+    c.commit(txn)
+    wait_archived(c, 1)
+    lose(c)
+
+    c.end_txn(precommit(c, "new"), "abort")
+    wait_archived(c, 2)
+    c.load_ok("t", b"1\n", {"label": "new"})
+    unknown = "outcome is unknown"
+    tide.assert_load_failed(c.load("t", b"1\n", {"label": "old"}), unknown)
+    assert unknown in c.end_txn(txn, "commit")["msg"]
+    assert unknown in c.leader().get("/api/d/get_load_state?label=old").text()
+    assert unknown in str(c.sql("SHOW TRANSACTION FROM d WHERE label LIKE 'o%'", fails=True))
+
+    restart(c)
+    tide.wait_until("the loss is remembered", lambda: unknown in c.load_state("old"))

@@ -333,6 +333,29 @@ static void test_eviction_waits_for_the_put(void **state)
     assert_int_equal(f->archive.puts, 3);
 }
 
+static void test_lost_labels_stay_taken_until_they_expire(void **state)
+{
+    struct fixture *f = *state;
+
+    load(f, "a", "commit");
+    archive_all(f);
+    /* The loss also takes "b", whose eviction is in flight. */
+    load(f, "b", "commit");
+    txn_archiver_run(f->archiver);
+    memory_archive_run(&f->archive, 0);
+    memory_archive_close(&f->archive);
+    memory_archive_init(&f->archive);
+    label_filter_set_lost(&f->state->txns.evicted_labels);
+    settle(f);
+    fake_clock_advance_ms(&f->scene.clock, TXN_ARCHIVER_RETRY_MS);
+    archive_all(f);
+
+    assert_int_equal(begin(f, "a"), TG_REFUSED);
+    assert_int_equal(begin(f, "b"), TG_LABEL_EXISTS);
+    fake_clock_advance_ms(&f->scene.clock, f->state->limits.label_keep_ms);
+    assert_int_equal(begin(f, "a"), 0);
+}
+
 static void test_unreachable_archive_gives_no_outcome(void **state)
 {
     struct fixture *f = *state;
@@ -507,6 +530,7 @@ int main(void)
         TEST(test_listings_page_through_the_archive),
         TEST(test_transactions_with_many_loads),
         TEST(test_eviction_waits_for_the_put),
+        TEST(test_lost_labels_stay_taken_until_they_expire),
         TEST(test_unreachable_archive_gives_no_outcome),
         TEST(test_retried_abort_spares_a_reused_label),
         TEST(test_stale_verdict_is_refused),
