@@ -206,8 +206,8 @@ static int drop_local(struct fetch *f)
                               f->rowset->rowset, tg_strerror(err));
 }
 
-/* Both copies have the same id, so the old one must go first. It may have the only intact copy of some
- * blocks, unless the peer's is known to be intact. */
+/* Both copies have the same id, so the old one must go first. A bound rowset gets here only if its
+ * metadata is unreadable or patching has failed, and even then the peer's copy is verified first. */
 static int replace(struct fetch *f)
 {
     int err = verify_remote(f);
@@ -336,8 +336,11 @@ int clone_rowset_repair(struct clone_tablet *clone, const struct publish_bind *e
     if (rowset_error_is_corruption(err)) {
         log_error("clone", "replacing_corrupt_rowset tablet=%lu version=%lu rowset=%lu source=%u",
                   clone->request.tablet, entry->version, f.rowset->rowset, clone->request.source);
-        if (known && reader.meta->bytes > ROWSET_INLINE_BYTES_MAX &&
-            (err = patch_blocks(&f, &reader)) == 0)
+        if (known && (err = patch_blocks(&f, &reader)) == 0) {
+            rowset_reader_close(&reader);
+            err = rowset_reader_open_uncached(clone->store, clone->request.tablet, f.rowset->rowset, &reader);
+        }
+        if (err == 0)
             err = rowset_reader_verify_progress(&reader, clone_progress, clone);
     }
     rowset_reader_close(&reader);

@@ -211,7 +211,8 @@ static int copy_changelog(struct transfer *t, const struct msg_clone_snapshot_re
     int err = 0;
 
     /* An import can continue only if it has every bulk version that the new manifest refers to. */
-    if (import->after == 0 || import->after < source->start || t->copy->source != request->source) {
+    if (import->after == 0 || import->after < source->start || t->copy->source != request->source ||
+        !changelog_import_covers(import, t->manifest)) {
         changelog_import_close(import);
         t->copy->source = request->source;
         err = changelog_import_open(import, t->clone->tablets, request->tablet, request->table,

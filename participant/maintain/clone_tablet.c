@@ -505,7 +505,7 @@ static int run_held(struct clone_tablet *clone, struct clone_result *end, struct
     if (err == 0 && (err = note_loss(clone)) == 0)
         err = discard_damage(clone, msg);
     if (err == 0 && clone->request.replace)
-        err = replace_replica(clone, TG_DIGEST, false,
+        err = replace_replica(clone, TG_DIGEST, true,
                               "the rows differ from those of the other replicas", msg);
     if (err == 0)
         err = truncate_lost(clone, msg);

@@ -359,8 +359,10 @@ static int find_corrupt_bulk(struct repair *r, version_t after, version_t until,
     return changelog_close(&cursor) != 0 || *corrupt != 0 ? cursor.err : err;
 }
 
+/* Leaves out the corrupt versions that were declared lost. Others may still be repaired. */
 static int keep_span(struct repair *r, struct bulk_span span)
 {
+    const struct clone_damage *lost = &r->clone->request.discard;
     uint64_t bytes_per_version = span.bytes / (span.last - span.after);
     version_t last = min_version(span.last, r->flushed);
     int err = 0;
@@ -368,8 +370,9 @@ static int keep_span(struct repair *r, struct bulk_span span)
     while (err == 0 && span.after < last) {
         version_t corrupt = 0;
 
-        if (r->omit)
-            err = find_corrupt_bulk(r, span.after, last, &corrupt);
+        if (r->omit && lost->bulk != 0)
+            err = find_corrupt_bulk(r, span.after < lost->bulk ? lost->bulk - 1 : span.after,
+                                    min_version(last, lost->bulk_last), &corrupt);
         span.last = corrupt != 0 ? corrupt - 1 : last;
         span.bytes = bytes_per_version * (span.last - span.after);
         if (span.after < span.last)
@@ -418,10 +421,6 @@ static int build(struct repair *r, version_t from)
     bool bases = old->keyed && from <= start;
 
     r->flushed = from > start ? from - 1 : start;
-    /* Reads apply bulk versions even below a base, and a peer may have dropped the tombstones of their rows. */
-    for (uint32_t i = 0; bases && i < old->run_count; i++)
-        if (old->runs[i].bulk)
-            from = min_version(from, old->runs[i].first);
     int err = choose_read_version(r);
     for (uint32_t i = 0; i < manifest_count_runs(old, r->flushed) && err == 0; i++) {
         if (old->runs[i].last < from)
@@ -429,8 +428,8 @@ static int build(struct repair *r, version_t from)
         else if (!old->keyed)
             err = rebuild_duplicates(r, &old->runs[i]);
     }
-    for (uint32_t i = 0; !bases && i < old->span_count && err == 0; i++)
-        if (!old->keyed || old->spans[i].last <= r->flushed)
+    for (uint32_t i = 0; i < old->span_count && err == 0; i++)
+        if (!old->keyed || old->spans[i].last < from)
             err = keep_span(r, old->spans[i]);
     return err == 0 && bases ? rebuild_bases(r, from) : err;
 }

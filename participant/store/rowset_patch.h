@@ -6,8 +6,9 @@
 #include "common/model/rowset.h"
 #include "participant/store/store.h"
 
-/* Durably overwrites content at `offset` with what it should be. Blocks. Returns TG_CORRUPT if extents do
- * not cover the range, as in an inline rowset; part of it may then have been written. */
+/* Durably overwrites content at `offset` with what it should be. Missing extents are created.
+ * Blocks. Returns TG_CORRUPT if the rowset's record is unreadable. Readers that have an inline rowset
+ * open keep its old content. */
 int rowset_patch(struct store *store, const struct rowset_meta *meta, uint64_t offset,
                  struct slice bytes);
 

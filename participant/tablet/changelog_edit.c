@@ -316,7 +316,25 @@ int changelog_import_open(struct changelog_import *import, struct tablet_set *se
         .store = state.store,
         .change = {.kind = CHANGE_REPLACE, .tablet = tablet, .table = table}};
     tablet_state_close(&state);
+    buf_append(&import->spans, manifest->spans, manifest->span_count * sizeof *manifest->spans);
+    if (import->spans.err != 0)
+        return import->spans.err;
     return pack_store_new_series(import->store, tablet, &import->change.checkpoint.series);
+}
+
+bool changelog_import_covers(const struct changelog_import *import, const struct manifest *manifest)
+{
+    const struct bulk_span *imported = (const void *)import->spans.data;
+    size_t count = import->spans.len / sizeof *imported, at = 0;
+    version_t trimmed = import->change.checkpoint.trimmed;
+
+    for (uint32_t i = 0; i < manifest->span_count && manifest->spans[i].after < trimmed; i++) {
+        while (at < count && imported[at].last < min_version(manifest->spans[i].last, trimmed))
+            at++;
+        if (at == count || imported[at].after > manifest->spans[i].after)
+            return false;
+    }
+    return true;
 }
 
 static bool continues(const struct changelog_import *import, const struct pack *pack)
@@ -388,5 +406,6 @@ void changelog_import_close(struct changelog_import *import)
     if (change->checkpoint.bytes > 0)
         (void)pack_store_drop_series(import->store, change->tablet, change->checkpoint.series);
     changelog_change_close(&import->change);
+    buf_close(&import->spans);
     *import = (struct changelog_import){0};
 }

@@ -66,6 +66,8 @@ static void add_flushed(struct tablet_cursor *c, version_t era, struct version_v
     while (begin > 0 && manifest->runs[begin - 1].last >= era)
         if (manifest->runs[--begin].base)
             break;
+    if (manifest->keyed && begin < end) /* the base covers earlier bulk versions too */
+        view = version_view_between(view, manifest->runs[begin].first - 1, UINT64_MAX);
     for (uint32_t i = begin; i < end; i++) {
         const struct run *run = &manifest->runs[i];
 

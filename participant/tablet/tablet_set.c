@@ -279,7 +279,9 @@ static int load_manifest(struct tablet_set *set, const struct stored_parts *stor
     struct tablet *tablet = find(set, id);
     struct manifest *manifest = NULL;
     int err = manifest_decode(record, &manifest);
-    if (err == TG_NOMEM)
+    if (err == TG_UNSUPPORTED) /* its checksum is right, and its runs may be irreplaceable */
+        log_error("tablet", "manifest_unsupported tablet=%lu; run the release that wrote it", id);
+    if (err == TG_NOMEM || err == TG_UNSUPPORTED)
         return err;
     bool usable = err == 0 && tablet != NULL &&
                   (matches_changelog(&tablet->map, manifest) || awaits_repair(tablet, manifest));

@@ -11,7 +11,9 @@
 struct tablet_set;
 
 /* Loads all tablets from `store`, or creates an empty set if it is NULL. A tablet with corrupt
- * records is loaded up to the first bad version and marked suspect. Manifests that are corrupt or do not match the bound versions are deleted. Errors: TG_NOMEM, TG_IO. */
+ * records is loaded up to the first bad version and marked suspect. Manifests that are corrupt or
+ * do not match the bound versions are deleted. Errors: TG_NOMEM, TG_IO, TG_UNSUPPORTED (a manifest
+ * has a newer format). */
 int tablet_set_open(struct store *store, struct tablet_set **set);
 void tablet_set_close(struct tablet_set *set);
 

@@ -181,13 +181,8 @@ static void rot_block(const struct replica *r, rowset_id id, uint32_t index)
 
     assert_int_equal(rowset_reader_open_uncached(store, TABLET, id, &reader), 0);
     uint64_t offset = reader.meta->blocks[index % reader.meta->block_count].offset;
-    struct rot rot = {is_run_part(id) ? store->db_run : store->db_rowset,
-                      .from_end = reader.meta->bytes - offset};
-    store_key_rowset(&rot.key, TABLET, id);
-    if (rowset_patch(store, reader.meta, offset, slice_str("rot")) != 0)
-        rot_record(store, rot);
+    assert_int_equal(rowset_patch(store, reader.meta, offset, slice_str("rot")), 0);
     rowset_reader_close(&reader);
-    rowset_reader_evict(store, TABLET, id);
 }
 
 static void rot_run(struct replica *r, uint32_t run, uint32_t block)
@@ -348,6 +343,65 @@ static void test_interrupted_snapshot_changes_nothing_and_resumes(void **state)
     }
     assert_in_range(bytes, stored * 9 / 10, stored * 11 / 10);
     assert_no_garbage();
+    check_first();
+}
+
+static unsigned packs_left;
+
+static int fail_after_packs(uint16_t type)
+{
+    return type == MSG_CLONE_PACK && packs_left-- == 0 ? TG_STALE : 0;
+}
+
+/* The source has copied version 1 into a run, and is then cloned from a replica that has not. */
+static void test_resumed_snapshot_has_all_bulk_versions(void **state)
+{
+    (void)state;
+    open_world(true, false, 1);
+    first->down = true;
+    third->flush_memory = 1;
+    load_keys(10);
+    expire_all(1, 0);
+    packs_left = 1;
+    before_call = fail_after_packs;
+    assert_int_equal(repair(first, second, true), TG_STALE);
+    struct snapshot_copy *unfinished = cloning.unfinished;
+    cloning.unfinished = NULL;
+    prepare(second, third, true);
+    cloning.request.replace = true;
+    assert_int_equal(run_round(), 0);
+    cloning.unfinished = unfinished;
+    assert_int_equal(repair(first, second, true), 0);
+    assert_int_equal(count_rows(1), 10);
+    check_first();
+}
+
+static void test_snapshot_frees_runs_of_delayed_trim(void **state)
+{
+    (void)state;
+    open_cleaned_world(true);
+    struct compaction reader = begin_job(first);
+    expire_all(4, 0);
+    tablet_state_close(&reader.state);
+    rot_run(first, 0, 2);
+    assert_int_equal(repair(first, second, true), 0);
+    assert_no_garbage();
+}
+
+static void test_replacement_covers_the_tail(void **state)
+{
+    (void)state;
+    open_cleaned_world(true);
+    second->down = third->down = true;
+    load_one(71, false);
+    world.version--;
+    world.row_count--;
+    first->down = true;
+    second->down = false;
+    load_one(72, false);
+    prepare(first, second, true);
+    cloning.request.replace = true;
+    assert_int_equal(run_round(), 0);
     check_first();
 }
 
@@ -532,7 +586,43 @@ static void test_corrupt_bulk_rowsets_heal_each_other(void **state)
     check_first();
 }
 
+/* Neither copy is intact, so this works only without dropping the local one. */
+static void test_inline_and_incomplete_rowsets_heal_in_place(void **state)
+{
+    for (int large = 0; large < 2; large++) {
+        open_world(true, false, 1);
+        load_keys(large ? 100000 : 60);
+        if (large)
+            assert_int_equal(rowset_drop_extents(local->store, TABLET, 1, 1), 0);
+        else
+            rot_block(first, 1, 9);
+        assert_int_equal(first_corrupt(first), 1);
+        rot_block(second, 1, 0);
+        assert_int_equal(repair(first, second, false), 0);
+        assert_int_equal(count_rows(1), world.row_count);
+        restart(first);
+        assert_int_equal(first_corrupt(first), 0);
+        close_world(state);
+    }
+}
+
 /* ---- corrupt records ---- */
+
+/* As after a downgrade. The runs are the only copy of their rows. */
+static void test_manifest_of_newer_format_is_not_discarded(void **state)
+{
+    struct buf record = BUF_INIT;
+    struct tablet_set *set;
+
+    (void)state;
+    open_cleaned_world(true);
+    manifest_encode(manifest(), &record);
+    record.data[1]++; /* the format version */
+    assert_int_equal(run_store_set_manifest(local->store, TABLET, slice_of(record.data, record.len)), 0);
+    buf_close(&record);
+    for (int attempt = 0; attempt < 2; attempt++)
+        assert_int_equal(tablet_set_open(local->store, &set), TG_UNSUPPORTED);
+}
 
 static void test_corrupt_records_never_yield_an_empty_tablet(void **state)
 {
@@ -638,6 +728,62 @@ static void test_only_declared_keys_are_discarded(void **state)
     assert_int_equal(count_rows(4), 60 - 6);
 }
 
+static void test_only_declared_bulk_versions_are_discarded(void **state)
+{
+    (void)state;
+    open_world(false, false, 1);
+    for (int i = 0; i < 4; i++)
+        load_keys(BULK_ROWS);
+    expire_all(4, 0);
+    rot_block(first, 2, 1);
+    assert_int_equal(repair(first, first, false), TG_CORRUPT);
+    rot_block(first, 1, 1);
+    rot_block(first, 3, 1);
+    assert_int_equal(continue_without(cloning.damage), TG_CORRUPT);
+    assert_int_equal(repair(first, second, false), 0);
+    assert_int_equal(count_rows(4), 3 * BULK_ROWS);
+}
+
+static void load_and_flush(uint32_t keys, bool bulk)
+{
+    first->flush_memory = bulk ? 1 : UINT64_MAX;
+    load_keys(keys);
+    assert_int_equal(flush(first), 0);
+}
+
+/* Versions 1 and 10 are bulk, and keys 700 to 1399 of the latter are lost. */
+static void test_lost_block_of_keyed_bulk_version(void **state)
+{
+    for (int cleaned = 0; cleaned < 2; cleaned++) {
+        open_world(true, false, 1);
+        third->down = true;
+        load_and_flush(2500, true);
+        while (world.version < 9)
+            load_one((int32_t)world.version, true);
+        first->flush_memory = UINT64_MAX;
+        assert_int_equal(flush(first), 0);
+        load_and_flush(2000, true);
+        load_and_flush(701, false);
+        if (cleaned)
+            expire_all(10, 9);
+        rot_block(first, 10, 1);
+        assert_int_equal(repair(first, first, false), TG_CORRUPT);
+        assert_int_equal(cloning.damage.bulk, 10);
+        assert_int_equal(continue_without(cloning.damage), 0);
+        /* Earlier versions are not copied, and their rows do not replace the lost ones. */
+        assert_int_equal(manifest()->run_count, 3);
+        check_read((struct msg_read_tablet){.version = 9}, 0, INT32_MAX, false);
+        assert_int_equal(count_rows(10), 2500 - 700);
+        check_read((struct msg_read_tablet){.version = 11}, 0, 701, false);
+        check_read((struct msg_read_tablet){.version = 11}, 1400, INT32_MAX, false);
+        world.retention.kept_count = 0;
+        expire_all(11, 0);
+        assert_int_equal(manifest()->span_count, 0);
+        assert_int_equal(clean(), 2500 - 699);
+        close_world(state);
+    }
+}
+
 static void test_lost_keys_do_not_revert_to_older_rows(void **state)
 {
     (void)state;
@@ -701,6 +847,9 @@ int main(void)
         cmocka_unit_test(test_random_histories),
         TEST(test_snapshot_converges_while_source_cleans),
         TEST(test_interrupted_snapshot_changes_nothing_and_resumes),
+        TEST(test_resumed_snapshot_has_all_bulk_versions),
+        TEST(test_snapshot_frees_runs_of_delayed_trim),
+        TEST(test_replacement_covers_the_tail),
         TEST(test_snapshot_keeps_later_and_staged_rowsets),
         TEST(test_corrupt_snapshot_is_not_installed),
         TEST(test_long_changelog_is_copied_as_snapshot),
@@ -711,10 +860,14 @@ int main(void)
         TEST(test_single_replica_rebuilds_recent_runs),
         TEST(test_corrupt_packs_heal_each_other),
         TEST(test_corrupt_bulk_rowsets_heal_each_other),
+        cmocka_unit_test(test_inline_and_incomplete_rowsets_heal_in_place),
+        TEST(test_manifest_of_newer_format_is_not_discarded),
         cmocka_unit_test(test_corrupt_records_never_yield_an_empty_tablet),
         TEST(test_missing_part_keeps_other_runs),
         cmocka_unit_test(test_lost_pack_costs_no_rows),
         TEST(test_only_declared_keys_are_discarded),
+        TEST(test_only_declared_bulk_versions_are_discarded),
+        cmocka_unit_test(test_lost_block_of_keyed_bulk_version),
         TEST(test_lost_keys_do_not_revert_to_older_rows),
         cmocka_unit_test(test_lost_versions_of_cleaned_tablet),
         TEST(test_read_from_before_loss_fails),
