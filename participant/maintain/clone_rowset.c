@@ -338,7 +338,8 @@ int clone_rowset_repair(struct clone_tablet *clone, const struct publish_bind *e
                   clone->request.tablet, entry->version, f.rowset->rowset, clone->request.source);
         if (known && (err = patch_blocks(&f, &reader)) == 0) {
             rowset_reader_close(&reader);
-            err = rowset_reader_open_uncached(clone->store, clone->request.tablet, f.rowset->rowset, &reader);
+            err = rowset_reader_open_uncached(clone->store, clone->request.tablet, f.rowset->rowset,
+                                              &reader);
         }
         if (err == 0)
             err = rowset_reader_verify_progress(&reader, clone_progress, clone);

@@ -232,13 +232,24 @@ static int serve_pack(struct request *r)
     return changelog_export(state, r->pack.after, r->pack.until, &r->payload);
 }
 
+/* An expired version in the tail is still complete, unless a flush has skipped rows ahead of a TRUNCATE.
+ * Replicas need it when corruption keeps them from flushing up to the horizon. */
+static bool has_images(const struct tablet_state *state, version_t version)
+{
+    version_t flushed = state->manifest->flushed;
+
+    return retention_keeps(&state->manifest->retention, version) ||
+           (version >= flushed && !changelog_tail_is_packed(state) &&
+            version_map_era(&state->map, UINT64_MAX) <= flushed);
+}
+
 static int serve_images(struct request *r)
 {
     const struct msg_clone_images *message = &r->images;
     struct msg_clone_images_reply reply = {0};
     struct buf inputs = BUF_INIT;
     struct digest chain;
-    int err = retention_keeps(&r->state.manifest->retention, message->version)
+    int err = has_images(&r->state, message->version)
                   ? changelog_chain(&r->state, message->chain_version, &chain)
                   : TG_EXPIRED;
 

@@ -52,7 +52,8 @@ static int apply_new_extent(void *data, struct lmdb_txn *txn)
 
     patch->written = patch->bytes.len < EXTENT_64K_BYTES ? patch->bytes.len : EXTENT_64K_BYTES;
     store_key_block(&key, patch->meta->tablet, patch->meta->rowset, patch->offset);
-    lmdb_txn_put(txn, patch->database, store_key_slice(&key), slice_of(patch->bytes.data, patch->written));
+    lmdb_txn_put(txn, patch->database, store_key_slice(&key),
+                 slice_of(patch->bytes.data, patch->written));
     return txn->err;
 }
 
@@ -74,7 +75,8 @@ static int apply_inline(void *data, struct lmdb_txn *txn)
         return 0;
     buf_append(&record, stored.data, stored.len);
     if (record.err == 0)
-        memcpy(record.data + record.len - value.content.len + patch->offset, patch->bytes.data, patch->bytes.len);
+        memcpy(record.data + record.len - value.content.len + patch->offset, patch->bytes.data,
+               patch->bytes.len);
     lmdb_txn_put_buf(txn, patch->database, store_key_slice(&key), &record);
     patch->written = patch->bytes.len;
     return txn->err;
@@ -84,11 +86,14 @@ int rowset_patch(struct store *store, const struct rowset_meta *meta, uint64_t o
                  struct slice bytes)
 {
     struct patch record = {.database = is_run_part(meta->rowset) ? store->db_run : store->db_rowset,
-                           .meta = meta, .offset = offset, .bytes = bytes};
+                           .meta = meta,
+                           .offset = offset,
+                           .bytes = bytes};
 
     if (offset > meta->bytes || bytes.len > meta->bytes - offset)
         return TG_CORRUPT;
-    int err = store_writer_run(store->meta_writer, false, ROWSET_INLINE_BYTES_MAX, apply_inline, &record);
+    int err =
+        store_writer_run(store->meta_writer, false, ROWSET_INLINE_BYTES_MAX, apply_inline, &record);
     rowset_cache_remove(store->cache, meta->tablet, meta->rowset);
     for (size_t done = record.written; err == 0 && done < bytes.len;) {
         struct patch patch = {.meta = meta,
@@ -97,11 +102,13 @@ int rowset_patch(struct store *store, const struct rowset_meta *meta, uint64_t o
 
         for (int i = BLOCK_CLASSES - 1; i >= 0 && err == 0 && patch.written == 0; i--) {
             patch.database = store->db_block[i];
-            err = store_writer_run(store->block_writer[i], false, EXTENT_256K_BYTES, apply_patch, &patch);
+            err = store_writer_run(store->block_writer[i], false, EXTENT_256K_BYTES, apply_patch,
+                                   &patch);
         }
         patch.database = store->db_block[BLOCKS_64K];
         if (err == 0 && patch.written == 0)
-            err = store_writer_run(store->block_writer[BLOCKS_64K], false, EXTENT_64K_BYTES, apply_new_extent, &patch);
+            err = store_writer_run(store->block_writer[BLOCKS_64K], false, EXTENT_64K_BYTES,
+                                   apply_new_extent, &patch);
         done += patch.written;
     }
     return err;

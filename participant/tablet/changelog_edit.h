@@ -53,7 +53,8 @@ int changelog_import_open(struct changelog_import *import, struct tablet_set *se
                           table_id table, const struct manifest *manifest);
 /* Whether the trimmed part of the import has every bulk version that a later manifest of the source
  * refers to. It may not, if the source has itself been cloned meanwhile. */
-bool changelog_import_covers(const struct changelog_import *import, const struct manifest *manifest);
+bool changelog_import_covers(const struct changelog_import *import,
+                             const struct manifest *manifest);
 /* Calls `stage` for each entry whose rowsets are not inside the pack. They must be sealed or bound
  * here, and intact, by the time of the commit. After an error of `stage`, the call can be repeated. */
 int changelog_import_add(struct changelog_import *import, struct slice exported,

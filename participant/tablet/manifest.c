@@ -191,7 +191,8 @@ static void drop_unread_spans(struct manifest *m)
     for (uint32_t i = 0; i < m->span_count; i++) {
         struct bulk_span span = m->spans[i];
         uint32_t runs = manifest_count_runs(m, span.last);
-        version_t top = m->keyed && runs > 0 ? manifest_group(m, runs - 1).top
+        version_t top = m->keyed && runs > 0
+                            ? manifest_group(m, runs - 1).top
                             : retention_previous(&m->retention, manifest_era_end(m, span.last));
         if (top <= span.after)
             continue;

@@ -474,6 +474,21 @@ static void test_corrupt_runs_heal_each_other(void **state)
     }
 }
 
+static void test_runs_heal_before_the_horizon_is_flushed(void **state)
+{
+    for (int unique = 0; unique < 2; unique++) {
+        open_cleaned_world(unique);
+        expire(4, 0);
+        assert_int_equal(adopt(first, &world.retention), 0);
+        assert_int_equal(adopt(second, &world.retention), 0);
+        rot_run(first, 0, 0);
+        rot_run(second, 0, 10);
+        assert_int_equal(repair(first, second, false), 0);
+        check_first();
+        close_world(state);
+    }
+}
+
 static void test_lost_keys_are_reported_and_omitted(void **state)
 {
     struct buf key = BUF_INIT;
@@ -618,7 +633,8 @@ static void test_manifest_of_newer_format_is_not_discarded(void **state)
     open_cleaned_world(true);
     manifest_encode(manifest(), &record);
     record.data[1]++; /* the format version */
-    assert_int_equal(run_store_set_manifest(local->store, TABLET, slice_of(record.data, record.len)), 0);
+    assert_int_equal(
+        run_store_set_manifest(local->store, TABLET, slice_of(record.data, record.len)), 0);
     buf_close(&record);
     for (int attempt = 0; attempt < 2; attempt++)
         assert_int_equal(tablet_set_open(local->store, &set), TG_UNSUPPORTED);
@@ -854,6 +870,7 @@ int main(void)
         TEST(test_corrupt_snapshot_is_not_installed),
         TEST(test_long_changelog_is_copied_as_snapshot),
         cmocka_unit_test(test_corrupt_runs_heal_each_other),
+        cmocka_unit_test(test_runs_heal_before_the_horizon_is_flushed),
         TEST(test_lost_keys_are_reported_and_omitted),
         cmocka_unit_test(test_versions_are_cut_inside_a_run),
         TEST(test_peer_with_other_versions_is_not_used),
