@@ -3,6 +3,7 @@
 
 import datetime
 import json
+import urllib.parse
 
 import tide
 from tide import assert_load_failed, wait_until
@@ -128,6 +129,24 @@ def test_routing_and_pruning(cluster):
     for key in -1, 0, 9, 10, 29, 30:
         assert keys(c, f"_get?key={key}") == [key]
     assert c.participants[0].get("/api/d/t/_scan?partitions=x").status == 400
+
+
+def test_pruning_by_where_keeps_the_result(cluster):
+    c = start(cluster)
+    times = ["2024-01-01 23:59:59", "2024-01-02", "2024-01-02 00:00:01", "2024-01-03"]
+    for column, scheme, values, others in [
+        ("INT", "LIST(k)", [-1, 0, 1, 2], ["-1", "1", "1.5", "1e0", "3000000000"]),
+        ("VARCHAR(2)", "LIST(k)", ["1", "01", "a", "ab", "A"], ["1", "'abc'", "''"]),
+        ("DATETIME", "RANGE(date_trunc(k, 'day'))", times, ["'2024-01-01 16:00:00Z'"]),
+    ]:
+        c.sql(f"CREATE TABLE d.t (k {column}) AUTO PARTITION BY {scheme} ()")
+        c.load_ok("t", lines(values))
+        for literal in [f"'{value}'" for value in values] + others:
+            for op in "=", "<", "<=", ">", ">=", "<>", "IN", "NOT IN":
+                where = urllib.parse.quote(f"k {op} ({literal})")
+                scan = "_scan?order=key&where="
+                assert keys(c, scan + where) == keys(c, f"{scan}NOT(NOT({where}))"), where
+        c.sql("DROP TABLE d.t")
 
 
 def test_history_of_a_dropped_partition(cluster):

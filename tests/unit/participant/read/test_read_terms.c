@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/expr/sql_parse.h"
 #include "common/model/period.h"
 #include "common/model/row_key.h"
 #include "participant/read/read_request.h"
@@ -72,14 +73,19 @@ static void test_partition_pruning(void **state)
         enum read_kind kind;
         const char *from[2], *to[2];
         uint32_t first_partition, tablets;
+        const char *where;
     } cases[] = {
-        {READ_GET, {"1970-01-02", "7"}, {0}, 1, 1},
-        {READ_GET, {"1970-01-02"}, {0}, 1, 4},
-        {READ_GET, {"1970-01-05"}, {0}, 0, 0},
-        {READ_RANGE, {"1970-01-02", "7"}, {"1970-01-03"}, 1, 4},
-        {READ_RANGE, {"1970-01-02"}, {"1970-01-03", "7"}, 1, 8},
-        {READ_RANGE, {"1970-01-03"}, {0}, 2, 8},
-        {READ_RANGE, {0}, {"1970-01-02"}, 0, 4},
+        {READ_GET, {"1970-01-02", "7"}, {0}, 1, 1, NULL},
+        {READ_GET, {"1970-01-02"}, {0}, 1, 4, NULL},
+        {READ_GET, {"1970-01-05"}, {0}, 0, 0, NULL},
+        {READ_RANGE, {"1970-01-02", "7"}, {"1970-01-03"}, 1, 4, NULL},
+        {READ_RANGE, {"1970-01-02"}, {"1970-01-03", "7"}, 1, 8, NULL},
+        {READ_RANGE, {"1970-01-03"}, {0}, 2, 8, NULL},
+        {READ_RANGE, {0}, {"1970-01-02"}, 0, 4, NULL},
+        {READ_SCAN, {0}, {0}, 1, 8, "day BETWEEN '1970-01-02' AND '1970-01-03' AND id > 0"},
+        {READ_SCAN, {0}, {0}, 0, 8, "day < '1970-01-02' OR day IN ('1970-01-04', '1980-01-01')"},
+        {READ_SCAN, {0}, {0}, 0, 16, "day = '1970-01-02' OR id = 1"},
+        {READ_CHANGES, {0}, {0}, 0, 16, "day = '1970-01-02'"},
     };
     struct msg_read_point_reply *point = *state;
 
@@ -98,6 +104,8 @@ static void test_partition_pruning(void **state)
             add_text(request.from, &request.from_count, cases[i].from[k]);
         for (int k = 0; k < 2 && cases[i].to[k] != NULL; k++)
             add_text(request.to, &request.to_count, cases[i].to[k]);
+        if (cases[i].where != NULL)
+            assert_int_equal(sql_parse_expression(cases[i].where, NULL, &request.where, &msg), 0);
         assert_int_equal(make(point, &request, &terms, &msg), 0);
         assert_int_equal(terms.tablet_count, cases[i].tablets);
         assert_true(terms.tablet_count == 0 || terms.tablets[0] / 4 == cases[i].first_partition);
