@@ -22,6 +22,7 @@ void rowset_meta_close(struct rowset_meta *meta)
 {
     free(meta->blocks);
     buf_close(&meta->key_bytes);
+    buf_close(&meta->rules);
     rowset_meta_init(meta);
 }
 
@@ -154,6 +155,9 @@ static bool validate_meta(void *record)
         bytes += meta->blocks[i].len;
         rows += meta->blocks[i].rows;
     }
+    for (size_t i = 0; i < meta->rules.len; i++)
+        if (meta->rules.data[i] >= RULE_END)
+            return false;
     return bytes == meta->bytes && rows == meta->rows && meta->delete_rows <= rows;
 }
 
@@ -170,7 +174,10 @@ static bool validate_meta(void *record)
     F(RAW(struct digest), digest)                               \
     F(COMPUTED(struct rowset_block_ref *, block_hooks), blocks) \
     F(ADDED(UINT(uint8_t)), key_model)                          \
-    F(ADDED(RANGE(uint32_t, 0, COLUMNS_MAX)), key_count)
+    F(ADDED(RANGE(uint32_t, 0, COLUMNS_MAX)), key_count)        \
+    F(ADDED(BOOL), merge_on_write)                              \
+    F(ADDED(BOOL), has_sequence)                                \
+    F(ADDED(BUF(COLUMNS_MAX)), rules)
 RECORD_DEFINE(rowset_meta, META_FIELDS, .version = 1, .validate = validate_meta);
 
 void rowset_meta_encode(const struct rowset_meta *meta, struct buf *out)

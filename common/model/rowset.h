@@ -9,6 +9,7 @@
 #include "common/base/buf.h"
 #include "common/base/checksum.h"
 #include "common/model/ids.h"
+#include "common/model/schema.h"
 
 enum { ROWSET_BLOCKS_MAX = 1 << 20, ROWSET_SEGMENTS_MAX = 1 << 16 };
 
@@ -33,6 +34,10 @@ struct rowset_meta {
     uint32_t schema_id;
     uint8_t key_model; /* as in the schema, which compaction does not have */
     uint32_t key_count;
+    bool merge_on_write, has_sequence;
+    /* One enum column_rule per column id, from 1. Empty if the rows are complete images, as in all
+     * runs; otherwise a segment may repeat a key. Owned. */
+    struct buf rules;
     uint32_t load_no; /* number of the load inside its transaction, from 1 */
     uint64_t rows;
     uint64_t delete_rows; /* rows with the delete sign set */
@@ -43,6 +48,11 @@ struct rowset_meta {
     struct rowset_block_ref *blocks; /* owned; keys point into key_bytes */
     struct buf key_bytes;
 };
+
+static inline enum column_rule rowset_rule(struct slice rules, uint32_t column_id)
+{
+    return column_id > 0 && column_id <= rules.len ? rules.data[column_id - 1] : RULE_REPLACE;
+}
 
 void rowset_meta_init(struct rowset_meta *meta);
 void rowset_meta_close(struct rowset_meta *meta);

@@ -236,18 +236,35 @@ static int check_keys(const struct schema *schema, struct tg_errmsg *msg)
     return 0;
 }
 
+static int check_rule(const struct schema_column *column, struct tg_errmsg *msg)
+{
+    uint8_t kind = column->type.kind;
+    bool is_integer = kind >= TYPE_TINYINT && kind <= TYPE_LARGEINT;
+
+    if (column->rule == RULE_SEQUENCE &&
+        (column->is_key || !(is_integer || kind == TYPE_DATE || kind == TYPE_DATETIME)))
+        return tg_fail(msg, TG_INVALID,
+                       "sequence column '%s' must be an integer, DATE or DATETIME outside the key",
+                       column->name);
+    if (column->rule == RULE_SUM && !is_integer && kind != TYPE_FLOAT && kind != TYPE_DOUBLE &&
+        kind != TYPE_DECIMAL)
+        return tg_fail(msg, TG_INVALID, "column '%s': SUM requires a numeric type", column->name);
+    if ((column->rule == RULE_MIN || column->rule == RULE_MAX) && kind > TYPE_STRING)
+        return tg_fail(msg, TG_INVALID, "column '%s': MIN and MAX require a number, date or string",
+                       column->name);
+    return 0;
+}
+
 int schema_validate(const struct schema *schema, struct tg_errmsg *msg)
 {
-    if (schema->key_model == KEY_AGGREGATE)
-        return tg_fail(msg, TG_UNSUPPORTED,
-                       "AGGREGATE KEY tables are not supported; use UNIQUE KEY or DUPLICATE KEY");
-    if (schema->key_model != KEY_DUPLICATE && schema->key_model != KEY_UNIQUE)
+    if (schema->key_model < KEY_DUPLICATE || schema->key_model > KEY_AGGREGATE)
         return tg_fail(msg, TG_INVALID, "unknown key model number %u", (unsigned)schema->key_model);
     if (schema->column_count == 0)
         return tg_fail(msg, TG_INVALID, "the table has no columns");
     int err = check_keys(schema, msg);
     for (uint32_t i = 0; err == 0 && i < schema->column_count; i++)
-        err = check_default(schema, &schema->columns[i], msg);
+        if ((err = check_rule(&schema->columns[i], msg)) == 0)
+            err = check_default(schema, &schema->columns[i], msg);
     return err;
 }
 
@@ -281,9 +298,45 @@ const struct schema_column *schema_auto_column(const struct schema *schema)
     return NULL;
 }
 
+uint32_t schema_visible_count(const struct schema *schema)
+{
+    uint32_t count = schema->column_count;
+
+    return count - (schema->has_sequence && count > 0 &&
+                    strcmp(schema->columns[count - 1].name, COLUMN_NAME_SEQUENCE) == 0);
+}
+
+int schema_find_sequence(const struct schema *schema)
+{
+    for (uint32_t i = 0; i < schema->column_count; i++)
+        if (schema->columns[i].rule == RULE_SEQUENCE)
+            return (int)i;
+    return -1;
+}
+
+bool schema_has_rules(const struct schema *schema)
+{
+    for (uint32_t i = 0; i < schema->column_count; i++)
+        if (schema->columns[i].rule != RULE_REPLACE)
+            return true;
+    return false;
+}
+
+const char *key_model_name(enum key_model model)
+{
+    return model == KEY_UNIQUE ? "UNIQUE" : model == KEY_AGGREGATE ? "AGGREGATE" : "DUPLICATE";
+}
+
+const char *column_rule_name(enum column_rule rule)
+{
+    static const char *const names[] = {"REPLACE", "SUM", "MIN", "MAX", "REPLACE_IF_NOT_NULL"};
+
+    return names[rule <= RULE_REPLACE_IF_NOT_NULL ? rule : RULE_REPLACE];
+}
+
 uint32_t schema_stored_count(const struct schema *schema)
 {
-    return schema->column_count + (schema->key_model == KEY_UNIQUE ? 1 : 0);
+    return schema->column_count + (schema->key_model != KEY_DUPLICATE ? 1 : 0);
 }
 
 uint32_t schema_stored_id(const struct schema *schema, uint32_t index)

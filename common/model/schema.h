@@ -15,15 +15,31 @@ enum { SCHEMA_COMMENT_MAX = 4096 }; /* bytes of a column's comment */
 
 enum key_model { KEY_DUPLICATE = 1, KEY_UNIQUE = 2, KEY_AGGREGATE = 3 };
 
-/* Column ids of hidden columns, in rowsets of UNIQUE tables. */
+/* What a loaded value does to the value that its key already has (docs/key-models.md). Stored. */
+enum column_rule {
+    RULE_REPLACE = 0,
+    RULE_SUM,
+    RULE_MIN,
+    RULE_MAX,
+    RULE_REPLACE_IF_NOT_NULL,
+    RULE_SEQUENCE, /* the row is ignored if this value is lower */
+    /* Only in a load's copy of the schema, and in its rowsets. */
+    RULE_SUBTRACT,
+    RULE_KEEP,          /* omitted by a partial update; the value is the default for a new key */
+    RULE_KEEP_SEQUENCE, /* the same, but also kept across deletes */
+    RULE_END
+};
+
+/* Column ids of hidden columns, in rowsets of UNIQUE and AGGREGATE tables. */
 #define COLUMN_ID_DELETE_SIGN 0xFFFFFF01u /* TINYINT NOT NULL: 1 = this row deletes its key */
-#define COLUMN_ID_SEQUENCE    0xFFFFFF02u /* reserved: the sequence value of a row */
+#define COLUMN_ID_RULES       0xFFFFFF02u /* STRING, not in blocks: rowset_meta.rules */
 /* BIGINT columns of runs (docs/storage.md). READ_TABLET_CHANGES also returns the first. */
 #define COLUMN_ID_VERSION       0xFFFFFF03u /* the version that wrote the row */
 #define COLUMN_ID_ORDINAL       0xFFFFFF04u /* DUPLICATE: orders the rows of one version */
 #define COLUMN_ID_SUPERSEDED    0xFFFFFF05u /* history: the version that wrote the next image */
 
 #define COLUMN_NAME_DELETE_SIGN "__DORIS_DELETE_SIGN__"
+#define COLUMN_NAME_SEQUENCE    "__DORIS_SEQUENCE_COL__"
 
 enum schema_default {
     DEFAULT_NONE = 0,
@@ -41,6 +57,7 @@ struct schema_column {
     uint32_t tree_size;
     bool nullable;
     bool is_key;
+    uint8_t rule;          /* enum column_rule */
     uint8_t default_kind;  /* enum schema_default */
     uint8_t default_scale; /* DEFAULT_NOW: fractional digits, at most type.scale */
     uint64_t auto_start;   /* DEFAULT_AUTO_INCREMENT: the first value, at most INT64_MAX */
@@ -51,10 +68,12 @@ struct schema_column {
 struct schema {
     uint32_t id;           /* 1 for a new table */
     uint8_t key_model;     /* enum key_model */
-    uint32_t column_count; /* visible columns, key columns first */
+    uint32_t column_count; /* key columns first */
     uint32_t key_count;
     struct schema_column *columns; /* owned */
     uint32_t next_column_id;
+    bool merge_on_write;
+    bool has_sequence; /* so tombstones never expire */
 };
 
 void schema_init(struct schema *schema);
@@ -77,7 +96,17 @@ int schema_find_id(const struct schema *schema, uint32_t column_id);
 /* The AUTO_INCREMENT column, or NULL. */
 const struct schema_column *schema_auto_column(const struct schema *schema);
 
-/* The columns of a rowset: the visible ones in order, then for UNIQUE tables the delete sign. */
+/* column_count, less a trailing COLUMN_NAME_SEQUENCE, which is loaded and read only by name. */
+uint32_t schema_visible_count(const struct schema *schema);
+/* The index of the column with RULE_SEQUENCE; -1 if none. */
+int schema_find_sequence(const struct schema *schema);
+/* Whether any column has a rule other than RULE_REPLACE. */
+bool schema_has_rules(const struct schema *schema);
+/* SQL keywords. Rules that are not aggregations are shown as "REPLACE". */
+const char *key_model_name(enum key_model model);
+const char *column_rule_name(enum column_rule rule);
+
+/* The columns of a rowset: the schema's in order, then the delete sign, except in DUPLICATE tables. */
 uint32_t schema_stored_count(const struct schema *schema);
 uint32_t schema_stored_id(const struct schema *schema, uint32_t index);
 struct column_type schema_stored_type(const struct schema *schema, uint32_t index);

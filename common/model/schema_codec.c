@@ -35,10 +35,11 @@ static RECORD_DEFINE(type_node, TYPE_NODE_FIELDS, );
     F(TEXT(STRING_BYTES_MAX), comment)                                    \
     F(ADDED(RANGE(uint8_t, 0, DATETIME_SCALE_MAX)), default_scale)        \
     F(ADDED(LIST(RECORD(type_node), tree_size, TYPE_NODES_MAX)), tree)    \
-    F(ADDED(RANGE(uint64_t, 0, INT64_MAX)), auto_start)
+    F(ADDED(RANGE(uint64_t, 0, INT64_MAX)), auto_start)                   \
+    F(ADDED(RANGE(uint8_t, RULE_REPLACE, RULE_SEQUENCE)), rule)
 static RECORD_DEFINE(schema_column, COLUMN_FIELDS, .validate = validate_column);
 
-/* Derives key_count. Key columns must come first, and ids and names must be unique. */
+/* Derives key_count and has_sequence. Key columns must come first, and ids and names must be unique. */
 static bool validate_schema(void *record)
 {
     struct schema *schema = record;
@@ -50,14 +51,16 @@ static bool validate_schema(void *record)
             schema_find(schema, column->name, strlen(column->name)) != (int)i)
             return false;
     }
+    schema->has_sequence = schema_find_sequence(schema) >= 0;
     return true;
 }
 
-#define SCHEMA_FIELDS(F)                                       \
-    F(UINT(uint32_t), id)                                      \
-    F(RANGE(uint8_t, KEY_DUPLICATE, KEY_AGGREGATE), key_model) \
-    F(UINT(uint32_t), next_column_id)                          \
-    F(LIST(RECORD(schema_column), column_count, COLUMNS_MAX), columns)
+#define SCHEMA_FIELDS(F)                                               \
+    F(UINT(uint32_t), id)                                              \
+    F(RANGE(uint8_t, KEY_DUPLICATE, KEY_AGGREGATE), key_model)         \
+    F(UINT(uint32_t), next_column_id)                                  \
+    F(LIST(RECORD(schema_column), column_count, COLUMNS_MAX), columns) \
+    F(ADDED(BOOL), merge_on_write)
 RECORD_DEFINE(schema, SCHEMA_FIELDS, .version = 1, .validate = validate_schema);
 
 void schema_encode(const struct schema *schema, struct buf *out)

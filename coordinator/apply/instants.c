@@ -30,7 +30,7 @@ static void append(struct state *state, db_id db, const struct instant *instant)
 void instant_add_txn(struct state *state, const struct txn *txn)
 {
     struct instant instant;
-    instant_of_txn(txn, &instant);
+    instant_of_txn(&state->catalog, txn, &instant);
     append(state, txn->db, &instant);
 }
 

@@ -37,9 +37,9 @@ static void print_column(const struct schema *schema, const struct schema_column
     json_member_str(out, "type", type_schema_name(column->type));
     json_member_str(out, "comment", column->comment != NULL ? column->comment : "");
     json_member_str(out, "aggregation_type",
-                    column->is_key                    ? ""
-                    : schema->key_model == KEY_UNIQUE ? "REPLACE"
-                                                      : "NONE");
+                    column->is_key                       ? ""
+                    : schema->key_model != KEY_DUPLICATE ? column_rule_name(column->rule)
+                                                         : "NONE");
     if (column->type.kind == TYPE_DECIMAL) {
         print_number(out, "precision", column->type.precision);
         print_number(out, "scale", column->type.scale);
@@ -58,10 +58,12 @@ int query_print_schema(const struct query_call *call, struct json_writer *out,
     json_writer_object(out);
     json_member_uint(out, "status", 200);
     json_member_str(out, "keysType",
-                    table->schema.key_model == KEY_UNIQUE ? "UNIQUE_KEYS" : "DUP_KEYS");
+                    table->schema.key_model == KEY_UNIQUE      ? "UNIQUE_KEYS"
+                    : table->schema.key_model == KEY_AGGREGATE ? "AGG_KEYS"
+                                                               : "DUP_KEYS");
     json_writer_key(out, "properties");
     json_writer_array(out);
-    for (uint32_t i = 0; i < table->schema.column_count; i++)
+    for (uint32_t i = 0; i < schema_visible_count(&table->schema); i++)
         print_column(&table->schema, &table->schema.columns[i], out);
     json_writer_array_end(out);
     json_writer_object_end(out);

@@ -130,7 +130,7 @@ int query_print_describe(const struct query_call *call, struct json_writer *out,
     if (err != 0)
         return err;
     query_result_begin(out, columns, sizeof columns / sizeof columns[0]);
-    for (uint32_t i = 0; i < table->schema.column_count; i++) {
+    for (uint32_t i = 0; i < schema_visible_count(&table->schema); i++) {
         const struct schema_column *column = &table->schema.columns[i];
 
         json_writer_array(out);
@@ -148,8 +148,9 @@ int query_print_describe(const struct query_call *call, struct json_writer *out,
             json_writer_null(out);
         json_writer_str(out, column->default_kind == DEFAULT_AUTO_INCREMENT ? "AUTO_INCREMENT"
                              : column->is_key                               ? ""
-                             : table->schema.key_model == KEY_UNIQUE        ? "REPLACE"
-                                                                            : "NONE");
+                             : table->schema.key_model != KEY_DUPLICATE
+                                 ? column_rule_name(column->rule)
+                                 : "NONE");
         json_writer_array_end(out);
     }
     query_result_end(out, query_now_ms(call) - call->started_ms);

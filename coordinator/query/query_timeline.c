@@ -321,7 +321,7 @@ static uint64_t add_incomplete(struct listing *listing, const struct database *d
         if (items[i].requested_us > listing->filter.cursor.us)
             continue;
         if (items[i].txn != NULL)
-            instant_of_txn(items[i].txn, &instant);
+            instant_of_txn(&query_state(listing->call)->catalog, items[i].txn, &instant);
         else
             instant = *items[i].action;
         if (!add_instant(listing, &instant))

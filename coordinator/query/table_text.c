@@ -35,12 +35,15 @@ static void print_string(struct buf *out, const char *text)
     buf_append_u8(out, '"');
 }
 
-static void print_column(const struct schema_column *column, struct buf *out)
+static void print_column(const struct schema *schema, const struct schema_column *column,
+                         struct buf *out)
 {
     buf_append_str(out, "  ");
     print_name(out, column->name);
     buf_append_u8(out, ' ');
     schema_print_type(column, out);
+    if (schema->key_model == KEY_AGGREGATE && !column->is_key)
+        buf_printf(out, " %s", column_rule_name(column->rule));
     buf_append_str(out, column->nullable ? " NULL" : " NOT NULL");
     switch ((enum schema_default)column->default_kind) {
     case DEFAULT_NONE:
@@ -121,6 +124,22 @@ static void print_partitions(const struct table *table, struct buf *out)
     free(sorted);
 }
 
+static void print_key_properties(const struct schema *schema, struct buf *out)
+{
+    int sequence = schema_find_sequence(schema);
+
+    if (schema->merge_on_write)
+        buf_append_str(out, ",\n\"enable_unique_key_merge_on_write\" = \"true\"");
+    if (sequence == (int)schema_visible_count(schema)) {
+        buf_append_str(out, ",\n\"function_column.sequence_type\" = \"");
+        type_print_name(schema->columns[sequence].type, out);
+        buf_append_u8(out, '"');
+    } else if (sequence >= 0) {
+        buf_append_str(out, ",\n\"function_column.sequence_col\" = ");
+        print_string(out, schema->columns[sequence].name);
+    }
+}
+
 static void print_properties(const struct table *table, struct buf *out)
 {
     buf_printf(out, "PROPERTIES (\n\"replication_num\" = \"%u\",\n\"write_quorum\" = \"%s\"",
@@ -131,6 +150,7 @@ static void print_properties(const struct table *table, struct buf *out)
             out, ",\n\"" DYNAMIC_PREFIX "%s\" = ", dynamic_property_name(&table->dynamic.list[i]));
         print_string(out, table->dynamic.list[i].value);
     }
+    print_key_properties(&table->schema, out);
     buf_printf(out, ",\n\"retention_seconds\" = \"%" PRIu64 "\"", table->retention.seconds);
     buf_printf(out, ",\n\"retention_versions\" = \"%" PRIu64 "\"\n)", table->retention.versions);
 }
@@ -142,13 +162,13 @@ void table_text_print(const struct table *table, struct buf *out)
     buf_append_str(out, "CREATE TABLE ");
     print_name(out, table->name);
     buf_append_str(out, " (\n");
-    for (uint32_t i = 0; i < schema->column_count; i++) {
-        print_column(&schema->columns[i], out);
-        buf_append_str(out, i + 1 < schema->column_count ? ",\n" : "\n");
+    for (uint32_t i = 0; i < schema_visible_count(schema); i++) {
+        print_column(schema, &schema->columns[i], out);
+        buf_append_str(out, i + 1 < schema_visible_count(schema) ? ",\n" : "\n");
     }
     buf_append_str(out, ") ENGINE=OLAP\n");
     if (schema->key_count > 0) {
-        buf_append_str(out, schema->key_model == KEY_UNIQUE ? "UNIQUE KEY(" : "DUPLICATE KEY(");
+        buf_printf(out, "%s KEY(", key_model_name(schema->key_model));
         for (uint32_t i = 0; i < schema->key_count; i++) {
             buf_append_str(out, i > 0 ? ", " : "");
             print_name(out, schema->columns[i].name);

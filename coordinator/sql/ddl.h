@@ -54,7 +54,8 @@ struct ddl {
     uint8_t replication; /* 0 = not given */
     bool write_all;
     bool occ;
-    char *comment; /* owned, NULL if none */
+    char sequence_column[NAME_BYTES]; /* "" if none */
+    char *comment;                    /* owned, NULL if none */
     /* CREATE TABLE and ALTER TABLE */
     struct partition_map partitions; /* owned; only names for DROP and TRUNCATE */
     struct dynamic_properties dynamic;

@@ -12,6 +12,9 @@
 /* Prefix of Doris's hidden columns, to which loads give a special meaning. */
 #define HIDDEN_PREFIX "__DORIS_"
 
+/* The rule of a column without an aggregation type, until ddl_column_resolve_rules. */
+enum { RULE_UNSPECIFIED = RULE_END };
+
 /* ---- defaults ---- */
 
 /* Returns the value of the current token as text, or NULL if it is not a constant. */
@@ -87,15 +90,25 @@ static void parse_auto_increment(struct sql_lexer *lexer, struct schema_column *
 
 static void reject_unsupported_attribute(struct sql_lexer *lexer)
 {
-    static const char *const aggregations[] = {
-        "SUM",     "MIN",       "MAX",          "REPLACE",        "REPLACE_IF_NOT_NULL",
-        "GENERIC", "HLL_UNION", "BITMAP_UNION", "QUANTILE_UNION", NULL};
+    static const char *const aggregations[] = {"GENERIC", "HLL_UNION", "BITMAP_UNION",
+                                               "QUANTILE_UNION", NULL};
     static const char *const attributes[] = {
         "ON UPDATE", "GENERATED ALWAYS AS", "AS (generated column)",
         "UNSIGNED",  "PRIMARY KEY",         NULL};
 
     sql_lexer_reject(lexer, "the aggregation type", aggregations);
     sql_lexer_reject(lexer, "the column attribute", attributes);
+}
+
+static bool take_aggregation(struct sql_lexer *lexer, struct schema_column *column)
+{
+    for (uint8_t rule = RULE_REPLACE; rule <= RULE_REPLACE_IF_NOT_NULL; rule++) {
+        if (sql_lexer_take(lexer, column_rule_name(rule))) {
+            column->rule = rule;
+            return true;
+        }
+    }
+    return false;
 }
 
 static void parse_attributes(struct sql_lexer *lexer, struct schema_column *column)
@@ -120,7 +133,7 @@ static void parse_attributes(struct sql_lexer *lexer, struct schema_column *colu
             column->nullable &= has_nullability;
         } else if (column->comment == NULL && sql_lexer_take(lexer, "COMMENT")) {
             sql_lexer_string(lexer, "a comment in quotes", &column->comment);
-        } else {
+        } else if (column->rule != RULE_UNSPECIFIED || !take_aggregation(lexer, column)) {
             sql_lexer_fail(lexer, "',' or ')' after the column definition");
         }
     }
@@ -147,7 +160,7 @@ static int add_column(struct schema *schema, const struct schema_column *column,
 
 int ddl_column_parse(struct sql_lexer *lexer, struct schema *schema)
 {
-    struct schema_column column = {.nullable = true};
+    struct schema_column column = {.nullable = true, .rule = RULE_UNSPECIFIED};
     struct tg_errmsg reason = {{0}};
     struct sql_token start = lexer->token;
 
@@ -190,4 +203,61 @@ int ddl_column_parse_name(struct sql_lexer *lexer, const struct schema *schema, 
         return sql_lexer_fail_at(lexer, TG_INVALID, "%s column '%s'",
                                  repeated ? "duplicate" : "unknown", name);
     return sql_lexer_fail_at(lexer, TG_LIMIT, "more than %u columns", max);
+}
+
+int ddl_column_add_sequence(struct sql_lexer *lexer, struct schema *schema, const char *type)
+{
+    struct schema_column column = {
+        .name = COLUMN_NAME_SEQUENCE, .nullable = true, .rule = RULE_UNSPECIFIED};
+    struct tg_errmsg reason = {{0}};
+    struct sql_lexer inner;
+
+    sql_lexer_open(&inner, type, strlen(type), &reason);
+    sql_type_parse(&inner, &column.type);
+    if (inner.err != 0 || inner.token.kind != SQL_END)
+        sql_lexer_fail_at(lexer, TG_INVALID, "unknown sequence type '%.64s'", type);
+    else if (schema_add_column(schema, &column, &reason) != 0)
+        sql_lexer_fail_at(lexer, TG_INVALID, "%s", reason.text);
+    sql_lexer_close(&inner);
+    return lexer->err;
+}
+
+bool ddl_column_infer_aggregate(struct schema *schema)
+{
+    uint32_t keys = 0;
+
+    while (keys < schema->column_count && schema->columns[keys].rule == RULE_UNSPECIFIED)
+        keys++;
+    if (keys == schema->column_count)
+        return false;
+    schema->key_model = KEY_AGGREGATE;
+    schema->key_count = keys;
+    while (keys > 0)
+        schema->columns[--keys].is_key = true;
+    return true;
+}
+
+int ddl_column_resolve_rules(struct sql_lexer *lexer, struct schema *schema, const char *sequence)
+{
+    for (uint32_t i = 0; i < schema->column_count; i++) {
+        struct schema_column *column = &schema->columns[i];
+        bool aggregated = schema->key_model == KEY_AGGREGATE && !column->is_key;
+
+        if (aggregated && column->rule == RULE_UNSPECIFIED)
+            return sql_lexer_fail_at(
+                lexer, TG_INVALID,
+                "column '%s' needs SUM, MIN, MAX, REPLACE or REPLACE_IF_NOT_NULL", column->name);
+        if (!aggregated && column->rule != RULE_UNSPECIFIED)
+            return sql_lexer_fail_at(
+                lexer, TG_INVALID,
+                "column '%s': %s is only for value columns of an AGGREGATE table", column->name,
+                column_rule_name(column->rule));
+        if (!aggregated)
+            column->rule = strcasecmp(column->name, sequence) == 0 ? RULE_SEQUENCE : RULE_REPLACE;
+    }
+    schema->has_sequence = sequence[0] != '\0';
+    if (schema->key_model != KEY_UNIQUE && (schema->has_sequence || schema->merge_on_write))
+        return sql_lexer_fail_at(lexer, TG_INVALID, "%s requires a UNIQUE KEY table",
+                                 schema->has_sequence ? "a sequence column" : "merge-on-write");
+    return 0;
 }

@@ -12,6 +12,13 @@
 
 /* Appends the column to the schema, stopping at ',' or ')'. Returns lexer->err. */
 int ddl_column_parse(struct sql_lexer *lexer, struct schema *schema);
+/* For a table without a key clause: if a column has an aggregation type, makes those before it an
+ * AGGREGATE key and returns true. */
+bool ddl_column_infer_aggregate(struct schema *schema);
+/* Completes the rules of the columns once the key is known. `sequence` names the sequence column, or is "". */
+int ddl_column_resolve_rules(struct sql_lexer *lexer, struct schema *schema, const char *sequence);
+/* Appends the hidden sequence column. `type` is SQL text. */
+int ddl_column_add_sequence(struct sql_lexer *lexer, struct schema *schema, const char *type);
 
 /* Parses the name of a column that is not yet in indexes[0..*count), and appends its index. */
 int ddl_column_parse_name(struct sql_lexer *lexer, const struct schema *schema, uint32_t *indexes,

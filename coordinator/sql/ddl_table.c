@@ -87,6 +87,18 @@ static uint64_t parse_count(struct sql_lexer *lexer, const char *name, const cha
     return count;
 }
 
+static void set_sequence(struct sql_lexer *lexer, struct ddl *ddl, const char *column)
+{
+    int index = schema_find(&ddl->schema, column, strlen(column));
+
+    if (index < 0)
+        sql_lexer_fail_at(lexer, TG_INVALID, "unknown sequence column '%.64s'", column);
+    else if (ddl->sequence_column[0] != '\0')
+        sql_lexer_fail_at(lexer, TG_INVALID, "a table can have only one sequence column");
+    else
+        memcpy(ddl->sequence_column, ddl->schema.columns[index].name, NAME_BYTES);
+}
+
 static int apply_property(struct sql_lexer *lexer, struct ddl *ddl, const char *name,
                           const char *value)
 {
@@ -128,13 +140,14 @@ static int apply_property(struct sql_lexer *lexer, struct ddl *ddl, const char *
             return sql_lexer_fail_at(lexer, TG_INVALID, "concurrency must be nbcc or occ");
         ddl->occ = strcasecmp(value, "occ") == 0;
     } else if (strcasecmp(name, "enable_unique_key_merge_on_write") == 0) {
-        if (value_is_true(value))
-            return sql_lexer_fail_at(
-                lexer, TG_UNSUPPORTED,
-                "merge-on-write is not supported: UNIQUE tables merge at read; "
-                "set enable_unique_key_merge_on_write to false");
-    } else if (strncasecmp(name, "function_column.", 16) == 0) {
-        return sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "sequence columns are not supported");
+        ddl->schema.merge_on_write = value_is_true(value);
+        if (!ddl->schema.merge_on_write && strcasecmp(value, "false") != 0)
+            return sql_lexer_fail_at(lexer, TG_INVALID, "%s must be true or false", name);
+    } else if (strcasecmp(name, "function_column.sequence_col") == 0) {
+        set_sequence(lexer, ddl, value);
+    } else if (strcasecmp(name, "function_column.sequence_type") == 0) {
+        if (ddl_column_add_sequence(lexer, &ddl->schema, value) == 0)
+            set_sequence(lexer, ddl, COLUMN_NAME_SEQUENCE);
     } else {
         return sql_lexer_fail_at(lexer, TG_INVALID, "unknown property '%s'", name);
     }
@@ -190,7 +203,8 @@ static int parse_clause(struct sql_lexer *lexer, struct ddl *ddl)
 {
     static const char *const unsupported[] = {"PRIMARY KEY", "AS SELECT", NULL};
     struct schema *schema = &ddl->schema;
-    bool is_key_clause = sql_lexer_is(lexer, "DUPLICATE") || sql_lexer_is(lexer, "UNIQUE");
+    bool is_key_clause = sql_lexer_is(lexer, "DUPLICATE") || sql_lexer_is(lexer, "UNIQUE") ||
+                         sql_lexer_is(lexer, "AGGREGATE");
 
     sql_lexer_reject(lexer, "the clause", unsupported);
     if ((is_key_clause && schema->key_model != 0) ||
@@ -210,12 +224,12 @@ static int parse_clause(struct sql_lexer *lexer, struct ddl *ddl)
         return lexer->err;
     }
     if (is_key_clause) {
-        schema->key_model = sql_lexer_is(lexer, "UNIQUE") ? KEY_UNIQUE : KEY_DUPLICATE;
+        schema->key_model = sql_lexer_is(lexer, "UNIQUE")      ? KEY_UNIQUE
+                            : sql_lexer_is(lexer, "AGGREGATE") ? KEY_AGGREGATE
+                                                               : KEY_DUPLICATE;
         sql_lexer_step(lexer);
         return parse_key_clause(lexer, schema);
     }
-    if (sql_lexer_is(lexer, "AGGREGATE"))
-        return sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "AGGREGATE KEY tables are not supported");
     if (sql_lexer_is(lexer, "PARTITION") || sql_lexer_is(lexer, "AUTO"))
         return ddl_partition_parse_clause(lexer, ddl);
     if (sql_lexer_take(lexer, "COMMENT"))
@@ -255,17 +269,18 @@ int ddl_table_parse(struct sql_lexer *lexer, struct ddl *ddl)
         parse_clause(lexer, ddl);
     if (lexer->err != 0)
         return lexer->err;
-    if (schema->key_model == 0)
+    if (schema->key_model == 0 && !ddl_column_infer_aggregate(schema))
         default_keys(schema);
+    if (ddl_column_resolve_rules(lexer, schema, ddl->sequence_column) != 0)
+        return lexer->err;
     if (schema_validate(schema, &reason) != 0)
         return sql_lexer_fail_at(lexer, TG_INVALID, "%s", reason.text);
     if (ddl->distribution_count == 0)
         default_distribution(ddl);
     for (uint32_t i = 0; i < ddl->distribution_count; i++)
-        if (schema->key_model == KEY_UNIQUE && !schema->columns[ddl->distribution[i]].is_key)
+        if (schema->key_model != KEY_DUPLICATE && !schema->columns[ddl->distribution[i]].is_key)
             return sql_lexer_fail_at(
-                lexer, TG_INVALID,
-                "distribution column '%s' must be a key column of the UNIQUE table",
-                schema->columns[ddl->distribution[i]].name);
+                lexer, TG_INVALID, "distribution column '%s' must be a key column of the %s table",
+                schema->columns[ddl->distribution[i]].name, key_model_name(schema->key_model));
     return 0;
 }

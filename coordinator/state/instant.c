@@ -4,6 +4,8 @@
 
 #include <string.h>
 
+#include "coordinator/state/catalog.h"
+
 static bool validate_instant(void *record)
 {
     const struct instant *instant = record;
@@ -15,9 +17,20 @@ RECORD_DEFINE(instant_stats, INSTANT_STATS_FIELDS, );
 RECORD_DEFINE(instant_table, INSTANT_TABLE_FIELDS, );
 RECORD_DEFINE(instant, INSTANT_FIELDS, .validate = validate_instant);
 
-void instant_of_txn(const struct txn *txn, struct instant *instant)
+static uint8_t load_action(const struct catalog *catalog, const struct txn *txn)
 {
-    *instant = (struct instant){.action = INSTANT_DELTACOMMIT,
+    for (uint32_t i = 0; i < txn->table_count; i++) {
+        const struct table *table = catalog_table_by_id(catalog, txn->tables[i].table);
+
+        if (table == NULL || !table->schema.merge_on_write)
+            return INSTANT_DELTACOMMIT;
+    }
+    return txn->table_count > 0 ? INSTANT_COMMIT : INSTANT_DELTACOMMIT;
+}
+
+void instant_of_txn(const struct catalog *catalog, const struct txn *txn, struct instant *instant)
+{
+    *instant = (struct instant){.action = load_action(catalog, txn),
                                 .state = INSTANT_INFLIGHT,
                                 .requested_us = txn->begin_us,
                                 .txn = txn->id,
@@ -57,11 +70,15 @@ const struct instant_table *instant_find_table(const struct instant *instant, ta
 
 const char *instant_action_name(enum instant_action action)
 {
-    static const char *const names[INSTANT_ACTION_END] = {
-        [INSTANT_DELTACOMMIT] = "deltacommit",     [INSTANT_REPLACECOMMIT] = "replacecommit",
-        [INSTANT_ROLLBACK] = "rollback",           [INSTANT_COMPACTION] = "compaction",
-        [INSTANT_LOGCOMPACTION] = "logcompaction", [INSTANT_CLEAN] = "clean",
-        [INSTANT_SAVEPOINT] = "savepoint",         [INSTANT_ARCHIVE] = "archive"};
+    static const char *const names[INSTANT_ACTION_END] = {[INSTANT_DELTACOMMIT] = "deltacommit",
+                                                          [INSTANT_REPLACECOMMIT] = "replacecommit",
+                                                          [INSTANT_ROLLBACK] = "rollback",
+                                                          [INSTANT_COMPACTION] = "compaction",
+                                                          [INSTANT_LOGCOMPACTION] = "logcompaction",
+                                                          [INSTANT_CLEAN] = "clean",
+                                                          [INSTANT_SAVEPOINT] = "savepoint",
+                                                          [INSTANT_ARCHIVE] = "archive",
+                                                          [INSTANT_COMMIT] = "commit"};
 
     return names[action];
 }

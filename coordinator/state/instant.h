@@ -6,6 +6,8 @@
 #include "common/base/err.h"
 #include "coordinator/state/txn.h"
 
+struct catalog;
+
 /* The values are stored. The names are Apache Hudi's. */
 enum instant_action {
     INSTANT_DELTACOMMIT = 1, /* a load */
@@ -16,6 +18,7 @@ enum instant_action {
     INSTANT_CLEAN,
     INSTANT_SAVEPOINT,
     INSTANT_ARCHIVE,
+    INSTANT_COMMIT, /* a load into merge-on-write tables only */
     INSTANT_ACTION_END
 };
 enum instant_state { INSTANT_REQUESTED = 1, INSTANT_INFLIGHT, INSTANT_COMPLETED };
@@ -55,7 +58,7 @@ enum { INSTANT_REASON_BYTES = TG_ERRMSG_MAX };
 RECORD_DECLARE(instant, INSTANT_FIELDS);
 
 /* Describes a transaction in its current state. */
-void instant_of_txn(const struct txn *txn, struct instant *instant);
+void instant_of_txn(const struct catalog *catalog, const struct txn *txn, struct instant *instant);
 /* The instant's entry for a table, or NULL. */
 const struct instant_table *instant_find_table(const struct instant *instant, table_id table);
 const char *instant_action_name(enum instant_action action);

@@ -8,6 +8,7 @@
 #include "participant/compact/run_builder.h"
 #include "participant/store/rowset_reader.h"
 #include "participant/tablet/changelog.h"
+#include "participant/tablet/tablet_cursor.h"
 
 enum {
     FLUSH_ROWSETS_MAX = 1024,
@@ -17,11 +18,13 @@ enum {
 
 struct cost {
     uint64_t rows, bytes, memory;
+    bool lookups; /* of previous images, as some rowset has rules */
 };
 
 static struct cost add_cost(struct cost a, struct cost b)
 {
-    return (struct cost){a.rows + b.rows, a.bytes + b.bytes, a.memory + b.memory};
+    return (struct cost){a.rows + b.rows, a.bytes + b.bytes, a.memory + b.memory,
+                         a.lookups || b.lookups};
 }
 
 static bool fits(struct cost cost, uint64_t memory_max)
@@ -30,7 +33,8 @@ static bool fits(struct cost cost, uint64_t memory_max)
 }
 
 struct inputs {
-    struct buf list; /* struct merge_input */
+    struct buf list;         /* struct merge_input */
+    uint32_t previous_count; /* at the end of the list */
     struct cost cost;
 };
 
@@ -58,7 +62,9 @@ static struct run_build describe_build(const struct compaction *job, const struc
                               .tablet = job->state.tablet,
                               .inputs = (const void *)inputs->list.data,
                               .input_count =
-                                  (uint32_t)(inputs->list.len / sizeof(struct merge_input)),
+                                  (uint32_t)(inputs->list.len / sizeof(struct merge_input)) -
+                                  inputs->previous_count,
+                              .previous_count = inputs->previous_count,
                               .rows = inputs->cost.rows,
                               .bytes = inputs->cost.bytes,
                               .retention = &job->state.manifest->retention,
@@ -133,6 +139,7 @@ static int measure_version(struct compaction *job, struct version_view rowsets, 
         const struct rowset_meta *meta = reader.meta;
         cost->rows += meta->rows;
         cost->bytes += meta->bytes;
+        cost->lookups = cost->lookups || meta->rules.len > 0;
         for (uint32_t j = 0; j < meta->block_count; j++) {
             const struct rowset_block_ref *block = &meta->blocks[j];
 
@@ -187,6 +194,7 @@ static int take_versions(struct compaction *job, struct version_view rowsets, ui
         if (at > 0 && (edit->keyed || !bulk) &&
             !fits(add_cost(inputs->cost, cost), job->flush_memory))
             break;
+        bulk = bulk && !cost.lookups; /* whatever is flushed consists of complete images */
         edit->run.bulk = bulk && edit->keyed;
         if (bulk)
             buf_append(spans,
@@ -202,6 +210,17 @@ static int take_versions(struct compaction *job, struct version_view rowsets, ui
     edit->spans = (const void *)spans->data;
     edit->span_count = (uint32_t)(spans->len / sizeof *edit->spans);
     return inputs->list.err != 0 || spans->err != 0 ? TG_NOMEM : 0;
+}
+
+static int add_previous_images(struct compaction *job, struct inputs *inputs)
+{
+    struct buf previous = BUF_INIT;
+    int err = tablet_cursor_inputs(&job->state, job->state.manifest->flushed, true, &previous);
+
+    buf_append(&inputs->list, previous.data, previous.len);
+    inputs->previous_count = (uint32_t)(previous.len / sizeof(struct merge_input));
+    buf_close(&previous);
+    return err != 0 ? err : inputs->list.err;
 }
 
 /* Flushes versions of one era. With `reclaims`, only those whose changelog can then be trimmed. */
@@ -222,13 +241,19 @@ static int flush(struct compaction *job, uint32_t rowsets_max, bool reclaims)
     struct buf spans = BUF_INIT;
     int err =
         take_versions(job, version_view_between(tail, 0, top), rowsets_max, &edit, &inputs, &spans);
+    if (err == 0 && inputs.cost.lookups && !edit.run.base)
+        err = add_previous_images(job, &inputs);
+    bool part_failed = false;
     struct run_build build = describe_build(job, &inputs, top);
 
+    build.part_failed = &part_failed;
     build.reclaims = reclaims;
     if (err == 0)
         err = version_map_chain(&state->map, edit.flushed, &edit.chain);
     if (err == 0)
         err = build_and_commit(job, &build, &edit);
+    if (part_failed && rowset_error_is_corruption(err))
+        tablet_set_discard_runs(job->options->tablets, state);
     buf_close(&inputs.list);
     buf_close(&spans);
     return err;

@@ -18,7 +18,7 @@ struct image {
 struct history_hash {
     const struct retention *retention;
     version_t first, top; /* only the versions in this range count */
-    bool base;            /* there are no older images outside the set */
+    bool base;            /* tombstones hide nothing outside the set */
     uint64_t sum;
 };
 

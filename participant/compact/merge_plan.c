@@ -5,10 +5,12 @@
 #include "participant/compact/garbage.h"
 
 enum {
-    LARGE_JOB_SCALE = 32, /* times the ordinary limits; a larger part's metadata might not fit */
-    FREEZE_RATIO = 2,     /* history rows per newest row at which a base is frozen */
-    IDLE_RATIO = 8,       /* an idle run absorbs later ones that have 1/8 as many keys... */
-    IDLE_REWRITE_MAX = 32 /* ...unless it rewrites more rows than this for each of theirs */
+    LARGE_JOB_SCALE = 32,    /* times the ordinary limits; a larger part's metadata might not fit */
+    FREEZE_RATIO = 2,        /* history rows per newest row at which a base is frozen */
+    EAGER_ROWS = 256 * 1024, /* an idle merge-on-write run this small absorbs any later ones... */
+    EAGER_RATIO = 256,       /* ...and a larger one those with 1/256 as many rows */
+    IDLE_RATIO = 8,          /* an idle run absorbs later ones that have 1/8 as many keys... */
+    IDLE_REWRITE_MAX = 32    /* ...unless it rewrites more rows than this for each of theirs */
 };
 
 struct size {
@@ -61,6 +63,8 @@ static struct merge_plan plan_tier(const struct manifest *manifest,
     bool due = 2 * later_rows >= own.rows * (2 * policy->merge_runs - 3);
     if (policy->idle && manifest->keyed && later_keys * IDLE_RATIO >= runs->newest.rows)
         due = due || later_rows * IDLE_REWRITE_MAX >= own.rows;
+    if (policy->idle && manifest->merge_on_write)
+        due = due || own.rows <= EAGER_ROWS || later_rows * EAGER_RATIO >= own.rows;
     return due && plan.count > 1 ? plan : (struct merge_plan){0};
 }
 

@@ -54,7 +54,7 @@ struct builder {
 };
 
 /* Describes a row of the batch. Its successor, if it has one, must be in the batch too. A row of a
- * UNIQUE table is a complete image, with the delete sign marking a tombstone, so no values are
+ * keyed table is a complete image, with the delete sign marking a tombstone, so no values are
  * combined. Pure and infallible, which makes all replicas derive the same images. */
 static struct image image_at(const struct builder *b, uint32_t row)
 {
@@ -113,11 +113,13 @@ static void plan_cleaning(struct builder *b)
 
     run->expired = run->last - run->first -
                    (retention_rank(retention, run->last) - retention_rank(retention, run->first));
-    /* Any other run's tombstones may hide images in the runs before it. */
-    run->purged = run->base ? retention->horizon : 0;
+    /* Any other run's tombstones may hide images in the runs before it. With a sequence column,
+     * they also hide rows that are yet to be loaded. */
+    bool purges = run->base && !b->schema.has_sequence;
+    run->purged = purges ? retention->horizon : 0;
     b->cleans = retention->horizon > run->first || run->purged > 0;
     b->hash = (struct history_hash){
-        .retention = retention, .first = run->first, .top = b->build->top, .base = run->base};
+        .retention = retention, .first = run->first, .top = b->build->top, .base = purges};
 }
 
 static int builder_init(struct builder *b, struct manifest_edit *edit)
@@ -125,6 +127,8 @@ static int builder_init(struct builder *b, struct manifest_edit *edit)
     uint64_t bytes_min = b->build->bytes * DECODED_EXPANSION / PART_BLOCKS;
     uint32_t rows_min = (uint32_t)(b->build->rows / PART_BLOCKS);
 
+    plan_cleaning(b);
+    edit->merge_on_write = b->schema.merge_on_write;
     edit->keyed = b->schema.key_model != KEY_DUPLICATE;
     b->block_rows = b->build->block_rows > rows_min ? b->build->block_rows : rows_min;
     b->block_rows = b->block_rows < BLOCK_ROWS_MAX ? b->block_rows : BLOCK_ROWS_MAX;
@@ -262,7 +266,8 @@ static int distribute(struct builder *b, const struct image *images, uint32_t co
         if (to == TO_NOWHERE)
             continue;
         b->parts[to].selected[b->parts[to].selected_count++] = row;
-        b->run->tombstones += images[row].tombstone && images[row].version > b->run->purged;
+        b->run->tombstones += images[row].tombstone && images[row].version > b->run->purged &&
+                              !b->schema.has_sequence;
     }
     for (int i = 0; i < TO_NOWHERE && err == 0; i++)
         err = append_selected(b, &b->parts[i]);
@@ -304,16 +309,20 @@ static int scan(struct builder *b, const struct merge_input *inputs, uint32_t in
 {
     const struct run_build *build = b->build;
     struct vector *versions = &b->batch.vectors[b->stored];
+    uint64_t total = 0;
     const struct merge_options options = {
         .schema = &b->schema,
         .column_count = b->stored,
         .columns = b->ids,
         .merge = true,
+        .previous_count = write ? build->previous_count : 0,
+        .part_failed = build->part_failed,
+        .ignored = &total,
         .ordinals = b->schema.key_model == KEY_DUPLICATE ? versions + 1 : NULL};
     struct merge_cursor *cursor = NULL;
-    uint64_t total = 0;
-    int err = merge_cursor_open(build->store, build->tablet, inputs, input_count, &options,
-                                slice_of(NULL, 0), &cursor, msg);
+    int err =
+        merge_cursor_open(build->store, build->tablet, inputs, input_count + options.previous_count,
+                          &options, slice_of(NULL, 0), &cursor, msg);
 
     b->hash.sum = 0;
     for (uint32_t rows = 1; err == 0 && rows > 0; total += rows) {
@@ -357,7 +366,6 @@ int run_build(const struct run_build *build, struct manifest_edit *edit, struct 
         return TG_NOMEM;
     b->build = build;
     b->run = &edit->run;
-    plan_cleaning(b);
     int err =
         run_store_check_space(build->store, build->bytes - build->garbage_bytes, write_flags(b));
     if (err == 0)

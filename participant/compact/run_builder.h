@@ -12,9 +12,11 @@ struct run_build {
     tablet_id tablet;
     const struct merge_input *inputs;
     uint32_t input_count;
-    uint64_t rows, bytes;   /* of all inputs; rows > 0 */
-    uint64_t garbage_bytes; /* an estimate of how much smaller the output is */
-    bool reclaims;          /* frees space, so it may use the disk reserve */
+    uint32_t previous_count; /* further entries of `inputs`; see struct merge_options */
+    bool *part_failed;       /* likewise */
+    uint64_t rows, bytes;    /* of all inputs; rows > 0 */
+    uint64_t garbage_bytes;  /* an estimate of how much smaller the output is */
+    bool reclaims;           /* frees space, so it may use the disk reserve */
     const struct retention *retention;
     /* The last version that will read the run, or UINT64_MAX. Later images are dropped. */
     version_t top;

@@ -390,6 +390,35 @@ static int read_partitions(const struct reader *r)
     return 0;
 }
 
+/* Unlike header_bool, refuses other values, since ignoring them would overwrite data. */
+static int read_flag(const struct reader *r, const char *name, bool *flag)
+{
+    const char *value = header(r, name);
+
+    *flag = header_bool(r, name);
+    return value == NULL || *flag || strcasecmp(value, "false") == 0 ? 0
+                                                                     : unsupported(r, name, value);
+}
+
+static int read_rules(const struct reader *r)
+{
+    struct load_options *o = r->options;
+    const char *mode = header(r, "unique_key_update_mode");
+    const char *sequence = header(r, "function_column.sequence_col");
+    int err = read_flag(r, "partial_columns", &o->partial);
+
+    if (err != 0 || (err = read_flag(r, "negative", &o->negative)) != 0)
+        return err;
+    if (mode != NULL) {
+        o->partial = strcasecmp(mode, "UPDATE_FIXED_COLUMNS") == 0;
+        if (!o->partial && strcasecmp(mode, "UPSERT") != 0)
+            return unsupported(r, "unique_key_update_mode", mode);
+    }
+    if (sequence != NULL && snprintf(o->sequence_field, NAME_BYTES, "%s", sequence) >= NAME_BYTES)
+        return unsupported(r, "function_column.sequence_col", sequence);
+    return 0;
+}
+
 /* Unsupported headers that would change what is stored must fail the load. */
 static int refuse_unsupported(const struct reader *r)
 {
@@ -398,11 +427,8 @@ static int refuse_unsupported(const struct reader *r)
         const char *neutral; /* the value that disables the feature, if any */
     } REFUSED[] = {
         {"temporary_partitions", NULL},
-        {"function_column.sequence_col", NULL},
         {"sql", NULL},
-        {"partial_columns", "false"},
-        {"unique_key_update_mode", "UPSERT"},
-        {"negative", "false"},
+        {"partial_update_new_key_behavior", "APPEND"},
         /* StarRocks */
         {"partial_update", "false"},
         {"merge_condition", NULL},
@@ -440,9 +466,9 @@ int load_options_parse(load_header_lookup *lookup, void *ctx, const char *defaul
 {
     /* The transaction and label come first, because error responses echo them. */
     static int (*const READERS[])(const struct reader *) = {
-        read_transaction, read_label,      read_group_commit,  read_format,  read_compression,
-        read_limits,      read_time_zone,  read_csv,           read_json,    read_columns,
-        read_merge,       read_partitions, refuse_unsupported, check_ignored};
+        read_transaction, read_label,     read_group_commit, read_format,        read_compression,
+        read_limits,      read_time_zone, read_csv,          read_json,          read_columns,
+        read_merge,       read_rules,     read_partitions,   refuse_unsupported, check_ignored};
     struct reader reader = {lookup, ctx, default_label, options, msg};
 
     *options = (struct load_options){.enclose = -1, .escape = -1};

@@ -49,9 +49,12 @@ struct load_options {
     struct time_zone zone;
     bool delete_rows; /* merge_type DELETE: every row deletes its key */
     struct load_names columns;
-    struct sql_tree where;       /* empty if absent */
-    struct sql_tree delete_when; /* the header `delete` of merge_type MERGE */
-    bool hidden_delete_sign;     /* hidden_columns announces a delete sign field */
+    struct sql_tree where;           /* empty if absent */
+    struct sql_tree delete_when;     /* the header `delete` of merge_type MERGE */
+    bool hidden_delete_sign;         /* hidden_columns announces a delete sign field */
+    bool partial;                    /* columns that the load omits keep their values */
+    bool negative;                   /* SUM columns are subtracted */
+    char sequence_field[NAME_BYTES]; /* function_column.sequence_col, or "" */
 
     struct load_separator column_separator;
     struct load_separator line_delimiter;

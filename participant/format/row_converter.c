@@ -229,10 +229,11 @@ static bool filter_column(struct row_converter *c, uint32_t rows, uint32_t index
     const struct row_target *target = &c->mapping->targets[index];
     const struct vector *column = &c->columns[index];
     const bool strict = c->options->strict_mode;
-    /* Only the key of a delete matters. */
-    const uint8_t *deletes = c->mapping->unique && !is_exact(target)
-                                 ? c->columns[c->mapping->target_count - 1].fixed
-                                 : NULL;
+    /* Only the key and the sequence value of a delete matter. */
+    const uint8_t *deletes =
+        c->mapping->unique && !is_exact(target) && target->rule != RULE_SEQUENCE
+            ? c->columns[c->mapping->target_count - 1].fixed
+            : NULL;
     bool any = false;
 
     for (uint32_t r = 0; r < rows; r++) {

@@ -99,6 +99,10 @@ static int bind_assignment(struct scope *s, const struct load_assignment *assign
         target->expr =
             expr_assign(m->program, value, target->type, target->is_unique_key || target->is_sign);
     }
+    int sequence = schema_find_sequence(s->schema);
+    if (sequence >= 0 && sequence != index && strcasecmp(name, s->options->sequence_field) == 0)
+        m->targets[sequence].expr =
+            expr_assign(m->program, value, m->targets[sequence].type, false);
     return expr_program_error(m->program, msg);
 }
 

@@ -61,7 +61,8 @@ static int fill_targets(const struct schema *schema, const struct load_options *
             target->tree = column->tree;
             target->is_auto = column->default_kind == DEFAULT_AUTO_INCREMENT;
             target->nullable = column->nullable || target->is_auto;
-            target->is_unique_key = mapping->unique && i < schema->key_count;
+            target->is_unique_key = schema->key_model != KEY_DUPLICATE && i < schema->key_count;
+            target->rule = column->rule;
             absent = default_text(column, target->is_unique_key, now_us, &options->zone, now);
         } else {
             target->name = COLUMN_NAME_DELETE_SIGN;
@@ -82,8 +83,10 @@ static int add_field(const struct schema *schema, const struct load_options *opt
 
     snprintf(field->name, sizeof field->name, "%s", name);
     field->target = schema_find(schema, name, strlen(name));
-    if (field->target < 0 && strcasecmp(name, "__DORIS_SEQUENCE_COL__") == 0)
-        return tg_fail(msg, TG_INVALID, ANALYSIS "columns: %s is not supported", name);
+    if (field->target < 0 && strcasecmp(name, COLUMN_NAME_SEQUENCE) == 0)
+        return tg_fail(msg, TG_INVALID,
+                       ANALYSIS "columns: %s requires a table with function_column.sequence_type",
+                       name);
     field->is_sign = field->target < 0 && load_text_is_sign_name(slice_str(name));
     if (field->is_sign && !mapping->unique)
         mapping->sign_field = (int)mapping->field_count;
@@ -110,7 +113,7 @@ static int fill_fields(const struct schema *schema, const struct load_options *o
                        struct row_mapping *mapping, struct tg_errmsg *msg)
 {
     const struct load_names *listed = &options->columns;
-    uint32_t count = listed->count > 0 ? listed->count : schema->column_count;
+    uint32_t count = listed->count > 0 ? listed->count : schema_visible_count(schema);
     bool has_sign = false;
     bool has_column = false;
 
@@ -149,6 +152,92 @@ static int fill_fields(const struct schema *schema, const struct load_options *o
     return add_field(schema, options, mapping, COLUMN_NAME_DELETE_SIGN, msg);
 }
 
+static bool is_assigned(const struct load_names *columns, const char *name)
+{
+    for (uint32_t i = 0; i < columns->assignment_count; i++)
+        if (strcasecmp(columns->assignments[i].name, name) == 0)
+            return true;
+    return false;
+}
+
+/* Feeds the sequence column, whose index is `sequence`, from the field that the header names. */
+static int link_sequence(struct row_mapping *mapping, int sequence,
+                         const struct load_options *options, struct tg_errmsg *msg)
+{
+    const char *name = options->sequence_field;
+
+    if (sequence < 0)
+        return tg_fail(msg, TG_INVALID, ANALYSIS "There is no sequence column in the table");
+    struct row_target *target = &mapping->targets[sequence];
+
+    if (strcasecmp(name, target->name) == 0)
+        return 0;
+    if (target->field >= 0 || is_assigned(&options->columns, target->name) ||
+        strcmp(target->name, COLUMN_NAME_SEQUENCE) != 0)
+        return tg_fail(msg, TG_INVALID,
+                       ANALYSIS
+                       "function_column.sequence_col is '%s', but the sequence column is '%s'",
+                       name, target->name);
+    if (is_assigned(&options->columns, name))
+        return 0; /* left to row_exprs_bind */
+    for (uint32_t i = 0; i < mapping->field_count; i++) {
+        struct row_field *field = &mapping->fields[i];
+
+        if (field->is_sign || strcasecmp(name, field->name) != 0)
+            continue;
+        target->field = (int)i;
+        if (field->target < 0)
+            field->target = sequence;
+        return 0;
+    }
+    return tg_fail(msg, TG_INVALID,
+                   ANALYSIS
+                   "function_column.sequence_col: the load has no field '%s'; list it in columns",
+                   name);
+}
+
+/* Adapts the table's rules to the headers. */
+static int fill_rules(const struct schema *schema, const struct load_options *options,
+                      struct row_mapping *mapping, struct tg_errmsg *msg)
+{
+    bool subtracts = false;
+
+    if (options->partial && !schema->merge_on_write)
+        return tg_fail(msg, TG_INVALID,
+                       ANALYSIS
+                       "Only unique key merge on write support partial update; partial_columns "
+                       "requires a table with enable_unique_key_merge_on_write");
+    if (options->partial && options->format == LOAD_JSON && options->columns.count == 0)
+        return tg_fail(msg, TG_INVALID,
+                       ANALYSIS
+                       "a partial update from JSON must list its columns in the header 'columns'");
+    for (uint32_t i = 0; i < schema->column_count; i++) {
+        struct row_target *target = &mapping->targets[i];
+
+        if (options->negative && target->rule == RULE_SUM) {
+            target->rule = RULE_SUBTRACT;
+            subtracts = true;
+        }
+        if (row_target_is_loaded(target))
+            continue;
+        if (options->partial && target->is_unique_key)
+            return tg_fail(msg, TG_INVALID,
+                           ANALYSIS "Partial update should include all key columns, missing: %s",
+                           target->name);
+        if (options->partial)
+            target->rule = target->rule == RULE_SEQUENCE ? RULE_KEEP_SEQUENCE : RULE_KEEP;
+        if (target->rule == RULE_SEQUENCE && schema->columns[i].default_kind != DEFAULT_NOW)
+            return tg_fail(msg, TG_INVALID,
+                           ANALYSIS
+                           "Table has sequence column, need to specify the sequence column: %s",
+                           target->name);
+    }
+    if (options->negative && !subtracts)
+        return tg_fail(msg, TG_INVALID,
+                       ANALYSIS "negative requires an AGGREGATE table with a SUM column");
+    return 0;
+}
+
 struct csv_format row_mapping_csv_format(const struct row_mapping *mapping,
                                          const struct load_options *options)
 {
@@ -182,8 +271,12 @@ int row_mapping_build(const struct schema *schema, const struct load_options *op
         fill_targets(schema, options, now_us, mapping) != 0)
         return tg_fail(msg, TG_NOMEM, "[INTERNAL_ERROR]out of memory");
     int err = fill_fields(schema, options, mapping, msg);
+    if (err == 0 && options->sequence_field[0] != '\0')
+        err = link_sequence(mapping, schema_find_sequence(schema), options, msg);
     if (err == 0)
         err = row_exprs_bind(schema, options, now_us, mapping, msg);
+    if (err == 0)
+        err = fill_rules(schema, options, mapping, msg);
     /* A delete needs only its key; other rows that lack a value are filtered one by one. */
     bool may_delete =
         mapping->unique &&

@@ -28,6 +28,7 @@ struct row_target {
     bool is_unique_key; /* identifies the row, so it is never converted with loss */
     bool is_sign;       /* the delete sign */
     bool is_auto;       /* AUTO_INCREMENT: accepts NULL, which is then replaced */
+    uint8_t rule;       /* enum column_rule, for this load */
     int field;          /* -1 if every row gets `absent` */
     /* The text for rows that omit the value (\N for NULL), or NULL if it is required. Owned. */
     char *absent;
@@ -42,8 +43,8 @@ struct row_mapping {
     struct row_field *fields;
     uint32_t target_count; /* stored columns, in stored order */
     struct row_target *targets;
-    int sign_field; /* in a DUPLICATE table, a delete sign field that must be 0; else -1 */
-    bool unique;    /* a UNIQUE table: the last target is the delete sign */
+    int sign_field; /* unless `unique`, a delete sign field that must be 0; else -1 */
+    bool unique;    /* a UNIQUE table, whose rows can set the last target, the delete sign */
     /* The last field is a delete sign that hidden_columns announces but `columns` does not list.
      * Connectors send that combination both with and without the field. */
     bool sign_optional;

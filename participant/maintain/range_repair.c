@@ -151,6 +151,8 @@ static int append_page(struct repair *r, struct output *out, const struct rowset
     meta->schema_id = page->schema_id;
     meta->key_model = page->key_model;
     meta->key_count = page->key_count;
+    meta->merge_on_write = page->merge_on_write;
+    meta->has_sequence = page->has_sequence;
     meta->rows += page->rows;
     meta->delete_rows += page->delete_rows;
     meta->bytes += page->bytes;
@@ -440,6 +442,7 @@ static int install(struct repair *r, version_t keep)
                                    .chain = r->request.chain,
                                    .loss_generation = r->state.loss_generation,
                                    .keyed = r->state.manifest->keyed,
+                                   .merge_on_write = r->state.manifest->merge_on_write,
                                    .retention = r->state.manifest->retention,
                                    .run_count = (uint32_t)(r->runs.len / sizeof(struct run)),
                                    .runs = (void *)r->runs.data,

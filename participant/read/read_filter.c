@@ -4,6 +4,8 @@
 
 #include <stdlib.h>
 
+#include "common/model/rowset.h"
+
 struct read_filter {
     const struct schema *schema;
     struct read_terms *terms;
@@ -82,6 +84,23 @@ int read_filter_run(struct read_filter *filter, const struct vector *columns, ui
     return check(filter);
 }
 
+/* Whether the condition reads a column that this change, a partial update, left as it was. */
+static bool reads_omitted(const struct read_filter *f, uint32_t row)
+{
+    const struct read_terms *terms = f->terms;
+
+    if (terms->rules < 0 || vector_is_null(&f->columns[terms->rules], row))
+        return false;
+    struct slice rules = vector_bytes(&f->columns[terms->rules], row);
+    for (uint32_t i = 0; i < terms->column_count; i++) {
+        enum column_rule rule = rowset_rule(rules, terms->ids[i]);
+
+        if (f->inputs[i] != NULL && (rule == RULE_KEEP || rule == RULE_KEEP_SEQUENCE))
+            return true;
+    }
+    return false;
+}
+
 int read_filter_selects(const struct read_filter *filter, uint32_t row)
 {
     const int sign = filter->terms->delete_sign;
@@ -89,6 +108,8 @@ int read_filter_selects(const struct read_filter *filter, uint32_t row)
 
     /* A delete has only a key, and the row that it removes may have matched. */
     if (filter->reads_values && sign >= 0 && filter->columns[sign].fixed[row] != 0)
+        return 1;
+    if (reads_omitted(filter, row))
         return 1;
     if (state & EXPR_FAULTS)
         return tg_fail(filter->msg, TG_INVALID, "parameter where: %s", expr_fault_text(state));

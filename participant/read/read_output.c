@@ -10,6 +10,7 @@
 #include "common/base/failpoint.h"
 #include "common/base/json.h"
 #include "common/model/partition_key.h"
+#include "common/model/rowset.h"
 #include "participant/read/read_filter.h"
 
 enum { SMALL_READ_ROWS = 65536 };
@@ -26,6 +27,7 @@ struct output {
     uint64_t rows_written;
     bool limited; /* the limit is reached or the page is full */
     /* Change feed only. */
+    struct buf prefix;     /* of the current row */
     uint32_t next_version; /* next unvisited index in point->versions */
     version_t row_version; /* version of the last row */
     uint64_t row_skip;     /* rows of that version seen so far */
@@ -163,14 +165,64 @@ static const struct read_point_version *advance_to(struct output *out, version_t
     return &point->versions[out->next_version - 1];
 }
 
+static bool has_rule(struct slice rules, enum column_rule rule)
+{
+    return rules.len > 0 && memchr(rules.data, (int)rule, rules.len) != NULL;
+}
+
+/* Lists the output columns that a partial update omitted: by name in JSON, by position in CSV. */
+static void print_omitted(struct output *out, struct slice rules)
+{
+    uint32_t listed = 0;
+
+    for (uint32_t i = 0; i < out->terms->output_count; i++) {
+        enum column_rule rule = rowset_rule(rules, out->terms->ids[i]);
+
+        if (rule != RULE_KEEP && rule != RULE_KEEP_SEQUENCE)
+            continue;
+        if (out->request->format == RESULT_JSON) {
+            buf_append_str(&out->prefix, listed++ == 0 ? ",\"_omitted\":[" : ",");
+            json_append_cstr(&out->prefix, out->terms->output[i].name);
+        } else {
+            buf_printf(&out->prefix, ":%u", i + 1);
+        }
+    }
+    if (listed > 0)
+        buf_append_u8(&out->prefix, ']');
+}
+
+/* Returns the fields that precede a row's columns, or NULL if out of memory. */
+static const char *print_prefix(struct output *out, const struct read_point_version *v,
+                                const struct vector *columns, uint32_t row)
+{
+    const struct read_terms *terms = out->terms;
+    struct slice rules = {0};
+    const char *op = "insert";
+
+    if (terms->rules >= 0 && !vector_is_null(&columns[terms->rules], row))
+        rules = vector_bytes(&columns[terms->rules], row);
+    bool deleted = terms->delete_sign >= 0 && columns[terms->delete_sign].fixed[row] != 0;
+    bool partial = has_rule(rules, RULE_KEEP_SEQUENCE) || (!deleted && has_rule(rules, RULE_KEEP));
+    if (out->point->schema.key_model == KEY_AGGREGATE)
+        op = has_rule(rules, RULE_SUBTRACT) ? "subtract" : "aggregate";
+    else if (terms->delete_sign >= 0)
+        op = deleted ? "delete" : partial ? "update" : "upsert";
+    buf_clear(&out->prefix);
+    if (out->request->format == RESULT_JSON)
+        buf_printf(&out->prefix, "\"_version\":%" PRIu64 ",\"_time_us\":%" PRIu64 ",\"_op\":\"%s\"",
+                   v->version, v->time_us, op);
+    else
+        buf_printf(&out->prefix, "%" PRIu64 ",%" PRIu64 ",%s", v->version, v->time_us, op);
+    if (partial)
+        print_omitted(out, rules);
+    buf_append_u8(&out->prefix, ',');
+    return buf_cstr(&out->prefix);
+}
+
 static int write_change(struct output *out, const struct vector *columns, uint32_t row,
                         version_t version)
 {
-    char json[128];
-    char csv[96];
-    struct result_prefix prefix = {json, csv};
     const struct read_point_version *v = advance_to(out, version);
-    const char *op = "insert";
 
     if (v == NULL)
         return TG_CORRUPT;
@@ -185,13 +237,11 @@ static int write_change(struct output *out, const struct vector *columns, uint32
     int selected = out->filter != NULL ? read_filter_selects(out->filter, row) : 1;
     if (selected <= 0)
         return selected;
-    if (out->terms->delete_sign >= 0)
-        op = *(const int8_t *)vector_fixed(&columns[out->terms->delete_sign], row) != 0 ? "delete"
-                                                                                        : "upsert";
-    snprintf(json, sizeof json, "\"_version\":%" PRIu64 ",\"_time_us\":%" PRIu64 ",\"_op\":\"%s\",",
-             version, v->time_us, op);
-    snprintf(csv, sizeof csv, "%" PRIu64 ",%" PRIu64 ",%s,", version, v->time_us, op);
-    result_writer_row(&out->writer, columns, row, &prefix, &out->text);
+    const char *prefix = print_prefix(out, v, columns, row);
+    if (prefix == NULL)
+        return TG_NOMEM;
+    result_writer_row(&out->writer, columns, row, &(struct result_prefix){prefix, prefix},
+                      &out->text);
     out->rows_written++;
     out->limited = out->request->limit > 0 && (out->rows_written == out->request->limit ||
                                                out->text.len >= READ_CHANGES_BYTES_MAX);
@@ -291,6 +341,7 @@ int read_output_run(const struct table_reader_context *context, const struct rea
     result_writer_close(&out->writer);
     read_filter_close(out->filter);
     read_terms_close(&terms);
+    buf_close(&out->prefix);
     if (err == 0)
         err = out->text.err;
     if (err == 0)

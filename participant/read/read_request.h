@@ -68,6 +68,7 @@ struct read_terms {
     uint32_t output_count;
     struct result_column *output; /* names point into the schema: owned */
     int delete_sign;              /* index in ids, -1 if not read */
+    int rules;                    /* likewise */
     struct buf from, to;          /* encoded keys: owned */
     uint32_t tablet_count;
     uint32_t *tablets; /* indexes of the point's tablets that can hold matching rows; owned */

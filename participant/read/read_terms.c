@@ -38,7 +38,10 @@ static int select_columns(const struct read_request *request, const struct schem
     terms->output = calloc(capacity + 2, sizeof *terms->output);
     if (terms->ids == NULL || terms->output == NULL)
         return TG_NOMEM;
-    for (uint32_t i = 0; *at == 0 && i < schema->column_count; i++)
+    /* A consumer of changes needs the sequence value to tell which rows take effect. */
+    uint32_t count =
+        request->kind == READ_CHANGES ? schema->column_count : schema_visible_count(schema);
+    for (uint32_t i = 0; *at == 0 && i < count; i++)
         select_column(schema, schema->columns[i].name, strlen(schema->columns[i].name), terms, msg);
     while (*at != 0) {
         at += strspn(at, " ");
@@ -256,7 +259,8 @@ static bool is_metadata_field(const struct read_request *request, const struct r
 {
     if (request->kind == READ_CHANGES)
         return strcasecmp(name, "_version") == 0 || strcasecmp(name, "_time_us") == 0 ||
-               strcasecmp(name, "_op") == 0;
+               strcasecmp(name, "_op") == 0 ||
+               (terms->rules >= 0 && strcasecmp(name, "_omitted") == 0);
     return terms->delete_sign >= 0 && strcasecmp(name, "_deleted") == 0;
 }
 
@@ -267,7 +271,7 @@ int read_terms_resolve(const struct read_request *request, const struct msg_read
     int err;
 
     memset(terms, 0, sizeof *terms);
-    terms->delete_sign = -1;
+    terms->delete_sign = terms->rules = -1;
     err = select_columns(request, schema, terms, msg);
     if (err != 0)
         return err;
@@ -276,6 +280,11 @@ int read_terms_resolve(const struct read_request *request, const struct msg_read
         (request->kind == READ_CHANGES || request->include_deleted)) {
         terms->delete_sign = (int)terms->column_count;
         terms->ids[terms->column_count++] = COLUMN_ID_DELETE_SIGN;
+    }
+    if (request->kind == READ_CHANGES &&
+        (schema->merge_on_write || schema->key_model == KEY_AGGREGATE)) {
+        terms->rules = (int)terms->column_count;
+        terms->ids[terms->column_count++] = COLUMN_ID_RULES;
     }
     for (uint32_t i = 0; request->format == RESULT_JSON && i < terms->output_count; i++)
         if (is_metadata_field(request, terms, terms->output[i].name))

@@ -34,6 +34,8 @@ static uint32_t columns_add(struct columns *columns, const struct schema *schema
     for (uint32_t i = 0; i < schema_stored_count(schema); i++)
         if (schema_stored_id(schema, i) == id)
             columns->types[columns->count] = schema_stored_type(schema, i);
+    if (id == COLUMN_ID_RULES)
+        columns->types[columns->count] = (struct column_type){.kind = TYPE_STRING};
     columns->ids[columns->count] = id;
     return columns->count++;
 }

@@ -159,7 +159,7 @@ static int encode_rows(struct tablet_cursor *cursor, const struct msg_read_table
 {
     bool changes = message->mode == READ_TABLET_CHANGES;
     uint32_t count = message->column_count;
-    const struct vector *columns[COLUMNS_MAX + 2];
+    const struct vector *columns[COLUMNS_MAX + 3];
     int err = tablet_cursor_next(cursor, max, vectors, changes ? &vectors[count] : NULL, rows, msg);
 
     if (err != 0 || *rows == 0)
@@ -218,8 +218,8 @@ static int read_job(struct tablet_reader_pool *pool, struct job *job, struct blo
 
     if (atomic_load(&pool->closing))
         return tg_fail(msg, TG_CLOSED, "node is shutting down");
-    if (job->message.column_count == 0 || job->message.column_count > COLUMNS_MAX + 1)
-        return tg_fail(msg, TG_INVALID, "column count must be between 1 and %d", COLUMNS_MAX + 1);
+    if (job->message.column_count == 0 || job->message.column_count > COLUMNS_MAX + 2)
+        return tg_fail(msg, TG_INVALID, "column count must be between 1 and %d", COLUMNS_MAX + 2);
     int err = key_of(&job->message, &key);
     if (err == 0 && (job->message.position.len == 0 || !cache_take(pool, &key, &cached))) {
         cached.message = job->message;

@@ -23,6 +23,8 @@ static int read_schema(struct rowset_reader *reader, uint32_t index, struct sche
     schema->id = reader->meta->schema_id;
     schema->key_count = reader->meta->key_count;
     schema->key_model = reader->meta->key_model;
+    schema->merge_on_write = reader->meta->merge_on_write;
+    schema->has_sequence = reader->meta->has_sequence;
     for (uint32_t i = 0; err == 0 && i < block.column_count; i++) {
         struct block_column column;
 
@@ -32,7 +34,7 @@ static int read_schema(struct rowset_reader *reader, uint32_t index, struct sche
                 (struct schema_column){.id = column.id, .type = column.type};
     }
     buf_close(&scratch);
-    if (err == 0 && schema->key_model != KEY_DUPLICATE && schema->key_model != KEY_UNIQUE)
+    if (err == 0 && (schema->key_model < KEY_DUPLICATE || schema->key_model > KEY_AGGREGATE))
         err = tg_fail(msg, TG_INVALID, "cannot compact key model %u", schema->key_model);
     if (err == 0 && (schema->key_count == 0 || schema->key_count > schema->column_count ||
                      schema->column_count > COLUMNS_MAX))

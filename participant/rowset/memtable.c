@@ -265,7 +265,9 @@ int memtable_sort(struct memtable *memtable, struct memtable_scratch *scratch,
                   const struct vector *const **columns, uint32_t *rows)
 {
     const uint32_t key_count = memtable->schema->key_count;
-    const bool unique = memtable->schema->key_model == KEY_UNIQUE;
+    /* Combining rows here would make a floating-point sum depend on where segments end. */
+    const bool unique =
+        memtable->schema->key_model != KEY_DUPLICATE && !schema_has_rules(memtable->schema);
     uint32_t count = memtable->rows;
     int err = scratch_reserve(scratch, count);
 

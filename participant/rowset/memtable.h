@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A columnar buffer for the rows of one tablet. Sorting it yields a segment, which for UNIQUE
- * tables keeps only the newest row of each key. */
+/* A columnar buffer for the rows of one tablet. Sorting it yields a segment, which keeps only the
+ * newest row of each key if rows simply replace each other. */
 #ifndef TG_PARTICIPANT_ROWSET_MEMTABLE_H
 #define TG_PARTICIPANT_ROWSET_MEMTABLE_H
 

@@ -17,6 +17,7 @@
 #include "common/base/check.h"
 #include "common/codec/msgpack.h"
 #include "common/model/row_key.h"
+#include "participant/rowset/apply_row.h"
 #include "participant/rowset/run_cursor.h"
 #include "participant/store/rowset_reader.h"
 
@@ -59,6 +60,15 @@ struct merge_cursor {
     bool primed;
     struct buf after; /* the immediate successor of the resume key */
     const struct vector **a_keys, **b_keys;
+
+    bool newest_first;     /* the order of rows with equal keys */
+    uint32_t merged_count; /* later runs belong to options.previous_count */
+
+    /* Only if some merged rowset has rules. */
+    struct row_image image; /* in all of `columns` */
+    version_t image_version;
+    struct loaded_value *loaded;
+    struct buf image_key, scratch;
 
     /* Sequential mode only. */
     uint32_t input; /* being read; input_count at the end */
@@ -115,6 +125,11 @@ static int plan_columns(struct merge_cursor *c, struct tg_errmsg *msg)
     for (uint32_t i = 0; i < c->options.column_count; i++) {
         uint32_t at = 0;
 
+        if (c->options.columns[i] == COLUMN_ID_RULES) {
+            c->wanted[i] =
+                add_column(c, COLUMN_ID_RULES, (struct column_type){.kind = TYPE_STRING});
+            continue;
+        }
         while (at < stored && schema_stored_id(schema, at) != c->options.columns[i])
             at++;
         if (at == stored)
@@ -123,7 +138,7 @@ static int plan_columns(struct merge_cursor *c, struct tg_errmsg *msg)
         c->wanted[i] = add_column(c, c->options.columns[i], schema_stored_type(schema, at));
     }
     c->delete_sign = -1;
-    if (c->options.newest_wins && schema->key_model == KEY_UNIQUE) {
+    if (c->options.newest_wins && schema->key_model != KEY_DUPLICATE) {
         uint32_t before = c->plan.column_count;
 
         c->delete_sign = (int)add_column(c, COLUMN_ID_DELETE_SIGN,
@@ -136,6 +151,29 @@ static int plan_columns(struct merge_cursor *c, struct tg_errmsg *msg)
     c->plan.has_ordinals = schema->key_model == KEY_DUPLICATE;
     c->plan.part_failed = c->options.part_failed;
     c->exact_prefixes = prefixes_are_exact(&c->plan);
+    return 0;
+}
+
+/* Adds the columns that apply_row needs. No block is loaded yet. */
+static int plan_image(struct merge_cursor *c)
+{
+    const struct schema *schema = c->options.schema;
+    int sequence = schema_find_sequence(schema);
+
+    if (schema->key_model == KEY_DUPLICATE)
+        return TG_INVALID;
+    if (sequence >= 0)
+        add_column(c, schema->columns[sequence].id, schema->columns[sequence].type);
+    c->image.delete_sign =
+        add_column(c, COLUMN_ID_DELETE_SIGN, schema_stored_type(schema, schema->column_count));
+    c->columns[c->image.delete_sign].only_if_deletes = false;
+    c->image.values = calloc(c->plan.column_count, sizeof *c->image.values);
+    c->loaded = calloc(c->plan.column_count, sizeof *c->loaded);
+    if (c->image.values == NULL || c->loaded == NULL)
+        return TG_NOMEM;
+    c->image.column_count = c->plan.column_count;
+    for (uint32_t i = 0; i < c->image.column_count; i++)
+        vector_init(&c->image.values[i], c->columns[i].type);
     return 0;
 }
 
@@ -203,6 +241,7 @@ static int open_readers(struct merge_cursor *c, uint32_t *runs, struct tg_errmsg
 static int open_runs(struct merge_cursor *c, struct tg_errmsg *msg)
 {
     uint32_t total;
+    bool has_rules = false;
     int err = open_readers(c, &total, msg);
 
     if (err != 0)
@@ -222,8 +261,12 @@ static int open_runs(struct merge_cursor *c, struct tg_errmsg *msg)
                             c->inputs[i].version, load_of(c, i), begin, end);
             begin = end;
         }
+        has_rules = has_rules || meta->rules.len > 0;
+        if (i + c->options.previous_count < c->reader_count)
+            c->merged_count = c->run_count;
     }
-    return 0;
+    c->newest_first = c->options.newest_wins && !has_rules;
+    return has_rules ? plan_image(c) : 0;
 }
 
 static int open_segment(struct merge_cursor *c, uint32_t block, struct tg_errmsg *msg)
@@ -431,6 +474,12 @@ void merge_cursor_close(struct merge_cursor *c)
         run_cursor_close(&c->runs[i]);
     for (uint32_t i = 0; i < c->reader_count; i++)
         rowset_reader_close(&c->readers[i]);
+    for (uint32_t i = 0; i < c->image.column_count; i++)
+        vector_close(&c->image.values[i]);
+    free(c->image.values);
+    free(c->loaded);
+    buf_close(&c->image_key);
+    buf_close(&c->scratch);
     block_decoder_close(c->decoder);
     buf_close(&c->from);
     buf_close(&c->to);
@@ -652,11 +701,11 @@ static bool wins_tie(const struct merge_cursor *c, uint32_t a, uint32_t b)
 
     if (order != 0)
         return order < 0;
-    /* Newest first where only one row survives; oldest first where all do. */
+    /* Newest first where only one row matters; oldest first where all do. */
     version_t a_version = run_cursor_version(&c->runs[a], c->runs[a].row);
     version_t b_version = run_cursor_version(&c->runs[b], c->runs[b].row);
     bool older = a_version != b_version ? a_version < b_version : a < b;
-    return older != c->options.newest_wins;
+    return older != c->newest_first;
 }
 
 static inline bool comes_before(const struct merge_cursor *c, uint32_t a, uint32_t b)
@@ -700,7 +749,7 @@ static void update_prefix(struct merge_cursor *c, uint32_t run)
 static void prime(struct merge_cursor *c)
 {
     c->primed = true;
-    for (uint32_t i = 0; i < c->run_count; i++) {
+    for (uint32_t i = 0; i < c->merged_count; i++) {
         if (!run_cursor_move(&c->runs[i]))
             continue;
         update_prefix(c, i);
@@ -727,7 +776,7 @@ static int prime_single_key(struct merge_cursor *c, struct tg_errmsg *msg)
         }
         update_prefix(c, i);
         push(c, i);
-        if (c->options.newest_wins)
+        if (c->options.newest_wins && c->runs[i].rules.len == 0)
             break;
     }
     return 0;
@@ -880,6 +929,109 @@ static int take_one(struct merge_cursor *c, const struct batch *batch)
     return err == 0 ? settle_top(c, batch) : err;
 }
 
+/* ---- merging rows that have rules ---- */
+
+static bool has_image_key(const struct merge_cursor *c, uint32_t run)
+{
+    for (uint32_t i = 0; i < c->plan.key_count; i++)
+        if (vector_compare(&c->image.values[i], 0, &c->runs[run].vectors[i], c->runs[run].row) != 0)
+            return false;
+    return true;
+}
+
+/* Applies a run's current row to the image. Returns as apply_row does. */
+static int apply_run(struct merge_cursor *c, uint32_t run, struct tg_errmsg *msg)
+{
+    struct run_cursor *r = &c->runs[run];
+    int err = run_cursor_fill(r, c->decoder, msg);
+
+    if (err != 0)
+        return err;
+    for (uint32_t i = 0; i < c->image.column_count; i++)
+        c->loaded[i] = (struct loaded_value){&r->vectors[i], run_cursor_at(r, i, r->row),
+                                             rowset_rule(r->rules, c->columns[i].id)};
+    int applied = apply_row(&c->image, c->loaded);
+    if (applied > 0)
+        c->image_version = run_cursor_version(r, r->row);
+    r->row++;
+    return applied;
+}
+
+/* Starts the image of the top row's key, from the previous inputs if the row depends on them. */
+static int begin_image(struct merge_cursor *c, struct tg_errmsg *msg)
+{
+    const struct run_cursor *top = &c->runs[c->heap[0]];
+    const struct vector *const *key = keys_of(c, c->heap[0], c->a_keys);
+
+    c->image.exists = false;
+    buf_clear(&c->image_key);
+    row_key_encode(key, c->plan.key_count, top->row, &c->image_key);
+    int result = c->image_key.err;
+    for (uint32_t i = c->run_count; result == 0 && top->rules.len > 0 && i-- > c->merged_count;) {
+        struct run_cursor *r = &c->runs[i];
+
+        result = run_cursor_skip_to(r, slice_of(c->image_key.data, c->image_key.len), &c->scratch,
+                                    c->decoder, msg);
+        if (result == 0 && r->loaded &&
+            row_key_compare(key, top->row, keys_of(c, i, c->b_keys), r->row, c->plan.key_count) ==
+                0)
+            result = apply_run(c, i, msg);
+    }
+    return result < 0 ? result : 0;
+}
+
+static int take_image(struct merge_cursor *c, const struct batch *batch)
+{
+    int err = gather(c, batch->out, batch->versions);
+
+    for (uint32_t i = 0; i < c->options.column_count && err == 0; i++) {
+        const struct vector *value = &c->image.values[c->wanted[i]];
+
+        err = vector_append_row(&batch->out[i], value, 0);
+        c->batch_bytes += value->width + value->bytes_len;
+    }
+    if (err == 0 && batch->versions != NULL)
+        err = vector_append_fixed(batch->versions, &c->image_version);
+    ++*batch->rows;
+    c->has_last = true;
+    buf_clear(&c->last_key);
+    buf_append(&c->last_key, c->image_key.data, c->image_key.len);
+    return err != 0 ? err : c->last_key.err;
+}
+
+/* Applies the top row, and takes the image that it produces. */
+static int take_next_image(struct merge_cursor *c, const struct batch *batch)
+{
+    int result = c->image.exists && has_image_key(c, c->heap[0]) ? 0 : begin_image(c, batch->msg);
+
+    if (result == 0)
+        result = apply_run(c, c->heap[0], batch->msg);
+    if (result > 0)
+        result = take_image(c, batch);
+    else if (result == 0 && c->options.ignored != NULL)
+        ++*c->options.ignored;
+    return result == 0 ? settle_top(c, batch) : result;
+}
+
+/* Applies all rows with the top row's key, and takes the final image. */
+static int take_last_image(struct merge_cursor *c, const struct batch *batch)
+{
+    key_prefix prefix = c->prefixes[c->heap[0]];
+    int err = begin_image(c, batch->msg);
+
+    while (err == 0 && c->heap_count > 0 && c->prefixes[c->heap[0]] <= prefix) {
+        if (!c->runs[c->heap[0]].loaded)
+            err = load_top(c, batch);
+        else if (c->image.exists && !has_image_key(c, c->heap[0]))
+            break;
+        else if ((err = apply_run(c, c->heap[0], batch->msg)) >= 0)
+            err = settle_top(c, batch);
+    }
+    bool shows_deleted = c->options.include_deleted && c->image_version > c->options.deleted_after;
+    return err != 0 || (row_image_is_tombstone(&c->image) && !shows_deleted) ? err
+                                                                             : take_image(c, batch);
+}
+
 static int next_merged(struct merge_cursor *c, const struct batch *batch)
 {
     int err = 0;
@@ -893,10 +1045,13 @@ static int next_merged(struct merge_cursor *c, const struct batch *batch)
             err = load_top(c, batch);
             continue;
         }
-        uint32_t ahead = rows_ahead(c, batch->max - *batch->rows);
+        uint32_t ahead =
+            c->runs[c->heap[0]].rules.len > 0 ? 0 : rows_ahead(c, batch->max - *batch->rows);
 
         if (ahead > 0)
             err = take_ahead(c, ahead, batch);
+        else if (c->image.column_count > 0)
+            err = c->options.newest_wins ? take_last_image(c, batch) : take_next_image(c, batch);
         else
             err = c->options.newest_wins ? take_newest(c, batch) : take_one(c, batch);
     }

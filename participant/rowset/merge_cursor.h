@@ -2,7 +2,10 @@
 /* Reads load rowsets and run parts as one stream, in one of two modes. Merged: by (key, version,
  * ordinal), optionally keeping only the newest row of each key and applying deletes. Sequential,
  * for load rowsets only: by (version, ordinal). Positions consist of those values, so a cursor can
- * resume on any inputs that hold the same rows. */
+ * resume on any inputs that hold the same rows.
+ *
+ * A merge returns images: rows of rowsets that have rules go through apply_row. Such a merge can resume
+ * only with newest_wins. A sequential read returns rows as they were loaded. */
 #ifndef TG_PARTICIPANT_ROWSET_MERGE_CURSOR_H
 #define TG_PARTICIPANT_ROWSET_MERGE_CURSOR_H
 
@@ -42,6 +45,10 @@ struct merge_options {
     /* When merging: `from` is a complete key and the only one in the range, and the inputs are ordered
      * by the versions of their visible rows. */
     bool single_key;
+    /* When merging without newest_wins: so many inputs at the end, oldest first, are not returned.
+     * They hold the images that precede the other inputs. */
+    uint32_t previous_count;
+    uint64_t *ignored; /* if not NULL, counts the rows that apply_row ignores */
 };
 
 struct merge_cursor;

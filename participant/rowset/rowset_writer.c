@@ -7,14 +7,31 @@
 #include "common/base/check.h"
 #include "common/model/row_key.h"
 
+static int list_rules(const struct schema *schema, struct buf *rules)
+{
+    for (uint32_t i = 0; i < schema->column_count; i++) {
+        const struct schema_column *column = &schema->columns[i];
+
+        if (column->rule == RULE_REPLACE)
+            continue;
+        while (rules->len < column->id && rules->err == 0)
+            buf_append_u8(rules, RULE_REPLACE);
+        if (rules->err == 0)
+            rules->data[column->id - 1] = column->rule;
+    }
+    return rules->err;
+}
+
 int rowset_writer_init(struct rowset_writer *writer, const struct schema *schema)
 {
     *writer = (struct rowset_writer){.schema = schema};
     rowset_meta_init(&writer->meta);
     writer->meta.key_model = schema->key_model;
     writer->meta.key_count = schema->key_count;
+    writer->meta.merge_on_write = schema->merge_on_write;
+    writer->meta.has_sequence = schema->has_sequence;
     writer->digest = digest_stream_open();
-    return writer->digest != NULL ? 0 : TG_NOMEM;
+    return writer->digest != NULL ? list_rules(schema, &writer->meta.rules) : TG_NOMEM;
 }
 
 void rowset_writer_close(struct rowset_writer *writer)
@@ -53,7 +70,7 @@ static uint64_t count_deletes(const struct rowset_writer *writer,
 {
     uint64_t deletes = 0;
 
-    if (writer->schema->key_model != KEY_UNIQUE)
+    if (writer->schema->key_model == KEY_DUPLICATE)
         return 0;
     const struct vector *sign = columns[writer->schema->column_count];
     for (uint32_t i = 0; i < rows; i++)

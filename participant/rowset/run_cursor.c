@@ -29,6 +29,7 @@ void run_cursor_open(struct run_cursor *run, struct rowset_reader *reader,
         .block_end = block_end,
         .block = block_begin,
         .has_deletes = reader->meta->delete_rows > 0,
+        .rules = slice_of(reader->meta->rules.data, reader->meta->rules.len),
     };
 }
 
@@ -191,6 +192,15 @@ static int fill_nulls(struct vector *vector, uint32_t rows)
     return err;
 }
 
+static int fill_rules(struct vector *vector, struct slice rules, uint32_t rows)
+{
+    int err = 0;
+
+    for (uint32_t i = 0; i < rows && err == 0; i++)
+        err = vector_append_bytes(vector, rules.data, rules.len);
+    return err;
+}
+
 /* The windows that overlap the rows in range; a point lookup needs just one. */
 static uint32_t windows_begin(const struct run_cursor *run)
 {
@@ -215,6 +225,8 @@ static int decode_column(struct run_cursor *run, uint32_t index, uint32_t begin,
     vector_clear(vector);
     if (wanted->only_if_deletes && !run->has_deletes)
         return 0;
+    if (wanted->id == COLUMN_ID_RULES && run->rules.len > 0)
+        return fill_rules(vector, run->rules, end - begin);
     return column < 0
                ? fill_nulls(vector, end - begin)
                : block_decode_rows(decoder, &run->bytes, (uint32_t)column, begin, end, vector, msg);
@@ -427,6 +439,21 @@ static void build_filter(struct run_cursor *run, uint32_t words)
     else
         free(filter);
     buf_close(&key);
+}
+
+int run_cursor_skip_to(struct run_cursor *run, struct slice key, struct buf *scratch,
+                       struct block_decoder *decoder, struct tg_errmsg *msg)
+{
+    if (run->loaded)
+        run->row = lower_bound(run, run->row, run->rows, key, scratch);
+    int err = scratch->err;
+
+    run->from = key;
+    while (err == 0 && run_cursor_move(run) && !run->loaded &&
+           slice_compare(run->reader->meta->blocks[run->block].first_key, key) <= 0)
+        err = run_cursor_load(run, decoder, msg);
+    run->from = run->plan->from;
+    return err;
 }
 
 int run_cursor_find(struct run_cursor *run, uint64_t hash, struct block_decoder *decoder,

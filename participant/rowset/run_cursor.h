@@ -57,6 +57,7 @@ struct run_cursor {
     uint32_t rows;                   /* end of the block's rows within the key range */
     bool loaded;                     /* vectors hold `block` */
     bool has_deletes;
+    struct slice rules;     /* of the rowset */
     bool filled;            /* the remaining columns are decoded too */
     uint32_t filled_from;   /* first decoded row of those columns; see run_cursor_at */
     uint32_t row_bytes;     /* average row size in the filled block */
@@ -119,6 +120,10 @@ int run_cursor_load(struct run_cursor *run, struct block_decoder *decoder, struc
  * run->loaded then tells whether there is one. Uses and builds key filters. Errors as above. */
 int run_cursor_find(struct run_cursor *run, uint64_t hash, struct block_decoder *decoder,
                     struct tg_errmsg *msg);
+/* Moves forward to the first row at or above `key`, but loads no block that starts above it. If
+ * run->loaded is then false, the run lacks the key. Errors as above. */
+int run_cursor_skip_to(struct run_cursor *run, struct slice key, struct buf *scratch,
+                       struct block_decoder *decoder, struct tg_errmsg *msg);
 /* Decodes the remaining columns of the loaded block. Idempotent. Errors as above. */
 int run_cursor_fill(struct run_cursor *run, struct block_decoder *decoder, struct tg_errmsg *msg);
 /* A lower bound on the row_key_prefix of the next block to load. */

@@ -90,14 +90,15 @@ static RECORD_DEFINE(run, RUN_FIELDS);
     F(UINT(uint64_t), bytes)
 static RECORD_DEFINE(bulk_span, SPAN_FIELDS);
 
-#define MANIFEST_FIELDS(F)                                    \
-    F(UINT(version_t), flushed)                               \
-    F(RAW(struct digest), chain)                              \
-    F(BOOL, keyed)                                            \
-    F(UINT(uint32_t), loss_generation)                        \
-    F(RECORD(retention), retention)                           \
-    F(LIST(RECORD(run), run_count, MANIFEST_ITEMS_MAX), runs) \
-    F(LIST(RECORD(bulk_span), span_count, MANIFEST_ITEMS_MAX), spans)
+#define MANIFEST_FIELDS(F)                                            \
+    F(UINT(version_t), flushed)                                       \
+    F(RAW(struct digest), chain)                                      \
+    F(BOOL, keyed)                                                    \
+    F(UINT(uint32_t), loss_generation)                                \
+    F(RECORD(retention), retention)                                   \
+    F(LIST(RECORD(run), run_count, MANIFEST_ITEMS_MAX), runs)         \
+    F(LIST(RECORD(bulk_span), span_count, MANIFEST_ITEMS_MAX), spans) \
+    F(ADDED(BOOL), merge_on_write)
 static RECORD_DEFINE(manifest, MANIFEST_FIELDS, .version = 1, .validate = is_valid);
 
 void manifest_encode(const struct manifest *manifest, struct buf *out)
@@ -267,6 +268,7 @@ int manifest_apply(const struct manifest *old, const struct manifest_edit *edit,
         (struct manifest){.flushed = flush ? edit->flushed : old->flushed,
                           .chain = flush ? edit->chain : old->chain,
                           .keyed = old->keyed || edit->keyed,
+                          .merge_on_write = old->merge_on_write || edit->merge_on_write,
                           .runs = calloc(old->run_count + 1, sizeof *m->runs),
                           .spans = calloc(old->span_count + edit->span_count + 1, sizeof *m->spans),
                           .refs = 1};

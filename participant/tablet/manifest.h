@@ -74,6 +74,7 @@ struct manifest {
     version_t flushed;   /* later versions are the tail */
     struct digest chain; /* of the versions up to `flushed`; valid only while those are bound */
     bool keyed;          /* rows replace earlier ones with the same key */
+    bool merge_on_write; /* as in the schema */
     struct retention retention; /* versions that it does not keep may lack rows */
     uint32_t loss_generation;   /* see tablet_set_note_loss */
     uint32_t run_count, span_count;
@@ -90,9 +91,10 @@ void manifest_release(struct manifest *manifest);
 
 /* The result of a flush, a merge or the adoption of a retention record. Unused fields are zero. */
 struct manifest_edit {
-    struct run run;   /* replaces the runs in its version range */
-    bool keyed;       /* set with `run`, unless its inputs were empty */
-    version_t merged; /* a merge: the last version of its inputs, which may exceed run.last */
+    struct run run;      /* replaces the runs in its version range */
+    bool keyed;          /* set with `run`, unless its inputs were empty */
+    bool merge_on_write; /* likewise */
+    version_t merged;    /* a merge: the last version of its inputs, which may exceed run.last */
     const struct retention *retention; /* ignored unless it is newer */
     uint32_t loss_generation;          /* likewise */
                                        /* A flush. */

@@ -217,7 +217,7 @@ static int open_phase(struct tablet_cursor *c, bool merge, struct slice position
         .column_count = r->column_count,
         .columns = r->columns,
         .merge = merge,
-        .newest_wins = merge && r->schema.key_model == KEY_UNIQUE,
+        .newest_wins = merge && r->schema.key_model != KEY_DUPLICATE,
         .include_deleted = r->include_deleted,
         .deleted_after = r->after,
         .from = slice_of(r->from.data, r->from.len),

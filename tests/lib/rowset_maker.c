@@ -149,6 +149,10 @@ struct digest rowset_maker_write_txn(struct store *store, const struct schema *s
     m.meta.load_no = 1;
     m.meta.key_model = schema->key_model;
     m.meta.key_count = schema->key_count;
+    m.meta.merge_on_write = schema->merge_on_write;
+    m.meta.has_sequence = schema->has_sequence;
+    for (uint32_t i = 0; schema_has_rules(schema) && i < schema->column_count; i++)
+        buf_append_u8(&m.meta.rules, schema->columns[i].rule);
     for (uint32_t s = 0; s < segment_count; s++) {
         fill(&m, rows, segments[s]);
         for (uint32_t at = 0; at < segments[s]; at += block_rows) {

@@ -276,8 +276,6 @@ static void test_key_rules(void **state)
     assert_int_equal(schema_validate(&schema, NULL), 0);
     add(&schema, "c", VARCHAR(VARCHAR_LENGTH_MAX), true);
     assert_int_equal(schema_validate(&schema, NULL), 0);
-    schema.key_model = KEY_AGGREGATE;
-    assert_invalid(&schema, TG_UNSUPPORTED, "AGGREGATE KEY");
     schema.key_model = 77;
     assert_invalid(&schema, TG_INVALID, "unknown key model");
     schema_close(&schema);

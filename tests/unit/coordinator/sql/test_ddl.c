@@ -210,7 +210,16 @@ static void test_key_attribute(void **state)
 static void test_rejected_definitions(void **state)
 {
     static const char *const cases[][2] = {
-        {"v INT SUM)", "SUM is not supported"},
+        {"v INT SUM, w INT)", "'w' needs SUM"},
+        {"v INT SUM) UNIQUE KEY(k)", "SUM is only for value columns"},
+        {"v INT) AGGREGATE KEY(k)", "needs SUM"},
+        {"v DATE SUM) AGGREGATE KEY(k)", "numeric"},
+        {"v JSON MAX) AGGREGATE KEY(k)", "MIN and MAX require"},
+        {"v INT) PROPERTIES ('function_column.sequence_col'='v')", "requires a UNIQUE"},
+        {"v INT) UNIQUE KEY(k) PROPERTIES ('function_column.sequence_col'='w')", "unknown"},
+        {"v INT) UNIQUE KEY(k) PROPERTIES ('function_column.sequence_col'='k')", "outside the key"},
+        {"v INT) UNIQUE KEY(k) PROPERTIES ('function_column.sequence_type'='float')", "integer"},
+        {"v INT) UNIQUE KEY(k) PROPERTIES ('function_column.sequence_type'='int x')", "unknown"},
         {"v INT AUTO_INCREMENT)", "requires BIGINT NOT NULL"},
         {"v BIGINT AUTO_INCREMENT NULL)", "requires BIGINT NOT NULL"},
         {"v BIGINT AUTO_INCREMENT, w BIGINT AUTO_INCREMENT)", "one column"},

@@ -31,12 +31,13 @@
 
 enum { TABLET = 5, KEYS = 24, BULK_ROWS = 4096, ROWS_MAX = 200000 };
 
-/* Its value is its index in world.rows. */
+/* Its value derives from its index in world.rows. */
 struct row {
     int32_t k;
     uint32_t index;
     version_t version;
     bool deleted, bulk;
+    uint8_t rule;
 };
 
 struct replica {
@@ -55,6 +56,7 @@ static struct world {
     version_t kept[8];
     version_t truncated[1000]; /* by version: the latest TRUNCATE up to it */
     rowset_id rowset;
+    uint8_t rule;        /* of the value column in the next load */
     uint32_t load_count; /* of the next version */
     struct publish_rowset loads[4];
     uint32_t row_count;
@@ -117,11 +119,27 @@ static inline int close_world(void **state)
 
 /* ---- loading ---- */
 
+/* Makes the random loads of a UNIQUE world depend on previous images. */
+static inline void use_rules(bool sequence)
+{
+    world.schema.merge_on_write = true;
+    world.schema.has_sequence = sequence;
+    world.rule = world.schema.columns[1].rule = sequence ? RULE_SEQUENCE : RULE_REPLACE;
+}
+
+/* 0 is NULL. With rules, values have five digits and ascend only roughly. */
+static inline uint32_t value_of(uint32_t index)
+{
+    if (index % 7 == 6)
+        return 0;
+    return world.schema.merge_on_write ? 10000 + index + index * 7919 % 300 : index + 1;
+}
+
 static inline void add_row(int32_t k, bool deleted)
 {
     assert_true(world.row_count < ROWS_MAX);
     world.rows[world.row_count] =
-        (struct row){k, world.row_count, world.version + 1, deleted, false};
+        (struct row){k, world.row_count, world.version + 1, deleted, false, world.rule};
     world.row_count++;
 }
 
@@ -136,16 +154,19 @@ static inline void stage(uint32_t count, uint32_t split)
     for (uint32_t i = 0; i < count; i++) {
         const struct row *row = &world.rows[world.row_count - count + i];
 
-        snprintf(values[i], sizeof *values, "%u", row->index);
+        snprintf(values[i], sizeof *values, "%u", value_of(row->index));
         made[i] = (struct made_row){row->k, row->index % 7 == 6 ? NULL : values[i], row->deleted};
     }
     struct publish_rowset *load = &world.loads[world.load_count++];
     load->rowset = ++world.rowset;
+    uint8_t table_rule = world.schema.columns[1].rule;
+    world.schema.columns[1].rule = world.rule;
     for (int i = 0; i < REPLICAS; i++)
         if (!world.replicas[i].down)
             load->digest = rowset_maker_write_txn(world.replicas[i].options.store, &world.schema,
                                                   TABLET, world.loads[0].rowset, load->rowset, made,
                                                   segments, 2, block_rows);
+    world.schema.columns[1].rule = table_rule;
     free(made);
     free(values);
 }
@@ -187,7 +208,8 @@ static inline uint32_t add_random_segment(void)
     bool unique = world.schema.key_model == KEY_UNIQUE;
     uint32_t count = 0;
 
-    for (uint32_t k = below(KEYS); k < KEYS; k += unique + below(5), count++)
+    for (uint32_t k = below(KEYS); k < KEYS;
+         k += (unique && world.rule == RULE_REPLACE) + below(5), count++)
         add_row((int32_t)k, unique && below(4) == 0);
     return count;
 }
@@ -197,6 +219,12 @@ static inline void load_random(bool bulk)
     uint32_t begin = world.row_count;
 
     for (uint32_t loads = below(4); loads > 0; loads--) {
+        static const uint8_t rules[2][4] = {
+            {RULE_REPLACE, RULE_REPLACE, RULE_KEEP, RULE_MAX},
+            {RULE_SEQUENCE, RULE_SEQUENCE, RULE_SEQUENCE, RULE_KEEP_SEQUENCE}};
+
+        if (world.schema.merge_on_write)
+            world.rule = rules[world.schema.has_sequence][below(4)];
         uint32_t split = add_random_segment();
 
         stage(split + (below(3) == 0 ? add_random_segment() : 0), split);
@@ -346,6 +374,19 @@ static inline int by_key(const void *left, const void *right)
     return !a->bulk && a->k != b->k ? a->k - b->k : (int)a->index - (int)b->index;
 }
 
+static inline struct row next_image(struct row image, struct row row)
+{
+    bool lower = value_of(row.index) < value_of(image.index);
+    bool live = !image.deleted && !row.deleted;
+
+    if (row.rule == RULE_SEQUENCE && lower)
+        return image;
+    if (row.rule == RULE_KEEP_SEQUENCE ||
+        (live && (row.rule == RULE_KEEP || (row.rule == RULE_MAX && lower))))
+        row.index = image.index;
+    return row;
+}
+
 static inline uint32_t expected_rows(const struct msg_read_tablet *read, int32_t from, int32_t to,
                                      struct row *rows)
 {
@@ -367,6 +408,8 @@ static inline uint32_t expected_rows(const struct msg_read_tablet *read, int32_t
         bool replaced =
             world.schema.key_model == KEY_UNIQUE && i + 1 < count && rows[i + 1].k == rows[i].k;
 
+        if (replaced)
+            rows[i + 1] = next_image(rows[i], rows[i + 1]);
         if (!replaced &&
             (!rows[i].deleted || (read->include_deleted && rows[i].version > read->after)))
             rows[kept++] = rows[i];
@@ -423,7 +466,7 @@ static inline void check_read(struct msg_read_tablet read, int32_t from, int32_t
         for (uint32_t i = 0; i < rows; i++, at++) {
             char value[12];
 
-            snprintf(value, sizeof value, "%u", expected[at].index);
+            snprintf(value, sizeof value, "%u", value_of(expected[at].index));
             rowset_maker_append_key(&keys, expected[at].k);
             assert_int_equal(vector_compare(&out[0], i, &keys, at), 0);
             assert_int_equal(load_u64le(vector_fixed(&versions, i)), expected[at].version);

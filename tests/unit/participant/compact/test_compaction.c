@@ -402,6 +402,44 @@ static void test_failing_flush_is_not_backlog(void **state)
 
 /* ---- cleaning ---- */
 
+static void test_random_histories_with_rules(void **state)
+{
+    for (unsigned seed = 0; seed < 4; seed++) {
+        open_world(true, seed >= 2, seed);
+        use_rules(seed % 2 == 1);
+        for (int step = 0; step < 70; step++) {
+            load_random(false);
+            if (step > 15 && below(5) == 0)
+                expire_at_random();
+            for (struct replica *r = first; r < first + REPLICAS; r++)
+                maintain_at_random(r);
+            check_local_scans();
+            check_all_modes(retention_next(&world.retention, below(world.version + 1)));
+        }
+        load_keys(1); /* makes all versions visible */
+        clean();
+        check_local_scans();
+        close_world(state);
+    }
+}
+
+static void test_idle_merge_on_write_tablet_has_one_run(void **state)
+{
+    for (int eager = 0; eager < 2; eager++) {
+        open_world(true, false, 1);
+        world.schema.merge_on_write = eager;
+        load_keys(500);
+        assert_int_equal(flush(first), 0);
+        load_keys(1);
+        assert_int_equal(flush(first), 0);
+        restart(first);
+        assert_int_equal(merge(first, false, false).count, 0);
+        merge(first, true, false);
+        assert_int_equal(manifest()->run_count, eager ? 1 : 2);
+        close_world(state);
+    }
+}
+
 static void test_random_histories_with_cleaning(void **state)
 {
     static struct row rows[ROWS_MAX];
@@ -697,6 +735,8 @@ int main(void)
         cmocka_unit_test_teardown(test_background_compaction_settles, close_world),
         cmocka_unit_test_teardown(test_failing_flush_is_not_backlog, close_world),
         cmocka_unit_test(test_random_histories_with_cleaning),
+        cmocka_unit_test(test_random_histories_with_rules),
+        cmocka_unit_test(test_idle_merge_on_write_tablet_has_one_run),
         cmocka_unit_test(test_hash_covers_every_retained_version),
         cmocka_unit_test_teardown(test_savepoint_costs_only_its_images, close_world),
         cmocka_unit_test_teardown(test_tombstone_outlives_older_images, close_world),

@@ -258,12 +258,14 @@ static void test_random_histories(void **state)
 {
     unsigned snapshots = 0, rebuilds = 0;
 
-    for (unsigned seed = 0; seed < 6; seed++) {
-        open_world(seed % 3 != 0, seed % 2 == 1, seed);
+    for (unsigned seed = 0; seed < 9; seed++) {
+        open_world(seed % 3 != 0 || seed == 6, seed % 2 == 1, seed);
+        if (seed >= 6)
+            use_rules(seed > 6);
         for (int phase = 0; phase < 6; phase++) {
             first->down = phase % 3 == 0;
             load_keys(1);
-            if (seed % 3 == 0 && phase == 3)
+            if (world.schema.key_model == KEY_DUPLICATE && phase == 3)
                 load_random(true);
             random_steps(7);
             if (!first->down) {
@@ -278,10 +280,30 @@ static void test_random_histories(void **state)
             rebuilds += cloning.rebuilt_runs;
             check_first();
             check_all_modes(world.version);
+            /* An untrimmed replica discards corrupt runs instead, which lasts once it flushes. */
+            if (tablet_set_run_stats(local->tablets).discards > 0) {
+                assert_int_equal(flush(first), 0);
+                restart(first);
+            }
         }
         close_world(state);
     }
     assert_true(snapshots > 0 && rebuilds > 0);
+}
+
+static void test_flush_finds_corrupt_previous_image(void **state)
+{
+    open_world(true, false, 1);
+    use_rules(false);
+    load_keys(10);
+    assert_int_equal(flush(first), 0);
+    rot_run(first, 0, 0);
+    world.rule = RULE_KEEP;
+    load_keys(10);
+    assert_int_equal(flush(first), TG_CORRUPT);
+    assert_int_equal(flush(first), 0);
+    check_first();
+    close_world(state);
 }
 
 static int load_and_clean(uint16_t type)
@@ -861,6 +883,7 @@ int main(void)
 #define TEST(f) cmocka_unit_test_teardown(f, close_world)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_random_histories),
+        cmocka_unit_test(test_flush_finds_corrupt_previous_image),
         TEST(test_snapshot_converges_while_source_cleans),
         TEST(test_interrupted_snapshot_changes_nothing_and_resumes),
         TEST(test_resumed_snapshot_has_all_bulk_versions),

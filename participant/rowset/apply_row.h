@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The meaning of a loaded row: deletes, sequence columns, partial updates and aggregation
+ * (docs/key-models.md). Pure. Reads and flushes apply the rows of a key one at a time in (version,
+ * ordinal) order, so all replicas derive the same images, bit for bit. */
+#ifndef TG_PARTICIPANT_ROWSET_APPLY_ROW_H
+#define TG_PARTICIPANT_ROWSET_APPLY_ROW_H
+
+#include "common/model/schema.h"
+#include "common/model/vector.h"
+
+/* The state of one key, in some of its columns. Those include the sequence column, if there is one. */
+struct row_image {
+    bool exists; /* as a row or a tombstone; otherwise the values mean nothing */
+    uint32_t column_count;
+    uint32_t delete_sign;  /* its index */
+    struct vector *values; /* one row each */
+};
+
+struct loaded_value {
+    const struct vector *vector;
+    uint32_t row;
+    enum column_rule rule;
+};
+
+bool row_image_is_tombstone(const struct row_image *image);
+
+/* Applies a row, given as one value per column of the image. Returns 1, or 0 if the row is ignored for
+ * its sequence value, or TG_NOMEM. No value can make it fail, since the row is already committed. */
+int apply_row(struct row_image *image, const struct loaded_value *row);
+
+#endif

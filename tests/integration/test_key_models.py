@@ -1,0 +1,175 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Merge-on-write, sequence columns, partial updates and AGGREGATE tables (docs/key-models.md)."""
+
+import json
+
+import tide
+from tide import assert_load_failed
+
+SIGN = "__DORIS_DELETE_SIGN__"
+SEQUENCE_COL = "function_column.sequence_col"
+MERGE_ON_WRITE = {"enable_unique_key_merge_on_write": "true"}
+PARTIAL = {"partial_columns": "true"}
+NEGATIVE = {"negative": "true"}
+
+
+class Table:
+    def __init__(self, c, name, columns, model, properties=None, partitions=""):
+        """Creates the table from its own SHOW CREATE TABLE, which must therefore be complete."""
+        self.c, self.name = c, name
+        listed = ", ".join(f"'{key}' = '{value}'" for key, value in (properties or {}).items())
+        c.sql("CREATE DATABASE IF NOT EXISTS d")
+        c.sql(f"CREATE TABLE {name} (k INT, {columns}) {model} KEY(k) {partitions} "
+              f"DISTRIBUTED BY HASH(k) BUCKETS 2 PROPERTIES ({listed})", "d")
+        statement = c.sql(f"SHOW CREATE TABLE {name}", "d")["data"][0][1]
+        c.sql(f"DROP TABLE {name}", "d")
+        c.sql(statement, "d")
+
+    def load(self, columns, rows, headers=None, fails=None):
+        body = "".join("\t".join(map(str, row)) + "\n" for row in rows).replace("None", "\\N")
+        arguments = self.name, body.encode(), {"columns": columns} | (headers or {})
+        if fails:
+            return assert_load_failed(self.c.load(*arguments), fails)
+        return self.c.load_ok(*arguments)["TxnId"]
+
+    def call(self, route, node=None, method="GET"):
+        response = tide.request(node or self.c.address(), method, f"/api/d/{self.name}/{route}")
+        assert response.status == 200, response.text()
+        return response.text()
+
+    def rows(self, route="_scan?order=key", node=None):
+        return [tuple(json.loads(line).values()) for line in self.call(route, node and node.http).splitlines()]
+
+    def changes(self, after, node=None):
+        return [row[2:] for row in self.rows(f"_changes?after={after}", node)]
+
+
+def test_updates_take_effect_in_commit_order(cluster):
+    c = cluster(1, 2)
+    precommit = PARTIAL | {"two_phase_commit": "true"}
+    t = Table(c, "t", "a INT, b INT DEFAULT 7", "UNIQUE", MERGE_ON_WRITE | {"replication_num": 1})
+    t.load("k,a,b", [(1, 1, 1)])
+    update = t.load("k,a", [(1, 2)], precommit)
+    t.load("k", [(1,)], {"merge_type": "DELETE"})
+    c.commit(update)
+    assert t.rows() == [(1, 2, 7)]
+    for node in c.participants:  # one of them reads from the other
+        assert t.changes(0, node) == [("upsert", 1, 1, 1), ("delete", 1, None, 7), ("update", ["b"], 1, 2, 7)]
+    assert t.call("_changes?after=2&format=csv").endswith(",update:3,1,2,7\n")
+    assert len(t.changes("2&where=b%3D1")) == 1
+    assert t.changes("2&where=a%3D1") == []
+    assert len(c.status("/api/d/t/_timeline?action=commit")["instants"]) == 3
+    as_json = {"format": "json", "unique_key_update_mode": "UPDATE_FIXED_COLUMNS"}
+    t.load("k,b", [['{"k":1,"a":0,"b":3}']], as_json)
+    assert t.rows() == [(1, 2, 3)]
+    t.load("k,x,a=x*2", [(1, 4)], PARTIAL)
+    assert t.rows() == [(1, 8, 3)]
+    t.load("", [['{"k":1}']], as_json, fails="must list its columns")
+    t.load("a", [(1,)], PARTIAL, fails="all key columns")
+    t.load("k,a", [(1, 1)], {SEQUENCE_COL: "a"}, fails="no sequence column")
+    t.load("k,a", [(1, 1)], NEGATIVE, fails="SUM column")
+
+    s = Table(c, "s", "a INT, b INT, s INT", "UNIQUE", MERGE_ON_WRITE | {SEQUENCE_COL: "s"})
+    updates = s.load("k,a,s", [(1, 2, 5)], precommit), s.load("k,a", [(1, 2)], precommit)
+    s.load("k,a,b,s", [(1, 9, 9, 8)])
+    c.commit(updates[0])
+    assert s.rows() == [(1, 9, 9, 8)]
+    c.commit(updates[1])
+    assert s.rows() == [(1, 2, 9, 8)]
+    s.load("k,a,s", [(1, 1, 1)], {SEQUENCE_COL: "a"}, fails="the sequence column is 's'")
+
+    h = Table(c, "h", "a INT", "UNIQUE", {"function_column.sequence_type": "bigint"})
+    h.load("", [(1, 5), (1, 4)], {SEQUENCE_COL: "a"})
+    h.load("k,a,__DORIS_SEQUENCE_COL__", [(1, 9, 3)])
+    assert h.rows() == [(1, 5)]
+    h.load("k,a,at", [['{"k":1,"a":0,"at":5}']], {SEQUENCE_COL: "at", "format": "json"})
+    assert h.rows() == [(1, 0)]
+    assert h.changes(2) == [("upsert", 1, 0, 5)]
+    h.load("k,a,a=10-a", [(1, 3), (1, 4)], {SEQUENCE_COL: "a"})
+    assert h.rows() == [(1, 7)]
+    h.load("", [(1, 1)], fails="need to specify the sequence column")
+    h.load("k", [(1,)], PARTIAL, fails="merge on write")
+
+
+def test_sum_overflow(cluster):
+    """The loads also create their partitions, which must not reset their rules."""
+    columns = "a TINYINT SUM, b LARGEINT SUM, c DECIMAL(3,1) SUM, d DECIMAL(38,0) SUM, e FLOAT SUM"
+    t = Table(cluster(1, 1), "t", columns, "AGGREGATE", partitions="AUTO PARTITION BY LIST(k) ()")
+    values = (127, 2**127 - 1, 60.5, 10**38 - 2, 0.25)
+    t.load("", [(1, *values)] * 2)
+    t.load("", [(2, *values)] * 2, NEGATIVE)
+    assert t.rows() == [(1, -2, -2, 99.9, 10**38 - 1, 0.5), (2, 2, 2, -99.9, 1 - 10**38, -0.5)]
+    assert t.changes(0) == [("aggregate", 1, *values)] * 2 + [("subtract", 2, *values)] * 2
+    t.load("k", [(1,)], {"merge_type": "DELETE"}, fails="unique tables")
+
+
+def load_aggregates(table, images, random):
+    def combine(function, old, new):
+        return new if old is None else old if new is None else function(old, new)
+
+    sign = random.choice([1, 1, -1])
+    rows = []
+    for _ in range(20):
+        # The sum of such different magnitudes depends on the order of additions.
+        values = [random.random() * 10 ** random.randrange(15), *random.sample(range(999), 4)]
+        values[2] = f"x{values[2]}"
+        k = random.randrange(12)
+        a, b, c, d, e = values = [random.choice([None, v, v]) for v in values]
+        rows.append((k, *values))
+        old = images.get(k, [None] * 5)
+        total = combine(float.__add__, old[0], a and sign * a)
+        images[k] = total, combine(min, old[1], b), combine(max, old[2], c), d, old[4] if e is None else e
+    table.load("", rows, NEGATIVE if sign < 0 else {})
+    return [(k, *images[k]) for k in sorted(images)]
+
+
+def load_updates(table, images, random):
+    names = random.sample("abs", random.randint(1, 3))
+    defaults = {"a": None, "b": 7}
+    rows = []
+    for _ in range(20):
+        k, deleted = random.randrange(12), int(random.random() < 0.3)
+        old = images.get(k, {"s": 0, SIGN: 1})
+        row = {name: old["s"] + random.randint(-2, 3) for name in names} | {SIGN: deleted}
+        rows.append((k, *row.values()))
+        if k not in images or row.get("s", old["s"]) >= old["s"]:
+            images[k] = old | (defaults if old[SIGN] else {}) | row
+    table.load(",".join(["k", *names, SIGN]), rows, PARTIAL if len(names) < 3 else {})
+    return [(k, r["a"], r["b"], r["s"]) for k, r in sorted(images.items()) if not r[SIGN]]
+
+
+def test_retained_versions_match_model(cluster):
+    c = cluster(1, 3, participant=[*tide.AGGRESSIVE_COMPACTION, "heartbeat_ms=100"])
+    random = tide.seeded_random()
+    lazy, wiped, _ = c.participants
+    aggregates = "a DOUBLE SUM, b INT MIN, c STRING MAX, d INT REPLACE, e INT REPLACE_IF_NOT_NULL"
+    updated = "a INT, b INT DEFAULT 7, s INT DEFAULT 0"
+    models = [
+        (Table(c, "a", aggregates, "AGGREGATE"), load_aggregates, {}, [[]]),
+        (Table(c, "u", updated, "UNIQUE", MERGE_ON_WRITE | {SEQUENCE_COL: "s"}), load_updates, {}, [[]]),
+    ]
+
+    def load_and_check(kept):
+        c.wait_healthy()
+        for table, load, images, versions in models:
+            first = len(versions) - kept
+            versions += [load(table, images, random) for _ in range(tide.scale(6, 10, 50))]
+            c.wait_equal_tablets()
+            for node in c.participants:
+                for version, rows in list(enumerate(versions))[first:]:
+                    assert table.rows(f"_scan?version={version}&order=key", node) == rows
+                    k = random.randrange(12)
+                    found = table.rows(f"_get?version={version}&key={k}&columns=a", node)
+                    assert found == [row[1:2] for row in rows if row[0] == k]
+
+    lazy.stop()
+    lazy.set_option("compaction_flush_rowsets", 0)
+    lazy.start()
+    load_and_check(kept=1)
+    for table, *_ in models:
+        assert json.loads(table.call("_clean?keep=3", method="POST"))["data"]["state"] == "COMPLETED"
+    load_and_check(kept=3)
+    wiped.kill()
+    wiped.wipe()
+    c.tool("restart", wiped.name, "--rejoin")
+    load_and_check(kept=9)
