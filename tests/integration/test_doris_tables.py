@@ -149,3 +149,32 @@ def test_group_commit(c, mode):
     assert c.scan("t") == [["1"]]
     c.load_ok("t", b"3\n", {**group, "label": "once"})
     assert c.load("t", b"3\n", {**group, "label": "once"})["Status"] == "Label Already Exists"
+
+
+def test_computed_values_in_new_partitions(c):
+    c.sql(
+        "CREATE TABLE d.t (day DATE NOT NULL, id BIGINT AUTO_INCREMENT, a ARRAY<INT>, ip IPV4) "
+        "DUPLICATE KEY(day) AUTO PARTITION BY RANGE (date_trunc(day, 'day')) () "
+        "DISTRIBUTED BY HASH(id) BUCKETS 2"
+    )
+    columns = "day, n, a = concat('[0', n, ', x]'), ip = concat('10.0.0.', n)"
+    for month in 1, 2:
+        body = "".join(f"2024-{month}-{n}\t{n}\n" for n in (8, 9, 10))
+        c.load_ok("t", body.encode(), {"columns": columns, "where": "ip > '10.0.0.8'"})
+    assert sorted((r["id"], r["a"], r["ip"]) for r in rows(c, "t/_scan")) == [
+        (number, [n, None], f"10.0.0.{n}") for number, n in enumerate([9, 10, 9, 10], 1)
+    ]
+
+
+def test_partial_update_keeps_generated_values(c):
+    for name, key in ("t", "k"), ("u", "k, id"):
+        c.sql(
+            f"CREATE TABLE d.{name} (k INT, id BIGINT AUTO_INCREMENT, a ARRAY<INT>) "
+            f"UNIQUE KEY({key}) DISTRIBUTED BY HASH(k) BUCKETS 1 "
+            "PROPERTIES ('enable_unique_key_merge_on_write' = 'true')"
+        )
+    partial = {"columns": "k, a", "partial_columns": "true"}
+    c.load_ok("t", b"1\t\\N\t[1]\n")
+    c.load_ok("t", b"1\t[2]\n2\t[3]\n", partial)
+    assert c.scan("t") == [["1", "1", "[2]"], ["2", "3", "[3]"]]
+    tide.assert_load_failed(c.load("u", b"1\t[2]\n", partial), "key column")
