@@ -39,7 +39,7 @@ static void expect(struct client *http, const char *operation, uint64_t number, 
 static void *run_client(void *data)
 {
     struct phase *phase = data;
-    struct client *http = bench_connect(phase->cluster.coordinators[0].http);
+    struct client *http = bench_connect(phase->cluster.coordinators[phase->cluster.leader].http);
 
     for (uint64_t number; (number = phase->next++) < phase->end;) {
         expect(http, "begin", number, "successfully");

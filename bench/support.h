@@ -24,6 +24,7 @@ struct bench_node {
 /* A running local cluster, as `tidegate cluster start` describes it in cluster.json. */
 struct bench_cluster {
     unsigned coordinator_count, participant_count;
+    unsigned leader; /* index in coordinators when the cluster was read; 0 if unknown */
     struct bench_node coordinators[BENCH_NODES_MAX];
     struct bench_node participants[BENCH_NODES_MAX];
 };

@@ -11,6 +11,7 @@
 
 #include "bench/support.h"
 #include "client/local_cluster/cluster_json.h"
+#include "client/local_cluster/cluster_watch.h"
 
 enum { WATCH_NS = 5 * 1000 * 1000 };
 
@@ -35,6 +36,8 @@ void bench_cluster_read(const char *dir, struct bench_cluster *cluster)
     }
     if (cluster->coordinator_count == 0 || cluster->participant_count == 0)
         bench_die("the cluster in %s has no nodes", dir);
+    unsigned leader = cluster_watch_leader(&found);
+    cluster->leader = leader > 0 ? leader - 1 : 0;
 }
 
 /* Returns user plus system time in seconds, or 0 if unknown. */
