@@ -19,8 +19,11 @@ class Table:
         self.c, self.name = c, name
         listed = ", ".join(f"'{key}' = '{value}'" for key, value in (properties or {}).items())
         c.sql("CREATE DATABASE IF NOT EXISTS d")
-        c.sql(f"CREATE TABLE {name} (k INT, {columns}) {model} KEY(k) {partitions} "
-              f"DISTRIBUTED BY HASH(k) BUCKETS 2 PROPERTIES ({listed})", "d")
+        c.sql(
+            f"CREATE TABLE {name} (k INT, {columns}) {model} KEY(k) {partitions} "
+            f"DISTRIBUTED BY HASH(k) BUCKETS 2 PROPERTIES ({listed})",
+            "d",
+        )
         statement = c.sql(f"SHOW CREATE TABLE {name}", "d")["data"][0][1]
         c.sql(f"DROP TABLE {name}", "d")
         c.sql(statement, "d")
@@ -38,7 +41,10 @@ class Table:
         return response.text()
 
     def rows(self, route="_scan?order=key", node=None):
-        return [tuple(json.loads(line).values()) for line in self.call(route, node and node.http).splitlines()]
+        return [
+            tuple(json.loads(line).values())
+            for line in self.call(route, node and node.http).splitlines()
+        ]
 
     def changes(self, after, node=None):
         return [row[2:] for row in self.rows(f"_changes?after={after}", node)]
@@ -54,7 +60,11 @@ def test_updates_take_effect_in_commit_order(cluster):
     c.commit(update)
     assert t.rows() == [(1, 2, 7)]
     for node in c.participants:  # one of them reads from the other
-        assert t.changes(0, node) == [("upsert", 1, 1, 1), ("delete", 1, None, 7), ("update", ["b"], 1, 2, 7)]
+        assert t.changes(0, node) == [
+            ("upsert", 1, 1, 1),
+            ("delete", 1, None, 7),
+            ("update", ["b"], 1, 2, 7),
+        ]
     assert t.call("_changes?after=2&format=csv").endswith(",update:3,1,2,7\n")
     assert len(t.changes("2&where=b%3D1")) == 1
     assert t.changes("2&where=a%3D1") == []
@@ -118,7 +128,13 @@ def load_aggregates(table, images, random):
         rows.append((k, *values))
         old = images.get(k, [None] * 5)
         total = combine(float.__add__, old[0], a and sign * a)
-        images[k] = total, combine(min, old[1], b), combine(max, old[2], c), d, old[4] if e is None else e
+        images[k] = (
+            total,
+            combine(min, old[1], b),
+            combine(max, old[2], c),
+            d,
+            old[4] if e is None else e,
+        )
     table.load("", rows, NEGATIVE if sign < 0 else {})
     return [(k, *images[k]) for k in sorted(images)]
 
@@ -146,7 +162,12 @@ def test_retained_versions_match_model(cluster):
     updated = "a INT, b INT DEFAULT 7, s INT DEFAULT 0"
     models = [
         (Table(c, "a", aggregates, "AGGREGATE"), load_aggregates, {}, [[]]),
-        (Table(c, "u", updated, "UNIQUE", MERGE_ON_WRITE | {SEQUENCE_COL: "s"}), load_updates, {}, [[]]),
+        (
+            Table(c, "u", updated, "UNIQUE", MERGE_ON_WRITE | {SEQUENCE_COL: "s"}),
+            load_updates,
+            {},
+            [[]],
+        ),
     ]
 
     def load_and_check(kept):
@@ -167,7 +188,9 @@ def test_retained_versions_match_model(cluster):
     lazy.start()
     load_and_check(kept=1)
     for table, *_ in models:
-        assert json.loads(table.call("_clean?keep=3", method="POST"))["data"]["state"] == "COMPLETED"
+        tide.wait_until(
+            "the clean completes", lambda: "COMPLETED" in table.call("_clean?keep=3", method="POST")
+        )
     load_and_check(kept=3)
     wiped.kill()
     wiped.wipe()

@@ -31,7 +31,7 @@ static int handle_read_point(struct read_api *api, const struct msg_read_point *
                              struct buf *header)
 {
     struct msg_read_point_reply reply;
-    version_t version;
+    version_t version = 0;
     version_t after = 0;
     int err = resolve(&api->table, message->bound, &version);
 
