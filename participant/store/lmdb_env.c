@@ -134,17 +134,6 @@ static void on_assert(MDB_env *env, const char *text)
     _exit(FATAL_EXIT_CODE);
 }
 
-/* LMDB can never open a file whose header was only partly written, as on a full disk. The file
- * holds no data yet, and LMDB treats an empty file as new. */
-static void truncate_partial_file(const char *file)
-{
-    int fd = open(file, O_RDWR | O_CLOEXEC);
-    if (fd >= 0 && (ftruncate(fd, 0) != 0 || fsync(fd) != 0))
-        log_warn("store", "could not truncate partially created file path=%s", file);
-    if (fd >= 0)
-        close(fd);
-}
-
 static int open_file(struct lmdb_env *env)
 {
     char path[PATH_MAX];
@@ -152,14 +141,9 @@ static int open_file(struct lmdb_env *env)
     (void)snprintf(path, sizeof path, COPY_PATH, env->path);
     if (stat(path, &file) == 0)
         (void)unlink(path); /* left by an interrupted shrink */
-    (void)snprintf(path, sizeof path, "%s/data.mdb", env->path);
-    bool is_new = stat(path, &file) != 0 ? errno == ENOENT : file.st_size == 0;
     /* NOTLS: a read transaction belongs to its caller, not to a thread. NORDAHEAD: the data may be
      * larger than memory, and extents are read one at a time. */
-    int code = mdb_env_open(env->env, env->path, MDB_NOTLS | MDB_NORDAHEAD, FILE_MODE);
-    if (code != 0 && is_new)
-        truncate_partial_file(path);
-    return code;
+    return mdb_env_open(env->env, env->path, MDB_NOTLS | MDB_NORDAHEAD, FILE_MODE);
 }
 
 static int open_environment(struct lmdb_env *env, const char *dir)

@@ -4,10 +4,12 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/base/endian.h"
@@ -25,7 +27,9 @@
 #define WRITER_QUEUE_BYTES (32ull << 20)
 #define CACHE_BYTES        (32ull << 20)
 
-enum { RESUME_TABLETS_MAX = 256, FORMAT_BYTES = 4, LOCK_MODE = 0600 };
+enum { RESUME_TABLETS_MAX = 256, FORMAT_BYTES = 4, LOCK_MODE = 0600, LMDB_HEADER_PAGES = 2 };
+
+static const char *const block_names[BLOCK_CLASSES] = {"blocks-64k", "blocks-256k"};
 
 void store_options_init(struct store_options *options)
 {
@@ -241,10 +245,36 @@ static int resume_drops(struct store *store)
     return 0;
 }
 
+/* The block environments are created only once the header of `meta` is durable. */
+static bool lacks_blocks(const struct store *store)
+{
+    char path[PATH_MAX];
+    (void)snprintf(path, sizeof path, "%s/%s", store->dir, block_names[0]);
+    return access(path, F_OK) != 0 && errno == ENOENT;
+}
+
+/* LMDB can never open a file whose header was torn by a power cut or a full disk, but treats an
+ * empty file as new. Only for a store that is being created: later, a short file has lost data. */
+static void discard_lone_header(const struct store *store, const char *name)
+{
+    char path[PATH_MAX];
+    struct stat file;
+    (void)snprintf(path, sizeof path, "%s/%s/data.mdb", store->dir, name);
+    int fd = open(path, O_RDWR | O_CLOEXEC);
+    if (fd < 0)
+        return;
+    if (fstat(fd, &file) == 0 && file.st_size <= LMDB_HEADER_PAGES * sysconf(_SC_PAGESIZE) &&
+        ftruncate(fd, 0) != 0)
+        log_warn("store", "could not truncate partially created file path=%s", path);
+    close(fd);
+}
+
 static int open_parts(struct store *store, struct tg_errmsg *msg)
 {
     bool is_new = false;
     int err = lock_directory(store, msg);
+    if (err == 0 && lacks_blocks(store))
+        discard_lone_header(store, "meta");
     /* A store in another format must be left as it was. */
     if (err == 0 && lmdb_env_open_read_only(&store->meta, store->dir, "meta")) {
         err = check_format(store, &is_new, msg);
@@ -256,12 +286,12 @@ static int open_parts(struct store *store, struct tg_errmsg *msg)
         err = check_format(store, &is_new, msg);
     if (err == 0)
         err = disk_reserve_open(store->dir, store->options.disk_reserve_bytes, &store->disk, msg);
-    if (err == 0)
-        err = lmdb_env_open(&store->blocks[BLOCKS_64K], store->dir, "blocks-64k",
+    for (int i = 0; i < BLOCK_CLASSES && err == 0; i++) {
+        if (is_new)
+            discard_lone_header(store, block_names[i]);
+        err = lmdb_env_open(&store->blocks[i], store->dir, block_names[i],
                             store->options.blocks_map_bytes, msg);
-    if (err == 0)
-        err = lmdb_env_open(&store->blocks[BLOCKS_256K], store->dir, "blocks-256k",
-                            store->options.blocks_map_bytes, msg);
+    }
     if (err != 0)
         return err;
     store->meta.disk = store->disk;

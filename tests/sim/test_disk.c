@@ -281,6 +281,39 @@ static void test_recovered_writes_survive_power_loss(void **state)
     assert_true(found > 10 && early > 0);
 }
 
+/* Cuts the power during each sync of a store's creation, or shortens one of its writes. */
+static void test_interrupted_creation_is_resumed(void **state)
+{
+    (void)state;
+    enum { SYNC_US = 100, STEPS = 16, ROUNDS = 12 };
+    struct rig rig;
+    for (unsigned i = 0; i < STEPS * ROUNDS; i++) {
+        char root[SIM_SCRATCH_BYTES];
+        bool short_write = i < STEPS;
+        rig = (struct rig){.next = 1, .open_may_fail = true};
+        sim_world_init(&rig.world, i + 1);
+        sim_scratch_make(root);
+        rig.disk = sim_disk_open(&rig.world, 0, root);
+        sim_disk_set_speed(rig.disk, SYNC_US, SYNC_US);
+        sim_disk_set_fault(rig.disk, short_write ? SIM_FAULT_WRITE_SHORT : SIM_FAULT_NONE, i);
+        fiber_process_init(&rig.process, &rig.world, 0);
+        rig.process.on_exit = on_exit_;
+        rig.process.data = &rig;
+        fiber_process_start(&rig.process);
+        fiber_spawn(&rig.process, true, process_main, &rig);
+        sim_world_run(&rig.world, (short_write ? STEPS : i % STEPS) * SYNC_US + SYNC_US / 2);
+        if (rig.process.alive) {
+            fiber_process_kill(&rig.process);
+            sim_disk_crash(rig.disk, short_write ? SIM_LOSS_NONE : SIM_LOSS_SECTORS);
+        }
+        assert_int_equal(rig.opened, 0);
+        probe_then_crash(&rig, 0, SIM_LOSS_NONE); /* aborts unless the store opens */
+        fiber_kill_all();
+        sim_world_close(&rig.world);
+        sim_disk_close(rig.disk);
+    }
+}
+
 static void test_ignored_sync_detected(void **state)
 {
     (void)state;
@@ -304,6 +337,7 @@ int main(void)
         cmocka_unit_test(test_acknowledged_writes_survive_crashes),
         cmocka_unit_test(test_io_error_exits_without_data_loss),
         cmocka_unit_test(test_recovered_writes_survive_power_loss),
+        cmocka_unit_test(test_interrupted_creation_is_resumed),
         cmocka_unit_test(test_ignored_sync_detected),
         cmocka_unit_test(test_deterministic),
     };

@@ -11,7 +11,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -174,46 +173,6 @@ static void test_failed_commit_exits(void **state)
     env.disk = NULL;
 }
 
-static int open_beside(struct lmdb_env *other)
-{
-    struct tg_errmsg msg = {{0}};
-    return lmdb_env_open(other, dir.path, "other", 1 << 20, &msg);
-}
-
-/* Runs in a child process. Returns 0 if a partly created file can be opened afterwards. */
-static int reopen_partial_file(void)
-{
-    struct lmdb_env other;
-    struct rlimit limit;
-    char path[sizeof dir.path + 32];
-    if (open_beside(&other) != 0) /* creates the lock file, which needs more space */
-        return 1;
-    lmdb_env_close(&other);
-    snprintf(path, sizeof path, "%s/other/data.mdb", dir.path);
-    if (unlink(path) != 0 || getrlimit(RLIMIT_FSIZE, &limit) != 0)
-        return 2;
-    struct rlimit page = {.rlim_cur = 4096, .rlim_max = limit.rlim_max};
-    signal(SIGXFSZ, SIG_IGN);
-    if (setrlimit(RLIMIT_FSIZE, &page) != 0 || open_beside(&other) == 0)
-        return 3;
-    if (setrlimit(RLIMIT_FSIZE, &limit) != 0 || open_beside(&other) != 0)
-        return 4;
-    lmdb_env_close(&other);
-    return 0;
-}
-
-static void test_partial_file_is_recreated(void **state)
-{
-    int status;
-    (void)state;
-    pid_t child = fork();
-    if (child == 0)
-        _exit(reopen_partial_file());
-    assert_true(child > 0);
-    assert_int_equal(waitpid(child, &status, 0), child);
-    assert_int_equal(status, 0);
-}
-
 /* cmocka replaces signal handlers around each test, so main saves the guard's. */
 static struct sigaction guard;
 
@@ -271,8 +230,7 @@ int main(void)
         TEST(test_failed_commit_exits),
         TEST(test_guard_covers_only_the_map),
         TEST(test_lock_file_stays_locked),
-        TEST(test_partial_file_is_recreated),
-    };
+        };
     lmdb_guard_add("none", NULL, 0);
     sigaction(SIGBUS, NULL, &guard);
     return cmocka_run_group_tests(tests, NULL, NULL);
