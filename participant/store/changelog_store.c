@@ -137,6 +137,7 @@ static void delete_record(struct job *job, struct lmdb_cursor *cursor, version_t
     if (version_value_decode(cursor->key, cursor->value, &value) != 0) {
         value = (struct version_value){0};
         job->change->may_leak = true;
+        rowset_drop_mark_leaked(job->store, job->txn, job->change->tablet);
     } else if (kept != NULL && kept->kind == kind && job->change->kind != CHANGE_REPLACE) {
         return;
     }

@@ -512,6 +512,53 @@ int rowset_drop_tablet_unfinished(struct store *store, tablet_id tablet, bool *u
     return err;
 }
 
+/* ---- rowsets that a corrupt version record left behind ---- */
+
+/* The leading zeros sort these keys before the names in the same database. */
+static struct slice leak_key(struct store_key *key, tablet_id tablet)
+{
+    store_key_rowset(key, 0, tablet);
+    return store_key_slice(key);
+}
+
+void rowset_drop_mark_leaked(struct store *store, struct lmdb_txn *txn, tablet_id tablet)
+{
+    struct store_key key;
+    lmdb_txn_put(txn, store->db_meta, leak_key(&key, tablet), slice_str(""));
+}
+
+tablet_id rowset_drop_next_leaked(struct store *store, tablet_id after)
+{
+    struct lmdb_txn txn;
+    struct lmdb_cursor cursor;
+    struct store_key key;
+    uint64_t numbers[2];
+    tablet_id next = 0;
+    if (lmdb_txn_read(&store->meta, &txn) != 0)
+        return 0;
+    if (lmdb_cursor_open(&cursor, &txn, store->db_meta)) {
+        if (lmdb_cursor_seek(&cursor, leak_key(&key, after + 1)) &&
+            store_key_parse(cursor.key, 2, numbers) == 0 && numbers[0] == 0 && numbers[1] > after)
+            next = numbers[1];
+        lmdb_cursor_close(&cursor);
+    }
+    lmdb_txn_abort(&txn);
+    return next;
+}
+
+struct leak {
+    struct store *store;
+    tablet_id tablet;
+};
+
+static int apply_unmark_leaked(void *data, struct lmdb_txn *txn)
+{
+    const struct leak *leak = data;
+    struct store_key key;
+    lmdb_txn_delete(txn, leak->store->db_meta, leak_key(&key, leak->tablet));
+    return txn->err;
+}
+
 int rowset_drop_leaked(struct store *store, tablet_id tablet)
 {
     struct rowset_listed *list;
@@ -522,6 +569,9 @@ int rowset_drop_leaked(struct store *store, tablet_id tablet)
         if (list[i].status == ROWSET_STATUS_LEAKED)
             err = rowset_drop_one(store, list[i].txn, tablet, list[i].rowset);
     free(list);
+    if (err == 0)
+        err = store_writer_run(store->meta_writer, true, DROP_JOB_BYTES, apply_unmark_leaked,
+                               &(struct leak){store, tablet});
     return err;
 }
 

@@ -48,5 +48,9 @@ void rowset_drop_mark(struct store *store, struct lmdb_txn *txn,
 int rowset_drop_marked(struct store *store, const struct dropped_rowset *victims, size_t count);
 /* Drops the tablet's rowsets that no record references. Scans the whole store. */
 int rowset_drop_leaked(struct store *store, tablet_id tablet);
+/* Records that the tablet needs rowset_drop_leaked, until that has succeeded. */
+void rowset_drop_mark_leaked(struct store *store, struct lmdb_txn *txn, tablet_id tablet);
+/* The first such tablet above `after`; 0 if there is none, or on error. */
+tablet_id rowset_drop_next_leaked(struct store *store, tablet_id after);
 
 #endif

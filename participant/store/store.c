@@ -20,6 +20,7 @@
 #include "participant/store/rowset_open.h"
 #include "participant/store/store_internal.h"
 #include "participant/store/store_keys.h"
+#include "participant/store/version_store.h"
 
 #define META_MAP_BYTES     (64ull << 30)
 #define BLOCKS_MAP_BYTES   (256ull << 30)
@@ -245,6 +246,19 @@ static int resume_drops(struct store *store)
     return 0;
 }
 
+/* Skips a tablet that lacks version records, because a repair may bind their rowsets again. */
+static void resume_leak_drops(struct store *store)
+{
+    for (tablet_id tablet = 0; (tablet = rowset_drop_next_leaked(store, tablet)) != 0;) {
+        version_t missing;
+        int err = version_store_check(store, tablet, &missing);
+        if (err == 0 && missing == 0)
+            err = rowset_drop_leaked(store, tablet);
+        if (err != 0)
+            log_warn("store", "delete_failed tablet=%lu error=%s", tablet, tg_err_name(err));
+    }
+}
+
 /* The block environments are created only once the header of `meta` is durable. */
 static bool lacks_blocks(const struct store *store)
 {
@@ -308,6 +322,8 @@ static int open_parts(struct store *store, struct tg_errmsg *msg)
         err = start_writers(store);
     if (err == 0)
         err = resume_drops(store);
+    if (err == 0)
+        resume_leak_drops(store);
     return err == 0 ? 0
                     : tg_fail(msg, err, "could not open the store in \"%s\": %s", store->dir,
                               tg_strerror(err));

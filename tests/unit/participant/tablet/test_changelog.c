@@ -273,6 +273,21 @@ static void test_corrupt_rowset_is_not_packed(void **state)
     assert_int_equal(tablet_set_take_suspect(a.set), TABLET);
 }
 
+static void test_crash_after_deleting_corrupt_record(void **state)
+{
+    struct changelog_change change = {.kind = CHANGE_TRUNCATE, .tablet = TABLET, .before = checkpoint_of(&a), .checkpoint = checkpoint_of(&a), .after = LAST - 2, .until = UINT64_MAX};
+    struct store_key key;
+
+    (void)state;
+    store_key_version(&key, TABLET, LAST);
+    damage(&a, a.fixture->store->db_version, &key, false);
+    assert_int_equal(changelog_store_apply(a.fixture->store, &change), 0);
+    changelog_change_close(&change);
+    restart(&a); /* before changelog_store_finish */
+    check(&a, 0, LAST - 2, 9);
+    assert_int_equal(rowset_drop_next_leaked(a.fixture->store, 0), 0);
+}
+
 static void test_repeated_publish(void **state)
 {
     (void)state;
@@ -548,6 +563,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_pack),
         TEST(test_corrupt_rowset_is_not_packed),
+        TEST(test_crash_after_deleting_corrupt_record),
         TEST(test_repeated_publish),
         TEST(test_trim_keeps_what_reads_need),
         TEST(test_trim_waits_for_readers_and_clones),
