@@ -198,7 +198,8 @@ static void record_table(struct sim_check *check, const struct state *state,
         TG_CHECK(check->table_count < CHECK_TABLES_MAX);
         model = &check->tables[check->table_count++];
         model->id = table->id;
-        model->unique = table->schema.key_model == KEY_UNIQUE;
+        model->key_model = table->schema.key_model;
+        model->has_sequence = table->schema.has_sequence;
         model->versions = calloc(CHECK_VERSIONS_MAX, sizeof *model->versions);
         model->lost = calloc(CHECK_VERSIONS_MAX, sizeof *model->lost);
         model->committed_us = calloc(CHECK_VERSIONS_MAX, sizeof *model->committed_us);

@@ -23,7 +23,8 @@ struct check_version {
 
 struct check_table {
     table_id id;
-    bool unique;
+    enum key_model key_model;
+    bool has_sequence; /* the id column */
     version_t count; /* visible */
     struct check_version *versions;
     uint32_t tablet_count;

@@ -36,7 +36,7 @@ static void append_version(const struct check_table *model, const struct sim_que
         if ((version->written[i] & sim_tablet_bit(model, query->tablet)) == 0)
             continue;
         struct sim_row rows[SIM_ROWSET_ROWS_MAX];
-        uint32_t count = sim_content_rows(query->tablet, version->rowsets[i], model->unique, rows);
+        uint32_t count = sim_content_rows(query->tablet, version->rowsets[i], model->key_model, rows);
         for (struct sim_row *row = rows; row < rows + count; row++) {
             row->version = number;
             if (row->key >= query->from && row->key < query->to)
@@ -45,21 +45,34 @@ static void append_version(const struct check_table *model, const struct sim_que
     }
 }
 
+static struct sim_row combine(const struct check_table *model, struct sim_row old, struct sim_row row)
+{
+    if (model->has_sequence && (int64_t)row.id < (int64_t)old.id)
+        return old;
+    if (model->key_model == KEY_AGGREGATE) {
+        row.id += old.id;
+        row.filler_bytes = row.filler_bytes != 0 ? row.filler_bytes : old.filler_bytes;
+    }
+    return row;
+}
+
 static void append_by_key(const struct check_table *model, const struct sim_query *query,
                           const struct buf *log, struct buf *out)
 {
     for (int32_t key = query->from; key < query->to; key++) {
-        const struct sim_row *last = NULL;
+        struct sim_row image = {.key = -1};
         for (size_t i = 0, count = count_of(log); i < count; i++) {
-            if (row_at(log, i)->key != key)
+            const struct sim_row *row = row_at(log, i);
+            if (row->key != key)
                 continue;
-            last = row_at(log, i);
-            if (!model->unique)
-                buf_append(out, last, sizeof *last);
+            if (model->key_model == KEY_DUPLICATE)
+                buf_append(out, row, sizeof *row);
+            else
+                image = image.key == key ? combine(model, image, *row) : *row;
         }
-        if (model->unique && last != NULL &&
-            (!last->deleted || (query->include_deleted && last->version > query->after)))
-            buf_append(out, last, sizeof *last);
+        if (image.key == key &&
+            (!image.deleted || (query->include_deleted && image.version > query->after)))
+            buf_append(out, &image, sizeof image);
     }
 }
 
@@ -69,7 +82,7 @@ static void expect_rows(const struct check_table *model, const struct sim_query 
 {
     struct buf log = BUF_INIT;
     uint64_t tablet = sim_tablet_bit(model, query->tablet);
-    bool unordered = !model->unique && !query->in_key_order;
+    bool unordered = model->key_model == KEY_DUPLICATE && !query->in_key_order;
     for (version_t v = query->changes ? query->after + 1 : 1; v <= query->version; v++) {
         const struct check_version *version = &model->versions[v - 1];
         if ((version->emptied & tablet) != 0 && !query->changes) {
@@ -127,7 +140,7 @@ void sim_check_rows(struct sim_check *check, const char *who, const struct sim_q
     sim_net_fail(check->net,
                  "%s: %s of %s tablet %lu at version %lu (after %lu), row %zu: expected key %d id "
                  "%lx of version %lu, got key %d id %lx",
-                 who, query->changes ? "changes" : "rows", model->unique ? "UNIQUE" : "DUPLICATE",
+                 who, query->changes ? "changes" : "rows", key_model_name(model->key_model),
                  query->tablet, query->version, query->after, first.at, first.expected.key,
                  first.expected.id, first.expected.version, got->key, got->id);
 }

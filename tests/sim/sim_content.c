@@ -50,9 +50,10 @@ bool sim_content_is_bulk(rowset_id rowset)
     return first_filler_bytes(rowset) == BULK_BYTES;
 }
 
-uint32_t sim_content_rows(tablet_id tablet, rowset_id rowset, bool unique,
+uint32_t sim_content_rows(tablet_id tablet, rowset_id rowset, enum key_model model,
                           struct sim_row rows[SIM_ROWSET_ROWS_MAX])
 {
+    bool unique = model == KEY_UNIQUE;
     uint64_t id = mix(tablet * UINT64_C(0x9E3779B97F4A7C15) ^ rowset);
     uint32_t count = 1 + (uint32_t)(id % SIM_ROWSET_ROWS_MAX);
     uint32_t at = (uint32_t)(id >> 32) % SIM_KEYS;
@@ -70,10 +71,10 @@ uint32_t sim_content_rows(tablet_id tablet, rowset_id rowset, bool unique,
     return count;
 }
 
-/* Replaces `out` with incompressible bytes. */
-static void make_filler(const struct sim_row *row, struct buf *out)
+/* Replaces `out` with incompressible bytes. They cannot depend on an id that is summed. */
+static void make_filler(const struct schema *schema, const struct sim_row *row, struct buf *out)
 {
-    uint64_t word = row->id;
+    uint64_t word = schema->key_model == KEY_AGGREGATE ? mix((uint64_t)row->key << 32 | row->filler_bytes) : row->id;
     buf_clear(out);
     uint8_t *bytes = buf_extend(out, row->filler_bytes + sizeof word);
     TG_CHECK(bytes != NULL);
@@ -98,7 +99,7 @@ static void write_block(struct rowset_writer *writer, struct block_encoder *enco
         ids[i] = schema_stored_id(writer->schema, i);
     }
     for (const struct sim_row *row = rows; row < rows + count; row++) {
-        make_filler(row, &filler);
+        make_filler(writer->schema, row, &filler);
         TG_CHECK(vector_append_fixed(&vectors[SIM_KEY], &row->key) == 0);
         TG_CHECK(vector_append_fixed(&vectors[SIM_ID], &row->id) == 0);
         if (filler.len == 0)
@@ -119,7 +120,7 @@ void sim_content_make(const struct schema *schema, struct rowset_meta *meta, str
 {
     struct sim_row rows[SIM_ROWSET_ROWS_MAX];
     uint32_t count =
-        sim_content_rows(meta->tablet, meta->rowset, schema->key_model == KEY_UNIQUE, rows);
+        sim_content_rows(meta->tablet, meta->rowset, schema->key_model, rows);
     uint32_t block_rows = 2 + (uint32_t)(meta->rowset % BLOCK_ROWS_SPREAD);
     struct block_encoder *encoder = block_encoder_open();
     struct rowset_writer writer;
@@ -183,7 +184,7 @@ bool sim_content_decode(const struct schema *schema, struct slice bytes, struct 
         if (vectors[SIM_FILLER].rows > 0 && !vector_is_null(&vectors[SIM_FILLER], i)) {
             struct slice got = vector_bytes(&vectors[SIM_FILLER], i);
             row.filler_bytes = (uint32_t)got.len;
-            make_filler(&row, &filler);
+            make_filler(schema, &row, &filler);
             intact = intact && got.len > 0 && memcmp(got.data, filler.data, got.len) == 0;
         }
         buf_append(rows, &row, sizeof row);

@@ -11,7 +11,8 @@
 #include "common/proto/msg_replicate.h"
 
 #define SIM_COLUMNS_SQL "k INT NOT NULL, id BIGINT NOT NULL, filler STRING"
-/* Indexes of the stored columns. Only UNIQUE tables have the delete sign. */
+#define SIM_AGGREGATES_SQL "k INT NOT NULL, id BIGINT SUM NOT NULL, filler STRING REPLACE_IF_NOT_NULL"
+/* Indexes of the stored columns. DUPLICATE tables lack the delete sign. */
 enum { SIM_KEY, SIM_ID, SIM_FILLER, SIM_DELETE_SIGN, SIM_COLUMNS };
 
 enum {
@@ -29,7 +30,7 @@ struct sim_row {
 };
 
 /* Generates a rowset's rows in stored order and returns their count. */
-uint32_t sim_content_rows(tablet_id tablet, rowset_id rowset, bool unique,
+uint32_t sim_content_rows(tablet_id tablet, rowset_id rowset, enum key_model model,
                           struct sim_row rows[SIM_ROWSET_ROWS_MAX]);
 /* Whether the rowset is large enough for compaction to leave it in a DUPLICATE table's changelog. */
 bool sim_content_is_bulk(rowset_id rowset);

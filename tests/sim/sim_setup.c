@@ -282,21 +282,39 @@ bool sim_setup_has_partitions(const struct sim_net *net)
     return net->options->seed % 5 >= 3;
 }
 
+#define MERGE_ON_WRITE ", \"enable_unique_key_merge_on_write\" = \"true\""
+#define SEQUENCE ", \"function_column.sequence_col\" = \"id\""
+
+struct table_kind {
+    enum key_model model;
+    const char *properties;
+};
+
+static struct table_kind table_kind_of(uint64_t seed, unsigned number)
+{
+    /* Seven, so that the choice is independent of the others that the seed makes. */
+    static const struct table_kind keyed[7] = {
+        {KEY_AGGREGATE, ""}, {KEY_UNIQUE, ""}, {KEY_UNIQUE, ""}, {KEY_UNIQUE, ""},
+        {KEY_UNIQUE, MERGE_ON_WRITE}, {KEY_UNIQUE, SEQUENCE}, {KEY_UNIQUE, MERGE_ON_WRITE SEQUENCE}};
+    return (seed / 3 + number) % 2 == 0 ? keyed[seed % 7] : (struct table_kind){KEY_DUPLICATE, ""};
+}
+
 void sim_setup_create_text(const struct sim_net *net, unsigned number, struct buf *text)
 {
+    struct table_kind kind = table_kind_of(net->options->seed, number);
     bool all = number == 1 && net->options->seed % 4 == 0;
     bool partitioned = number == 0 && sim_setup_has_partitions(net);
     bool single = number == 0 && sim_net_has_single_copies(net);
     buf_printf(text,
                "CREATE TABLE IF NOT EXISTS t%u (%s) %s KEY(k) %s DISTRIBUTED BY HASH(k) "
                "BUCKETS %d PROPERTIES (\"replication_num\" = \"%d\"%s",
-               number, SIM_COLUMNS_SQL,
-               (net->options->seed / 3 + number) % 2 == 0 ? "UNIQUE" : "DUPLICATE",
+               number, kind.model == KEY_AGGREGATE ? SIM_AGGREGATES_SQL : SIM_COLUMNS_SQL, key_model_name(kind.model),
                partitioned ? "PARTITION BY LIST(k) (PARTITION p0 VALUES IN (0) BUCKETS 2, "
                              "PARTITION p1 VALUES IN (1))"
                            : "",
                partitioned ? 1 : SIM_BUCKETS, single ? 1 : 3,
                all ? ", \"write_quorum\" = \"all\"" : "");
+    buf_append_str(text, kind.properties);
     struct sim_policy policy = sim_net_policy(net, number);
     buf_printf(text, ", \"retention_seconds\" = \"%u\", \"retention_versions\" = \"%u\")",
                policy.seconds, policy.versions);
