@@ -75,6 +75,8 @@ ssize_t pwrite(int fd, const void *bytes, size_t len, off_t offset)
     if (allowed < 0)
         return -1;
     ssize_t written = syscall(SYS_pwrite64, fd, bytes, allowed, offset);
+    if (written < 0 && errno == EBADF) /* LMDB tries to initialize an empty file even read-only */
+        return -1;
     TG_CHECK(written == allowed);
     return sim_disk_after_write(file, fd, (size_t)written, offset) == 0 ? written : -1;
 }
