@@ -25,7 +25,7 @@ struct check_table {
     table_id id;
     enum key_model key_model;
     bool has_sequence; /* the id column */
-    version_t count; /* visible */
+    version_t count;   /* visible */
     struct check_version *versions;
     uint32_t tablet_count;
     tablet_id tablets[SIM_TABLETS_MAX]; /* all it ever had; a mask has one bit for each */

@@ -36,7 +36,8 @@ static void append_version(const struct check_table *model, const struct sim_que
         if ((version->written[i] & sim_tablet_bit(model, query->tablet)) == 0)
             continue;
         struct sim_row rows[SIM_ROWSET_ROWS_MAX];
-        uint32_t count = sim_content_rows(query->tablet, version->rowsets[i], model->key_model, rows);
+        uint32_t count =
+            sim_content_rows(query->tablet, version->rowsets[i], model->key_model, rows);
         for (struct sim_row *row = rows; row < rows + count; row++) {
             row->version = number;
             if (row->key >= query->from && row->key < query->to)
@@ -45,7 +46,8 @@ static void append_version(const struct check_table *model, const struct sim_que
     }
 }
 
-static struct sim_row combine(const struct check_table *model, struct sim_row old, struct sim_row row)
+static struct sim_row combine(const struct check_table *model, struct sim_row old,
+                              struct sim_row row)
 {
     if (model->has_sequence && (int64_t)row.id < (int64_t)old.id)
         return old;

@@ -74,7 +74,9 @@ uint32_t sim_content_rows(tablet_id tablet, rowset_id rowset, enum key_model mod
 /* Replaces `out` with incompressible bytes. They cannot depend on an id that is summed. */
 static void make_filler(const struct schema *schema, const struct sim_row *row, struct buf *out)
 {
-    uint64_t word = schema->key_model == KEY_AGGREGATE ? mix((uint64_t)row->key << 32 | row->filler_bytes) : row->id;
+    uint64_t word = schema->key_model == KEY_AGGREGATE
+                        ? mix((uint64_t)row->key << 32 | row->filler_bytes)
+                        : row->id;
     buf_clear(out);
     uint8_t *bytes = buf_extend(out, row->filler_bytes + sizeof word);
     TG_CHECK(bytes != NULL);
@@ -119,8 +121,7 @@ static void write_block(struct rowset_writer *writer, struct block_encoder *enco
 void sim_content_make(const struct schema *schema, struct rowset_meta *meta, struct buf *out)
 {
     struct sim_row rows[SIM_ROWSET_ROWS_MAX];
-    uint32_t count =
-        sim_content_rows(meta->tablet, meta->rowset, schema->key_model, rows);
+    uint32_t count = sim_content_rows(meta->tablet, meta->rowset, schema->key_model, rows);
     uint32_t block_rows = 2 + (uint32_t)(meta->rowset % BLOCK_ROWS_SPREAD);
     struct block_encoder *encoder = block_encoder_open();
     struct rowset_writer writer;

@@ -11,7 +11,8 @@
 #include "common/proto/msg_replicate.h"
 
 #define SIM_COLUMNS_SQL "k INT NOT NULL, id BIGINT NOT NULL, filler STRING"
-#define SIM_AGGREGATES_SQL "k INT NOT NULL, id BIGINT SUM NOT NULL, filler STRING REPLACE_IF_NOT_NULL"
+#define SIM_AGGREGATES_SQL \
+    "k INT NOT NULL, id BIGINT SUM NOT NULL, filler STRING REPLACE_IF_NOT_NULL"
 /* Indexes of the stored columns. DUPLICATE tables lack the delete sign. */
 enum { SIM_KEY, SIM_ID, SIM_FILLER, SIM_DELETE_SIGN, SIM_COLUMNS };
 

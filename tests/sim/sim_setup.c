@@ -283,7 +283,7 @@ bool sim_setup_has_partitions(const struct sim_net *net)
 }
 
 #define MERGE_ON_WRITE ", \"enable_unique_key_merge_on_write\" = \"true\""
-#define SEQUENCE ", \"function_column.sequence_col\" = \"id\""
+#define SEQUENCE       ", \"function_column.sequence_col\" = \"id\""
 
 struct table_kind {
     enum key_model model;
@@ -293,9 +293,13 @@ struct table_kind {
 static struct table_kind table_kind_of(uint64_t seed, unsigned number)
 {
     /* Seven, so that the choice is independent of the others that the seed makes. */
-    static const struct table_kind keyed[7] = {
-        {KEY_AGGREGATE, ""}, {KEY_UNIQUE, ""}, {KEY_UNIQUE, ""}, {KEY_UNIQUE, ""},
-        {KEY_UNIQUE, MERGE_ON_WRITE}, {KEY_UNIQUE, SEQUENCE}, {KEY_UNIQUE, MERGE_ON_WRITE SEQUENCE}};
+    static const struct table_kind keyed[7] = {{KEY_AGGREGATE, ""},
+                                               {KEY_UNIQUE, ""},
+                                               {KEY_UNIQUE, ""},
+                                               {KEY_UNIQUE, ""},
+                                               {KEY_UNIQUE, MERGE_ON_WRITE},
+                                               {KEY_UNIQUE, SEQUENCE},
+                                               {KEY_UNIQUE, MERGE_ON_WRITE SEQUENCE}};
     return (seed / 3 + number) % 2 == 0 ? keyed[seed % 7] : (struct table_kind){KEY_DUPLICATE, ""};
 }
 
@@ -308,7 +312,8 @@ void sim_setup_create_text(const struct sim_net *net, unsigned number, struct bu
     buf_printf(text,
                "CREATE TABLE IF NOT EXISTS t%u (%s) %s KEY(k) %s DISTRIBUTED BY HASH(k) "
                "BUCKETS %d PROPERTIES (\"replication_num\" = \"%d\"%s",
-               number, kind.model == KEY_AGGREGATE ? SIM_AGGREGATES_SQL : SIM_COLUMNS_SQL, key_model_name(kind.model),
+               number, kind.model == KEY_AGGREGATE ? SIM_AGGREGATES_SQL : SIM_COLUMNS_SQL,
+               key_model_name(kind.model),
                partitioned ? "PARTITION BY LIST(k) (PARTITION p0 VALUES IN (0) BUCKETS 2, "
                              "PARTITION p1 VALUES IN (1))"
                            : "",

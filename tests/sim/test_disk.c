@@ -159,7 +159,8 @@ static uint64_t run_crash_loop(uint64_t seed, bool ignore_sync, bool faults, str
     for (int i = 0; i < RESTARTS && rig->lost == 0; i++) {
         fiber_process_start(&rig->process);
         fiber_spawn(&rig->process, true, process_main, rig);
-        for (uint64_t opened = rig->opened; rig->opened == opened && rig->lost == 0 && rig->process.alive;)
+        for (uint64_t opened = rig->opened;
+             rig->opened == opened && rig->lost == 0 && rig->process.alive;)
             sim_world_run(&rig->world, 1000);
         if (faults)
             sim_disk_set_fault(

@@ -230,7 +230,7 @@ int main(void)
         TEST(test_failed_commit_exits),
         TEST(test_guard_covers_only_the_map),
         TEST(test_lock_file_stays_locked),
-        };
+    };
     lmdb_guard_add("none", NULL, 0);
     sigaction(SIGBUS, NULL, &guard);
     return cmocka_run_group_tests(tests, NULL, NULL);

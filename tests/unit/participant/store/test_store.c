@@ -118,14 +118,16 @@ static void test_missing_format_is_corrupt(void **state)
 
 static void test_truncated_file_is_not_recreated(void **state)
 {
-    static const char *const names[] = {"blocks-256k/data.mdb", "blocks-64k/data.mdb", "meta/data.mdb"};
+    static const char *const names[] = {"blocks-256k/data.mdb", "blocks-64k/data.mdb",
+                                        "meta/data.mdb"};
     struct fixture *fixture = *state;
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
         size_t len;
         fixture_close(fixture);
         char *bytes = test_dir_read(&fixture->dir, names[i], &len);
         test_dir_write(&fixture->dir, names[i], bytes, 4096);
-        assert_int_equal(store_open(fixture->dir.path, &fixture->options, &fixture->store, NULL), TG_CORRUPT);
+        assert_int_equal(store_open(fixture->dir.path, &fixture->options, &fixture->store, NULL),
+                         TG_CORRUPT);
         test_dir_write(&fixture->dir, names[i], bytes, len);
         free(bytes);
         fixture_open(fixture);
@@ -172,10 +174,15 @@ int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
     const struct CMUnitTest tests[] = {
-        TEST(test_identity_survives_restart), TEST(test_older_format_refused),
-        TEST(test_newer_format_refused),      TEST(test_missing_identity_is_corrupt),
-        TEST(test_missing_format_is_corrupt), TEST(test_directory_is_locked),
-        TEST(test_missing_directory_fails),   TEST(test_usage_grows_with_content),TEST(test_truncated_file_is_not_recreated),
+        TEST(test_identity_survives_restart),
+        TEST(test_older_format_refused),
+        TEST(test_newer_format_refused),
+        TEST(test_missing_identity_is_corrupt),
+        TEST(test_missing_format_is_corrupt),
+        TEST(test_directory_is_locked),
+        TEST(test_missing_directory_fails),
+        TEST(test_usage_grows_with_content),
+        TEST(test_truncated_file_is_not_recreated),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -275,7 +275,12 @@ static void test_corrupt_rowset_is_not_packed(void **state)
 
 static void test_crash_after_deleting_corrupt_record(void **state)
 {
-    struct changelog_change change = {.kind = CHANGE_TRUNCATE, .tablet = TABLET, .before = checkpoint_of(&a), .checkpoint = checkpoint_of(&a), .after = LAST - 2, .until = UINT64_MAX};
+    struct changelog_change change = {.kind = CHANGE_TRUNCATE,
+                                      .tablet = TABLET,
+                                      .before = checkpoint_of(&a),
+                                      .checkpoint = checkpoint_of(&a),
+                                      .after = LAST - 2,
+                                      .until = UINT64_MAX};
     struct store_key key;
 
     (void)state;
