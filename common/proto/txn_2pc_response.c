@@ -12,8 +12,8 @@
 
 #define ANALYSIS "TStatus: errCode = 2, detailMessage = "
 
-const char *const txn_2pc_header_names[TXN_2PC_HEADER_COUNT] = {"txn_operation", "txn_id", "label",
-                                                                "timeout"};
+const char *const txn_2pc_header_names[TXN_2PC_HEADER_COUNT] = {
+    "txn_operation", "txn_id", "label", "timeout", "if_version", "if_unchanged_since"};
 
 bool txn_label_is_valid(const char *label)
 {
@@ -82,6 +82,9 @@ bool txn_2pc_request(const char *db, const char *user, const struct txn_2pc_head
     if (headers->conflicting != NULL)
         return refuse(reply, "INVALID_ARGUMENT", "header '%s' was sent twice with different values",
                       headers->conflicting);
+    if (headers->if_version != NULL || headers->if_unchanged_since != NULL)
+        return refuse(reply, "INVALID_ARGUMENT", "header '%s' is not supported",
+                      headers->if_version != NULL ? "if_version" : "if_unchanged_since");
     if (strlen(db) >= sizeof message->db)
         return refuse(reply, "ANALYSIS_ERROR", ANALYSIS "unknown database, database=%s", db);
     if (is_begin && label[0] != '\0' && !txn_label_is_valid(label))

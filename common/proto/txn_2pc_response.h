@@ -12,7 +12,7 @@
 enum { TXN_TIMEOUT_S_MIN = 1, TXN_TIMEOUT_S_MAX = 259200 };
 
 /* The headers that the request uses. */
-enum { TXN_2PC_HEADER_COUNT = 4 };
+enum { TXN_2PC_HEADER_COUNT = 6 };
 extern const char *const txn_2pc_header_names[TXN_2PC_HEADER_COUNT];
 
 /* Values as received, NULL where the header is absent or empty. */
@@ -20,9 +20,10 @@ struct txn_2pc_headers {
     const char *operation; /* txn_operation */
     const char *txn_id;
     const char *label;
-    const char *timeout;     /* in seconds; begin only */
-    const char *conflicting; /* name of a header sent with conflicting values */
-    const char *misspelled;  /* name of a header sent with '-' for '_' */
+    const char *timeout;                         /* in seconds; begin only */
+    const char *if_version, *if_unchanged_since; /* refused */
+    const char *conflicting;                     /* name of a header sent with conflicting values */
+    const char *misspelled;                      /* name of a header sent with '-' for '_' */
 };
 
 /* Fills message and returns true, or fills reply with the error and returns false. The caller sets

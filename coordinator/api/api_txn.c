@@ -43,6 +43,8 @@ void api_txn_2pc(struct api_request *request, const char *db)
         .txn_id = http_request_header(http, "txn_id"),
         .label = http_request_header(http, "label"),
         .timeout = http_request_header(http, "timeout"),
+        .if_version = http_request_header(http, "if_version"),
+        .if_unchanged_since = http_request_header(http, "if_unchanged_since"),
         .misspelled =
             http_request_misspelled_header(http, txn_2pc_header_names, TXN_2PC_HEADER_COUNT),
         .conflicting =

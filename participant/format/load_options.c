@@ -429,6 +429,9 @@ static int refuse_unsupported(const struct reader *r)
         {"temporary_partitions", NULL},
         {"sql", NULL},
         {"partial_update_new_key_behavior", "APPEND"},
+        {"overwrite", "false"},
+        {"if_version", NULL},
+        {"if_unchanged_since", NULL},
         /* StarRocks */
         {"partial_update", "false"},
         {"merge_condition", NULL},
