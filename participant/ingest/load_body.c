@@ -127,12 +127,23 @@ static size_t queue_memory(const struct load_run *run)
     return (size_t)(run->source->received < max ? run->source->received : max);
 }
 
+/* Normalized nested values can be far larger than their input: {} becomes every field of a STRUCT. */
+static size_t nested_memory(const struct load_run *run)
+{
+    size_t bytes = 0;
+
+    for (uint32_t i = 0; i < run->mapping.target_count; i++)
+        if (type_is_nested(run->mapping.targets[i].type))
+            bytes += vector_memory(&run->converter.columns[i]);
+    return bytes;
+}
+
 /* Updates the load's memory charge, flushing its memtables if the node is over the limit. */
 static int charge_memory(struct load_run *run, const struct reader *reader)
 {
     struct load_memory *memory = &run->context->memory;
-    size_t other =
-        reader_memory(reader) + queue_memory(run) + expr_program_memory(run->mapping.program);
+    size_t other = reader_memory(reader) + queue_memory(run) + nested_memory(run) +
+                   expr_program_memory(run->mapping.program);
 
     if (load_memory_change(memory, &run->held, other + run->router.memory))
         return 0;

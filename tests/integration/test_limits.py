@@ -239,6 +239,16 @@ def test_concurrent_loads_share_memory(cluster):
     )
 
 
+def test_normalized_values_count_as_load_memory(cluster):
+    c = cluster(1, 1, participant=["loads_memory_bytes=32m", "load_memory_bytes=16m"])
+    c.sql("CREATE DATABASE d")
+    fields = ",".join(f"f{i:060}:INT" for i in range(20))
+    c.create_table("t", f"k INT, v ARRAY<STRUCT<{fields}>>")
+    row = b"1\t[" + b"{}," * 500 + b"{}]\n"  # grows to 700 KB
+    c.load_ok("t", row)
+    assert_load_failed(c.load("t", row * 50, {"where": "k = 0"}), "memory limit exceeded")
+
+
 def test_connection_and_load_limits(cluster):
     c = cluster(1, 1, participant=["http_connections_max=24", "loads_max=4"])
     c.sql("CREATE DATABASE d")
