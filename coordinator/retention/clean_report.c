@@ -45,20 +45,51 @@ static uint64_t count_kept(const struct retention *record, version_t first, vers
     return first <= last ? count_below(record, last + 1) - count_below(record, first) : 0;
 }
 
-static void add_report(struct usage *usage, const struct replica_report *report)
+/* Returns the span's bytes if no stored version needs them: the replica has yet to free them. */
+static uint64_t add_span(struct usage *usage, version_t first, version_t last, uint64_t bytes)
 {
+    uint64_t versions = count_kept(&usage->table->retention.issued, first, last);
+
+    if (versions == 0)
+        return first <= last ? bytes : 0;
+    usage->spans[usage->span_count++] =
+        (struct weighted_span){first, last, (double)bytes / (double)versions};
+    return 0;
+}
+
+/* The version that keeps a dropped partition the longest. */
+static version_t last_user(const struct table_retention *retention,
+                           const struct partition *partition)
+{
+    for (uint32_t i = 0; i < retention->savepoint_count; i++) {
+        version_t version = retention->savepoints[i].version;
+
+        if (version >= partition->created && version < partition->dropped)
+            return version;
+    }
+    return partition->dropped - 1;
+}
+
+static void add_report(struct usage *usage, const struct partition *partition,
+                       const struct replica_report *report)
+{
+    const struct table *table = usage->table;
     uint64_t live = report->live_bytes;
+    uint64_t newest = live;
 
     for (uint32_t i = 0; i < report->span_count; i++) {
         const struct history_span *span = &report->spans[i];
-        version_t last = MIN(span->last, usage->table->visible);
-        uint64_t versions = count_kept(&usage->table->retention.issued, span->first, last);
+        uint64_t unused =
+            add_span(usage, span->first, MIN(span->last, table->visible), span->bytes);
 
-        if (versions > 0)
-            usage->spans[usage->span_count++] =
-                (struct weighted_span){span->first, last, (double)span->bytes / (double)versions};
-        else if (span->first <= last) /* the replica has yet to adopt the record */
-            live -= MIN(live, span->bytes);
+        live -= MIN(live, unused);
+        newest -= MIN(newest, span->bytes);
+    }
+    /* Replicas do not know that their partition was dropped, which made all of it history. */
+    if (partition->dropped != 0 && partition->dropped <= table->visible) {
+        version_t version = last_user(&table->retention, partition);
+
+        live -= add_span(usage, version, version, newest);
     }
     usage->live_bytes += live;
     usage->reclaimable_bytes += report->reclaimable_bytes + (report->live_bytes - live);
@@ -69,7 +100,7 @@ static struct usage collect_usage(const struct replica_reports *reports, const s
 {
     struct usage usage = {.table = table};
 
-    usage.spans = state_alloc((size_t)table->tablet_count * REPLICAS_MAX * REPORT_SPANS_MAX,
+    usage.spans = state_alloc((size_t)table->tablet_count * REPLICAS_MAX * (REPORT_SPANS_MAX + 1),
                               sizeof *usage.spans);
     for (uint32_t i = 0; i < table->tablet_count; i++) {
         const struct tablet *tablet = table->tablets[i];
@@ -79,7 +110,7 @@ static struct usage collect_usage(const struct replica_reports *reports, const s
             const struct replica_report *report = replica_reports_find(reports, tablet->id, node);
 
             if (report != NULL)
-                add_report(&usage, report);
+                add_report(&usage, tablet_partition(tablet), report);
             else if (node != 0 && tablet_last_touched(tablet) > 0)
                 usage.unreported++;
         }
