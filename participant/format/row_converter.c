@@ -22,6 +22,7 @@ enum drop {
     DROP_LENGTH,     /* too long, in strict mode or for a unique key */
     DROP_KEY,        /* a unique key that the column cannot hold exactly */
     DROP_KEY_LENGTH, /* the key columns together are too long */
+    DROP_SEQUENCE,   /* an invalid sequence value; as NULL, it would lose to older rows */
     DROP_NULL,       /* NULL in a NOT NULL column */
     DROP_SIGN        /* a delete in a DUPLICATE table */
 };
@@ -247,10 +248,14 @@ static bool filter_column(struct row_converter *c, uint32_t rows, uint32_t index
             reason = DROP_VALUE;
         else if (bad != 0 && is_exact(target))
             reason = DROP_KEY;
+        else if (bad != 0 && target->rule == RULE_SEQUENCE)
+            reason = DROP_SEQUENCE;
         else if (!target->nullable && vector_is_null(column, r))
             reason = DROP_NULL;
         c->bad[r] = 0;
-        if (reason != DROP_NONE && (deletes == NULL || deletes[r] == 0)) {
+        /* An invalid value must not be what makes a condition delete the row. */
+        bool decides = target->input != NULL && reason != DROP_NULL;
+        if (reason != DROP_NONE && (deletes == NULL || deletes[r] == 0 || decides)) {
             drop(c, r, reason, index);
             any = true;
         }
@@ -297,7 +302,8 @@ static int compute_target(struct row_converter *c, uint32_t rows, uint32_t index
 {
     const struct row_target *target = &c->mapping->targets[index];
     const struct vector *value = expr_eval(c->mapping->program, target->expr);
-    const int refused = EXPR_FAULTS | (target->is_unique_key ? EXPR_MALFORMED : 0);
+    const int refused =
+        EXPR_FAULTS | (target->is_unique_key || target->rule == RULE_SEQUENCE ? EXPR_MALFORMED : 0);
     struct vector *column = &c->columns[index];
 
     if (value == NULL)
@@ -526,6 +532,11 @@ static void print_drop(const struct row_converter *c, const struct field_rows *r
         buf_printf(out, "the key columns together take %zu bytes; the limit is %d",
                    row_key_length(c->columns, c->mapping->long_key_count, row),
                    ROW_KEY_BYTES_MAX - 1);
+        break;
+    case DROP_SEQUENCE:
+        buf_printf(out,
+                   "column(%s) is the sequence column and cannot hold the value, src value is %.*s",
+                   target->name, len < ERROR_LOG_LINE_MAX ? len : ERROR_LOG_LINE_MAX, text);
         break;
     case DROP_NULL:
         buf_printf(out, "column(%s) values is null while columns is not nullable", target->name);

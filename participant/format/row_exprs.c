@@ -62,8 +62,6 @@ static struct expr *resolve_column(void *ctx, const char *name)
     if (index < 0)
         return resolve_field(ctx, name);
     struct row_target *target = &s->mapping->targets[index];
-    if (target->expr != NULL)
-        return target->expr;
     if (target->input == NULL)
         target->input = expr_input(s->mapping->program, target->type);
     return target->input;
@@ -106,6 +104,24 @@ static int bind_assignment(struct scope *s, const struct load_assignment *assign
     return expr_program_error(m->program, msg);
 }
 
+/* A condition sees the default of an omitted column. That would be mistaken for the value that the
+ * row has in the table, or is about to be given. */
+static int check_condition(const struct scope *s, struct tg_errmsg *msg)
+{
+    for (uint32_t i = 0; i < s->schema->column_count; i++) {
+        const struct row_target *target = &s->mapping->targets[i];
+        bool is_default = !target->is_auto && (target->is_unique_key ||
+                                               !(s->options->partial || s->options->delete_rows));
+
+        if (target->input != NULL && !row_target_is_loaded(target) && !is_default)
+            return tg_fail(msg, TG_INVALID,
+                           "column '%s' is not in the input, and a condition cannot read stored or "
+                           "generated values",
+                           target->name);
+    }
+    return expr_program_error(s->mapping->program, msg);
+}
+
 static int bind_all(struct scope *s, struct tg_errmsg *msg)
 {
     const struct load_options *o = s->options;
@@ -117,7 +133,7 @@ static int bind_all(struct scope *s, struct tg_errmsg *msg)
             return load_text_failed(msg, err, "columns", o->columns.assignments[i].name);
     if (o->where.root != NULL)
         m->where = expr_bind_predicate(m->program, o->where.root, resolve_column, s);
-    if ((err = expr_program_error(m->program, msg)) != 0)
+    if ((err = check_condition(s, msg)) != 0)
         return load_text_failed(msg, err, "where", NULL);
     if (o->delete_when.root == NULL)
         return 0;
@@ -127,7 +143,7 @@ static int bind_all(struct scope *s, struct tg_errmsg *msg)
     } else {
         sign->expr = expr_bind_predicate(m->program, o->delete_when.root, resolve_column, s);
         sign->nullable = true; /* an unknown condition does not delete */
-        err = expr_program_error(m->program, msg);
+        err = check_condition(s, msg);
     }
     return err != 0 ? load_text_failed(msg, err, "delete", NULL) : 0;
 }
