@@ -55,13 +55,14 @@ def test_commands_and_errors(cluster):
     assert "already exists" in cli(c, "savepoint", "create", "s", status=1)
     cli(c, "savepoint", "create", status=2)
 
+    # Unflushed versions are the only copy of their rows, so they do not count as history.
+    cli(c, "compact")
+    assert completed(c, "compaction")["statistics"]["bytes_written"] > 0
     report = json.loads(cli(c, "clean", "--keep", 1, "--dry-run", "--json"))["data"]
     kept = {k.get("name"): k["bytes"] for k in report["kept"]}
     assert kept["s"] > 0 and kept["h"] > 0 and report["reclaimable_bytes"] > 0, report
     assert c.scan("t", "&version=1") == [["1", "1"]]
 
-    cli(c, "compact")
-    assert completed(c, "compaction")["statistics"]["bytes_written"] > 0
     assert "earliest version 5" in cli(c, "clean", "--keep", 1)
     statistics = completed(c, "clean")["statistics"]
     assert statistics["versions"] == 5 and statistics["bytes_freed"] > 0
