@@ -185,8 +185,8 @@ int partition_map_select(const struct partition_map *map, const char *names, boo
         bool found = false;
 
         names += strspn(names, " `");
-        end = strchrnul(names, ',');
-        size_t len = (size_t)(end - names);
+        size_t len = strcspn(names, ",");
+        end = names + len;
         while (len > 0 && (names[len - 1] == ' ' || names[len - 1] == '`'))
             len--;
         for (uint32_t i = 0; i < map->count; i++)
