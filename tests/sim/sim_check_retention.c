@@ -59,7 +59,23 @@ void sim_check_record_retention(struct sim_check *check, const struct table *tab
     narrow(check, table, &model->issued, issued);
 }
 
-static const char *check_replica(struct sim_participant *participant, const struct tablet *tablet)
+/* The tablet's last version up to `at`. The coordinators may know only an upper bound. */
+static version_t last_change(const struct check_table *model, const struct tablet *tablet,
+                             version_t at)
+{
+    for (version_t v = tablet_required_version(tablet, at); v > 0; v--) {
+        const struct check_version *version = &model->versions[v - 1];
+        uint64_t changed = version->emptied;
+        for (uint32_t i = 0; i < version->rowset_count; i++)
+            changed |= version->written[i];
+        if ((changed & sim_tablet_bit(model, tablet->id)) != 0)
+            return v;
+    }
+    return 0;
+}
+
+static const char *check_replica(struct sim_participant *participant,
+                                 const struct check_table *model, const struct tablet *tablet)
 {
     const struct retention *issued = &tablet->table->retention.issued;
     const char *problem = NULL;
@@ -69,7 +85,7 @@ static const char *check_replica(struct sim_participant *participant, const stru
     tablet_set_state(participant->tablets, tablet->id, &state);
     if (state.manifest->retention.seq != issued->seq)
         problem = "a replica did not adopt the last retention record";
-    else if (state.map.checkpoint.trimmed < tablet_required_version(tablet, issued->horizon) &&
+    else if (state.map.checkpoint.trimmed < last_change(model, tablet, issued->horizon) &&
              !sim_net_loses_copies(participant->net))
         problem = "a replica did not trim its changelog";
     tablet_state_close(&state);
@@ -94,7 +110,8 @@ static const char *check_table(const struct sim_check *check, const struct table
         const struct tablet *tablet = table->tablets[bucket];
         for (unsigned i = 0; i < tablet->replica_count && problem == NULL; i++)
             if (tablet->replicas[i].node != 0)
-                problem = check_replica(&check->participants[tablet->replicas[i].node - 1], tablet);
+                problem = check_replica(&check->participants[tablet->replicas[i].node - 1], model,
+                                        tablet);
     }
     return problem;
 }
