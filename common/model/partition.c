@@ -2,6 +2,7 @@
 /* Building, checking and searching partition maps. */
 #include "common/model/partition.h"
 
+#include <malloc.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -40,10 +41,13 @@ void partition_map_close(struct partition_map *map)
     record_close(partition_map_record, map);
 }
 
-/* Makes room for one more element. Sizes are powers of two, so that most calls move nothing. */
+/* Makes room for one more element. Decoded arrays record no capacity, so the allocator is asked;
+ * realloc may copy even if the size is unchanged, which would make appending quadratic. */
 static void *grow(void *array, uint32_t count, size_t size)
 {
-    return realloc(array, count == 0 ? size : size << (32 - __builtin_clz(count)));
+    size_t bytes = count == 0 ? size : size << (32 - __builtin_clz(count));
+
+    return malloc_usable_size(array) >= bytes ? array : realloc(array, bytes);
 }
 
 int partition_add_range(struct partition *partition, struct slice from, struct slice to)
