@@ -63,9 +63,10 @@ struct participant {
     struct loop_work closing;
     bool stopping;
     int status;
-    atomic_uint_fast64_t heartbeat_ms;   /* when the last heartbeat was started */
-    atomic_uint_fast64_t reusable_bytes; /* of the store, at that time */
-    txn_id staged_after;                 /* cursor for the next heartbeat's list */
+    atomic_uint_fast64_t heartbeat_ms;    /* when the last heartbeat was started */
+    atomic_uint_fast64_t reusable_bytes;  /* of the store, at that time */
+    atomic_uint_fast64_t disk_free_bytes; /* as reported then; includes reusable_bytes */
+    txn_id staged_after;                  /* cursor for the next heartbeat's list */
     tablet_id tablets_after;
 };
 
@@ -142,6 +143,7 @@ static int fill_heartbeat(void *data, struct msg_heartbeat *message)
     err = store_disk(p->store, &message->disk_free_bytes, &message->disk_total_bytes);
     atomic_store(&p->reusable_bytes, store_reusable_bytes(p->store));
     message->disk_free_bytes += atomic_load(&p->reusable_bytes);
+    atomic_store(&p->disk_free_bytes, message->disk_free_bytes);
     return err != 0 ? err : compactor_report(p->compactor, message);
 }
 
@@ -380,6 +382,9 @@ static void refresh_compaction_metrics(struct participant *p)
     metric_set(
         metric_gauge("tidegate_store_free_bytes", "free pages inside the store's files", NULL, 0),
         (int64_t)atomic_load(&p->reusable_bytes));
+    metric_set(metric_gauge("tidegate_disk_free_bytes",
+                            "free space on the disk and inside the store's files", NULL, 0),
+               (int64_t)atomic_load(&p->disk_free_bytes));
     metric_set(metric_gauge("tidegate_run_bytes", "size of all current runs", NULL, 0),
                (int64_t)runs.bytes);
     metric_set(metric_gauge("tidegate_run_garbage_parts", "run parts that await deletion", NULL, 0),

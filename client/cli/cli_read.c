@@ -253,6 +253,10 @@ int cli_timeline(int argc, char **argv)
         cli_parameter(&target, "cursor", cursor[0] != '\0' ? cursor : NULL);
         rc = print_instants(client, &target, &left, cursor);
     } while (rc == CLI_OK && left > 0 && cursor[0] != '\0');
+    if (rc == CLI_OK && cursor[0] != '\0') {
+        fflush(stdout);
+        fputs("tidegate: stopped at the limit; raise --limit to see older instants\n", stderr);
+    }
     client_close(client);
     return rc;
 }

@@ -67,6 +67,12 @@ static void reject_method(struct http_exchange *exchange, const char *allowed)
     respond_text(exchange, 405, header, text);
 }
 
+static bool has_body(const struct http_request *request)
+{
+    return request->framing == HTTP_BODY_LENGTH ? request->content_length > 0
+                                                : request->framing != HTTP_BODY_NONE;
+}
+
 void http_router_dispatch(const struct http_route *routes, size_t count, void *ctx,
                           struct http_exchange *exchange)
 {
@@ -84,7 +90,10 @@ void http_router_dispatch(const struct http_route *routes, size_t count, void *c
                 allow_method(&allow, "HEAD");
             continue;
         }
-        if (match == HTTP_MATCH_YES)
+        if (route->body == HTTP_NO_BODY && has_body(request))
+            respond_text(exchange, 400, NULL,
+                         "This route takes no request body; put the parameters in the URL\n");
+        else if (match == HTTP_MATCH_YES)
             route->handle(ctx, exchange, &params);
         else if (match == HTTP_MATCH_BAD_ESCAPE)
             respond_text(exchange, 400, NULL, "Bad percent escape in the path\n");

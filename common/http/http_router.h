@@ -13,14 +13,23 @@ struct http_params {
     char value[HTTP_PARAMS_MAX][HTTP_PARAM_BYTES]; /* in the order of the pattern */
 };
 
+enum http_route_body {
+    /* Rejects a body, whose parameters (curl -d dry_run=true) would otherwise be ignored. A chunked
+     * one is rejected unread, so even if it is empty. */
+    HTTP_NO_BODY,
+    HTTP_ANY_BODY /* the handler reads it, or ignores it as Doris does */
+};
+
 struct http_route {
     const char *method; /* "GET"; "*" for any */
     const char *pattern;
     void (*handle)(void *ctx, struct http_exchange *exchange, const struct http_params *params);
+    enum http_route_body body;
 };
 
 /* Calls the first matching route. Otherwise responds with 404 (no pattern matches), 405 and an
- * Allow header (wrong method), 400 (bad percent escape) or 414 (segment too long). */
+ * Allow header (wrong method), 400 (bad percent escape, unexpected body) or 414 (segment too
+ * long). */
 void http_router_dispatch(const struct http_route *routes, size_t count, void *ctx,
                           struct http_exchange *exchange);
 

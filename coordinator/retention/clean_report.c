@@ -212,6 +212,23 @@ static void print_reasons(const struct clean_view *view, const struct usage *usa
     }
 }
 
+/* The commits that raising the horizon would make unreadable. Version 0 is the empty table. */
+static uint64_t count_expiring(const struct table_retention *retention, version_t horizon)
+{
+    version_t first = MAX(retention->horizon, 1);
+    uint64_t count = horizon > first ? horizon - first : 0;
+
+    for (uint32_t i = 0; i < retention->savepoint_count; i++) {
+        version_t version = retention->savepoints[i].version;
+        bool saves = version >= first && version < horizon;
+
+        for (uint32_t j = 0; j < i && saves; j++)
+            saves = retention->savepoints[j].version != version;
+        count -= saves;
+    }
+    return count;
+}
+
 void clean_report_print(const struct clean_view *view, const struct table *table, uint64_t keep,
                         bool dry_run, struct json_writer *out)
 {
@@ -231,7 +248,7 @@ void clean_report_print(const struct clean_view *view, const struct table *table
     json_member_uint(out, "earliest_version", horizon);
     json_member_uint(out, "latest_version", table->visible);
     if (dry_run)
-        json_member_uint(out, "expiring_versions", horizon - table->retention.horizon);
+        json_member_uint(out, "expiring_versions", count_expiring(&table->retention, horizon));
     json_member_uint(out, "latest_bytes", usage.live_bytes - stored);
     json_member_uint(out, "live_bytes", usage.live_bytes - freed);
     json_member_uint(out, "reclaimable_bytes", usage.reclaimable_bytes + freed);

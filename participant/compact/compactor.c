@@ -15,6 +15,7 @@
 #include "common/base/thread_pool.h"
 #include "participant/compact/compaction.h"
 #include "participant/compact/garbage.h"
+#include "participant/store/rowset_reader.h"
 #include "participant/tablet/changelog_edit.h"
 
 enum {
@@ -41,6 +42,7 @@ struct tablet_work {
     uint64_t retry_at_ms[JOB_KINDS];
     uint64_t reader_deadline_ms; /* 0 unless readers are delaying a trim */
     version_t failed_merge;      /* its first version; later runs are merged during the backoff */
+    bool model_known, keyed;     /* see learn_key_model */
 
     /* The newest orders. A job is finished once `report` has its number. */
     struct retention offered; /* zero once it is adopted */
@@ -521,6 +523,38 @@ void compactor_close(struct compactor *c)
 
 /* ---- heartbeats ---- */
 
+/* Until the first flush, only the rowsets have the key model. It matters once there are two. */
+static void learn_key_model(struct compactor *c, tablet_id id)
+{
+    struct tablet_state state;
+    struct rowset_reader reader;
+
+    pthread_mutex_lock(&c->lock);
+    struct tablet_work *tablet = find_or_add(c, id);
+    bool wanted = tablet != NULL && !tablet->model_known;
+    pthread_mutex_unlock(&c->lock);
+    if (!wanted)
+        return;
+    tablet_set_state(c->options.tablets, id, &state);
+    struct version_view tail = compaction_tail(&state);
+    bool keyed = state.manifest->keyed;
+    bool known = keyed;
+    if (!known && tail.count > 1 &&
+        rowset_reader_open_version(c->options.store, id, tail.rowsets[0].version,
+                                   tail.rowsets[0].rowset, &reader) == 0) {
+        known = true;
+        keyed = reader.meta->key_model != KEY_DUPLICATE;
+        rowset_reader_close(&reader);
+    }
+    tablet_state_close(&state);
+    pthread_mutex_lock(&c->lock);
+    if (known && (tablet = find_or_add(c, id)) != NULL) {
+        tablet->model_known = true;
+        tablet->keyed = keyed;
+    }
+    pthread_mutex_unlock(&c->lock);
+}
+
 static int report_tablet(struct compactor *c, tablet_id id, struct replica_report *report)
 {
     struct replica_report usage = {.spans = calloc(REPORT_SPANS_MAX, sizeof *usage.spans)};
@@ -528,12 +562,13 @@ static int report_tablet(struct compactor *c, tablet_id id, struct replica_repor
 
     if (usage.spans == NULL)
         return TG_NOMEM;
+    learn_key_model(c, id);
     /* Under the lock, so that a finished job is never reported with the sizes before it. */
     pthread_mutex_lock(&c->lock);
     struct tablet_work *tablet = find_or_add(c, id);
     tablet_set_state(c->options.tablets, id, &state);
     if (tablet != NULL) {
-        garbage_report(&state, &usage);
+        garbage_report(&state, tablet->keyed, &usage);
         c->stats.live_bytes += usage.live_bytes - tablet->report.live_bytes;
         c->stats.reclaimable_bytes += usage.reclaimable_bytes - tablet->report.reclaimable_bytes;
         tablet->report.live_bytes = usage.live_bytes;

@@ -146,7 +146,48 @@ static void report_changelog(const struct tablet_state *state, struct replica_re
     }
 }
 
-void garbage_report(const struct tablet_state *state, struct replica_report *report)
+/* Assumes, as for runs, that a version updates the `current` rows before it adds any. */
+static void report_update(const struct tablet_state *state, version_t version,
+                          struct history_span *current, struct replica_report *report)
+{
+    uint64_t bytes = version_map_bytes(&state->map, version - 1, version);
+
+    add_span(report,
+             (struct history_span){current->first, version - 1, MIN(bytes, current->bytes)});
+    *current = (struct history_span){version, version, MAX(bytes, current->bytes)};
+}
+
+/* Reports the rows of a keyed tablet that its bulk versions and its tail replace. */
+static void report_unmerged(const struct tablet_state *state, struct replica_report *report)
+{
+    const struct manifest *manifest = state->manifest;
+    struct history_span current = {0};
+    struct version_view tail;
+
+    if (manifest->run_count > 0 &&
+        version_map_era(&state->map, state->visible) <= manifest->flushed) {
+        struct run_group group = manifest_group(manifest, manifest->run_count - 1);
+
+        for (uint32_t i = group.begin; i < group.end; i++) {
+            const struct run *run = &manifest->runs[i];
+
+            if (run->bulk)
+                report_update(state, run->last, &current, report);
+            else
+                current = (struct history_span){run->last, run->last,
+                                                MAX(run->newest.bytes, current.bytes)};
+        }
+    }
+    if (state->visible <= manifest->flushed ||
+        version_map_at(&state->map, state->visible, 0, &tail) != 0)
+        return;
+    tail = version_view_between(tail, manifest->flushed, state->visible);
+    for (uint32_t i = 0; i < tail.count; i++)
+        if (tail.rowsets[i].version > current.last)
+            report_update(state, tail.rowsets[i].version, &current, report);
+}
+
+void garbage_report(const struct tablet_state *state, bool keyed, struct replica_report *report)
 {
     const struct manifest *manifest = state->manifest;
 
@@ -173,4 +214,6 @@ void garbage_report(const struct tablet_state *state, struct replica_report *rep
             add_span(report, (struct history_span){span->after + 1, era_end, bytes});
     }
     report_changelog(state, report);
+    if (keyed)
+        report_unmerged(state, report);
 }

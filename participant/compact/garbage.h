@@ -18,7 +18,8 @@ struct garbage {
 struct garbage garbage_of(const struct manifest *manifest, struct run_group group, uint32_t first,
                           uint32_t end);
 
-/* Sets the bytes and spans of a zeroed report whose `spans` has room for REPORT_SPANS_MAX. */
-void garbage_report(const struct tablet_state *state, struct replica_report *report);
+/* Sets the bytes and spans of a zeroed report whose `spans` has room for REPORT_SPANS_MAX.
+ * `keyed` is as in the manifest, which does not know it before the first flush. */
+void garbage_report(const struct tablet_state *state, bool keyed, struct replica_report *report);
 
 #endif

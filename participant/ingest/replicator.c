@@ -278,7 +278,7 @@ static uint32_t count_healthy(const struct replicator *r, uint32_t bucket, bool 
 static int no_quorum(const struct replicator *r, uint32_t bucket, bool sealed_only,
                      struct tg_errmsg *msg)
 {
-    char reason[128];
+    char reason[192];
     const struct link *first = NULL;
 
     /* Prefer reporting a full disk, which the operator can act on. */
@@ -290,8 +290,10 @@ static int no_quorum(const struct replicator *r, uint32_t bucket, bool sealed_on
     }
     int err = first != NULL ? first->err : 0;
     if (err == TG_NOSPACE)
-        snprintf(reason, sizeof reason, "disk full: %s on participant %u", tg_strerror(err),
-                 first->node);
+        snprintf(reason, sizeof reason,
+                 "disk full: %s on participant %u; add disk space, drop a table, or delete "
+                 "old versions with tidegate clean",
+                 tg_strerror(err), first->node);
     else
         snprintf(reason, sizeof reason, "%s",
                  err != 0 ? tg_strerror(err) : "its other replicas are lagging");

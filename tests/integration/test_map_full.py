@@ -92,7 +92,7 @@ def test_full_map_with_slow_scan(cluster):
         if response["Status"] == "Success":
             newest.update(dict.fromkeys(keys, load))
         else:
-            assert_load_failed(response, "no space left on participant 1")
+            assert_load_failed(response, "no space left on participant 1; add disk space")
             assert c.load_state(f"u{load}") == "ABORTED"
             refused += 1
         assert scan.row()

@@ -55,7 +55,6 @@ def test_commands_and_errors(cluster):
     assert "already exists" in cli(c, "savepoint", "create", "s", status=1)
     cli(c, "savepoint", "create", status=2)
 
-    # Unflushed versions are the only copy of their rows, so they do not count as history.
     cli(c, "compact")
     assert completed(c, "compaction")["statistics"]["bytes_written"] > 0
     report = json.loads(cli(c, "clean", "--keep", 1, "--dry-run", "--json"))["data"]
@@ -79,6 +78,35 @@ def test_commands_and_errors(cluster):
     assert c.scan("t", "&savepoint=s") == [["1", "2"]]
     assert "dropped" in cli(c, "savepoint", "drop", "s")
     wait_expired(c, 2)
+
+
+def dry_run(c, table):
+    def report():
+        path = f"/api/d/{table}/_clean?keep=1&dry_run=true"
+        data = tide.request(c.address(), "POST", path).json()["data"]
+        return data["unreported_replicas"] == 0 and data
+
+    return wait_until("the replicas report", report)
+
+
+def test_dry_run_before_compaction(cluster):
+    c = cluster(1, 1, participant=["heartbeat_ms=50", "compaction_flush_rowsets=0"])
+    c.sql("CREATE DATABASE d")
+    for table, model in ("appended", "DUPLICATE"), ("t", "UNIQUE"):
+        c.create_table(table, "k INT, v INT", model)
+        for i in range(7):
+            c.load_eventually(table, b"1\t1\n2\t2\n", {"label": f"{table}{i}"})
+
+    def frees_six_loads():
+        report = dry_run(c, "t")
+        return report["reclaimable_bytes"] == 6 * report["latest_bytes"] > 0
+
+    wait_until("six of seven loads are reclaimable", frees_six_loads)
+    assert dry_run(c, "appended")["reclaimable_bytes"] == 0
+    for name, version in ("a", 0), ("b", 2), ("c", 2), ("d", 7):
+        cli(c, "savepoint", "create", name, "--version", version)
+    assert "5 versions would expire" in cli(c, "clean", "--keep", 1, "--dry-run")
+    assert c.participants[0].metric("tidegate_disk_free_bytes") > 0
 
 
 def test_failover(cluster):

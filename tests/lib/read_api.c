@@ -110,10 +110,10 @@ static void changes(void *ctx, struct http_exchange *exchange, const struct http
 static void on_request(void *ctx, struct http_exchange *exchange)
 {
     static const struct http_route routes[] = {
-        {"GET", "/api/{db}/{table}/_scan", scan},
-        {"GET", "/api/{db}/{table}/_get", get},
-        {"GET", "/api/{db}/{table}/_range", range},
-        {"GET", "/api/{db}/{table}/_changes", changes},
+        {"GET", "/api/{db}/{table}/_scan", scan, HTTP_NO_BODY},
+        {"GET", "/api/{db}/{table}/_get", get, HTTP_NO_BODY},
+        {"GET", "/api/{db}/{table}/_range", range, HTTP_NO_BODY},
+        {"GET", "/api/{db}/{table}/_changes", changes, HTTP_NO_BODY},
     };
 
     http_router_dispatch(routes, sizeof routes / sizeof routes[0], ctx, exchange);

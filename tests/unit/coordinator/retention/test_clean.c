@@ -567,7 +567,7 @@ static void test_dry_run_predicts_the_clean(void **state)
     OK(f, QUERY_CLEAN, "keep=2&dry_run=true");
     assert_has(f, kept);
     assert_has(
-        f, "'expiring_versions':7,'latest_bytes':600,'live_bytes':3600,'reclaimable_bytes':3000");
+        f, "'expiring_versions':5,'latest_bytes':600,'live_bytes':3600,'reclaimable_bytes':3000");
     assert_int_equal(read_at(f, READ_EARLIEST, 0), 0);
     OK(f, QUERY_CLEAN, "keep=2");
     assert_has(f, kept);

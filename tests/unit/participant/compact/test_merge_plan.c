@@ -63,7 +63,7 @@ static void test_report_accounts_for_every_byte(void **state)
     (void)state;
     for (version_t i = 0; i < BASES; i++)
         runs[i] = run_of(11 * i + 1, 11 * i + 11, true, 100, 200);
-    garbage_report(&(struct tablet_state){.manifest = &manifest}, &report);
+    garbage_report(&(struct tablet_state){.manifest = &manifest}, true, &report);
     assert_int_equal(report.reclaimable_bytes, runs[0].history.bytes / 2);
     assert_int_equal(report.live_bytes + report.reclaimable_bytes, manifest_bytes(&manifest));
     assert_int_equal(report.span_count, REPORT_SPANS_MAX);
