@@ -230,9 +230,9 @@ static int select_keys(const struct read_request *request, const struct msg_read
 {
     struct key from;
     struct key to = {0};
-    const struct key *end = request->kind == READ_GET ? &from : &to;
     int err =
         key_open(&point->schema, &request->zone, request->from, request->from_count, &from, msg);
+    const struct key *end = request->kind == READ_GET ? &from : &to;
 
     if (err == 0)
         err = key_open(&point->schema, &request->zone, request->to, request->to_count, &to, msg);
