@@ -64,7 +64,6 @@ class LoopDisk:
             file.truncate(size)
         no_reserve = ["-m", "0"] if fs == "ext4" else []
         subprocess.run([f"mkfs.{fs}", "-q", *no_reserve, self.image], check=True)
-        os.makedirs(self.path)
         try:
             self.mount()
         except subprocess.CalledProcessError as error:
@@ -77,6 +76,7 @@ class LoopDisk:
         subprocess.run(["sync", "--file-system", self.path], check=True)
 
     def mount(self):
+        os.makedirs(self.path)
         subprocess.run(["mount", "-o", "loop", self.image, self.path], check=True)
 
     def unmount(self):
@@ -85,6 +85,9 @@ class LoopDisk:
             lambda: subprocess.run(["umount", self.path]).returncode == 0,
             every=0.3,
         )
+        # Detaches the copies in mount namespaces that were created meanwhile. They would keep a
+        # failed file system alive, and mount() would get it back.
+        os.rmdir(self.path)
 
     def fill(self):
         """Uses up all free space."""
