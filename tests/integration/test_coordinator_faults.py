@@ -45,6 +45,19 @@ def test_stopping_leader_hands_over(cluster):
         wait_until("a stopping leader transfers leadership", stop_leader)
 
 
+def compact_logs(c):
+    """Writes large entries until the running coordinators have discarded their older ones."""
+    metric = "tidegate_raft_snapshots_taken"
+    before = {node: node.metric(metric) for node in c.coordinators if node.alive()}
+
+    def compacted():
+        c.create_table("wide", ", ".join(f"c{i:060} INT" for i in range(200)))
+        c.sql("DROP TABLE d.wide")
+        return all(node.metric(metric) >= count + 4 for node, count in before.items())
+
+    wait_until("four snapshots are taken", compacted, every=0)
+
+
 @pytest.mark.slow
 def test_snapshot_install_survives_kills(cluster):
     """The sleeps only randomize when the kills happen."""
@@ -54,7 +67,8 @@ def test_snapshot_install_survives_kills(cluster):
     with background.Loads(c, "t", threads=3) as loads:
         lagging = rng.choice(c.coordinators)
         lagging.kill()
-        loads.wait_progress(200)  # enough that it needs a snapshot
+        loads.wait_progress(200)
+        compact_logs(c)
         lagging.start(wait=False)
         for _ in range(tide.scale(10, 30, 500)):
             node = rng.choice(c.coordinators)

@@ -51,11 +51,15 @@ class History:
         self.latest = self.horizon = 0
         self.saved = set()
         self.pending = {}  # the changes of precommitted transactions
-        c.sql(f"CREATE TABLE d.t {TABLES[kind]} AUTO PARTITION BY LIST(p) () "
-              "DISTRIBUTED BY HASH(k) BUCKETS 2")
+        c.sql(
+            f"CREATE TABLE d.t {TABLES[kind]} AUTO PARTITION BY LIST(p) () "
+            "DISTRIBUTED BY HASH(k) BUCKETS 2"
+        )
 
     def call(self, route, method="GET", **query):
-        address = self.random.choice(self.c.participants).http if method == "GET" else self.c.address()
+        address = (
+            self.random.choice(self.c.participants).http if method == "GET" else self.c.address()
+        )
         text = urllib.parse.urlencode(query, doseq=True, quote_via=urllib.parse.quote)
         response = tide.request(address, method, f"/api/d/t/{route}?{text}")
         assert response.status == 200, response.text()
@@ -82,16 +86,31 @@ class History:
             headers["negative"], ops = "true", ["subtract"]
         elif self.kind in ("unique", "sequence"):
             omitted, ops = choice([[], ["n"], ["a"]]), ["update", "update", "delete"]
-            headers |= {"merge_type": "MERGE", "delete": "op = 'delete'", "partial_columns": str(bool(omitted))}
+            headers |= {
+                "merge_type": "MERGE",
+                "delete": "op = 'delete'",
+                "partial_columns": str(bool(omitted)),
+            }
         computed = {"p": "x % 3", "n": "x", "a": "concat('[', nullif(x % 4, 0), ']')"}
-        headers["columns"] = "k,x,op," + ",".join(f"{name}={text}" for name, text in computed.items() if name not in omitted)
+        headers["columns"] = "k,x,op," + ",".join(
+            f"{name}={text}" for name, text in computed.items() if name not in omitted
+        )
         keys = [0, *self.random.choices(range(5), k=choice([0, 12]))]
         rows = [(k, self.random.randint(1, 9 + self.latest), choice(ops)) for k in keys]
         body = "".join(f"{k}\t{x}\t{op}\n" for k, x, op in rows)
         txn = self.c.load_ok("t", body.encode(), headers)["TxnId"]
         self.pending[txn] = [
-            {"_op": op, "_omitted": omitted, "p": x % 3, "k": k, "n": x, "a": [x % 4] if x % 4 else None}
-            for k, x, op in rows if k < 4]
+            {
+                "_op": op,
+                "_omitted": omitted,
+                "p": x % 3,
+                "k": k,
+                "n": x,
+                "a": [x % 4] if x % 4 else None,
+            }
+            for k, x, op in rows
+            if k < 4
+        ]
         if headers["two_phase_commit"] == "false":
             self.publish(self.pending.pop(txn))
 
@@ -129,7 +148,9 @@ class History:
         self.check(self.horizon)
         self.call("_clean", "POST", keep=2)
         self.horizon = max(self.latest - 1, 0)
-        self.versions = {v: i for v, i in self.versions.items() if v >= self.horizon or v in self.saved}
+        self.versions = {
+            v: i for v, i in self.versions.items() if v >= self.horizon or v in self.saved
+        }
 
     def check(self, version):
         rows = visible(self.versions[version].values())
@@ -154,7 +175,12 @@ class History:
 
 @pytest.mark.parametrize("kind", TABLES)
 def test_history_matches_model(cluster, kind):
-    c = cluster(1, 3, coordinator=["clean_interval_ms=50"], participant=[*tide.AGGRESSIVE_COMPACTION, "heartbeat_ms=100"])
+    c = cluster(
+        1,
+        3,
+        coordinator=["clean_interval_ms=50"],
+        participant=[*tide.AGGRESSIVE_COMPACTION, "heartbeat_ms=100"],
+    )
     c.sql("CREATE DATABASE d")
     history = History(c, kind, tide.seeded_random())
     history.run(tide.scale(15, 30, 150))
@@ -172,7 +198,9 @@ def test_history_matches_model(cluster, kind):
 def test_conditions_decide_only_by_valid_input(cluster):
     c = cluster(1, 1)
     c.sql("CREATE DATABASE d")
-    c.sql(f"CREATE TABLE d.t (k INT, n INT, a ARRAY<INT>, id BIGINT AUTO_INCREMENT) UNIQUE KEY(k) {MERGE_ON_WRITE})")
+    c.sql(
+        f"CREATE TABLE d.t (k INT, n INT, a ARRAY<INT>, id BIGINT AUTO_INCREMENT) UNIQUE KEY(k) {MERGE_ON_WRITE})"
+    )
     c.load_ok("t", b"1\t5\t[1]\t7")
     merge = {"merge_type": "MERGE", "delete": "n IS NULL"}
     for headers, message in [
@@ -193,13 +221,21 @@ def test_conditions_decide_only_by_valid_input(cluster):
 def test_invalid_sequence_value_is_filtered(cluster):
     c = cluster(1, 1)
     c.sql("CREATE DATABASE d")
-    c.sql("CREATE TABLE d.t (k INT) UNIQUE KEY(k) PROPERTIES ('function_column.sequence_type' = 'INT')")
+    c.sql(
+        "CREATE TABLE d.t (k INT) UNIQUE KEY(k) PROPERTIES ('function_column.sequence_type' = 'INT')"
+    )
     for columns in "k,s", "k,x,s=x", "k,x,s=x+0":
         for merge_type in "APPEND", "DELETE":
-            headers = {"columns": columns, "function_column.sequence_col": "s", "merge_type": merge_type}
+            headers = {
+                "columns": columns,
+                "function_column.sequence_col": "s",
+                "merge_type": merge_type,
+            }
             c.load_ok("t", b"1\t\\N\n1\t5", headers)
             for value in b"1700000000000", b"2026-01-01":
-                tide.assert_load_failed(c.load("t", b"1\t" + value, headers), "too many filtered rows")
+                tide.assert_load_failed(
+                    c.load("t", b"1\t" + value, headers), "too many filtered rows"
+                )
 
 
 def test_dry_run_counts_dropped_partitions(cluster):

@@ -26,7 +26,11 @@ STORED = [
     (JSON | {"jsonpaths": '["$.k","$.k"]'}, OBJECT, "1"),
     (JSON | {"json_root": "$.r"}, b'{"r":%s}' % OBJECT, "new"),
     (JSON | {"strip_outer_array": "true"}, b"[%s]" % OBJECT, "new"),
-    (JSON | {"strip_outer_array": "true", "read_json_by_line": "true"}, b'[{"k":1}]\n[%s]' % OBJECT, "new"),
+    (
+        JSON | {"strip_outer_array": "true", "read_json_by_line": "true"},
+        b'[{"k":1}]\n[%s]' % OBJECT,
+        "new",
+    ),
     (JSON | {"num_as_string": "true"}, b'{"k":1,"v":%d}' % 3**70, str(3**70)),
     ({"merge_type": "DELETE"}, ROW, None),
     ({"merge_type": "MERGE", "delete": "v = 'new'"}, ROW, None),
