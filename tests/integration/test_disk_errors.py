@@ -122,7 +122,9 @@ def test_enospc_is_recoverable(cluster):
         file = data_files(node)[path]
         with InjectedError(node, "pwrite64,pwritev,writev", "ENOSPC", file):
             response = c.load("t", body_of(90, lines), {"column_separator": ",", "label": "full"})
-            assert_load_failed(response, "disk full: no space left on participant 1; add disk space")
+            assert_load_failed(
+                response, "disk full: no space left on participant 1; add disk space"
+            )
             assert len(c.scan("t", "&columns=k")) == rows
         c.load_eventually(
             "t", body_of(path, lines), {"column_separator": ",", "label": f"again-{lines}"}
