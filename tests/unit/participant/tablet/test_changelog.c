@@ -522,6 +522,7 @@ static void test_unfinished_import_leaves_nothing(void **state)
     receive(&import);
     assert_true(count_chunks(&b) > chunks);
     changelog_change_close(&import.change); /* a crash */
+    buf_close(&import.spans);
     check(&b, 0, 30, 11);
     assert_int_equal(count_chunks(&b), chunks);
 
