@@ -27,6 +27,7 @@ enum {
     NODE_SLOW_COMMIT_MS = 2000,
     NODE_NO_SEGMENT_MS_MAX = 15 * 1000, /* limit for preallocating a segment */
     NODE_STALL_MS_MIN = 100,            /* shorter event loop delays are not reported */
+    NODE_PAUSE_MS = 5000, /* a longer one means that the process or machine was suspended */
     /* A leader steps down if a log write takes longer than this and two election timeouts. */
     NODE_APPEND_STEP_DOWN_MS = 1200,
     /* The process exits if a log write takes longer than this despite free space. */
@@ -52,6 +53,7 @@ struct raft_node {
     struct loop_timer *pulse; /* detects event loop stalls and slow writes */
     struct loop_timer *due;   /* wakes barriers that wait for a timestamp */
     uint64_t pulse_ms;        /* when pulse last fired */
+    uint64_t resumed_ms;      /* when the last pause ended */
     uint64_t stalls;
     uint64_t disk_free_bytes;
     uint64_t no_segment_since_ms; /* when libraft ran out of segments, or 0 */
@@ -138,6 +140,21 @@ static void node_update_admission(struct raft_node *node)
     raft_core_set_disk(&node->core, disk);
 }
 
+static bool node_pulse_was_paused(const struct raft_node *node, uint64_t now_ms)
+{
+    return now_ms - node->pulse_ms > node->options.heartbeat_ms + (uint64_t)NODE_PAUSE_MS;
+}
+
+/* After a pause, timers fire before finished I/O is reported. The disk is therefore at fault only
+ * if the process has been running for the whole limit. */
+static bool node_disk_is_overdue(const struct raft_node *node, uint64_t age_ms, uint64_t limit_ms)
+{
+    uint64_t now_ms = clock_monotonic_ms(node->core.options.clock);
+
+    return age_ms > limit_ms && !node_pulse_was_paused(node, now_ms) &&
+           now_ms - node->resumed_ms > limit_ms;
+}
+
 /* Steps down if log writes stall. A full disk may recover, but one that stalls despite free space
  * is treated as failed. */
 static void node_watch_append(struct raft_node *node)
@@ -148,7 +165,8 @@ static void node_watch_append(struct raft_node *node)
         limit_ms = NODE_APPEND_STEP_DOWN_MS;
     if (age_ms > limit_ms)
         raft_core_step_down(&node->core, "Raft log writes are stalled");
-    if (age_ms > NODE_APPEND_FATAL_MS && node->local_disk == PROPOSER_DISK_OK)
+    if (node_disk_is_overdue(node, age_ms, NODE_APPEND_FATAL_MS) &&
+        node->local_disk == PROPOSER_DISK_OK)
         node_fatal(node, "Raft log write stalled for 20 s despite free space; check the disk");
 }
 
@@ -185,7 +203,7 @@ static void node_watch_segments(struct raft_node *node, uint64_t now_ms)
     }
     if (node->no_segment_since_ms == 0)
         node->no_segment_since_ms = now_ms;
-    if (now_ms - node->no_segment_since_ms > NODE_NO_SEGMENT_MS_MAX)
+    if (node_disk_is_overdue(node, now_ms - node->no_segment_since_ms, NODE_NO_SEGMENT_MS_MAX))
         node_fatal(node, "could not create Raft log segment despite free space; check the disk");
 }
 
@@ -211,6 +229,8 @@ static void node_on_pulse(void *data)
     uint64_t now = clock_monotonic_ms(node->core.options.clock);
     uint64_t late = now - node->pulse_ms;
     uint64_t limit = 2 * (uint64_t)node->options.heartbeat_ms;
+    if (node_pulse_was_paused(node, now))
+        node->resumed_ms = now;
     node->pulse_ms = now;
     node_watch_append(node);
     if (late > limit && late > NODE_STALL_MS_MIN) {

@@ -5,6 +5,7 @@ acknowledged load is lost, and the faulty one recovers."""
 
 import itertools
 import shutil
+import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -43,6 +44,22 @@ def test_stopping_leader_hands_over(cluster):
 
     for _ in range(tide.scale(2, 3, 20)):
         wait_until("a stopping leader transfers leadership", stop_leader)
+
+
+@pytest.mark.slow
+def test_long_pause_is_not_a_disk_failure(cluster):
+    """Under load, a log write is likely to be in flight on some node when it is suspended."""
+    c = cluster(3, 1)
+    create_schema(c)
+    with background.Loads(c, "t", threads=16) as loads:
+        loads.wait_progress(100)
+        for node in c.coordinators:
+            node.signal(signal.SIGSTOP)
+        time.sleep(21)  # the fault itself: longer than a log write may take
+        for node in c.coordinators:
+            node.signal(signal.SIGCONT)
+        loads.wait_progress(100)
+    assert all(node.alive() for node in c.coordinators)
 
 
 def compact_logs(c):
