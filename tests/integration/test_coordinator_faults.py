@@ -46,22 +46,6 @@ def test_stopping_leader_hands_over(cluster):
         wait_until("a stopping leader transfers leadership", stop_leader)
 
 
-@pytest.mark.slow
-def test_long_pause_is_not_a_disk_failure(cluster):
-    """Under load, a log write is likely to be in flight on some node when it is suspended."""
-    c = cluster(3, 1)
-    create_schema(c)
-    with background.Loads(c, "t", threads=16) as loads:
-        loads.wait_progress(100)
-        for node in c.coordinators:
-            node.signal(signal.SIGSTOP)
-        time.sleep(21)  # the fault itself: longer than a log write may take
-        for node in c.coordinators:
-            node.signal(signal.SIGCONT)
-        loads.wait_progress(100)
-    assert all(node.alive() for node in c.coordinators)
-
-
 def compact_logs(c):
     """Writes large entries until the running coordinators have discarded their older ones."""
     metric = "tidegate_raft_snapshots_taken"
@@ -206,3 +190,24 @@ def test_leader_disk_fault(cluster, inject, repair):
     c.wait_equal_states()
     assert c.scan("u") == sorted([str(k)] for k in range(41))
     loads.verify(allow_failed=True)
+
+
+@pytest.mark.privileged
+def test_long_pause_is_not_a_disk_failure(cluster):
+    """The disk is frozen only to keep a log write in flight until the process is suspended."""
+    c = cluster(1, 1)
+    create_schema(c)
+    node = c.coordinators[0]
+    node.stop()
+    disk = LoopDisk(node, DISK_BYTES)
+    node.start()
+    with background.Loads(c, "t") as loads:
+        loads.wait_progress()
+        disk.freeze()
+        time.sleep(1)  # the node may block in the write, so it cannot be asked
+        node.signal(signal.SIGSTOP)
+        disk.thaw()
+        time.sleep(21)  # longer than a log write may take
+        node.signal(signal.SIGCONT)
+        loads.wait_progress()
+    assert node.alive()
