@@ -122,10 +122,13 @@ static int write_extents(struct store *store, const struct rowset_meta *meta, st
     }
     while (err == 0 && pending->len >= (finish ? 1 : step)) {
         self.bytes = slice_of(pending->data, pending->len < step ? pending->len : step);
-        err = run_store_check_space(store, self.bytes.len + EXTENT_64K_BYTES, flags);
+        /* A flush and a merge must not both count on the same free space. */
+        uint64_t others = atomic_fetch_add(&store->run_bytes_in_flight, self.bytes.len);
+        err = run_store_check_space(store, others + self.bytes.len + EXTENT_64K_BYTES, flags);
         if (err == 0)
             err = store_writer_run(store->block_writer[BLOCKS_64K], flags & RUN_RECLAIMS,
                                    self.bytes.len, apply_extents, &self);
+        atomic_fetch_sub(&store->run_bytes_in_flight, self.bytes.len);
         self.offset += self.bytes.len;
         buf_consume(pending, self.bytes.len);
     }

@@ -20,6 +20,7 @@ struct store {
     int lock_fd; /* holds the lock on DATA/lock */
     struct store_options options;
     struct disk_reserve *disk;
+    atomic_uint_fast64_t run_bytes_in_flight; /* extents that passed or await the space check */
     struct lmdb_env meta;
     struct lmdb_env blocks[BLOCK_CLASSES];
     MDB_dbi db_meta;

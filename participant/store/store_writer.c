@@ -99,16 +99,20 @@ static void log_no_space(const struct store_writer *writer, uint64_t wanted, uin
 }
 
 /* Like available_space, but reclaims fresh pages if needed. They become usable only after another
- * commit, which would never happen if every job were rejected for lack of space. */
+ * commit, which would never happen if every job were rejected for lack of space. Essential jobs
+ * count too, or they would grow the file into the disk reserve, which is never given back. */
 static int reclaim_space(struct store_writer *writer, const struct store_job *list,
                          uint64_t *available)
 {
     struct lmdb_pages pages;
     uint64_t wanted = 0;
-    for (const struct store_job *job = list; job != NULL; job = job->next)
+    uint64_t total = 0;
+    for (const struct store_job *job = list; job != NULL; job = job->next) {
         wanted += job->essential ? 0 : job->bytes;
+        total += job->bytes;
+    }
     int err = available_space(writer, available, &pages);
-    if (err == 0 && *available < wanted && pages.fresh >= ADVANCE_PAGES_MIN &&
+    if (err == 0 && *available < total && pages.fresh >= ADVANCE_PAGES_MIN &&
         lmdb_env_advance(writer->env) == 0)
         err = available_space(writer, available, &pages);
     if (err == 0 && *available < wanted)
