@@ -38,13 +38,37 @@ static bool has_space(struct store *store, bool count_free, uint64_t bytes, bool
            (count_free && bytes + 2 * reserve <= free_bytes + store_reusable_bytes(store));
 }
 
+/* Cleaning bulk loads frees pages only in the file of large extents. Counts half of them, because an
+ * extent needs consecutive pages. */
+static bool fits_large_extents(struct store *store, uint64_t bytes)
+{
+    struct lmdb_env *env = &store->blocks[BLOCKS_256K];
+    struct lmdb_pages pages;
+
+    return bytes > EXTENT_64K_BYTES && lmdb_env_pages(env, true, &pages) == 0 &&
+           bytes <= (pages.usable + pages.fresh) * env->page_bytes / 2;
+}
+
+/* Runs go to the file of small extents, except that cleaning prefers any free pages to the reserve. */
+static int find_space(struct store *store, uint64_t bytes, unsigned flags, enum block_class *file)
+{
+    *file = BLOCKS_64K;
+    /* Counting free pages is slow and rarely needed. */
+    if (has_space(store, false, bytes, false) || has_space(store, true, bytes, false))
+        return 0;
+    if (!(flags & RUN_RECLAIMS))
+        return TG_NOSPACE;
+    if (fits_large_extents(store, bytes)) {
+        *file = BLOCKS_256K;
+        return 0;
+    }
+    return has_space(store, true, bytes, true) ? 0 : TG_NOSPACE;
+}
+
 int run_store_check_space(struct store *store, uint64_t bytes, unsigned flags)
 {
-    bool reclaims = flags & RUN_RECLAIMS;
-    /* Counting free pages is slow and rarely needed. */
-    return has_space(store, false, bytes, reclaims) || has_space(store, true, bytes, reclaims)
-               ? 0
-               : TG_NOSPACE;
+    enum block_class file;
+    return find_space(store, bytes, flags, &file);
 }
 
 struct change {
@@ -83,6 +107,7 @@ static int commit_change(struct store *store, struct change *change)
 
 struct extents {
     MDB_dbi database;
+    size_t extent_bytes;
     const struct rowset_meta *meta;
     uint64_t offset;
     struct slice bytes;
@@ -91,13 +116,13 @@ struct extents {
 static int apply_extents(void *data, struct lmdb_txn *txn)
 {
     const struct extents *self = data;
-    for (size_t at = 0; at < self->bytes.len; at += EXTENT_64K_BYTES) {
+    for (size_t at = 0; at < self->bytes.len; at += self->extent_bytes) {
         size_t left = self->bytes.len - at;
         struct store_key key;
         store_key_block(&key, self->meta->tablet, self->meta->rowset, self->offset + at);
         lmdb_txn_put(
             txn, self->database, store_key_slice(&key),
-            slice_of(self->bytes.data + at, left < EXTENT_64K_BYTES ? left : EXTENT_64K_BYTES));
+            slice_of(self->bytes.data + at, left < self->extent_bytes ? left : self->extent_bytes));
     }
     return txn->err;
 }
@@ -107,9 +132,7 @@ static int write_extents(struct store *store, const struct rowset_meta *meta, st
 {
     bool finish = flags & RUN_FINISH;
     const size_t step = RUN_WRITE_BYTES / EXTENT_64K_BYTES * EXTENT_64K_BYTES;
-    struct extents self = {.database = store->db_block[BLOCKS_64K],
-                           .meta = meta,
-                           .offset = meta->bytes - pending->len};
+    struct extents self = {.meta = meta, .offset = meta->bytes - pending->len};
     size_t partial = pending->len % EXTENT_64K_BYTES;
     int err = 0;
 
@@ -124,10 +147,13 @@ static int write_extents(struct store *store, const struct rowset_meta *meta, st
         self.bytes = slice_of(pending->data, pending->len < step ? pending->len : step);
         /* A flush and a merge must not both count on the same free space. */
         uint64_t others = atomic_fetch_add(&store->run_bytes_in_flight, self.bytes.len);
-        err = run_store_check_space(store, others + self.bytes.len + EXTENT_64K_BYTES, flags);
+        enum block_class file;
+        err = find_space(store, others + self.bytes.len + EXTENT_64K_BYTES, flags, &file);
+        self.database = store->db_block[file];
+        self.extent_bytes = file == BLOCKS_64K ? EXTENT_64K_BYTES : EXTENT_256K_BYTES;
         if (err == 0)
-            err = store_writer_run(store->block_writer[BLOCKS_64K], flags & RUN_RECLAIMS,
-                                   self.bytes.len, apply_extents, &self);
+            err = store_writer_run(store->block_writer[file], flags & RUN_RECLAIMS, self.bytes.len,
+                                   apply_extents, &self);
         atomic_fetch_sub(&store->run_bytes_in_flight, self.bytes.len);
         self.offset += self.bytes.len;
         buf_consume(pending, self.bytes.len);
