@@ -314,8 +314,26 @@ static int track_oldest_reader(const char *line, void *ctx)
     return 0;
 }
 
-static void classify_free_pages(const MDB_val *key, const MDB_val *value, size_t oldest,
-                                size_t last, struct lmdb_pages *pages)
+/* `list` is a count followed by page numbers in descending order. A range that continues in another
+ * list is not recognized, so the result may be too high. */
+static uint64_t count_fragments(const MDB_val *list, size_t count, uint32_t extent_pages)
+{
+    size_t previous = 0, length = 0, extents = 0;
+
+    for (size_t i = 1; i <= count && i < list->mv_size / sizeof count; i++) {
+        size_t page;
+
+        memcpy(&page, (const uint8_t *)list->mv_data + i * sizeof page, sizeof page);
+        length = page + 1 == previous ? length + 1 : 1;
+        previous = page;
+        extents += length % extent_pages == 0;
+    }
+    return count - extents * extent_pages;
+}
+
+static void classify_free_pages(const struct lmdb_env *env, const MDB_val *key,
+                                const MDB_val *value, size_t oldest, size_t last,
+                                struct lmdb_pages *pages)
 {
     size_t freed_by = 0;
     size_t count = 0;
@@ -323,6 +341,8 @@ static void classify_free_pages(const MDB_val *key, const MDB_val *value, size_t
         return;
     memcpy(&freed_by, key->mv_data, sizeof freed_by);
     memcpy(&count, value->mv_data, sizeof count);
+    if (freed_by < oldest && env->extent_pages > 0)
+        pages->fragmented += count_fragments(value, count, env->extent_pages);
     if (freed_by < oldest)
         pages->usable += count;
     else if (freed_by == last)
@@ -347,7 +367,7 @@ static int count_free(struct lmdb_env *env, size_t last, struct lmdb_pages *page
     code = mdb_cursor_open(txn, 0, &cursor);
     if (code == 0) {
         while ((code = mdb_cursor_get(cursor, &key, &value, MDB_NEXT)) == 0)
-            classify_free_pages(&key, &value, oldest, last, pages);
+            classify_free_pages(env, &key, &value, oldest, last, pages);
         mdb_cursor_close(cursor);
     }
     mdb_txn_abort(txn);

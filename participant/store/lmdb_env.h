@@ -25,6 +25,7 @@ struct lmdb_env {
     int lock_fd; /* lock.mdb, or -1; valid while `env` is set */
     uint64_t map_bytes;
     uint32_t page_bytes;
+    uint32_t extent_pages; /* set by the owner if values have a fixed size; else 0 */
 };
 
 /* Opens dir/name, creating it durably if missing. map_bytes is the address space to reserve,
@@ -44,12 +45,13 @@ int lmdb_env_shrink(struct lmdb_env *env, uint64_t *freed_bytes, struct tg_errms
 int lmdb_env_database(struct lmdb_env *env, const char *name, MDB_dbi *database);
 
 struct lmdb_pages {
-    uint64_t map;    /* size of the map */
-    uint64_t last;   /* high-water mark, including free pages */
-    uint64_t usable; /* free and reusable by the next transaction */
-    uint64_t fresh;  /* freed by the last transaction; reusable after one more commit */
-    uint64_t pinned; /* free, but still visible to a reader */
-    uint64_t spare;  /* allocated on disk beyond `last` */
+    uint64_t map;        /* size of the map */
+    uint64_t last;       /* high-water mark, including free pages */
+    uint64_t usable;     /* free and reusable by the next transaction */
+    uint64_t fragmented; /* usable, but not in ranges of extent_pages */
+    uint64_t fresh;      /* freed by the last transaction; reusable after one more commit */
+    uint64_t pinned;     /* free, but still visible to a reader */
+    uint64_t spare;      /* allocated on disk beyond `last` */
 };
 /* Counts pages. Without scan_free_list, only `map` and `last` are set. */
 int lmdb_env_pages(struct lmdb_env *env, bool scan_free_list, struct lmdb_pages *pages);

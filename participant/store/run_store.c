@@ -38,15 +38,14 @@ static bool has_space(struct store *store, bool count_free, uint64_t bytes, bool
            (count_free && bytes + 2 * reserve <= free_bytes + store_reusable_bytes(store));
 }
 
-/* Cleaning bulk loads frees pages only in the file of large extents. Counts half of them, because an
- * extent needs consecutive pages. */
+/* Cleaning bulk loads frees pages only in the file of large extents. */
 static bool fits_large_extents(struct store *store, uint64_t bytes)
 {
     struct lmdb_env *env = &store->blocks[BLOCKS_256K];
     struct lmdb_pages pages;
 
     return bytes > EXTENT_64K_BYTES && lmdb_env_pages(env, true, &pages) == 0 &&
-           bytes <= (pages.usable + pages.fresh) * env->page_bytes / 2;
+           bytes <= (pages.usable - pages.fragmented + pages.fresh) * env->page_bytes;
 }
 
 /* Runs go to the file of small extents, except that cleaning prefers any free pages to the reserve. */

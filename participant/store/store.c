@@ -308,6 +308,7 @@ static int open_parts(struct store *store, struct tg_errmsg *msg)
     }
     if (err != 0)
         return err;
+    store->blocks[BLOCKS_256K].extent_pages = EXTENT_256K_BYTES / store->meta.page_bytes + 1;
     store->meta.disk = store->disk;
     for (int i = 0; i < BLOCK_CLASSES; i++)
         store->blocks[i].disk = store->disk;

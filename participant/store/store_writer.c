@@ -80,7 +80,7 @@ static int available_space(struct store_writer *writer, uint64_t *available,
         return err;
     uint64_t left = pages->map + pages->usable - pages->last;
     *available = left > reserve ? (left - reserve) * env->page_bytes : 0;
-    uint64_t reusable = pages->usable + pages->spare;
+    uint64_t reusable = pages->usable - pages->fragmented + pages->spare;
     if (growth < UINT64_MAX / 2 && reusable > RESERVE_PAGES_MIN)
         growth += (reusable - RESERVE_PAGES_MIN) * env->page_bytes;
     if (growth < *available)

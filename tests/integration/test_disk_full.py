@@ -14,13 +14,12 @@ from tide import request, wait_until
 pytestmark = pytest.mark.privileged
 
 MIB = 1 << 20
-DISK_BYTES = 64 * MIB
 
 
-def move_to_small_disk(node):
+def move_to_small_disk(node, reserve_mib=8):
     node.stop()
-    disk = faults.LoopDisk(node, DISK_BYTES)
-    node.set_option("disk_reserve_bytes", "8m")
+    disk = faults.LoopDisk(node, (56 + reserve_mib) * MIB)
+    node.set_option("disk_reserve_bytes", f"{reserve_mib}m")
     node.start()
     return disk
 
@@ -121,7 +120,8 @@ def test_clean_recovers_full_disk(cluster, key_model, buckets):
     """With many buckets, rowsets are small and fill another of the store's files."""
     c = cluster(1, 1, participant=["heartbeat_ms=100"])
     node = c.participants[0]
-    move_to_small_disk(node)
+    # Cleaning may use a quarter of the reserve, and needs up to three copies of the 1 MiB it keeps.
+    move_to_small_disk(node, reserve_mib=16)
     c.sql("CREATE DATABASE d")
     c.create_table("t", "k INT, v STRING", key_model, buckets=buckets)
     for _ in range(2):
