@@ -50,8 +50,9 @@ RECORD_DECLARE(partition_range, PARTITION_RANGE_FIELDS);
     /* The rest is set in the catalog only. */                                                     \
     F(ADDED(UINT(version_t)), created) /* the table's last committed version at that time */       \
     F(ADDED(UINT(version_t)), written) /* the last visible version that changed it, or 0 */        \
-    F(ADDED(UINT(version_t)), emptied) /* the same for TRUNCATE, of it or of the table */          \
-    F(ADDED(UINT(uint64_t)), row_estimate)
+    F(ADDED(UINT(version_t)), emptied) /* the same for TRUNCATE and overwrite */                   \
+    F(ADDED(UINT(uint64_t)), row_estimate)                                                         \
+    F(ADDED(UINT(version_t)), changed) /* the last committed version to write or drop it */
 RECORD_DECLARE(partition, PARTITION_FIELDS);
 
 #define PARTITION_MAP_FIELDS(F)                                                                   \

@@ -46,8 +46,10 @@ void txn_chain_add(const struct txn *txn, const struct txn_publish_tablet *publi
                    struct tablet *tablet)
 {
     const struct txn_table_ref *ref = &txn->tables[publish->table_index];
-    struct chain_version version = {
-        .version = ref->version, .prev = publish->prev, .txn = txn->id, .replace = ref->truncate};
+    struct chain_version version = {.version = ref->version,
+                                    .prev = publish->prev,
+                                    .txn = txn->id,
+                                    .replace = publish->replace};
     for (uint32_t i = 0; i < txn->load_count; i++)
         version.rowset_count += txn_load_part(&txn->loads[i], tablet->id) != NULL;
     version_chain_add(&tablet->chain, &version);
@@ -58,12 +60,15 @@ void txn_chain_add(const struct txn *txn, const struct txn_publish_tablet *publi
     }
 }
 
-static void add_publish(struct txn *txn, uint32_t table_index, struct tablet *tablet,
-                        version_t version)
+static void add_publish(struct txn *txn, uint32_t table_index, struct tablet *tablet, bool replace)
 {
+    version_t version = txn->tables[table_index].version;
     struct txn_publish_tablet *publish = &txn->publish[txn->publish_count++];
-    *publish = (struct txn_publish_tablet){
-        .tablet = tablet->id, .table_index = table_index, .prev = tablet_last_touched(tablet)};
+    *publish = (struct txn_publish_tablet){.tablet = tablet->id,
+                                           .table_index = table_index,
+                                           .prev = tablet_last_touched(tablet),
+                                           .replace = replace};
+    tablet_partition(tablet)->changed = version;
     tablet_touch(tablet, version);
     txn_chain_add(txn, publish, tablet);
 }
@@ -79,7 +84,7 @@ static bool commit_table(struct state *state, struct txn *txn, uint32_t table_in
     txn->publish =
         state_realloc(txn->publish, txn->publish_count + (size_t)written, sizeof *txn->publish);
     for (uint32_t i = 0; i < written; i++) {
-        add_publish(txn, table_index, writes[i].tablet, ref->version);
+        add_publish(txn, table_index, writes[i].tablet, false);
         marked = replica_missed(&state->catalog, writes[i].tablet, writes[i].sealed,
                                 writes[i].planned, ref->version) ||
                  marked;
@@ -117,9 +122,8 @@ static void statement_label(const struct state *state, db_id db, const char *sta
         snprintf(label, LABEL_BYTES, "%s.%" PRIu64, statement, state->next_txn);
 }
 
-/* Commits a replacecommit that so far publishes nothing. */
-static struct txn *commit_statement(struct state *state, struct table *table, const char *statement,
-                                    bool whole_table)
+struct txn *txn_commit_statement(struct state *state, struct table *table, const char *statement,
+                                 bool whole_table)
 {
     char label[LABEL_BYTES];
     statement_label(state, table->db, statement, label);
@@ -142,7 +146,7 @@ static struct txn *commit_statement(struct state *state, struct table *table, co
 
 struct txn *txn_commit_truncate(struct state *state, struct table *table, const bool *named)
 {
-    struct txn *txn = commit_statement(state, table, "truncate", named == NULL);
+    struct txn *txn = txn_commit_statement(state, table, "truncate", named == NULL);
     txn->publish = state_alloc(table->tablet_count, sizeof *txn->publish);
     for (uint32_t i = 0; i < table->partitions.count; i++) {
         struct partition *partition = &table->partitions.list[i];
@@ -151,7 +155,7 @@ struct txn *txn_commit_truncate(struct state *state, struct table *table, const 
         if (named != NULL)
             partition_add_truncation(partition, table->committed);
         for (uint32_t bucket = 0; bucket < partition->bucket_count; bucket++)
-            add_publish(txn, 0, table->tablets[partition->first_tablet + bucket], table->committed);
+            add_publish(txn, 0, table->tablets[partition->first_tablet + bucket], true);
     }
     return txn;
 }
@@ -159,10 +163,11 @@ struct txn *txn_commit_truncate(struct state *state, struct table *table, const 
 /* The replicas are not involved: read points of later versions no longer list their tablets. */
 struct txn *txn_commit_drop(struct state *state, struct table *table, const bool *named)
 {
-    struct txn *txn = commit_statement(state, table, "drop_partition", false);
+    struct txn *txn = txn_commit_statement(state, table, "drop_partition", false);
     for (uint32_t i = 0; i < table->partitions.count; i++)
         if (named[i])
-            table->partitions.list[i].dropped = table->committed;
+            table->partitions.list[i].dropped = table->partitions.list[i].changed =
+                table->committed;
     return txn;
 }
 
@@ -180,13 +185,13 @@ static void record_replacement(struct table *table)
     }
 }
 
-static void record_visible_write(const struct txn *txn, const struct txn_table_ref *ref,
+static void record_visible_write(const struct txn *txn, const struct txn_publish_tablet *publish,
                                  struct tablet *tablet)
 {
     struct partition *partition = tablet_partition(tablet);
-    partition->written = ref->version;
-    if (ref->truncate)
-        partition->emptied = ref->version;
+    partition->written = txn->tables[publish->table_index].version;
+    if (publish->replace)
+        partition->emptied = partition->written;
     for (uint32_t i = 0; i < txn->load_count; i++) {
         const struct txn_load_tablet *part = txn_load_part(&txn->loads[i], tablet->id);
         partition->row_estimate += part != NULL ? part->rows : 0;
@@ -216,7 +221,7 @@ void txn_set_visible(struct state *state, struct txn *txn)
             table->row_estimate += txn->loads[j].table == table->id ? txn->loads[j].rows : 0;
     }
     for (uint32_t i = 0; i < txn->publish_count; i++)
-        record_visible_write(txn, &txn->tables[txn->publish[i].table_index],
+        record_visible_write(txn, &txn->publish[i],
                              catalog_tablet(&state->catalog, txn->publish[i].tablet));
     instant_add_txn(state, txn);
     struct database *database = catalog_database_by_id(&state->catalog, txn->db);

@@ -15,6 +15,9 @@ struct txn *txn_create(struct state *state, struct database *database, const cha
 void txn_set_precommitted(struct state *state, struct txn *txn);
 /* Assigns a version in every table, builds the publish list and marks replicas that missed it. */
 void txn_set_committed(struct state *state, struct txn *txn, const struct request_key *key);
+/* Creates and commits a replacecommit, labelled after the statement, that so far publishes nothing. */
+struct txn *txn_commit_statement(struct state *state, struct table *table, const char *statement,
+                                 bool whole_table);
 /* Create and commit a transaction that empties or drops each partition i with named[i] set. For a
  * truncation, NULL is the whole table. */
 struct txn *txn_commit_truncate(struct state *state, struct table *table, const bool *named);

@@ -137,7 +137,8 @@ static RECORD_DEFINE(txn_table_ref, TABLE_REF_FIELDS, );
     F(UINT(uint32_t), table_index) \
     F(UINT(version_t), prev)       \
     F(UINT(uint8_t), confirmed)    \
-    F(BOOL, lost)
+    F(BOOL, lost)                  \
+    F(ADDED(BOOL), replace)
 static RECORD_DEFINE(txn_publish_tablet, PUBLISH_TABLET_FIELDS, );
 
 static void encode_user(const void *user, struct buf *out)

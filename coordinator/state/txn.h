@@ -38,7 +38,7 @@ struct txn_table_ref {
     table_id table;
     version_t version; /* from COMMITTED on */
     bool dropped;      /* dropped after COMMITTED: counts as published (rule 15) */
-    bool truncate;     /* a replacecommit: it empties the tablets that it publishes */
+    bool truncate;     /* a replacecommit: it empties or drops partitions */
 };
 
 /* A tablet to publish. The list is fixed at COMMITTED, in order of table index and tablet id. */
@@ -48,6 +48,7 @@ struct txn_publish_tablet {
     version_t prev;       /* last version that touched the tablet before this one */
     uint8_t confirmed;    /* slots that have durably bound the version */
     bool lost;            /* declared lost by an operator; nothing to bind */
+    bool replace;         /* starts an era: rows of earlier versions are no longer visible */
 };
 
 struct txn {

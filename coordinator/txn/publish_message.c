@@ -58,7 +58,7 @@ static void add_bind(struct msg_publish *message, const struct txn *txn,
         .version = table->version,
         .prev = publish->prev,
         .txn = txn->id,
-        .replace = table->truncate,
+        .replace = publish->replace,
         .visible = visible,
     };
     add_rowsets(txn, rowsets, bind);
