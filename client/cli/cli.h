@@ -16,6 +16,7 @@ int cli_range(int argc, char **argv);
 int cli_scan(int argc, char **argv);
 int cli_changes(int argc, char **argv);
 int cli_timeline(int argc, char **argv);
+int cli_show(int argc, char **argv);
 int cli_compact(int argc, char **argv);
 int cli_clean(int argc, char **argv);
 int cli_savepoint(int argc, char **argv);

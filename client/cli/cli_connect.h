@@ -38,6 +38,30 @@ struct cli_connect {
             "idle timeout (default 60; 3600 for load)"                                          \
     }
 
+struct cli_condition {
+    const char *version, *since;
+};
+
+#define CLI_CONDITION_TABLE(condition)                                       \
+    {"if-version",                                                           \
+     0,                                                                      \
+     CLI_TEXT,                                                               \
+     &(condition).version,                                                   \
+     0,                                                                      \
+     "N",                                                                    \
+     "commit only if the table is at that version"},                         \
+    {                                                                        \
+        "if-unchanged-since", 0, CLI_TEXT, &(condition).since, 0, "N",       \
+            "commit only if no later version changed the partitions written" \
+    }
+
+/* Appends a header line; nothing if value is NULL. */
+void cli_header(struct buf *out, const char *name, const char *value);
+/* The same, for a header whose absence would remove a safeguard. An empty value, as from an unset
+ * shell variable, would count as absent, so it is sent as '' for the server to refuse. */
+void cli_guard_header(struct buf *out, const char *name, const char *value);
+void cli_condition_headers(struct buf *out, const struct cli_condition *condition);
+
 /* Returns CLI_OK, or prints an error and returns CLI_FAILED. */
 int cli_connect(const struct cli_connect *connect, struct client **client);
 /* Prints the message to stderr and returns CLI_FAILED. */

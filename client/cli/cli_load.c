@@ -112,12 +112,6 @@ static int add_headers(const struct cli_usage *usage, const struct string_list *
     return CLI_OK;
 }
 
-static void add_header(struct buf *out, const char *name, const char *value)
-{
-    if (value != NULL)
-        buf_printf(out, "%s: %s\r\n", name, value);
-}
-
 static int upload(struct client *client, const char *target, const char *headers,
                   struct load_source *source)
 {
@@ -148,6 +142,9 @@ int cli_load(int argc, char **argv)
     const char *columns = NULL;
     const char *where = NULL;
     const char *txn = NULL;
+    const char *partitions = NULL;
+    struct cli_condition condition = {0};
+    bool overwrite = false;
     bool two_phase = false;
     bool quiet = false;
     struct string_list headers = {.count = 0};
@@ -159,6 +156,9 @@ int cli_load(int argc, char **argv)
         {"separator", 's', CLI_TEXT, &separator, 0, "TEXT", "column separator (default tab)"},
         {"columns", 0, CLI_TEXT, &columns, 0, "A,B,C=EXPR", "input fields and computed columns"},
         {"where", 0, CLI_TEXT, &where, 0, "CONDITION", "load only rows that match"},
+        {"partitions", 0, CLI_TEXT, &partitions, 0, "P,Q", "load only into these partitions"},
+        {"overwrite", 0, CLI_BOOL, &overwrite, 0, NULL, "replace the table, or --partitions"},
+        CLI_CONDITION_TABLE(condition),
         {"two-phase", 0, CLI_BOOL, &two_phase, 0, NULL, "precommit only; commit it with txn"},
         {"txn", 0, CLI_TEXT, &txn, 0, "ID", "add the load to an open transaction"},
         {"header", 'H', CLI_LIST, &headers, 0, "NAME:VALUE", "additional Stream Load header"},
@@ -186,13 +186,16 @@ int cli_load(int argc, char **argv)
     if ((columns != NULL && strpbrk(columns, "\r\n") != NULL) ||
         (where != NULL && strpbrk(where, "\r\n") != NULL))
         return cli_usage_error(&usage, "--columns and --where must each be one line");
-    add_header(&lines, "columns", columns);
-    add_header(&lines, "where", where);
-    add_header(&lines, "label", label);
-    add_header(&lines, "format", format);
-    add_header(&lines, "column_separator", separator);
-    add_header(&lines, "txn_id", txn);
-    add_header(&lines, "two_phase_commit", two_phase || txn != NULL ? "true" : NULL);
+    cli_header(&lines, "columns", columns);
+    cli_header(&lines, "where", where);
+    cli_header(&lines, "label", label);
+    cli_header(&lines, "format", format);
+    cli_header(&lines, "column_separator", separator);
+    cli_header(&lines, "txn_id", txn);
+    cli_header(&lines, "two_phase_commit", two_phase || txn != NULL ? "true" : NULL);
+    cli_header(&lines, "overwrite", overwrite ? "true" : NULL);
+    cli_guard_header(&lines, "partitions", partitions);
+    cli_condition_headers(&lines, &condition);
     rc = add_headers(&usage, &headers, &lines);
     if (rc == CLI_OK)
         rc = open_source(args.items[0], &source);

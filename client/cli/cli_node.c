@@ -12,25 +12,17 @@
 
 /* ---- list ---- */
 
-static void print_size(uint64_t bytes, char *out, size_t size)
-{
-    if (bytes == 0)
-        snprintf(out, size, "-");
-    else
-        snprintf(out, size, "%.1f GiB", (double)bytes / (1024.0 * 1024.0 * 1024.0));
-}
-
 static void print_node(const struct json_value *node, int address_width)
 {
     struct slice http = json_value_text(json_value_get(node, "http"));
     struct slice state = json_value_text(json_value_get(node, "state"));
     uint64_t waits = client_json_uint(node, "waits_for_txn");
     struct slice error = json_value_text(json_value_get(node, "placement_error"));
-    char disk_free[32];
-    char disk_total[32];
+    char disk_free[SIZE_TEXT_BYTES];
+    char disk_total[SIZE_TEXT_BYTES];
 
-    print_size(client_json_uint(node, "disk_free_bytes"), disk_free, sizeof disk_free);
-    print_size(client_json_uint(node, "disk_total_bytes"), disk_total, sizeof disk_total);
+    size_text(client_json_uint(node, "disk_free_bytes"), disk_free);
+    size_text(client_json_uint(node, "disk_total_bytes"), disk_total);
     printf("%-4" PRIu64 " %-*.*s %-6s %-15.*s %-8" PRIu64 " %-8" PRIu64 " %-6" PRIu64 " %-12s %s",
            client_json_uint(node, "id"), address_width, (int)http.len, (const char *)http.data,
            json_value_bool(json_value_get(node, "alive")) ? "yes" : "no", (int)state.len,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tidegate scan, get, range, changes and timeline. */
+/* tidegate scan, get, range and changes. */
 #include <stdio.h>
 
 #include "client/cli/cli.h"
@@ -167,96 +167,4 @@ int cli_changes(int argc, char **argv)
     if (rc == CLI_OK && read.after == NULL && read.token == NULL)
         read.after = "earliest";
     return rc != CLI_OK ? rc : run(&read, "_changes", "from");
-}
-
-/* Prints one instant per line. */
-enum { CURSOR_BYTES = 32, INSTANTS_PER_REQUEST = 10000 };
-
-/* Prints one response, subtracts its instants from *left, and sets cursor to its next_cursor or "". */
-static int print_instants(struct client *client, struct buf *target, uint64_t *left,
-                          char cursor[CURSOR_BYTES])
-{
-    struct http_reply reply = {0};
-    struct tg_errmsg msg = {{0}};
-    struct json_doc *doc = NULL;
-    const struct json_value *data = NULL;
-    const struct json_value *instant;
-    struct json_iter iter;
-    struct buf text = BUF_INIT;
-    const char *path = buf_cstr(target);
-    int err = path == NULL ? tg_fail(&msg, TG_NOMEM, "out of memory") : 0;
-
-    if (err == 0)
-        err = client_request(client, "GET", path, NULL, NULL, 0, &reply, &msg);
-    if (err == 0)
-        err = client_envelope(&reply, &doc, &data, &msg);
-    if (err == 0) {
-        const struct json_value *value = json_value_get(data, "next_cursor");
-        struct slice next = value != NULL ? json_value_text(value) : slice_str("");
-
-        json_iter_init(&iter, json_value_get(data, "instants"));
-        snprintf(cursor, CURSOR_BYTES, "%.*s", (int)next.len, (const char *)next.data);
-    }
-    for (; err == 0 && *left > 0 && json_iter_element(&iter, &instant); --*left) {
-        json_value_print(instant, &text);
-        buf_append_str(&text, "\n");
-    }
-    if (err == 0 && text.err != 0)
-        err = tg_fail(&msg, text.err, "out of memory");
-    if (text.len > 0 && err == 0)
-        fwrite(text.data, 1, text.len, stdout);
-    buf_close(&text);
-    buf_close(target);
-    json_doc_close(doc);
-    http_reply_close(&reply);
-    return err == 0 ? CLI_OK : cli_failed(&msg);
-}
-
-int cli_timeline(int argc, char **argv)
-{
-    struct cli_connect connect = CLI_CONNECT_INIT;
-    const char *table = NULL;
-    uint64_t left = 100;
-    char cursor[CURSOR_BYTES] = "";
-    const char *action = NULL;
-    const struct cli_flag flags[] = {
-        CLI_CONNECT_TABLE(connect),
-        {"table", 't', CLI_TEXT, &table, 0, "NAME", "table (default: all tables)"},
-        {"limit", 'n', CLI_UINT, &left, UINT32_MAX, "N",
-         "maximum number of instants (default 100)"},
-        {"action", 0, CLI_TEXT, &action, 0, "NAME", "deltacommit, replacecommit, rollback, …"}};
-    const struct cli_usage usage = {
-        "tidegate timeline --db NAME [--table NAME]",
-        "Prints the timeline of a table or database as JSON lines, newest first.", flags,
-        sizeof flags / sizeof flags[0]};
-    struct buf target = BUF_INIT;
-    struct client *client;
-    struct cli_args args;
-    int rc = cli_flags_parse(&usage, argc, argv, &args);
-
-    if (rc != CLI_OK)
-        return rc;
-    if (connect.db[0] == '\0' || args.count > 0)
-        return cli_usage_error(&usage,
-                               "--db is required, and positional arguments are not allowed");
-    rc = cli_connect(&connect, &client);
-    if (rc != CLI_OK)
-        return rc;
-    do {
-        char limit[24];
-
-        snprintf(limit, sizeof limit, "%u",
-                 left < INSTANTS_PER_REQUEST ? (unsigned)left : INSTANTS_PER_REQUEST);
-        cli_target(&target, connect.db, table, "_timeline");
-        cli_parameter(&target, "limit", limit);
-        cli_parameter(&target, "action", action);
-        cli_parameter(&target, "cursor", cursor[0] != '\0' ? cursor : NULL);
-        rc = print_instants(client, &target, &left, cursor);
-    } while (rc == CLI_OK && left > 0 && cursor[0] != '\0');
-    if (rc == CLI_OK && cursor[0] != '\0') {
-        fflush(stdout);
-        fputs("tidegate: stopped at the limit; raise --limit to see older instants\n", stderr);
-    }
-    client_close(client);
-    return rc;
 }

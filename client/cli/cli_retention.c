@@ -25,21 +25,11 @@ static const char WAIT_HELP[] = "time to wait for completion (default and maximu
 
 /* ---- Output ---- */
 
-/* The arguments for "%.*s"; a missing member is empty. */
-#define MEMBER(object, key) (int)member(object, key).len, (const char *)member(object, key).data
-
-static struct slice member(const struct json_value *object, const char *key)
-{
-    const struct json_value *value = json_value_get(object, key);
-
-    return value != NULL ? json_value_text(value) : slice_str("");
-}
-
 static void print_job(const struct json_value *data)
 {
     const struct json_value *stats = json_value_get(json_value_get(data, "instant"), "statistics");
 
-    if (slice_equal_str(member(data, "state"), "COMPLETED"))
+    if (slice_equal_str(member_text(data, "state"), "COMPLETED"))
         printf("COMPLETED: %" PRIu64 " bytes written, %" PRIu64 " bytes freed\n",
                client_json_uint(stats, "bytes_written"), client_json_uint(stats, "bytes_freed"));
     else

@@ -5,30 +5,48 @@
 
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
+#include "client/cli/table_print.h"
 
 struct txn_call {
     const char *label;
     const char *txn;
     const char *timeout;
+    struct cli_condition condition;
 };
 
-static int print_result(const struct http_reply *reply)
+/* As in Doris, the server reports a repeated operation as an error. The match is anchored, because
+ * an abort reason can quote any text. */
+static bool is_repeated(const struct json_value *response, const char *operation)
 {
-    struct json_doc *doc = NULL;
-    bool ok = false;
+    char text[128];
+    char state[16] = "";
 
-    cli_print_body(reply);
-    if (json_doc_parse(reply->body.data, reply->body.len, NULL, &doc, NULL) == 0)
-        ok = slice_equal_str(json_value_text(json_value_get(json_doc_root(doc), "status")),
-                             "Success");
-    json_doc_close(doc);
-    return ok ? CLI_OK : CLI_FAILED;
+    snprintf(text, sizeof text, "%.*s", MEMBER(response, "msg"));
+    if (sscanf(text,
+               "TStatus: errCode = 2, detailMessage = transaction [%*[0-9]] is already %15[a-z]",
+               state) != 1)
+        return false;
+    if (strcmp(state, "aborted") == 0)
+        return strcmp(operation, "abort") == 0;
+    return strcmp(operation, "commit") == 0 &&
+           (strcmp(state, "committed") == 0 || strcmp(state, "visible") == 0);
 }
 
-static void add_header(struct buf *out, const char *name, const char *value)
+static int print_result(const struct http_reply *reply, const char *operation)
 {
-    if (value != NULL)
-        buf_printf(out, "%s: %s\r\n", name, value);
+    struct json_doc *doc = NULL;
+    bool parsed = json_doc_parse(reply->body.data, reply->body.len, NULL, &doc, NULL) == 0;
+    bool ok = parsed && is_repeated(json_doc_root(doc), operation);
+
+    if (ok) {
+        printf("{\n    \"status\": \"Success\",\n    \"msg\": \"the %s was already done.\"\n}\n",
+               operation);
+    } else {
+        cli_print_body(reply);
+        ok = parsed && slice_equal_str(member_text(json_doc_root(doc), "status"), "Success");
+    }
+    json_doc_close(doc);
+    return ok ? CLI_OK : CLI_FAILED;
 }
 
 static int run_operation(struct client *client, const char *db, const char *operation,
@@ -40,10 +58,11 @@ static int run_operation(struct client *client, const char *db, const char *oper
     struct tg_errmsg msg = {{0}};
 
     cli_target(&target, db, NULL, "_stream_load_2pc");
-    add_header(&headers, "txn_operation", operation);
-    add_header(&headers, "txn_id", call->txn);
-    add_header(&headers, "label", call->label);
-    add_header(&headers, "timeout", call->timeout);
+    cli_header(&headers, "txn_operation", operation);
+    cli_header(&headers, "txn_id", call->txn);
+    cli_header(&headers, "label", call->label);
+    cli_header(&headers, "timeout", call->timeout);
+    cli_condition_headers(&headers, &call->condition);
     const char *path = buf_cstr(&target);
     const char *lines = buf_cstr(&headers);
     int rc = CLI_OK;
@@ -51,7 +70,7 @@ static int run_operation(struct client *client, const char *db, const char *oper
         client_request(client, "PUT", path, lines, NULL, 0, &reply, &msg) != 0)
         rc = cli_failed(&msg);
     else
-        rc = print_result(&reply);
+        rc = print_result(&reply, operation);
     http_reply_close(&reply);
     buf_close(&target);
     buf_close(&headers);
@@ -102,12 +121,14 @@ int cli_txn(int argc, char **argv)
         CLI_CONNECT_TABLE(connect),
         {"label", 'l', CLI_TEXT, &call.label, 0, "TEXT", "the transaction's label"},
         {"txn", 0, CLI_TEXT, &call.txn, 0, "ID", "the transaction's ID"},
+        CLI_CONDITION_TABLE(call.condition),
         {"timeout", 0, CLI_TEXT, &call.timeout, 0, "SECONDS",
          "begin: abort unless precommitted or committed within this time"}};
     const struct cli_usage usage = {
         "tidegate txn begin|precommit|commit|abort|state --db NAME [--label TEXT|--txn ID]",
         "Applies an operation to a transaction and prints the response. state needs a\n"
-        "coordinator and prints UNKNOWN, PREPARE, PRECOMMITTED, COMMITTED, VISIBLE or ABORTED.",
+        "coordinator and prints UNKNOWN, PREPARE, PRECOMMITTED, COMMITTED, VISIBLE or ABORTED.\n"
+        "Repeating a commit succeeds.",
         flags, sizeof flags / sizeof flags[0]};
     struct client *client;
     struct cli_args args;

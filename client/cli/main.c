@@ -28,6 +28,7 @@ static const struct {
     {"range", cli_range, "print the rows in a key range"},
     {"changes", cli_changes, "print the changes between two versions or times"},
     {"timeline", cli_timeline, "print the history of a table or database"},
+    {"show", cli_show, "print who committed a version, when, and what it wrote"},
     {"savepoint", cli_savepoint, "create, drop or list named versions that never expire"},
     {"hold", cli_hold, "keep changes for a consumer that has yet to read them"},
     {"clean", cli_clean, "delete old versions now, or show what keeps them"},

@@ -91,3 +91,24 @@ int table_column_width(const struct json_value *rows, const char *key, int min)
     }
     return width;
 }
+
+struct slice member_text(const struct json_value *object, const char *key)
+{
+    const struct json_value *value = json_value_get(object, key);
+
+    return value != NULL && json_value_kind(value) != JSON_NULL ? json_value_text(value)
+                                                                : slice_str("");
+}
+
+const char *size_text(uint64_t bytes, char out[SIZE_TEXT_BYTES])
+{
+    static const char *const units[] = {"B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"};
+    int unit = (63 - __builtin_clzll(bytes | 1)) / 10;
+
+    if (bytes == 0)
+        snprintf(out, SIZE_TEXT_BYTES, "-");
+    else
+        snprintf(out, SIZE_TEXT_BYTES, "%.*f %s", unit > 0 ? 1 : 0,
+                 (double)bytes / (double)(UINT64_C(1) << 10 * unit), units[unit]);
+    return out;
+}

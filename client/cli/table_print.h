@@ -15,4 +15,14 @@ bool table_print(const struct json_value *value, FILE *out);
 /* Length of the longest value of `key` in an array of objects, but at least `min`. */
 int table_column_width(const struct json_value *rows, const char *key, int min);
 
+/* The text of a string or number in an object; empty if it is missing or null. */
+struct slice member_text(const struct json_value *object, const char *key);
+/* The same as arguments for "%.*s". */
+#define MEMBER(object, key) \
+    (int)member_text(object, key).len, (const char *)member_text(object, key).data
+
+/* Formats a size as "512 B" or "1.5 GiB", or "-" for 0. Returns `out`. */
+enum { SIZE_TEXT_BYTES = 32 };
+const char *size_text(uint64_t bytes, char out[SIZE_TEXT_BYTES]);
+
 #endif

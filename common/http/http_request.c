@@ -94,6 +94,20 @@ int http_decode_segment(struct slice text, char *out, size_t cap)
     return http_decode(text, false, out, cap);
 }
 
+int http_request_read_headers(const struct http_request *request, const char *const *names,
+                              size_t count, const char **values, struct tg_errmsg *msg)
+{
+    const char *name;
+
+    for (size_t i = 0; i < count; i++)
+        values[i] = http_request_header(request, names[i]);
+    if ((name = http_request_misspelled_header(request, names, count)) != NULL)
+        return tg_fail(msg, TG_INVALID, "header '%s' must be spelled with '_', not '-'", name);
+    if ((name = http_request_conflicting_header(request, names, count)) != NULL)
+        return tg_fail(msg, TG_INVALID, "header '%s' was sent twice with different values", name);
+    return 0;
+}
+
 int http_request_query(const struct http_request *request, const char *name, unsigned nth,
                        char *out, size_t cap)
 {

@@ -69,6 +69,9 @@ const char *http_request_conflicting_header(const struct http_request *request,
 /* Returns the first of names that was sent with '-' in place of '_', or NULL. */
 const char *http_request_misspelled_header(const struct http_request *request,
                                            const char *const *names, size_t count);
+/* Sets values[i] to the header names[i]. Returns TG_INVALID if one is conflicting or misspelled. */
+int http_request_read_headers(const struct http_request *request, const char *const *names,
+                              size_t count, const char **values, struct tg_errmsg *msg);
 /* Decodes the nth (from 0) query parameter called name into out; '+' is a space. Returns
  * TG_NOT_FOUND, TG_INVALID (bad escape) or TG_TOO_LARGE. */
 int http_request_query(const struct http_request *request, const char *name, unsigned nth,

@@ -185,6 +185,8 @@ struct partition *partition_by_id(const struct partition_map *map, partition_id 
 int partition_map_select(const struct partition_map *map, const char *names, bool *named,
                          struct tg_errmsg *msg)
 {
+    int err = 0;
+
     for (const char *end = NULL; end == NULL || *end != '\0'; names = end + 1) {
         bool found = false;
 
@@ -196,10 +198,10 @@ int partition_map_select(const struct partition_map *map, const char *names, boo
         for (uint32_t i = 0; i < map->count; i++)
             if (strncasecmp(map->list[i].name, names, len) == 0 && map->list[i].name[len] == '\0')
                 found = named[i] = true;
-        if (!found)
-            return tg_fail(msg, TG_INVALID, "Unknown partition '%.*s'", (int)len, names);
+        if (!found && err == 0)
+            err = tg_fail(msg, TG_INVALID, "Unknown partition '%.*s'", (int)len, names);
     }
-    return 0;
+    return err;
 }
 
 bool partition_overlaps(const struct partition *partition, struct slice from, struct slice to)

@@ -84,7 +84,7 @@ bool partition_map_is_valid(const struct partition_map *map, const struct schema
 struct partition *partition_by_name(const struct partition_map *map, const char *name);
 struct partition *partition_by_id(const struct partition_map *map, partition_id id);
 /* Sets named[i] for each partition in a comma-separated list of names, dropped or not. Fails with
- * TG_INVALID for an unknown name. */
+ * TG_INVALID for an unknown name, but still selects the others. */
 int partition_map_select(const struct partition_map *map, const char *names, bool *named,
                          struct tg_errmsg *msg);
 /* Whether the partition can hold a key in [from, to). */

@@ -6,6 +6,7 @@
 
 #include "common/base/checksum.h"
 #include "common/model/ids.h"
+#include "common/model/load_intent.h"
 #include "common/model/partition.h"
 #include "common/model/schema.h"
 #include "common/model/txn.h"
@@ -17,22 +18,23 @@
  * or it would retry without ever seeing the refusal. */
 enum { TXN_BEGIN_DELAY_MS_MAX = 1000 };
 
-#define MSG_TXN_BEGIN_FIELDS(F)                                                            \
-    /* The idempotency key: the participant, its epoch and a counter within it. */         \
-    F(UINT(node_id), node)                                                                 \
-    F(UINT(uint64_t), epoch)                                                               \
-    F(UINT(uint64_t), request_id)                                                          \
-    F(CHARS(NAME_BYTES), db)                                                               \
-    F(CHARS(NAME_BYTES), table)                                                            \
-    F(CHARS(LABEL_BYTES), label)                                                           \
-    F(CHARS(NAME_BYTES), user)                                                             \
-    F(UINT(txn_id), join) /* an explicitly begun transaction, or 0 to begin one */         \
-    F(BOOL, two_phase)                                                                     \
-    F(UINT(uint64_t), timeout_ms) /* 0 for the default */                                  \
-    /* A running load repeats its request with these fields set to get more partitions. */ \
-    F(ADDED(BOOL), all_partitions)                                                         \
-    F(ADDED(UINT(table_id)), planned_table)                                                \
-    F(ADDED(RECORD(partition_map)), create) /* AUTO partitions to add to that table first */
+#define MSG_TXN_BEGIN_FIELDS(F)                                                              \
+    /* The idempotency key: the participant, its epoch and a counter within it. */           \
+    F(UINT(node_id), node)                                                                   \
+    F(UINT(uint64_t), epoch)                                                                 \
+    F(UINT(uint64_t), request_id)                                                            \
+    F(CHARS(NAME_BYTES), db)                                                                 \
+    F(CHARS(NAME_BYTES), table)                                                              \
+    F(CHARS(LABEL_BYTES), label)                                                             \
+    F(CHARS(NAME_BYTES), user)                                                               \
+    F(UINT(txn_id), join) /* an explicitly begun transaction, or 0 to begin one */           \
+    F(BOOL, two_phase)                                                                       \
+    F(UINT(uint64_t), timeout_ms) /* 0 for the default */                                    \
+    /* A running load repeats its request with these fields set to get more partitions. */   \
+    F(ADDED(BOOL), all_partitions)                                                           \
+    F(ADDED(UINT(table_id)), planned_table)                                                  \
+    F(ADDED(RECORD(partition_map)), create) /* AUTO partitions to add to that table first */ \
+    F(ADDED(RECORD(load_intent)), intent)
 MESSAGE_DECLARE(msg_txn_begin, MSG_TXN_BEGIN_FIELDS);
 
 #define LOAD_PLAN_TABLET_FIELDS(F)                                                             \
@@ -134,17 +136,18 @@ MESSAGE_DECLARE(msg_load_failed, MSG_LOAD_FAILED_FIELDS);
 
 /* ---- MSG_TXN_2PC: a client's _stream_load_2pc request ---- */
 
-#define MSG_TXN_2PC_FIELDS(F)                                                      \
-    /* A random 128-bit idempotency key. */                                        \
-    F(UINT(uint64_t), request_hi)                                                  \
-    F(UINT(uint64_t), request_lo)                                                  \
-    F(CHARS(NAME_BYTES), db)                                                       \
-    F(CHARS(32), operation)      /* begin, precommit, commit or abort */           \
-    F(CHARS(64), txn_text)       /* the txn_id header as received; "" if absent */ \
-    F(CHARS(LABEL_BYTES), label) /* "" if absent */                                \
-    F(CHARS(NAME_BYTES), user)                                                     \
-    F(UINT(uint64_t), timeout_ms)      /* for begin; 0 for the default */          \
-    F(UINT(uint64_t), wait_visible_ms) /* for commit */
+#define MSG_TXN_2PC_FIELDS(F)                                                        \
+    /* A random 128-bit idempotency key. */                                          \
+    F(UINT(uint64_t), request_hi)                                                    \
+    F(UINT(uint64_t), request_lo)                                                    \
+    F(CHARS(NAME_BYTES), db)                                                         \
+    F(CHARS(32), operation)      /* begin, precommit, commit or abort */             \
+    F(CHARS(64), txn_text)       /* the txn_id header as received; "" if absent */   \
+    F(CHARS(LABEL_BYTES), label) /* "" if absent */                                  \
+    F(CHARS(NAME_BYTES), user)                                                       \
+    F(UINT(uint64_t), timeout_ms)                 /* for begin; 0 for the default */ \
+    F(UINT(uint64_t), wait_visible_ms)            /* for commit */                   \
+    F(ADDED(RECORD(commit_condition)), condition) /* for commit */
 MESSAGE_DECLARE(msg_txn_2pc, MSG_TXN_2PC_FIELDS);
 
 #define MSG_TXN_2PC_REPLY_FIELDS(F)                                 \

@@ -7,13 +7,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "common/base/json.h"
 
 #define ANALYSIS "TStatus: errCode = 2, detailMessage = "
 
-const char *const txn_2pc_header_names[TXN_2PC_HEADER_COUNT] = {
-    "txn_operation", "txn_id", "label", "timeout", "if_version", "if_unchanged_since"};
+const char *const txn_2pc_header_names[TXN_HEADER_COUNT] = {
+    "txn_operation", "txn_id", "label", "timeout", "if_version", "if_unchanged_since", "overwrite"};
 
 bool txn_label_is_valid(const char *label)
 {
@@ -69,22 +70,35 @@ static bool parse_timeout(const char *value, struct msg_txn_2pc *message,
     return true;
 }
 
+static bool parse_intent(const char *const *values, struct msg_txn_2pc *message,
+                         struct msg_txn_2pc_reply *reply)
+{
+    const char *overwrite = values[TXN_HEADER_OVERWRITE];
+    struct tg_errmsg msg;
+
+    if (overwrite != NULL && strcasecmp(overwrite, "false") != 0)
+        return refuse(reply, "INVALID_ARGUMENT", "header 'overwrite' belongs on a load");
+    if (commit_condition_parse(values[TXN_HEADER_IF_VERSION], values[TXN_HEADER_IF_UNCHANGED_SINCE],
+                               &message->condition, &msg) != 0)
+        return refuse(reply, "INVALID_ARGUMENT", "%s", msg.text);
+    if (commit_condition_is_set(&message->condition) && strcmp(message->operation, "commit") != 0)
+        return refuse(reply, "INVALID_ARGUMENT", "header '%s' belongs on a load or a commit",
+                      message->condition.has_version ? "if_version" : "if_unchanged_since");
+    return true;
+}
+
 bool txn_2pc_request(const char *db, const char *user, const struct txn_2pc_headers *headers,
                      struct msg_txn_2pc *message, struct msg_txn_2pc_reply *reply)
 {
-    const char *label = headers->label != NULL ? headers->label : "";
-    bool is_begin = headers->operation != NULL && strcmp(headers->operation, "begin") == 0;
+    const char *const *values = headers->values;
+    const char *operation = values[TXN_HEADER_OPERATION];
+    const char *id = values[TXN_HEADER_ID];
+    const char *label = values[TXN_HEADER_LABEL] != NULL ? values[TXN_HEADER_LABEL] : "";
+    bool is_begin = operation != NULL && strcmp(operation, "begin") == 0;
 
     memset(message, 0, sizeof *message);
-    if (headers->misspelled != NULL)
-        return refuse(reply, "INVALID_ARGUMENT", "header '%s' must be spelled with '_', not '-'",
-                      headers->misspelled);
-    if (headers->conflicting != NULL)
-        return refuse(reply, "INVALID_ARGUMENT", "header '%s' was sent twice with different values",
-                      headers->conflicting);
-    if (headers->if_version != NULL || headers->if_unchanged_since != NULL)
-        return refuse(reply, "INVALID_ARGUMENT", "header '%s' is not supported",
-                      headers->if_version != NULL ? "if_version" : "if_unchanged_since");
+    if (headers->error.text[0] != '\0')
+        return refuse(reply, "INVALID_ARGUMENT", "%s", headers->error.text);
     if (strlen(db) >= sizeof message->db)
         return refuse(reply, "ANALYSIS_ERROR", ANALYSIS "unknown database, database=%s", db);
     if (is_begin && label[0] != '\0' && !txn_label_is_valid(label))
@@ -92,20 +106,20 @@ bool txn_2pc_request(const char *db, const char *user, const struct txn_2pc_head
                       ANALYSIS "Label format error. regex: ^[-_A-Za-z0-9:]{1,%d}$, label: %s",
                       LABEL_BYTES - 1, label);
     if (strlen(label) >= sizeof message->label) {
-        if (headers->txn_id == NULL)
+        if (id == NULL)
             return refuse(reply, "ANALYSIS_ERROR", ANALYSIS "transaction not found, label=%s",
                           label);
         label = ""; /* the id takes precedence */
     }
-    if (headers->txn_id != NULL && strlen(headers->txn_id) >= sizeof message->txn_text)
-        return refuse(reply, "ANALYSIS_ERROR", ANALYSIS "transaction [%s] not found",
-                      headers->txn_id);
+    if (id != NULL && strlen(id) >= sizeof message->txn_text)
+        return refuse(reply, "ANALYSIS_ERROR", ANALYSIS "transaction [%s] not found", id);
     copy(message->db, sizeof message->db, db);
     copy(message->user, sizeof message->user, user);
-    copy(message->operation, sizeof message->operation, headers->operation);
-    copy(message->txn_text, sizeof message->txn_text, headers->txn_id);
+    copy(message->operation, sizeof message->operation, operation);
+    copy(message->txn_text, sizeof message->txn_text, id);
     copy(message->label, sizeof message->label, label);
-    return !is_begin || parse_timeout(headers->timeout, message, reply);
+    return parse_intent(values, message, reply) &&
+           (!is_begin || parse_timeout(values[TXN_HEADER_TIMEOUT], message, reply));
 }
 
 void txn_2pc_print(const struct msg_txn_2pc *message, const struct msg_txn_2pc_reply *reply,

@@ -12,18 +12,21 @@
 enum { TXN_TIMEOUT_S_MIN = 1, TXN_TIMEOUT_S_MAX = 259200 };
 
 /* The headers that the request uses. */
-enum { TXN_2PC_HEADER_COUNT = 6 };
-extern const char *const txn_2pc_header_names[TXN_2PC_HEADER_COUNT];
+enum {
+    TXN_HEADER_OPERATION,
+    TXN_HEADER_ID,
+    TXN_HEADER_LABEL,
+    TXN_HEADER_TIMEOUT,
+    TXN_HEADER_IF_VERSION,
+    TXN_HEADER_IF_UNCHANGED_SINCE,
+    TXN_HEADER_OVERWRITE,
+    TXN_HEADER_COUNT
+};
+extern const char *const txn_2pc_header_names[TXN_HEADER_COUNT];
 
-/* Values as received, NULL where the header is absent or empty. */
 struct txn_2pc_headers {
-    const char *operation; /* txn_operation */
-    const char *txn_id;
-    const char *label;
-    const char *timeout;                         /* in seconds; begin only */
-    const char *if_version, *if_unchanged_since; /* refused */
-    const char *conflicting;                     /* name of a header sent with conflicting values */
-    const char *misspelled;                      /* name of a header sent with '-' for '_' */
+    const char *values[TXN_HEADER_COUNT]; /* NULL if absent or empty */
+    struct tg_errmsg error;               /* from reading them, or "" */
 };
 
 /* Fills message and returns true, or fills reply with the error and returns false. The caller sets

@@ -38,18 +38,7 @@ void api_txn_2pc(struct api_request *request, const char *db)
 {
     const struct http_request *http = http_exchange_request(request->exchange);
     const struct api_options *options = &request->api->options;
-    struct txn_2pc_headers headers = {
-        .operation = http_request_header(http, "txn_operation"),
-        .txn_id = http_request_header(http, "txn_id"),
-        .label = http_request_header(http, "label"),
-        .timeout = http_request_header(http, "timeout"),
-        .if_version = http_request_header(http, "if_version"),
-        .if_unchanged_since = http_request_header(http, "if_unchanged_since"),
-        .misspelled =
-            http_request_misspelled_header(http, txn_2pc_header_names, TXN_2PC_HEADER_COUNT),
-        .conflicting =
-            http_request_conflicting_header(http, txn_2pc_header_names, TXN_2PC_HEADER_COUNT),
-    };
+    struct txn_2pc_headers headers = {0};
     struct msg_txn_2pc_reply refusal;
     struct tg_errmsg msg;
 
@@ -58,6 +47,8 @@ void api_txn_2pc(struct api_request *request, const char *db)
         return;
     }
     struct msg_txn_2pc *message = &request->two_phase;
+    http_request_read_headers(http, txn_2pc_header_names, TXN_HEADER_COUNT, headers.values,
+                              &headers.error);
     if (!txn_2pc_request(db, request->user.user, &headers, message, &refusal)) {
         respond(request, 200, &refusal);
         return;

@@ -156,22 +156,24 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
 
 /* TXN_BEGIN also starts the first load, unless table is "" (an explicit transaction). The leader
  * has checked that no finished transaction up to position label_free_until holds the label. */
-#define COMMAND_BEGIN_FIELDS(F)   \
-    F(INLINE(request_key), key)   \
-    F(CHARS(NAME_BYTES), db)      \
-    F(CHARS(NAME_BYTES), table)   \
-    F(CHARS(LABEL_BYTES), label)  \
-    F(CHARS(NAME_BYTES), user)    \
-    F(BOOL, two_phase)            \
-    F(UINT(uint64_t), timeout_ms) \
-    F(ADDED(UINT(uint64_t)), label_free_until)
+#define COMMAND_BEGIN_FIELDS(F)                \
+    F(INLINE(request_key), key)                \
+    F(CHARS(NAME_BYTES), db)                   \
+    F(CHARS(NAME_BYTES), table)                \
+    F(CHARS(LABEL_BYTES), label)               \
+    F(CHARS(NAME_BYTES), user)                 \
+    F(BOOL, two_phase)                         \
+    F(UINT(uint64_t), timeout_ms)              \
+    F(ADDED(UINT(uint64_t)), label_free_until) \
+    F(ADDED(RECORD(load_intent)), intent)
 
 /* LOAD_START adds a load to an explicit transaction. */
 #define COMMAND_LOAD_START_FIELDS(F) \
     F(INLINE(request_key), key)      \
     F(UINT(txn_id), txn)             \
     F(CHARS(NAME_BYTES), db)         \
-    F(CHARS(NAME_BYTES), table)
+    F(CHARS(NAME_BYTES), table)      \
+    F(ADDED(RECORD(load_intent)), intent)
 
 /* LOAD_DONE records a load's seals, and precommits or commits a single-load transaction. */
 #define COMMAND_LOAD_DONE_FIELDS(F)                        \
@@ -192,7 +194,8 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
     F(INLINE(request_key), key) /* zero unless a client asked */                    \
     F(RANGE(enum txn_state, TXN_UNKNOWN, TXN_PRECOMMITTED), expect_state)           \
     F(UINT(uint64_t), expect_seq)                                                   \
-    F(CHARS(COMMAND_REASON_BYTES), reason) /* TXN_ABORT */
+    F(CHARS(COMMAND_REASON_BYTES), reason)        /* TXN_ABORT */                   \
+    F(ADDED(RECORD(commit_condition)), condition) /* TXN_COMMIT */
 
 /* TXN_VISIBLE makes transactions visible, in version order. TXN_CONFIRM records replicas that bound
  * them later. `confirmed` has a slot mask for each of the transaction's publish tablets. */

@@ -11,12 +11,17 @@ static const struct table *find_live_table(const struct state *state, table_id i
 }
 
 /* The archive has no timeline, or archiving would create more to archive. */
-static void append(struct state *state, db_id db, const struct instant *instant)
+static void append(struct state *state, db_id db, struct instant *instant)
 {
     if (db == SYSTEM_DB_ID || catalog_database_by_id(&state->catalog, db) == NULL)
         return;
     struct buf bytes = BUF_INIT;
     record_encode(instant_record, instant, &bytes);
+    while (bytes.len > TIMELINE_PAGE_BYTES && instant->partition_count > 0) {
+        instant->partition_count--;
+        buf_clear(&bytes);
+        record_encode(instant_record, instant, &bytes);
+    }
     TG_CHECK_MEMORY(bytes.err == 0);
     struct slice encoded = slice_of(bytes.data, bytes.len);
     timeline_append(&state->timeline, timeline_of_db(db), instant->completed_us, encoded);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Commands that change the status of replicas (see coordinator/state/replica.h). */
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "common/base/log.h"
 #include "coordinator/apply/handlers.h"
@@ -168,6 +169,7 @@ static struct txn_publish_tablet *publish_of(struct txn *txn, tablet_id tablet)
  * published. Returns the number of lost versions. */
 static uint32_t remove_lost_versions(struct state *state, struct tablet *tablet, version_t kept)
 {
+    version_t overwrite = tablet_lost_overwrite(state, tablet);
     uint32_t end = 0;
     uint32_t lost = 0;
     while (end < tablet->touched_count && tablet->touched[end] <= kept)
@@ -177,7 +179,7 @@ static uint32_t remove_lost_versions(struct state *state, struct tablet *tablet,
         version_t prev = end > 0 ? tablet->touched[end - 1] : kept;
         struct txn *txn = table_publishing_txn(state, tablet->table, version);
         struct txn_publish_tablet *publish = publish_of(txn, tablet->id);
-        if (publish != NULL && txn_can_be_bound(txn, tablet->id)) {
+        if (publish != NULL && version > overwrite && txn_can_be_bound(txn, tablet->id)) {
             publish->prev = prev;
             tablet->touched[end++] = version;
             txn_chain_add(txn, publish, tablet);
@@ -196,8 +198,8 @@ static uint32_t remove_lost_versions(struct state *state, struct tablet *tablet,
     return lost;
 }
 
-static int check_lost(const struct tablet *tablet, const struct command_lost *command,
-                      struct tg_errmsg *msg)
+static int check_lost(const struct state *state, const struct tablet *tablet,
+                      const struct command_lost *command, struct tg_errmsg *msg)
 {
     if (tablet == NULL || tablet->table->dropped)
         return tg_fail(msg, TG_NOT_FOUND, "tablet %" PRIu64 " does not exist", command->tablet);
@@ -211,7 +213,8 @@ static int check_lost(const struct tablet *tablet, const struct command_lost *co
     if (tablet_required_version(tablet, command->kept) != command->kept)
         return tg_fail(msg, TG_NOT_FOUND, "version %" PRIu64 " did not touch tablet %" PRIu64,
                        command->kept, tablet->id);
-    version_t truncation = tablet_last_truncation(tablet);
+    version_t truncation =
+        MAX(tablet_last_truncation(tablet), tablet_lost_overwrite(state, tablet));
     if (command->kept > 0 && command->kept < truncation)
         return tg_fail(msg, TG_REFUSED,
                        "keeping version %" PRIu64 " of tablet %" PRIu64
@@ -240,7 +243,7 @@ int apply_declare_lost(struct state *state, const struct command_lost *command,
 {
     struct tablet *tablet = catalog_tablet(&state->catalog, command->tablet);
     bool salvages = command->salvage.survivor != 0;
-    int err = check_lost(tablet, command, &result->msg);
+    int err = check_lost(state, tablet, command, &result->msg);
     if (err != 0)
         return err;
     result->table = tablet->table->id;

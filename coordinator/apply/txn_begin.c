@@ -6,6 +6,7 @@
 #include "common/base/log.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/txn_check.h"
+#include "coordinator/apply/txn_conflict.h"
 #include "coordinator/apply/txn_transition.h"
 #include "coordinator/state/alloc.h"
 #include "coordinator/state/auto_increment.h"
@@ -72,10 +73,10 @@ static struct txn_table_ref *add_table(struct txn *txn, struct table *table)
 }
 
 static struct txn_load *add_load(struct state *state, struct txn *txn, struct table *table,
-                                 const struct request_key *key)
+                                 const struct request_key *key, const struct load_intent *intent)
 {
     TG_CHECK(txn->state == TXN_PREPARE && txn->load_count < LOADS_PER_TXN_MAX);
-    add_table(txn, table);
+    add_table(txn, table)->truncate |= intent->overwrite;
     txn->loads = state_realloc(txn->loads, txn->load_count + 1u, sizeof *txn->loads);
     struct txn_load *load = &txn->loads[txn->load_count++];
     *load = (struct txn_load){.rowset = state->next_rowset++,
@@ -83,6 +84,7 @@ static struct txn_load *add_load(struct state *state, struct txn *txn, struct ta
                               .state = LOAD_RUNNING,
                               .table = table->id,
                               .key = *key,
+                              .intent = load_intent_copy(intent),
                               .seen_version = table->visible,
                               .placement_epoch = table->placement_epoch};
     auto_increment_lend(state, table, txn->id, load->rowset);
@@ -114,6 +116,8 @@ int apply_txn_begin(struct state *state, const struct command_begin *command,
         err = check_limits(state, database, msg);
     if (err == 0 && table != NULL)
         err = check_table(state, table, msg);
+    if (err == 0 && table != NULL)
+        err = txn_check_condition_early(table, &command->intent.condition, msg);
     if (err != 0)
         return err;
 
@@ -124,7 +128,7 @@ int apply_txn_begin(struct state *state, const struct command_begin *command,
     txn->timeout_ms =
         command->timeout_ms > 0 ? command->timeout_ms : state->limits.prepare_timeout_ms;
     if (table != NULL) {
-        const struct txn_load *load = add_load(state, txn, table, &command->key);
+        const struct txn_load *load = add_load(state, txn, table, &command->key, &command->intent);
         result->rowset = load->rowset;
         result->table = load->table;
     }
@@ -189,7 +193,7 @@ int apply_load_start(struct state *state, const struct command_load_start *comma
     if (err != 0)
         return err;
 
-    const struct txn_load *load = add_load(state, txn, table, &command->key);
+    const struct txn_load *load = add_load(state, txn, table, &command->key, &command->intent);
     txn_table_add_request(&state->txns, &command->key, txn);
     result->rowset = load->rowset;
     result->table = load->table;

@@ -137,37 +137,6 @@ int txn_check_unpublished(const struct state *state, const struct table *table,
                    oldest != NULL ? oldest->id : 0);
 }
 
-/* The table's visible version when the transaction first started a load into it. */
-static version_t seen_version(const struct txn *txn, table_id table)
-{
-    for (uint32_t i = 0; i < txn->load_count; i++) {
-        if (txn->loads[i].table == table)
-            return txn->loads[i].seen_version;
-    }
-    return 0;
-}
-
-int txn_check_conflicts(const struct state *state, const struct txn *txn, struct tg_errmsg *msg)
-{
-    for (uint32_t i = 0; i < txn->load_count; i++) {
-        const struct txn_load *load = &txn->loads[i];
-        const struct table *table = catalog_table_by_id(&state->catalog, load->table);
-        if (!table->occ)
-            continue;
-        version_t seen = seen_version(txn, load->table);
-        for (uint32_t j = 0; j < load->tablet_count; j++) {
-            const struct tablet *tablet = catalog_tablet(&state->catalog, load->tablets[j].tablet);
-            if (tablet_last_touched(tablet) > seen)
-                return tg_fail(msg, TG_REFUSED,
-                               "transaction [%" PRIu64 "] conflicts with version %" PRIu64
-                               " of table %s, which wrote tablet %" PRIu64 " after version %" PRIu64
-                               " that this transaction saw",
-                               txn->id, tablet_last_touched(tablet), table->name, tablet->id, seen);
-        }
-    }
-    return 0;
-}
-
 int txn_check_partition(const struct tablet *tablet, struct tg_errmsg *msg)
 {
     const struct partition *partition = tablet_partition(tablet);
@@ -195,15 +164,44 @@ static uint32_t merge_writes(struct tablet_writes *list, uint32_t count)
             list[merged++] = list[i];
         list[merged - 1].sealed &= list[i].sealed;
         list[merged - 1].planned |= list[i].planned;
+        list[merged - 1].replace |= list[i].replace;
     }
     return merged;
+}
+
+/* Lists the tablets that the transaction overwrites. Emptying one needs no rowset on any replica. */
+static uint32_t list_overwritten(const struct txn *txn, const struct table *table,
+                                 struct tablet_writes **list)
+{
+    bool named[PARTITIONS_MAX] = {0};
+    bool all = txn_overwrites(txn, table->id) == OVERWRITE_TABLE;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < txn->load_count && !all; i++) {
+        const struct txn_load *load = &txn->loads[i];
+        /* The load checked the names. A partition that was dropped since has no rows to replace. */
+        if (load->table == table->id && load->intent.overwrite)
+            (void)partition_map_select(&table->partitions, load->intent.partitions, named, NULL);
+    }
+    *list = state_alloc(table->tablet_count, sizeof **list);
+    for (uint32_t i = 0; i < table->partitions.count; i++) {
+        const struct partition *partition = &table->partitions.list[i];
+        if (partition->dropped != 0 || !(all || named[i]))
+            continue;
+        for (uint32_t bucket = 0; bucket < partition->bucket_count; bucket++) {
+            struct tablet *tablet = table->tablets[partition->first_tablet + bucket];
+            (*list)[count++] = (struct tablet_writes){
+                .tablet = tablet, .sealed = tablet_all(tablet), .replace = true};
+        }
+    }
+    return count;
 }
 
 uint32_t txn_summarize_writes(const struct state *state, const struct txn *txn,
                               const struct table *table, struct tablet_writes **written)
 {
-    uint32_t count = 0;
+    bool overwrites = txn_overwrites(txn, table->id) != OVERWRITE_NONE;
     *written = NULL;
+    uint32_t count = overwrites ? list_overwritten(txn, table, written) : 0;
     for (uint32_t i = 0; i < txn->load_count; i++) {
         const struct txn_load *load = &txn->loads[i];
         if (load->table != table->id)
@@ -215,15 +213,15 @@ uint32_t txn_summarize_writes(const struct state *state, const struct txn *txn,
             TG_CHECK(tablet != NULL && tablet->table == table);
             uint8_t sealed = load->tablets[j].sealed;
             uint8_t planned = (uint8_t)(tablet_planned(tablet, load->rowset) & (unsigned)~sealed);
-            (*written)[count++] = (struct tablet_writes){tablet, sealed, planned};
+            (*written)[count++] =
+                (struct tablet_writes){.tablet = tablet, .sealed = sealed, .planned = planned};
         }
     }
-    return txn->load_count > 1 && count > 0 ? merge_writes(*written, count) : count;
+    return (overwrites || txn->load_count > 1) && count > 0 ? merge_writes(*written, count) : count;
 }
 
 int txn_check_quorum(const struct state *state, const struct txn *txn, struct tg_errmsg *msg)
 {
-    uint32_t total = 0;
     int err = 0;
     for (uint32_t i = 0; err == 0 && i < txn->table_count; i++) {
         const struct table *table = catalog_table_by_id(&state->catalog, txn->tables[i].table);
@@ -236,11 +234,24 @@ int txn_check_quorum(const struct state *state, const struct txn *txn, struct tg
                 err = txn_fail_quorum(txn, tablet, healthy, msg);
         }
         free(written);
-        total += count;
     }
-    if (err == 0 && total > TXN_TABLETS_MAX)
+    return err;
+}
+
+int txn_check_tablet_count(const struct state *state, const struct txn *txn, struct tg_errmsg *msg)
+{
+    uint32_t total = 0;
+    if (txn->table_count <= TXN_TABLETS_MAX / TABLE_TABLETS_MAX)
+        return 0;
+    for (uint32_t i = 0; i < txn->table_count; i++) {
+        const struct table *table = catalog_table_by_id(&state->catalog, txn->tables[i].table);
+        struct tablet_writes *written;
+        total += txn_summarize_writes(state, txn, table, &written);
+        free(written);
+    }
+    if (total > TXN_TABLETS_MAX)
         return tg_fail(msg, TG_LIMIT,
                        "transaction [%" PRIu64 "] writes %u tablets (limit %d); abort and split it",
                        txn->id, total, TXN_TABLETS_MAX);
-    return err;
+    return 0;
 }

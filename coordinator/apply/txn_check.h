@@ -30,10 +30,9 @@ int txn_check_epoch(const struct state *state, const struct request_key *key,
 /* TG_LIMIT if the table has too many committed versions that are not visible (rule 16). */
 int txn_check_unpublished(const struct state *state, const struct table *table,
                           struct tg_errmsg *msg);
-/* TG_REFUSED if a table with concurrency = occ had a concurrent write to one of the same tablets. */
-int txn_check_conflicts(const struct state *state, const struct txn *txn, struct tg_errmsg *msg);
-/* TG_QUORUM unless each written tablet has a quorum of healthy replicas that hold all its rowsets.
- * TG_LIMIT if there are too many tablets. */
+/* TG_LIMIT if the transaction writes or overwrites too many tablets. */
+int txn_check_tablet_count(const struct state *state, const struct txn *txn, struct tg_errmsg *msg);
+/* TG_QUORUM unless each written tablet has a quorum of healthy replicas that hold all its rowsets. */
 int txn_check_quorum(const struct state *state, const struct txn *txn, struct tg_errmsg *msg);
 
 /* TG_NOT_FOUND if the tablet's partition is dropped. */
@@ -44,9 +43,10 @@ struct tablet_writes {
     struct tablet *tablet;
     uint8_t sealed;  /* slots that hold every load's rowset */
     uint8_t planned; /* slots that were in some load's plan but do not hold its rowset */
+    bool replace;    /* it is overwritten, with or without rows */
 };
-/* Lists the tablets of one table that received rows, by id, and returns their number. The caller
- * frees the list. */
+/* Lists the tablets of one table that receive rows or are overwritten, by id, and returns their
+ * number. The caller frees the list. */
 uint32_t txn_summarize_writes(const struct state *state, const struct txn *txn,
                               const struct table *table, struct tablet_writes **written);
 

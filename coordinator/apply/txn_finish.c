@@ -5,6 +5,7 @@
 #include "common/base/log.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/txn_check.h"
+#include "coordinator/apply/txn_conflict.h"
 #include "coordinator/apply/txn_precheck.h"
 #include "coordinator/apply/txn_transition.h"
 
@@ -107,6 +108,8 @@ int apply_txn_precommit(struct state *state, const struct command_finish *comman
     err = check_tables(state, txn, &result->msg);
     if (err == 0)
         err = txn_check_quorum(state, txn, &result->msg);
+    if (err == 0)
+        err = txn_check_tablet_count(state, txn, &result->msg);
     if (err != 0)
         return err;
     txn_set_precommitted(state, txn);
@@ -148,6 +151,10 @@ int apply_txn_commit(struct state *state, const struct command_finish *command,
         err = check_copies(txn, &result->msg);
     if (err == 0)
         err = txn_check_conflicts(state, txn, &result->msg);
+    if (err == 0)
+        err = txn_check_commit_condition(state, txn, &command->condition, &result->msg);
+    if (err == 0) /* an overwritten table may have grown since the precommit */
+        err = txn_check_tablet_count(state, txn, &result->msg);
     if (err != 0)
         return err;
     txn_set_committed(state, txn, &command->key);

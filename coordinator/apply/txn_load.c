@@ -7,6 +7,7 @@
 #include "common/base/log.h"
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/txn_check.h"
+#include "coordinator/apply/txn_conflict.h"
 #include "coordinator/apply/txn_precheck.h"
 #include "coordinator/apply/txn_transition.h"
 #include "coordinator/state/alloc.h"

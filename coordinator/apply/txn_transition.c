@@ -79,12 +79,15 @@ static bool commit_table(struct state *state, struct txn *txn, uint32_t table_in
     struct table *table = catalog_table_by_id(&state->catalog, ref->table);
     struct tablet_writes *writes;
     uint32_t written = txn_summarize_writes(state, txn, table, &writes);
-    ref->version = table_add_version(table, false);
+    bool whole_table = txn_overwrites(txn, table->id) == OVERWRITE_TABLE;
+    ref->version = table_add_version(table, whole_table);
     bool marked = false;
     txn->publish =
         state_realloc(txn->publish, txn->publish_count + (size_t)written, sizeof *txn->publish);
     for (uint32_t i = 0; i < written; i++) {
-        add_publish(txn, table_index, writes[i].tablet, false);
+        add_publish(txn, table_index, writes[i].tablet, writes[i].replace);
+        if (writes[i].replace && !whole_table && writes[i].tablet->bucket == 0)
+            partition_add_truncation(tablet_partition(writes[i].tablet), ref->version);
         marked = replica_missed(&state->catalog, writes[i].tablet, writes[i].sealed,
                                 writes[i].planned, ref->version) ||
                  marked;
@@ -245,6 +248,7 @@ static void set_finished(struct state *state, struct txn *txn)
         free(txn->loads[i].tablets);
         txn->loads[i].tablets = NULL;
         txn->loads[i].tablet_count = 0;
+        record_close(load_intent_record, &txn->loads[i].intent);
     }
     free(txn->publish);
     txn->publish = NULL;

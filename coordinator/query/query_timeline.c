@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/time_text.h"
 #include "common/http/http_query.h"
@@ -16,7 +17,7 @@ enum {
     TIMELINE_KEY_BYTES = 24,
     TIMELINE_TIME_BYTES = 80,
     TIMELINE_SCAN_MS = 3000, /* a longer search responds with what it has, and a cursor */
-    TIMELINE_DATA_MAX = QUERY_DATA_MAX - 64 * 1024 /* leaves room for any one instant */
+    TIMELINE_DATA_MAX = QUERY_DATA_MAX - 128 * 1024 /* leaves room for any one instant */
 };
 
 /* Where a response starts: at the newest instant of this part that is not later than `us`. */
@@ -32,6 +33,7 @@ struct filter {
     const char *action;            /* NULL = all */
     const char *state;             /* NULL = all */
     char label[DDL_PATTERN_BYTES]; /* LIKE pattern, "" = all */
+    version_t version;             /* only the transaction that created it; 0 = all */
     uint64_t limit;
     struct position cursor;
 };
@@ -87,6 +89,9 @@ static int parse_filter(const struct query_call *call, struct filter *filter, st
     filter->state = http_query_choice(&query, "state", states);
     http_query_text(&query, "label", filter->label, sizeof filter->label);
     filter->limit = http_query_uint(&query, "limit", 1, QUERY_ROWS_MAX, TIMELINE_LIMIT_DEFAULT);
+    filter->version = http_query_uint(&query, "version", 1, UINT64_MAX, 0);
+    if (filter->version != 0 && call->table[0] == '\0')
+        http_query_fail(&query, "parameter version needs the timeline of a table");
     parse_cursor(&query, filter);
     return http_query_finish(&query) == 0 ? 0 : tg_fail(msg, query.err, "%s", query.msg.text);
 }
@@ -139,6 +144,32 @@ static void print_time(struct json_writer *out, const char *name, uint64_t us)
     print_str_or_null(out, name, text);
 }
 
+static void print_partitions(const struct instant *instant, const struct instant_table *entry,
+                             struct json_writer *out)
+{
+    static const char *const changes[] = {[PARTITION_WRITTEN] = "written",
+                                          [PARTITION_REPLACED] = "replaced",
+                                          [PARTITION_DROPPED] = "dropped"};
+
+    json_member_uint(out, "partition_count", entry->partitions);
+    json_writer_key(out, "partitions");
+    json_writer_array(out);
+    for (uint32_t i = 0; i < instant->partition_count; i++) {
+        const struct instant_partition *partition = &instant->partitions[i];
+
+        if (partition->table_index != entry - instant->tables)
+            continue;
+        json_writer_object(out);
+        json_member_str(out, "name", partition->name);
+        json_member_str(out, "change", changes[partition->change]);
+        json_member_uint(out, "rows", partition->rows);
+        json_member_uint(out, "bytes", partition->bytes);
+        json_member_uint(out, "rowsets", partition->rowsets);
+        json_writer_object_end(out);
+    }
+    json_writer_array_end(out);
+}
+
 /* table is NULL if it has been dropped. */
 static void print_entry(const struct table *table, const struct instant *instant,
                         const struct instant_table *entry, struct json_writer *out)
@@ -148,6 +179,13 @@ static void print_entry(const struct table *table, const struct instant *instant
         table_version_is_lost(table, entry->version))
         json_member_bool(out, "lost", true);
     json_member_uint(out, "rows", entry->rows);
+    if (instant->txn == 0)
+        return;
+    json_member_uint(out, "bytes", entry->bytes);
+    json_member_uint(out, "input_bytes", entry->input_bytes);
+    json_member_uint(out, "rowsets", entry->rowsets);
+    if (entry->partitions > 0)
+        print_partitions(instant, entry, out);
 }
 
 static void print_all_entries(const struct state *state, const struct instant *instant,
@@ -186,6 +224,7 @@ static void print_instant(const struct state *state, const struct instant *insta
                     instant_find_table(instant, table), out);
     print_str_or_null(out, "label", instant->label);
     if (instant->txn != 0) {
+        print_str_or_null(out, "user", instant->user);
         json_member_str(out, "transaction_state",
                         txn_state_name((enum txn_state)instant->txn_state));
     } else {
@@ -223,11 +262,24 @@ static void begin_response(struct listing *listing, const struct table *table)
     json_writer_array(out);
 }
 
+/* Versions complete in order, so this also ends the scan once it has reached the wanted one. */
+static bool seek_version(struct listing *listing, const struct instant *instant)
+{
+    version_t version =
+        instant->txn != 0 ? instant_find_table(instant, listing->table)->version : 0;
+
+    if (version != 0 && version <= listing->filter.version)
+        listing->scan.from_us = instant->completed_us;
+    return version == listing->filter.version;
+}
+
 /* Returns false if the instant belongs to the next response. */
 static bool add_instant(void *data, const struct instant *instant)
 {
     struct listing *listing = data;
 
+    if (listing->filter.version != 0 && !seek_version(listing, instant))
+        return true;
     if (!filter_matches(&listing->filter, instant))
         return true;
     if (listing->count == listing->filter.limit || listing->json.len > TIMELINE_DATA_MAX)
@@ -386,6 +438,9 @@ static void barrier_passed(struct consensus_request *request, int err,
         query_fail(call, err, msg.text);
         return;
     }
+    if (table != NULL && filter.version > table->retention.horizon &&
+        filter.version <= table->visible)
+        filter.to_us = MIN(filter.to_us, table_version_time(table, filter.version));
     struct listing *listing = tg_must_calloc(1, sizeof *listing);
     listing->call = call;
     listing->filter = filter;

@@ -116,6 +116,10 @@ int lost_plan(const struct state *state, const struct repair_daemon *repairs,
     *command = (struct command_lost){.tablet = tablet->id, .kept = best.kept};
     if (best.diverged || clone_damage_is_flushed(&best.salvage.damage))
         command->salvage = best.salvage;
+    if (best.kept < tablet_lost_overwrite(state, tablet)) {
+        command->kept = 0;
+        command->salvage = (struct salvage){.survivor = best.diverged ? best.salvage.survivor : 0};
+    }
     for (uint32_t i = tablet->touched_count;
          err == 0 && i > 0 && tablet->touched[i - 1] > best.kept; i--) {
         version_t version = tablet->touched[i - 1];

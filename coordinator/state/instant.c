@@ -15,6 +15,7 @@ static bool validate_instant(void *record)
 
 RECORD_DEFINE(instant_stats, INSTANT_STATS_FIELDS, );
 RECORD_DEFINE(instant_table, INSTANT_TABLE_FIELDS, );
+RECORD_DEFINE(instant_partition, INSTANT_PARTITION_FIELDS, );
 RECORD_DEFINE(instant, INSTANT_FIELDS, .validate = validate_instant);
 
 static uint8_t load_action(const struct catalog *catalog, const struct txn *txn)
@@ -28,6 +29,72 @@ static uint8_t load_action(const struct catalog *catalog, const struct txn *txn)
     return txn->table_count > 0 ? INSTANT_COMMIT : INSTANT_DELTACOMMIT;
 }
 
+static void add_load(struct instant_table *entry, const struct txn_load *load)
+{
+    entry->rows += load->rows;
+    entry->input_bytes += load->bytes;
+    entry->rowsets += load->tablet_count;
+    for (uint32_t i = 0; i < load->tablet_count; i++)
+        entry->bytes += load->tablets[i].bytes;
+}
+
+static void add_partition(struct instant *instant, const struct partition *partition,
+                          struct instant_partition entry)
+{
+    struct instant_partition *list = instant->partitions;
+    uint32_t at = instant->partition_count;
+
+    instant->tables[entry.table_index].partitions++;
+    while (at > 0 && list[at - 1].rows < entry.rows)
+        at--;
+    if (at == INSTANT_PARTITIONS_MAX)
+        return;
+    if (instant->partition_count < INSTANT_PARTITIONS_MAX)
+        instant->partition_count++;
+    memmove(list + at + 1, list + at, (instant->partition_count - 1 - at) * sizeof *list);
+    memcpy(entry.name, partition->name, sizeof entry.name);
+    list[at] = entry;
+}
+
+static void add_dropped(const struct table *table, uint32_t table_index, struct instant *instant)
+{
+    struct instant_partition entry = {.table_index = (uint8_t)table_index,
+                                      .change = PARTITION_DROPPED};
+
+    for (uint32_t i = 0; i < table->partitions.count; i++)
+        if (table->partitions.list[i].dropped == instant->tables[table_index].version)
+            add_partition(instant, &table->partitions.list[i], entry);
+}
+
+/* Adds the partition whose tablets start at txn->publish[at], and returns the index after them. */
+static uint32_t add_published(const struct catalog *catalog, const struct txn *txn, uint32_t at,
+                              struct instant *instant)
+{
+    const struct tablet *tablet = catalog_tablet(catalog, txn->publish[at].tablet);
+    const struct partition *partition = tablet_partition(tablet);
+    tablet_id first = tablet->id - tablet->bucket; /* the ids are consecutive */
+    bool is_listed = tablet->table->partitions.kind != PARTITION_NONE;
+    struct instant_partition entry = {.table_index = (uint8_t)txn->publish[at].table_index,
+                                      .change = txn->publish[at].replace ? PARTITION_REPLACED
+                                                                         : PARTITION_WRITTEN};
+
+    for (; at < txn->publish_count && txn->publish[at].tablet - first < partition->bucket_count;
+         at++)
+        for (uint32_t i = 0; is_listed && i < txn->load_count; i++) {
+            const struct txn_load_tablet *part =
+                txn_load_part(&txn->loads[i], txn->publish[at].tablet);
+
+            if (part == NULL)
+                continue;
+            entry.rowsets++;
+            entry.rows += part->rows;
+            entry.bytes += part->bytes;
+        }
+    if (is_listed)
+        add_partition(instant, partition, entry);
+    return at;
+}
+
 void instant_of_txn(const struct catalog *catalog, const struct txn *txn, struct instant *instant)
 {
     *instant = (struct instant){.action = load_action(catalog, txn),
@@ -37,6 +104,7 @@ void instant_of_txn(const struct catalog *catalog, const struct txn *txn, struct
                                 .txn_state = txn->state,
                                 .table_count = txn->table_count};
     memcpy(instant->label, txn->label, strnlen(txn->label, LABEL_BYTES - 1));
+    memcpy(instant->user, txn->user, strnlen(txn->user, NAME_BYTES - 1));
     if (txn->reason != NULL)
         memcpy(instant->reason, txn->reason, strnlen(txn->reason, INSTANT_REASON_BYTES - 1));
     for (uint32_t i = 0; i < txn->table_count; i++) {
@@ -46,10 +114,14 @@ void instant_of_txn(const struct catalog *catalog, const struct txn *txn, struct
         entry->version = txn->tables[i].version;
         for (uint32_t j = 0; j < txn->load_count; j++)
             if (txn->loads[j].table == entry->table)
-                entry->rows += txn->loads[j].rows;
+                add_load(entry, &txn->loads[j]);
+        if (txn->tables[i].truncate && entry->version != 0)
+            add_dropped(catalog_table_by_id(catalog, entry->table), i, instant);
         if (txn->tables[i].truncate)
             instant->action = INSTANT_REPLACECOMMIT;
     }
+    for (uint32_t at = 0; at < txn->publish_count;)
+        at = add_published(catalog, txn, at, instant);
     if (txn->state == TXN_ABORTED)
         instant->action = INSTANT_ROLLBACK;
     if (txn->state == TXN_VISIBLE || txn->state == TXN_ABORTED) {

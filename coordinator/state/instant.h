@@ -11,7 +11,7 @@ struct catalog;
 /* The values are stored. The names are Apache Hudi's. */
 enum instant_action {
     INSTANT_DELTACOMMIT = 1, /* a load */
-    INSTANT_REPLACECOMMIT,   /* TRUNCATE */
+    INSTANT_REPLACECOMMIT,   /* an overwrite, TRUNCATE or DROP PARTITION */
     INSTANT_ROLLBACK,        /* an aborted transaction */
     INSTANT_COMPACTION,
     INSTANT_LOGCOMPACTION,
@@ -34,13 +34,30 @@ RECORD_DECLARE(instant_stats, INSTANT_STATS_FIELDS);
 
 /* version is the one that a transaction created, a savepoint names or a compaction covers, or the
  * horizon of a clean; 0 if none. */
-#define INSTANT_TABLE_FIELDS(F) \
-    F(UINT(table_id), table)    \
-    F(UINT(version_t), version) \
-    F(UINT(uint64_t), rows)
+#define INSTANT_TABLE_FIELDS(F)                                          \
+    F(UINT(table_id), table)                                             \
+    F(UINT(version_t), version)                                          \
+    F(UINT(uint64_t), rows)                                              \
+    F(ADDED(UINT(uint64_t)), bytes) /* of the rowsets, on one replica */ \
+    F(ADDED(UINT(uint64_t)), input_bytes)                                \
+    F(ADDED(UINT(uint32_t)), rowsets)                                    \
+    F(ADDED(UINT(uint32_t)), partitions) /* changed, listed or not; 0 if it is unpartitioned */
 RECORD_DECLARE(instant_table, INSTANT_TABLE_FIELDS);
 
-enum { INSTANT_REASON_BYTES = TG_ERRMSG_MAX };
+/* Stored: append only. */
+enum partition_change { PARTITION_WRITTEN, PARTITION_REPLACED, PARTITION_DROPPED };
+
+/* What a commit did to a partition. It has the name because instants outlive partitions. */
+#define INSTANT_PARTITION_FIELDS(F)                 \
+    F(UINT(uint8_t), table_index)                   \
+    F(CHARS(NAME_BYTES), name)                      \
+    F(RANGE(uint8_t, 0, PARTITION_DROPPED), change) \
+    F(UINT(uint32_t), rowsets)                      \
+    F(UINT(uint64_t), rows)                         \
+    F(UINT(uint64_t), bytes)
+RECORD_DECLARE(instant_partition, INSTANT_PARTITION_FIELDS);
+
+enum { INSTANT_REASON_BYTES = TG_ERRMSG_MAX, INSTANT_PARTITIONS_MAX = 64 };
 
 /* An instant owns no memory. A maintenance action has exactly one table. */
 #define INSTANT_FIELDS(F)                                                          \
@@ -54,10 +71,13 @@ enum { INSTANT_REASON_BYTES = TG_ERRMSG_MAX };
     F(CHARS(INSTANT_REASON_BYTES), reason) /* of an abort; any other remark */     \
     F(ARRAY(RECORD(instant_table), table_count, TABLES_PER_TXN_MAX), tables)       \
     F(BOOL, automatic) /* a summary of background work between the two times */    \
-    F(RECORD(instant_stats), stats)
+    F(RECORD(instant_stats), stats)                                                \
+    F(ADDED(CHARS(NAME_BYTES)), user)                                              \
+    /* Those with the most rows, in descending order. */                           \
+    F(ADDED(ARRAY(RECORD(instant_partition), partition_count, INSTANT_PARTITIONS_MAX)), partitions)
 RECORD_DECLARE(instant, INSTANT_FIELDS);
 
-/* Describes a transaction in its current state. */
+/* Describes an unfinished transaction in its current state. Partitions are listed from the commit on. */
 void instant_of_txn(const struct catalog *catalog, const struct txn *txn, struct instant *instant);
 /* The instant's entry for a table, or NULL. */
 const struct instant_table *instant_find_table(const struct instant *instant, table_id table);

@@ -134,3 +134,15 @@ struct txn *table_publishing_txn(const struct state *state, const struct table *
         txn = txn->next;
     return txn;
 }
+
+version_t tablet_lost_overwrite(const struct state *state, const struct tablet *tablet)
+{
+    for (const struct txn *txn = state->txns.publishing.last; txn != NULL; txn = txn->prev) {
+        const struct txn_publish_tablet *publish =
+            txn_find_publish(txn, tablet->table->id, tablet->id);
+        if (publish != NULL && publish->replace && txn->state == TXN_COMMITTED &&
+            !txn_can_be_bound(txn, tablet->id))
+            return txn_table_version(txn, tablet->table->id);
+    }
+    return 0;
+}

@@ -42,5 +42,8 @@ version_t table_horizon_limit(const struct state *state, const struct table *tab
 /* The transaction that committed a version, while it is being published; otherwise NULL. */
 struct txn *table_publishing_txn(const struct state *state, const struct table *table,
                                  version_t version);
+/* The latest overwrite of the tablet that is not visible and whose rows have no sealed copy, or 0.
+ * Declaring it lost must also discard the versions before it, or their rows would outlive it. */
+version_t tablet_lost_overwrite(const struct state *state, const struct tablet *tablet);
 
 #endif

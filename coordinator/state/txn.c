@@ -76,6 +76,17 @@ bool txn_can_be_bound(const struct txn *txn, tablet_id tablet)
     return true;
 }
 
+enum overwrite txn_overwrites(const struct txn *txn, table_id table)
+{
+    enum overwrite extent = OVERWRITE_NONE;
+    for (uint32_t i = 0; i < txn->load_count && extent != OVERWRITE_TABLE; i++) {
+        const struct txn_load *load = &txn->loads[i];
+        if (load->table == table && load->intent.overwrite)
+            extent = load->intent.partitions != NULL ? OVERWRITE_PARTITIONS : OVERWRITE_TABLE;
+    }
+    return extent;
+}
+
 bool txn_has_expired(const struct txn *txn, uint64_t elapsed_ms, uint64_t keep_ms)
 {
     return txn_state_is_final(txn->state) && elapsed_ms >= txn->final_elapsed_ms &&
@@ -113,16 +124,17 @@ static bool validate_load(void *record)
     return true;
 }
 
-#define LOAD_FIELDS(F)                                  \
-    F(UINT(rowset_id), rowset)                          \
-    F(RANGE(uint8_t, LOAD_RUNNING, LOAD_FAILED), state) \
-    F(UINT(table_id), table)                            \
-    F(INLINE(request_key), key)                         \
-    F(UINT(version_t), seen_version)                    \
-    F(UINT(uint64_t), placement_epoch)                  \
-    F(UINT(uint64_t), rows)                             \
-    F(UINT(uint64_t), bytes)                            \
-    F(LIST(RECORD(txn_load_tablet), tablet_count, LOAD_TABLETS_MAX), tablets)
+#define LOAD_FIELDS(F)                                                        \
+    F(UINT(rowset_id), rowset)                                                \
+    F(RANGE(uint8_t, LOAD_RUNNING, LOAD_FAILED), state)                       \
+    F(UINT(table_id), table)                                                  \
+    F(INLINE(request_key), key)                                               \
+    F(UINT(version_t), seen_version)                                          \
+    F(UINT(uint64_t), placement_epoch)                                        \
+    F(UINT(uint64_t), rows)                                                   \
+    F(UINT(uint64_t), bytes)                                                  \
+    F(LIST(RECORD(txn_load_tablet), tablet_count, LOAD_TABLETS_MAX), tablets) \
+    F(ADDED(RECORD(load_intent)), intent)
 static RECORD_DEFINE(txn_load, LOAD_FIELDS, .validate = validate_load);
 
 #define TABLE_REF_FIELDS(F)     \

@@ -4,6 +4,7 @@
 #define TG_COORDINATOR_STATE_TXN_H
 
 #include "common/base/checksum.h"
+#include "common/model/load_intent.h"
 #include "common/model/txn.h"
 #include "coordinator/state/request_key.h"
 #include "coordinator/state/txn_index.h"
@@ -32,6 +33,7 @@ struct txn_load {
     uint32_t tablet_count;
     /* Sorted by tablet id; owned; freed when the transaction is finished. */
     struct txn_load_tablet *tablets;
+    struct load_intent intent; /* owned; likewise */
 };
 
 struct txn_table_ref {
@@ -96,6 +98,9 @@ const struct txn_publish_tablet *txn_find_publish(const struct txn *txn, table_i
                                                   tablet_id tablet);
 /* True if the transaction is COMMITTED and each of its rowsets in the tablet has a sealed copy. */
 bool txn_can_be_bound(const struct txn *txn, tablet_id tablet);
+/* How much of a table the loads of an unfinished transaction replace. */
+enum overwrite { OVERWRITE_NONE, OVERWRITE_PARTITIONS, OVERWRITE_TABLE };
+enum overwrite txn_overwrites(const struct txn *txn, table_id table);
 /* True if the transaction ended at least keep_ms before the elapsed time elapsed_ms. */
 bool txn_has_expired(const struct txn *txn, uint64_t elapsed_ms, uint64_t keep_ms);
 /* The table version that the transaction created; 0 before COMMITTED or for another table. */

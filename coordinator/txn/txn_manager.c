@@ -357,7 +357,8 @@ void txn_manager_begin(struct txn_manager *m, const struct msg_txn_begin *messag
 
     if (message->join != 0) {
         call = open_call(m, done, data, COMMAND_LOAD_START);
-        call->command.load_start = (struct command_load_start){.key = key, .txn = message->join};
+        call->command.load_start = (struct command_load_start){
+            .key = key, .txn = message->join, .intent = load_intent_copy(&message->intent)};
         memcpy(call->command.load_start.db, message->db, sizeof message->db);
         memcpy(call->command.load_start.table, message->table, sizeof message->table);
     } else {
@@ -369,6 +370,7 @@ void txn_manager_begin(struct txn_manager *m, const struct msg_txn_begin *messag
         memcpy(begin->label, message->label, sizeof begin->label);
         memcpy(begin->user, message->user, sizeof begin->user);
         begin->two_phase = message->two_phase;
+        begin->intent = load_intent_copy(&message->intent);
         begin->timeout_ms = message->timeout_ms != 0 ? message->timeout_ms
                                                      : state_of(call)->limits.prepare_timeout_ms;
     }
@@ -543,6 +545,7 @@ static void propose_2pc(struct txn_call *call)
         finish->key = key;
         finish->txn = call->target.txn;
         finish->db = call->target.db;
+        finish->condition = message->condition;
         if (call->target.operation == TXN_2PC_ABORT)
             snprintf(finish->reason, sizeof finish->reason, "User Abort");
     }

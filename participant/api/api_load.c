@@ -376,17 +376,7 @@ void api_load_2pc(struct api_load *api, struct http_exchange *exchange,
                   const struct http_params *params)
 {
     const struct http_request *http = http_exchange_request(exchange);
-    struct txn_2pc_headers headers = {
-        .operation = http_request_header(http, "txn_operation"),
-        .txn_id = http_request_header(http, "txn_id"),
-        .label = http_request_header(http, "label"),
-        .timeout = http_request_header(http, "timeout"),
-        .if_version = http_request_header(http, "if_version"),
-        .if_unchanged_since = http_request_header(http, "if_unchanged_since"),
-        .misspelled =
-            http_request_misspelled_header(http, txn_2pc_header_names, TXN_2PC_HEADER_COUNT),
-        .conflicting =
-            http_request_conflicting_header(http, txn_2pc_header_names, TXN_2PC_HEADER_COUNT)};
+    struct txn_2pc_headers headers = {0};
     struct msg_txn_2pc_reply refusal = {0};
     struct tg_errmsg msg = {{0}};
     char user[NAME_BYTES] = "";
@@ -397,6 +387,8 @@ void api_load_2pc(struct api_load *api, struct http_exchange *exchange,
         http_exchange_abort(exchange);
         return;
     }
+    http_request_read_headers(http, txn_2pc_header_names, TXN_HEADER_COUNT, headers.values,
+                              &headers.error);
     bool valid = txn_2pc_request(params->value[0], user, &headers, &pending->message, &refusal);
     if (authenticate(api, http, user, &msg) != 0) {
         const char *text = strchr(msg.text, ']'); /* skip the [STATUS] prefix */

@@ -419,6 +419,25 @@ static int read_rules(const struct reader *r)
     return 0;
 }
 
+static int read_intent(const struct reader *r)
+{
+    struct load_options *o = r->options;
+    struct tg_errmsg reason;
+
+    if (commit_condition_parse(header(r, "if_version"), header(r, "if_unchanged_since"),
+                               &o->intent.condition, &reason) != 0)
+        return tg_fail(r->msg, TG_INVALID, INVALID "%.400s", reason.text);
+    int err = read_flag(r, "overwrite", &o->intent.overwrite);
+    if (err != 0 || !o->intent.overwrite)
+        return err;
+    if (o->partial || o->negative || o->delete_rows)
+        return tg_fail(r->msg, TG_INVALID,
+                       INVALID "header 'overwrite' removes the existing rows, so it cannot be "
+                               "combined with a partial update, negative or merge_type DELETE");
+    o->intent.partitions = o->partitions;
+    return 0;
+}
+
 /* Unsupported headers that would change what is stored must fail the load. */
 static int refuse_unsupported(const struct reader *r)
 {
@@ -429,9 +448,6 @@ static int refuse_unsupported(const struct reader *r)
         {"temporary_partitions", NULL},
         {"sql", NULL},
         {"partial_update_new_key_behavior", "APPEND"},
-        {"overwrite", "false"},
-        {"if_version", NULL},
-        {"if_unchanged_since", NULL},
         /* StarRocks */
         {"partial_update", "false"},
         {"merge_condition", NULL},
@@ -469,9 +485,10 @@ int load_options_parse(load_header_lookup *lookup, void *ctx, const char *defaul
 {
     /* The transaction and label come first, because error responses echo them. */
     static int (*const READERS[])(const struct reader *) = {
-        read_transaction, read_label,     read_group_commit, read_format,        read_compression,
-        read_limits,      read_time_zone, read_csv,          read_json,          read_columns,
-        read_merge,       read_rules,     read_partitions,   refuse_unsupported, check_ignored};
+        read_transaction, read_label,   read_group_commit,  read_format,
+        read_compression, read_limits,  read_time_zone,     read_csv,
+        read_json,        read_columns, read_merge,         read_rules,
+        read_partitions,  read_intent,  refuse_unsupported, check_ignored};
     struct reader reader = {lookup, ctx, default_label, options, msg};
 
     *options = (struct load_options){.enclose = -1, .escape = -1};

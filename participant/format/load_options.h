@@ -11,6 +11,7 @@
 #include "common/base/err.h"
 #include "common/base/json_path.h"
 #include "common/model/ids.h"
+#include "common/model/load_intent.h"
 #include "common/model/time_zone.h"
 #include "participant/format/csv_format.h"
 #include "participant/format/load_text.h"
@@ -43,7 +44,8 @@ struct load_options {
     bool group_commit; /* changes only the label and the fields of the response */
     txn_id join;       /* txn_id header: the transaction to join; 0 to begin a new one */
 
-    char *partitions; /* comma-separated names; owned; NULL for all */
+    char *partitions;          /* comma-separated names; owned; NULL for all */
+    struct load_intent intent; /* borrows `partitions` */
     double max_filter_ratio;
     bool strict_mode;
     struct time_zone zone;

@@ -134,6 +134,7 @@ static int set_leader_error(struct load *load, int err, const char *text)
 {
     struct tg_errmsg *msg = &load->run.msg;
 
+    load->result.conflict = err == TG_CONFLICT;
     if (tg_err_retry_at_leader(err) && load_run_check(&load->run, msg) != 0)
         return err;
     if (text[0] == 0)
@@ -336,6 +337,7 @@ static void send_begin(struct load *load)
                                     .epoch = load->run.epoch,
                                     .request_id = load->run.live.id,
                                     .join = options->join,
+                                    .intent = options->intent,
                                     .two_phase = options->two_phase_commit,
                                     .timeout_ms = options->timeout_ms};
     struct buf header = BUF_INIT;

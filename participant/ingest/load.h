@@ -67,6 +67,7 @@ struct load_result {
     enum load_status status;
     txn_id txn;              /* 0 if none began */
     char label[LABEL_BYTES]; /* of the transaction */
+    bool conflict;           /* LOAD_FAIL: its commit condition did not hold */
     enum txn_state existing; /* LOAD_LABEL_EXISTS: state of the label's transaction */
     char message[TG_ERRMSG_MAX];
     char first_error[256];

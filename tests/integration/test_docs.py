@@ -81,6 +81,10 @@ def test_partitions(cluster):
     run_commands(commands("docs/partitions.md"), cluster(start=False))
 
 
+def test_commits(cluster):
+    run_commands(commands("docs/commits.md"), cluster(start=False))
+
+
 def test_demo(cluster):
     c = cluster(start=False)
     env = {"TIDEGATE_BIN": tide.BIN, "TMPDIR": c.top, "PORT_OFFSET": str(c.ports.offset)}

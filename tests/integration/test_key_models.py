@@ -113,11 +113,19 @@ def test_sum_overflow(cluster):
     t.load("k", [(1,)], {"merge_type": "DELETE"}, fails="unique tables")
 
 
+def sometimes_overwrite(images, random):
+    if random.random() > 0.2:
+        return {}
+    images.clear()
+    return {"overwrite": "true"}
+
+
 def load_aggregates(table, images, random):
     def combine(function, old, new):
         return new if old is None else old if new is None else function(old, new)
 
     sign = random.choice([1, 1, -1])
+    headers = NEGATIVE if sign < 0 else sometimes_overwrite(images, random)
     rows = []
     for _ in range(20):
         # The sum of such different magnitudes depends on the order of additions.
@@ -135,12 +143,13 @@ def load_aggregates(table, images, random):
             d,
             old[4] if e is None else e,
         )
-    table.load("", rows, NEGATIVE if sign < 0 else {})
+    table.load("", rows, headers)
     return [(k, *images[k]) for k in sorted(images)]
 
 
 def load_updates(table, images, random):
     names = random.sample("abs", random.randint(1, 3))
+    headers = PARTIAL if len(names) < 3 else sometimes_overwrite(images, random)
     defaults = {"a": None, "b": 7}
     rows = []
     for _ in range(20):
@@ -150,7 +159,7 @@ def load_updates(table, images, random):
         rows.append((k, *row.values()))
         if k not in images or row.get("s", old["s"]) >= old["s"]:
             images[k] = old | (defaults if old[SIGN] else {}) | row
-    table.load(",".join(["k", *names, SIGN]), rows, PARTIAL if len(names) < 3 else {})
+    table.load(",".join(["k", *names, SIGN]), rows, headers)
     return [(k, r["a"], r["b"], r["s"]) for k, r in sorted(images.items()) if not r[SIGN]]
 
 

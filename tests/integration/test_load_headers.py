@@ -70,9 +70,9 @@ REPORTED = [
     ({"negative": "true"}, "Message", "requires an AGGREGATE table"),
     ({"function_column.sequence_col": "k"}, "Message", "no sequence column"),
 ]
-CONDITIONS = {"if_version": "0", "if_unchanged_since": "0"}
+CONDITIONS = {"if_version": "-1", "if_unchanged_since": "1.0"}  # valid ones: test_commits.py
 REFUSED = CONDITIONS | {
-    "overwrite": "true",
+    "overwrite": "yes",
     "temporary_partitions": "a",
     "sql": "SELECT 1",
     "hidden_columns": "__DORIS_SEQUENCE_COL__",

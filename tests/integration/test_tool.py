@@ -69,10 +69,10 @@ def test_timeline_prints_json_lines(cluster):
     c.create_table("t", "k INT")
     for label in ("first", "second"):
         c.load_ok("t", b"1\n", {"label": label})
-    output = tool("timeline", "-D", "d", "-t", "t", "--url", c.address())
+    output = tool("timeline", "--json", "-D", "d", "-t", "t", "--url", c.address())
     assert [json.loads(line)["label"] for line in output.splitlines()] == ["second", "first"]
     output = tide.run("tidegate", "timeline", "-D", "d", "-t", "t", "-n", 1, "--url", c.address())
-    assert "raise --limit" in output.splitlines()[1]
+    assert "raise --limit" in output.splitlines()[-1]
     output = tool("timeline", "-D", "nobody", "--url", c.address(), good=False)
     assert output == "tidegate: Unknown database 'nobody'\n"
 

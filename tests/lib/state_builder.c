@@ -203,6 +203,7 @@ int state_builder_begin(struct state_builder *builder, node_id node, const char 
     SET(command.begin.label, label);
     SET(command.begin.user, "root");
     command.begin.two_phase = two_phase;
+    command.begin.intent = builder->intent;
     command.begin.timeout_ms = 600000;
     return state_builder_apply(builder, &command);
 }
@@ -213,6 +214,7 @@ int state_builder_load_start(struct state_builder *builder, node_id node, txn_id
     struct command command = {.type = COMMAND_LOAD_START};
     command.load_start.key = fresh_key(builder, node);
     command.load_start.txn = txn;
+    command.load_start.intent = builder->intent;
     SET(command.load_start.db, db);
     SET(command.load_start.table, table);
     return state_builder_apply(builder, &command);

@@ -95,14 +95,35 @@ enum sim_fate sim_check_fate(const struct sim_check *check, table_id table, vers
 
 /* ---- building the model from applied state ---- */
 
-void sim_check_load(struct sim_check *check, const struct msg_txn_begin_reply *plan)
+void sim_check_load(struct sim_check *check, const struct msg_txn_begin_reply *plan,
+                    const struct load_intent *intent)
 {
-    struct check_load load = {.txn = plan->txn, .table = plan->table, .rowset = plan->rowset};
+    struct check_load load = {
+        .txn = plan->txn, .table = plan->table, .rowset = plan->rowset, .intent = *intent};
     for (uint32_t i = 0; i < plan->tablet_count; i++)
         load.tablets |=
             sim_tablet_bit(sim_check_table(check, plan->table), plan->tablets[i].tablet);
     buf_append(&check->loads, &load, sizeof load);
     TG_CHECK(check->loads.err == 0);
+}
+
+/* Applies an overwrite to the model, and checks that the load's condition held. */
+static void record_intent(struct sim_check *check, const struct check_load *load, version_t number)
+{
+    const struct commit_condition *condition = &load->intent.condition;
+    struct check_version *versions = sim_check_table(check, load->table)->versions;
+    uint64_t changed = 0;
+    if (load->intent.overwrite && load->intent.partitions == NULL) {
+        versions[number - 1].truncate = true;
+        versions[number - 1].emptied = ~versions[number - 1].dropped;
+    }
+    for (version_t v = condition->since; condition->has_since && v + 1 < number; v++)
+        for (uint32_t i = 0; i < versions[v].rowset_count; i++)
+            changed |= versions[v].written[i];
+    if ((changed & load->tablets) != 0 ||
+        (condition->has_version && condition->version + 1 != number))
+        sim_net_fail(check->net, "transaction %lu committed although its condition failed",
+                     load->txn);
 }
 
 static void record_rowsets(struct sim_check *check, const struct txn *txn, table_id table,
@@ -115,6 +136,7 @@ static void record_rowsets(struct sim_check *check, const struct txn *txn, table
             TG_CHECK(version->rowset_count < SIM_VERSION_LOADS_MAX);
             version->written[version->rowset_count] = loads[i].tablets;
             version->rowsets[version->rowset_count++] = loads[i].rowset;
+            record_intent(check, &loads[i], txn_table_version(txn, table));
         }
     for (uint32_t i = 0; i < txn->load_count; i++)
         logged += txn->loads[i].table == table;
@@ -149,7 +171,7 @@ static void record_version(struct sim_check *check, const struct state *state,
     *version = (struct check_version){
         .time_us = table_version_time(table, number),
         .txn = txn != NULL ? txn->id : 0,
-        .truncate = txn != NULL && txn->tables[0].truncate,
+        .truncate = txn != NULL && txn->load_count == 0 && txn->tables[0].truncate,
     };
     record_partitions(table, model, number);
     if (version->time_us == 0 ||

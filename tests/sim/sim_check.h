@@ -36,7 +36,8 @@ void sim_check_applied(struct sim_check *check, unsigned coordinator);
 
 /* ---- client observations ---- */
 /* Records a load. If its transaction commits, its rows must become visible. */
-void sim_check_load(struct sim_check *check, const struct msg_txn_begin_reply *plan);
+void sim_check_load(struct sim_check *check, const struct msg_txn_begin_reply *plan,
+                    const struct load_intent *intent);
 /* A read point must list each tablet that has rows for it, and none of a partition dropped before. */
 void sim_check_point_tablets(struct sim_check *check, const struct msg_read_point_reply *point,
                              bool changes);

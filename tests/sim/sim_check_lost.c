@@ -39,7 +39,7 @@ void sim_check_expect_loss(struct sim_check *check, unsigned wiped, bool forced)
         }
 }
 
-/* `replaced` is set if a later TRUNCATE was lost too, which takes this version with it. */
+/* `replaced` is set if a later TRUNCATE or overwrite was lost too, and this version with it. */
 struct lost_version {
     const struct table *table;
     const struct tablet *tablet;
@@ -127,9 +127,10 @@ void sim_check_record_lost(struct sim_check *check, const struct state *state,
                 check->net->result->lost_versions++;
                 check_lost_version(check, state, &lost);
             }
-            lost.replaced =
-                lost.replaced || (lost.version <= model->count &&
-                                  (model->versions[lost.version - 1].emptied & bit) != 0);
+            lost.replaced = lost.replaced ||
+                            lost.version == tablet_lost_overwrite(state, lost.tablet) ||
+                            (lost.version <= model->count &&
+                             (model->versions[lost.version - 1].emptied & bit) != 0);
         }
     }
 }

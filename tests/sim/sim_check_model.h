@@ -47,6 +47,7 @@ struct check_load {
     table_id table;
     rowset_id rowset;
     uint64_t tablets;
+    struct load_intent intent; /* its text is static */
 };
 
 struct check_as_of {

@@ -22,6 +22,8 @@ enum {
     SIM_WRITE_US_MAX = 600 * 1000,
     SIM_MISSED_PERMILLE = 10,  /* replica writes that are skipped */
     SIM_REPEAT_PERMILLE = 350, /* another load into the same table */
+    SIM_OVERWRITE_PERMILLE = 40,
+    SIM_CONDITION_PERMILLE = 100,
     SIM_RETRY_PERMILLE = 600
 };
 
@@ -376,8 +378,27 @@ static void on_begun(void *data, int err, struct slice header)
     TG_CHECK(msg_txn_begin_reply_decode(header, &load->plan) == 0);
     load->planned = true;
     load->history->txn = load->plan.txn;
-    sim_check_load(load->clients->check, &load->plan);
+    sim_check_load(load->clients->check, &load->plan, &load->intent);
     load_stage(load);
+}
+
+static struct load_intent choose_intent(const struct sim_load *load)
+{
+    static char partition[] = "p0";
+    struct sim_world *world = &load->clients->net->world;
+    const struct table *table = sim_check_find_table(load->clients->check, load->table);
+    struct load_intent intent = {.overwrite = sim_world_chance(world, SIM_OVERWRITE_PERMILLE)};
+    if (table == NULL)
+        return intent;
+    if (intent.overwrite && table->partitions.kind != PARTITION_NONE &&
+        sim_world_below(world, 2) == 0)
+        intent.partitions = partition;
+    if (sim_world_chance(world, SIM_CONDITION_PERMILLE)) {
+        intent.condition.version = intent.condition.since = table->visible;
+        intent.condition.has_version = sim_world_below(world, 2) == 0;
+        intent.condition.has_since = !intent.condition.has_version;
+    }
+    return intent;
 }
 
 static void load_begin(struct sim_load *load)
@@ -394,6 +415,7 @@ static void load_begin(struct sim_load *load)
         return;
     }
     message.request_id = load->request;
+    message.intent = load->intent = choose_intent(load);
     snprintf(message.db, sizeof message.db, "db");
     snprintf(message.table, sizeof message.table, "t%u", load->table);
     snprintf(message.user, sizeof message.user, "root");

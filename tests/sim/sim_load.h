@@ -16,6 +16,7 @@ struct sim_load {
     unsigned table;   /* being loaded */
     unsigned repeats; /* earlier loads of the transaction into that table */
     struct msg_txn_begin_reply plan;
+    struct load_intent intent;
     bool planned;
     struct rowset_meta metas[SIM_BUCKETS]; /* valid while planned */
     struct buf contents[SIM_BUCKETS];

@@ -13,8 +13,10 @@
 
 static void test_parse_headers(void **state)
 {
-    struct txn_2pc_headers headers = {
-        .operation = "commit", .txn_id = "12", .label = "a:b", .timeout = "junk"};
+    struct txn_2pc_headers headers = {.values[TXN_HEADER_OPERATION] = "commit",
+                                      .values[TXN_HEADER_ID] = "12",
+                                      .values[TXN_HEADER_LABEL] = "a:b",
+                                      .values[TXN_HEADER_TIMEOUT] = "junk"};
     struct msg_txn_2pc message;
     struct msg_txn_2pc_reply reply;
 
@@ -31,7 +33,9 @@ static void test_parse_headers(void **state)
 static void test_conflicting_headers(void **state)
 {
     struct txn_2pc_headers headers = {
-        .operation = "commit", .txn_id = "12", .conflicting = "txn_id"};
+        .values[TXN_HEADER_OPERATION] = "commit",
+        .values[TXN_HEADER_ID] = "12",
+        .error = {"header 'txn_id' was sent twice with different values"}};
     struct msg_txn_2pc message;
     struct msg_txn_2pc_reply reply;
 
@@ -43,22 +47,24 @@ static void test_conflicting_headers(void **state)
 
 static void test_begin_validation(void **state)
 {
-    struct txn_2pc_headers headers = {.operation = "begin", .label = "l", .timeout = "30"};
+    struct txn_2pc_headers headers = {.values[TXN_HEADER_OPERATION] = "begin",
+                                      .values[TXN_HEADER_LABEL] = "l",
+                                      .values[TXN_HEADER_TIMEOUT] = "30"};
     struct msg_txn_2pc message;
     struct msg_txn_2pc_reply reply;
 
     (void)state;
     assert_true(txn_2pc_request("db", "root", &headers, &message, &reply));
     assert_int_equal(message.timeout_ms, 30000);
-    headers.timeout = "abc";
+    headers.values[TXN_HEADER_TIMEOUT] = "abc";
     assert_false(txn_2pc_request("db", "root", &headers, &message, &reply));
     assert_string_equal(reply.msg, "Invalid format of 'timeout': 'abc', stoi");
-    headers.timeout = "0";
+    headers.values[TXN_HEADER_TIMEOUT] = "0";
     assert_false(txn_2pc_request("db", "root", &headers, &message, &reply));
     assert_string_equal(reply.msg,
                         "Invalid timeout: 0. Timeout should between 1 and 259200 seconds");
-    headers.timeout = NULL;
-    headers.label = "with blank";
+    headers.values[TXN_HEADER_TIMEOUT] = NULL;
+    headers.values[TXN_HEADER_LABEL] = "with blank";
     assert_false(txn_2pc_request("db", "root", &headers, &message, &reply));
     assert_non_null(strstr(reply.msg, "Label format error"));
 }
@@ -66,7 +72,8 @@ static void test_begin_validation(void **state)
 static void test_long_values_not_truncated(void **state)
 {
     char label[LABEL_BYTES + 10];
-    struct txn_2pc_headers headers = {.operation = "abort", .label = label};
+    struct txn_2pc_headers headers = {.values[TXN_HEADER_OPERATION] = "abort",
+                                      .values[TXN_HEADER_LABEL] = label};
     struct msg_txn_2pc message;
     struct msg_txn_2pc_reply reply;
 
@@ -75,11 +82,11 @@ static void test_long_values_not_truncated(void **state)
     label[sizeof label - 1] = '\0';
     assert_false(txn_2pc_request("db", "root", &headers, &message, &reply));
     assert_non_null(strstr(reply.msg, "transaction not found, label=xxx"));
-    headers.txn_id = "5";
+    headers.values[TXN_HEADER_ID] = "5";
     assert_true(txn_2pc_request("db", "root", &headers, &message, &reply));
     assert_string_equal(message.label, "");
     snprintf(label, sizeof label, "%064d", 57); /* truncated, this id would be 5 */
-    headers.txn_id = label;
+    headers.values[TXN_HEADER_ID] = label;
     assert_false(txn_2pc_request("db", "root", &headers, &message, &reply));
 }
 

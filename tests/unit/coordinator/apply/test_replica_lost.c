@@ -403,6 +403,20 @@ static void test_expired_truncate_is_remembered(void **state)
 }
 
 /* Each replica would discard other rows, and the chain cannot tell. */
+static void test_lost_overwrite_discards_older_versions(void **state)
+{
+    struct state_builder *b = *state;
+    visible(b, "visible", 7);
+    loaded(b, "has_a_copy", false, 7);
+    b->intent.overwrite = true;
+    loaded(b, "overwrite", false, 3);
+    assert_int_equal(rejoin(b, node_of(b, 0), "new0", 900), 0);
+    assert_int_equal(rejoin(b, node_of(b, 1), "new1", 901), 0);
+    assert_int_equal(declare_lost(b, 1), TG_REFUSED);
+    assert_int_equal(declare_lost(b, 0), 0);
+    assert_int_equal(tablet_required_version(tablet_of(b), 3), 0);
+}
+
 static void test_salvaged_replica_replaces_others(void **state)
 {
     struct state_builder *b = *state;
@@ -446,6 +460,7 @@ int main(void)
         TEST_SINGLE(test_losses_of_forgotten_versions),
         TEST(test_repair_limits_horizon),
         TEST_SINGLE(test_expired_truncate_is_remembered),
+        TEST(test_lost_overwrite_discards_older_versions),
         TEST(test_salvaged_replica_replaces_others),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -230,6 +230,25 @@ static void test_unbound_version_lost_after_all_report(void **state)
     close_all(&f);
 }
 
+static void test_unbound_overwrite_keeps_nothing(void **state)
+{
+    struct state_builder b;
+    struct fixture f;
+    version_t kept;
+
+    (void)state;
+    begin(&b);
+    b.intent.overwrite = true;
+    load_unbound(&b, "second");
+    open_all(&f, &b);
+    is_refused(&f, "whether it has version 2");
+    for (node_id node = 1; node <= NODES; node++)
+        reply_published(&f, node, PUBLISH_MISSING);
+    assert_int_equal(plan(&f, &kept, NULL), 0);
+    assert_int_equal(kept, 0);
+    close_all(&f);
+}
+
 /* The same applies after a version that is kept because it has no data. */
 static void test_later_pending_version_checked(void **state)
 {
@@ -362,6 +381,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_unbound_version_lost_after_all_report),
+        cmocka_unit_test(test_unbound_overwrite_keeps_nothing),
         cmocka_unit_test(test_later_pending_version_checked),
         cmocka_unit_test(test_lost_truncate_discards_older_versions),
         cmocka_unit_test(test_loss_invalidates_verification),

@@ -1,0 +1,162 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Overwrites, conditional commits and commit metadata (docs/commits.md)."""
+
+import json
+import re
+from concurrent.futures import ThreadPoolExecutor
+
+import tide
+from tide import assert_load_failed
+
+OVERWRITE = {"overwrite": "true"}
+PRECOMMIT = {"two_phase_commit": "true"}
+# What Doris's connectors take for a repeated commit or abort.
+CONNECTOR_SUCCESS = re.compile(r"transaction \[\d+\] (is already|not found)")
+
+
+def start(cluster, **options):
+    """In table t, the row "a1" has p = a and k = 1, and is in the partition "pa1"."""
+    c = cluster(1, 1, **options)
+    c.sql("CREATE DATABASE d")
+    c.sql("CREATE TABLE d.t (p VARCHAR(60) NOT NULL, k INT) DUPLICATE KEY(p) "
+        "AUTO PARTITION BY LIST(p) () DISTRIBUTED BY HASH(k) BUCKETS 2")
+    c.sql("CREATE TABLE d.u (p VARCHAR(60), k INT, v INT DEFAULT 7) UNIQUE KEY(p) " "DISTRIBUTED BY HASH(p) BUCKETS 1 PROPERTIES ('enable_unique_key_merge_on_write' = 'true')")
+    return c
+
+
+def body(text):
+    return "".join(f"{row[:-1]}\t{row[-1]}\n" for row in text.split()).encode()
+
+
+def load(c, text, headers=None, table="t"):
+    return c.load_ok(table, body(text), {"columns": "p,k"} | (headers or {}))["TxnId"]
+
+
+def rows(c, query="", table="t"):
+    return " ".join(map("".join, c.scan(table, query)))
+
+
+def tool(c, *args, status=0):
+    return tide.run("tidegate", *args, "-D", "d", "--url", c.address(), status=status)
+
+
+def begin(c, label):
+    txn = json.loads(tool(c, "txn", "begin", "-l", label))["txn_id"]
+    return txn, PRECOMMIT | {"txn_id": txn}
+
+
+def test_overwrite(cluster):
+    c = start(cluster)
+    load(c, "", OVERWRITE)  # no partitions yet
+    load(c, "a1 a2 a3 a4 b1 c1")
+    load(c, "a5", OVERWRITE | {"partitions": "pa1, pb1"})
+    assert_load_failed(c.load("t", body("c2"), OVERWRITE | {"partitions": "pa1"}), "filtered")
+    assert_load_failed(c.load("t", b"", OVERWRITE | {"partitions": "pa1,x"}), "Unknown partition")
+    assert_load_failed(c.load("u", b"", OVERWRITE | {"merge_type": "DELETE"}), "'overwrite'")
+    tool(c, "load", "-t", "t", "--overwrite", "--partitions", "", "/dev/null", status=1)
+    c.end_txn(load(c, "a6", OVERWRITE | PRECOMMIT), "abort")
+    assert rows(c) == "a5 c1"
+
+    overwrite, later = load(c, "d1", OVERWRITE | PRECOMMIT), load(c, "a7", PRECOMMIT)
+    load(c, "e1")  # a partition that the overwrite has not seen
+    c.commit(overwrite)
+    c.commit(later)
+    load(c, "", OVERWRITE)
+    versions = ["", "a1 a2 a3 a4 b1 c1", "a5 c1", "a5 c1 e1", "d1", "a7 d1", ""]
+    for _ in range(2):
+        assert [rows(c, f"&version={v + 1}") for v in range(len(versions))] == versions
+        tool(c, "compact", "-t", "t")
+
+
+def test_overwrite_with_other_loads(cluster):
+    c = start(cluster)
+    load(c, "a1 b1 c1")
+    c.load_ok("u", b"a\t1\t1")
+    txn, join = begin(c, "several")
+    load(c, "a2 b2", join)
+    load(c, "a3", join | OVERWRITE | {"partitions": "pa1,pc1"})
+    load(c, "b2", join, "u")
+    c.sql("ALTER TABLE d.t DROP PARTITION pc1")
+    assert "exactly one table" in tool(c, "txn", "commit", "--txn", txn, "--if-version", 2, status=1)
+    c.commit(txn)
+    assert (rows(c), rows(c, table="u")) == ("a2 a3 b1 b2", "a11 b27")
+
+    # A partial update takes no values from a row that was overwritten before it committed.
+    update = load(c, "a5", PRECOMMIT | {"partial_columns": "true"}, "u")
+    load(c, "z1", OVERWRITE, "u")
+    c.commit(update)
+    for _ in range(2):
+        assert rows(c, table="u") == "a57 z17"
+        tool(c, "compact", "-t", "u")
+
+
+def test_if_version(cluster):
+    c = start(cluster)
+    with ThreadPoolExecutor(8) as pool:
+        responses = list(pool.map(lambda k: c.load("t", body(f"a{k}"), {"if_version": "0"}), range(8)))
+    (winner,) = [r for r in responses if "current version of table t is 1" not in r["Message"]]
+    assert rows(c) == f"a{responses.index(winner)}"
+    retry = c.load("t", b"", {"if_version": "0", "label": winner["Label"]})
+    assert retry["ExistingJobStatus"] == "FINISHED"
+    assert_load_failed(c.load("t", body("b1"), {"if_version": "2"}), "condition failed")
+
+    first, second = load(c, "b1", PRECOMMIT), load(c, "b2", PRECOMMIT | {"if_version": "1"})
+    for version, status in (0, 1), ("", 1), (1, 0), (1, 0):
+        tool(c, "txn", "commit", "--txn", first, "--if-version", version, status=status)
+    for node in c.nodes():
+        message = c.end_txn(second, "commit", node=node.http)["msg"]
+        assert "table t is 2" in message and not CONNECTOR_SUCCESS.search(message)
+    assert "belongs on" in tool(c, "txn", "begin", "-l", "x", "--if-version", 2, status=1)
+    for operation, txn, status in ("abort", second, 0), ("commit", second, 1), ("abort", first, 1):
+        for _ in range(2):
+            tool(c, "txn", operation, "--txn", txn, status=status)
+
+
+def test_if_unchanged_since(cluster):
+    c = start(cluster)
+    since = {"if_unchanged_since": "1"}
+    load(c, "a1 b1 c1 d1 f1")
+    load(c, "a2")
+    load(c, "b2 e2", since)
+    c.sql("ALTER TABLE d.t DROP PARTITION pc1")
+    for text, headers, message in [
+        ("a3 d3", since, "version 2 changed partition 'pa1'"),
+        ("d3", since | OVERWRITE, "version 2 changed partition 'pa1'"),
+        ("c3", since, "version 4 changed partition 'pc1'"),
+        ("d3", {"if_unchanged_since": "5"}, "the current version of table t is 4"),
+    ]:
+        assert_load_failed(c.load("t", body(text), headers), message)
+    load(c, "d4", since | OVERWRITE | {"partitions": "pd1"})
+    assert rows(c) == "a1 a2 b1 b2 d4 e2 f1"
+
+
+def test_metadata_outlives_data_and_memory(cluster):
+    c = start(cluster, coordinator=["timeline_memory=1"])
+    load(c, "a1 b1 b1", {"label": "first"})
+    c.sql("ALTER TABLE d.t DROP PARTITION pa1")
+    wide = " ".join(f"{n:02}{'x' * 55}1" for n in range(70)) + " z1 z1"
+    for n in range(3):
+        load(c, wide, OVERWRITE | {"label": f"{n:0128}"})
+    tool(c, "clean", "-t", "t", "--keep", 1)
+    tide.wait_until("pages are archived", lambda: c.leader().metric("tidegate_timeline_archived_pages_total"))
+
+    first = json.loads(tool(c, "show", "-t", "t", 1, "--json"))
+    assert [first[key] for key in ("user", "rows", "rowsets", "input_bytes")] == ["root", 3, 2, 12]
+    assert [(p["name"], p["rows"]) for p in first["partitions"]] == [("pb1", 2), ("pa1", 1)]
+    assert first["bytes"] == sum(p["bytes"] for p in first["partitions"]) > 0
+    assert "pa1 | dropped" in tool(c, "show", "-t", "t", 2)
+    latest = tool(c, "show", "-t", "t")
+    assert latest.startswith("replacecommit, version 5 (VISIBLE)")
+    assert re.search(r"input\n +pz1 +\| replaced: 2 rows", latest)
+    assert f"and {72 - latest.count('|')} more" in latest
+    assert "the latest is 5" in tool(c, "show", "-t", "t", 6, status=1)
+
+    def versions(*flags):
+        return re.findall(r"^ +(\d) .*commit", tool(c, "timeline", "-t", "t", *flags), re.M)
+
+    assert versions("-n", 0) == list("54321")
+    assert versions("--label", "fir%") == versions("--to", first["completed"]) == ["1"]
+    assert versions("--from", first["completed_us"] + 1) == list("5432")
+    cursor = tool(c, "timeline", "-t", "t", "--action", "replacecommit", "-n", 2).split()[-1]
+    assert versions("--cursor", cursor) == list("321")
+    assert re.search(r"^t +1 .* deltacommit +3 .* first$", tool(c, "timeline"), re.M)
