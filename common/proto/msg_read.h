@@ -54,11 +54,20 @@ RECORD_DECLARE(read_point_tablet, READ_POINT_TABLET_FIELDS);
     F(CHARS(ADDRESS_BYTES), rpc)
 RECORD_DECLARE(read_point_node, READ_POINT_NODE_FIELDS);
 
+/* Where the change feed finds a version's rows. */
+enum version_kind {
+    VERSION_LOAD = 0,    /* in the changelog; it may also empty the table or some partitions */
+    VERSION_NO_ROWS = 1, /* it changes no row, whatever the changelog holds */
+    VERSION_RESTORE = 2, /* by comparing it with the previous version */
+    VERSION_SNAPSHOT = 3 /* by comparing it with the previous one listed; those between expired */
+};
+
 #define READ_POINT_VERSION_FIELDS(F)                                               \
     F(UINT(version_t), version)                                                    \
     F(UINT(uint64_t), time_us)          /* completion time */                      \
-    F(BOOL, replace)                    /* TRUNCATE: hides all earlier versions */ \
-    F(ADDED(BOOL), replaces_partitions) /* it drops or truncates some partitions */
+    F(BOOL, replace)                    /* TRUNCATE or overwrite of the table */ \
+    F(ADDED(BOOL), replaces_partitions) /* it drops or truncates some partitions */ \
+    F(ADDED(RANGE(enum version_kind, 0, VERSION_SNAPSHOT)), kind)
 RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
 
 /* Errors: TG_NOT_FOUND, TG_NOT_YET (no such version yet), TG_FUTURE (more than 500 ms ahead),
@@ -112,7 +121,11 @@ enum read_tablet_mode {
     F(BUF(ROW_KEY_BYTES_MAX), from)     /* encoded key, inclusive; empty for no bound */  \
     F(BUF(ROW_KEY_BYTES_MAX), to)       /* encoded key, exclusive; empty for no bound */  \
     F(UINT(uint64_t), row_limit)        /* 0 for as many as fit in one reply */           \
-    F(BUF(READ_POSITION_MAX), position) /* from the previous reply; empty at first */
+    F(BUF(READ_POSITION_MAX), position) /* from the previous reply; empty at first */ \
+    /* ROWS: if written_until is not 0, keys that no version in (written_after, written_until] wrote \
+     * may be left out. Which ones are depends only on that range, not on the replica or `version`. */ \
+    F(ADDED(UINT(version_t)), written_after) \
+    F(ADDED(UINT(version_t)), written_until)
 MESSAGE_DECLARE(msg_read_tablet, MSG_READ_TABLET_FIELDS);
 
 /* The payload is one block (rowset_block.h), or empty if no rows remain. Errors: TG_BEHIND (the

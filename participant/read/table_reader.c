@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/model/row_key.h"
@@ -80,6 +81,7 @@ struct reader {
     uint32_t open_count;
     struct input **heap; /* a merge's inputs that have rows, the next one first */
     uint32_t heap_count;
+    struct vector *merged; /* a merge's current batch; NULL before the first */
     table_reader_rows *rows;
     void *data;
     uint64_t left; /* rows until the limit */
@@ -200,8 +202,13 @@ static void sift_down(struct reader *r, uint32_t at)
 
 static int start_merge(struct reader *r, uint32_t batch, struct tg_errmsg *msg)
 {
+    r->merged = new_vectors(&r->columns);
+    r->heap = calloc(r->input_count + 1, sizeof(struct input *));
+    if (r->merged == NULL || r->heap == NULL)
+        return TG_NOMEM;
     for (uint32_t i = 0; i < r->input_count; i++) {
-        int err = refill(r, &r->inputs[i], batch, msg);
+        r->inputs[i].vectors = new_vectors(&r->columns);
+        int err = r->inputs[i].vectors == NULL ? TG_NOMEM : refill(r, &r->inputs[i], batch, msg);
 
         if (err != 0)
             return err;
@@ -235,84 +242,116 @@ static bool is_large(const struct vector *vectors, uint32_t count)
     return bytes >= TABLE_READER_ORDERED_BYTES;
 }
 
-static int merge_inputs(struct reader *r, struct vector *out, uint32_t batch, struct tg_errmsg *msg)
+/* Replaces r->merged with the next rows. The caller subtracts them from r->left. */
+static int merge_batch(struct reader *r, uint32_t max, uint32_t *rows, struct tg_errmsg *msg)
 {
-    uint32_t rows = 0;
-    int err = start_merge(r, batch, msg);
+    uint32_t batch = TABLE_READER_ORDERED_ROWS / (r->input_count + 1) + 64;
+    uint32_t count = 0;
 
-    while (err == 0 && r->left > rows && r->heap_count > 0) {
+    max = (uint32_t)MIN(max, r->left);
+    batch = MIN(batch, max);
+    int err = r->merged == NULL ? start_merge(r, batch, msg) : 0;
+    struct vector *out = r->merged;
+    for (uint32_t c = 0; c <= r->columns.count && err == 0; c++)
+        vector_clear(&out[c]);
+    while (err == 0 && count < max && r->heap_count > 0 && !is_large(out, r->columns.count)) {
         const struct input *input = r->heap[0];
 
         TG_CHECK(input->row < input->rows);
         for (uint32_t c = 0; c <= r->columns.count && err == 0; c++)
             if (input->vectors[c].rows > 0)
                 err = vector_append_row(&out[c], &input->vectors[c], input->row);
-        rows++;
-        if (err == 0 && r->left > rows)
+        count++;
+        if (err == 0 && r->left > count)
             err = advance_merge(r, batch, msg);
-        if (err == 0 && (rows == BLOCK_ROWS || is_large(out, r->columns.count))) {
-            err = emit(r, out, rows);
-            rows = 0;
-            for (uint32_t c = 0; c <= r->columns.count; c++)
-                vector_clear(&out[c]);
-        }
     }
-    return err == 0 && rows > 0 ? emit(r, out, rows) : err;
+    *rows = count;
+    return err;
 }
 
 static int run_in_order(struct reader *r, struct tg_errmsg *msg)
 {
-    uint32_t batch = TABLE_READER_ORDERED_ROWS / (r->input_count + 1) + 64;
-    struct vector *out = new_vectors(&r->columns);
-    r->heap = calloc(r->input_count + 1, sizeof(struct input *));
-    int err = out == NULL || r->heap == NULL ? TG_NOMEM : 0;
+    for (;;) {
+        uint32_t rows;
+        int err = merge_batch(r, BLOCK_ROWS, &rows, msg);
 
-    if (batch > BLOCK_ROWS)
-        batch = BLOCK_ROWS;
-    if (r->left < batch)
-        batch = (uint32_t)r->left;
-    for (uint32_t i = 0; i < r->input_count && err == 0; i++) {
-        r->inputs[i].vectors = new_vectors(&r->columns);
-        err = r->inputs[i].vectors == NULL ? TG_NOMEM : 0;
+        if (err != 0 || rows == 0 || (err = emit(r, r->merged, rows)) != 0)
+            return err;
     }
-    if (err == 0)
-        err = merge_inputs(r, out, batch, msg);
-    for (uint32_t i = 0; i < r->input_count; i++)
-        close_vectors(r->inputs[i].vectors, &r->columns);
-    close_vectors(out, &r->columns);
-    free(r->heap);
+}
+
+static int reader_open(struct reader *r, const struct table_reader_context *context,
+                       const struct table_read *read)
+{
+    const struct msg_read_point_reply *point = read->point;
+    uint32_t count = read->tablets != NULL ? read->tablet_count : point->tablet_count;
+
+    *r = (struct reader){
+        .context = context, .read = read, .left = read->limit != 0 ? read->limit : UINT64_MAX};
+    int err = columns_open(&r->columns, read);
+    r->inputs = calloc(count + 1, sizeof *r->inputs);
+    if (r->inputs == NULL)
+        err = TG_NOMEM;
+    for (uint32_t i = 0; i < count && err == 0; i++)
+        err = tablet_source_open(&r->inputs[r->input_count++].source, context, read,
+                                 &point->tablets[read->tablets != NULL ? read->tablets[i] : i],
+                                 r->columns.ids, r->columns.count,
+                                 read->unresponsive != NULL ? read->unresponsive : &r->unresponsive);
     return err;
+}
+
+static void reader_close(struct reader *r)
+{
+    for (uint32_t i = 0; i < r->input_count; i++) {
+        tablet_source_close(&r->inputs[i].source);
+        close_vectors(r->inputs[i].vectors, &r->columns);
+    }
+    close_vectors(r->merged, &r->columns);
+    free(r->heap);
+    free(r->inputs);
+    columns_close(&r->columns);
 }
 
 int table_reader_run(const struct table_reader_context *context, const struct table_read *read,
                      table_reader_rows *rows, void *data, struct tg_errmsg *msg)
 {
-    const struct msg_read_point_reply *point = read->point;
-    struct reader r = {
-        .context = context,
-        .read = read,
-        .rows = rows,
-        .data = data,
-        .left = read->limit != 0 ? read->limit : UINT64_MAX,
-    };
-    int err = columns_open(&r.columns, read);
+    struct reader r;
+    int err = reader_open(&r, context, read);
 
-    uint32_t count = read->tablets != NULL ? read->tablet_count : point->tablet_count;
-    r.inputs = calloc(count + 1, sizeof *r.inputs);
-    if (r.inputs == NULL)
-        err = TG_NOMEM;
-    for (uint32_t i = 0; i < count && err == 0; i++) {
-        err = tablet_source_open(&r.inputs[r.input_count].source, context, read,
-                                 &point->tablets[read->tablets != NULL ? read->tablets[i] : i],
-                                 r.columns.ids, r.columns.count, &r.unresponsive);
-        r.input_count++;
-    }
+    r.rows = rows;
+    r.data = data;
     if (err == 0)
         err = read->in_key_order || read->mode == READ_TABLET_CHANGES ? run_in_order(&r, msg)
                                                                       : run_unordered(&r, msg);
-    for (uint32_t i = 0; i < r.input_count; i++)
-        tablet_source_close(&r.inputs[i].source);
-    free(r.inputs);
-    columns_close(&r.columns);
+    reader_close(&r);
+    return err;
+}
+
+struct table_cursor {
+    struct reader reader;
+};
+
+int table_cursor_open(const struct table_reader_context *context, const struct table_read *read,
+                      struct table_cursor **cursor)
+{
+    TG_CHECK(read->in_key_order || read->mode == READ_TABLET_CHANGES);
+    *cursor = malloc(sizeof **cursor);
+    return *cursor != NULL ? reader_open(&(*cursor)->reader, context, read) : TG_NOMEM;
+}
+
+void table_cursor_close(struct table_cursor *cursor)
+{
+    if (cursor != NULL)
+        reader_close(&cursor->reader);
+    free(cursor);
+}
+
+int table_cursor_next(struct table_cursor *cursor, uint32_t max, const struct vector **columns,
+                      uint32_t *rows, struct tg_errmsg *msg)
+{
+    int err = merge_batch(&cursor->reader, max, rows, msg);
+
+    cursor->reader.left -= *rows;
+    *columns = cursor->reader.merged;
     return err;
 }

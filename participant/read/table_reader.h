@@ -31,6 +31,12 @@ struct table_reader_context {
     const struct node_identity *identity;
 };
 
+/* Nodes that failed to respond during a read. Its other tablets avoid starting with them. */
+struct unresponsive_nodes {
+    uint32_t count;
+    node_id nodes[NODES_MAX];
+};
+
 struct table_read {
     const struct msg_read_point_reply *point; /* resolved version, tablets and nodes */
     enum read_tablet_mode mode;
@@ -43,6 +49,10 @@ struct table_read {
     struct slice from, to;   /* encoded keys: [from, to) */
     uint64_t limit;          /* rows; 0 = all */
     const atomic_bool *stop; /* optional cancellation flag, checked between blocks */
+    struct unresponsive_nodes *unresponsive; /* optional; shares them with related reads */
+    /* Optional, per tablet of the point: whether this range applies. See MSG_READ_TABLET. */
+    const bool *only_written;
+    version_t written_after, written_until;
 };
 
 /* Receives a batch, valid during the call. versions is set only for READ_TABLET_CHANGES, whose rows
@@ -55,5 +65,19 @@ typedef int table_reader_rows(void *data, const struct vector *columns,
  * and must not be presented as complete. */
 int table_reader_run(const struct table_reader_context *context, const struct table_read *read,
                      table_reader_rows *rows, void *data, struct tg_errmsg *msg);
+
+/* The same read, pulled by the caller. It must be in key order, or of changes. */
+struct table_cursor;
+
+/* The arguments must outlive the cursor. Performs no I/O. Returns 0 or TG_NOMEM; close the cursor in
+ * either case. */
+int table_cursor_open(const struct table_reader_context *context, const struct table_read *read,
+                      struct table_cursor **cursor);
+/* Accepts NULL. */
+void table_cursor_close(struct table_cursor *cursor);
+/* Returns up to `max` rows, which are valid until the next call; *rows is 0 at the end. `max` also
+ * limits the read-ahead in each tablet. Fails as table_reader_run does. */
+int table_cursor_next(struct table_cursor *cursor, uint32_t max, const struct vector **columns,
+                      uint32_t *rows, struct tg_errmsg *msg);
 
 #endif

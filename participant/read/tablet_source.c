@@ -55,13 +55,18 @@ int tablet_source_open(struct tablet_source *source, const struct table_reader_c
     source->tablet = tablet;
     source->stop = read->stop;
     source->unresponsive = unresponsive;
+    version_t after = read->mode == READ_TABLET_CHANGES ? read->point->after : 0;
+    version_t until = read->point->version;
+    if (read->only_written != NULL && read->only_written[tablet - read->point->tablets]) {
+        after = message->written_after = read->written_after;
+        until = message->written_until = read->written_until;
+    }
     /* No replica is needed if the tablet has no writes in the range being read. */
-    source->done =
-        tablet->required_version == 0 ||
-        (read->mode == READ_TABLET_CHANGES && tablet->required_version <= read->point->after);
+    source->done = tablet->required_version <= after || read->point->version == 0;
     message->tablet = tablet->tablet;
     message->version = read->point->version;
-    message->required_version = tablet->required_version;
+    /* The change feed reads earlier versions than the one that was resolved. */
+    message->required_version = tablet->required_version < until ? tablet->required_version : until;
     message->loss_generation = tablet->loss_generation;
     message->after = read->point->after;
     message->mode = read->mode;

@@ -7,12 +7,6 @@
 
 struct tablet_cursor;
 
-/* Nodes that failed to respond during a read. Its other tablets avoid starting with them. */
-struct unresponsive_nodes {
-    uint32_t count;
-    node_id nodes[NODES_MAX];
-};
-
 struct tablet_source {
     const struct table_reader_context *context;
     const struct msg_read_point_reply *point;

@@ -59,6 +59,7 @@ struct merge_cursor {
     uint32_t *heap; /* run indexes */
     bool primed;
     struct buf after; /* the immediate successor of the resume key */
+    struct buf floor; /* with only_keys: no lower key remains to be returned */
     const struct vector **a_keys, **b_keys;
 
     bool newest_first;     /* the order of rows with equal keys */
@@ -361,7 +362,9 @@ static int seek_merged(struct merge_cursor *c, const struct position *at)
     /* Appending a zero byte gives the key's immediate successor. */
     buf_append(&c->after, at->key.data, at->key.len);
     buf_append_u8(&c->after, 0);
-    int err = c->after.err;
+    if (c->options.only_keys != NULL)
+        buf_append(&c->floor, at->key.data, at->key.len);
+    int err = c->after.err != 0 ? c->after.err : c->floor.err;
     c->plan.resume_end = slice_of(c->after.data, c->after.len);
     c->plan.resume_version = at->version;
     c->plan.resume_ordinal = at->ordinal;
@@ -487,6 +490,7 @@ void merge_cursor_close(struct merge_cursor *c)
     buf_close(&c->from);
     buf_close(&c->to);
     buf_close(&c->after);
+    buf_close(&c->floor);
     buf_close(&c->last_key);
     buf_close(&c->opened_at);
     free(c->columns);
@@ -821,6 +825,50 @@ static int load_top(struct merge_cursor *c, const struct batch *batch)
     return err == 0 ? settle_top(c, batch) : err;
 }
 
+/* ---- selecting keys ---- */
+
+/* Moves to the first row at or above `floor`, and raises `floor` to its key. */
+static int skip_to_floor(struct merge_cursor *c, struct buf *floor, const struct batch *batch)
+{
+    int err = 0;
+
+    while (err == 0 && c->heap_count > 0) {
+        struct run_cursor *top = &c->runs[c->heap[0]];
+        bool moved = floor->len > 0 && run_cursor_skip_below(top, buf_slice(floor), &c->scratch);
+
+        if (c->scratch.err != 0)
+            return c->scratch.err;
+        if (!moved && top->loaded) {
+            buf_clear(floor);
+            row_key_encode(keys_of(c, c->heap[0], c->a_keys), c->plan.key_count, top->row, floor);
+            return floor->err;
+        }
+        err = moved ? settle_top(c, batch) : load_top(c, batch);
+    }
+    return err;
+}
+
+/* Moves to the next key that only_keys has too, by a leapfrog join, or to the end. */
+static int skip_to_selected(struct merge_cursor *c, const struct batch *batch)
+{
+    struct merge_cursor *keys = c->options.only_keys;
+
+    if (!keys->primed)
+        prime(keys);
+    for (;;) {
+        int err = skip_to_floor(keys, &c->floor, batch);
+
+        if (err == 0 && keys->heap_count == 0)
+            c->heap_count = 0;
+        if (err == 0)
+            err = skip_to_floor(c, &c->floor, batch);
+        if (err != 0 || c->heap_count == 0 ||
+            row_key_compare(c->a_keys, c->runs[c->heap[0]].row, keys->a_keys,
+                            keys->runs[keys->heap[0]].row, c->plan.key_count) == 0)
+            return err;
+    }
+}
+
 /* ---- merging ---- */
 
 static bool is_deleted(const struct merge_cursor *c, uint32_t run, uint32_t row)
@@ -1037,6 +1085,7 @@ static int take_last_image(struct merge_cursor *c, const struct batch *batch)
 
 static int next_merged(struct merge_cursor *c, const struct batch *batch)
 {
+    const bool selects = c->options.only_keys != NULL;
     int err = 0;
 
     if (!c->primed && c->options.single_key)
@@ -1044,12 +1093,14 @@ static int next_merged(struct merge_cursor *c, const struct batch *batch)
     else if (!c->primed)
         prime(c);
     while (err == 0 && c->heap_count > 0 && !is_full(c, batch->max, *batch->rows)) {
+        if (selects && ((err = skip_to_selected(c, batch)) != 0 || c->heap_count == 0))
+            break;
         if (!c->runs[c->heap[0]].loaded) {
             err = load_top(c, batch);
             continue;
         }
         uint32_t ahead =
-            c->runs[c->heap[0]].rules.len > 0 ? 0 : rows_ahead(c, batch->max - *batch->rows);
+            selects || c->runs[c->heap[0]].rules.len > 0 ? 0 : rows_ahead(c, batch->max - *batch->rows);
 
         if (ahead > 0)
             err = take_ahead(c, ahead, batch);

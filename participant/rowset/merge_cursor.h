@@ -49,6 +49,9 @@ struct merge_options {
      * They hold the images that precede the other inputs. */
     uint32_t previous_count;
     uint64_t *ignored; /* if not NULL, counts the rows that apply_row ignores */
+    /* When merging: if not NULL, only the keys that this merge has are returned, and blocks without
+     * one are mostly not read. It is borrowed, and must not be used in any other way. */
+    struct merge_cursor *only_keys;
 };
 
 struct merge_cursor;

@@ -88,8 +88,8 @@ static bool is_above(const struct rowset_block_ref *ref, struct slice to)
     return to.len > 0 && slice_compare(ref->first_key, to) >= 0;
 }
 
-/* Returns the first remaining block that is not entirely below run->from. */
-static uint32_t skip_below(const struct run_cursor *run)
+/* Returns the first remaining block that is not entirely below `from`. */
+static uint32_t skip_below(const struct run_cursor *run, struct slice from)
 {
     const struct rowset_block_ref *blocks = run->reader->meta->blocks;
     uint32_t begin = run->block;
@@ -98,7 +98,7 @@ static uint32_t skip_below(const struct run_cursor *run)
     while (begin < end) {
         uint32_t middle = begin + (end - begin) / 2;
 
-        if (is_below(&blocks[middle], run->from))
+        if (is_below(&blocks[middle], from))
             begin = middle + 1;
         else
             end = middle;
@@ -119,6 +119,8 @@ static uint32_t lower_bound(const struct run_cursor *run, uint32_t begin, uint32
 
         buf_clear(key);
         row_key_encode(columns, run->plan->key_count, middle, key);
+        if (key->err != 0)
+            break;
         if (slice_compare(slice_of(key->data, key->len), bound) < 0)
             begin = middle + 1;
         else
@@ -156,7 +158,7 @@ bool run_cursor_move(struct run_cursor *run)
         run->loaded = false;
     }
     if (run->from.len > 0) {
-        uint32_t block = skip_below(run);
+        uint32_t block = skip_below(run, run->from);
 
         if (block != run->block) {
             run->block = block;
@@ -169,6 +171,26 @@ bool run_cursor_move(struct run_cursor *run)
         run->row = 0;
     }
     return run->block < run->block_end;
+}
+
+bool run_cursor_skip_below(struct run_cursor *run, struct slice key, struct buf *scratch)
+{
+    uint32_t row = run->row;
+
+    if (run->loaded) {
+        uint32_t near = row + 2 < run->rows ? row + 2 : run->rows; /* fast path for dense keys */
+
+        run->row = lower_bound(run, row, near, key, scratch);
+        if (run->row == near && scratch->err == 0)
+            run->row = lower_bound(run, near, run->rows, key, scratch);
+        return run->row != row;
+    }
+    uint32_t block = skip_below(run, key);
+    if (block == run->block)
+        return false;
+    run->block = block;
+    run->row = 0;
+    return true;
 }
 
 uint64_t run_cursor_bound(const struct run_cursor *run)

@@ -124,6 +124,9 @@ int run_cursor_find(struct run_cursor *run, uint64_t hash, struct block_decoder 
  * run->loaded is then false, the run lacks the key. Errors as above. */
 int run_cursor_skip_to(struct run_cursor *run, struct slice key, struct buf *scratch,
                        struct block_decoder *decoder, struct tg_errmsg *msg);
+/* Moves past the loaded rows, or else the blocks, that are below `key`. Does no I/O. Returns whether
+ * it moved; call run_cursor_move if so. Allocation failure sets scratch->err. */
+bool run_cursor_skip_below(struct run_cursor *run, struct slice key, struct buf *scratch);
 /* Decodes the remaining columns of the loaded block. Idempotent. Errors as above. */
 int run_cursor_fill(struct run_cursor *run, struct block_decoder *decoder, struct tg_errmsg *msg);
 /* A lower bound on the row_key_prefix of the next block to load. */

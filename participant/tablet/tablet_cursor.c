@@ -13,6 +13,8 @@
 #include "participant/tablet/changelog.h"
 
 enum { CHANGES_PHASE_ROWSETS = 256, PACKED_TAIL_MAX = 16 * 1024 /* versions */ };
+/* Part of the protocol: the two reads of a difference may go to different replicas. */
+enum { WRITTEN_ROWSETS_MAX = 256 };
 
 struct tablet_cursor {
     struct store *store;
@@ -21,6 +23,7 @@ struct tablet_cursor {
     struct tablet_state state;      /* pins the runs */
     struct buf sequential, merged;  /* struct merge_input of the phases not yet opened */
     struct merge_cursor *phase;
+    struct merge_cursor *written; /* the keys to return; NULL for all */
     bool part_failed;
     struct changelog_cursor changes;
     bool more_changes; /* after the current phase */
@@ -225,6 +228,7 @@ static int open_phase(struct tablet_cursor *c, bool merge, struct slice position
         .version = r->version,
         .part_failed = &c->part_failed,
         .single_key = is_single_key(r),
+        .only_keys = c->written,
     };
 
     merge_cursor_close(c->phase);
@@ -255,6 +259,40 @@ static int check_retained(const struct tablet_cursor *c, struct tg_errmsg *msg)
                    history ? r->after : r->version, r->tablet, retention->horizon);
 }
 
+/* Merges the keys of the request's range of versions, unless they are too many or start an era. */
+static int open_written(struct tablet_cursor *c, struct tg_errmsg *msg)
+{
+    const struct msg_read_tablet *r = &c->request;
+    const struct merge_options options = {
+        .schema = &r->schema, .merge = true, .from = buf_slice(&r->from), .to = buf_slice(&r->to)};
+    struct merge_input inputs[WRITTEN_ROWSETS_MAX] = {{0}};
+    struct changelog_cursor log;
+    uint32_t count = 0;
+    bool all = false;
+
+    merge_cursor_close(c->written);
+    c->written = NULL;
+    if (version_map_last(&c->state.map) < r->required_version)
+        return tg_fail(msg, TG_BEHIND, "local replica of tablet %lu does not have version %lu",
+                       r->tablet, r->required_version);
+    if (r->required_version > r->version) /* it covers written_until too */
+        c->request.required_version = r->version;
+    if (r->written_after < changelog_start(&c->state))
+        return changelog_failed(c, TG_EXPIRED, msg);
+    changelog_open(&log, &c->state, r->written_after, r->written_until);
+    while (!all && changelog_next(&log)) {
+        all = log.entry.replace || log.entry.rowset_count > WRITTEN_ROWSETS_MAX - count;
+        for (uint32_t i = 0; !all && i < log.entry.rowset_count; i++)
+            inputs[count++] = (struct merge_input){log.entry.version, log.entry.rowsets[i].rowset};
+    }
+    int err = changelog_close(&log);
+    if (err != 0)
+        return changelog_failed(c, err, msg);
+    return all ? 0
+               : merge_cursor_open(c->store, r->tablet, inputs, count, &options, slice_of(NULL, 0),
+                                   &c->written, msg);
+}
+
 /* Starts or restarts the read at its position. */
 static int start(struct tablet_cursor *c, struct tg_errmsg *msg)
 {
@@ -262,7 +300,9 @@ static int start(struct tablet_cursor *c, struct tg_errmsg *msg)
 
     buf_clear(&c->sequential);
     buf_clear(&c->merged);
-    int err = choose_inputs(c, msg);
+    int err = c->request.written_until != 0 ? open_written(c, msg) : 0;
+    if (err == 0)
+        err = choose_inputs(c, msg);
     if (err != 0)
         return err;
     if (c->sequential.err != 0 || c->merged.err != 0 || c->request.position.err != 0)
@@ -313,6 +353,7 @@ void tablet_cursor_close(struct tablet_cursor *c)
     if (c == NULL)
         return;
     merge_cursor_close(c->phase);
+    merge_cursor_close(c->written);
     changelog_close(&c->changes);
     tablet_state_close(&c->state);
     buf_close(&c->sequential);
