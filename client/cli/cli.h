@@ -14,6 +14,8 @@ int cli_txn(int argc, char **argv);
 int cli_get(int argc, char **argv);
 int cli_range(int argc, char **argv);
 int cli_scan(int argc, char **argv);
+int cli_diff(int argc, char **argv);
+int cli_history(int argc, char **argv);
 int cli_changes(int argc, char **argv);
 int cli_timeline(int argc, char **argv);
 int cli_show(int argc, char **argv);

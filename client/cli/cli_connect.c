@@ -103,20 +103,21 @@ int cli_output_failed(int error)
     return CLI_FAILED;
 }
 
-int cli_print_get(struct client *client, struct buf *target)
+int cli_download(struct client *client, struct buf *target, client_sink *sink, void *data,
+                 struct http_reply *reply)
 {
-    struct http_reply reply = {0};
     struct tg_errmsg msg = {{0}};
     const char *path = buf_cstr(target);
     int write_error = 0;
-    int err = path != NULL ? client_download(client, path, write_stdout, &write_error, &reply, &msg)
-                           : tg_fail(&msg, TG_NOMEM, "out of memory");
+    int err = path == NULL ? tg_fail(&msg, TG_NOMEM, "out of memory")
+              : sink != NULL
+                  ? client_download(client, path, sink, data, reply, &msg)
+                  : client_download(client, path, write_stdout, &write_error, reply, &msg);
 
-    if (err == 0 && (reply.status != 200 || reply.body.len > 0))
-        err = print_buffered(&reply, &msg);
-    http_reply_close(&reply);
+    if (err == 0 && (reply->status != 200 || reply->body.len > 0))
+        err = print_buffered(reply, &msg);
     buf_close(target);
     if (write_error != 0)
         return cli_output_failed(write_error);
-    return err == 0 ? CLI_OK : cli_failed(&msg);
+    return err == 0 ? CLI_OK : err == TG_CANCELED ? CLI_FAILED : cli_failed(&msg);
 }

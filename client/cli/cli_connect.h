@@ -75,7 +75,9 @@ void cli_target(struct buf *out, const char *db, const char *table, const char *
 void cli_parameter(struct buf *out, const char *name, const char *value);
 /* Prints the response body, adding a final newline if it has none. */
 void cli_print_body(const struct http_reply *reply);
-/* Streams the response of a GET to stdout, or prints its error. Closes target. */
-int cli_print_get(struct client *client, struct buf *target);
+/* Streams the response of a GET to a sink, or to stdout if that is NULL. Prints any error other than
+ * the sink's. Closes target; the caller closes the zeroed reply. */
+int cli_download(struct client *client, struct buf *target, client_sink *sink, void *data,
+                 struct http_reply *reply);
 
 #endif

@@ -5,6 +5,8 @@
 #include "client/cli/cli.h"
 #include "client/cli/cli_connect.h"
 
+enum { TOKEN_BYTES = 1024 };
+
 struct read_flags {
     struct cli_connect connect;
     const char *table;
@@ -25,6 +27,9 @@ struct read_flags {
     const char *until;
     const char *token;
     const char *wait_ms;
+    const char *mode;
+    bool before;
+    bool table_is_optional;
 };
 
 #define READ_FLAGS(read)                                                                          \
@@ -54,20 +59,25 @@ struct read_flags {
         "key-order", 'o', CLI_BOOL, &(read).in_order, 0, NULL, "rows in key order"        \
     }
 
+#define FEED_FLAGS(read)                                                                      \
+    {"after", 0, CLI_TEXT, &(read).after, 0, "BOUND", "version or time (default earliest)"},  \
+        {"until", 0, CLI_TEXT, &(read).until, 0, "BOUND", "version or time (default now)"},   \
+        {"token", 0, CLI_TEXT, &(read).token, 0, "TEXT", "resume from a continuation token"}, \
+    {                                                                                         \
+        "before", 0, CLI_BOOL, &(read).before, 0, NULL, "also print the old row of an update" \
+    }
+
 static void add_list(struct buf *target, const char *name, const struct string_list *list)
 {
     for (size_t i = 0; i < list->count; i++)
         cli_parameter(target, name, list->items[i]);
 }
 
-static int run(struct read_flags *read, const char *route, const char *from_name)
+static int print_page(struct client *client, const struct read_flags *read, const char *route,
+                      const char *from_name, struct http_reply *reply)
 {
     struct buf target = BUF_INIT;
-    struct client *client;
-    int rc = cli_connect(&read->connect, &client);
 
-    if (rc != CLI_OK)
-        return rc;
     cli_target(&target, read->connect.db, read->table, route);
     cli_parameter(&target, "partitions", read->partitions);
     cli_parameter(&target, "columns", read->columns);
@@ -83,10 +93,38 @@ static int run(struct read_flags *read, const char *route, const char *from_name
     cli_parameter(&target, "until", read->until);
     cli_parameter(&target, "token", read->token);
     cli_parameter(&target, "wait_ms", read->wait_ms);
+    cli_parameter(&target, "mode", read->mode);
+    cli_parameter(&target, "before", read->before ? "true" : NULL);
     cli_parameter(&target, "timezone", read->zone);
     add_list(&target, from_name, &read->from);
     add_list(&target, "to", &read->to);
-    rc = cli_print_get(client, &target);
+    return cli_download(client, &target, NULL, NULL, reply);
+}
+
+/* Follows the tokens of a feed to its end, unless there is a limit. */
+static int run(const struct read_flags *flags, const char *route, const char *from_name)
+{
+    struct read_flags read = *flags;
+    char token[TOKEN_BYTES];
+    struct client *client;
+    bool more;
+    int rc = cli_connect(&read.connect, &client);
+
+    if (rc != CLI_OK)
+        return rc;
+    do {
+        struct http_reply reply = {0};
+
+        rc = print_page(client, &read, route, from_name, &reply);
+        more = rc == CLI_OK &&
+               http_reply_header(&reply, "X-Tidegate-More", token, sizeof token) == 0 &&
+               http_reply_header(&reply, "X-Tidegate-Token", token, sizeof token) == 0;
+        http_reply_close(&reply);
+        read.after = read.wait_ms = NULL;
+        read.token = token;
+    } while (more && read.limit == NULL);
+    if (more && fflush(stdout) == 0)
+        fprintf(stderr, "tidegate: more may follow; continue with --token %s\n", token);
     client_close(client);
     return rc;
 }
@@ -99,8 +137,9 @@ static int parse(const struct cli_usage *usage, int argc, char **argv,
 
     if (rc != CLI_OK)
         return rc;
-    if (read->connect.db[0] == '\0' || read->table == NULL)
-        return cli_usage_error(usage, "--db and --table are required");
+    if (read->connect.db[0] == '\0' || (read->table == NULL && !read->table_is_optional))
+        return cli_usage_error(usage, read->table_is_optional ? "--db is required"
+                                                              : "--db and --table are required");
     if (keys == NULL && args.count > 0)
         return cli_usage_error(usage, "unexpected argument '%s'", args.items[0]);
     for (size_t i = 0; i < args.count && keys != NULL; i++)
@@ -150,18 +189,32 @@ int cli_range(int argc, char **argv)
     return rc != CLI_OK ? rc : run(&read, "_range", "from");
 }
 
-int cli_changes(int argc, char **argv)
+int cli_history(int argc, char **argv)
 {
     struct read_flags read = {.connect = CLI_CONNECT_INIT};
+    const struct cli_flag flags[] = {READ_FLAGS(read), FEED_FLAGS(read)};
+    const struct cli_usage usage = {"tidegate history --db NAME --table NAME [FLAGS] KEY…",
+                                    "Prints every retained version of a row, oldest first.", flags,
+                                    sizeof flags / sizeof flags[0]};
+    int rc = parse(&usage, argc, argv, &read, &read.from);
+
+    if (rc == CLI_OK && read.from.count == 0)
+        return cli_usage_error(&usage, "a key is required");
+    return rc != CLI_OK ? rc : run(&read, "_history", "key");
+}
+
+int cli_changes(int argc, char **argv)
+{
+    struct read_flags read = {.connect = CLI_CONNECT_INIT, .table_is_optional = true};
     const struct cli_flag flags[] = {
         READ_FLAGS(read),
-        {"after", 0, CLI_TEXT, &read.after, 0, "BOUND", "version or time (default earliest)"},
-        {"until", 0, CLI_TEXT, &read.until, 0, "BOUND", "version or time (default now)"},
-        {"token", 0, CLI_TEXT, &read.token, 0, "TEXT", "resume from a continuation token"},
+        FEED_FLAGS(read),
+        {"mode", 'm', CLI_TEXT, &read.mode, 0, "MODE", "log (default), cdc, net or keys"},
         {"wait-ms", 0, CLI_TEXT, &read.wait_ms, 0, "MS", "time to wait for new changes"}};
-    const struct cli_usage usage = {"tidegate changes --db NAME --table NAME [FLAGS]",
-                                    "Prints the changes in (--after, --until], in version order.",
-                                    flags, sizeof flags / sizeof flags[0]};
+    const struct cli_usage usage = {
+        "tidegate changes --db NAME [--table NAME] [FLAGS]",
+        "Prints the changes of a table or database in (--after, --until].", flags,
+        sizeof flags / sizeof flags[0]};
     int rc = parse(&usage, argc, argv, &read, NULL);
 
     if (rc == CLI_OK && read.after == NULL && read.token == NULL)

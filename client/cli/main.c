@@ -26,6 +26,8 @@ static const struct {
     {"scan", cli_scan, "print the rows of a table, now or as of a version or time"},
     {"get", cli_get, "print one row by its key"},
     {"range", cli_range, "print the rows in a key range"},
+    {"history", cli_history, "print every retained version of one row"},
+    {"diff", cli_diff, "print the rows that differ between two versions"},
     {"changes", cli_changes, "print the changes between two versions or times"},
     {"timeline", cli_timeline, "print the history of a table or database"},
     {"show", cli_show, "print who committed a version, when, and what it wrote"},

@@ -28,6 +28,14 @@ RECORD_DECLARE(read_bound, READ_BOUND_FIELDS);
 
 enum { READ_VERSIONS_MAX = 100000 };
 
+/* The versions that a read point of changes lists. */
+enum read_listing {
+    READ_LIST_ALL = 0, /* fails if any has expired */
+    /* For these two, `after` may be any readable version, or 0. */
+    READ_LIST_RETAINED = 1,
+    READ_LIST_NONE = 2
+};
+
 #define MSG_READ_POINT_FIELDS(F)                                                            \
     F(CHARS(NAME_BYTES), db)                                                                \
     F(CHARS(NAME_BYTES), table)                                                             \
@@ -36,7 +44,8 @@ enum { READ_VERSIONS_MAX = 100000 };
     F(RECORD(read_bound), after)                                                            \
     F(BOOL, local) /* consistency=local: the receiver's applied state is good enough */     \
     /* The newest read epoch the sender has seen; the reply has this one or a later one. */ \
-    F(ADDED(UINT(uint64_t)), read_epoch)
+    F(ADDED(UINT(uint64_t)), read_epoch)                                                    \
+    F(ADDED(RANGE(enum read_listing, 0, READ_LIST_NONE)), listing)
 MESSAGE_DECLARE(msg_read_point, MSG_READ_POINT_FIELDS);
 
 #define READ_POINT_TABLET_FIELDS(F)                                                         \
@@ -62,10 +71,10 @@ enum version_kind {
     VERSION_SNAPSHOT = 3 /* by comparing it with the previous one listed; those between expired */
 };
 
-#define READ_POINT_VERSION_FIELDS(F)                                               \
-    F(UINT(version_t), version)                                                    \
-    F(UINT(uint64_t), time_us)          /* completion time */                      \
-    F(BOOL, replace)                    /* TRUNCATE or overwrite of the table */ \
+#define READ_POINT_VERSION_FIELDS(F)                                                \
+    F(UINT(version_t), version)                                                     \
+    F(UINT(uint64_t), time_us)          /* completion time */                       \
+    F(BOOL, replace)                    /* TRUNCATE or overwrite of the table */    \
     F(ADDED(BOOL), replaces_partitions) /* it drops or truncates some partitions */ \
     F(ADDED(RANGE(enum version_kind, 0, VERSION_SNAPSHOT)), kind)
 RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
@@ -87,11 +96,32 @@ RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
     /* with_changes only. If the list is truncated, `version` is its last entry. */               \
     F(LIST(RECORD(read_point_version), version_count, READ_VERSIONS_MAX), versions)               \
     /* Raised by whatever invalidates a read point. */                                            \
-    F(ADDED(UINT(uint64_t)), read_epoch)
+    F(ADDED(UINT(uint64_t)), read_epoch)                                                          \
+    F(ADDED(UINT(version_t)),                                                                     \
+      changes_after)     /* with_changes: changelogs have all later versions */                   \
+    F(ADDED(BOOL), more) /* `versions` is truncated */
 MESSAGE_DECLARE(msg_read_point_reply, MSG_READ_POINT_REPLY_FIELDS);
 
 /* Required before encoding: a zeroed schema is not a valid one. */
 void msg_read_point_reply_init(struct msg_read_point_reply *reply);
+
+/* ---- MSG_READ_DATABASE ---- */
+
+enum { READ_TABLES_MAX = 2 * TABLES_PER_TXN_MAX };
+
+#define READ_POINT_TABLE_FIELDS(F) \
+    F(CHARS(NAME_BYTES), name)     \
+    F(RECORD(msg_read_point_reply), point)
+RECORD_DECLARE(read_point_table, READ_POINT_TABLE_FIELDS);
+
+/* The request is a msg_read_point of changes, with times as bounds and without a table. The response
+ * lists all versions that completed between its lower bound and until_us. */
+#define MSG_READ_DATABASE_REPLY_FIELDS(F)                                      \
+    F(UINT(db_id), database)                                                   \
+    F(UINT(uint64_t), until_us)                                                \
+    F(BOOL, more) /* until_us was lowered to limit the size of the response */ \
+    F(LIST(RECORD(read_point_table), table_count, READ_TABLES_MAX), tables) /* by id */
+MESSAGE_DECLARE(msg_read_database_reply, MSG_READ_DATABASE_REPLY_FIELDS);
 
 /* ---- MSG_READ_TABLET ---- */
 
@@ -105,26 +135,26 @@ enum read_tablet_mode {
     READ_TABLET_CHANGES = 1 /* every row written in (after, version], in version order */
 };
 
-#define MSG_READ_TABLET_FIELDS(F)                                                         \
-    F(UINT(tablet_id), tablet)                                                            \
-    F(UINT(version_t), version)                                                           \
-    F(UINT(version_t), required_version)                                                  \
-    F(UINT(uint32_t), loss_generation) /* how often the tablet has lost data */           \
-    F(UINT(version_t), after)                                                             \
-    F(RANGE(enum read_tablet_mode, 0, READ_TABLET_CHANGES), mode)                         \
-    F(RECORD(schema), schema)                                                             \
-    /* Ids of the columns to return, in order. */                                         \
-    F(LIST(UINT(uint32_t), column_count, READ_TABLET_COLUMNS_MAX), columns)               \
-    F(BOOL, include_deleted)            /* ROWS: include rows with the delete sign */     \
-    F(BOOL, in_key_order)               /* ROWS: sort a DUPLICATE table too */            \
-    F(BOOL, digest)                     /* return the rows' digest instead of the rows */ \
-    F(BUF(ROW_KEY_BYTES_MAX), from)     /* encoded key, inclusive; empty for no bound */  \
-    F(BUF(ROW_KEY_BYTES_MAX), to)       /* encoded key, exclusive; empty for no bound */  \
-    F(UINT(uint64_t), row_limit)        /* 0 for as many as fit in one reply */           \
-    F(BUF(READ_POSITION_MAX), position) /* from the previous reply; empty at first */ \
-    /* ROWS: if written_until is not 0, keys that no version in (written_after, written_until] wrote \
+#define MSG_READ_TABLET_FIELDS(F)                                                                      \
+    F(UINT(tablet_id), tablet)                                                                         \
+    F(UINT(version_t), version)                                                                        \
+    F(UINT(version_t), required_version)                                                               \
+    F(UINT(uint32_t), loss_generation) /* how often the tablet has lost data */                        \
+    F(UINT(version_t), after)                                                                          \
+    F(RANGE(enum read_tablet_mode, 0, READ_TABLET_CHANGES), mode)                                      \
+    F(RECORD(schema), schema)                                                                          \
+    /* Ids of the columns to return, in order. */                                                      \
+    F(LIST(UINT(uint32_t), column_count, READ_TABLET_COLUMNS_MAX), columns)                            \
+    F(BOOL, include_deleted)            /* ROWS: include rows with the delete sign */                  \
+    F(BOOL, in_key_order)               /* ROWS: sort a DUPLICATE table too */                         \
+    F(BOOL, digest)                     /* return the rows' digest instead of the rows */              \
+    F(BUF(ROW_KEY_BYTES_MAX), from)     /* encoded key, inclusive; empty for no bound */               \
+    F(BUF(ROW_KEY_BYTES_MAX), to)       /* encoded key, exclusive; empty for no bound */               \
+    F(UINT(uint64_t), row_limit)        /* 0 for as many as fit in one reply */                        \
+    F(BUF(READ_POSITION_MAX), position) /* from the previous reply; empty at first */                  \
+    /* ROWS: if written_until is not 0, keys that no version in (written_after, written_until] wrote   \
      * may be left out. Which ones are depends only on that range, not on the replica or `version`. */ \
-    F(ADDED(UINT(version_t)), written_after) \
+    F(ADDED(UINT(version_t)), written_after)                                                           \
     F(ADDED(UINT(version_t)), written_until)
 MESSAGE_DECLARE(msg_read_tablet, MSG_READ_TABLET_FIELDS);
 

@@ -295,6 +295,8 @@ static const struct http_route routes[] = {
     {"GET", "/api/{db}/{table}/_get", get_read, HTTP_NO_BODY},
     {"GET", "/api/{db}/{table}/_range", get_read, HTTP_NO_BODY},
     {"GET", "/api/{db}/{table}/_changes", get_read, HTTP_NO_BODY},
+    {"GET", "/api/{db}/_changes", get_read, HTTP_NO_BODY},
+    {"GET", "/api/{db}/{table}/_history", get_read, HTTP_NO_BODY},
 };
 
 void api_handle(void *ctx, struct http_exchange *exchange)

@@ -99,6 +99,7 @@ static const struct handler {
     bool on_followers;
 } handlers[] = {
     [MSG_STATUS] = {.run = handle_status, .on_followers = true},
+    [MSG_READ_DATABASE] = {.run = handle_read_database, .on_followers = true},
     [MSG_READ_POINT] = {.run = handle_read_point, .on_followers = true},
     [MSG_REGISTER] = {.run = handle_register},
     [MSG_HEARTBEAT] = {.run = handle_heartbeat},

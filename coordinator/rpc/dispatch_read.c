@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* MSG_READ_POINT: resolves the version that a read sees.
+/* MSG_READ_POINT and MSG_READ_DATABASE: resolve the version that a read sees.
  * Immutable history is served immediately, by any coordinator. A read of the latest version waits
  * for a barrier, so it sees every commit acknowledged before it arrived. A read as of a time after
  * the closed timestamp waits for a batch that closes that time, which makes it repeatable. */
@@ -9,7 +9,7 @@
 #include "common/base/check.h"
 #include "common/proto/msg_read.h"
 #include "coordinator/rpc/dispatch_request.h"
-#include "coordinator/state/read_point.h"
+#include "coordinator/state/database_point.h"
 
 enum { READ_AHEAD_US_MAX = 500000 };
 
@@ -40,6 +40,21 @@ static void resolve(struct dispatch_request *request)
         return;
     }
     fill_nodes(request->state, request->reply);
+    dispatch_reply(request);
+}
+
+static void resolve_database(struct dispatch_request *request)
+{
+    struct msg_read_database_reply *reply = request->reply;
+    struct tg_errmsg msg = {{0}};
+    int err = catalog_database_point(request->state, request->message, reply, &msg);
+
+    if (err != 0) {
+        dispatch_fail(request, err, msg.text);
+        return;
+    }
+    for (uint32_t i = 0; i < reply->table_count; i++)
+        fill_nodes(request->state, &reply->tables[i].point);
     dispatch_reply(request);
 }
 
@@ -79,7 +94,7 @@ static bool reads_history(const struct state *state, const struct msg_read_point
            (!message->with_changes || is_immutable(state, table, &message->after));
 }
 
-void handle_read_point(struct dispatch_request *request)
+static void handle(struct dispatch_request *request, void (*then)(struct dispatch_request *))
 {
     const struct consensus *consensus = request->dispatch->consensus;
     const struct msg_read_point *message = request->message;
@@ -92,7 +107,17 @@ void handle_read_point(struct dispatch_request *request)
     else if (closes_us > consensus->ops->now_us(consensus) + READ_AHEAD_US_MAX)
         dispatch_fail(request, TG_FUTURE, "requested time is more than 500 ms in the future");
     else if (needs_barrier)
-        dispatch_barrier(request, closes_us, resolve);
+        dispatch_barrier(request, closes_us, then);
     else
-        resolve(request);
+        then(request);
+}
+
+void handle_read_point(struct dispatch_request *request)
+{
+    handle(request, resolve);
+}
+
+void handle_read_database(struct dispatch_request *request)
+{
+    handle(request, resolve_database);
 }

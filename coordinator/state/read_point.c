@@ -116,51 +116,90 @@ static void fill_tablet(const struct tablet *tablet, version_t version,
     }
 }
 
-/* A feed must not pass over changes that were declared lost while their rows remain. */
-static int check_changes_exist(const struct table *table, enum read_at after,
-                               struct msg_read_point_reply *reply, struct tg_errmsg *msg)
+version_t table_changes_after(const struct table *table)
 {
-    version_t lost = 0;
+    version_t after = table->retention.horizon;
+
     for (uint32_t i = 0; i < table->tablet_count; i++)
-        lost = MAX(lost, table->tablets[i]->changes_lost);
-    if (after == READ_EARLIEST)
-        reply->after = MAX(reply->after, lost);
-    if (reply->after >= lost)
-        return 0;
+        after = MAX(after, table->tablets[i]->changes_lost);
+    return after;
+}
+
+static int resolve_after(const struct state *state, const struct table *table,
+                         const struct msg_read_point *message, uint64_t now_us,
+                         struct msg_read_point_reply *reply, struct tg_errmsg *msg)
+{
+    struct read_bound after = message->after;
+    bool onward = message->listing == READ_LIST_ALL;
+    bool is_empty = (after.at == READ_VERSION && after.value == 0) ||
+                    (after.at == READ_TIME && after.value < table->created_us);
+    int err = 0;
+
+    reply->changes_after = table_changes_after(table);
+    if (after.at == READ_EARLIEST)
+        reply->after = reply->changes_after;
+    else if (onward || !is_empty)
+        err = resolve(state, table, after, onward, now_us, &reply->after, msg);
+    if (err != 0 || !onward || reply->after >= reply->changes_after)
+        return err;
+    /* A feed must not pass over changes that were declared lost while their rows remain. */
     return tg_fail(msg, TG_EXPIRED,
                    "changes after version %" PRIu64
                    " of table %s were declared lost; the earliest version is %" PRIu64,
-                   reply->after, table->name, lost);
+                   reply->after, table->name, reply->changes_after);
+}
+
+static version_t next_readable(const struct table_retention *retention, version_t after)
+{
+    version_t next = MAX(after + 1, retention->horizon);
+
+    for (uint32_t i = 0; next > after + 1 && i < retention->savepoint_count; i++)
+        if (retention->savepoints[i].version > after)
+            next = MIN(next, retention->savepoints[i].version);
+    return next;
 }
 
 static int fill_versions(const struct table *table, struct msg_read_point_reply *reply)
 {
-    uint64_t count = reply->version - reply->after;
-    if (count > READ_VERSIONS_MAX) {
-        count = READ_VERSIONS_MAX;
-        reply->version = reply->after + count;
-    }
-    reply->versions = calloc(count > 0 ? count : 1, sizeof *reply->versions);
+    uint64_t max = MIN(reply->version - reply->after, READ_VERSIONS_MAX);
+    version_t version = reply->after;
+
+    reply->versions = calloc(max + 1, sizeof *reply->versions);
     if (reply->versions == NULL)
         return TG_NOMEM;
-    for (uint64_t i = 0; i < count; i++) {
-        version_t version = reply->after + i + 1;
-        reply->versions[i] = (struct read_point_version){
-            .version = version,
-            .time_us = table_version_time(table, version),
-            .replace = table_last_truncation(table, version) == version};
+    while (version < reply->version && reply->version_count < max) {
+        struct read_point_version *entry = &reply->versions[reply->version_count++];
+
+        entry->version = version = next_readable(&table->retention, version);
+        entry->time_us = table_version_time(table, version);
+        if (version <= reply->changes_after)
+            entry->kind = VERSION_SNAPSHOT;
+        else
+            entry->replace = table_last_truncation(table, version) == version;
     }
-    reply->version_count = (uint32_t)count;
+    reply->more = version < reply->version;
+    reply->version = version;
     return 0;
+}
+
+/* Returns NULL unless the changes of the version are listed. */
+static struct read_point_version *find_version(struct msg_read_point_reply *reply,
+                                               version_t version)
+{
+    if (version <= MAX(reply->after, reply->changes_after) || version > reply->version ||
+        reply->version_count == 0)
+        return NULL;
+    return &reply->versions[reply->version_count - 1 - (reply->version - version)];
 }
 
 /* Flags the version if the feed includes it. */
 static bool mark_replacement(struct msg_read_point_reply *reply, version_t version)
 {
-    if (version <= reply->after || version - reply->after > reply->version_count)
-        return false;
-    reply->versions[version - reply->after - 1].replaces_partitions = true;
-    return true;
+    struct read_point_version *entry = find_version(reply, version);
+
+    if (entry != NULL)
+        entry->replaces_partitions = true;
+    return entry != NULL;
 }
 
 static int fill_partition(const struct table *table, const struct partition *partition,
@@ -178,8 +217,9 @@ static int fill_partition(const struct table *table, const struct partition *par
         if (mark_replacement(reply, partition->truncations[i]))
             partition_add_truncation(copy, partition->truncations[i]);
     /* Tablets are most of the response, and a feed usually needs those of few partitions. */
-    if (table->partitions.kind != PARTITION_NONE &&
-        partition->written <= (with_changes ? reply->after : 0))
+    bool is_unchanged = with_changes && partition->dropped == 0 &&
+                        MAX(partition->written, partition->changed) <= reply->after;
+    if (table->partitions.kind != PARTITION_NONE && (partition->written == 0 || is_unchanged))
         copy->bucket_count = 0;
     for (uint32_t i = 0; i < copy->bucket_count; i++)
         fill_tablet(table->tablets[partition->first_tablet + i], reply->version,
@@ -219,9 +259,7 @@ int catalog_read_point(const struct state *state, const struct msg_read_point *m
     if (err == 0)
         err = resolve(state, table, message->bound, false, now_us, &reply->version, msg);
     if (err == 0 && message->with_changes)
-        err = resolve(state, table, message->after, true, now_us, &reply->after, msg);
-    if (err == 0 && message->with_changes)
-        err = check_changes_exist(table, message->after.at, reply, msg);
+        err = resolve_after(state, table, message, now_us, reply, msg);
     if (err != 0)
         return err;
     if (message->with_changes) {
@@ -230,7 +268,8 @@ int catalog_read_point(const struct state *state, const struct msg_read_point *m
                            "the range of changes is empty: it starts after version %" PRIu64
                            " and ends with version %" PRIu64,
                            reply->after, reply->version);
-        err = fill_versions(table, reply);
+        if (message->listing != READ_LIST_NONE)
+            err = fill_versions(table, reply);
     } else {
         reply->after = MIN(table->retention.horizon, reply->version);
     }

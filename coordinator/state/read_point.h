@@ -11,5 +11,7 @@
  * A time above the closed timestamp gives TG_NOT_YET: close it through the log and retry. */
 int catalog_read_point(const struct state *state, const struct msg_read_point *message,
                        uint64_t now_us, struct msg_read_point_reply *reply, struct tg_errmsg *msg);
+/* The earliest version whose successors are all in the change feed. */
+version_t table_changes_after(const struct table *table);
 
 #endif

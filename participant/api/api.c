@@ -74,7 +74,16 @@ static void get_changes(void *ctx, struct http_exchange *exchange, const struct 
     struct api *api = ctx;
 
     if (may_read(api, exchange))
-        api_read(api->loop, api->read, READ_CHANGES, exchange, params);
+        api_read(api->loop, api->read, params->count > 1 ? READ_CHANGES : READ_DB_CHANGES, exchange,
+                 params);
+}
+
+static void get_history(void *ctx, struct http_exchange *exchange, const struct http_params *params)
+{
+    struct api *api = ctx;
+
+    if (may_read(api, exchange))
+        api_read(api->loop, api->read, READ_HISTORY, exchange, params);
 }
 
 /* ---- _timeline: forwarded to the leader ---- */
@@ -256,6 +265,8 @@ static const struct http_route routes[] = {
     {"GET", "/api/{db}/{table}/_get", get_get, HTTP_NO_BODY},
     {"GET", "/api/{db}/{table}/_range", get_range, HTTP_NO_BODY},
     {"GET", "/api/{db}/{table}/_changes", get_changes, HTTP_NO_BODY},
+    {"GET", "/api/{db}/_changes", get_changes, HTTP_NO_BODY},
+    {"GET", "/api/{db}/{table}/_history", get_history, HTTP_NO_BODY},
     {"GET", "/api/{db}/{table}/_timeline", get_timeline, HTTP_NO_BODY},
     {"GET", "/metrics", get_metrics, HTTP_ANY_BODY},
     {"GET", "/", get_root, HTTP_ANY_BODY},

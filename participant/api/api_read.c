@@ -71,13 +71,17 @@ static void set_headers(void *data, const struct msg_read_point_reply *point, co
 {
     struct http_read *read = data;
     bool json = read->request.format == RESULT_JSON;
-    char headers[384];
-    int len = snprintf(headers, sizeof headers,
+    char headers[384 + FEED_TOKEN_BYTES];
+    int len =
+        read->request.of_database
+            ? snprintf(headers, sizeof headers, "X-Tidegate-As-Of: %" PRIu64 "\r\n", point->time_us)
+            : snprintf(headers, sizeof headers,
                        "X-Tidegate-Version: %" PRIu64 "\r\nX-Tidegate-As-Of: %" PRIu64 "\r\n",
                        point->version, point->time_us);
 
     if (token != NULL)
-        snprintf(headers + len, sizeof headers - (size_t)len, "X-Tidegate-Token: %s\r\n", token);
+        snprintf(headers + len, sizeof headers - (size_t)len, "X-Tidegate-Token: %s\r\n%s", token,
+                 point->more ? "X-Tidegate-More: true\r\n" : "");
     read_stream_headers(read->stream, json ? "application/x-ndjson" : "text/csv; charset=utf-8",
                         headers);
 }
@@ -125,8 +129,8 @@ void api_read(struct loop *loop, struct read_service *service, enum read_kind ki
         api_respond_error(exchange, TG_NOMEM, tg_strerror(TG_NOMEM));
         return;
     }
-    int err = read_request_parse(kind, params->value[0], params->value[1], lookup, (void *)http,
-                                 &read->request, &msg);
+    int err = read_request_parse(kind, params->value[0], params->count > 1 ? params->value[1] : "",
+                                 lookup, (void *)http, &read->request, &msg);
     if (err == 0)
         err = check_parameters(http, kind, &msg);
     if (err == 0 && (read->stream = read_stream_open(loop, exchange)) == NULL)

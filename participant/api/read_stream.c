@@ -12,7 +12,7 @@
 #include "common/base/check.h"
 #include "common/base/cond.h"
 
-enum { HEADERS_BYTES = 512, CONTENT_TYPE_BYTES = 64 };
+enum { HEADERS_BYTES = 1024, CONTENT_TYPE_BYTES = 64 };
 
 enum chunk_kind { CHUNK_TEXT, CHUNK_END, CHUNK_FAIL };
 

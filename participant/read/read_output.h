@@ -10,11 +10,7 @@
 #include "participant/read/read_request.h"
 #include "participant/read/table_reader.h"
 
-enum {
-    READ_CHUNK_BYTES = 256 * 1024, /* output is buffered up to this size */
-    /* A page of changes is buffered whole; at this size it ends before reaching its row limit. */
-    READ_CHANGES_BYTES_MAX = 16 * 1024 * 1024
-};
+enum { READ_CHUNK_BYTES = 256 * 1024 /* output is buffered up to this size */ };
 
 /* The callbacks run on the reading thread. */
 struct read_sink {

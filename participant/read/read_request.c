@@ -175,43 +175,54 @@ static int get_bound(struct parser *p, const char *name, struct read_bound *boun
     return parse_time(p, name, bound);
 }
 
-void read_token_print(table_id table, version_t version, uint64_t skip, char out[READ_TOKEN_BYTES])
-{
-    snprintf(out, READ_TOKEN_BYTES, "1.%" PRIu64 ".%" PRIu64 ".%" PRIu64, (uint64_t)table, version,
-             skip);
-}
-
-/* Consumes one dot-separated number. *rest becomes NULL after the last one. */
-static bool take_number(char **rest, uint64_t *value)
-{
-    char *text = *rest;
-    char *dot = text != NULL ? strchr(text, '.') : NULL;
-
-    *rest = dot != NULL ? dot + 1 : NULL;
-    if (dot != NULL)
-        *dot = 0;
-    return text != NULL && parse_number(text, value);
-}
-
 static int get_token(struct parser *p, struct read_request *request, bool *given)
 {
-    char *rest = p->text;
-    uint64_t format = 0;
-    uint64_t table = 0;
+    struct feed_token *token = &request->token;
     int err = get(p, "token");
 
     *given = err == 0;
     if (err != 0)
         return err == TG_NOT_FOUND ? 0 : err;
-    request->after.at = READ_VERSION;
-    if (!take_number(&rest, &format) || format != 1 || !take_number(&rest, &table) || table == 0 ||
-        !take_number(&rest, &request->after.value) || !take_number(&rest, &request->skip) ||
-        rest != NULL)
+    if (!feed_token_parse(p->text, token))
         return tg_fail(
             p->msg, TG_INVALID,
             "parameter token is malformed; pass the X-Tidegate-Token of a _changes response");
-    request->token_table = (table_id)table;
+    if ((token->kind == TOKEN_TIME) != request->of_database)
+        return tg_fail(p->msg, TG_INVALID, "parameter token belongs to the _changes of a %s",
+                       request->of_database ? "table" : "database");
+    request->after.at = request->of_database ? READ_TIME : READ_VERSION;
+    request->after.value = token->after;
+    /* All pages of a net difference compare the same two versions. */
+    if (token->kind == TOKEN_KEY && (request->mode == FEED_NET || request->mode == FEED_KEYS))
+        request->bound = (struct read_bound){.at = READ_VERSION, .value = token->until};
     return 0;
+}
+
+static int get_mode(struct parser *p, struct read_request *request)
+{
+    static const char *const names[] = {"log", "cdc", "net", "keys"};
+    int err = get(p, "mode");
+
+    if (err != 0)
+        return err == TG_NOT_FOUND ? 0 : err;
+    for (int mode = FEED_LOG; mode <= (request->of_database ? FEED_CDC : FEED_KEYS); mode++)
+        if (strcmp(p->text, names[mode]) == 0) {
+            request->mode = (enum feed_mode)mode;
+            return 0;
+        }
+    return tg_fail(p->msg, TG_INVALID, "parameter mode must be %s",
+                   request->of_database ? "log or cdc for a database" : "log, cdc, net or keys");
+}
+
+static int get_before(struct parser *p, struct read_request *request)
+{
+    request->with_before = request->mode == FEED_CDC;
+    int err = get_bool(p, "before", &request->with_before);
+
+    if (err == 0 && request->with_before &&
+        (request->mode == FEED_LOG || request->mode == FEED_KEYS))
+        return tg_fail(p->msg, TG_INVALID, "parameter before needs mode=cdc or mode=net");
+    return err;
 }
 
 static int get_changes(struct parser *p, struct read_request *request)
@@ -224,10 +235,16 @@ static int get_changes(struct parser *p, struct read_request *request)
     if (err == 0)
         err = get_bound(p, "until", &request->bound, &has_until);
     if (err == 0)
+        err = get_mode(p, request);
+    if (err == 0)
+        err = get_before(p, request);
+    if (err == 0)
         err = get_token(p, request, &has_token);
     if (err == 0)
         err = get_number(p, "wait_ms", READ_WAIT_MS_MAX, &request->wait_ms);
-    if (err == 0 && !has_token && !has_after)
+    if (err == 0 && !has_token && !has_after && request->mode == FEED_HISTORY)
+        request->after.at = READ_VERSION; /* 0, the empty table */
+    else if (err == 0 && !has_token && !has_after)
         return tg_fail(p->msg, TG_INVALID,
                        "_changes needs after= (a version, a time or earliest) or token=");
     if (err == 0 && has_token && has_after)
@@ -331,10 +348,11 @@ static int get_all(struct parser *p, struct read_request *request)
     err = err == TG_NOT_FOUND ? 0 : err;
     if (err == 0 && request->kind == READ_CHANGES)
         err = get_changes(p, request);
-    if (err == 0 && request->kind == READ_GET) {
+    if (err == 0 && (request->kind == READ_GET || request->mode == FEED_HISTORY)) {
         err = get_texts(p, "key", request->from, &request->from_count);
         if (err == 0 && request->from_count == 0)
-            err = tg_fail(p->msg, TG_INVALID, "_get needs key=, once for each key column");
+            err = tg_fail(p->msg, TG_INVALID, "%s needs key=, once for each key column",
+                          request->kind == READ_GET ? "_get" : "_history");
     }
     if (err == 0 && request->kind == READ_RANGE) {
         request->in_key_order = true;
@@ -354,7 +372,12 @@ const char *const *read_request_parameters(enum read_kind kind, size_t *count)
     static const char *const scan[] = {COMMON_PARAMETERS, "order"};
     static const char *const get[] = {COMMON_PARAMETERS, "order", "key"};
     static const char *const range[] = {COMMON_PARAMETERS, "order", "from", "to"};
-    static const char *const changes[] = {COMMON_PARAMETERS, "after", "until", "token", "wait_ms"};
+    static const char *const changes[] = {COMMON_PARAMETERS, "after", "until", "token",
+                                          "wait_ms",         "mode",  "before"};
+    static const char *const history[] = {COMMON_PARAMETERS, "after", "until",
+                                          "token",           "key",   "before"};
+    static const char *const database[] = {"after",  "until", "token",  "wait_ms",    "mode",
+                                           "before", "limit", "format", "consistency"};
 
     switch (kind) {
     case READ_GET:
@@ -366,6 +389,12 @@ const char *const *read_request_parameters(enum read_kind kind, size_t *count)
     case READ_CHANGES:
         *count = sizeof changes / sizeof changes[0];
         return changes;
+    case READ_HISTORY:
+        *count = sizeof history / sizeof history[0];
+        return history;
+    case READ_DB_CHANGES:
+        *count = sizeof database / sizeof database[0];
+        return database;
     default:
         *count = sizeof scan / sizeof scan[0];
         return scan;
@@ -382,7 +411,9 @@ int read_request_parse(enum read_kind kind, const char *db, const char *table,
     p.ctx = ctx;
     p.msg = msg;
     memset(request, 0, sizeof *request);
-    request->kind = kind;
+    request->kind = kind > READ_CHANGES ? READ_CHANGES : kind;
+    request->mode = kind == READ_HISTORY ? FEED_HISTORY : FEED_LOG;
+    request->of_database = kind == READ_DB_CHANGES;
     if (strlen(db) >= sizeof request->db || strlen(table) >= sizeof request->table)
         return tg_fail(msg, TG_NOT_FOUND, "database or table name is longer than %zu bytes",
                        sizeof request->db - 1);
@@ -412,4 +443,8 @@ void read_request_point(const struct read_request *request, struct msg_read_poin
     message->local = request->local;
     message->with_changes = request->kind == READ_CHANGES;
     message->after = request->after;
+    if (request->mode == FEED_NET || request->mode == FEED_KEYS)
+        message->listing = READ_LIST_NONE;
+    else if (request->mode == FEED_HISTORY)
+        message->listing = READ_LIST_RETAINED;
 }

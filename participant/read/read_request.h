@@ -12,27 +12,33 @@
 #include "common/model/ids.h"
 #include "common/model/time_zone.h"
 #include "common/proto/msg_read.h"
+#include "participant/read/feed_token.h"
 #include "participant/read/result_writer.h"
 
-enum read_kind { READ_SCAN, READ_GET, READ_RANGE, READ_CHANGES };
+/* Once parsed, the last two are forms of READ_CHANGES. */
+enum read_kind { READ_SCAN, READ_GET, READ_RANGE, READ_CHANGES, READ_HISTORY, READ_DB_CHANGES };
+
+/* See docs/change-feed.md. */
+enum feed_mode { FEED_LOG, FEED_CDC, FEED_NET, FEED_KEYS, FEED_HISTORY };
 
 enum {
     READ_TEXT_BYTES = 8192, /* of one query parameter */
     READ_KEYS_MAX = 64,     /* values in one key */
     READ_WAIT_MS_MAX = 60000,
-    READ_CHANGES_LIMIT_MAX = 100000, /* rows in one page of _changes */
-    READ_TOKEN_BYTES = 72
+    READ_CHANGES_LIMIT_MAX = 100000 /* rows in one page of _changes */
 };
 
 struct read_request {
     enum read_kind kind;
     char db[NAME_BYTES];
     char table[NAME_BYTES];
-    struct read_bound bound;       /* version=, as_of=, savepoint=, until= */
-    struct read_bound after;       /* _changes */
-    table_id token_table;          /* _changes: table id in the token, or 0 without one */
-    uint64_t skip;                 /* _changes: rows of version after+1 already returned */
-    bool local;                    /* consistency=local */
+    struct read_bound bound; /* version=, as_of=, savepoint=, until= */
+    struct read_bound after; /* _changes */
+    struct feed_token token; /* _changes; zero without one */
+    enum feed_mode mode;
+    bool with_before; /* _changes: an update is two rows, the old one and the new one */
+    bool of_database; /* _changes: of all tables */
+    bool local;       /* consistency=local */
     char columns[READ_TEXT_BYTES]; /* "" = all visible columns */
     char *partitions;              /* comma-separated names; owned; NULL = all */
     uint64_t limit;                /* 0 = all */
@@ -79,8 +85,5 @@ struct read_terms {
 int read_terms_resolve(const struct read_request *request, const struct msg_read_point_reply *point,
                        struct read_terms *terms, struct tg_errmsg *msg);
 void read_terms_close(struct read_terms *terms);
-
-/* Formats a change feed position: all rows through `version`, plus `skip` rows of the next. */
-void read_token_print(table_id table, version_t version, uint64_t skip, char out[READ_TOKEN_BYTES]);
 
 #endif

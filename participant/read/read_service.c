@@ -16,6 +16,7 @@
 #include "common/base/clock.h"
 #include "common/base/thread_pool.h"
 #include "common/proto/message.h"
+#include "participant/read/feed.h"
 
 enum {
     RESOLVE_TIMEOUT_MS = 10000,
@@ -49,6 +50,8 @@ struct read_job {
     read_done *done;
     struct msg_read_point_reply point;
     struct read_pins_entry pin;
+    struct msg_read_database_reply database; /* replaces the point in the feed of a database */
+    struct read_pins_entry *table_pins;      /* parallel to its tables; owned */
     unsigned stale_points;
     struct loop_timer *poll_timer; /* exists only between polls */
     uint64_t poll_deadline_ms;
@@ -66,10 +69,22 @@ struct batch {
     struct loop_call post;
 };
 
+static void discard_database(struct read_job *job)
+{
+    if (job->database.table_count == 0)
+        return;
+    for (uint32_t i = 0; job->table_pins != NULL && i < job->database.table_count; i++)
+        read_pins_release(&job->table_pins[i]);
+    free(job->table_pins);
+    job->table_pins = NULL;
+    msg_read_database_reply_close(&job->database);
+}
+
 static void finish(struct read_job *job, int err, const char *message)
 {
     TG_CHECK(job->poll_timer == NULL && !job->blocked);
     read_pins_release(&job->pin);
+    discard_database(job);
     job->done(job->sink.data, err, message[0] != 0 ? message : tg_strerror(err), &job->rest);
     buf_close(&job->rest);
     msg_read_point_reply_close(&job->point);
@@ -87,13 +102,26 @@ static void enqueue(struct read_job *job, void (*run)(void *data))
         finish(job, err, err == TG_BUSY ? "too many reads are waiting; retry later" : "");
 }
 
+static int run_read(struct read_job *job, bool *overflow, struct tg_errmsg *msg)
+{
+    const struct table_reader_context *context = &job->service->context;
+    const struct read_request *request = job->request;
+
+    if (request->kind != READ_CHANGES)
+        return read_output_run(context, request, &job->point, &job->sink, &job->rest, overflow,
+                               msg);
+    if (!request->of_database)
+        return feed_run_table(context, request, &job->point, &job->sink, &job->rest, overflow, msg);
+    return feed_run_database(context, request, &job->database, &job->sink, &job->rest, overflow,
+                             msg);
+}
+
 static void execute(void *data)
 {
     struct read_job *job = data;
     struct tg_errmsg msg = {{0}};
     bool overflow = false;
-    int err = read_output_run(&job->service->context, job->request, &job->point, &job->sink,
-                              &job->rest, job->express ? &overflow : NULL, &msg);
+    int err = run_read(job, job->express ? &overflow : NULL, &msg);
 
     if (overflow)
         enqueue(job, execute);
@@ -253,12 +281,13 @@ static void on_poll_timer(void *data)
 static bool should_poll(const struct read_job *job)
 {
     return job->request->kind == READ_CHANGES && job->request->bound.at == READ_LATEST &&
-           job->point.version <= job->point.after &&
+           job->point.version <= job->point.after && job->database.table_count == 0 &&
            loop_now_ms(job->service->loop) < job->poll_deadline_ms;
 }
 
 static void discard_point(struct read_job *job)
 {
+    discard_database(job);
     msg_read_point_reply_close(&job->point);
     msg_read_point_reply_init(&job->point);
 }
@@ -273,12 +302,26 @@ static void poll_later(struct read_job *job)
         loop_timer_start(job->poll_timer, POLL_MS, 0);
 }
 
+static bool pin(struct read_job *job)
+{
+    struct read_pins *pins = job->service->pins;
+    bool with_history = job->request->kind == READ_CHANGES || job->request->include_deleted;
+    size_t bytes = job->database.table_count * sizeof *job->table_pins;
+
+    if (!job->request->of_database)
+        return read_pins_acquire(pins, &job->point, with_history, &job->pin);
+    if (bytes > 0)
+        job->table_pins = memset(tg_must_malloc(bytes), 0, bytes);
+    for (uint32_t i = 0; i < job->database.table_count; i++)
+        if (!read_pins_acquire(pins, &job->database.tables[i].point, true, &job->table_pins[i]))
+            return false;
+    return true;
+}
+
 /* A point is stale only if a heartbeat response with a later epoch overtook it. */
 static void pin_and_schedule(struct read_job *job)
 {
-    bool with_history = job->request->kind == READ_CHANGES || job->request->include_deleted;
-
-    if (read_pins_acquire(job->service->pins, &job->point, with_history, &job->pin)) {
+    if (pin(job)) {
         /* A condition may be slow, and must not delay a batch of gets. */
         if (job->request->kind == READ_GET && job->request->where.root == NULL)
             schedule_get(job);
@@ -297,10 +340,14 @@ static void on_resolved(void *data, const struct rpc_reply *reply)
 {
     struct read_job *job = data;
     /* A token from a dropped table would skip the first versions of one recreated under its name. */
-    table_id token_table = job->request->token_table;
-    int err =
-        reply->err != 0 ? reply->err : msg_read_point_reply_decode(reply->header, &job->point);
+    bool of_database = job->request->of_database;
+    table_id token_table = of_database ? 0 : job->request->token.id;
+    db_id token_database = of_database ? job->request->token.id : 0;
+    int err = reply->err;
 
+    if (err == 0)
+        err = of_database ? msg_read_database_reply_decode(reply->header, &job->database)
+                          : msg_read_point_reply_decode(reply->header, &job->point);
     if (atomic_load(job->sink.stop))
         finish(job, TG_CANCELED, "");
     else if (err == TG_NOT_YET && token_table != 0)
@@ -311,6 +358,10 @@ static void on_resolved(void *data, const struct rpc_reply *reply)
     else if (token_table != 0 && token_table != job->point.table)
         finish(job, TG_INVALID,
                "the token belongs to another table or a dropped one; restart with after=earliest");
+    else if (token_database != 0 && token_database != job->database.database)
+        finish(
+            job, TG_INVALID,
+            "the token belongs to another database or a dropped one; restart with after=earliest");
     else if (should_poll(job))
         poll_later(job);
     else
@@ -320,6 +371,7 @@ static void on_resolved(void *data, const struct rpc_reply *reply)
 static void resolve(struct read_job *job)
 {
     struct leader_client *leader = job->service->leader;
+    uint16_t type = job->request->of_database ? MSG_READ_DATABASE : MSG_READ_POINT;
     struct msg_read_point message;
     struct buf head = BUF_INIT;
 
@@ -329,9 +381,9 @@ static void resolve(struct read_job *job)
     msg_read_point_encode(&message, &head);
     /* Followers can resolve historical and local reads, which therefore survive an election. */
     if (message.local || message.bound.at != READ_LATEST)
-        leader_client_call_any(leader, MSG_READ_POINT, &head, RESOLVE_TIMEOUT_MS, on_resolved, job);
+        leader_client_call_any(leader, type, &head, RESOLVE_TIMEOUT_MS, on_resolved, job);
     else
-        leader_client_call(leader, MSG_READ_POINT, &head, RESOLVE_TIMEOUT_MS, 0, on_resolved, job);
+        leader_client_call(leader, type, &head, RESOLVE_TIMEOUT_MS, 0, on_resolved, job);
 }
 
 struct read_job *read_start(struct read_service *service, const struct read_request *request,

@@ -41,6 +41,8 @@ static int select_columns(const struct read_request *request, const struct schem
     /* A consumer of changes needs the sequence value to tell which rows take effect. */
     uint32_t count =
         request->kind == READ_CHANGES ? schema->column_count : schema_visible_count(schema);
+    if (request->mode == FEED_KEYS)
+        count = schema->key_count;
     for (uint32_t i = 0; *at == 0 && i < count; i++)
         select_column(schema, schema->columns[i].name, strlen(schema->columns[i].name), terms, msg);
     while (*at != 0) {
@@ -232,14 +234,15 @@ static int select_keys(const struct read_request *request, const struct msg_read
     struct key to = {0};
     int err =
         key_open(&point->schema, &request->zone, request->from, request->from_count, &from, msg);
-    const struct key *end = request->kind == READ_GET ? &from : &to;
+    const struct key *end =
+        request->kind == READ_GET || request->mode == FEED_HISTORY ? &from : &to;
 
     if (err == 0)
         err = key_open(&point->schema, &request->zone, request->to, request->to_count, &to, msg);
     if (err == 0) {
         row_key_encode(from.columns, from.count, 0, &terms->from);
         row_key_encode(end->columns, end->count, 0, &terms->to);
-        if (request->kind == READ_GET)
+        if (end == &from)
             buf_append_u8(&terms->to, 0xFF);
         err = check_key(&terms->from, msg);
     }
@@ -259,7 +262,8 @@ static bool is_metadata_field(const struct read_request *request, const struct r
 {
     if (request->kind == READ_CHANGES)
         return strcasecmp(name, "_version") == 0 || strcasecmp(name, "_time_us") == 0 ||
-               strcasecmp(name, "_op") == 0 ||
+               strcasecmp(name, "_op") == 0 || strcasecmp(name, "_action") == 0 ||
+               (request->of_database && strcasecmp(name, "_table") == 0) ||
                (terms->rules >= 0 && strcasecmp(name, "_omitted") == 0);
     return terms->delete_sign >= 0 && strcasecmp(name, "_deleted") == 0;
 }

@@ -293,10 +293,10 @@ static int reader_open(struct reader *r, const struct table_reader_context *cont
     if (r->inputs == NULL)
         err = TG_NOMEM;
     for (uint32_t i = 0; i < count && err == 0; i++)
-        err = tablet_source_open(&r->inputs[r->input_count++].source, context, read,
-                                 &point->tablets[read->tablets != NULL ? read->tablets[i] : i],
-                                 r->columns.ids, r->columns.count,
-                                 read->unresponsive != NULL ? read->unresponsive : &r->unresponsive);
+        err = tablet_source_open(
+            &r->inputs[r->input_count++].source, context, read,
+            &point->tablets[read->tablets != NULL ? read->tablets[i] : i], r->columns.ids,
+            r->columns.count, read->unresponsive != NULL ? read->unresponsive : &r->unresponsive);
     return err;
 }
 

@@ -1099,8 +1099,9 @@ static int next_merged(struct merge_cursor *c, const struct batch *batch)
             err = load_top(c, batch);
             continue;
         }
-        uint32_t ahead =
-            selects || c->runs[c->heap[0]].rules.len > 0 ? 0 : rows_ahead(c, batch->max - *batch->rows);
+        uint32_t ahead = selects || c->runs[c->heap[0]].rules.len > 0
+                             ? 0
+                             : rows_ahead(c, batch->max - *batch->rows);
 
         if (ahead > 0)
             err = take_ahead(c, ahead, batch);

@@ -173,10 +173,10 @@ static void test_change_bounds(void **state)
     assert_true(r.bound.value == AT_2026 + 1000000);
     read_request_close(&r);
     r = parse_ok(READ_CHANGES, "token=1.9.12.34");
-    assert_int_equal(r.token_table, 9);
+    assert_int_equal(r.token.id, 9);
     assert_int_equal(r.after.at, READ_VERSION);
     assert_int_equal(r.after.value, 12);
-    assert_int_equal(r.skip, 34);
+    assert_int_equal(r.token.skip, 34);
     read_request_close(&r);
     refused(READ_CHANGES, "", TG_INVALID, "needs after=");
     refused(READ_CHANGES, "after=1&token=1.9.0.0", TG_INVALID, "mutually exclusive");
@@ -193,15 +193,18 @@ static void test_change_bounds(void **state)
 
 static void test_token_round_trip(void **state)
 {
-    char token[READ_TOKEN_BYTES];
-    char query[READ_TOKEN_BYTES + 16];
+    char token[FEED_TOKEN_BYTES];
+    char query[FEED_TOKEN_BYTES + 16];
 
     (void)state;
-    read_token_print(UINT64_MAX, UINT64_MAX, UINT64_MAX, token);
+    feed_token_print(
+        &(struct feed_token){
+            .kind = TOKEN_ROWS, .id = UINT64_MAX, .after = UINT64_MAX, .skip = UINT64_MAX},
+        token);
     snprintf(query, sizeof query, "token=%s", token);
     struct read_request r = parse_ok(READ_CHANGES, query);
-    assert_true(r.token_table == UINT64_MAX);
-    assert_true(r.after.value == UINT64_MAX && r.skip == UINT64_MAX);
+    assert_true(r.token.id == UINT64_MAX);
+    assert_true(r.after.value == UINT64_MAX && r.token.skip == UINT64_MAX);
     read_request_close(&r);
 }
 

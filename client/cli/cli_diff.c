@@ -1,0 +1,199 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* tidegate diff: prints the net changes between two versions as removed and added lines. */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "client/cli/cli.h"
+#include "client/cli/cli_connect.h"
+#include "common/base/time_text.h"
+
+enum { NUMBER_BYTES = 24, VERSION_DIGITS_MAX = 14 /* longer numbers are times */ };
+
+struct revision {
+    char version[NUMBER_BYTES];
+    char time[TIME_TEXT_SIZE];
+};
+
+struct diff {
+    struct cli_connect connect;
+    const char *table, *columns, *where, *partitions;
+    bool stat, color;
+    struct revision from, to;
+    bool reversed; /* the server only compares forward */
+    bool has_heading;
+    struct buf line;   /* incomplete */
+    struct buf before; /* the fields of an update's old row */
+    uint64_t inserted, updated, deleted;
+};
+
+static bool discard(void *data, const void *bytes, size_t len)
+{
+    (void)data;
+    (void)bytes;
+    (void)len;
+    return true;
+}
+
+static const char *parameter_for(const char *text)
+{
+    size_t digits = strspn(text, "0123456789");
+
+    if (text[digits] == '\0')
+        return digits <= VERSION_DIGITS_MAX ? "version" : "as_of";
+    return digits > 0 && strchr(text, ':') != NULL ? "as_of" : "savepoint";
+}
+
+/* NULL is the latest version. */
+static int resolve(struct client *client, const struct diff *d, const char *text,
+                   struct revision *out)
+{
+    struct buf target = BUF_INIT;
+    struct http_reply reply = {0};
+    char us[NUMBER_BYTES] = "";
+
+    cli_target(&target, d->connect.db, d->table, "_scan");
+    cli_parameter(&target, "limit", "1");
+    if (text != NULL)
+        cli_parameter(&target, parameter_for(text), text);
+    int rc = cli_download(client, &target, discard, NULL, &reply);
+    if (rc == CLI_OK &&
+        (http_reply_header(&reply, "X-Tidegate-Version", out->version, sizeof out->version) != 0 ||
+         http_reply_header(&reply, "X-Tidegate-As-Of", us, sizeof us) != 0))
+        rc = cli_failed(&(struct tg_errmsg){"the response has no version; check --url"});
+    time_text_print(strtoull(us, NULL, 10), out->time);
+    http_reply_close(&reply);
+    return rc;
+}
+
+static void print_row(struct diff *d, char sign, const char *fields)
+{
+    if (d->stat)
+        return;
+    if (!d->has_heading)
+        printf("--- %s.%s  version %s  %s\n+++ %s.%s  version %s  %s\n", d->connect.db, d->table,
+               d->from.version, d->from.time, d->connect.db, d->table, d->to.version, d->to.time);
+    d->has_heading = true;
+    if (d->color)
+        printf("\033[%dm%c{%s\033[m\n", sign == '-' ? 31 : 32, sign, fields);
+    else
+        printf("%c{%s\n", sign, fields);
+}
+
+/* The operation is the last field before the columns, and those before it are numbers. */
+static int print_change(struct diff *d, const char *line)
+{
+    static const char name[] = "\"_op\":\"";
+    const char *start = strstr(line, name);
+    const char *end = start != NULL ? strstr(start + strlen(name), "\",") : NULL;
+
+    if (end == NULL)
+        return TG_CORRUPT;
+    start += strlen(name);
+    struct slice op = slice_of(start, (size_t)(end - start));
+    const char *fields = end + 2;
+    if (slice_equal_str(op, "update_before")) {
+        buf_append_str(&d->before, fields);
+    } else if (slice_equal_str(op, "update_after")) {
+        const char *before = buf_cstr(&d->before);
+
+        if (before == NULL)
+            return TG_NOMEM;
+        print_row(d, '-', d->reversed ? fields : before);
+        print_row(d, '+', d->reversed ? before : fields);
+        buf_clear(&d->before);
+        d->updated++;
+    } else {
+        bool inserted = slice_equal_str(op, "insert") != d->reversed;
+
+        print_row(d, inserted ? '+' : '-', fields);
+        ++*(inserted ? &d->inserted : &d->deleted);
+    }
+    return d->before.err;
+}
+
+static bool take_lines(void *data, const void *bytes, size_t len)
+{
+    struct diff *d = data;
+    const char *at = bytes;
+    const char *end = at + len;
+    int err = 0;
+
+    for (const char *newline; err == 0 && (newline = memchr(at, '\n', (size_t)(end - at))) != NULL;
+         at = newline + 1) {
+        buf_append(&d->line, at, (size_t)(newline - at));
+        const char *line = buf_cstr(&d->line);
+        err = line != NULL ? print_change(d, line) : TG_NOMEM;
+        buf_clear(&d->line);
+        if (ferror(stdout))
+            return cli_output_failed(errno) == CLI_OK;
+    }
+    buf_append(&d->line, at, (size_t)(end - at));
+    if (err != 0)
+        fprintf(stderr, "tidegate: could not read the changes: %s\n", tg_strerror(err));
+    return err == 0;
+}
+
+static int print_diff(struct client *client, struct diff *d)
+{
+    struct buf target = BUF_INIT;
+    struct http_reply reply = {0};
+
+    d->reversed = strtoull(d->from.version, NULL, 10) > strtoull(d->to.version, NULL, 10);
+    cli_target(&target, d->connect.db, d->table, "_changes");
+    cli_parameter(&target, "mode", "net");
+    cli_parameter(&target, "before", "true");
+    cli_parameter(&target, "after", d->reversed ? d->to.version : d->from.version);
+    cli_parameter(&target, "until", d->reversed ? d->from.version : d->to.version);
+    cli_parameter(&target, "columns", d->columns);
+    cli_parameter(&target, "where", d->where);
+    cli_parameter(&target, "partitions", d->partitions);
+    int rc = cli_download(client, &target, take_lines, d, &reply);
+    if (rc == CLI_OK && d->stat)
+        printf("%s.%s %s..%s: %" PRIu64 " inserted, %" PRIu64 " updated, %" PRIu64 " deleted\n",
+               d->connect.db, d->table, d->from.version, d->to.version, d->inserted, d->updated,
+               d->deleted);
+    http_reply_close(&reply);
+    buf_close(&d->line);
+    buf_close(&d->before);
+    return rc;
+}
+
+int cli_diff(int argc, char **argv)
+{
+    struct diff d = {.connect = CLI_CONNECT_INIT,
+                     .color = isatty(STDOUT_FILENO) && getenv("NO_COLOR") == NULL};
+    const struct cli_flag flags[] = {
+        CLI_CONNECT_TABLE(d.connect),
+        {"table", 't', CLI_TEXT, &d.table, 0, "NAME", "table"},
+        {"columns", 'c', CLI_TEXT, &d.columns, 0, "A,B", "print only these columns"},
+        {"where", 0, CLI_TEXT, &d.where, 0, "CONDITION", "compare only rows that match"},
+        {"partitions", 0, CLI_TEXT, &d.partitions, 0, "P,Q", "compare only these partitions"},
+        {"stat", 0, CLI_BOOL, &d.stat, 0, NULL, "print only the numbers of rows"}};
+    const struct cli_usage usage = {
+        "tidegate diff --db NAME --table NAME [FLAGS] FROM [TO]",
+        "Prints the rows that only FROM has (-) and that only TO has (+), in key order.\n"
+        "Each is a version, a time or a savepoint. TO defaults to the latest version.",
+        flags, sizeof flags / sizeof flags[0]};
+    struct client *client;
+    struct cli_args args;
+    int rc = cli_flags_parse(&usage, argc, argv, &args);
+
+    if (rc != CLI_OK)
+        return rc;
+    if (d.connect.db[0] == '\0' || d.table == NULL || args.count < 1 || args.count > 2)
+        return cli_usage_error(&usage, "--db, --table and one or two versions are required");
+    rc = cli_connect(&d.connect, &client);
+    if (rc != CLI_OK)
+        return rc;
+    rc = resolve(client, &d, args.items[0], &d.from);
+    if (rc == CLI_OK)
+        rc = resolve(client, &d, args.count > 1 ? args.items[1] : NULL, &d.to);
+    if (rc == CLI_OK)
+        rc = print_diff(client, &d);
+    client_close(client);
+    return rc;
+}

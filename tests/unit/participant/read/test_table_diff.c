@@ -1,0 +1,169 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Differences between versions, and the tally behind those of DUPLICATE tables. */
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "participant/read/row_tally.h"
+#include "participant/read/table_diff.h"
+#include "tests/lib/read_node.h"
+
+enum { ROWS = 2000, ROWS_PER_BLOCK = 50, BOTH = 3 };
+
+struct fixture {
+    struct loop_thread thread;
+    struct read_node nodes[2];
+    struct read_table table;
+    struct buf text;
+};
+
+/* Version 1 has the even keys. */
+static void open_table(struct fixture *f, bool unique)
+{
+    static struct made_row rows[ROWS];
+
+    *f = (struct fixture){0};
+    loop_thread_open(&f->thread);
+    read_node_open(&f->nodes[0], &f->thread, 1);
+    read_node_open(&f->nodes[1], &f->thread, 2);
+    read_table_open(&f->table, unique, 1, (struct read_node *[]){&f->nodes[0], &f->nodes[1]}, 2);
+    for (int32_t i = 0; i < ROWS; i++)
+        rows[i] = (struct made_row){.k = 2 * i, .v = i == ROWS / 2 ? "needle-Qz7" : "a"};
+    read_table_load(&f->table, rows, ROWS, ROWS_PER_BLOCK, BOTH);
+}
+
+static void close_table(struct fixture *f)
+{
+    buf_close(&f->text);
+    read_table_close(&f->table);
+    read_node_close(&f->nodes[0]);
+    read_node_close(&f->nodes[1]);
+    loop_thread_close(&f->thread);
+}
+
+static void print_row(struct buf *text, char sign, struct diff_row row)
+{
+    int32_t k;
+
+    if (row.columns == NULL)
+        return;
+    struct slice v = vector_bytes(&row.columns[1], row.row);
+    memcpy(&k, vector_fixed(&row.columns[0], row.row), sizeof k);
+    buf_printf(text, "%c%d%.*s", sign, k, (int)v.len, (const char *)v.data);
+}
+
+static int print_change(void *data, struct slice key, struct diff_row before, struct diff_row after)
+{
+    (void)key;
+    print_row(data, '-', before);
+    print_row(data, '+', after);
+    return 0;
+}
+
+/* Compares with the latest version. Returns the changes, or the name of an error. */
+static const char *diff_since(struct fixture *f, version_t before)
+{
+    struct msg_read_point_reply point;
+    struct table_diff diff = {.read = {.point = &point,
+                                       .column_count = 2,
+                                       .columns = (uint32_t[]){1, 2},
+                                       .tablet_count = 1,
+                                       .tablets = (uint32_t[]){0}},
+                              .before = before,
+                              .after = f->table.version};
+
+    buf_clear(&f->text);
+    read_table_point(&f->table, diff.after, before, &point);
+    int err = table_diff_run(&f->nodes[0].context, &diff, print_change, &f->text, NULL);
+    msg_read_point_reply_close(&point);
+    return err != 0 ? tg_err_name(err) : buf_cstr(&f->text);
+}
+
+static const struct made_row few[] = {
+    {.k = 2, .v = "b"}, {.k = 4, .v = "a"}, {.k = 7, .v = "c"}, {.k = 3990, .v = "d"}};
+
+static void test_small_load_reads_only_its_blocks(void **state)
+{
+    (void)state;
+    for (int unique = 0; unique < 2; unique++) {
+        struct fixture f;
+
+        open_table(&f, unique);
+        assert_true(read_node_corrupt(&f.nodes[0], "needle-Qz7") > 0);
+        assert_true(read_node_corrupt(&f.nodes[1], "needle-Qz7") > 0);
+        read_table_load(&f.table, few, 4, 2, BOTH);
+        assert_string_equal(diff_since(&f, 1),
+                            unique ? "-2a+2b+7c-3990a+3990d" : "+2b+4a+7c+3990d");
+        assert_string_equal(diff_since(&f, 0), "CORRUPT");
+        close_table(&f);
+    }
+}
+
+/* It has the old version, but does not know which keys the new one wrote. */
+static void test_lagging_replica_serves_neither_side(void **state)
+{
+    struct fixture f;
+
+    (void)state;
+    open_table(&f, true);
+    read_table_load(&f.table, few, 1, 2, 2);
+    assert_string_equal(diff_since(&f, 1), "-2a+2b");
+    close_table(&f);
+}
+
+static void test_truncate_deletes_unwritten_keys(void **state)
+{
+    struct fixture f;
+
+    (void)state;
+    open_table(&f, true);
+    read_table_truncate(&f.table);
+    read_table_load(&f.table, few, 3, 2, BOTH);
+    read_table_truncate(&f.table);
+    read_table_load(&f.table, few + 1, 3, 2, BOTH);
+    assert_string_equal(diff_since(&f, 3), "-2b+3990d");
+    close_table(&f);
+}
+
+/* Row i occurs i % 3 times before and i % 4 times after. */
+static void test_tally_is_exact_in_little_memory(void **state)
+{
+    enum { DISTINCT = 200 };
+    struct row_tally tally = {.entries_max = 16};
+    int surplus[DISTINCT] = {0};
+    int ranges = 0;
+
+    (void)state;
+    do {
+        for (int sign = -1; sign <= 1; sign += 2)
+            for (int i = 0; i < DISTINCT; i++)
+                for (int n = 0; n < (sign < 0 ? i % 3 : i % 4); n++)
+                    assert_int_equal(row_tally_add(&tally, digest_of(&i, sizeof i), sign), 0);
+        row_tally_finish(&tally);
+        for (int sign = -1; sign <= 1; sign += 2)
+            for (int i = 0; i < DISTINCT; i++)
+                while (row_tally_take(&tally, digest_of(&i, sizeof i), sign))
+                    surplus[i] += sign;
+        ranges++;
+    } while (row_tally_next_range(&tally));
+    for (int i = 0; i < DISTINCT; i++)
+        assert_int_equal(surplus[i], i % 4 - i % 3);
+    assert_true(ranges > 8);
+    row_tally_close(&tally);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_small_load_reads_only_its_blocks),
+        cmocka_unit_test(test_lagging_replica_serves_neither_side),
+        cmocka_unit_test(test_truncate_deletes_unwritten_keys),
+        cmocka_unit_test(test_tally_is_exact_in_little_memory),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
