@@ -36,7 +36,7 @@ tidegate_module(common/leader USES common/proto common/rpc)
 set(COMMON common/leader common/proto common/http common/rpc)
 
 # ---- coordinator -------------------------------------------------------------------------------
-tidegate_module(coordinator/sql        USES common/expr)
+tidegate_module(coordinator/sql        USES common/expr common/proto)
 tidegate_module(coordinator/state      USES common/proto)
 tidegate_module(coordinator/apply      USES coordinator/state)
 tidegate_module(coordinator/snapshot   USES coordinator/state)

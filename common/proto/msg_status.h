@@ -49,7 +49,8 @@ RECORD_DECLARE(coordinator_infos, COORDINATOR_INFOS_FIELDS);
     F(UINT(uint64_t), wall_us) /* the sender's clock */                                    \
     F(RANGE(enum status_disk, 0, STATUS_DISK_FULL), disk)                                  \
     F(UINT(uint64_t), disk_free_bytes)                                                     \
-    F(RECORD(coordinator_infos), coordinators) /* as applied by the sender */
+    F(RECORD(coordinator_infos), coordinators) /* as applied by the sender */              \
+    F(ADDED(UINT(uint16_t)), mysql_port)
 MESSAGE_DECLARE(msg_status_reply, MSG_STATUS_REPLY_FIELDS);
 
 #endif

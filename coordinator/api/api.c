@@ -263,6 +263,7 @@ static const struct http_route routes[] = {
     {"GET", "/api/bootstrap", get_bootstrap, HTTP_ANY_BODY},
     {"GET", "/api/health", get_health, HTTP_ANY_BODY},
     {"GET", "/api/backends", api_backends, HTTP_ANY_BODY},
+    {"GET", "/rest/v2/manager/node/frontends", api_frontends, HTTP_ANY_BODY},
     {"GET", "/api/cluster", get_cluster, HTTP_NO_BODY},
     {"GET", "/api/_replicas", get_replicas, HTTP_NO_BODY},
     {"POST", "/api/{db}/{table}/_declare_lost", api_declare_lost, HTTP_NO_BODY},

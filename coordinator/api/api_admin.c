@@ -126,6 +126,66 @@ void api_coordinators(void *ctx, struct http_exchange *exchange, const struct ht
         api_request_call(request, MSG_COORDINATOR, &message, COORDINATORS_CALL_MS, on_coordinators);
 }
 
+/* As in Doris, every cell is a string. */
+static void print_frontends(const struct json_value *result, struct json_writer *out)
+{
+    const struct json_value *item, *cell;
+    struct json_iter items, cells;
+
+    json_writer_object(out);
+    json_writer_key(out, "columnNames");
+    json_writer_array(out);
+    for (json_iter_init(&items, json_value_get(result, "meta")); json_iter_element(&items, &item);)
+        json_writer_slice(out, json_value_text(json_value_get(item, "name")));
+    json_writer_array_end(out);
+    json_writer_key(out, "rows");
+    json_writer_array(out);
+    for (json_iter_init(&items, json_value_get(result, "data"));
+         json_iter_element(&items, &item);) {
+        json_writer_array(out);
+        for (json_iter_init(&cells, item); json_iter_element(&cells, &cell);)
+            json_writer_slice(out, json_value_text(cell));
+        json_writer_array_end(out);
+    }
+    json_writer_array_end(out);
+    json_writer_object_end(out);
+}
+
+static void on_frontends(struct api_request *request, const struct rpc_reply *response)
+{
+    struct msg_query_reply reply;
+    struct json_doc *doc = NULL;
+    struct buf json = BUF_INIT;
+    struct json_writer out;
+    struct tg_errmsg msg;
+
+    if (!api_decode_reply(request, response, msg_query_reply_record, &reply))
+        return;
+    if (json_doc_parse(reply.data.data, reply.data.len, NULL, &doc, &msg) == 0) {
+        json_writer_init(&out, &json, 0);
+        print_frontends(json_doc_root(doc), &out);
+        api_respond_json(request, &json);
+    } else {
+        api_respond_error(request, 500, msg.text);
+    }
+    json_doc_close(doc);
+    msg_query_reply_close(&reply);
+}
+
+void api_frontends(void *ctx, struct http_exchange *exchange, const struct http_params *params)
+{
+    struct api_request *request = api_request_accept(ctx, exchange);
+    struct msg_query message = {.kind = QUERY_STATEMENT};
+
+    (void)params;
+    if (request == NULL || !api_request_check_params(request))
+        return;
+    buf_append_str(&message.text, "SHOW FRONTENDS");
+    api_request_call(request, MSG_QUERY, &message, request->api->options.call_timeout_ms,
+                     on_frontends);
+    msg_query_close(&message);
+}
+
 /* ---- Participants ---- */
 
 static void on_node_admin(struct api_request *request, const struct rpc_reply *response)

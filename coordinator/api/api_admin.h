@@ -13,5 +13,7 @@ void api_node_admin(void *ctx, struct http_exchange *exchange, const struct http
 void api_declare_lost(void *ctx, struct http_exchange *exchange, const struct http_params *params);
 /* GET /api/backends */
 void api_backends(void *ctx, struct http_exchange *exchange, const struct http_params *params);
+/* SHOW FRONTENDS in the format that Spark's doris.fe.auto.fetch reads. */
+void api_frontends(void *ctx, struct http_exchange *exchange, const struct http_params *params);
 
 #endif

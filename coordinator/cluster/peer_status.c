@@ -45,6 +45,7 @@ void peer_table_update(struct peer_table *peers, const struct msg_status_reply *
     peer->applied_index = status->applied_index;
     peer->disk = status->disk;
     peer->disk_free_bytes = status->disk_free_bytes;
+    peer->mysql_port = status->mysql_port;
 }
 
 static bool responded_within(const struct peer_status *peer, uint64_t now_us, uint64_t ms)

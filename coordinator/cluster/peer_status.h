@@ -34,6 +34,7 @@ struct peer_status {
     uint64_t applied_index;
     enum status_disk disk;
     uint64_t disk_free_bytes;
+    uint16_t mysql_port;
 };
 
 struct peer_table {

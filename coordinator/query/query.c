@@ -60,13 +60,17 @@ static void cancel(void *data, int err, const char *error, const struct txn *txn
 /* ---- Routing ---- */
 
 static query_printer *const printers[QUERY_KIND_END] = {
-    [QUERY_SCHEMA] = query_print_schema, [QUERY_COUNT] = query_print_count,
-    [QUERY_HEALTH] = query_print_health, [QUERY_CLUSTER] = query_print_cluster,
-    [QUERY_NODES] = query_print_nodes,   [QUERY_REPLICAS] = query_print_replicas,
+    [QUERY_SCHEMA] = query_print_schema,
+    [QUERY_COUNT] = query_print_count,
+    [QUERY_HEALTH] = query_print_health,
+    [QUERY_CLUSTER] = query_print_cluster,
+    [QUERY_NODES] = query_print_nodes,
+    [QUERY_REPLICAS] = query_print_replicas,
+    [QUERY_INFORMATION_SCHEMA] = query_print_information,
 };
 
-void query_run(const struct query_context *context, const struct msg_query *message,
-               query_done *done, void *data)
+static void run(const struct query_context *context, const struct msg_query *message,
+                const struct query_command *command, query_done *done, void *data)
 {
     struct query_call *call = calloc(1, sizeof *call);
 
@@ -78,6 +82,7 @@ void query_run(const struct query_context *context, const struct msg_query *mess
     buf_append(&call->text, message->text.data, message->text.len);
     call->key = (struct request_key){.epoch = message->request_hi, .request = message->request_lo};
     call->request.data = call;
+    call->command = command;
     call->done = done;
     call->data = data;
     call->started_ms = query_now_ms(call);
@@ -97,4 +102,21 @@ void query_run(const struct query_context *context, const struct msg_query *mess
         TG_CHECK(printers[message->kind] != NULL);
         query_read(call, printers[message->kind]);
     }
+}
+
+void query_run(const struct query_context *context, const struct msg_query *message,
+               query_done *done, void *data)
+{
+    const struct query_command *command = NULL;
+    struct msg_query translated = {0};
+    struct tg_errmsg msg = {{0}};
+    int err = 0;
+
+    if (message->kind == QUERY_STATEMENT)
+        err = query_command_parse(message, &command, &translated, &msg);
+    if (err != 0)
+        done(data, err, msg.text, slice_of(NULL, 0));
+    else
+        run(context, command != NULL ? &translated : message, command, done, data);
+    msg_query_close(&translated);
 }

@@ -9,6 +9,7 @@
 #include "common/proto/msg_query.h"
 #include "coordinator/cluster/archive_store.h"
 #include "coordinator/cluster/health.h"
+#include "coordinator/cluster/peer_status.h"
 #include "coordinator/consensus/consensus.h"
 #include "coordinator/query/query_waits.h"
 
@@ -19,6 +20,8 @@ struct query_context {
     struct archive_store *archive;
     struct query_waits *waits; /* if NULL, a change responds once it is in the log */
     uint64_t self;             /* this coordinator's id */
+    uint16_t mysql_port;
+    const struct peer_table *peers; /* may be NULL */
 };
 
 /* Called exactly once, possibly before query_run returns. On success, header is an encoded

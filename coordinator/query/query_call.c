@@ -34,6 +34,20 @@ void query_respond(struct query_call *call, struct buf *json)
     struct buf header = BUF_INIT;
 
     buf_init(json);
+    if (call->command != NULL) {
+        struct buf response = reply.data;
+        struct tg_errmsg msg = {{0}};
+
+        buf_init(&reply.data);
+        int err = query_command_print(call->command, buf_slice(&response),
+                                      query_now_ms(call) - call->started_ms, &reply.data, &msg);
+        buf_close(&response);
+        if (err != 0) {
+            msg_query_reply_close(&reply);
+            query_fail(call, err, msg.text);
+            return;
+        }
+    }
     msg_query_reply_encode(&reply, &header);
     TG_CHECK_MEMORY(reply.data.err == 0 && header.err == 0);
     call->done(call->data, 0, "", slice_of(header.data, header.len));

@@ -6,6 +6,7 @@
 #include "common/base/json.h"
 #include "coordinator/archive/txn_search.h"
 #include "coordinator/query/query.h"
+#include "coordinator/query/query_command.h"
 #include "coordinator/sql/ddl.h"
 
 enum {
@@ -35,8 +36,9 @@ struct query_call {
     char db[NAME_BYTES]; /* the default; a statement may name another */
     char table[NAME_BYTES];
     char label[LABEL_BYTES];
-    struct request_key key; /* a statement's idempotency key */
-    struct buf text;        /* NUL-terminated */
+    struct request_key key;              /* a statement's idempotency key */
+    struct buf text;                     /* NUL-terminated */
+    const struct query_command *command; /* if the request was translated from SQL */
     struct ddl ddl;
     bool has_ddl;
     struct retention_query retention;
@@ -100,12 +102,22 @@ void query_print_instant(const struct state *state, const struct instant *instan
 bool query_is_retention(enum query_kind kind);
 void query_retention(struct query_call *call, enum query_kind kind);
 
+/* The names of the tables in information_schema. The caller frees the list. */
+const char **query_information_tables(size_t *count);
+
 query_printer query_print_schema;
 query_printer query_print_count;
 query_printer query_print_health;
 query_printer query_print_replicas;
 query_printer query_print_cluster;
 query_printer query_print_nodes;
+query_printer query_print_create_database;
+query_printer query_print_columns;
+query_printer query_print_backends;
+query_printer query_print_frontends;
+query_printer query_print_variables;
+query_printer query_print_warnings;
+query_printer query_print_information;
 query_printer query_print_databases;
 query_printer query_print_tables;
 query_printer query_print_partitions;

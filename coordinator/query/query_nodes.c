@@ -1,6 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* /api/nodes: each participant's state and replica counts. */
+/* Lists of nodes: /api/nodes, SHOW BACKENDS and SHOW FRONTENDS. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
 #include "coordinator/query/query_call.h"
+#include "coordinator/query/query_result.h"
 #include "coordinator/state/move.h"
 
 /* One node's replicas, excluding dropped tables. */
@@ -116,5 +121,114 @@ int query_print_nodes(const struct query_call *call, struct json_writer *out, st
     json_member_uint(out, "tablets_low", counts.under_replicated);
     json_member_uint(out, "replicas_behind", state->catalog.lagging_count);
     json_writer_object_end(out);
+    return 0;
+}
+
+/* ---- SHOW BACKENDS and SHOW FRONTENDS, with Doris's names for the columns ---- */
+
+/* An IPv6 host keeps its brackets, because connectors append ":port". */
+static void print_host(const char *address, struct json_writer *out)
+{
+    const char *colon = strrchr(address, ':');
+
+    json_writer_slice(out, slice_of(address, colon != NULL ? (size_t)(colon - address) : 0));
+}
+
+static void print_port(const char *address, struct json_writer *out)
+{
+    char host[HOST_BYTES];
+    uint16_t port = 0;
+
+    address_split(address, host, &port, NULL);
+    json_writer_uint(out, port);
+}
+
+static void print_flag(bool value, struct json_writer *out)
+{
+    json_writer_str(out, value ? "true" : "false");
+}
+
+int query_print_backends(const struct query_call *call, struct json_writer *out,
+                         struct tg_errmsg *msg)
+{
+    static const struct query_column columns[] = {
+        {"BackendId", "BIGINT"},          {"Host", "CHAR"},
+        {"HttpPort", "BIGINT"},           {"BrpcPort", "BIGINT"},
+        {"ArrowFlightSqlPort", "BIGINT"}, {"Alive", "CHAR"},
+        {"SystemDecommissioned", "CHAR"}, {"TabletNum", "BIGINT"},
+        {"LaggingTabletNum", "BIGINT"},   {"AvailBytes", "BIGINT"},
+        {"TotalBytes", "BIGINT"}};
+    const struct state *state = query_state(call);
+    struct node_counts by_node[NODES_MAX] = {{0}};
+    struct tablet_counts counts = {0};
+
+    (void)msg;
+    count_replicas(state, by_node, &counts);
+    query_result_begin(out, QUERY_COLUMNS(columns));
+    for (uint32_t i = 0; i < state->members.count; i++) {
+        const struct member *member = &state->members.list[i];
+        const struct health_node *health = health_find(call->context.health, member->node);
+
+        json_writer_array(out);
+        json_writer_uint(out, member->node);
+        print_host(member->http, out);
+        print_port(member->http, out);
+        print_port(member->rpc, out);
+        json_writer_int(out, -1);
+        print_flag(health_is_online(call->context.health, member->node, query_now_ms(call)), out);
+        print_flag(member->draining, out);
+        json_writer_uint(out, by_node[i].replicas);
+        json_writer_uint(out, by_node[i].lagging);
+        json_writer_uint(out, health != NULL ? health->disk_free_bytes : 0);
+        json_writer_uint(out, health != NULL ? health->disk_total_bytes : 0);
+        json_writer_array_end(out);
+    }
+    query_result_end(out, query_now_ms(call) - call->started_ms);
+    return 0;
+}
+
+int query_print_frontends(const struct query_call *call, struct json_writer *out,
+                          struct tg_errmsg *msg)
+{
+    static const struct query_column columns[] = {{"Name", "CHAR"},
+                                                  {"Host", "CHAR"},
+                                                  {"EditLogPort", "BIGINT"},
+                                                  {"HttpPort", "BIGINT"},
+                                                  {"QueryPort", "BIGINT"},
+                                                  {"RpcPort", "BIGINT"},
+                                                  {"ArrowFlightSqlPort", "BIGINT"},
+                                                  {"Role", "CHAR"},
+                                                  {"IsMaster", "CHAR"},
+                                                  {"Alive", "CHAR"}};
+    const struct query_context *context = &call->context;
+    const struct coordinators *coordinators = &query_state(call)->coordinators;
+
+    (void)msg;
+    query_result_begin(out, QUERY_COLUMNS(columns));
+    for (uint32_t i = 0; i < coordinators->count; i++) {
+        const struct coordinator_record *node = &coordinators->list[i];
+        const struct peer_status *peer =
+            context->peers != NULL ? peer_table_find(context->peers, node->id) : NULL;
+        bool is_self = node->id == context->self;
+        char name[NAME_BYTES];
+
+        snprintf(name, sizeof name, "coordinator-%" PRIu64, node->id);
+        json_writer_array(out);
+        json_writer_str(out, name);
+        print_host(node->http, out);
+        print_port(node->raft, out);
+        print_port(node->http, out);
+        json_writer_uint(out, is_self ? context->mysql_port : peer != NULL ? peer->mysql_port : 0u);
+        print_port(node->rpc, out);
+        json_writer_int(out, -1); /* makes Flink read through Thrift */
+        json_writer_str(out, node->status == COORDINATOR_VOTING ? "FOLLOWER" : "OBSERVER");
+        print_flag(is_self, out);
+        print_flag(is_self ||
+                       (peer != NULL && peer_table_is_alive(context->peers, node->id,
+                                                            clock_monotonic_us(context->clock))),
+                   out);
+        json_writer_array_end(out);
+    }
+    query_result_end(out, query_now_ms(call) - call->started_ms);
     return 0;
 }

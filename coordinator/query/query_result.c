@@ -28,3 +28,11 @@ void query_result_end(struct json_writer *out, uint64_t time_ms)
     json_member_uint(out, "time", time_ms);
     json_writer_object_end(out);
 }
+
+void query_result_text(struct json_writer *out, const char *text)
+{
+    if (text != NULL)
+        json_writer_str(out, text);
+    else
+        json_writer_null(out);
+}

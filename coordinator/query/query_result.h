@@ -12,8 +12,14 @@ struct query_column {
     const char *type; /* "CHAR", "BIGINT" */
 };
 
-/* Between these two calls the caller writes one JSON array per row. */
+/* An array of columns and its length. */
+#define QUERY_COLUMNS(array) (array), (sizeof(array) / sizeof((array)[0]))
+
+/* Between these two calls the caller writes one JSON array per row. A cell is a string, a number or
+ * null. */
 void query_result_begin(struct json_writer *out, const struct query_column *columns, size_t count);
 void query_result_end(struct json_writer *out, uint64_t time_ms);
+/* Writes a cell; text may be NULL. */
+void query_result_text(struct json_writer *out, const char *text);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* SHOW DATABASES, SHOW TABLES, SHOW PARTITIONS, DESCRIBE, SHOW CREATE TABLE. */
+/* DESCRIBE and most SHOW statements. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -8,27 +8,32 @@
 #include "coordinator/query/query_call.h"
 #include "coordinator/query/query_result.h"
 #include "coordinator/query/table_text.h"
+#include "coordinator/sql/variables.h"
 
 static int by_name(const void *a, const void *b)
 {
     return strcmp(*(const char *const *)a, *(const char *const *)b);
 }
 
-/* Prints the names that match the LIKE pattern, sorted. Frees `names`. */
-static int print_names(const struct query_call *call, const char *column, const char **names,
-                       size_t count, struct json_writer *out, struct tg_errmsg *msg)
+/* Prints the names that match the LIKE pattern, sorted, each with table_type unless that is NULL.
+ * Frees `names`. */
+static int print_names(const struct query_call *call, const char *column, const char *table_type,
+                       const char **names, size_t count, struct json_writer *out,
+                       struct tg_errmsg *msg)
 {
     const struct ddl *ddl = &call->ddl;
-    struct query_column columns[] = {{column, "CHAR"}};
+    struct query_column columns[] = {{column, "CHAR"}, {"Table_type", "CHAR"}};
     int err = 0;
 
     qsort(names, count, sizeof *names, by_name);
-    query_result_begin(out, columns, 1);
+    query_result_begin(out, columns, table_type != NULL ? 2 : 1);
     for (size_t i = 0; i < count && err == 0; i++) {
         if (ddl->filter == DDL_FILTER_LIKE && !ddl_like(ddl->pattern, names[i]))
             continue;
         json_writer_array(out);
         json_writer_str(out, names[i]);
+        if (table_type != NULL)
+            json_writer_str(out, table_type);
         json_writer_array_end(out);
         err = query_check_size(out, msg);
     }
@@ -49,7 +54,7 @@ int query_print_databases(const struct query_call *call, struct json_writer *out
     for (const struct database *db = catalog->databases; db != NULL; db = db->hh.next)
         if (db->id != SYSTEM_DB_ID)
             names[count++] = db->name;
-    return print_names(call, "Database", names, count, out, msg);
+    return print_names(call, "Database", NULL, names, count, out, msg);
 }
 
 int query_print_tables(const struct query_call *call, struct json_writer *out,
@@ -58,8 +63,14 @@ int query_print_tables(const struct query_call *call, struct json_writer *out,
     const struct database *db;
     char column[sizeof "Tables_in_" + NAME_BYTES] = "Tables_in_";
     size_t count = 0;
-    int err = query_find_db(call, &db, msg);
 
+    if (ddl_is_information_schema(call->ddl.db[0] != '\0' ? call->ddl.db : call->db)) {
+        const char **views = query_information_tables(&count);
+
+        return print_names(call, "Tables_in_" INFORMATION_SCHEMA,
+                           call->ddl.full ? "SYSTEM VIEW" : NULL, views, count, out, msg);
+    }
+    int err = query_find_db(call, &db, msg);
     if (err != 0)
         return err;
     const char **names = calloc(HASH_CNT(hh_name, db->tables) + 1, sizeof *names);
@@ -68,7 +79,69 @@ int query_print_tables(const struct query_call *call, struct json_writer *out,
     for (const struct table *table = db->tables; table != NULL; table = table->hh_name.next)
         names[count++] = table->name;
     strcat(column, db->name);
-    return print_names(call, column, names, count, out, msg);
+    return print_names(call, column, call->ddl.full ? "BASE TABLE" : NULL, names, count, out, msg);
+}
+
+int query_print_create_database(const struct query_call *call, struct json_writer *out,
+                                struct tg_errmsg *msg)
+{
+    static const struct query_column columns[] = {{"Database", "CHAR"},
+                                                  {"Create Database", "CHAR"}};
+    const struct database *db;
+    struct buf text = BUF_INIT;
+    int err = ddl_is_information_schema(call->ddl.db) ? 0 : query_find_db(call, &db, msg);
+
+    if (err != 0)
+        return err;
+    buf_append_str(&text, "CREATE DATABASE ");
+    ddl_print_name(&text, call->ddl.db);
+    query_result_begin(out, QUERY_COLUMNS(columns));
+    json_writer_array(out);
+    json_writer_str(out, call->ddl.db);
+    json_writer_slice(out, buf_slice(&text));
+    json_writer_array_end(out);
+    query_result_end(out, query_now_ms(call) - call->started_ms);
+    err = text.err;
+    buf_close(&text);
+    return err;
+}
+
+/* This and the next describe a new session, as every HTTP request has. */
+int query_print_variables(const struct query_call *call, struct json_writer *out,
+                          struct tg_errmsg *msg)
+{
+    static const struct query_column columns[] = {{"Variable_name", "CHAR"}, {"Value", "CHAR"}};
+    const char *pattern = call->ddl.filter == DDL_FILTER_LIKE ? call->ddl.pattern : "%";
+    struct sql_session session = {0};
+
+    (void)msg;
+    variables_init(&session, 0);
+    query_result_begin(out, QUERY_COLUMNS(columns));
+    for (uint32_t i = 0; i < session.variable_count; i++) {
+        const char *value = variables_show(&session, i, pattern);
+
+        if (value == NULL)
+            continue;
+        json_writer_array(out);
+        json_writer_str(out, session.variables[i].name);
+        json_writer_str(out, value);
+        json_writer_array_end(out);
+    }
+    query_result_end(out, query_now_ms(call) - call->started_ms);
+    variables_close(&session);
+    return 0;
+}
+
+int query_print_warnings(const struct query_call *call, struct json_writer *out,
+                         struct tg_errmsg *msg)
+{
+    static const struct query_column columns[] = {
+        {"Level", "CHAR"}, {"Code", "BIGINT"}, {"Message", "CHAR"}};
+
+    (void)msg;
+    query_result_begin(out, QUERY_COLUMNS(columns));
+    query_result_end(out, query_now_ms(call) - call->started_ms);
+    return 0;
 }
 
 static void print_partition(const struct table *table, const struct partition *partition,
@@ -140,12 +213,7 @@ int query_print_describe(const struct query_call *call, struct json_writer *out,
         json_writer_slice(out, slice_of(text.data, text.len));
         json_writer_str(out, column->nullable ? "Yes" : "No");
         json_writer_str(out, column->is_key ? "true" : "false");
-        if (column->default_kind == DEFAULT_TEXT)
-            json_writer_str(out, column->default_text);
-        else if (column->default_kind == DEFAULT_NOW)
-            json_writer_str(out, ddl_now_default_text(column));
-        else
-            json_writer_null(out);
+        query_result_text(out, ddl_default_text(column));
         json_writer_str(out, column->default_kind == DEFAULT_AUTO_INCREMENT ? "AUTO_INCREMENT"
                              : column->is_key                               ? ""
                              : table->schema.key_model != KEY_DUPLICATE

@@ -189,6 +189,12 @@ static const struct statement_handler {
     [DDL_SHOW_DATABASES] = {.print = query_print_databases},
     [DDL_SHOW_TABLES] = {.print = query_print_tables},
     [DDL_SHOW_CREATE_TABLE] = {.print = query_print_create_table},
+    [DDL_SHOW_CREATE_DATABASE] = {.print = query_print_create_database},
+    [DDL_SHOW_COLUMNS] = {.print = query_print_columns},
+    [DDL_SHOW_BACKENDS] = {.print = query_print_backends},
+    [DDL_SHOW_FRONTENDS] = {.print = query_print_frontends},
+    [DDL_SHOW_VARIABLES] = {.print = query_print_variables},
+    [DDL_SHOW_WARNINGS] = {.print = query_print_warnings},
     [DDL_SHOW_TRANSACTION] = {.run = query_show_transactions},
     [DDL_DESCRIBE] = {.print = query_print_describe},
 };

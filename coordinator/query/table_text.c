@@ -9,17 +9,6 @@
 #include "coordinator/sql/ddl.h"
 #include "coordinator/state/alloc.h"
 
-static void print_name(struct buf *out, const char *name)
-{
-    buf_append_u8(out, '`');
-    for (; *name != '\0'; name++) {
-        if (*name == '`')
-            buf_append_u8(out, '`');
-        buf_append_u8(out, (uint8_t)*name);
-    }
-    buf_append_u8(out, '`');
-}
-
 static void print_string(struct buf *out, const char *text)
 {
     buf_append_u8(out, '"');
@@ -39,7 +28,7 @@ static void print_column(const struct schema *schema, const struct schema_column
                          struct buf *out)
 {
     buf_append_str(out, "  ");
-    print_name(out, column->name);
+    ddl_print_name(out, column->name);
     buf_append_u8(out, ' ');
     schema_print_type(column, out);
     if (schema->key_model == KEY_AGGREGATE && !column->is_key)
@@ -73,7 +62,7 @@ static void print_columns(const struct schema *schema, const uint32_t *columns, 
 {
     for (uint32_t i = 0; i < count; i++) {
         buf_append_str(out, i > 0 ? ", " : "");
-        print_name(out, schema->columns[columns[i]].name);
+        ddl_print_name(out, schema->columns[columns[i]].name);
     }
 }
 
@@ -113,7 +102,7 @@ static void print_partitions(const struct table *table, struct buf *out)
     buf_append_str(out, ") (\n");
     for (uint32_t i = 0; i < count; i++) {
         buf_append_str(out, "  PARTITION ");
-        print_name(out, sorted[i]->name);
+        ddl_print_name(out, sorted[i]->name);
         buf_append_str(out, " VALUES ");
         partition_print_values(map, &table->schema, sorted[i], out);
         if (sorted[i]->bucket_count != table->default_buckets)
@@ -160,7 +149,7 @@ void table_text_print(const struct table *table, struct buf *out)
     const struct schema *schema = &table->schema;
 
     buf_append_str(out, "CREATE TABLE ");
-    print_name(out, table->name);
+    ddl_print_name(out, table->name);
     buf_append_str(out, " (\n");
     for (uint32_t i = 0; i < schema_visible_count(schema); i++) {
         print_column(schema, &schema->columns[i], out);
@@ -171,7 +160,7 @@ void table_text_print(const struct table *table, struct buf *out)
         buf_printf(out, "%s KEY(", key_model_name(schema->key_model));
         for (uint32_t i = 0; i < schema->key_count; i++) {
             buf_append_str(out, i > 0 ? ", " : "");
-            print_name(out, schema->columns[i].name);
+            ddl_print_name(out, schema->columns[i].name);
         }
         buf_append_str(out, ")\n");
     }

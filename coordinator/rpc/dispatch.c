@@ -38,6 +38,7 @@ static void handle_status(struct dispatch_request *request)
     reply->wall_us = clock_wall_us(dispatch->clock);
     reply->disk = dispatch->disk;
     reply->disk_free_bytes = dispatch->disk_free_bytes;
+    reply->mysql_port = dispatch->mysql_port;
     members_infos(&state->coordinators, &reply->coordinators);
     dispatch_reply(request);
 }
@@ -75,7 +76,9 @@ static void handle_query(struct dispatch_request *request)
                                     .clock = dispatch->clock,
                                     .archive = dispatch->archive,
                                     .waits = dispatch->waits,
-                                    .self = dispatch->self};
+                                    .peers = dispatch->peer_status,
+                                    .self = dispatch->self,
+                                    .mysql_port = dispatch->mysql_port};
 
     query_run(&context, request->message, request->done, request->data);
     dispatch_release(request);

@@ -29,15 +29,41 @@ const char *ddl_now_default_text(const struct schema_column *column)
     return column->type.kind == TYPE_DATE ? "CURRENT_DATE" : by_scale[column->default_scale];
 }
 
-/* [db .] table */
+const char *ddl_default_text(const struct schema_column *column)
+{
+    if (column->default_kind == DEFAULT_NOW)
+        return ddl_now_default_text(column);
+    return column->default_kind == DEFAULT_TEXT ? column->default_text : NULL;
+}
+
+void ddl_print_name(struct buf *out, const char *name)
+{
+    buf_append_u8(out, '`');
+    for (; *name != '\0'; name++) {
+        if (*name == '`')
+            buf_append_u8(out, '`');
+        buf_append_u8(out, (uint8_t)*name);
+    }
+    buf_append_u8(out, '`');
+}
+
+bool ddl_is_information_schema(const char *db)
+{
+    return strcasecmp(db, INFORMATION_SCHEMA) == 0;
+}
+
+int ddl_parse_table_name(struct sql_lexer *lexer, char db[NAME_BYTES], char table[NAME_BYTES])
+{
+    if (sql_lexer_name(lexer, "a table name", table, NAME_BYTES) != 0 ||
+        !sql_lexer_take(lexer, "."))
+        return lexer->err;
+    memcpy(db, table, NAME_BYTES);
+    return sql_lexer_name(lexer, "a table name", table, NAME_BYTES);
+}
+
 static int parse_table_name(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    if (sql_lexer_name(lexer, "a table name", ddl->table, sizeof ddl->table) != 0)
-        return lexer->err;
-    if (!sql_lexer_take(lexer, "."))
-        return lexer->err;
-    memcpy(ddl->db, ddl->table, sizeof ddl->db);
-    return sql_lexer_name(lexer, "a table name", ddl->table, sizeof ddl->table);
+    return ddl_parse_table_name(lexer, ddl->db, ddl->table);
 }
 
 static int parse_if(struct sql_lexer *lexer, struct ddl *ddl, bool create)
@@ -55,6 +81,9 @@ static int parse_create(struct sql_lexer *lexer, struct ddl *ddl)
     if (sql_lexer_take(lexer, "DATABASE") || sql_lexer_take(lexer, "SCHEMA")) {
         ddl->kind = DDL_CREATE_DATABASE;
         parse_if(lexer, ddl, true);
+        if (ddl_is_information_schema(lexer->token.text))
+            sql_lexer_fail_at(lexer, TG_INVALID,
+                              INFORMATION_SCHEMA " is reserved; use another name");
         return sql_lexer_name(lexer, "a database name", ddl->db, sizeof ddl->db);
     }
     if (!sql_lexer_take(lexer, "TABLE"))
@@ -130,16 +159,16 @@ static int parse_from(struct sql_lexer *lexer, struct ddl *ddl)
     return sql_lexer_name(lexer, "a database name", ddl->db, sizeof ddl->db);
 }
 
-static int parse_pattern(struct sql_lexer *lexer, struct ddl *ddl)
+int ddl_parse_pattern(struct sql_lexer *lexer, char pattern[DDL_PATTERN_BYTES])
 {
     char *text = NULL;
 
     if (sql_lexer_string(lexer, "a string literal", &text) == 0) {
-        if (strlen(text) >= sizeof ddl->pattern)
-            sql_lexer_fail_at(lexer, TG_INVALID, "the string is longer than %zu bytes",
-                              sizeof ddl->pattern - 1);
+        if (strlen(text) >= DDL_PATTERN_BYTES)
+            sql_lexer_fail_at(lexer, TG_INVALID, "the string is longer than %d bytes",
+                              DDL_PATTERN_BYTES - 1);
         else
-            snprintf(ddl->pattern, sizeof ddl->pattern, "%s", text);
+            snprintf(pattern, DDL_PATTERN_BYTES, "%s", text);
     }
     free(text);
     return lexer->err;
@@ -150,7 +179,7 @@ static int parse_like(struct sql_lexer *lexer, struct ddl *ddl)
     if (!sql_lexer_take(lexer, "LIKE"))
         return lexer->err;
     ddl->filter = DDL_FILTER_LIKE;
-    return parse_pattern(lexer, ddl);
+    return ddl_parse_pattern(lexer, ddl->pattern);
 }
 
 /* Rejects a misspelled status, which would otherwise match no transaction. */
@@ -188,14 +217,40 @@ static int parse_transaction_filter(struct sql_lexer *lexer, struct ddl *ddl)
     }
     sql_lexer_expect(lexer, "=");
     struct sql_token start = lexer->token;
-    if (parse_pattern(lexer, ddl) == 0 && ddl->filter == DDL_FILTER_STATUS)
+    if (ddl_parse_pattern(lexer, ddl->pattern) == 0 && ddl->filter == DDL_FILTER_STATUS)
         return check_status(lexer, ddl, start);
     return lexer->err;
 }
 
 static int parse_show(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    sql_lexer_take(lexer, "FULL");
+    static const struct {
+        const char *word;
+        enum ddl_kind kind;
+    } plain[] = {{"BACKENDS", DDL_SHOW_BACKENDS},
+                 {"FRONTENDS", DDL_SHOW_FRONTENDS},
+                 {"WARNINGS", DDL_SHOW_WARNINGS}};
+
+    for (size_t i = 0; i < sizeof plain / sizeof plain[0]; i++)
+        if (sql_lexer_take(lexer, plain[i].word)) {
+            ddl->kind = plain[i].kind;
+            return 0;
+        }
+    if (sql_lexer_take(lexer, "GLOBAL") || sql_lexer_take(lexer, "SESSION") ||
+        sql_lexer_is(lexer, "VARIABLES")) {
+        ddl->kind = DDL_SHOW_VARIABLES;
+        sql_lexer_expect(lexer, "VARIABLES");
+        return parse_like(lexer, ddl);
+    }
+    ddl->full = sql_lexer_take(lexer, "FULL");
+    if (sql_lexer_take(lexer, "COLUMNS") || sql_lexer_take(lexer, "FIELDS")) {
+        ddl->kind = DDL_SHOW_COLUMNS;
+        if (!sql_lexer_take(lexer, "IN"))
+            sql_lexer_expect(lexer, "FROM");
+        parse_table_name(lexer, ddl);
+        parse_from(lexer, ddl);
+        return parse_like(lexer, ddl);
+    }
     if (sql_lexer_take(lexer, "DATABASES") || sql_lexer_take(lexer, "SCHEMAS")) {
         ddl->kind = DDL_SHOW_DATABASES;
         return parse_like(lexer, ddl);
@@ -206,6 +261,10 @@ static int parse_show(struct sql_lexer *lexer, struct ddl *ddl)
         return parse_like(lexer, ddl);
     }
     if (sql_lexer_take(lexer, "CREATE")) {
+        if (sql_lexer_take(lexer, "DATABASE") || sql_lexer_take(lexer, "SCHEMA")) {
+            ddl->kind = DDL_SHOW_CREATE_DATABASE;
+            return sql_lexer_name(lexer, "a database name", ddl->db, sizeof ddl->db);
+        }
         ddl->kind = DDL_SHOW_CREATE_TABLE;
         sql_lexer_expect(lexer, "TABLE");
         return parse_table_name(lexer, ddl);
@@ -222,8 +281,10 @@ static int parse_show(struct sql_lexer *lexer, struct ddl *ddl)
     }
     return lexer->err != 0
                ? lexer->err
-               : sql_lexer_fail(lexer,
-                                "DATABASES, TABLES, PARTITIONS, CREATE TABLE or TRANSACTION");
+               : sql_lexer_fail(
+                     lexer,
+                     "DATABASES, TABLES, COLUMNS, PARTITIONS, CREATE, TRANSACTION, TIMELINE, "
+                     "SAVEPOINTS, HOLDS, BACKENDS, FRONTENDS, VARIABLES or WARNINGS");
 }
 
 static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
@@ -255,7 +316,7 @@ static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
                : sql_lexer_fail(lexer, "CREATE, ALTER, DROP, TRUNCATE, SHOW or DESCRIBE");
 }
 
-static int parse_end(struct sql_lexer *lexer)
+int ddl_parse_end(struct sql_lexer *lexer)
 {
     if (lexer->err == 0)
         sql_lexer_take(lexer, ";");
@@ -275,7 +336,7 @@ int ddl_parse(const char *text, size_t len, struct ddl *ddl, struct tg_errmsg *m
     err = sql_lexer_open(&lexer, text, len, msg);
     if (err == 0)
         parse_statement(&lexer, ddl);
-    parse_end(&lexer);
+    ddl_parse_end(&lexer);
     if (ddl->no_effect.err != 0)
         sql_lexer_fail_at(&lexer, TG_NOMEM, "out of memory");
     err = err != 0 ? err : lexer.err;
@@ -302,7 +363,7 @@ int ddl_parse_added(const char *text, size_t len, const struct schema *schema,
         ddl_partition_parse(&lexer, ddl);
         if (sql_lexer_take(&lexer, "DISTRIBUTED"))
             ddl_table_parse_distribution(&lexer, ddl);
-        err = parse_end(&lexer);
+        err = ddl_parse_end(&lexer);
     }
     sql_lexer_close(&lexer);
     for (uint32_t i = 0; ddl->bucket_count > 0 && i < ddl->partitions.count; i++)

@@ -28,6 +28,12 @@ enum ddl_kind {
     DDL_SHOW_DATABASES,
     DDL_SHOW_TABLES,
     DDL_SHOW_CREATE_TABLE,
+    DDL_SHOW_CREATE_DATABASE,
+    DDL_SHOW_COLUMNS,
+    DDL_SHOW_BACKENDS,
+    DDL_SHOW_FRONTENDS,
+    DDL_SHOW_VARIABLES,
+    DDL_SHOW_WARNINGS,
     DDL_SHOW_TRANSACTION,
     DDL_DESCRIBE
 };
@@ -65,6 +71,7 @@ struct ddl {
     uint64_t retention_versions; /* 0 = not given */
     struct buf no_effect;        /* ignored clauses and properties, each followed by a NUL; owned */
     /* SHOW */
+    bool full;
     enum ddl_filter filter;
     uint64_t filter_id;
     char pattern[DDL_PATTERN_BYTES]; /* LIKE pattern, label or status */
@@ -80,10 +87,25 @@ int ddl_parse_added(const char *text, size_t len, const struct schema *schema,
                     const struct partition_map *partitions, struct ddl *ddl, struct tg_errmsg *msg);
 void ddl_close(struct ddl *ddl);
 
+/* Parts of statements, for other parsers. They return lexer->err. */
+struct sql_lexer;
+/* [db .] table. Leaves db unchanged if it is not given. */
+int ddl_parse_table_name(struct sql_lexer *lexer, char db[NAME_BYTES], char table[NAME_BYTES]);
+int ddl_parse_pattern(struct sql_lexer *lexer, char pattern[DDL_PATTERN_BYTES]);
+int ddl_parse_end(struct sql_lexer *lexer);
+
+#define INFORMATION_SCHEMA "information_schema"
+bool ddl_is_information_schema(const char *db);
+
+/* Appends a name in backquotes. */
+void ddl_print_name(struct buf *out, const char *name);
+/* A column's default as DESCRIBE shows it, or NULL. */
+const char *ddl_default_text(const struct schema_column *column);
 /* Returns the SQL for a DEFAULT_NOW default, as a static string. */
 const char *ddl_now_default_text(const struct schema_column *column);
 
 /* SQL LIKE: '%' matches any sequence, '_' matches one byte, and '\' escapes. */
 bool ddl_like(const char *pattern, const char *text);
+bool ddl_like_any_case(const char *pattern, const char *text);
 
 #endif
