@@ -40,6 +40,13 @@ def tool(c, *args, status=0):
     return tide.run("tidegate", *args, "-D", "d", "--url", c.address(), status=status)
 
 
+def changes(c, mode, version):
+    lines = tool(c, "changes", "-t", "t", "--mode", mode, "--after", version - 1, "--until", version)
+    signs = {"insert": "+", "delete": "-"}
+    found = map(json.loads, lines.splitlines())
+    return " ".join(sorted(f"{signs[row['_op']]}{row['p']}{row['k']}" for row in found))
+
+
 def begin(c, label):
     txn = json.loads(tool(c, "txn", "begin", "-l", label))["txn_id"]
     return txn, PRECOMMIT | {"txn_id": txn}
@@ -66,6 +73,9 @@ def test_overwrite(cluster):
     for _ in range(2):
         assert [rows(c, f"&version={v + 1}") for v in range(len(versions))] == versions
         tool(c, "compact", "-t", "t")
+    for mode in "log", "cdc":
+        assert changes(c, mode, 3) == "+a5 -a1 -a2 -a3 -a4 -b1"
+        assert changes(c, mode, 5) == "+d1 -a5 -c1 -e1"
 
 
 def test_overwrite_with_other_loads(cluster):
@@ -80,6 +90,7 @@ def test_overwrite_with_other_loads(cluster):
     assert "exactly one table" in tool(c, "txn", "commit", "--txn", txn, "--if-version", 2, status=1)
     c.commit(txn)
     assert (rows(c), rows(c, table="u")) == ("a2 a3 b1 b2", "a11 b27")
+    assert changes(c, "log", 3) == "+a2 +a3 +b2 -a1"
 
     # A partial update takes no values from a row that was overwritten before it committed.
     update = load(c, "a5", PRECOMMIT | {"partial_columns": "true"}, "u")

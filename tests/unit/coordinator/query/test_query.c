@@ -377,7 +377,7 @@ static void test_timeline_order(void **state)
     assert_true(open != NULL && second > open && first > second);
     assert_non_null(strstr(data, "{\"txn\":4,\"action\":\"replacecommit\",\"state\":\"INFLIGHT\""));
     assert_non_null(strstr(data, "{\"txn\":2,\"action\":\"deltacommit\",\"state\":\"COMPLETED\""));
-    assert_non_null(strstr(data, "\"version\":2,\"rows\":20,\"label\":\"second\""));
+    assert_non_null(strstr(data, "\"version\":2,\"rows\":20,\"bytes\":"));
     assert_non_null(strstr(data, "\"left_off\":false"));
     free(data);
     query_waits_end(&f->waits);
@@ -403,12 +403,12 @@ static void test_timeline_filters(void **state)
     expect_part(f, QUERY_TIMELINE, "t", "state=inflight", "\"instants\":[]");
     expect_part(f, QUERY_TIMELINE, "t", "limit=1", "\"left_off\":true");
     expect_part(f, QUERY_TIMELINE, "", "action=deltacommit&label=first",
-                "\"tables\":[{\"table\":\"t\",\"version\":1,\"rows\":20}]");
+                "\"tables\":[{\"table\":\"t\",\"version\":1,\"rows\":20,\"bytes\":");
     expect_error(f, QUERY_TIMELINE, "t", "", "limit=0", TG_INVALID,
                  "invalid limit '0'; expected an integer in 1..10000");
-    expect_error(
-        f, QUERY_TIMELINE, "t", "", "limt=1", TG_INVALID,
-        "unknown parameter 'limt'; expected one of from, to, action, state, label, limit, cursor");
+    expect_error(f, QUERY_TIMELINE, "t", "", "limt=1", TG_INVALID,
+                 "unknown parameter 'limt'; expected one of from, to, action, state, label, limit, "
+                 "version, cursor");
     expect_error(f, QUERY_TIMELINE, "t", "", "state=done", TG_INVALID,
                  "invalid state 'done'; expected one of REQUESTED, INFLIGHT, COMPLETED");
     expect_error(f, QUERY_TIMELINE, "", "", "action=delta", TG_INVALID,
