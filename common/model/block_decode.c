@@ -12,6 +12,7 @@
 #include "common/model/block_bitpack.h"
 #include "common/model/block_format.h"
 #include "common/model/rowset_block.h"
+#include "common/model/type_widen.h"
 
 struct block_decoder {
     uint32_t rows; /* capacity of the arrays */
@@ -668,15 +669,6 @@ static void append_all_null(struct vector *out, uint32_t rows)
         out->ends[out->rows + i] = (uint32_t)out->bytes_len;
 }
 
-/* Whether stored values can be read as `wanted` without conversion. */
-static bool type_fits(struct column_type stored, struct column_type wanted)
-{
-    if (type_is_bytes(stored) || type_is_bytes(wanted))
-        return type_is_bytes(stored) && type_is_bytes(wanted);
-    return stored.kind == wanted.kind && type_width(stored) == type_width(wanted) &&
-           (stored.kind != TYPE_DECIMAL || stored.scale == wanted.scale);
-}
-
 int block_decode_rows(struct block_decoder *decoder, const struct block *block, uint32_t index,
                       uint32_t begin, uint32_t end, struct vector *out, struct tg_errmsg *msg)
 {
@@ -684,7 +676,7 @@ int block_decode_rows(struct block_decoder *decoder, const struct block *block, 
     TG_CHECK(begin < end && end <= block->rows && begin % BLOCK_WINDOW_ROWS == 0 &&
              (end == block->rows || end % BLOCK_WINDOW_ROWS == 0));
     block_column_at(block, index, &column);
-    if (!type_fits(column.type, out->type))
+    if (!type_same_layout(column.type, out->type))
         return tg_fail(msg, TG_INVALID, "block: column %u is of type kind %u, not %u", column.id,
                        column.type.kind, out->type.kind);
     struct block_window window = {.rows = block->rows, .begin = begin, .count = end - begin};

@@ -25,7 +25,8 @@ enum {
     NAME_BYTES = 65,   /* database, table and column names: 64 bytes as in Doris, plus NUL */
     LABEL_BYTES = 129, /* 128 bytes plus NUL */
     COLUMNS_MAX = 1024,
-    BUCKETS_MAX = 1024, /* of a partition */
+    COLUMN_IDS_MAX = 16384, /* over the life of a table: ids are never reused */
+    BUCKETS_MAX = 1024,     /* of a partition */
     TABLE_TABLETS_MAX = 32768,
     LOAD_TABLETS_MAX = 6000,  /* written by one load, whose report must fit in one log entry */
     TXN_TABLETS_MAX = 65536,  /* written by one transaction */

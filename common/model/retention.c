@@ -63,6 +63,13 @@ bool retention_keeps_any(const struct retention *retention, version_t from, vers
     return retention_next(retention, from) <= to;
 }
 
+bool retention_keeps_column(const struct retention *retention, uint32_t id)
+{
+    const struct buf *expired = &retention->expired_columns;
+
+    return id / 8 >= expired->len || (expired->data[id / 8] >> id % 8 & 1) == 0;
+}
+
 bool retention_is_subset(const struct retention *later, const struct retention *earlier)
 {
     for (uint32_t i = 0; i < later->kept_count; i++)
@@ -84,7 +91,13 @@ int retention_copy(struct retention *to, const struct retention *from)
     }
     *to = *from;
     to->kept = kept;
-    return 0;
+    buf_init(&to->expired_columns);
+    if (from->expired_columns.len > 0)
+        buf_append(&to->expired_columns, from->expired_columns.data, from->expired_columns.len);
+    if (to->expired_columns.err == 0)
+        return 0;
+    retention_close(to);
+    return TG_NOMEM;
 }
 
 void retention_close(struct retention *retention)

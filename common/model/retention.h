@@ -10,12 +10,14 @@
 
 enum { RETENTION_KEPT_MAX = 1024 };
 
-#define RETENTION_FIELDS(F)                                                           \
-    F(UINT(uint64_t), seq) /* increases with each record of a table */                \
-    /* Versions >= horizon are readable, and so are the changes after any of them. */ \
-    F(UINT(version_t), horizon)                                                       \
-    /* Other readable versions: strictly ascending, below the horizon. Owned. */      \
-    F(LIST(UINT(version_t), kept_count, RETENTION_KEPT_MAX), kept)
+#define RETENTION_FIELDS(F)                                                               \
+    F(UINT(uint64_t), seq) /* increases with each record of a table */                    \
+    /* Versions >= horizon are readable, and so are the changes after any of them. */     \
+    F(UINT(version_t), horizon)                                                           \
+    /* Other readable versions: strictly ascending, below the horizon. Owned. */          \
+    F(LIST(UINT(version_t), kept_count, RETENTION_KEPT_MAX), kept)                        \
+    /* A bitmap, by id, of the dropped columns that none of those versions has. Owned. */ \
+    F(ADDED(BUF(COLUMN_IDS_MAX / 8)), expired_columns)
 RECORD_DECLARE(retention, RETENTION_FIELDS);
 
 /* The first version at or after `from` that is kept. */
@@ -27,6 +29,7 @@ uint64_t retention_rank(const struct retention *retention, version_t end);
 bool retention_keeps(const struct retention *retention, version_t version);
 /* Whether any version in [from, to] is kept. Both ends are included; false if from > to. */
 bool retention_keeps_any(const struct retention *retention, version_t from, version_t to);
+bool retention_keeps_column(const struct retention *retention, uint32_t id);
 /* Whether `earlier` keeps every version and every change that `later` keeps. Ignores seq. */
 bool retention_is_subset(const struct retention *later, const struct retention *earlier);
 

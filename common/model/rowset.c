@@ -8,6 +8,7 @@
 #include "common/base/err.h"
 #include "common/codec/msgpack.h"
 #include "common/codec/record.h"
+#include "common/model/column_set.h"
 #include "common/model/rowset_block.h"
 
 enum { BLOCK_FIELDS = 5, BLOCKS_FIRST_CAPACITY = 8 };
@@ -23,6 +24,7 @@ void rowset_meta_close(struct rowset_meta *meta)
     free(meta->blocks);
     buf_close(&meta->key_bytes);
     buf_close(&meta->rules);
+    buf_close(&meta->columns);
     rowset_meta_init(meta);
 }
 
@@ -177,7 +179,8 @@ static bool validate_meta(void *record)
     F(ADDED(RANGE(uint32_t, 0, COLUMNS_MAX)), key_count)        \
     F(ADDED(BOOL), merge_on_write)                              \
     F(ADDED(BOOL), has_sequence)                                \
-    F(ADDED(BUF(COLUMNS_MAX)), rules)
+    F(ADDED(BUF(COLUMN_IDS_MAX)), rules)                        \
+    F(ADDED(BUF(COLUMN_SET_BYTES_MAX)), columns)
 RECORD_DEFINE(rowset_meta, META_FIELDS, .version = 1, .validate = validate_meta);
 
 void rowset_meta_encode(const struct rowset_meta *meta, struct buf *out)

@@ -38,6 +38,8 @@ struct rowset_meta {
     /* One enum column_rule per column id, from 1. Empty if the rows are complete images, as in all
      * runs; otherwise a segment may repeat a key. Owned. */
     struct buf rules;
+    /* See column_set.h. May be empty for a table's first schema, which any block describes. Owned. */
+    struct buf columns;
     uint32_t load_no; /* number of the load inside its transaction, from 1 */
     uint64_t rows;
     uint64_t delete_rows; /* rows with the delete sign set */
@@ -51,6 +53,9 @@ struct rowset_meta {
 
 static inline enum column_rule rowset_rule(struct slice rules, uint32_t column_id)
 {
+    if (rules.len > 0 && column_id >= rules.len && column_id < COLUMN_IDS_MAX &&
+        rules.data[rules.len - 1] == RULE_KEEP_ADDED)
+        return RULE_KEEP;
     return column_id > 0 && column_id <= rules.len ? rules.data[column_id - 1] : RULE_REPLACE;
 }
 

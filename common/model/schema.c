@@ -24,6 +24,7 @@ static void close_column(struct schema_column *column)
     free(column->default_text);
     free(column->comment);
     free(column->tree);
+    buf_close(&column->initial);
 }
 
 void schema_close(struct schema *schema)
@@ -43,7 +44,10 @@ static int copy_column(const struct schema_column *from, struct schema_column *t
     to->tree = from->tree_size > 0 ? malloc(from->tree_size * sizeof *to->tree) : NULL;
     if (to->tree != NULL)
         memcpy(to->tree, from->tree, from->tree_size * sizeof *to->tree);
-    if ((from->tree_size > 0 && to->tree == NULL) ||
+    buf_init(&to->initial);
+    if (from->initial.len > 0)
+        buf_append(&to->initial, from->initial.data, from->initial.len);
+    if (to->initial.err != 0 || (from->tree_size > 0 && to->tree == NULL) ||
         (from->default_text != NULL && to->default_text == NULL) ||
         (from->comment != NULL && to->comment == NULL)) {
         close_column(to);
@@ -70,7 +74,7 @@ int schema_copy(const struct schema *from, struct schema *to)
     return 0;
 }
 
-static int check_name(const char *name, struct tg_errmsg *msg)
+int schema_check_name(const char *name, struct tg_errmsg *msg)
 {
     size_t len = strnlen(name, NAME_BYTES);
     if (len == 0)
@@ -98,6 +102,12 @@ int schema_validate_type(const struct schema_column *column, struct tg_errmsg *m
     return type_tree_validate(column->tree, column->tree_size, msg);
 }
 
+bool schema_initial_fits(const struct schema_column *column)
+{
+    return !column->has_initial || type_is_bytes(column->type) ||
+           column->initial.len == type_width(column->type);
+}
+
 void schema_print_type(const struct schema_column *column, struct buf *out)
 {
     if (column->tree != NULL)
@@ -109,7 +119,7 @@ void schema_print_type(const struct schema_column *column, struct buf *out)
 int schema_add_column(struct schema *schema, const struct schema_column *column,
                       struct tg_errmsg *msg)
 {
-    int err = check_name(column->name, msg);
+    int err = schema_check_name(column->name, msg);
     if (err != 0)
         return err;
     err = schema_validate_type(column, msg);
@@ -131,19 +141,42 @@ int schema_add_column(struct schema *schema, const struct schema_column *column,
         nodes += schema->columns[i].tree_size;
     if (nodes > TYPE_NODES_MAX)
         return tg_fail(msg, TG_LIMIT, "more than %d element types", TYPE_NODES_MAX);
+    if (schema_append_column(schema, column) != 0)
+        return tg_fail(msg, TG_NOMEM, "out of memory");
+    schema->columns[schema->column_count - 1].id = schema->next_column_id++;
+    return 0;
+}
+
+int schema_append_column(struct schema *schema, const struct schema_column *column)
+{
     struct schema_column *columns =
         realloc(schema->columns, (schema->column_count + 1) * sizeof *columns);
     if (columns == NULL)
-        return tg_fail(msg, TG_NOMEM, "out of memory");
+        return TG_NOMEM;
     schema->columns = columns;
-    struct schema_column *to = &columns[schema->column_count];
-    if (copy_column(column, to) != 0)
-        return tg_fail(msg, TG_NOMEM, "out of memory");
-    to->id = schema->next_column_id++;
+    if (copy_column(column, &columns[schema->column_count]) != 0)
+        return TG_NOMEM;
     schema->column_count++;
-    if (to->is_key)
-        schema->key_count++;
+    schema->key_count += column->is_key;
     return 0;
+}
+
+void schema_move_column(struct schema *schema, uint32_t from, uint32_t to)
+{
+    TG_CHECK(from < schema->column_count && to < schema->column_count);
+    struct schema_column moved = schema->columns[from];
+
+    for (; from < to; from++)
+        schema->columns[from] = schema->columns[from + 1];
+    for (; from > to; from--)
+        schema->columns[from] = schema->columns[from - 1];
+    schema->columns[to] = moved;
+}
+
+void schema_remove_column(struct schema *schema, uint32_t index)
+{
+    schema_move_column(schema, index, schema->column_count - 1);
+    close_column(&schema->columns[--schema->column_count]);
 }
 
 static enum type_parse_result parse_default(const struct schema_column *column)
@@ -319,7 +352,7 @@ bool schema_has_rules(const struct schema *schema)
     for (uint32_t i = 0; i < schema->column_count; i++)
         if (schema->columns[i].rule != RULE_REPLACE)
             return true;
-    return false;
+    return schema->keeps_added;
 }
 
 const char *key_model_name(enum key_model model)

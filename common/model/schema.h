@@ -11,7 +11,10 @@
 #include "common/model/ids.h"
 #include "common/model/type_tree.h"
 
-enum { SCHEMA_COMMENT_MAX = 4096 }; /* bytes of a column's comment */
+enum {
+    SCHEMA_COMMENT_MAX = 4096, /* bytes of a column's comment */
+    SCHEMA_INITIAL_MAX = 512   /* bytes of its initial value, which each of its rowsets repeats */
+};
 
 enum key_model { KEY_DUPLICATE = 1, KEY_UNIQUE = 2, KEY_AGGREGATE = 3 };
 
@@ -27,6 +30,7 @@ enum column_rule {
     RULE_SUBTRACT,
     RULE_KEEP,          /* omitted by a partial update; the value is the default for a new key */
     RULE_KEEP_SEQUENCE, /* the same, but also kept across deletes */
+    RULE_KEEP_ADDED,    /* ends a rowset's rules: columns that were added later have RULE_KEEP */
     RULE_END
 };
 
@@ -63,10 +67,14 @@ struct schema_column {
     uint64_t auto_start;   /* DEFAULT_AUTO_INCREMENT: the first value, at most INT64_MAX */
     char *default_text;    /* for DEFAULT_TEXT, owned */
     char *comment;         /* owned, NULL if none */
+    uint32_t typed_by;     /* the id of the schema that set `type`; 0 for CREATE TABLE */
+    /* The value in rows that were written without the column: its default when it was added. */
+    bool has_initial;   /* otherwise NULL */
+    struct buf initial; /* as in a vector of `type`; owned */
 };
 
 struct schema {
-    uint32_t id;           /* 1 for a new table */
+    uint32_t id;           /* 1 for a new table; increases with each change */
     uint8_t key_model;     /* enum key_model */
     uint32_t column_count; /* key columns first */
     uint32_t key_count;
@@ -74,6 +82,7 @@ struct schema {
     uint32_t next_column_id;
     bool merge_on_write;
     bool has_sequence; /* so tombstones never expire */
+    bool keeps_added;  /* only in a load's copy: its rowsets get RULE_KEEP_ADDED */
 };
 
 void schema_init(struct schema *schema);
@@ -83,11 +92,20 @@ int schema_copy(const struct schema *from, struct schema *to); /* 0 or TG_NOMEM 
  * TG_NOMEM. */
 int schema_add_column(struct schema *schema, const struct schema_column *column,
                       struct tg_errmsg *msg);
+/* Appends a deep copy with the same id, and checks nothing. Returns 0 or TG_NOMEM. */
+int schema_append_column(struct schema *schema, const struct schema_column *column);
+/* Neither changes key_count. `to` is the index afterwards. */
+void schema_move_column(struct schema *schema, uint32_t from, uint32_t to);
+void schema_remove_column(struct schema *schema, uint32_t index);
+/* Returns 0 or TG_INVALID. */
+int schema_check_name(const char *name, struct tg_errmsg *msg);
 /* Checks a complete schema: key columns exist, come first and pass type_can_be_key, and all
  * defaults parse. */
 int schema_validate(const struct schema *schema, struct tg_errmsg *msg);
 /* Checks a column's type, including its tree. Returns 0 or TG_INVALID. */
 int schema_validate_type(const struct schema_column *column, struct tg_errmsg *msg);
+/* Whether the initial value has the size of the column's type. */
+bool schema_initial_fits(const struct schema_column *column);
 /* Appends a column's complete type as SQL. */
 void schema_print_type(const struct schema_column *column, struct buf *out);
 /* Index by name, ASCII case-insensitive; -1 if none. */
@@ -112,6 +130,7 @@ uint32_t schema_stored_id(const struct schema *schema, uint32_t index);
 struct column_type schema_stored_type(const struct schema *schema, uint32_t index);
 
 const struct record_layout *schema_record(void); /* for RECORD(schema) in a field list */
+const struct record_layout *schema_column_record(void);
 void schema_encode(const struct schema *schema, struct buf *out); /* msgpack, versioned */
 /* Decodes into an initialized schema. On TG_CORRUPT or TG_NOMEM the cursor fails too. */
 int schema_decode(struct cursor *cursor, struct schema *schema);

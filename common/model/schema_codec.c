@@ -9,6 +9,7 @@ static bool validate_column(void *record)
 {
     const struct schema_column *column = record;
     return schema_validate_type(column, NULL) == 0 && column->name[0] != '\0' &&
+           schema_initial_fits(column) &&
            (column->default_kind == DEFAULT_TEXT) == (column->default_text != NULL);
 }
 
@@ -36,8 +37,11 @@ static RECORD_DEFINE(type_node, TYPE_NODE_FIELDS, );
     F(ADDED(RANGE(uint8_t, 0, DATETIME_SCALE_MAX)), default_scale)        \
     F(ADDED(LIST(RECORD(type_node), tree_size, TYPE_NODES_MAX)), tree)    \
     F(ADDED(RANGE(uint64_t, 0, INT64_MAX)), auto_start)                   \
-    F(ADDED(RANGE(uint8_t, RULE_REPLACE, RULE_SEQUENCE)), rule)
-static RECORD_DEFINE(schema_column, COLUMN_FIELDS, .validate = validate_column);
+    F(ADDED(RANGE(uint8_t, RULE_REPLACE, RULE_SEQUENCE)), rule)           \
+    F(ADDED(UINT(uint32_t)), typed_by)                                    \
+    F(ADDED(BOOL), has_initial)                                           \
+    F(ADDED(BUF(SCHEMA_INITIAL_MAX)), initial)
+RECORD_DEFINE(schema_column, COLUMN_FIELDS, .validate = validate_column);
 
 /* Derives key_count and has_sequence. Key columns must come first, and ids and names must be unique. */
 static bool validate_schema(void *record)
@@ -58,7 +62,7 @@ static bool validate_schema(void *record)
 #define SCHEMA_FIELDS(F)                                               \
     F(UINT(uint32_t), id)                                              \
     F(RANGE(uint8_t, KEY_DUPLICATE, KEY_AGGREGATE), key_model)         \
-    F(UINT(uint32_t), next_column_id)                                  \
+    F(RANGE(uint32_t, 0, COLUMN_IDS_MAX), next_column_id)              \
     F(LIST(RECORD(schema_column), column_count, COLUMNS_MAX), columns) \
     F(ADDED(BOOL), merge_on_write)
 RECORD_DEFINE(schema, SCHEMA_FIELDS, .version = 1, .validate = validate_schema);

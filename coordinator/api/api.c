@@ -298,6 +298,9 @@ static const struct http_route routes[] = {
     {"GET", "/api/{db}/{table}/_changes", get_read, HTTP_NO_BODY},
     {"GET", "/api/{db}/_changes", get_read, HTTP_NO_BODY},
     {"GET", "/api/{db}/{table}/_history", get_read, HTTP_NO_BODY},
+    /* Flink skips its ALTER TABLE unless this succeeds, so it does for any column of an existing table.
+     * The statement reports what cannot be done. */
+    {"GET", "/api/enable_light_schema_change/{db}/{table}", get_schema, HTTP_ANY_BODY},
 };
 
 void api_handle(void *ctx, struct http_exchange *exchange)

@@ -5,6 +5,7 @@
 #include "coordinator/apply/handlers.h"
 #include "coordinator/apply/txn_transition.h"
 #include "coordinator/state/replica.h"
+#include "coordinator/state/table_schemas.h"
 
 int apply_cluster_init(struct state *state, const struct command_cluster_init *command,
                        struct apply_result *result)
@@ -46,8 +47,10 @@ int apply_recover(struct state *state, const struct command_recover *command,
     (void)result;
     for (size_t i = 0; i < sizeof counters / sizeof counters[0]; i++)
         *counters[i] += command->skipped_ids;
-    for (struct table *table = state->catalog.tables; table != NULL; table = table->hh.next)
+    for (struct table *table = state->catalog.tables; table != NULL; table = table->hh.next) {
         table->retention.issued.seq += command->skipped_ids;
+        table_skip_schema_ids(table);
+    }
     for (struct tablet *tablet = state->catalog.tablets; tablet != NULL; tablet = tablet->hh.next) {
         /* Reads of the versions in the log continue. */
         for (unsigned i = 0; i < tablet->replica_count; i++)

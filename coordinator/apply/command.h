@@ -13,6 +13,7 @@
 #include "common/base/buf.h"
 #include "common/base/err.h"
 #include "common/codec/record.h"
+#include "common/model/schema_change.h"
 #include "common/model/txn.h"
 #include "common/proto/msg_member.h"
 #include "common/proto/msg_txn.h"
@@ -88,6 +89,13 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
     F(INLINE(request_key), key)            \
     F(RECORD(retention_change), retention) \
     F(ADDED(RECORD(dynamic_properties)), dynamic)
+
+#define COMMAND_ALTER_SCHEMA_FIELDS(F)                   \
+    F(CHARS(NAME_BYTES), db)                             \
+    F(CHARS(NAME_BYTES), table)                          \
+    F(INLINE(request_key), key)                          \
+    F(RECORD(schema_change), change) /* ALTER_COLUMNS */ \
+    F(CHARS(NAME_BYTES), new_name)   /* RENAME_TABLE */
 
 /* The candidates are the live participants, in the leader's order of preference. */
 #define COMMAND_CREATE_TABLE_FIELDS(F)                                                   \
@@ -313,6 +321,9 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(TIMELINE_EVICT, 91, timeline_evict, apply_timeline_evict, 1)                             \
     BODY(summarize, COMMAND_SUMMARIZE_FIELDS, )                                                    \
         X(TIMELINE_SUMMARIZE, 92, summarize, apply_timeline_summarize, 1)                          \
+    BODY(alter_schema, COMMAND_ALTER_SCHEMA_FIELDS, )                                              \
+        X(ALTER_COLUMNS, 115, alter_schema, apply_alter_columns, 1, STATEMENT(alter_schema))       \
+        X(RENAME_TABLE, 116, alter_schema, apply_rename_table, 1, STATEMENT(alter_schema))         \
     BODY(alter_table, COMMAND_ALTER_TABLE_FIELDS, )                                                \
         X(ALTER_TABLE, 15, alter_table, apply_alter_table, 1, STATEMENT(alter_table))              \
     BODY(partitions, COMMAND_PARTITIONS_FIELDS, )                                                  \

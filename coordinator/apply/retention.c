@@ -9,6 +9,7 @@
 #include "coordinator/state/alloc.h"
 #include "coordinator/state/horizon.h"
 #include "coordinator/state/partitions.h"
+#include "coordinator/state/table_schemas.h"
 
 #define APPEND(list, count, item)                                  \
     do {                                                           \
@@ -243,6 +244,7 @@ int apply_clean_end(struct state *state, const struct command_clean_end *command
     retention_close(issued);
     TG_CHECK_MEMORY(retention_copy(issued, &command->record) == 0);
     partitions_remove_unused(state, table);
+    table_expire_schemas(table);
     return 0;
 }
 

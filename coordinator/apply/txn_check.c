@@ -137,6 +137,17 @@ int txn_check_unpublished(const struct state *state, const struct table *table,
                    oldest != NULL ? oldest->id : 0);
 }
 
+int txn_check_schema(const struct table *table, const struct txn_load *load, struct tg_errmsg *msg)
+{
+    if (load->seen_version < table->history.narrowed)
+        return tg_fail(msg, TG_NOT_FOUND,
+                       "version %" PRIu64
+                       " restored other columns of table %s before the transaction could "
+                       "commit; load the rows again",
+                       table->history.narrowed, table->name);
+    return 0;
+}
+
 int txn_check_partition(const struct tablet *tablet, struct tg_errmsg *msg)
 {
     const struct partition *partition = tablet_partition(tablet);

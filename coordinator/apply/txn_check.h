@@ -37,6 +37,8 @@ int txn_check_quorum(const struct state *state, const struct txn *txn, struct tg
 
 /* TG_NOT_FOUND if the tablet's partition is dropped. */
 int txn_check_partition(const struct tablet *tablet, struct tg_errmsg *msg);
+/* TG_NOT_FOUND if a restore has replaced the load's schema with one that may not hold its rows. */
+int txn_check_schema(const struct table *table, const struct txn_load *load, struct tg_errmsg *msg);
 
 /* Summary of a transaction's writes to one tablet. */
 struct tablet_writes {

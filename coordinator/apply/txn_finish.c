@@ -41,6 +41,9 @@ static int check_tables(const struct state *state, const struct txn *txn, struct
     }
     for (uint32_t i = 0; i < txn->load_count; i++) {
         const struct txn_load *load = &txn->loads[i];
+        if (load->tablet_count > 0 &&
+            txn_check_schema(catalog_table_by_id(&state->catalog, load->table), load, msg) != 0)
+            return TG_NOT_FOUND;
         for (uint32_t j = 0; j < load->tablet_count; j++)
             if (txn_check_partition(catalog_tablet(&state->catalog, load->tablets[j].tablet),
                                     msg) != 0)

@@ -72,7 +72,7 @@ static int check_tablet(const struct state *state, const struct txn *txn,
     if (tablet == NULL || tablet->table != table)
         return tg_fail(msg, TG_INVALID, "tablet %" PRIu64 " does not belong to table %s",
                        report->tablet, table->name);
-    if (txn_check_partition(tablet, msg) != 0)
+    if (txn_check_partition(tablet, msg) != 0 || txn_check_schema(table, load, msg) != 0)
         return TG_NOT_FOUND;
     if (table->placement_epoch == load->placement_epoch &&
         (report->sealed & (unsigned)~tablet_all(tablet)) != 0)

@@ -206,7 +206,8 @@ int replica_orders_build(const struct state *state, const struct msg_heartbeat *
         if (reply->orders == NULL || retention_copy(&order.retention, &retention->issued) != 0)
             return TG_NOMEM;
         reply->orders[reply->order_count++] = order;
-        versions += order.retention.kept_count;
+        versions += order.retention.kept_count +
+                    (uint32_t)(order.retention.expired_columns.len / sizeof(version_t));
     }
     return 0;
 }

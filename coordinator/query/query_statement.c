@@ -106,6 +106,18 @@ static void build_alter_table(const struct query_call *call, const char *db,
     alter->retention = retention_of(&call->ddl);
 }
 
+static void build_alter_schema(const struct query_call *call, const char *db,
+                               struct command *command)
+{
+    struct command_alter_schema *alter = &command->alter_schema;
+
+    alter->key = call->key;
+    snprintf(alter->db, sizeof alter->db, "%s", db);
+    memcpy(alter->table, call->ddl.table, sizeof alter->table);
+    alter->change = call->ddl.change;
+    memcpy(alter->new_name, call->ddl.new_name, sizeof alter->new_name);
+}
+
 static void build_name(const struct query_call *call, const char *db, struct command *command)
 {
     command->name.key = call->key;
@@ -180,6 +192,8 @@ static const struct statement_handler {
     [DDL_DROP_DATABASE] = {.command = COMMAND_DROP_DB, .build = build_name},
     [DDL_CREATE_TABLE] = {.command = COMMAND_CREATE_TABLE, .build = build_create_table},
     [DDL_ALTER_TABLE] = {.command = COMMAND_ALTER_TABLE, .build = build_alter_table},
+    [DDL_ALTER_COLUMNS] = {.command = COMMAND_ALTER_COLUMNS, .build = build_alter_schema},
+    [DDL_RENAME_TABLE] = {.command = COMMAND_RENAME_TABLE, .build = build_alter_schema},
     [DDL_DROP_TABLE] = {.command = COMMAND_DROP_TABLE, .build = build_name},
     [DDL_TRUNCATE_TABLE] = {.command = COMMAND_TRUNCATE_TABLE, .build = build_name},
     [DDL_ADD_PARTITIONS] = {.run = change_partitions},

@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "coordinator/state/table_schemas.h"
 
 /* The progress of one replica. */
 struct replica_read {
@@ -23,6 +24,7 @@ struct comparison {
     struct command command; /* names the tablet and the slots from the start */
     struct consensus_request request;
     uint32_t generation;
+    uint32_t schema_id;
     version_t version;
     int err; /* of the last requests */
     unsigned errors;
@@ -73,7 +75,7 @@ static void on_read(void *data, int err, const struct msg_read_tablet_reply *rep
 /* Returns false if every replica has been read to the end. */
 static bool read_blocks(struct compare_daemon *d, struct comparison *c, const struct tablet *tablet)
 {
-    const struct schema *schema = &tablet->table->schema;
+    const struct schema *schema = table_schema_at(tablet->table, c->version);
     uint32_t columns[COLUMNS_MAX] = {0};
     struct msg_read_tablet message = {.tablet = tablet->id,
                                       .version = c->version,
@@ -152,6 +154,7 @@ static void conclude(struct compare_daemon *d, struct comparison *c, const struc
 static void start_reading(struct comparison *c, const struct tablet *tablet)
 {
     c->version = tablet->table->visible;
+    c->schema_id = table_schema_at(tablet->table, c->version)->id;
     for (unsigned i = 0; i < REPLICAS_MAX; i++) {
         buf_close(&c->reads[i].position);
         c->reads[i] = (struct replica_read){.comparison = c};
@@ -173,6 +176,8 @@ static bool advance(struct compare_daemon *d, struct comparison *c)
         d->skipped++;
         return false;
     }
+    if (table_schema_at(tablet->table, c->version)->id != c->schema_id)
+        c->err = TG_EXPIRED;
     if (c->err != 0) {
         if (c->err == TG_EXPIRED)
             start_reading(c, tablet);

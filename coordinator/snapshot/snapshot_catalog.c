@@ -8,6 +8,7 @@
 #include "common/base/log.h"
 #include "common/codec/msgpack.h"
 #include "coordinator/state/alloc.h"
+#include "coordinator/state/table_schemas.h"
 
 /* ---- Replicas and tablets ---- */
 
@@ -252,7 +253,7 @@ static bool validate_table(void *record)
             (i > 0 && table->tablets[i - 1]->id >= tablet->id))
             return false;
     }
-    return retention_fits(table);
+    return table_schemas_are_valid(table) && retention_fits(table);
 }
 
 #define AUTO_RANGE_FIELDS(F)                     \
@@ -287,7 +288,8 @@ static RECORD_DEFINE(auto_range, AUTO_RANGE_FIELDS, );
     F(LIST(UINT(version_t), truncation_count, UINT32_MAX), truncations)                      \
     F(UINT(version_t), times_dropped)                                                        \
     F(CUSTOM(struct time_index, times_hooks), times)                                         \
-    F(ADDED(LIST(RECORD(auto_range), auto_range_count, AUTO_RANGES_MAX)), auto_ranges)
+    F(ADDED(LIST(RECORD(auto_range), auto_range_count, AUTO_RANGES_MAX)), auto_ranges)       \
+    F(ADDED(RECORD(schema_history)), history)
 static RECORD_DEFINE(table, TABLE_FIELDS, .validate = validate_table);
 
 #define DATABASE_FIELDS(F)     \

@@ -7,12 +7,14 @@
 #include <string.h>
 
 #include "common/expr/sql_lexer.h"
+#include "coordinator/sql/ddl_alter.h"
 #include "coordinator/sql/ddl_partition.h"
 #include "coordinator/sql/ddl_table.h"
 
 void ddl_close(struct ddl *ddl)
 {
     schema_close(&ddl->schema);
+    record_close(schema_change_record, &ddl->change);
     partition_map_close(&ddl->partitions);
     free(ddl->comment);
     ddl->comment = NULL;
@@ -99,16 +101,14 @@ static bool take_partition_keyword(struct sql_lexer *lexer)
     return sql_lexer_take(lexer, "PARTITION") || sql_lexer_take(lexer, "PARTITIONS");
 }
 
-/* ADD PARTITION ... | DROP PARTITION [IF EXISTS] name [FORCE] */
-static int parse_alter_partitions(struct sql_lexer *lexer, struct ddl *ddl)
+/* ADD PARTITION ... | DROP PARTITION [IF EXISTS] name [FORCE] | a column clause */
+static int parse_add_or_drop(struct sql_lexer *lexer, struct ddl *ddl)
 {
     bool add = sql_lexer_is(lexer, "ADD");
 
     sql_lexer_step(lexer);
     if (!take_partition_keyword(lexer))
-        return sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
-                                 "ALTER TABLE %s is not supported, except for a PARTITION",
-                                 add ? "ADD" : "DROP");
+        return ddl_alter_parse(lexer, add ? COLUMN_ADD : COLUMN_DROP, ddl);
     ddl->kind = add ? DDL_ADD_PARTITIONS : DDL_DROP_PARTITIONS;
     if (add) {
         ddl->definitions_at = (size_t)(lexer->token.at - lexer->text);
@@ -128,9 +128,13 @@ static int parse_alter(struct sql_lexer *lexer, struct ddl *ddl)
     sql_lexer_expect(lexer, "TABLE");
     parse_table_name(lexer, ddl);
     if (sql_lexer_is(lexer, "ADD") || sql_lexer_is(lexer, "DROP"))
-        return parse_alter_partitions(lexer, ddl);
+        return parse_add_or_drop(lexer, ddl);
+    if (sql_lexer_take(lexer, "MODIFY"))
+        return ddl_alter_parse(lexer, COLUMN_MODIFY, ddl);
+    if (sql_lexer_take(lexer, "RENAME"))
+        return ddl_alter_parse(lexer, COLUMN_RENAME, ddl);
     sql_lexer_reject(lexer, "ALTER TABLE",
-                     (const char *const[]){"MODIFY", "RENAME", "REPLACE", NULL});
+                     (const char *const[]){"REPLACE", "ORDER BY", "ENABLE FEATURE", NULL});
     sql_lexer_expect(lexer, "SET");
     return ddl_table_parse_properties(lexer, ddl);
 }

@@ -11,6 +11,7 @@
 #include "common/model/dynamic_partition.h"
 #include "common/model/ids.h"
 #include "common/model/schema.h"
+#include "common/model/schema_change.h"
 
 enum { DDL_DISTRIBUTION_MAX = 64, DDL_BUCKETS_DEFAULT = 10, DDL_PATTERN_BYTES = 256 };
 
@@ -19,6 +20,8 @@ enum ddl_kind {
     DDL_DROP_DATABASE,
     DDL_CREATE_TABLE,
     DDL_ALTER_TABLE,
+    DDL_ALTER_COLUMNS,
+    DDL_RENAME_TABLE,
     DDL_DROP_TABLE,
     DDL_TRUNCATE_TABLE,
     DDL_ADD_PARTITIONS,
@@ -62,6 +65,9 @@ struct ddl {
     bool occ;
     char sequence_column[NAME_BYTES]; /* "" if none */
     char *comment;                    /* owned, NULL if none */
+    /* ALTER TABLE */
+    struct schema_change change; /* owned */
+    char new_name[NAME_BYTES];
     /* CREATE TABLE and ALTER TABLE */
     struct partition_map partitions; /* owned; only names for DROP and TRUNCATE */
     struct dynamic_properties dynamic;

@@ -116,7 +116,7 @@ static void parse_attributes(struct sql_lexer *lexer, struct schema_column *colu
     bool has_nullability = false;
 
     /* A repeated attribute matches no branch, so it cannot override the first. */
-    while (lexer->err == 0 && !sql_lexer_is(lexer, ",") && !sql_lexer_is(lexer, ")")) {
+    while (lexer->err == 0) {
         reject_unsupported_attribute(lexer);
         if (!column->is_key && sql_lexer_take(lexer, "KEY")) {
             column->is_key = true;
@@ -134,9 +134,16 @@ static void parse_attributes(struct sql_lexer *lexer, struct schema_column *colu
         } else if (column->comment == NULL && sql_lexer_take(lexer, "COMMENT")) {
             sql_lexer_string(lexer, "a comment in quotes", &column->comment);
         } else if (column->rule != RULE_UNSPECIFIED || !take_aggregation(lexer, column)) {
-            sql_lexer_fail(lexer, "',' or ')' after the column definition");
+            return;
         }
     }
+}
+
+static int check_not_hidden(const char *name, struct tg_errmsg *msg)
+{
+    if (strncasecmp(name, HIDDEN_PREFIX, strlen(HIDDEN_PREFIX)) == 0)
+        return tg_fail(msg, TG_INVALID, "column name '%s' is reserved for hidden columns", name);
+    return 0;
 }
 
 static int add_column(struct schema *schema, const struct schema_column *column,
@@ -146,9 +153,8 @@ static int add_column(struct schema *schema, const struct schema_column *column,
     const char *text = column->default_text;
     union type_value value;
 
-    if (strncasecmp(column->name, HIDDEN_PREFIX, strlen(HIDDEN_PREFIX)) == 0)
-        return tg_fail(msg, TG_INVALID, "column name '%s' is reserved for hidden columns",
-                       column->name);
+    if (check_not_hidden(column->name, msg) != 0)
+        return TG_INVALID;
     int err = schema_add_column(schema, column, msg);
     if (err == 0 && text != NULL && !type_is_bytes(column->type) &&
         type_parse(column->type, text, strlen(text), &exact, &value) == TYPE_INEXACT)
@@ -171,6 +177,8 @@ int ddl_column_parse(struct sql_lexer *lexer, struct schema *schema)
             "PRIMARY KEY is not supported; use UNIQUE KEY(...) after the column list");
     sql_type_parse_tree(lexer, &column.type, &column.tree, &column.tree_size);
     parse_attributes(lexer, &column);
+    if (!sql_lexer_is(lexer, ",") && !sql_lexer_is(lexer, ")"))
+        sql_lexer_fail(lexer, "',' or ')' after the column definition");
     int err = lexer->err == 0 ? add_column(schema, &column, &reason) : 0;
     if (err != 0) {
         lexer->token = start;
@@ -179,6 +187,42 @@ int ddl_column_parse(struct sql_lexer *lexer, struct schema *schema)
     free(column.default_text);
     free(column.comment);
     free(column.tree);
+    return lexer->err;
+}
+
+int ddl_column_parse_change(struct sql_lexer *lexer, struct column_change *change)
+{
+    struct schema_column *column = &change->column;
+    struct sql_token start = lexer->token;
+    struct tg_errmsg reason = {{0}};
+    struct schema scratch;
+
+    /* The id and type are placeholders, which the encoding requires. */
+    *column = (struct schema_column){
+        .id = 1, .type.kind = TYPE_INT, .nullable = true, .rule = RULE_UNSPECIFIED};
+    sql_lexer_name(lexer, "a column name", column->name, sizeof column->name);
+    if (change->action == COLUMN_RENAME) {
+        sql_lexer_take(lexer, "TO");
+        sql_lexer_name(lexer, "the new name", change->new_name, sizeof change->new_name);
+    } else if (change->action == COLUMN_MODIFY && sql_lexer_take(lexer, "COMMENT")) {
+        change->action = COLUMN_COMMENT;
+        sql_lexer_string(lexer, "a comment in quotes", &column->comment);
+    } else if (change->action != COLUMN_DROP) {
+        sql_type_parse_tree(lexer, &column->type, &column->tree, &column->tree_size);
+        parse_attributes(lexer, column);
+    }
+    change->has_rule = column->rule != RULE_UNSPECIFIED;
+    if (!change->has_rule)
+        column->rule = RULE_REPLACE;
+    if (lexer->err != 0)
+        return lexer->err;
+    schema_init(&scratch);
+    int err = check_not_hidden(change->new_name, &reason);
+    if (err != 0 || (err = add_column(&scratch, column, &reason)) != 0) {
+        lexer->token = start;
+        sql_lexer_fail_at(lexer, err, "%s", reason.text);
+    }
+    schema_close(&scratch);
     return lexer->err;
 }
 

@@ -8,10 +8,13 @@
 #define TG_COORDINATOR_SQL_DDL_COLUMN_H
 
 #include "common/expr/sql_lexer.h"
-#include "common/model/schema.h"
+#include "common/model/schema_change.h"
 
 /* Appends the column to the schema, stopping at ',' or ')'. Returns lexer->err. */
 int ddl_column_parse(struct sql_lexer *lexer, struct schema *schema);
+/* Parses what follows COLUMN in ALTER TABLE, up to the position. change->action must be set, and may
+ * become COLUMN_COMMENT. The caller closes the change even after an error. */
+int ddl_column_parse_change(struct sql_lexer *lexer, struct column_change *change);
 /* For a table without a key clause: if a column has an aggregation type, makes those before it an
  * AGGREGATE key and returns true. */
 bool ddl_column_infer_aggregate(struct schema *schema);

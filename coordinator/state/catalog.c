@@ -97,6 +97,21 @@ void catalog_add_table(struct catalog *catalog, struct table *table)
         HASH_ADD_KEYPTR(hh_name, database->tables, table->name, strlen(table->name), table);
 }
 
+static int compare_table_ids(const struct table *a, const struct table *b)
+{
+    return (a->id > b->id) - (a->id < b->id);
+}
+
+void catalog_rename_table(struct catalog *catalog, struct table *table, const char name[NAME_BYTES])
+{
+    struct database *database = catalog_database_by_id(catalog, table->db);
+    HASH_DELETE(hh_name, database->tables, table);
+    memcpy(table->name, name, NAME_BYTES);
+    /* Iteration must have the same order as after restoring a snapshot. */
+    HASH_ADD_KEYPTR_INORDER(hh_name, database->tables, table->name, strlen(table->name), table,
+                            compare_table_ids);
+}
+
 void catalog_add_tablet(struct catalog *catalog, struct tablet *tablet)
 {
     TG_CHECK(catalog_tablet(catalog, tablet->id) == NULL);
@@ -141,6 +156,7 @@ void table_free(struct table *table)
     free(table->comment);
     record_close(table_retention_record, &table->retention);
     schema_close(&table->schema);
+    record_close(schema_history_record, &table->history);
     free(table);
 }
 
@@ -241,13 +257,32 @@ uint64_t partitions_bytes(const struct partition_map *map)
     return bytes;
 }
 
+RECORD_DEFINE(past_schema, PAST_SCHEMA_FIELDS, );
+RECORD_DEFINE(schema_history, SCHEMA_HISTORY_FIELDS, );
+
+uint64_t schema_history_bytes(const struct schema_history *history)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < history->count; i++) {
+        const struct schema *schema = &history->list[i].schema;
+        for (uint32_t j = 0; j < schema->column_count; j++) {
+            const struct schema_column *column = &schema->columns[j];
+            bytes += (1 + column->tree_size) * 2 * NAME_BYTES + column->initial.len +
+                     (column->comment != NULL ? strlen(column->comment) : 0) +
+                     (column->default_text != NULL ? strlen(column->default_text) : 0);
+        }
+    }
+    return bytes;
+}
+
 uint64_t catalog_bytes(const struct catalog *catalog)
 {
     uint64_t bytes = 0;
     for (const struct table *table = catalog->tables; table != NULL; table = table->hh.next) {
         bytes += sizeof *table + (table->comment != NULL ? strlen(table->comment) : 0) +
                  table->truncation_count * sizeof(version_t) + time_index_bytes(&table->times) +
-                 table_retention_bytes(&table->retention) + partitions_bytes(&table->partitions);
+                 table_retention_bytes(&table->retention) + partitions_bytes(&table->partitions) +
+                 schema_history_bytes(&table->history);
         for (uint32_t i = 0; i < table->tablet_count; i++)
             bytes += sizeof(struct tablet) + table->tablets[i]->touched_count * sizeof(version_t) +
                      table->tablets[i]->loss_count * sizeof(struct lost_versions);

@@ -98,11 +98,25 @@ struct auto_range {
 enum { AUTO_RANGES_MAX = 4096 };
 #define AUTO_VALUES_END (UINT64_C(1) << 63)
 
+#define PAST_SCHEMA_FIELDS(F)                                    \
+    F(UINT(version_t), until) /* the version that replaced it */ \
+    F(RECORD(schema), schema)
+RECORD_DECLARE(past_schema, PAST_SCHEMA_FIELDS);
+
+enum { PAST_SCHEMAS_MAX = 1024 };
+
+/* The earlier schemas that stored versions have. See table_schemas.h. */
+#define SCHEMA_HISTORY_FIELDS(F)                                                   \
+    F(LIST(RECORD(past_schema), count, PAST_SCHEMAS_MAX), list) /* oldest first */ \
+    F(UINT(version_t), narrowed) /* the last restore that the loads begun before it do not fit */
+RECORD_DECLARE(schema_history, SCHEMA_HISTORY_FIELDS);
+
 struct table {
     table_id id;
     db_id db;
     char name[NAME_BYTES];
-    struct schema schema;
+    struct schema schema; /* of the latest committed version */
+    struct schema_history history;
     char *comment;
     uint32_t distribution_count;
     uint32_t *distribution;   /* none for RANDOM */
@@ -176,8 +190,9 @@ int catalog_check_user_db(const char *name, struct tg_errmsg *msg);
 int catalog_find_any_db(const struct catalog *catalog, const char *name, struct database **found,
                         struct tg_errmsg *msg);
 
-/* Memory of the tables, tablets and versions, excluding schemas. Visits every tablet. */
+/* Memory of the tables, tablets and versions, excluding current schemas. Visits every tablet. */
 uint64_t catalog_bytes(const struct catalog *catalog);
+uint64_t schema_history_bytes(const struct schema_history *history);
 uint64_t partitions_bytes(const struct partition_map *map);
 
 /* True if the node has any lagging replica. */
@@ -240,6 +255,8 @@ static inline version_t tablet_last_touched(const struct tablet *tablet)
 void catalog_add_database(struct catalog *catalog, struct database *database);
 void catalog_add_table(struct catalog *catalog, struct table *table);
 void catalog_add_tablet(struct catalog *catalog, struct tablet *tablet);
+void catalog_rename_table(struct catalog *catalog, struct table *table,
+                          const char name[NAME_BYTES]);
 /* Frees a partition and its tablets. Later ones move down in both lists. */
 void catalog_remove_partition(struct catalog *catalog, struct table *table, uint32_t index);
 void catalog_close(struct catalog *catalog);

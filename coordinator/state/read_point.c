@@ -10,6 +10,7 @@
 #include "common/base/log.h"
 #include "common/base/time_text.h"
 #include "coordinator/state/horizon.h"
+#include "coordinator/state/table_schemas.h"
 
 enum { FUTURE_US = 500000 }; /* tolerated skew of a reader's clock */
 
@@ -232,8 +233,6 @@ static int fill_table(const struct table *table, bool with_changes,
 {
     reply->table = table->id;
     reply->time_us = table_version_time(table, reply->version);
-    if (schema_copy(&table->schema, &reply->schema) != 0)
-        return TG_NOMEM;
     reply->distribution =
         calloc(table->distribution_count > 0 ? table->distribution_count : 1, sizeof(uint32_t));
     reply->tablets = calloc(table->tablet_count + 1, sizeof *reply->tablets);
@@ -242,6 +241,9 @@ static int fill_table(const struct table *table, bool with_changes,
     reply->distribution_count = table->distribution_count;
     memcpy(reply->distribution, table->distribution, table->distribution_count * sizeof(uint32_t));
     reply->partitions = partition_map_like(&table->partitions);
+    table_map_columns(table, &reply->schema, reply->distribution, reply->distribution_count);
+    table_map_columns(table, &reply->schema, reply->partitions.columns,
+                      reply->partitions.column_count);
     for (uint32_t i = 0; i < table->partitions.count; i++)
         if (fill_partition(table, &table->partitions.list[i], with_changes, reply) != 0)
             return TG_NOMEM;
@@ -275,6 +277,9 @@ int catalog_read_point(const struct state *state, const struct msg_read_point *m
     }
     reply->read_epoch = state->read_epoch;
     if (err == 0)
+        err = table_schema_between(table, message->with_changes ? reply->after : reply->version,
+                                   reply->version, &reply->schema, msg);
+    if (err == 0)
         err = fill_table(table, message->with_changes, reply);
-    return err == 0 ? 0 : tg_fail(msg, err, "%s", tg_strerror(err));
+    return err != TG_NOMEM ? err : tg_fail(msg, err, "%s", tg_strerror(err));
 }

@@ -358,6 +358,22 @@ static int check_output(struct builder *b, struct tg_errmsg *msg)
     return err;
 }
 
+static int find_columns(struct builder *b, struct tg_errmsg *msg)
+{
+    const struct run_build *build = b->build;
+    int err = input_schema(build->store, build->tablet, build->inputs, build->input_count,
+                           build->retention, &b->schema, msg);
+
+    if (err != 0)
+        return err;
+    /* A load under an older schema keeps the columns that only previous images have. */
+    err = input_schema(build->store, build->tablet, build->inputs + build->input_count,
+                       build->previous_count, build->retention, &b->schema, msg);
+    if (err != 0 && build->part_failed != NULL)
+        *build->part_failed = true;
+    return err;
+}
+
 int run_build(const struct run_build *build, struct manifest_edit *edit, struct tg_errmsg *msg)
 {
     struct builder *b = calloc(1, sizeof *b);
@@ -369,8 +385,7 @@ int run_build(const struct run_build *build, struct manifest_edit *edit, struct 
     int err =
         run_store_check_space(build->store, build->bytes - build->garbage_bytes, write_flags(b));
     if (err == 0)
-        err = input_schema(build->store, build->tablet, build->inputs, build->input_count,
-                           &b->schema, msg);
+        err = find_columns(b, msg);
     if (err == 0 && b->schema.column_count == 0)
         err = TG_CORRUPT;
     if (err == 0)

@@ -346,6 +346,8 @@ static int prepare(struct load_run *run)
     /* The memtables and rowsets take this load's rules from its copy of the schema. */
     for (uint32_t i = 0; i < run->plan.schema.column_count; i++)
         run->plan.schema.columns[i].rule = run->mapping.targets[i].rule;
+    run->plan.schema.keeps_added =
+        run->options->partial || run->plan.schema.key_model == KEY_AGGREGATE;
     err = row_converter_init(&run->converter, &run->mapping, run->options, &run->log);
     run->converter.auto_next = run->plan.auto_first;
     run->converter.auto_end = run->plan.auto_end;

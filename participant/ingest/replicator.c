@@ -530,7 +530,8 @@ static int send_seals(struct replicator *r, uint32_t link_index, const uint32_t 
                        r->link_of[(size_t)buckets[b] * REPLICAS_MAX + i] == link_index;
         if (!on_node)
             continue;
-        size_t size = (size_t)metas[b]->block_count * BLOCK_REF_BYTES + metas[b]->rules.len;
+        size_t size = (size_t)metas[b]->block_count * BLOCK_REF_BYTES + metas[b]->rules.len +
+                      metas[b]->columns.len;
         if (n > 0 && (bytes + size > SEAL_HEAD_BYTES || n == REPLICATE_SEALS_MAX)) {
             err = send_message(r, link_index, seal_buckets, seals, n);
             n = 0;

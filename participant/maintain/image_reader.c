@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/base/endian.h"
+#include "common/model/column_set.h"
 #include "participant/rowset/input_schema.h"
 #include "participant/rowset/rowset_writer.h"
 #include "participant/tablet/tablet_cursor.h"
@@ -81,6 +82,11 @@ static int open_page(struct page *p, const struct tablet_state *state,
         rowset_writer_init(&p->writer, &p->schema) != 0)
         return TG_NOMEM;
     p->writer.meta.schema_id = p->schema.id;
+    /* Even for the first schema: the page may share a run with pages that have other columns. */
+    buf_clear(&p->writer.meta.columns);
+    column_set_encode(&p->schema, &p->writer.meta.columns);
+    if (p->writer.meta.columns.err != 0)
+        return TG_NOMEM;
     const struct merge_options options = {.schema = &p->schema,
                                           .column_count = p->stored,
                                           .columns = p->ids,
@@ -181,7 +187,8 @@ int image_read(const struct tablet_state *state, const struct buf *inputs,
     if (p == NULL)
         return TG_NOMEM;
     p->request = request;
-    int err = input_schema(state->store, state->tablet, list, count, &p->schema, NULL);
+    int err = input_schema(state->store, state->tablet, list, count, &state->manifest->retention,
+                           &p->schema, NULL);
     if (err == 0 && p->schema.column_count > 0 && (err = open_page(p, state, list, count)) == 0)
         err = read_page(p, reply, blocks);
     free_page(p);

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "common/base/log.h"
+#include "common/model/column_set.h"
 #include "participant/maintain/image_reader.h"
 #include "participant/maintain/tablet_verify.h"
 #include "participant/rowset/merge_cursor.h"
@@ -39,6 +40,7 @@ struct output {
     uint64_t input_rows;
     bool readable; /* some input block is intact */
     struct rowset_meta meta;
+    struct schema columns; /* of all pages, which differ between replicas */
     struct digest_stream *digest;
     struct buf pending;
 };
@@ -148,7 +150,11 @@ static int append_page(struct repair *r, struct output *out, const struct rowset
          b < page->blocks + page->block_count && err == 0; b++)
         err = rowset_meta_add_block(meta, meta->bytes + b->offset, b->len, b->rows, 0, b->first_key,
                                     b->last_key);
-    meta->schema_id = page->schema_id;
+    if (err == 0)
+        err = column_set_merge(&out->columns, buf_slice(&page->columns),
+                               &r->state.manifest->retention);
+    if (page->schema_id > meta->schema_id)
+        meta->schema_id = page->schema_id;
     meta->key_model = page->key_model;
     meta->key_count = page->key_count;
     meta->merge_on_write = page->merge_on_write;
@@ -255,6 +261,9 @@ static int write_part(struct repair *r, struct output *out)
     if (err != 0 || (err = out->corrupt.err) != 0 || (err = copy_ranges(r, out)) != 0 ||
         out->meta.rows == 0)
         return err;
+    column_set_encode(&out->columns, &out->meta.columns);
+    if (out->meta.columns.err != 0)
+        return TG_NOMEM;
     out->meta.digest = digest_stream_value(out->digest);
     err = run_store_write(r->state.store, &out->meta, &out->pending, RUN_FINISH);
     return err != 0 ? err : tablet_verify_part(&r->verifier, r->state.tablet, out->meta.rowset);
@@ -293,6 +302,7 @@ static int rebuild_run(struct repair *r, struct run run, version_t version)
     buf_close(&out.corrupt);
     buf_close(&out.pending);
     rowset_meta_close(&out.meta);
+    schema_close(&out.columns);
     digest_stream_close(out.digest);
     return err;
 }

@@ -92,9 +92,14 @@ void feed_text_events(struct feed_text *t, const struct read_point_version *v)
     }
 }
 
-static bool has_rule(struct slice rules, enum column_rule rule)
+static bool has_rule(const struct feed_text *t, struct slice rules, enum column_rule rule)
 {
-    return rules.len > 0 && memchr(rules.data, (int)rule, rules.len) != NULL;
+    const struct schema *schema = &t->point->schema;
+
+    for (uint32_t i = 0; rules.len > 0 && i < schema->column_count; i++)
+        if (rowset_rule(rules, schema->columns[i].id) == rule)
+            return true;
+    return false;
 }
 
 /* Lists the output columns that a partial update omitted: by name in JSON, by position in CSV. */
@@ -128,9 +133,10 @@ void feed_text_loaded(struct feed_text *t, const struct read_point_version *v,
     if (terms->rules >= 0 && !vector_is_null(&columns[terms->rules], row))
         rules = vector_bytes(&columns[terms->rules], row);
     bool deleted = terms->delete_sign >= 0 && columns[terms->delete_sign].fixed[row] != 0;
-    bool partial = has_rule(rules, RULE_KEEP_SEQUENCE) || (!deleted && has_rule(rules, RULE_KEEP));
+    bool partial =
+        has_rule(t, rules, RULE_KEEP_SEQUENCE) || (!deleted && has_rule(t, rules, RULE_KEEP));
     if (t->point->schema.key_model == KEY_AGGREGATE)
-        op = has_rule(rules, RULE_SUBTRACT) ? "subtract" : "aggregate";
+        op = has_rule(t, rules, RULE_SUBTRACT) ? "subtract" : "aggregate";
     else if (terms->delete_sign >= 0)
         op = deleted ? "delete" : partial ? "update" : "upsert";
     begin_line(t, v, op);

@@ -4,6 +4,8 @@
 
 #include <math.h>
 
+#include "common/model/type_widen.h"
+
 static __int128 add_decimals(__int128 a, __int128 b, unsigned precision, bool subtract)
 {
     __int128 max = 0, sum;
@@ -15,32 +17,41 @@ static __int128 add_decimals(__int128 a, __int128 b, unsigned precision, bool su
     return sum > max ? max : sum < -max ? -max : sum;
 }
 
-/* Integers wrap and decimals saturate. NaN is normalized, as its bits differ between processors. */
+/* Integers wrap and decimals saturate. NaN is normalized, as its bits differ between processors.
+ * The addition has the type of the load, so that widening the column later does not change it. */
 static int add(struct vector *sum, bool has_sum, const struct loaded_value *loaded)
 {
     bool subtract = loaded->rule == RULE_SUBTRACT;
+    struct column_type type = loaded->type;
+    bool resized = !type_equal(type, sum->type);
     union type_value a = {.i128 = 0}, b = {.i128 = 0};
 
     if (has_sum)
         memcpy(&a, vector_fixed(sum, 0), sum->width);
     memcpy(&b, vector_fixed(loaded->vector, loaded->row), sum->width);
-    if (sum->type.kind == TYPE_FLOAT) {
+    if (resized) {
+        a = type_resize(sum->type, &a, type);
+        b = type_resize(sum->type, &b, type);
+    }
+    if (type.kind == TYPE_FLOAT) {
         float result = subtract ? a.f32 - b.f32 : a.f32 + b.f32;
 
         a.f32 = isnan(result) ? NAN : result;
-    } else if (sum->type.kind == TYPE_DOUBLE) {
+    } else if (type.kind == TYPE_DOUBLE) {
         double result = subtract ? a.f64 - b.f64 : a.f64 + b.f64;
 
         a.f64 = isnan(result) ? (double)NAN : result;
-    } else if (sum->type.kind != TYPE_DECIMAL) {
+    } else if (type.kind != TYPE_DECIMAL) {
         unsigned __int128 x = (unsigned __int128)a.i128, y = (unsigned __int128)b.i128;
 
         a.i128 = (__int128)(subtract ? x - y : x + y); /* the low bytes are kept */
-    } else if (sum->width == sizeof a.i64) {
-        a.i64 = (int64_t)add_decimals(a.i64, b.i64, sum->type.precision, subtract);
+    } else if (type_width(type) == sizeof a.i64) {
+        a.i64 = (int64_t)add_decimals(a.i64, b.i64, type.precision, subtract);
     } else {
-        a.i128 = add_decimals(a.i128, b.i128, sum->type.precision, subtract);
+        a.i128 = add_decimals(a.i128, b.i128, type.precision, subtract);
     }
+    if (resized)
+        a = type_resize(type, &a, sum->type);
     vector_clear(sum);
     return vector_append_fixed(sum, &a);
 }

@@ -20,6 +20,7 @@ struct loaded_value {
     const struct vector *vector;
     uint32_t row;
     enum column_rule rule;
+    struct column_type type; /* as loaded; the vector has the image's */
 };
 
 bool row_image_is_tombstone(const struct row_image *image);

@@ -137,6 +137,8 @@ static int plan_columns(struct merge_cursor *c, struct tg_errmsg *msg)
             return tg_fail(msg, TG_INVALID, "the table has no stored column %u",
                            c->options.columns[i]);
         c->wanted[i] = add_column(c, c->options.columns[i], schema_stored_type(schema, at));
+        if (at < schema->column_count && schema->columns[at].has_initial)
+            c->columns[c->wanted[i]].initial = &schema->columns[at].initial;
     }
     c->delete_sign = -1;
     if (c->options.newest_wins && schema->key_model != KEY_DUPLICATE) {
@@ -999,8 +1001,9 @@ static int apply_run(struct merge_cursor *c, uint32_t run, struct tg_errmsg *msg
     if (err != 0)
         return err;
     for (uint32_t i = 0; i < c->image.column_count; i++)
-        c->loaded[i] = (struct loaded_value){&r->vectors[i], run_cursor_at(r, i, r->row),
-                                             rowset_rule(r->rules, c->columns[i].id)};
+        c->loaded[i] = (struct loaded_value){
+            &r->vectors[i], run_cursor_at(r, i, r->row), rowset_rule(r->rules, c->columns[i].id),
+            r->retyped ? run_cursor_stored_type(r, i) : c->columns[i].type};
     int applied = apply_row(&c->image, c->loaded);
     if (applied > 0)
         c->image_version = run_cursor_version(r, r->row);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/model/column_set.h"
 #include "common/model/row_key.h"
 
 static int list_rules(const struct schema *schema, struct buf *rules)
@@ -12,13 +13,15 @@ static int list_rules(const struct schema *schema, struct buf *rules)
     for (uint32_t i = 0; i < schema->column_count; i++) {
         const struct schema_column *column = &schema->columns[i];
 
-        if (column->rule == RULE_REPLACE)
+        if (column->rule == RULE_REPLACE && !schema->keeps_added)
             continue;
         while (rules->len < column->id && rules->err == 0)
             buf_append_u8(rules, RULE_REPLACE);
         if (rules->err == 0)
             rules->data[column->id - 1] = column->rule;
     }
+    if (schema->keeps_added)
+        buf_append_u8(rules, RULE_KEEP_ADDED);
     return rules->err;
 }
 
@@ -31,7 +34,11 @@ int rowset_writer_init(struct rowset_writer *writer, const struct schema *schema
     writer->meta.merge_on_write = schema->merge_on_write;
     writer->meta.has_sequence = schema->has_sequence;
     writer->digest = digest_stream_open();
-    return writer->digest != NULL ? list_rules(schema, &writer->meta.rules) : TG_NOMEM;
+    if (schema->id > 1)
+        column_set_encode(schema, &writer->meta.columns);
+    return writer->digest != NULL && writer->meta.columns.err == 0
+               ? list_rules(schema, &writer->meta.rules)
+               : TG_NOMEM;
 }
 
 void rowset_writer_close(struct rowset_writer *writer)

@@ -11,6 +11,7 @@
 
 #include "common/base/check.h"
 #include "common/model/row_key.h"
+#include "common/model/type_widen.h"
 #include "participant/store/key_filter.h"
 
 void run_cursor_open(struct run_cursor *run, struct rowset_reader *reader,
@@ -204,23 +205,30 @@ uint64_t run_cursor_bound(const struct run_cursor *run)
     return bound;
 }
 
-/* A column added to the table after the block was written reads as NULL. */
-static int fill_nulls(struct vector *vector, uint32_t rows)
+static int fill_constant(struct vector *vector, const struct buf *value, uint32_t rows)
 {
-    int err = vector_reserve(vector, rows, 0);
+    int err =
+        vector_reserve(vector, rows, value != NULL && vector->width == 0 ? value->len * rows : 0);
 
-    for (uint32_t i = 0; i < rows && err == 0; i++)
-        err = vector_push_null(vector);
+    for (uint32_t i = 0; i < rows && err == 0; i++) {
+        if (value == NULL)
+            err = vector_push_null(vector);
+        else if (vector->width > 0)
+            vector_push_fixed(vector, value->data);
+        else
+            vector_push_bytes(vector, value->len > 0 ? (const void *)value->data : "", value->len);
+    }
     return err;
 }
 
-static int fill_rules(struct vector *vector, struct slice rules, uint32_t rows)
+struct column_type run_cursor_stored_type(const struct run_cursor *run, uint32_t column)
 {
-    int err = 0;
+    struct block_column stored = {.type = run->plan->columns[column].type};
+    int at = block_find(&run->bytes, run->plan->columns[column].id);
 
-    for (uint32_t i = 0; i < rows && err == 0; i++)
-        err = vector_append_bytes(vector, rules.data, rules.len);
-    return err;
+    if (at >= 0)
+        block_column_at(&run->bytes, (uint32_t)at, &stored);
+    return stored.type;
 }
 
 /* The windows that overlap the rows in range; a point lookup needs just one. */
@@ -248,10 +256,23 @@ static int decode_column(struct run_cursor *run, uint32_t index, uint32_t begin,
     if (wanted->only_if_deletes && !run->has_deletes)
         return 0;
     if (wanted->id == COLUMN_ID_RULES && run->rules.len > 0)
-        return fill_rules(vector, run->rules, end - begin);
-    return column < 0
-               ? fill_nulls(vector, end - begin)
-               : block_decode_rows(decoder, &run->bytes, (uint32_t)column, begin, end, vector, msg);
+        return fill_constant(vector, &run->reader->meta->rules, end - begin);
+    if (column < 0)
+        return fill_constant(vector, wanted->initial, end - begin);
+    struct block_column stored;
+    block_column_at(&run->bytes, (uint32_t)column, &stored);
+    run->retyped = run->retyped || !type_equal(stored.type, wanted->type);
+    if (type_same_layout(stored.type, wanted->type))
+        return block_decode_rows(decoder, &run->bytes, (uint32_t)column, begin, end, vector, msg);
+
+    struct vector values;
+    vector_init(&values, stored.type);
+    int err = block_decode_rows(decoder, &run->bytes, (uint32_t)column, begin, end, &values, msg);
+    if (err == 0 && (err = vector_append_resized(vector, &values)) != 0)
+        tg_fail(msg, err, "could not read column %u of type %s as %s", stored.id,
+                type_schema_name(stored.type), type_schema_name(wanted->type));
+    vector_close(&values);
+    return err;
 }
 
 static int decode(struct run_cursor *run, bool first, uint32_t begin, uint32_t end,

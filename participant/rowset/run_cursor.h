@@ -18,8 +18,9 @@
 struct run_column {
     uint32_t id;
     struct column_type type;
-    bool with_keys;       /* the delete sign, if it decides which rows are returned */
-    bool only_if_deletes; /* not decoded unless the rowset has deletes */
+    const struct buf *initial; /* the value in blocks that lack the column; NULL for NULL */
+    bool with_keys;            /* the delete sign, if it decides which rows are returned */
+    bool only_if_deletes;      /* not decoded unless the rowset has deletes */
 };
 
 /* An ordinal orders the rows of one version: │ load │ block 20 bits │ row 17 bits │, where load counts
@@ -57,6 +58,7 @@ struct run_cursor {
     uint32_t rows;                   /* end of the block's rows within the key range */
     bool loaded;                     /* vectors hold `block` */
     bool has_deletes;
+    bool retyped;           /* some column was decoded from another type than the plan's */
     struct slice rules;     /* of the rowset */
     bool filled;            /* the remaining columns are decoded too */
     uint32_t filled_from;   /* first decoded row of those columns; see run_cursor_at */
@@ -129,6 +131,8 @@ int run_cursor_skip_to(struct run_cursor *run, struct slice key, struct buf *scr
 bool run_cursor_skip_below(struct run_cursor *run, struct slice key, struct buf *scratch);
 /* Decodes the remaining columns of the loaded block. Idempotent. Errors as above. */
 int run_cursor_fill(struct run_cursor *run, struct block_decoder *decoder, struct tg_errmsg *msg);
+/* The type that a column has in the loaded block. Its vector always has the plan's. */
+struct column_type run_cursor_stored_type(const struct run_cursor *run, uint32_t column);
 /* A lower bound on the row_key_prefix of the next block to load. */
 uint64_t run_cursor_bound(const struct run_cursor *run);
 

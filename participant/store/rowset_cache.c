@@ -107,8 +107,8 @@ void rowset_cache_put(struct rowset_cache *cache, struct rowset_cached *cached)
 {
     size_t refs = cached->meta.block_capacity * sizeof *cached->meta.blocks;
     size_t bytes = sizeof *cached + refs + cached->meta.key_bytes.capacity +
-                   cached->meta.rules.capacity + cached->content.capacity +
-                   key_filter_words(&cached->meta) * sizeof(uint64_t);
+                   cached->meta.rules.capacity + cached->meta.columns.capacity +
+                   cached->content.capacity + key_filter_words(&cached->meta) * sizeof(uint64_t);
     if (bytes > cache->bytes_max / CACHE_LARGE_SHARE)
         return;
     pthread_mutex_lock(&cache->lock);

@@ -239,7 +239,9 @@ static bool has_inputs(const struct manifest *manifest, const struct manifest_ed
 static int adopt_retention(const struct retention *old, const struct retention *offered,
                            struct retention *adopted)
 {
-    int err = retention_copy(adopted, offered->horizon >= old->horizon ? offered : old);
+    struct retention later = offered->horizon >= old->horizon ? *offered : *old;
+    later.expired_columns = offered->expired_columns; /* new rows may have a column again */
+    int err = retention_copy(adopted, &later);
     uint32_t count = 0;
 
     for (uint32_t i = 0; i < adopted->kept_count; i++)

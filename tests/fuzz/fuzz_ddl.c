@@ -26,6 +26,28 @@ static void check_partitions(const struct ddl *ddl)
     buf_close(&bytes);
 }
 
+/* So must the schema that a change produces. */
+static void check_change(const struct ddl *ddl)
+{
+    const struct schema_column key = {.name = "k", .type.kind = TYPE_INT, .is_key = true};
+    struct buf bytes = BUF_INIT;
+    struct schema_change change;
+    struct schema schema;
+    record_encode(schema_change_record, &ddl->change, &bytes);
+    TG_CHECK(record_decode(schema_change_record, buf_slice(&bytes), &change) == 0);
+    schema_init(&schema);
+    TG_CHECK(schema_add_column(&schema, &key, NULL) == 0);
+    if (schema_change_apply(&change, 0, &schema, NULL) > 0) {
+        buf_clear(&bytes);
+        schema_encode(&schema, &bytes);
+        schema_close(&schema);
+        TG_CHECK(record_decode(schema_record, buf_slice(&bytes), &schema) == 0);
+    }
+    schema_close(&schema);
+    record_close(schema_change_record, &change);
+    buf_close(&bytes);
+}
+
 static void check(const struct ddl *ddl)
 {
     TG_CHECK(memchr(ddl->db, 0, sizeof ddl->db) != NULL);
@@ -44,6 +66,7 @@ static void check(const struct ddl *ddl)
         buf_close(&bytes);
     }
     check_partitions(ddl);
+    check_change(ddl);
     if (ddl->filter == DDL_FILTER_LIKE)
         (void)ddl_like(ddl->pattern, "a_b%c\\d");
 }

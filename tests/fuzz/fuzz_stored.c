@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/base/check.h"
+#include "common/model/column_set.h"
 #include "common/model/rowset.h"
 #include "common/model/schema.h"
 #include "participant/store/store_keys.h"
@@ -115,9 +116,24 @@ static void try_version_value(struct slice bytes)
 LISTED(rowset_meta, rowset_meta)
 LISTED(schema, schema)
 
+static void try_schema_or_column_set(struct slice bytes)
+{
+    struct schema first = {0}, again = {0};
+    struct buf once = BUF_INIT, twice = BUF_INIT;
+    try_schema(bytes);
+    if (column_set_merge(&first, bytes, &(struct retention){0}) == 0) {
+        column_set_encode(&first, &once);
+        TG_CHECK(column_set_merge(&again, buf_slice(&once), &(struct retention){0}) == 0);
+        column_set_encode(&again, &twice);
+    }
+    expect_same(&once, &twice);
+    schema_close(&first);
+    schema_close(&again);
+}
+
 static void (*const tries[])(struct slice) = {
-    try_key,         try_tablet_value, try_staged_or_identity, try_rowset_value, try_version_value,
-    try_rowset_meta, try_schema};
+    try_key,           try_tablet_value, try_staged_or_identity,  try_rowset_value,
+    try_version_value, try_rowset_meta,  try_schema_or_column_set};
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

@@ -45,12 +45,13 @@ class Table:
         assert response["code"] == 0, response
         return response["data"]
 
-    def load(self, keys=range(10)):
+    def load(self, keys=range(10), columns="k,v"):
         self.version += 1
         rows = [(k, value(k, self.version)) for k in keys]
         body = "".join(f"{k}\t{v}\n" for k, v in rows).encode()
         node = self.cluster.participants[1]
-        self.cluster.load_eventually("t", body, {"label": f"v{self.version}"}, node=node.http)
+        headers = {"label": f"v{self.version}", "columns": columns}
+        self.cluster.load_eventually("t", body, headers, node=node.http)
         self.rows += rows
 
     @contextlib.contextmanager
@@ -187,6 +188,8 @@ def test_replica_with_other_rows_is_replaced(cluster):
 def test_replicas_corrupt_in_different_blocks_heal(cluster, key_model):
     table = Table(cluster, key_model)
     c = table.cluster
+    c.sql("ALTER TABLE d.t ADD COLUMN added INT DEFAULT 7")
+    table.load([KEYS - 1], "k,v,added=8")
     table.load()
     c.wait_equal_tablets()
     table.clean()
@@ -207,3 +210,6 @@ def test_replicas_corrupt_in_different_blocks_heal(cluster, key_model):
     table.load()
     for node in c.participants:
         table.check(node)
+    c.wait_equal_tablets()
+    table.post("/api/d/t/_compact")
+    assert c.scan("t", "&columns=k,added&where=NOT(added%3C%3D%3E7)") == [[str(KEYS - 1), "8"]]

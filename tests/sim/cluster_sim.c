@@ -85,6 +85,8 @@ static void on_read_timer(void *data)
         return;
     cluster->net.result->operations++;
     sim_readers_read(cluster->readers);
+    if (sim_world_chance(&cluster->net.world, 150))
+        sim_readers_alter(cluster->readers);
     sim_labels_query(cluster->labels);
     sim_world_after(&cluster->net.world, sim_world_between(&cluster->net.world, 1000, READ_US_MAX),
                     on_read_timer, cluster, NULL);

@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "coordinator/snapshot/snapshot.h"
+#include "coordinator/state/table_schemas.h"
 #include "tests/sim/sim_check_lost.h"
 #include "tests/sim/sim_check_model.h"
 #include "tests/sim/sim_check_retention.h"
@@ -103,6 +104,7 @@ void sim_check_load(struct sim_check *check, const struct msg_txn_begin_reply *p
     for (uint32_t i = 0; i < plan->tablet_count; i++)
         load.tablets |=
             sim_tablet_bit(sim_check_table(check, plan->table), plan->tablets[i].tablet);
+    load.extra = sim_content_extra(&plan->schema);
     buf_append(&check->loads, &load, sizeof load);
     TG_CHECK(check->loads.err == 0);
 }
@@ -134,6 +136,7 @@ static void record_rowsets(struct sim_check *check, const struct txn *txn, table
     for (size_t i = 0; i < check->loads.len / sizeof *loads; i++)
         if (loads[i].txn == txn->id && loads[i].table == table) {
             TG_CHECK(version->rowset_count < SIM_VERSION_LOADS_MAX);
+            version->load_extras[version->rowset_count] = loads[i].extra;
             version->written[version->rowset_count] = loads[i].tablets;
             version->rowsets[version->rowset_count++] = loads[i].rowset;
             record_intent(check, &loads[i], txn_table_version(txn, table));
@@ -169,6 +172,7 @@ static void record_version(struct sim_check *check, const struct state *state,
     struct check_version *version = &model->versions[model->count];
     const struct txn *txn = sim_check_version_txn(check->net, state, table, number);
     *version = (struct check_version){
+        .extra = sim_content_extra(table_schema_at(table, number)),
         .time_us = table_version_time(table, number),
         .txn = txn != NULL ? txn->id : 0,
         .truncate = txn != NULL && txn->load_count == 0 && txn->tables[0].truncate,

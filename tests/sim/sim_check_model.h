@@ -4,6 +4,7 @@
 #define TG_TESTS_SIM_SIM_CHECK_MODEL_H
 
 #include "tests/sim/sim_check.h"
+#include "tests/sim/sim_content.h"
 
 enum {
     CHECK_INDEXES_MAX = 1 << 16,
@@ -14,6 +15,7 @@ enum {
 struct check_version {
     uint64_t time_us;
     txn_id txn;
+    struct sim_extra extra, load_extras[SIM_VERSION_LOADS_MAX];
     uint32_t rowset_count;
     rowset_id rowsets[SIM_VERSION_LOADS_MAX]; /* in load order */
     uint64_t written[SIM_VERSION_LOADS_MAX];  /* tablet masks, like the following */
@@ -43,6 +45,7 @@ struct check_survivor {
 };
 
 struct check_load {
+    struct sim_extra extra;
     txn_id txn;
     table_id table;
     rowset_id rowset;

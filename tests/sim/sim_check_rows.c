@@ -32,6 +32,7 @@ static void append_version(const struct check_table *model, const struct sim_que
                            version_t number, struct buf *out)
 {
     const struct check_version *version = &model->versions[number - 1];
+    uint32_t extra = model->versions[query->version - 1].extra.id;
     for (uint32_t i = 0; i < version->rowset_count; i++) {
         if ((version->written[i] & sim_tablet_bit(model, query->tablet)) == 0)
             continue;
@@ -40,6 +41,11 @@ static void append_version(const struct check_table *model, const struct sim_que
             sim_content_rows(query->tablet, version->rowsets[i], model->key_model, rows);
         for (struct sim_row *row = rows; row < rows + count; row++) {
             row->version = number;
+            row->has_extra = version->load_extras[i].id == extra;
+            if (extra != 0)
+                row->extra = row->has_extra
+                                 ? sim_sign_extend(row->id, version->load_extras[i].width)
+                                 : SIM_EXTRA_DEFAULT;
             if (row->key >= query->from && row->key < query->to)
                 buf_append(out, row, sizeof *row);
         }
@@ -53,6 +59,7 @@ static struct sim_row combine(const struct check_table *model, struct sim_row ol
         return old;
     if (model->key_model == KEY_AGGREGATE) {
         row.id += old.id;
+        row.extra = row.has_extra ? row.extra : old.extra;
         row.filler_bytes = row.filler_bytes != 0 ? row.filler_bytes : old.filler_bytes;
     }
     return row;
@@ -112,7 +119,8 @@ static bool matches(const struct check_table *model, const struct sim_query *que
     expect_rows(model, query, lost_kept, &expected);
     for (size_t i = 0; same && i <= count_of(rows); i++) {
         const struct sim_row *a = row_at(&expected, i), *b = row_at(rows, i);
-        same = a->key == b->key && a->id == b->id && a->deleted == b->deleted &&
+        same = a->key == b->key && a->id == b->id && a->extra == b->extra &&
+               a->deleted == b->deleted &&
                (!query->with_filler || a->filler_bytes == b->filler_bytes) &&
                (!query->changes || a->version == b->version);
         *mismatch = (struct mismatch){i, *a};
@@ -141,8 +149,9 @@ void sim_check_rows(struct sim_check *check, const char *who, const struct sim_q
     const struct sim_row *got = row_at(rows, first.at);
     sim_net_fail(check->net,
                  "%s: %s of %s tablet %lu at version %lu (after %lu), row %zu: expected key %d id "
-                 "%lx of version %lu, got key %d id %lx",
+                 "%lx extra %ld of version %lu, got key %d id %lx extra %ld",
                  who, query->changes ? "changes" : "rows", key_model_name(model->key_model),
                  query->tablet, query->version, query->after, first.at, first.expected.key,
-                 first.expected.id, first.expected.version, got->key, got->id);
+                 first.expected.id, first.expected.extra, first.expected.version, got->key, got->id,
+                 got->extra);
 }

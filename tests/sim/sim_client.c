@@ -317,6 +317,7 @@ static void load_stage(struct sim_load *load)
 {
     TG_CHECK(load->plan.tablet_count <= SIM_BUCKETS);
     load->staging = 0;
+    load->plan.schema.keeps_added = load->plan.schema.key_model == KEY_AGGREGATE;
     for (unsigned bucket = 0; bucket < load->plan.tablet_count; bucket++) {
         load->sealed[bucket] = 0;
         const struct load_plan_tablet *tablet = &load->plan.tablets[bucket];

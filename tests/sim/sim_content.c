@@ -45,6 +45,14 @@ static uint32_t first_filler_bytes(rowset_id rowset)
     return (uint32_t)(hash % SMALL_SPREAD);
 }
 
+struct sim_extra sim_content_extra(const struct schema *schema)
+{
+    if (schema->column_count <= SIM_EXTRA)
+        return (struct sim_extra){0};
+    return (struct sim_extra){schema->columns[SIM_EXTRA].id,
+                              type_width(schema->columns[SIM_EXTRA].type)};
+}
+
 bool sim_content_is_bulk(rowset_id rowset)
 {
     return first_filler_bytes(rowset) == BULK_BYTES;
@@ -108,8 +116,10 @@ static void write_block(struct rowset_writer *writer, struct block_encoder *enco
             TG_CHECK(vector_append_null(&vectors[SIM_FILLER]) == 0);
         else
             TG_CHECK(vector_append_bytes(&vectors[SIM_FILLER], filler.data, filler.len) == 0);
-        if (stored > SIM_DELETE_SIGN)
-            TG_CHECK(vector_append_fixed(&vectors[SIM_DELETE_SIGN], &row->deleted) == 0);
+        if (writer->schema->column_count > SIM_EXTRA)
+            TG_CHECK(vector_append_fixed(&vectors[SIM_EXTRA], &row->id) == 0);
+        if (stored > writer->schema->column_count)
+            TG_CHECK(vector_append_fixed(&vectors[stored - 1], &row->deleted) == 0);
     }
     writer->segments = rows->segment;
     TG_CHECK(rowset_writer_block(writer, encoder, columns, ids, stored, 0, count, out) == 0);
@@ -175,12 +185,16 @@ bool sim_content_decode(const struct schema *schema, struct slice bytes, struct 
     TG_CHECK(decoder != NULL && block_open(&block, bytes.data, bytes.len, NULL) == 0);
     struct vector versions = decode_column(decoder, &block, COLUMN_ID_VERSION);
     for (uint32_t i = 0; i < schema_stored_count(schema); i++)
-        vectors[i] = decode_column(decoder, &block, schema_stored_id(schema, i));
+        vectors[sim_column_at(schema, i)] =
+            decode_column(decoder, &block, schema_stored_id(schema, i));
     for (uint32_t i = 0; i < block.rows; i++) {
         struct sim_row row = {0};
         copy_value(&vectors[SIM_KEY], i, &row.key, sizeof row.key);
         copy_value(&vectors[SIM_ID], i, &row.id, sizeof row.id);
         copy_value(&vectors[SIM_DELETE_SIGN], i, &row.deleted, sizeof row.deleted);
+        copy_value(&vectors[SIM_EXTRA], i, &row.extra, vectors[SIM_EXTRA].width);
+        if (vectors[SIM_EXTRA].rows > 0)
+            row.extra = sim_sign_extend((uint64_t)row.extra, vectors[SIM_EXTRA].width);
         copy_value(&versions, i, &row.version, sizeof row.version);
         if (vectors[SIM_FILLER].rows > 0 && !vector_is_null(&vectors[SIM_FILLER], i)) {
             struct slice got = vector_bytes(&vectors[SIM_FILLER], i);
@@ -191,7 +205,7 @@ bool sim_content_decode(const struct schema *schema, struct slice bytes, struct 
         buf_append(rows, &row, sizeof row);
     }
     for (uint32_t i = 0; i < schema_stored_count(schema); i++)
-        vector_close(&vectors[i]);
+        vector_close(&vectors[sim_column_at(schema, i)]);
     vector_close(&versions);
     buf_close(&filler);
     block_decoder_close(decoder);

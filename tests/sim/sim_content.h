@@ -13,8 +13,25 @@
 #define SIM_COLUMNS_SQL "k INT NOT NULL, id BIGINT NOT NULL, filler STRING"
 #define SIM_AGGREGATES_SQL \
     "k INT NOT NULL, id BIGINT SUM NOT NULL, filler STRING REPLACE_IF_NOT_NULL"
-/* Indexes of the stored columns. DUPLICATE tables lack the delete sign. */
-enum { SIM_KEY, SIM_ID, SIM_FILLER, SIM_DELETE_SIGN, SIM_COLUMNS };
+/* The stored columns. DUPLICATE tables lack the delete sign. ALTER TABLE adds, widens and drops the
+ * extra column, which holds as many bytes of the loaded id as fit. */
+enum { SIM_KEY, SIM_ID, SIM_FILLER, SIM_EXTRA, SIM_DELETE_SIGN, SIM_COLUMNS };
+enum { SIM_EXTRA_DEFAULT = -7 };
+
+static inline uint32_t sim_column_at(const struct schema *schema, uint32_t index)
+{
+    return index < schema->column_count ? index : SIM_DELETE_SIGN;
+}
+
+struct sim_extra {
+    uint32_t id, width; /* 0 if there is no such column */
+};
+struct sim_extra sim_content_extra(const struct schema *schema);
+
+static inline int64_t sim_sign_extend(uint64_t value, uint32_t width)
+{
+    return (int64_t)(value << (64 - 8 * width)) >> (64 - 8 * width);
+}
 
 enum {
     SIM_KEYS = 12, /* few, so that loads overwrite each other */
@@ -27,6 +44,8 @@ struct sim_row {
     uint64_t id; /* distinguishes all rows, and determines the filler's bytes */
     uint32_t filler_bytes;
     uint32_t segment;
+    int64_t extra;
+    bool has_extra;    /* only in the model: its load had that column */
     version_t version; /* read back only by the change feed */
 };
 

@@ -10,6 +10,7 @@
 
 #include "common/base/check.h"
 #include "common/proto/message.h"
+#include "coordinator/state/table_schemas.h"
 #include "tests/sim/sim_call.h"
 #include "tests/sim/sim_check_rows.h"
 #include "tests/sim/sim_content.h"
@@ -279,7 +280,8 @@ static void make_request(struct tablet_read *part, const struct schema *schema)
     TG_CHECK(message->columns != NULL && schema_copy(schema, &message->schema) == 0);
     for (uint32_t i = 0; i < schema_stored_count(schema); i++)
         if ((i != SIM_FILLER || query->with_filler) &&
-            (i != SIM_DELETE_SIGN || query->changes || query->include_deleted))
+            (sim_column_at(schema, i) != SIM_DELETE_SIGN || query->changes ||
+             query->include_deleted))
             message->columns[message->column_count++] = schema_stored_id(schema, i);
     if (query->from > 0)
         encode_key(query->from, &message->from);
@@ -569,6 +571,29 @@ void sim_readers_statement(struct sim_readers *readers)
     sim_setup_statement(readers->net, readers->coordinators, &text, on_statement, statement);
 }
 
+void sim_readers_alter(struct sim_readers *readers)
+{
+    struct sim_world *world = &readers->net->world;
+    unsigned number = (unsigned)sim_world_below(world, SIM_TABLES);
+    const struct table *table = sim_check_find_table(readers->check, number);
+    struct buf text = BUF_INIT;
+    if (table == NULL)
+        return;
+    uint32_t width = sim_content_extra(&table->schema).width;
+    buf_printf(&text, "ALTER TABLE t%u ", number);
+    if (width == 0)
+        buf_printf(&text, "ADD COLUMN extra SMALLINT %s DEFAULT %d",
+                   table->schema.key_model == KEY_AGGREGATE ? "REPLACE" : "", SIM_EXTRA_DEFAULT);
+    else if (width == sizeof(int64_t) || sim_world_chance(world, 200))
+        buf_append_str(&text, "DROP COLUMN extra");
+    else
+        buf_printf(&text, "MODIFY COLUMN extra %s", width == sizeof(int16_t) ? "INT" : "BIGINT");
+    struct statement *statement = tg_must_calloc(1, sizeof *statement);
+    statement->readers = readers;
+    readers->in_flight++;
+    sim_setup_statement(readers->net, readers->coordinators, &text, on_statement, statement);
+}
+
 /* ---- final reads ---- */
 
 static void read_replicas(struct sim_readers *readers, const struct tablet *tablet,
@@ -585,9 +610,13 @@ static void read_replicas(struct sim_readers *readers, const struct tablet *tabl
                                             tablet_required_version(tablet, version),
                                         .loss_generation = tablet->loss_generation,
                                         .replica_count = 1};
+    struct schema schema;
+    TG_CHECK(table_schema_between(table, changes ? query.after : version, version, &schema, NULL) ==
+             0);
     for (unsigned i = 0; i < tablet->replica_count; i++)
         if ((replica.replicas[0] = tablet->replicas[i].node) != 0)
-            tablet_read_start(readers, NULL, &table->schema, &replica, query);
+            tablet_read_start(readers, NULL, &schema, &replica, query);
+    schema_close(&schema);
 }
 
 static void finish_tablet(struct sim_readers *readers, const struct table *table,

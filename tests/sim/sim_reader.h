@@ -19,6 +19,8 @@ void sim_readers_close(struct sim_readers *readers);
 void sim_readers_read(struct sim_readers *readers);
 /* Truncates a random table, or drops and recreates the last one; or does that to a partition. */
 void sim_readers_statement(struct sim_readers *readers);
+/* Adds, widens or drops the extra column of a random table. */
+void sim_readers_alter(struct sim_readers *readers);
 /* Reads every replica. If `strict`, every version is read, every retained one must succeed and the change feeds are drained;
  * otherwise the reads only serve to detect corruption. */
 void sim_readers_finish(struct sim_readers *readers, bool strict);

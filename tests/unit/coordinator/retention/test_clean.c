@@ -310,7 +310,7 @@ static void test_invalid_requests(void **state)
          "ALTER TABLE t SET ('retention_seconds' = '18446744073709551616')"},
         {QUERY_STATEMENT, TG_UNSUPPORTED,
          "ALTER TABLE t SET ('retention_seconds' = '0', 'replication_num' = '1')"},
-        {QUERY_STATEMENT, TG_UNSUPPORTED, "ALTER TABLE t ADD COLUMN c INT"},
+        {QUERY_STATEMENT, TG_UNSUPPORTED, "ALTER TABLE t ADD ROLLUP r(k)"},
         {QUERY_STATEMENT, TG_NOT_FOUND, "ALTER TABLE x SET ('retention_seconds' = '1')"},
         {QUERY_CLEAN, TG_INVALID, "keep=0"},
         {QUERY_CLEAN, TG_INVALID, "keep=1&dryrun=true"},
@@ -399,8 +399,11 @@ static void test_expired_version_never_returns(void **state)
     assert_int_equal(read_at(f, READ_VERSION, 7), TG_EXPIRED);
 
     version_t kept[] = {2, 3};
-    const struct retention wrong[] = {
-        {2, 7, 1, kept}, {2, 9, 1, kept}, {2, 8, 0, kept}, {2, 8, 2, kept}, {1, 8, 1, kept}};
+    const struct retention wrong[] = {{2, 7, 1, kept, BUF_INIT},
+                                      {2, 9, 1, kept, BUF_INIT},
+                                      {2, 8, 0, kept, BUF_INIT},
+                                      {2, 8, 2, kept, BUF_INIT},
+                                      {1, 8, 1, kept, BUF_INIT}};
     for (size_t i = 0; i < sizeof wrong / sizeof wrong[0]; i++)
         assert_int_equal(apply(f, &(struct command){.type = COMMAND_CLEAN_END,
                                                     .clean_end = {f->table->id, wrong[i]}}),

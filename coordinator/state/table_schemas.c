@@ -1,0 +1,223 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Looks up, extends and trims the schema history. */
+#include "coordinator/state/table_schemas.h"
+
+#include <inttypes.h>
+#include <sys/param.h>
+
+#include "common/model/type_widen.h"
+#include "coordinator/state/alloc.h"
+
+enum { HISTORY_BYTES_MAX = 32 * 1024 * 1024, RECOVERY_SKIPPED_IDS = 256 };
+
+/* Position history.count is the current schema. */
+static const struct schema *schema_of(const struct table *table, uint32_t position)
+{
+    return position < table->history.count ? &table->history.list[position].schema : &table->schema;
+}
+
+static uint32_t position_of(const struct table *table, version_t version)
+{
+    uint32_t position = table->history.count;
+
+    while (position > 0 && version < table->history.list[position - 1].until)
+        position--;
+    return position;
+}
+
+const struct schema *table_schema_at(const struct table *table, version_t version)
+{
+    return schema_of(table, position_of(table, version));
+}
+
+static int widen_to_fit(struct schema_column *column, const struct past_schema *past,
+                        struct tg_errmsg *msg)
+{
+    int at = schema_find_id(&past->schema, column->id);
+
+    column->nullable |= at >= 0 ? past->schema.columns[at].nullable : !column->has_initial;
+    if (at < 0 || type_widens(past->schema.columns[at].type, column->type))
+        return 0;
+    if (type_widens(column->type, past->schema.columns[at].type))
+        return schema_widen_column(column, past->schema.columns[at].type);
+    return tg_fail(msg, TG_INVALID,
+                   "no type holds the values of column '%s' both before and after version %" PRIu64
+                   "; split the range there, or start again from a scan",
+                   column->name, past->until);
+}
+
+int table_schema_between(const struct table *table, version_t first, version_t last,
+                         struct schema *copy, struct tg_errmsg *msg)
+{
+    uint32_t end = position_of(table, last);
+    int err = schema_copy(schema_of(table, end), copy);
+
+    /* Only a restore makes a type narrower. */
+    for (uint32_t i = position_of(table, first);
+         i < end && table->history.list[i].until <= table->history.narrowed; i++)
+        for (uint32_t j = 0; err == 0 && j < copy->column_count; j++)
+            err = widen_to_fit(&copy->columns[j], &table->history.list[i], msg);
+    return err;
+}
+
+void table_map_columns(const struct table *table, const struct schema *schema, uint32_t *indexes,
+                       uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        int at = schema_find_id(schema, table->schema.columns[indexes[i]].id);
+
+        TG_CHECK(at >= 0);
+        indexes[i] = (uint32_t)at;
+    }
+}
+
+static const char *placement_role(const struct table *table, uint32_t index)
+{
+    for (uint32_t i = 0; i < table->distribution_count; i++)
+        if (table->distribution[i] == index)
+            return "distribution";
+    for (uint32_t i = 0; i < table->partitions.column_count; i++)
+        if (table->partitions.columns[i] == index)
+            return "partition";
+    return NULL;
+}
+
+const char *table_column_role(const struct table *table, uint32_t index)
+{
+    return index < table->schema.key_count ? "key" : placement_role(table, index);
+}
+
+bool table_schemas_are_valid(const struct table *table)
+{
+    version_t previous = 0;
+
+    for (uint32_t i = 0; i < table->history.count; i++) {
+        const struct past_schema *past = &table->history.list[i];
+
+        if (past->until <= previous)
+            return false;
+        for (uint32_t j = 0; j < table->schema.column_count; j++)
+            if (placement_role(table, j) != NULL &&
+                schema_find_id(&past->schema, table->schema.columns[j].id) < 0)
+                return false;
+        previous = past->until;
+    }
+    return previous <= table->committed;
+}
+
+/* ---- Changing the schema ---- */
+
+void table_draft_schema(const struct table *table, const struct schema *from, struct schema *draft)
+{
+    TG_CHECK_MEMORY(schema_copy(from, draft) == 0);
+    draft->id = table->schema.id + 1;
+    draft->next_column_id = table->schema.next_column_id;
+}
+
+/* Returns how many were not marked yet. */
+static uint32_t mark_columns(const struct schema *schema, bool marked[COLUMN_IDS_MAX])
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < schema->column_count; i++) {
+        count += !marked[schema->columns[i].id];
+        marked[schema->columns[i].id] = true;
+    }
+    return count;
+}
+
+int table_check_schema_limits(const struct table *table, const struct schema *next,
+                              struct tg_errmsg *msg)
+{
+    bool stored[COLUMN_IDS_MAX] = {0};
+    uint32_t columns = mark_columns(next, stored);
+
+    for (uint32_t i = 0; i <= table->history.count; i++)
+        columns += mark_columns(schema_of(table, i), stored);
+    if (columns <= COLUMNS_MAX && table->history.count < PAST_SCHEMAS_MAX &&
+        schema_history_bytes(&table->history) < HISTORY_BYTES_MAX)
+        return 0;
+    return tg_fail(
+        msg, TG_REFUSED,
+        "the retained versions of table %s would exceed %d columns, %d schemas or %d bytes "
+        "of schemas; clean the table or drop savepoints first",
+        table->name, COLUMNS_MAX, PAST_SCHEMAS_MAX, HISTORY_BYTES_MAX);
+}
+
+void table_set_schema(struct table *table, const struct schema *draft)
+{
+    struct schema_history *history = &table->history;
+
+    TG_CHECK(history->count < PAST_SCHEMAS_MAX && table->committed > table->visible);
+    table_map_columns(table, draft, table->distribution, table->distribution_count);
+    table_map_columns(table, draft, table->partitions.columns, table->partitions.column_count);
+    history->list = state_realloc(history->list, history->count + 1, sizeof *history->list);
+    history->list[history->count++] = (struct past_schema){table->committed, table->schema};
+    table->schema = *draft;
+}
+
+int table_check_schema_restore(const struct table *table, version_t version, struct tg_errmsg *msg)
+{
+    const struct schema *restored = table_schema_at(table, version);
+
+    return restored == &table->schema ? 0 : table_check_schema_limits(table, restored, msg);
+}
+
+void table_restore_schema(struct table *table, version_t version)
+{
+    const struct schema *restored = table_schema_at(table, version);
+    const struct schema *current = &table->schema;
+    struct schema draft;
+
+    if (restored == current)
+        return;
+    table_draft_schema(table, restored, &draft);
+    for (uint32_t i = 0; i < draft.column_count; i++) {
+        struct schema_column *column = &draft.columns[i];
+        int at = schema_find_id(current, column->id);
+
+        column->typed_by = draft.id;
+        if (at < 0 || !type_equal(column->type, current->columns[at].type) ||
+            column->nullable != current->columns[at].nullable)
+            table->history.narrowed = table->committed;
+    }
+    table_set_schema(table, &draft);
+}
+
+void table_expire_schemas(struct table *table)
+{
+    struct schema_history *history = &table->history;
+    struct buf *expired = &table->retention.issued.expired_columns;
+    bool stored[COLUMN_IDS_MAX] = {0};
+    uint32_t kept = 0;
+    version_t from = 0;
+
+    for (uint32_t i = 0; i < history->count; i++) {
+        struct past_schema past = history->list[i];
+
+        if (retention_keeps_any(&table->retention.issued, from, past.until - 1))
+            history->list[kept++] = past;
+        else
+            schema_close(&past.schema);
+        from = past.until;
+    }
+    history->count = kept;
+    for (uint32_t i = 0; i <= kept; i++)
+        mark_columns(schema_of(table, i), stored);
+    buf_clear(expired);
+    for (uint32_t id = 1; id < table->schema.next_column_id; id++) {
+        if (stored[id])
+            continue;
+        while (expired->len <= id / 8 && expired->err == 0)
+            buf_append_u8(expired, 0);
+        TG_CHECK_MEMORY(expired->err == 0);
+        expired->data[id / 8] |= (uint8_t)(1u << id % 8);
+    }
+}
+
+void table_skip_schema_ids(struct table *table)
+{
+    table->schema.id += PAST_SCHEMAS_MAX;
+    table->schema.next_column_id =
+        MIN(table->schema.next_column_id + RECOVERY_SKIPPED_IDS, COLUMN_IDS_MAX);
+}
