@@ -22,6 +22,7 @@
 #include "participant/api/api.h"
 #include "participant/api/rpc_handlers.h"
 #include "participant/compact/compactor.h"
+#include "participant/index/indexer.h"
 #include "participant/ingest/load_memory.h"
 #include "participant/known_coordinators.h"
 #include "participant/link/live_requests.h"
@@ -51,6 +52,7 @@ struct participant {
     struct clone_source *source;
     struct scrubber *scrubber;
     struct compactor *compactor;
+    struct indexer *indexer;
     struct tablet_reader_pool *readers;
     struct read_pins pins;
     struct rpc_handlers handlers;
@@ -144,7 +146,10 @@ static int fill_heartbeat(void *data, struct msg_heartbeat *message)
     atomic_store(&p->reusable_bytes, store_reusable_bytes(p->store));
     message->disk_free_bytes += atomic_load(&p->reusable_bytes);
     atomic_store(&p->disk_free_bytes, message->disk_free_bytes);
-    return err != 0 ? err : compactor_report(p->compactor, message);
+    if (err == 0)
+        err = compactor_report(p->compactor, message);
+    indexer_report(p->indexer, message);
+    return err;
 }
 
 static void on_heartbeat_response(void *data, struct msg_heartbeat_reply *reply)
@@ -162,6 +167,7 @@ static void on_heartbeat_response(void *data, struct msg_heartbeat_reply *reply)
             gc_drop_tablet(p->gc, reply->dropped[i]);
     if (!p->stopping)
         compactor_on_heartbeat_response(p->compactor, reply);
+    indexer_on_heartbeat_response(p->indexer, reply);
     read_pins_set_epoch(&p->pins, reply->read_epoch);
     rowset_store_set_low_water(p->store, reply->txn_low_water);
     if (reply->coordinator_count > 0)
@@ -289,6 +295,8 @@ static int open_workers(struct participant *p, struct tg_errmsg *msg)
         err = open_clones(p);
     if (err == 0)
         err = open_compactor(p);
+    if (err == 0)
+        err = indexer_open(p->store, p->tablets, clock_system(), &p->indexer);
     if (err == 0 && (p->api.rowsets = api_rowsets_open(p->loop, p->store)) == NULL)
         err = TG_NOMEM;
     if (err == 0)
@@ -432,6 +440,7 @@ static void refresh_metrics(void *data)
         metric_counter("tidegate_clock_jumps_total", "jumps of this machine's wall clock", NULL, 0),
         p->clock_watch.jumps);
     refresh_compaction_metrics(p);
+    indexer_refresh_metrics(p->indexer);
     struct scrubber_state scrub;
     scrubber_get_state(p->scrubber, &scrub);
     metric_set_count(metric_counter("tidegate_scrub_passes", "completed scrub passes", NULL, 0),
@@ -599,6 +608,7 @@ static void close_rest(struct participant *p)
     if (p->coordinators != NULL)
         leader_client_close(p->coordinators);
     compactor_close(p->compactor); /* heartbeats use it until the loop stops */
+    indexer_close(p->indexer);
     store_close(p->store);
     loop_close(p->loop);
     live_requests_close(p->requests);

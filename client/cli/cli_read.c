@@ -19,7 +19,7 @@ struct read_flags {
     const char *limit;
     const char *format;
     bool in_order;
-    bool deleted;
+    bool deleted, explain;
     struct string_list from; /* also the key of a get */
     struct string_list to;
     const char *zone;
@@ -37,6 +37,7 @@ struct read_flags {
         {"table", 't', CLI_TEXT, &(read).table, 0, "NAME", "table"},                              \
         {"columns", 'c', CLI_TEXT, &(read).columns, 0, "A,B", "only these columns"},              \
         {"where", 0, CLI_TEXT, &(read).where, 0, "CONDITION", "only rows that match"},            \
+        {"explain", 0, CLI_BOOL, &(read).explain, 0, NULL, "count the blocks read and skipped"},  \
         {"timezone", 0, CLI_TEXT, &(read).zone, 0, "ZONE", "time zone (default +08:00)"},         \
         {"partitions", 0, CLI_TEXT, &(read).partitions, 0, "P,Q", "only these partitions"},       \
         {"limit", 'n', CLI_TEXT, &(read).limit, 0, "N", "maximum number of rows"},                \
@@ -89,6 +90,7 @@ static int print_page(struct client *client, const struct read_flags *read, cons
     cli_parameter(&target, "savepoint", read->savepoint);
     cli_parameter(&target, "order", read->in_order ? "key" : NULL);
     cli_parameter(&target, "include_deleted", read->deleted ? "true" : NULL);
+    cli_parameter(&target, "explain", read->explain ? "true" : NULL);
     cli_parameter(&target, "after", read->after);
     cli_parameter(&target, "until", read->until);
     cli_parameter(&target, "token", read->token);

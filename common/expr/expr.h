@@ -70,7 +70,7 @@ struct expr *expr_assign(struct expr_program *p, struct expr *value, struct colu
 void expr_begin(struct expr_program *p, uint32_t rows);
 /* Borrows `column` for this batch. It is first read by an expr_eval that depends on it. */
 void expr_feed(struct expr *input, const struct vector *column);
-/* The result is valid until the next call of expr_eval. */
+/* The result is valid for this batch; a constant one, until the next call of expr_eval. */
 const struct vector *expr_eval(struct expr_program *p, struct expr *e);
 
 #endif

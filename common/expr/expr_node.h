@@ -59,6 +59,7 @@ struct expr_function {
     double (*math)(double);
     bool sees_nulls; /* otherwise an argument without a value decides the row */
     bool is_random;
+    bool uses_time;                  /* the clock, the program's zone or the tz database */
     void (*prepare)(struct expr *e); /* may refine e->type, set e->data or call expr_fail */
     void (*release)(void *data);
     void (*batch)(struct expr *e, uint32_t rows); /* replaces the loop over `row` */

@@ -285,8 +285,8 @@ static uint8_t convert_tz(struct expr *e, const struct expr_value *v, struct exp
 }
 
 const struct expr_function EXPR_TIME[] = {
-    {"now current_timestamp", "|I:t", .row = now, .prepare = now_type},
-    {"curdate current_date", ":d", .row = now},
+    {"now current_timestamp", "|I:t", .row = now, .prepare = now_type, .uses_time = true},
+    {"curdate current_date", ":d", .row = now, .uses_time = true},
     {"date to_date", "t:d", .row = same_time},
     {"timestamp", "t:1", .row = same_time, .prepare = with_clock},
     {"year", "t:i", .row = field, .variant = 'Y'},
@@ -328,12 +328,15 @@ const struct expr_function EXPR_TIME[] = {
     {"date_trunc", "tS:1", .row = date_trunc, .prepare = find_unit},
     {"date_format", "ts:s", .row = date_format},
     {"str_to_date", "sS:t", .row = str_to_date, .prepare = parsed_type},
-    {"unix_timestamp", "|t:i", .row = unix_timestamp},
-    {"unix_timestamp", "sS:i", .row = parse_timestamp, .prepare = check_format},
-    {"from_unixtime from_second", "i:t", .row = from_epoch},
-    {"from_unixtime", "is:s", .row = format_epoch},
-    {"from_millisecond", "i:t", .row = from_epoch, .variant = 3, .prepare = epoch_type},
-    {"from_microsecond", "i:t", .row = from_epoch, .variant = 6, .prepare = epoch_type},
-    {"convert_tz", "tSS:1", .row = convert_tz, .prepare = open_zones, .release = close_zones},
+    {"unix_timestamp", "|t:i", .row = unix_timestamp, .uses_time = true},
+    {"unix_timestamp", "sS:i", .row = parse_timestamp, .prepare = check_format, .uses_time = true},
+    {"from_unixtime from_second", "i:t", .row = from_epoch, .uses_time = true},
+    {"from_unixtime", "is:s", .row = format_epoch, .uses_time = true},
+    {"from_millisecond", "i:t", .row = from_epoch, .variant = 3, .prepare = epoch_type,
+     .uses_time = true},
+    {"from_microsecond", "i:t", .row = from_epoch, .variant = 6, .prepare = epoch_type,
+     .uses_time = true},
+    {"convert_tz", "tSS:1", .row = convert_tz, .prepare = open_zones, .release = close_zones,
+     .uses_time = true},
     {0},
 };

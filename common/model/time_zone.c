@@ -235,7 +235,7 @@ static int read_zone(const char *name, struct time_zone *zone)
     return time_zone_decode(slice_of(bytes, len), zone);
 }
 
-int time_zone_open(const char *name, struct time_zone *zone)
+static int open_zone(const char *name, struct time_zone *zone)
 {
     bool from_utc = strncasecmp(name, "UTC", 3) == 0 || strncasecmp(name, "GMT", 3) == 0;
     const char *offset = from_utc ? name + 3 : name;
@@ -248,6 +248,15 @@ int time_zone_open(const char *name, struct time_zone *zone)
     if (strcasecmp(name, "CST") == 0) /* China Standard Time, as in Doris */
         name = "Asia/Shanghai";
     return is_zone_name(name) ? read_zone(name, zone) : TG_NOT_FOUND;
+}
+
+int time_zone_open(const char *name, struct time_zone *zone)
+{
+    int err = open_zone(name, zone);
+
+    if (err == 0)
+        memcpy(zone->name, name, strnlen(name, sizeof zone->name - 1));
+    return err;
 }
 
 /* ---- lookup ---- */

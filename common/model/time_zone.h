@@ -27,8 +27,11 @@ struct time_zone_period {
     int32_t offset;
 };
 
+enum { TIME_ZONE_NAME_BYTES = 128 };
+
 /* All zero is UTC. */
 struct time_zone {
+    char name[TIME_ZONE_NAME_BYTES];  /* as given to time_zone_open */
     struct time_zone_period *periods; /* history, ascending; owned */
     uint32_t period_count;
     /* The remaining fields apply after the last period. */

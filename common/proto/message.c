@@ -167,6 +167,8 @@ void msg_read_point_reply_init(struct msg_read_point_reply *reply)
 
 PART_DEFINE(read_bound, READ_BOUND_FIELDS);
 MESSAGE_DEFINE(msg_read_point, MSG_READ_POINT_FIELDS);
+PART_DEFINE(read_condition, READ_CONDITION_FIELDS);
+PART_DEFINE(read_stats, READ_STATS_FIELDS);
 PART_DEFINE(read_point_tablet, READ_POINT_TABLET_FIELDS, .validate = validate_read_point_tablet);
 PART_DEFINE(read_point_node, READ_POINT_NODE_FIELDS);
 PART_DEFINE(read_point_version, READ_POINT_VERSION_FIELDS);
@@ -200,6 +202,7 @@ PART_DEFINE(read_pin, READ_PIN_FIELDS);
 PART_DEFINE(work_totals, WORK_TOTALS_FIELDS);
 PART_DEFINE(history_span, HISTORY_SPAN_FIELDS);
 PART_DEFINE(replica_report, REPLICA_REPORT_FIELDS);
+PART_DEFINE(index_plan, INDEX_PLAN_FIELDS);
 PART_DEFINE(replica_order, REPLICA_ORDER_FIELDS);
 
 /* ---- msg_status.h ---- */

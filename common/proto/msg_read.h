@@ -5,9 +5,11 @@
 #define TG_COMMON_PROTO_MSG_READ_H
 
 #include "common/model/ids.h"
+#include "common/model/index.h"
 #include "common/model/partition.h"
 #include "common/model/row_key.h"
 #include "common/model/schema.h"
+#include "common/model/time_zone.h"
 #include "common/proto/message.h"
 
 /* ---- MSG_READ_POINT ---- */
@@ -99,7 +101,8 @@ RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
     F(ADDED(UINT(uint64_t)), read_epoch)                                                          \
     F(ADDED(UINT(version_t)),                                                                     \
       changes_after)     /* with_changes: changelogs have all later versions */                   \
-    F(ADDED(BOOL), more) /* `versions` is truncated */
+    F(ADDED(BOOL), more) /* `versions` is truncated */                                            \
+    F(ADDED(RECORD(index_list)), indexes)
 MESSAGE_DECLARE(msg_read_point_reply, MSG_READ_POINT_REPLY_FIELDS);
 
 /* Required before encoding: a zeroed schema is not a valid one. */
@@ -135,6 +138,22 @@ enum read_tablet_mode {
     READ_TABLET_CHANGES = 1 /* every row written in (after, version], in version order */
 };
 
+enum { READ_CONDITION_BYTES_MAX = 1024 * 1024 };
+
+/* Selects rows after they are merged. All zero selects all. */
+#define READ_CONDITION_FIELDS(F)                              \
+    F(TEXT(READ_CONDITION_BYTES_MAX), where)                  \
+    F(CHARS(TIME_ZONE_NAME_BYTES), time_zone) /* "" is UTC */ \
+    F(UINT(uint64_t), now_us)                                 \
+    F(RECORD(index_list), indexes) /* that the replica may use */
+RECORD_DECLARE(read_condition, READ_CONDITION_FIELDS);
+
+#define READ_STATS_FIELDS(F)                                      \
+    F(UINT(uint64_t), blocks_read)                                \
+    F(UINT(uint64_t), blocks_skipped) /* by key range or index */ \
+    F(UINT(uint64_t), rows_examined)  /* by the condition */
+RECORD_DECLARE(read_stats, READ_STATS_FIELDS);
+
 #define MSG_READ_TABLET_FIELDS(F)                                                                      \
     F(UINT(tablet_id), tablet)                                                                         \
     F(UINT(version_t), version)                                                                        \
@@ -155,16 +174,19 @@ enum read_tablet_mode {
     /* ROWS: if written_until is not 0, keys that no version in (written_after, written_until] wrote   \
      * may be left out. Which ones are depends only on that range, not on the replica or `version`. */ \
     F(ADDED(UINT(version_t)), written_after)                                                           \
-    F(ADDED(UINT(version_t)), written_until)
+    F(ADDED(UINT(version_t)), written_until)                                                           \
+    F(ADDED(RECORD(read_condition)), condition) /* ROWS only */
 MESSAGE_DECLARE(msg_read_tablet, MSG_READ_TABLET_FIELDS);
 
-/* The payload is one block (rowset_block.h), or empty if no rows remain. Errors: TG_BEHIND (the
+/* The payload is one block (rowset_block.h), or empty without rows. A read with a condition may
+ * return none before it is done, so that it responds in time. Errors: TG_BEHIND (the
  * replica has not bound the required version), TG_CORRUPT, TG_NOT_FOUND. */
 #define MSG_READ_TABLET_REPLY_FIELDS(F)                                       \
     F(UINT(uint64_t), rows)                                                   \
     F(UINT(uint64_t), digest) /* if requested: the sum of the rows' hashes */ \
     F(BOOL, done)                                                             \
-    F(BUF(READ_POSITION_MAX), position)
+    F(BUF(READ_POSITION_MAX), position)                                       \
+    F(ADDED(RECORD(read_stats)), stats) /* of this request */
 MESSAGE_DECLARE(msg_read_tablet_reply, MSG_READ_TABLET_REPLY_FIELDS);
 
 #endif

@@ -8,6 +8,7 @@
 #define TG_COMMON_PROTO_MSG_RETENTION_H
 
 #include "common/model/ids.h"
+#include "common/model/index.h"
 #include "common/model/retention.h"
 #include "common/proto/message.h"
 
@@ -46,8 +47,19 @@ enum { REPORT_SPANS_MAX = 16 };
     F(LIST(RECORD(history_span), span_count, REPORT_SPANS_MAX), spans) /* may overlap */        \
     F(RECORD(work_totals), compaction)                                                          \
     F(RECORD(work_totals), logcompaction)                                                       \
-    F(RECORD(work_totals), clean)
+    F(RECORD(work_totals), clean)                                                               \
+    /* indexes.changed_us and schema.id of the last index_plan that it finished. */             \
+    F(ADDED(UINT(uint64_t)), index_job) /* UINT64_MAX if it is empty */                         \
+    F(ADDED(UINT(uint32_t)), index_schema)
 RECORD_DECLARE(replica_report, REPLICA_REPORT_FIELDS);
+
+/* The indexes that a replica is to keep. */
+#define INDEX_PLAN_FIELDS(F)  \
+    F(RECORD(schema), schema) \
+    F(RECORD(index_list), indexes)
+RECORD_DECLARE(index_plan, INDEX_PLAN_FIELDS);
+
+enum { INDEX_PLAN_BYTES_MAX = 16 * 1024 * 1024 };
 
 /* Job numbers increase; 0 is no job. */
 #define REPLICA_ORDER_FIELDS(F)                                                                  \
@@ -56,7 +68,8 @@ RECORD_DECLARE(replica_report, REPLICA_REPORT_FIELDS);
     /* Flush the versions that are visible on receipt, and merge the runs as far as possible. */ \
     F(UINT(uint64_t), compact_job)                                                               \
     /* Adopt the record and remove all garbage, however little. */                               \
-    F(UINT(uint64_t), clean_job)
+    F(UINT(uint64_t), clean_job)                                                                 \
+    F(ADDED(BUF(INDEX_PLAN_BYTES_MAX)), index_plan) /* encoded; empty for no change */
 RECORD_DECLARE(replica_order, REPLICA_ORDER_FIELDS);
 
 #endif

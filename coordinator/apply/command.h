@@ -98,23 +98,24 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
     F(CHARS(NAME_BYTES), new_name)   /* RENAME_TABLE */
 
 /* The candidates are the live participants, in the leader's order of preference. */
-#define COMMAND_CREATE_TABLE_FIELDS(F)                                                   \
-    F(CHARS(NAME_BYTES), db)                                                             \
-    F(CHARS(NAME_BYTES), table)                                                          \
-    F(BOOL, if_not_exists)                                                               \
-    F(RECORD(schema), schema)                                                            \
-    F(ARRAY(UINT(uint32_t), distribution_count, COMMAND_DISTRIBUTION_MAX), distribution) \
-    F(UINT(uint32_t), bucket_count)                                                      \
-    F(UINT(uint8_t), replication)                                                        \
-    F(BOOL, write_all) /* write_quorum = all */                                          \
-    F(BOOL, occ)       /* concurrency = occ */                                           \
-    F(TEXT(TABLE_COMMENT_MAX), comment)                                                  \
-    F(ARRAY(UINT(node_id), candidate_count, NODES_MAX), candidates)                      \
-    F(INLINE(request_key), key)                                                          \
-    F(ADDED(RECORD(retention_change)), retention)                                        \
-    F(ADDED(RECORD(partition_map)), partitions)                                          \
-    F(ADDED(RECORD(dynamic_properties)), dynamic)                                        \
-    F(ADDED(RECORD(partition_map)), window) /* the dynamic partitions for the current date */
+#define COMMAND_CREATE_TABLE_FIELDS(F)                                                        \
+    F(CHARS(NAME_BYTES), db)                                                                  \
+    F(CHARS(NAME_BYTES), table)                                                               \
+    F(BOOL, if_not_exists)                                                                    \
+    F(RECORD(schema), schema)                                                                 \
+    F(ARRAY(UINT(uint32_t), distribution_count, COMMAND_DISTRIBUTION_MAX), distribution)      \
+    F(UINT(uint32_t), bucket_count)                                                           \
+    F(UINT(uint8_t), replication)                                                             \
+    F(BOOL, write_all) /* write_quorum = all */                                               \
+    F(BOOL, occ)       /* concurrency = occ */                                                \
+    F(TEXT(TABLE_COMMENT_MAX), comment)                                                       \
+    F(ARRAY(UINT(node_id), candidate_count, NODES_MAX), candidates)                           \
+    F(INLINE(request_key), key)                                                               \
+    F(ADDED(RECORD(retention_change)), retention)                                             \
+    F(ADDED(RECORD(partition_map)), partitions)                                               \
+    F(ADDED(RECORD(dynamic_properties)), dynamic)                                             \
+    F(ADDED(RECORD(partition_map)), window) /* the dynamic partitions for the current date */ \
+    F(ADDED(RECORD(index_list)), indexes)
 
 /* Adds, drops or truncates partitions, all or none. The last two use only their names and, if set,
  * their ids. */
@@ -144,6 +145,16 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
     F(UINT(table_id), table)          \
     F(UINT(uint64_t), job) /* 0 for an automatic clean */
 
+enum index_change { INDEX_CREATE, INDEX_DROP, INDEX_BUILD, INDEX_SET_BLOOM_FILTERS };
+
+#define COMMAND_INDEX_FIELDS(F)                                     \
+    F(UINT(table_id), table)                                        \
+    F(INLINE(request_key), key)                                     \
+    F(RANGE(enum index_change, 0, INDEX_SET_BLOOM_FILTERS), change) \
+    F(CHARS(NAME_BYTES), name)                                      \
+    F(BOOL, if_exists) /* or IF NOT EXISTS */                       \
+    F(RECORD(index_list), added)
+
 /* Issues the next record by which replicas delete. */
 #define COMMAND_CLEAN_END_FIELDS(F) \
     F(UINT(table_id), table)        \
@@ -151,7 +162,7 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
 
 #define COMMAND_JOB_REQUEST_FIELDS(F)                                                         \
     F(UINT(table_id), table)                                                                  \
-    F(RANGE(enum job_kind, 0, JOB_KINDS - 1), kind)                                           \
+    F(RANGE(enum job_kind, 0, JOB_CLEAN), kind)                                               \
     F(UINT(uint64_t), keep) /* versions that a clean keeps; 0 for what the properties keep */ \
     F(INLINE(request_key), key)
 
@@ -338,6 +349,8 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(HOLD_EXPIRE, 84, keep, apply_hold_expire, 1)                                             \
     BODY(clean_begin, COMMAND_CLEAN_BEGIN_FIELDS, )                                                \
         X(CLEAN_BEGIN, 85, clean_begin, apply_clean_begin, 1)                                      \
+    BODY(index, COMMAND_INDEX_FIELDS, )                                                            \
+        X(INDEX_CHANGE, 130, index, apply_index_change, 1, STATEMENT(index))                       \
     BODY(clean_end, COMMAND_CLEAN_END_FIELDS, )                                                    \
         X(CLEAN_END, 86, clean_end, apply_clean_end, 1)                                            \
     BODY(job_request, COMMAND_JOB_REQUEST_FIELDS, )                                                \

@@ -138,6 +138,7 @@ static struct table *build_table(const struct database *database,
     change_retention(table, &command->retention);
     table->partitions = partition_map_like(&command->partitions);
     table->dynamic = command->dynamic;
+    TG_CHECK_MEMORY(index_list_add_all(&table->indexes, &command->indexes) == 0);
     table->dynamic_seq = table->placement_epoch = 1;
     return table;
 }
@@ -147,6 +148,7 @@ static void add_table(struct state *state, struct table *table, const struct par
 {
     table->id = state->next_table++;
     table->created_us = state_take_time(state);
+    table->indexes.changed_us = table->indexes.count > 0 ? table->created_us : 0;
     catalog_add_table(&state->catalog, table);
     for (uint32_t i = 0; i < count; i++)
         partition_create(state, table, &partitions[i], placement);

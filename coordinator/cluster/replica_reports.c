@@ -6,6 +6,7 @@
 
 enum {
     PRUNE_MS = 60000,
+    ORDERED_PLAN_BYTES = 1024 * 1024, /* of index plans in one response; the rest follows later */
     ORDERED_VERSIONS_MAX = 256 * 1024 /* kept versions in one response; the rest follows later */
 };
 
@@ -160,6 +161,8 @@ void replica_reports_record(struct replica_reports *reports, const struct state 
 
 bool replica_report_has_done(const struct replica_report *report, const struct table_job *job)
 {
+    if (job->kind == JOB_INDEX)
+        return report->index_job >= job->id;
     return (job->kind == JOB_CLEAN ? report->clean_job : report->compact_job) >= job->id;
 }
 
@@ -182,10 +185,28 @@ static uint64_t next_job(const struct table_retention *retention,
     return id;
 }
 
+static bool needs_index_plan(const struct table *table, const struct replica_report *report)
+{
+    return table->indexes.changed_us != 0 && report->index_job != UINT64_MAX &&
+           (report->index_job != table->indexes.changed_us ||
+            report->index_schema != table->schema.id);
+}
+
+/* Returns the size of the plan. Without memory it is left out, and sent later. */
+static size_t add_index_plan(const struct table *table, struct replica_order *order)
+{
+    record_encode(index_plan_record, &(struct index_plan){table->schema, table->indexes},
+                  &order->index_plan);
+    if (order->index_plan.err != 0)
+        buf_close(&order->index_plan);
+    return order->index_plan.len;
+}
+
 int replica_orders_build(const struct state *state, const struct msg_heartbeat *message,
                          struct msg_heartbeat_reply *reply)
 {
     uint32_t versions = 0;
+    size_t plan_bytes = 0;
 
     for (uint32_t i = 0; i < message->report_count && versions < ORDERED_VERSIONS_MAX; i++) {
         const struct replica_report *report = &message->reports[i];
@@ -198,13 +219,16 @@ int replica_orders_build(const struct state *state, const struct msg_heartbeat *
                                       .compact_job = next_job(retention, report, JOB_COMPACT),
                                       .clean_job = next_job(retention, report, JOB_CLEAN)};
 
-        if (report->retention_seq >= retention->issued.seq && order.compact_job == 0 &&
+        bool indexes = plan_bytes < ORDERED_PLAN_BYTES && needs_index_plan(tablet->table, report);
+        if (!indexes && report->retention_seq >= retention->issued.seq && order.compact_job == 0 &&
             order.clean_job == 0)
             continue;
         if (reply->orders == NULL)
             reply->orders = calloc(message->report_count - i, sizeof *reply->orders);
         if (reply->orders == NULL || retention_copy(&order.retention, &retention->issued) != 0)
             return TG_NOMEM;
+        if (indexes)
+            plan_bytes += add_index_plan(tablet->table, &order);
         reply->orders[reply->order_count++] = order;
         versions += order.retention.kept_count +
                     (uint32_t)(order.retention.expired_columns.len / sizeof(version_t));

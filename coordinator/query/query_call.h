@@ -120,6 +120,7 @@ query_printer query_print_warnings;
 query_printer query_print_information;
 query_printer query_print_databases;
 query_printer query_print_tables;
+query_printer query_print_indexes;
 query_printer query_print_partitions;
 query_printer query_print_create_table;
 query_printer query_print_describe;

@@ -8,6 +8,7 @@
 #include "coordinator/query/query_call.h"
 #include "coordinator/query/query_result.h"
 #include "coordinator/query/table_text.h"
+#include "coordinator/sql/ddl_index.h"
 #include "coordinator/sql/variables.h"
 
 static int by_name(const void *a, const void *b)
@@ -188,6 +189,62 @@ int query_print_partitions(const struct query_call *call, struct json_writer *ou
     query_result_end(out, query_now_ms(call) - call->started_ms);
     free(sorted);
     return 0;
+}
+
+static void print_index(const struct table *table, const struct index_def *index,
+                        struct json_writer *out)
+{
+    struct buf text = BUF_INIT;
+    size_t len = 0;
+
+    ddl_index_print_terms(index, &table->schema, &text);
+    TG_CHECK_MEMORY(buf_cstr(&text) != NULL);
+    for (size_t i = 0; i <= text.len; i++) /* clients expect names without quotes */
+        if (text.data[i] != '`')
+            text.data[len++] = text.data[i];
+    const char *const cells[] = {
+        table->name,
+        "1",
+        index->name,
+        "1",
+        (const char *)text.data,
+        "",
+        "",
+        "",
+        "",
+        "",
+        index_method_name(index->method),
+        index->comment != NULL ? index->comment : "",
+        "",
+        table_job_find(&table->retention, index->job) != NULL ? "RUNNING" : "FINISHED"};
+    json_writer_array(out);
+    for (size_t i = 0; i < sizeof cells / sizeof *cells; i++)
+        json_writer_str(out, cells[i]);
+    json_writer_array_end(out);
+    buf_close(&text);
+}
+
+int query_print_indexes(const struct query_call *call, struct json_writer *out,
+                        struct tg_errmsg *msg)
+{
+    /* Doris's columns, then State. */
+    static const struct query_column columns[] = {
+        {"Table", "CHAR"},        {"Non_unique", "CHAR"},  {"Key_name", "CHAR"},
+        {"Seq_in_index", "CHAR"}, {"Column_name", "CHAR"}, {"Collation", "CHAR"},
+        {"Cardinality", "CHAR"},  {"Sub_part", "CHAR"},    {"Packed", "CHAR"},
+        {"Null", "CHAR"},         {"Index_type", "CHAR"},  {"Comment", "CHAR"},
+        {"Properties", "CHAR"},   {"State", "CHAR"}};
+    const struct table *table;
+    int err = query_find_table(call, &table, msg);
+
+    if (err != 0)
+        return err;
+    query_result_begin(out, columns, sizeof columns / sizeof columns[0]);
+    for (uint32_t i = 0; i < table->indexes.count; i++)
+        if (index_applies(&table->indexes.list[i], &table->schema))
+            print_index(table, &table->indexes.list[i], out);
+    query_result_end(out, query_now_ms(call) - call->started_ms);
+    return query_check_size(out, msg);
 }
 
 int query_print_describe(const struct query_call *call, struct json_writer *out,

@@ -5,6 +5,7 @@
 
 #include "common/base/check.h"
 #include "coordinator/query/query_call.h"
+#include "coordinator/sql/ddl_index.h"
 
 static bool is_publishing(const struct query_call *call)
 {
@@ -90,6 +91,7 @@ static void build_create_table(const struct query_call *call, const char *db,
     create->comment = ddl->comment;
     create->partitions = ddl->partitions;
     create->dynamic = ddl->dynamic;
+    create->indexes = ddl->indexes;
     build_window(call, &create->window);
     create->candidate_count = find_candidates(call, create->candidates);
 }
@@ -125,6 +127,44 @@ static void build_name(const struct query_call *call, const char *db, struct com
     memcpy(command->name.table, call->ddl.table, sizeof command->name.table);
     command->name.if_exists = call->ddl.if_exists;
     command->name.force = call->ddl.force;
+}
+
+static void propose_indexes(struct consensus_request *request, int err,
+                            const struct apply_result *result)
+{
+    static const enum index_change changes[] = {[DDL_CREATE_INDEX] = INDEX_CREATE,
+                                                [DDL_DROP_INDEX] = INDEX_DROP,
+                                                [DDL_BUILD_INDEX] = INDEX_BUILD,
+                                                [DDL_SET_BLOOM_FILTERS] = INDEX_SET_BLOOM_FILTERS};
+    struct query_call *call = request->data;
+    struct ddl *ddl = &call->ddl;
+    const struct table *table = NULL;
+    struct tg_errmsg msg = {{0}};
+
+    (void)result;
+    if (err == 0)
+        err = query_find_table(call, &table, &msg);
+    if (err == 0)
+        err = ddl_index_resolve(&ddl->indexes, &table->schema, &msg);
+    if (err != 0) {
+        query_fail(call, err, msg.text);
+        return;
+    }
+    struct command command = {.type = COMMAND_INDEX_CHANGE,
+                              .index = {.table = table->id,
+                                        .key = call->key,
+                                        .change = changes[ddl->kind],
+                                        .if_exists = ddl->if_exists,
+                                        .added = ddl->indexes}};
+    memcpy(command.index.name, ddl->index, sizeof ddl->index);
+    request->done = statement_applied;
+    consensus_propose(call->context.consensus, &command, request);
+}
+
+static void change_indexes(struct query_call *call)
+{
+    call->request.done = propose_indexes;
+    consensus_barrier(call->context.consensus, 0, &call->request);
 }
 
 static int parse_added(struct query_call *call, const struct table *table, struct tg_errmsg *msg)
@@ -200,6 +240,11 @@ static const struct statement_handler {
     [DDL_DROP_PARTITIONS] = {.run = change_partitions},
     [DDL_TRUNCATE_PARTITIONS] = {.run = change_partitions},
     [DDL_SHOW_PARTITIONS] = {.print = query_print_partitions},
+    [DDL_CREATE_INDEX] = {.run = change_indexes},
+    [DDL_DROP_INDEX] = {.run = change_indexes},
+    [DDL_BUILD_INDEX] = {.run = change_indexes},
+    [DDL_SET_BLOOM_FILTERS] = {.run = change_indexes},
+    [DDL_SHOW_INDEX] = {.print = query_print_indexes},
     [DDL_SHOW_DATABASES] = {.print = query_print_databases},
     [DDL_SHOW_TABLES] = {.print = query_print_tables},
     [DDL_SHOW_CREATE_TABLE] = {.print = query_print_create_table},

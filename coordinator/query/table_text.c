@@ -7,6 +7,7 @@
 #include "common/model/partition_key.h"
 #include "common/model/period.h"
 #include "coordinator/sql/ddl.h"
+#include "coordinator/sql/ddl_index.h"
 #include "coordinator/state/alloc.h"
 
 static void print_string(struct buf *out, const char *text)
@@ -63,6 +64,25 @@ static void print_columns(const struct schema *schema, const uint32_t *columns, 
     for (uint32_t i = 0; i < count; i++) {
         buf_append_str(out, i > 0 ? ", " : "");
         ddl_print_name(out, schema->columns[columns[i]].name);
+    }
+}
+
+static void print_indexes(const struct table *table, struct buf *out)
+{
+    for (uint32_t i = 0; i < table->indexes.count; i++) {
+        const struct index_def *index = &table->indexes.list[i];
+
+        if (!index_applies(index, &table->schema))
+            continue;
+        buf_append_str(out, ",\n  INDEX ");
+        ddl_print_name(out, index->name);
+        buf_append_str(out, " (");
+        ddl_index_print_terms(index, &table->schema, out);
+        buf_printf(out, ") USING %s", index_method_name(index->method));
+        if (index->comment != NULL) {
+            buf_append_str(out, " COMMENT ");
+            print_string(out, index->comment);
+        }
     }
 }
 
@@ -153,9 +173,10 @@ void table_text_print(const struct table *table, struct buf *out)
     buf_append_str(out, " (\n");
     for (uint32_t i = 0; i < schema_visible_count(schema); i++) {
         print_column(schema, &schema->columns[i], out);
-        buf_append_str(out, i + 1 < schema_visible_count(schema) ? ",\n" : "\n");
+        buf_append_str(out, i + 1 < schema_visible_count(schema) ? ",\n" : "");
     }
-    buf_append_str(out, ") ENGINE=OLAP\n");
+    print_indexes(table, out);
+    buf_append_str(out, "\n) ENGINE=OLAP\n");
     if (schema->key_count > 0) {
         buf_printf(out, "%s KEY(", key_model_name(schema->key_model));
         for (uint32_t i = 0; i < schema->key_count; i++) {

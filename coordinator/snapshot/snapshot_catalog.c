@@ -289,7 +289,8 @@ static RECORD_DEFINE(auto_range, AUTO_RANGE_FIELDS, );
     F(UINT(version_t), times_dropped)                                                        \
     F(CUSTOM(struct time_index, times_hooks), times)                                         \
     F(ADDED(LIST(RECORD(auto_range), auto_range_count, AUTO_RANGES_MAX)), auto_ranges)       \
-    F(ADDED(RECORD(schema_history)), history)
+    F(ADDED(RECORD(schema_history)), history)                                                \
+    F(ADDED(RECORD(index_list)), indexes)
 static RECORD_DEFINE(table, TABLE_FIELDS, .validate = validate_table);
 
 #define DATABASE_FIELDS(F)     \

@@ -8,6 +8,7 @@
 
 #include "common/expr/sql_lexer.h"
 #include "coordinator/sql/ddl_alter.h"
+#include "coordinator/sql/ddl_index.h"
 #include "coordinator/sql/ddl_partition.h"
 #include "coordinator/sql/ddl_table.h"
 
@@ -19,6 +20,7 @@ void ddl_close(struct ddl *ddl)
     free(ddl->comment);
     ddl->comment = NULL;
     buf_close(&ddl->no_effect);
+    record_close(index_list_record, &ddl->indexes);
 }
 
 const char *ddl_now_default_text(const struct schema_column *column)
@@ -78,8 +80,20 @@ static int parse_if(struct sql_lexer *lexer, struct ddl *ddl, bool create)
     return sql_lexer_expect(lexer, "EXISTS");
 }
 
+/* The rest of CREATE, DROP or BUILD INDEX, or of ALTER TABLE ... ADD or DROP INDEX. */
+static int parse_index(struct sql_lexer *lexer, struct ddl *ddl, enum ddl_kind kind)
+{
+    ddl->kind = kind;
+    ddl_index_parse_name(lexer, ddl);
+    if (ddl->table[0] == '\0' && sql_lexer_expect(lexer, "ON") == 0)
+        parse_table_name(lexer, ddl);
+    return kind == DDL_CREATE_INDEX ? ddl_index_parse_definition(lexer, ddl) : lexer->err;
+}
+
 static int parse_create(struct sql_lexer *lexer, struct ddl *ddl)
 {
+    if (sql_lexer_take(lexer, "INDEX"))
+        return parse_index(lexer, ddl, DDL_CREATE_INDEX);
     if (sql_lexer_take(lexer, "DATABASE") || sql_lexer_take(lexer, "SCHEMA")) {
         ddl->kind = DDL_CREATE_DATABASE;
         parse_if(lexer, ddl, true);
@@ -107,6 +121,8 @@ static int parse_add_or_drop(struct sql_lexer *lexer, struct ddl *ddl)
     bool add = sql_lexer_is(lexer, "ADD");
 
     sql_lexer_step(lexer);
+    if (sql_lexer_take(lexer, "INDEX"))
+        return parse_index(lexer, ddl, add ? DDL_CREATE_INDEX : DDL_DROP_INDEX);
     if (!take_partition_keyword(lexer))
         return ddl_alter_parse(lexer, add ? COLUMN_ADD : COLUMN_DROP, ddl);
     ddl->kind = add ? DDL_ADD_PARTITIONS : DDL_DROP_PARTITIONS;
@@ -141,6 +157,8 @@ static int parse_alter(struct sql_lexer *lexer, struct ddl *ddl)
 
 static int parse_drop(struct sql_lexer *lexer, struct ddl *ddl)
 {
+    if (sql_lexer_take(lexer, "INDEX"))
+        return parse_index(lexer, ddl, DDL_DROP_INDEX);
     bool database = sql_lexer_take(lexer, "DATABASE") || sql_lexer_take(lexer, "SCHEMA");
 
     if (!database && !sql_lexer_take(lexer, "TABLE"))
@@ -278,6 +296,14 @@ static int parse_show(struct sql_lexer *lexer, struct ddl *ddl)
         sql_lexer_expect(lexer, "FROM");
         return parse_table_name(lexer, ddl);
     }
+    if (sql_lexer_take(lexer, "INDEX") || sql_lexer_take(lexer, "INDEXES") ||
+        sql_lexer_take(lexer, "KEY") || sql_lexer_take(lexer, "KEYS")) {
+        ddl->kind = DDL_SHOW_INDEX;
+        if (!sql_lexer_take(lexer, "IN"))
+            sql_lexer_expect(lexer, "FROM");
+        parse_table_name(lexer, ddl);
+        return parse_from(lexer, ddl);
+    }
     if (sql_lexer_take(lexer, "TRANSACTION")) {
         ddl->kind = DDL_SHOW_TRANSACTION;
         parse_from(lexer, ddl);
@@ -300,6 +326,8 @@ static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
         return parse_alter(lexer, ddl);
     if (sql_lexer_take(lexer, "DROP"))
         return parse_drop(lexer, ddl);
+    if (sql_lexer_take(lexer, "BUILD") && sql_lexer_expect(lexer, "INDEX") == 0)
+        return parse_index(lexer, ddl, DDL_BUILD_INDEX);
     if (sql_lexer_take(lexer, "TRUNCATE")) {
         ddl->kind = DDL_TRUNCATE_TABLE;
         sql_lexer_expect(lexer, "TABLE");

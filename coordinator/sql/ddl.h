@@ -10,6 +10,7 @@
 #include "common/base/err.h"
 #include "common/model/dynamic_partition.h"
 #include "common/model/ids.h"
+#include "common/model/index.h"
 #include "common/model/schema.h"
 #include "common/model/schema_change.h"
 
@@ -28,6 +29,11 @@ enum ddl_kind {
     DDL_DROP_PARTITIONS,
     DDL_TRUNCATE_PARTITIONS,
     DDL_SHOW_PARTITIONS,
+    DDL_CREATE_INDEX,
+    DDL_DROP_INDEX,
+    DDL_BUILD_INDEX,
+    DDL_SET_BLOOM_FILTERS,
+    DDL_SHOW_INDEX,
     DDL_SHOW_DATABASES,
     DDL_SHOW_TABLES,
     DDL_SHOW_CREATE_TABLE,
@@ -76,6 +82,10 @@ struct ddl {
     uint64_t retention_seconds;
     uint64_t retention_versions; /* 0 = not given */
     struct buf no_effect;        /* ignored clauses and properties, each followed by a NUL; owned */
+    /* CREATE TABLE and statements on indexes */
+    char index[NAME_BYTES];
+    struct index_list indexes; /* to add; owned; see ddl_index_resolve */
+
     /* SHOW */
     bool full;
     enum ddl_filter filter;

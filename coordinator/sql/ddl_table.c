@@ -8,6 +8,7 @@
 #include <strings.h>
 
 #include "coordinator/sql/ddl_column.h"
+#include "coordinator/sql/ddl_index.h"
 #include "coordinator/sql/ddl_partition.h"
 #include "coordinator/sql/ddl_tuning.h"
 
@@ -109,6 +110,8 @@ static int apply_property(struct sql_lexer *lexer, struct ddl *ddl, const char *
         ddl->retention_versions = parse_count(lexer, name, value, 1);
     } else if (ddl_tuning_is_property(name)) {
         ddl_no_effect(ddl, "%s", name);
+    } else if (strcasecmp(name, DDL_BLOOM_PROPERTY) == 0) {
+        return ddl_index_parse_bloom_columns(lexer, ddl, value);
     } else if (strncasecmp(name, DYNAMIC_PREFIX, strlen(DYNAMIC_PREFIX)) == 0) {
         return ddl_partition_set_property(lexer, ddl, name, value);
     } else if (ddl->kind == DDL_ALTER_TABLE) {
@@ -158,6 +161,7 @@ int ddl_table_parse_properties(struct sql_lexer *lexer, struct ddl *ddl)
 {
     char *name = NULL;
     char *value = NULL;
+    uint32_t effective = 0;
 
     sql_lexer_expect(lexer, "(");
     while (lexer->err == 0 && !sql_lexer_is(lexer, ")")) {
@@ -170,12 +174,19 @@ int ddl_table_parse_properties(struct sql_lexer *lexer, struct ddl *ddl)
             lexer->token = start; /* errors point at the name */
             if (apply_property(lexer, ddl, name, value) == 0)
                 lexer->token = next;
+            effective += !ddl_tuning_is_property(name);
         }
         if (!sql_lexer_take(lexer, ","))
             break;
     }
     free(name);
     free(value);
+    if (ddl->kind == DDL_ALTER_TABLE && ddl->index[0] != '\0') {
+        ddl->kind = DDL_SET_BLOOM_FILTERS;
+        if (effective > 1)
+            sql_lexer_fail_at(lexer, TG_INVALID,
+                              "set " DDL_BLOOM_PROPERTY " in a statement of its own");
+    }
     return sql_lexer_expect(lexer, ")");
 }
 
@@ -261,8 +272,10 @@ int ddl_table_parse(struct sql_lexer *lexer, struct ddl *ddl)
     sql_lexer_reject(lexer, "CREATE TABLE", (const char *const[]){"LIKE", "AS SELECT", NULL});
     sql_lexer_expect(lexer, "(");
     do {
-        if (!ddl_tuning_take_index(lexer, ddl))
+        if (!sql_lexer_take(lexer, "INDEX"))
             ddl_column_parse(lexer, schema);
+        else if (ddl_index_parse_name(lexer, ddl) == 0)
+            ddl_index_parse_definition(lexer, ddl);
     } while (sql_lexer_take(lexer, ",") && !sql_lexer_is(lexer, ")"));
     sql_lexer_expect(lexer, ")");
     while (lexer->err == 0 && lexer->token.kind != SQL_END && !sql_lexer_is(lexer, ";"))
@@ -273,7 +286,8 @@ int ddl_table_parse(struct sql_lexer *lexer, struct ddl *ddl)
         default_keys(schema);
     if (ddl_column_resolve_rules(lexer, schema, ddl->sequence_column) != 0)
         return lexer->err;
-    if (schema_validate(schema, &reason) != 0)
+    if (schema_validate(schema, &reason) != 0 ||
+        ddl_index_resolve(&ddl->indexes, schema, &reason) != 0)
         return sql_lexer_fail_at(lexer, TG_INVALID, "%s", reason.text);
     if (ddl->distribution_count == 0)
         default_distribution(ddl);

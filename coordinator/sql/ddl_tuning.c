@@ -29,7 +29,6 @@ void ddl_no_effect(struct ddl *ddl, const char *format, ...)
 bool ddl_tuning_is_property(const char *name)
 {
     static const char *const names[] = {"auto_analyze_policy",
-                                        "bloom_filter_columns",
                                         "bloom_filter_fpp",
                                         "colocate_with",
                                         "compaction_policy",
@@ -93,7 +92,7 @@ static void skip_string(struct sql_lexer *lexer)
     sql_lexer_step(lexer);
 }
 
-static void skip_properties(struct sql_lexer *lexer)
+void ddl_tuning_skip_properties(struct sql_lexer *lexer)
 {
     if (!sql_lexer_take(lexer, "PROPERTIES"))
         return;
@@ -131,25 +130,6 @@ static void skip_definition(struct sql_lexer *lexer, struct ddl *ddl, const char
     skip_columns(lexer, &ddl->schema);
 }
 
-bool ddl_tuning_take_index(struct sql_lexer *lexer, struct ddl *ddl)
-{
-    char method[NAME_BYTES];
-
-    if (!sql_lexer_take(lexer, "INDEX"))
-        return false;
-    if (sql_lexer_take(lexer, "IF")) {
-        sql_lexer_expect(lexer, "NOT");
-        sql_lexer_expect(lexer, "EXISTS");
-    }
-    skip_definition(lexer, ddl, "INDEX");
-    if (sql_lexer_take(lexer, "USING"))
-        sql_lexer_name(lexer, "an index type", method, sizeof method);
-    skip_properties(lexer);
-    if (sql_lexer_take(lexer, "COMMENT"))
-        skip_string(lexer);
-    return true;
-}
-
 bool ddl_tuning_take_clause(struct sql_lexer *lexer, struct ddl *ddl)
 {
     bool cluster = sql_lexer_take(lexer, "CLUSTER");
@@ -167,7 +147,7 @@ bool ddl_tuning_take_clause(struct sql_lexer *lexer, struct ddl *ddl)
         skip_definition(lexer, ddl, "ROLLUP");
         if (sql_lexer_take(lexer, "DUPLICATE") && sql_lexer_expect(lexer, "KEY") == 0)
             skip_columns(lexer, &ddl->schema);
-        skip_properties(lexer);
+        ddl_tuning_skip_properties(lexer);
     } while (sql_lexer_take(lexer, ","));
     sql_lexer_expect(lexer, ")");
     return true;

@@ -154,6 +154,7 @@ void table_free(struct table *table)
     time_index_close(&table->times);
     free(table->distribution);
     free(table->comment);
+    record_close(index_list_record, &table->indexes);
     record_close(table_retention_record, &table->retention);
     schema_close(&table->schema);
     record_close(schema_history_record, &table->history);
@@ -279,6 +280,7 @@ uint64_t catalog_bytes(const struct catalog *catalog)
 {
     uint64_t bytes = 0;
     for (const struct table *table = catalog->tables; table != NULL; table = table->hh.next) {
+        bytes += index_list_bytes(&table->indexes);
         bytes += sizeof *table + (table->comment != NULL ? strlen(table->comment) : 0) +
                  table->truncation_count * sizeof(version_t) + time_index_bytes(&table->times) +
                  table_retention_bytes(&table->retention) + partitions_bytes(&table->partitions) +

@@ -130,6 +130,7 @@ struct table {
     uint64_t dynamic_seq; /* incremented when they change */
     uint64_t created_us;
     struct table_retention retention;
+    struct index_list indexes; /* may include some whose columns were dropped */
     uint64_t placement_epoch;
     uint32_t tablet_count;
     struct tablet **tablets; /* by partition and bucket, and so by id; owned */

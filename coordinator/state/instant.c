@@ -148,6 +148,7 @@ const char *instant_action_name(enum instant_action action)
                                                           [INSTANT_COMPACTION] = "compaction",
                                                           [INSTANT_LOGCOMPACTION] = "logcompaction",
                                                           [INSTANT_CLEAN] = "clean",
+                                                          [INSTANT_INDEXING] = "indexing",
                                                           [INSTANT_SAVEPOINT] = "savepoint",
                                                           [INSTANT_ARCHIVE] = "archive",
                                                           [INSTANT_COMMIT] = "commit"};

@@ -19,6 +19,7 @@ enum instant_action {
     INSTANT_SAVEPOINT,
     INSTANT_ARCHIVE,
     INSTANT_COMMIT, /* a load into merge-on-write tables only */
+    INSTANT_INDEXING,
     INSTANT_ACTION_END
 };
 enum instant_state { INSTANT_REQUESTED = 1, INSTANT_INFLIGHT, INSTANT_COMPLETED };

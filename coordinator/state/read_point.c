@@ -238,6 +238,8 @@ static int fill_table(const struct table *table, bool with_changes,
     reply->tablets = calloc(table->tablet_count + 1, sizeof *reply->tablets);
     if (reply->distribution == NULL || reply->tablets == NULL)
         return TG_NOMEM;
+    if (index_list_add_all(&reply->indexes, &table->indexes) != 0)
+        return TG_NOMEM;
     reply->distribution_count = table->distribution_count;
     memcpy(reply->distribution, table->distribution, table->distribution_count * sizeof(uint32_t));
     reply->partitions = partition_map_like(&table->partitions);

@@ -35,9 +35,9 @@ RECORD_DECLARE(savepoint, SAVEPOINT_FIELDS);
     F(UINT(uint64_t), expires_ms) /* in elapsed time */
 RECORD_DECLARE(hold, HOLD_FIELDS);
 
-enum job_kind { JOB_COMPACT, JOB_CLEAN, JOB_KINDS };
+enum job_kind { JOB_COMPACT, JOB_CLEAN, JOB_INDEX, JOB_KINDS };
 
-/* A requested compaction or clean that has not completed. */
+/* A requested compaction, clean or index build that has not completed. */
 #define TABLE_JOB_FIELDS(F)                                                 \
     F(UINT(uint64_t), id) /* the requested time of its instant */           \
     F(RANGE(enum job_kind, 0, JOB_KINDS - 1), kind)                         \

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The where= parameter of a read. It sees rows after they are merged, so an older row of a key never
- * stands in for a newer one that does not match. */
+/* The where= parameter of a change feed. Other reads are filtered by the replicas (tablet_scan.h). */
 #ifndef TG_PARTICIPANT_READ_READ_FILTER_H
 #define TG_PARTICIPANT_READ_READ_FILTER_H
 

@@ -2,7 +2,7 @@
 /* Formats the result of a scan, get or range read. */
 #include "participant/read/read_output.h"
 
-#include "participant/read/read_filter.h"
+#include <inttypes.h>
 
 enum { SMALL_READ_ROWS = 65536 };
 
@@ -13,10 +13,9 @@ struct output {
     struct result_writer writer;
     const struct read_sink *sink;
     struct buf text;
-    struct read_filter *filter; /* NULL without where= */
-    uint64_t rows_seen;         /* by the filter */
+
+    struct read_stats stats;
     uint64_t rows_written;
-    bool limited; /* the limit is reached */
     bool *overflow;
 };
 
@@ -33,33 +32,18 @@ static int flush(struct output *out)
     return out->sink->write(out->sink->data, &out->text);
 }
 
-static int filter_batch(struct output *out, const struct vector *columns, uint32_t rows)
-{
-    /* With a filter, little output no longer implies little work. */
-    if (out->filter != NULL && out->overflow != NULL &&
-        (out->rows_seen += rows) > SMALL_READ_ROWS) {
-        *out->overflow = true;
-        return TG_LIMIT;
-    }
-    return read_filter_run(out->filter, columns, rows);
-}
-
 static int write_rows(void *data, const struct vector *columns, const struct vector *versions,
                       uint32_t rows)
 {
     struct output *out = data;
     int sign = out->terms->delete_sign;
-    int err = filter_batch(out, columns, rows);
+    int err = 0;
 
     (void)versions;
-    for (uint32_t row = 0; row < rows && err == 0 && !out->limited; row++) {
+    out->rows_written += rows;
+    for (uint32_t row = 0; row < rows && err == 0 && !out->request->explain; row++) {
         struct result_prefix prefix = {"", ""};
 
-        if (out->filter != NULL) {
-            if ((err = read_filter_selects(out->filter, row)) <= 0)
-                continue;
-            out->limited = ++out->rows_written == out->request->limit;
-        }
         if (sign >= 0 && out->request->include_deleted) {
             bool deleted = *(const int8_t *)vector_fixed(&columns[sign], row) != 0;
 
@@ -69,7 +53,17 @@ static int write_rows(void *data, const struct vector *columns, const struct vec
         result_writer_row(&out->writer, columns, row, &prefix, &out->text);
         err = flush(out);
     }
-    return err == 0 && out->limited ? TG_LIMIT : err;
+    return err;
+}
+
+static void write_stats(struct output *out)
+{
+    buf_printf(&out->text,
+               "{\"rows\":%" PRIu64 ",\"tablets_read\":%u,\"tablets_skipped\":%u,"
+               "\"blocks_read\":%" PRIu64 ",\"blocks_skipped\":%" PRIu64 "}\n",
+               out->rows_written, out->terms->tablet_count,
+               out->point->tablet_count - out->terms->tablet_count, out->stats.blocks_read,
+               out->stats.blocks_skipped);
 }
 
 static int run_rows(struct output *out, const struct table_reader_context *context,
@@ -87,13 +81,20 @@ static int run_rows(struct output *out, const struct table_reader_context *conte
         .tablets = out->terms->tablets,
         .from = slice_of(out->terms->from.data, out->terms->from.len),
         .to = slice_of(out->terms->to.data, out->terms->to.len),
-        .limit = out->filter != NULL ? 0 : request->limit,
+        .condition = &out->terms->condition,
+        .stats = &out->stats,
+        .examined_max = out->overflow != NULL ? SMALL_READ_ROWS : 0,
+        .limit = request->limit,
         .stop = out->sink->stop,
     };
 
     int err = table_reader_run(context, &read, write_rows, out, msg);
-    if (err == TG_LIMIT && out->limited && (out->overflow == NULL || !*out->overflow))
-        return 0;
+
+    if (err == TG_LIMIT && out->overflow != NULL)
+        *out->overflow = true;
+    if (err == 0 && request->explain)
+        write_stats(out);
+
     return err;
 }
 
@@ -111,15 +112,12 @@ int read_output_run(const struct table_reader_context *context, const struct rea
 
     int err = read_terms_resolve(request, point, &terms, msg);
     if (err == 0)
-        err = read_filter_open(request, &point->schema, &terms, &out->filter, msg);
-    if (err == 0)
         err = result_writer_open(&out->writer, request->format, terms.output, terms.output_count);
     if (err == 0) {
         sink->describe(sink->data, point, NULL);
         err = run_rows(out, context, msg);
     }
     result_writer_close(&out->writer);
-    read_filter_close(out->filter);
     read_terms_close(&terms);
     if (err == 0)
         err = out->text.err;

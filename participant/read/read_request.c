@@ -343,6 +343,12 @@ static int get_all(struct parser *p, struct read_request *request)
         err = get_time_zone(p, &request->zone);
     if (err == 0)
         err = get_where(p, &request->where);
+    if (err == 0)
+        err = get_bool(p, "ignore_indexes", &request->ignore_indexes);
+    if (err == 0)
+        err = get_bool(p, "explain", &request->explain);
+    if (request->explain)
+        request->format = RESULT_JSON;
     if (err == 0 && (err = get(p, "columns")) == 0)
         memcpy(request->columns, p->text, sizeof request->columns);
     err = err == TG_NOT_FOUND ? 0 : err;
@@ -366,12 +372,13 @@ static int get_all(struct parser *p, struct read_request *request)
 #define COMMON_PARAMETERS                                                               \
     "version", "as_of", "savepoint", "columns", "where", "timezone", "limit", "format", \
         "consistency", "include_deleted", "partitions"
+#define ROW_PARAMETERS COMMON_PARAMETERS, "order", "ignore_indexes", "explain"
 
 const char *const *read_request_parameters(enum read_kind kind, size_t *count)
 {
-    static const char *const scan[] = {COMMON_PARAMETERS, "order"};
-    static const char *const get[] = {COMMON_PARAMETERS, "order", "key"};
-    static const char *const range[] = {COMMON_PARAMETERS, "order", "from", "to"};
+    static const char *const scan[] = {ROW_PARAMETERS};
+    static const char *const get[] = {ROW_PARAMETERS, "key"};
+    static const char *const range[] = {ROW_PARAMETERS, "from", "to"};
     static const char *const changes[] = {COMMON_PARAMETERS, "after", "until", "token",
                                           "wait_ms",         "mode",  "before"};
     static const char *const history[] = {COMMON_PARAMETERS, "after", "until",

@@ -44,6 +44,8 @@ struct read_request {
     uint64_t limit;                /* 0 = all */
     struct sql_tree where;         /* empty if absent; owned */
     uint64_t now_us;               /* for now() in `where`; the caller sets it */
+    bool ignore_indexes;
+    bool explain; /* return statistics instead of the rows */
     bool in_key_order;
     bool include_deleted;
     enum result_format format;
@@ -72,10 +74,11 @@ struct read_terms {
     uint32_t column_count;
     uint32_t *ids; /* the output columns, then the delete sign; space for all columns; owned */
     uint32_t output_count;
-    struct result_column *output; /* names point into the schema: owned */
-    int delete_sign;              /* index in ids, -1 if not read */
-    int rules;                    /* likewise */
-    struct buf from, to;          /* encoded keys: owned */
+    struct result_column *output;    /* names point into the schema: owned */
+    int delete_sign;                 /* index in ids, -1 if not read */
+    int rules;                       /* likewise */
+    struct buf from, to;             /* encoded keys: owned */
+    struct read_condition condition; /* not for changes; owns only `where` */
     uint32_t tablet_count;
     uint32_t *tablets; /* indexes of the point's tablets that can hold matching rows; owned */
     bool *named;       /* per partition of the point; owned; NULL = all */

@@ -167,21 +167,8 @@ static bool hash_key(const struct msg_read_point_reply *point, const struct key 
     return true;
 }
 
-/* Feed tokens count rows that do not match too, and deletes may be returned without matching. */
-static bool may_match(const struct read_request *request, const struct msg_read_point_reply *point,
-                      const struct partition *partition)
-{
-    const struct partition_map *map = &point->partitions;
-
-    if (request->where.root == NULL || map->kind == PARTITION_NONE ||
-        request->kind == READ_CHANGES || request->include_deleted)
-        return true;
-    return where_may_match(request->where.root, &point->schema.columns[map->columns[0]], partition);
-}
-
 /* For a get, `from` and `to` are the same object. */
-static int select_tablets(const struct read_request *request,
-                          const struct msg_read_point_reply *point, const struct key *from,
+static int select_tablets(const struct msg_read_point_reply *point, const struct key *from,
                           const struct key *to, struct read_terms *terms)
 {
     const struct partition_map *map = &point->partitions;
@@ -202,8 +189,7 @@ static int select_tablets(const struct read_request *request,
         const struct partition *partition = &map->list[i];
 
         if (partition->bucket_count == 0 || (terms->named != NULL && !terms->named[i]) ||
-            !partition_overlaps(partition, buf_slice(&low), buf_slice(&high)) ||
-            !may_match(request, point, partition))
+            !partition_overlaps(partition, buf_slice(&low), buf_slice(&high)))
             continue;
         uint32_t first = has_hash ? row_key_bucket(hash, partition->bucket_count) : 0;
         for (uint32_t bucket = first; bucket < (has_hash ? first + 1 : partition->bucket_count);
@@ -249,7 +235,7 @@ static int select_keys(const struct read_request *request, const struct msg_read
     if (err == 0)
         err = check_key(&terms->to, msg);
     if (err == 0)
-        err = select_tablets(request, point, &from, end, terms);
+        err = select_tablets(point, &from, end, terms);
     key_close(&from);
     key_close(&to);
     return err;
@@ -297,13 +283,18 @@ int read_terms_resolve(const struct read_request *request, const struct msg_read
                            "use format=csv, or omit the column with columns=",
                            terms->output[i].name);
     err = select_partitions(request, &point->partitions, terms, msg);
-    return err != 0 ? err : select_keys(request, point, terms, msg);
+    if (err == 0)
+        err = select_keys(request, point, terms, msg);
+    /* Feed tokens count rows that do not match too. */
+    return err != 0 || request->kind == READ_CHANGES ? err
+                                                     : where_prune(request, point, terms, msg);
 }
 
 void read_terms_close(struct read_terms *terms)
 {
     free(terms->tablets);
     free(terms->named);
+    free(terms->condition.where);
     free(terms->ids);
     free(terms->output);
     buf_close(&terms->from);

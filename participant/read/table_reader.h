@@ -45,8 +45,11 @@ struct table_read {
     bool include_deleted;
     bool in_key_order; /* merge the tablets instead of concatenating them */
     uint32_t tablet_count;
-    const uint32_t *tablets; /* ascending indexes into the point's; NULL = all */
-    struct slice from, to;   /* encoded keys: [from, to) */
+    const uint32_t *tablets;                /* ascending indexes into the point's; NULL = all */
+    struct slice from, to;                  /* encoded keys: [from, to) */
+    const struct read_condition *condition; /* READ_TABLET_ROWS; may be NULL */
+    struct read_stats *stats;               /* if not NULL, the work is added to it */
+    uint64_t examined_max;   /* if not 0, TG_LIMIT once stats->rows_examined exceeds it */
     uint64_t limit;          /* rows; 0 = all */
     const atomic_bool *stop; /* optional cancellation flag, checked between blocks */
     struct unresponsive_nodes *unresponsive; /* optional; shares them with related reads */

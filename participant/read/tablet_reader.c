@@ -13,14 +13,14 @@
 #include "common/base/log.h"
 #include "common/base/thread_pool.h"
 #include "common/model/rowset_block.h"
-#include "participant/tablet/tablet_cursor.h"
+#include "participant/index/tablet_scan.h"
 
 /* ---- Cursor cache, oldest entry first ---- */
 
 struct cached {
     struct digest key; /* of the request expected next */
     struct msg_read_tablet message;
-    struct tablet_cursor *cursor;
+    struct tablet_scan *cursor;
     uint64_t since_ms;
 };
 
@@ -62,7 +62,7 @@ static int key_of(const struct msg_read_tablet *message, struct digest *key)
 
 static void cached_close(struct cached *cached)
 {
-    tablet_cursor_close(cached->cursor);
+    tablet_scan_close(cached->cursor);
     msg_read_tablet_close(&cached->message);
 }
 
@@ -152,7 +152,7 @@ static uint64_t sum_hashes(const struct vector *const *columns, uint32_t count, 
     return sum;
 }
 
-static int encode_rows(struct tablet_cursor *cursor, const struct msg_read_tablet *message,
+static int encode_rows(struct tablet_scan *cursor, const struct msg_read_tablet *message,
                        uint32_t max, struct block_encoder *encoder, struct vector *vectors,
                        uint32_t *ids, uint32_t *rows, uint64_t *digest, struct buf *payload,
                        struct tg_errmsg *msg)
@@ -160,7 +160,7 @@ static int encode_rows(struct tablet_cursor *cursor, const struct msg_read_table
     bool changes = message->mode == READ_TABLET_CHANGES;
     uint32_t count = message->column_count;
     const struct vector *columns[COLUMNS_MAX + 3];
-    int err = tablet_cursor_next(cursor, max, vectors, changes ? &vectors[count] : NULL, rows, msg);
+    int err = tablet_scan_next(cursor, max, vectors, changes ? &vectors[count] : NULL, rows, msg);
 
     if (err != 0 || *rows == 0)
         return err;
@@ -177,7 +177,7 @@ static int encode_rows(struct tablet_cursor *cursor, const struct msg_read_table
     return err == 0 ? 0 : tg_fail(msg, err, "could not encode rows");
 }
 
-static int read_block(struct tablet_cursor *cursor, const struct msg_read_tablet *message,
+static int read_block(struct tablet_scan *cursor, const struct msg_read_tablet *message,
                       struct block_encoder *encoder, struct msg_read_tablet_reply *reply,
                       struct buf *payload, struct tg_errmsg *msg)
 {
@@ -192,7 +192,7 @@ static int read_block(struct tablet_cursor *cursor, const struct msg_read_tablet
     int err = vectors == NULL || ids == NULL ? TG_NOMEM : 0;
     if (err == 0) {
         for (uint32_t i = 0; i < columns; i++)
-            vector_init(&vectors[i], tablet_cursor_type(cursor, i));
+            vector_init(&vectors[i], tablet_scan_type(cursor, i));
         vector_init(&vectors[columns], (struct column_type){.kind = TYPE_BIGINT});
         err = encode_rows(cursor, message, max, encoder, vectors, ids, &rows, &reply->digest,
                           payload, msg);
@@ -201,8 +201,9 @@ static int read_block(struct tablet_cursor *cursor, const struct msg_read_tablet
     }
     if (err == 0) {
         reply->rows = rows;
-        reply->done = rows == 0 || tablet_cursor_is_done(cursor);
-        tablet_cursor_position(cursor, &reply->position);
+        reply->done = tablet_scan_is_done(cursor);
+        tablet_scan_take_stats(cursor, &reply->stats);
+        tablet_scan_position(cursor, &reply->position);
         err = reply->position.err;
     }
     free(vectors);
@@ -224,7 +225,7 @@ static int read_job(struct tablet_reader_pool *pool, struct job *job, struct blo
     if (err == 0 && (job->message.position.len == 0 || !cache_take(pool, &key, &cached))) {
         cached.message = job->message;
         memset(&job->message, 0, sizeof job->message);
-        err = tablet_cursor_open(pool->store, pool->tablets, &cached.message, &cached.cursor, msg);
+        err = tablet_scan_open(pool->store, pool->tablets, &cached.message, &cached.cursor, msg);
     } else if (err == 0) {
         cached.message.row_limit = job->message.row_limit;
     }

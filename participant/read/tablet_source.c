@@ -8,8 +8,8 @@
 #include "common/base/log.h"
 #include "common/model/rowset_block.h"
 #include "common/proto/message.h"
+#include "participant/index/tablet_scan.h"
 #include "participant/read/tablet_reader.h"
-#include "participant/tablet/tablet_cursor.h"
 
 static bool is_unresponsive(const struct unresponsive_nodes *unresponsive, node_id node)
 {
@@ -54,6 +54,8 @@ int tablet_source_open(struct tablet_source *source, const struct table_reader_c
     source->point = read->point;
     source->tablet = tablet;
     source->stop = read->stop;
+    source->stats = read->stats;
+    source->examined_max = read->examined_max;
     source->unresponsive = unresponsive;
     version_t after = read->mode == READ_TABLET_CHANGES ? read->point->after : 0;
     version_t until = read->point->version;
@@ -75,6 +77,8 @@ int tablet_source_open(struct tablet_source *source, const struct table_reader_c
     message->columns = (uint32_t *)columns;
     message->include_deleted = read->include_deleted;
     message->in_key_order = read->in_key_order;
+    if (read->condition != NULL)
+        message->condition = *read->condition;
     buf_append(&message->from, read->from.data, read->from.len);
     buf_append(&message->to, read->to.data, read->to.len);
     return message->from.err != 0 ? message->from.err : message->to.err;
@@ -82,7 +86,7 @@ int tablet_source_open(struct tablet_source *source, const struct table_reader_c
 
 void tablet_source_suspend(struct tablet_source *source)
 {
-    tablet_cursor_close(source->cursor);
+    tablet_scan_close(source->cursor);
     block_decoder_close(source->decoder);
     source->cursor = NULL;
     source->decoder = NULL;
@@ -103,20 +107,22 @@ static int next_local(struct tablet_source *source, uint32_t max, struct vector 
     int err = 0;
 
     if (source->cursor == NULL)
-        err = tablet_cursor_open(source->context->store, source->context->tablets, &source->message,
-                                 &source->cursor, msg);
+        err = tablet_scan_open(source->context->store, source->context->tablets, &source->message,
+                               &source->cursor, msg);
     if (err == 0)
-        err = tablet_cursor_next(source->cursor, max, out, versions, rows, msg);
+        err = tablet_scan_next(source->cursor, max, out, versions, rows, msg);
     if (err == TG_CORRUPT || err == TG_NOT_FOUND)
         tablet_set_suspect(source->context->tablets, source->message.tablet);
     if (err != 0) {
-        tablet_cursor_close(source->cursor); /* the next replica resumes at message.position */
+        tablet_scan_close(source->cursor); /* the next replica resumes at message.position */
         source->cursor = NULL;
         return err;
     }
-    source->done = *rows == 0 || tablet_cursor_is_done(source->cursor);
+    source->done = tablet_scan_is_done(source->cursor);
+    if (source->stats != NULL)
+        tablet_scan_take_stats(source->cursor, source->stats);
     buf_clear(&source->message.position);
-    tablet_cursor_position(source->cursor, &source->message.position);
+    tablet_scan_position(source->cursor, &source->message.position);
     return source->message.position.err;
 }
 
@@ -176,10 +182,19 @@ static int next_from_peer(struct tablet_source *source, uint32_t max, struct vec
         err = msg_read_tablet_reply_decode(slice_of(reply_head.data, reply_head.len), &reply);
     if (err == 0 && reply.rows > 0)
         err = decode_block(source, slice_of(payload.data, payload.len), out, versions, rows, msg);
-    if (err == 0 && (reply.rows != *rows || *rows > max || (*rows == 0 && !reply.done)))
+    bool advanced =
+        *rows > 0 || reply.done ||
+        (source->message.condition.where != NULL &&
+         !slice_equal(buf_slice(&reply.position), buf_slice(&source->message.position)));
+    if (err == 0 && (reply.rows != *rows || *rows > max || !advanced))
         err = tg_fail(msg, TG_CORRUPT,
                       "participant %u sent an invalid block: %u rows, limit %u, header says %lu",
                       node, *rows, max, reply.rows);
+    if (err == 0 && source->stats != NULL) {
+        source->stats->blocks_read += reply.stats.blocks_read;
+        source->stats->blocks_skipped += reply.stats.blocks_skipped;
+        source->stats->rows_examined += reply.stats.rows_examined;
+    }
     if (err == 0) {
         source->done = reply.done;
         buf_clear(&source->message.position);
@@ -212,8 +227,8 @@ static bool is_stopped(const struct tablet_source *source)
     return source->stop != NULL && atomic_load(source->stop);
 }
 
-int tablet_source_next(struct tablet_source *source, uint32_t max, struct vector *out,
-                       struct vector *versions, uint32_t *rows, struct tg_errmsg *msg)
+static int next_from_any(struct tablet_source *source, uint32_t max, struct vector *out,
+                         struct vector *versions, uint32_t *rows, struct tg_errmsg *msg)
 {
     node_id self = atomic_load(&source->context->identity->node);
     struct tg_errmsg reason = {{0}};
@@ -264,4 +279,19 @@ int tablet_source_next(struct tablet_source *source, uint32_t max, struct vector
         err = TG_UNREACHABLE;
     return tg_fail(msg, err, "tablet %lu: %s", source->tablet->tablet,
                    reason.text[0] != 0 ? reason.text : tg_strerror(err));
+}
+
+int tablet_source_next(struct tablet_source *source, uint32_t max, struct vector *out,
+                       struct vector *versions, uint32_t *rows, struct tg_errmsg *msg)
+{
+    do {
+        int err = next_from_any(source, max, out, versions, rows, msg);
+
+        if (err == 0 && source->examined_max != 0 &&
+            source->stats->rows_examined > source->examined_max)
+            return TG_LIMIT;
+        if (err != 0 || *rows > 0 || source->done)
+            return err;
+    } while (!is_stopped(source));
+    return tg_fail(msg, TG_CANCELED, "read was canceled");
 }

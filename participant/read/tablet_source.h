@@ -5,7 +5,7 @@
 
 #include "participant/read/table_reader.h"
 
-struct tablet_cursor;
+struct tablet_scan;
 
 struct tablet_source {
     const struct table_reader_context *context;
@@ -14,9 +14,11 @@ struct tablet_source {
     struct msg_read_tablet message; /* holds the position; borrows columns and schema */
     const atomic_bool *stop;        /* may be NULL */
     struct unresponsive_nodes *unresponsive;
+    struct read_stats *stats; /* may be NULL */
+    uint64_t examined_max;
     bool begun;
     uint8_t replica;               /* index in tablet->replicas being read */
-    struct tablet_cursor *cursor;  /* open while the replica is this node */
+    struct tablet_scan *cursor;    /* open while the replica is this node */
     struct block_decoder *decoder; /* created on first use */
     bool done;
 };

@@ -1,86 +1,141 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Turns comparisons into ranges of partition keys. */
+/* Prunes partitions and buckets by the values that a condition allows for their columns. */
 #include "participant/read/where_prune.h"
 
-#include <string.h>
-#include <strings.h>
+#include <stdlib.h>
 
-#include "common/model/partition_key.h"
+#include "common/base/check.h"
+#include "common/expr/schema_program.h"
+#include "common/expr/sql_print.h"
 
-enum { EXACT_DIGITS_MAX = 18, DATE_TEXT_BYTES = sizeof "2000-01-01" - 1 };
-
-/* Accepts only literals that the evaluator cannot read differently: no time zones, no rounding, no
- * comparison of text with numbers. */
-static bool is_plain(const struct sql_node *literal, struct column_type type)
+static bool may_match(const struct partition *partition, const struct value_ranges *values)
 {
-    size_t len = strlen(literal->text);
-    char printed[TYPE_TEXT_MAX];
-    union type_value value;
+    for (uint32_t i = 0; i < partition->range_count; i++) {
+        uint32_t at = value_ranges_seek(values, buf_slice(&partition->ranges[i].from));
 
-    if (type_is_bytes(type))
-        return literal->kind == SQL_NODE_STRING;
-    if (type.kind != TYPE_DATE && type.kind != TYPE_DATETIME)
-        return literal->kind == SQL_NODE_NUMBER && type.kind != TYPE_BOOLEAN &&
-               len <= EXACT_DIGITS_MAX && strspn(literal->text, "-0123456789") == len;
-    if (literal->kind != SQL_NODE_STRING || len < DATE_TEXT_BYTES ||
-        type_parse(type, literal->text, len, NULL, &value) != TYPE_PARSED)
-        return false;
-    type_print(type, &value, printed);
-    return strncmp(printed, literal->text, len) == 0;
-}
-
-/* `op` is one of = < <= > >=. */
-static bool may_compare(const char *op, const struct sql_node *literal, struct column_type type,
-                        const struct partition *partition)
-{
-    static const uint8_t end = PARTITION_KEY_END;
-    struct buf key = BUF_INIT;
-    bool known =
-        is_plain(literal, type) && partition_key_parse(type, slice_str(literal->text), &key);
-    bool result = true;
-
-    buf_append_u8(&key, end);
-    if (known && key.err == 0) {
-        struct slice first = slice_of(key.data, key.len - 1); /* of the keys with this value */
-        struct slice after = buf_slice(&key);
-
-        result = (op[0] == '<' && partition_overlaps(partition, slice_str(""), first)) ||
-                 (op[0] == '>' && partition_overlaps(partition, after, slice_of(&end, 1))) ||
-                 (strchr(op, '=') != NULL && partition_overlaps(partition, first, after));
-    }
-    buf_close(&key);
-    return result;
-}
-
-static const char *comparison_of(const char *call)
-{
-    static const char *const ops[] = {"=", "<", "<=", ">", ">="};
-
-    for (size_t i = 0; i < sizeof ops / sizeof ops[0]; i++)
-        if (strcmp(call, ops[i]) == 0)
-            return ops[i];
-    return strcmp(call, "in") == 0 ? "=" : NULL;
-}
-
-bool where_may_match(const struct sql_node *condition, const struct schema_column *column,
-                     const struct partition *partition)
-{
-    struct sql_node *const *args = condition->args;
-
-    if (condition->kind != SQL_NODE_CALL || condition->count < 2)
-        return true;
-    if (condition->count == 2 && strcmp(condition->text, "and") == 0)
-        return where_may_match(args[0], column, partition) &&
-               where_may_match(args[1], column, partition);
-    if (condition->count == 2 && strcmp(condition->text, "or") == 0)
-        return where_may_match(args[0], column, partition) ||
-               where_may_match(args[1], column, partition);
-    const char *op = comparison_of(condition->text);
-    if (op == NULL || args[0]->kind != SQL_NODE_COLUMN ||
-        strcasecmp(args[0]->text, column->name) != 0)
-        return true;
-    for (uint32_t i = 1; i < condition->count; i++)
-        if (may_compare(op, args[i], column->type, partition))
+        if (at < values->count &&
+            slice_compare(buf_slice(&values->bounds[at]), buf_slice(&partition->ranges[i].to)) < 0)
             return true;
-    return false;
+    }
+    return partition->range_count == 0;
+}
+
+/* Returns false if the encoded values of the distribution columns cannot be decoded. */
+static bool hash_values(const struct msg_read_point_reply *point, struct slice encoded,
+                        uint64_t *hash)
+{
+    struct vector vectors[READ_KEYS_MAX];
+    const struct vector *columns[READ_KEYS_MAX] = {0};
+    struct buf value = BUF_INIT;
+    uint32_t count = 0;
+    bool valid = point->distribution_count <= READ_KEYS_MAX;
+
+    for (; valid && count < point->distribution_count; count++) {
+        struct vector *v = &vectors[count];
+        bool is_null;
+
+        vector_init(v, point->schema.columns[point->distribution[count]].type);
+        columns[count] = v;
+        buf_clear(&value);
+        /* Equal floating-point numbers may differ in their bytes. */
+        valid = v->type.kind != TYPE_FLOAT && v->type.kind != TYPE_DOUBLE &&
+                row_key_decode_column(v->type, &encoded, &is_null, &value) &&
+                buf_cstr(&value) != NULL &&
+                (is_null        ? vector_append_null(v)
+                 : v->width > 0 ? vector_append_fixed(v, value.data)
+                                : vector_append_bytes(v, value.data, value.len)) == 0;
+    }
+    if (valid)
+        row_key_hash(columns, count, 0, 1, hash);
+    while (count > 0)
+        vector_close(&vectors[--count]);
+    buf_close(&value);
+    return valid;
+}
+
+static int keep_tablets(const struct msg_read_point_reply *point,
+                        const struct value_ranges *partition_values,
+                        const struct value_ranges *bucket_values, struct read_terms *terms)
+{
+    const uint32_t hash_count = bucket_values->count / 2;
+    uint64_t *hashes = calloc(hash_count + 1, sizeof *hashes);
+    bool *wanted = calloc(point->tablet_count + 1, sizeof *wanted);
+    int err = hashes == NULL || wanted == NULL ? TG_NOMEM : 0;
+    bool hashed = bucket_values->are_points;
+    uint32_t kept = 0;
+
+    for (size_t i = 0; err == 0 && hashed && i < hash_count; i++)
+        hashed = hash_values(point, buf_slice(&bucket_values->bounds[2 * i]), &hashes[i]);
+    for (uint32_t i = 0; err == 0 && i < point->partitions.count; i++) {
+        const struct partition *partition = &point->partitions.list[i];
+        const uint32_t buckets = partition->bucket_count;
+
+        if (buckets == 0 || !may_match(partition, partition_values))
+            continue;
+        TG_CHECK(partition->first_tablet + buckets <= point->tablet_count);
+        for (uint32_t j = 0; j < (hashed ? hash_count : buckets); j++)
+            wanted[partition->first_tablet + (hashed ? row_key_bucket(hashes[j], buckets) : j)] =
+                true;
+    }
+    for (uint32_t i = 0; err == 0 && i < terms->tablet_count; i++)
+        if (wanted[terms->tablets[i]])
+            terms->tablets[kept++] = terms->tablets[i];
+    terms->tablet_count = kept;
+    free(hashes);
+    free(wanted);
+    return err;
+}
+
+static int prune(struct schema_program *p, const struct read_request *request,
+                 const struct msg_read_point_reply *point, struct read_terms *terms)
+{
+    const struct partition_map *map = &point->partitions;
+    const struct expr *condition =
+        expr_bind_predicate(p->program, request->where.root, schema_program_resolve, p);
+    struct value_ranges partition_values, bucket_values = {0};
+    int err =
+        schema_program_ranges(p, condition, map->columns, map->column_count, &partition_values);
+
+    if (err == 0)
+        err = schema_program_ranges(p, condition, point->distribution, point->distribution_count,
+                                    &bucket_values);
+    if (err == 0 && !request->include_deleted) /* deletes may be returned without matching */
+        err = keep_tablets(point, &partition_values, &bucket_values, terms);
+    value_ranges_close(&partition_values);
+    value_ranges_close(&bucket_values);
+    return err;
+}
+
+static int print_condition(const struct read_request *request, struct read_condition *condition,
+                           struct tg_errmsg *msg)
+{
+    struct buf text = BUF_INIT;
+
+    sql_print(request->where.root, NULL, NULL, &text);
+    buf_append_u8(&text, 0);
+    condition->where = (char *)text.data;
+    condition->now_us = request->now_us;
+    memcpy(condition->time_zone, request->zone.name, sizeof condition->time_zone);
+    if (text.len > READ_CONDITION_BYTES_MAX)
+        return tg_fail(msg, TG_INVALID, "the condition is longer than %d bytes",
+                       READ_CONDITION_BYTES_MAX);
+    return text.err;
+}
+
+int where_prune(const struct read_request *request, const struct msg_read_point_reply *point,
+                struct read_terms *terms, struct tg_errmsg *msg)
+{
+    struct schema_program program;
+
+    if (!request->ignore_indexes && (request->where.root != NULL || request->kind == READ_GET))
+        terms->condition.indexes = point->indexes;
+    if (request->where.root == NULL)
+        return 0;
+    int err = schema_program_open(&program, &point->schema,
+                                  &(struct expr_env){&request->zone, request->now_us, NULL});
+    if (err == 0 && (err = prune(&program, request, point, terms)) != 0 &&
+        expr_program_error(program.program, msg) != 0)
+        tg_wrap(msg, err, "parameter where");
+    schema_program_close(&program);
+    return err != 0 ? err : print_condition(request, &terms->condition, msg);
 }

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decides from the syntax of a where= condition that a partition has no matching row. Pure. */
+/* Prepares the where= condition of a read of rows: which tablets can match, and what their replicas
+ * evaluate. Pure. */
 #ifndef TG_PARTICIPANT_READ_WHERE_PRUNE_H
 #define TG_PARTICIPANT_READ_WHERE_PRUNE_H
 
-#include "common/expr/sql_tree.h"
-#include "common/model/partition.h"
+#include "participant/read/read_request.h"
 
-/* Understands AND, OR, IN and comparisons of the first partition column, on the left, with literals.
- * Returns true for everything else, and if memory runs out. */
-bool where_may_match(const struct sql_node *condition, const struct schema_column *column,
-                     const struct partition *partition);
+/* Sets terms->condition and removes from terms->tablets those without a matching row. Fails as
+ * expr_program_error. */
+int where_prune(const struct read_request *request, const struct msg_read_point_reply *point,
+                struct read_terms *terms, struct tg_errmsg *msg);
 
 #endif

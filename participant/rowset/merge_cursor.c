@@ -58,8 +58,9 @@ struct merge_cursor {
     uint32_t heap_count;
     uint32_t *heap; /* run indexes */
     bool primed;
-    struct buf after; /* the immediate successor of the resume key */
-    struct buf floor; /* with only_keys: no lower key remains to be returned */
+    struct buf after;    /* the immediate successor of the resume key */
+    struct buf floor;    /* with only_keys: no lower key remains to be returned */
+    struct buf skip_key; /* of merge_cursor_skip_to */
     const struct vector **a_keys, **b_keys;
 
     bool newest_first;     /* the order of rows with equal keys */
@@ -153,6 +154,7 @@ static int plan_columns(struct merge_cursor *c, struct tg_errmsg *msg)
     c->plan.version = c->options.version;
     c->plan.has_ordinals = schema->key_model == KEY_DUPLICATE;
     c->plan.part_failed = c->options.part_failed;
+    c->plan.filter = c->options.filter;
     c->exact_prefixes = prefixes_are_exact(&c->plan);
     return 0;
 }
@@ -271,6 +273,7 @@ static int open_runs(struct merge_cursor *c, struct tg_errmsg *msg)
         if (i + c->options.previous_count < c->reader_count)
             c->merged_count = c->run_count;
     }
+    has_rules = has_rules && !c->options.raw;
     c->newest_first = c->options.newest_wins && !has_rules;
     return has_rules ? plan_image(c) : 0;
 }
@@ -493,6 +496,7 @@ void merge_cursor_close(struct merge_cursor *c)
     buf_close(&c->to);
     buf_close(&c->after);
     buf_close(&c->floor);
+    buf_close(&c->skip_key);
     buf_close(&c->last_key);
     buf_close(&c->opened_at);
     free(c->columns);
@@ -1177,6 +1181,22 @@ int merge_cursor_next(struct merge_cursor *c, uint32_t max, struct vector *out,
         c->span_count = 0;
     TG_CHECK(*rows <= max);
     return err;
+}
+
+int merge_cursor_skip_to(struct merge_cursor *c, struct slice key)
+{
+    if (merge_cursor_is_done(c) || slice_compare(key, buf_slice(&c->after)) < 0 ||
+        slice_compare(key, buf_slice(&c->last_key)) <= 0)
+        return 0;
+    TG_CHECK(c->options.newest_wins && slice_compare(key, c->plan.from) >= 0);
+    buf_clear(&c->skip_key);
+    buf_append(&c->skip_key, key.data, key.len);
+    int err = c->skip_key.err;
+    for (uint32_t i = 0; i < c->run_count && err == 0; i++)
+        err = run_cursor_raise_from(&c->runs[i], buf_slice(&c->skip_key), &c->scratch);
+    c->heap_count = 0;
+    c->primed = false;
+    return err != 0 ? err : 1;
 }
 
 bool merge_cursor_is_done(const struct merge_cursor *c)

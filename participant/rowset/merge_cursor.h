@@ -16,6 +16,7 @@
 #include "common/base/err.h"
 #include "common/model/schema.h"
 #include "common/model/vector.h"
+#include "participant/rowset/block_filter.h"
 #include "participant/store/store.h"
 
 enum {
@@ -52,6 +53,8 @@ struct merge_options {
     /* When merging: if not NULL, only the keys that this merge has are returned, and blocks without
      * one are mostly not read. It is borrowed, and must not be used in any other way. */
     struct merge_cursor *only_keys;
+    bool raw; /* when merging without newest_wins: return rows as stored, not images */
+    struct block_filter *filter; /* may be NULL */
 };
 
 struct merge_cursor;
@@ -69,6 +72,9 @@ void merge_cursor_close(struct merge_cursor *cursor);
  * does not. After an error the cursor can only be closed. */
 int merge_cursor_next(struct merge_cursor *cursor, uint32_t max, struct vector *out,
                       struct vector *versions, uint32_t *rows, struct tg_errmsg *msg);
+/* With newest_wins: leaves out the keys below `key`. Returns 1, or 0 if the position is already past
+ * that key, or TG_NOMEM. No I/O. */
+int merge_cursor_skip_to(struct merge_cursor *cursor, struct slice key);
 /* True if there are certainly no more rows. */
 bool merge_cursor_is_done(const struct merge_cursor *cursor);
 /* Appends the position to resume from, as msgpack. It is empty at the start of the data. */

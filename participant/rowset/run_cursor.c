@@ -149,6 +149,24 @@ static int clip_to_range(struct run_cursor *run, uint32_t rows)
 
 /* ---- moving ---- */
 
+static void skip_blocks(struct run_cursor *run, uint32_t until, bool counted)
+{
+    if (until == run->block)
+        return;
+    if (counted && run->plan->filter != NULL)
+        run->plan->filter->skipped += until - run->block;
+    run->block = until;
+    run->row = 0;
+}
+
+int run_cursor_raise_from(struct run_cursor *run, struct slice key, struct buf *scratch)
+{
+    if (run->loaded)
+        run->row = lower_bound(run, run->row, run->rows, key, scratch);
+    run->from = key;
+    return scratch->err;
+}
+
 bool run_cursor_move(struct run_cursor *run)
 {
     if (run->loaded) {
@@ -158,20 +176,21 @@ bool run_cursor_move(struct run_cursor *run)
         run->row = 0;
         run->loaded = false;
     }
-    if (run->from.len > 0) {
-        uint32_t block = skip_below(run, run->from);
+    if (run->from.len > 0) /* the blocks before a resume position were counted earlier */
+        skip_blocks(run, skip_below(run, run->from), run->from.data == run->plan->from.data);
+    while (run->block < run->block_end) {
+        const struct block_filter *filter = run->plan->filter;
+        const struct rowset_meta *meta = run->reader->meta;
 
-        if (block != run->block) {
-            run->block = block;
-            run->row = 0;
-        }
+        if (is_above(&meta->blocks[run->block], run->plan->to))
+            skip_blocks(run, run->block_end, true);
+        else if (filter != NULL && filter->excludes != NULL &&
+                 filter->excludes(filter->data, meta, run->block))
+            skip_blocks(run, run->block + 1, true);
+        else
+            return true;
     }
-    if (run->block < run->block_end &&
-        is_above(&run->reader->meta->blocks[run->block], run->plan->to)) {
-        run->block = run->block_end;
-        run->row = 0;
-    }
-    return run->block < run->block_end;
+    return false;
 }
 
 bool run_cursor_skip_below(struct run_cursor *run, struct slice key, struct buf *scratch)
@@ -413,6 +432,8 @@ int run_cursor_load(struct run_cursor *run, struct block_decoder *decoder, struc
     struct slice bytes;
     int err = make_vectors(run);
 
+    if (run->plan->filter != NULL)
+        run->plan->filter->read++;
     run->filled = false;
     if (err == 0) {
         err = rowset_reader_block(run->reader, run->block, &run->scratch, &bytes);
@@ -487,11 +508,8 @@ static void build_filter(struct run_cursor *run, uint32_t words)
 int run_cursor_skip_to(struct run_cursor *run, struct slice key, struct buf *scratch,
                        struct block_decoder *decoder, struct tg_errmsg *msg)
 {
-    if (run->loaded)
-        run->row = lower_bound(run, run->row, run->rows, key, scratch);
-    int err = scratch->err;
+    int err = run_cursor_raise_from(run, key, scratch);
 
-    run->from = key;
     while (err == 0 && run_cursor_move(run) && !run->loaded &&
            slice_compare(run->reader->meta->blocks[run->block].first_key, key) <= 0)
         err = run_cursor_load(run, decoder, msg);

@@ -12,6 +12,7 @@
 #include "common/model/ids.h"
 #include "common/model/rowset_block.h"
 #include "common/model/vector.h"
+#include "participant/rowset/block_filter.h"
 #include "participant/store/rowset_reader.h"
 
 /* A column that a cursor decodes. */
@@ -32,10 +33,11 @@ struct run_plan {
     uint32_t key_count;
     uint32_t column_count;
     const struct run_column *columns;
-    struct slice from; /* encoded key, inclusive; empty = from the start */
-    struct slice to;   /* encoded key, exclusive; empty = to the end */
-    version_t version; /* parts return only the images visible at this version; 0: all */
-    bool has_ordinals; /* parts have an ordinal column */
+    struct slice from;           /* encoded key, inclusive; empty = from the start */
+    struct slice to;             /* encoded key, exclusive; empty = to the end */
+    version_t version;           /* parts return only the images visible at this version; 0: all */
+    struct block_filter *filter; /* may be NULL */
+    bool has_ordinals;           /* parts have an ordinal column */
     /* When resuming, parts skip the rows below this key that precede (version, ordinal). */
     struct slice resume_end;
     version_t resume_version;
@@ -109,6 +111,8 @@ void run_cursor_open(struct run_cursor *run, struct rowset_reader *reader,
 void run_cursor_close(struct run_cursor *run);
 /* Overrides the plan's start key (inclusive). Call before the first move. */
 void run_cursor_from(struct run_cursor *run, struct slice from);
+/* Raises the start key at any time. `key` must stay valid. No I/O. Returns 0 or TG_NOMEM. */
+int run_cursor_raise_from(struct run_cursor *run, struct slice key, struct buf *scratch);
 /* Skips to a row of a block. Returns TG_CORRUPT if the position is outside the segment. */
 int run_cursor_seek(struct run_cursor *run, uint32_t block, uint32_t row);
 

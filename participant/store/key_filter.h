@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A Bloom filter over the key hashes of a small rowset, kept only in memory. Each key sets four bits
+/* A Bloom filter over the key hashes of a small rowset, kept only in memory; indexes store the same
+ * kind for each block. Each key sets four bits
  * of one word (Putze, Sanders and Singler, "Cache-, Hash- and Space-Efficient Bloom Filters"). At 16
  * bits a key, fewer than 1 % of absent keys pass. */
 #ifndef TG_PARTICIPANT_STORE_KEY_FILTER_H

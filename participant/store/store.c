@@ -137,6 +137,8 @@ static int open_databases(struct store *store)
         err = lmdb_env_database(&store->meta, "run", &store->db_run);
     if (err == 0)
         err = lmdb_env_database(&store->meta, "manifest", &store->db_manifest);
+    if (err == 0)
+        err = lmdb_env_database(&store->meta, "summary", &store->db_summary);
     for (int i = 0; i < BLOCK_CLASSES && err == 0; i++)
         err = lmdb_env_database(&store->blocks[i], "block", &store->db_block[i]);
     return err;

@@ -33,6 +33,7 @@ struct store {
     MDB_dbi db_pack;
     MDB_dbi db_run;
     MDB_dbi db_manifest;
+    MDB_dbi db_summary;
     MDB_dbi db_block[BLOCK_CLASSES];
     struct store_writer *meta_writer;
     struct store_writer *block_writer[BLOCK_CLASSES];

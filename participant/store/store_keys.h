@@ -16,6 +16,7 @@
  *     pack     │ tablet 8 │ series 8 │ last version 8 │ offset 8 │ → a chunk of a pack
  *     run      │ tablet 8 │ part 8 │             → struct rowset_value; empty while unfinished
  *     manifest │ tablet 8 │                      → a record (tablet/manifest.h)
+ *     summary  │ tablet 8 │ rowset 8 │ fingerprint 8 │ block 8 │ → a record (index/block_summary.h)
  *   environments blocks-64k and blocks-256k
  *     block    │ tablet 8 │ rowset 8 │ offset 8 │→ content starting at that offset
  *

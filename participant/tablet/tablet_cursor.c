@@ -24,6 +24,8 @@ struct tablet_cursor {
     struct buf sequential, merged;  /* struct merge_input of the phases not yet opened */
     struct merge_cursor *phase;
     struct merge_cursor *written; /* the keys to return; NULL for all */
+    struct block_filter *filter;
+    bool raw;
     bool part_failed;
     struct changelog_cursor changes;
     bool more_changes; /* after the current phase */
@@ -202,8 +204,8 @@ int tablet_cursor_inputs(struct tablet_state *state, version_t version, bool key
     return err != 0 ? err : inputs->err;
 }
 
-/* Recognizes the range of a get, [key, key + one byte), if the key is complete. */
-static bool is_single_key(const struct msg_read_tablet *r)
+/* The range of a get is [key, key + one byte). */
+bool tablet_cursor_is_single_key(const struct msg_read_tablet *r)
 {
     return r->from.len > 0 && r->to.len == r->from.len + 1 &&
            memcmp(r->from.data, r->to.data, r->from.len) == 0 &&
@@ -220,15 +222,17 @@ static int open_phase(struct tablet_cursor *c, bool merge, struct slice position
         .column_count = r->column_count,
         .columns = r->columns,
         .merge = merge,
-        .newest_wins = merge && r->schema.key_model != KEY_DUPLICATE,
+        .newest_wins = merge && !c->raw && r->schema.key_model != KEY_DUPLICATE,
         .include_deleted = r->include_deleted,
         .deleted_after = r->after,
         .from = slice_of(r->from.data, r->from.len),
         .to = slice_of(r->to.data, r->to.len),
         .version = r->version,
         .part_failed = &c->part_failed,
-        .single_key = is_single_key(r),
         .only_keys = c->written,
+        .single_key = tablet_cursor_is_single_key(r),
+        .raw = c->raw,
+        .filter = c->filter,
     };
 
     merge_cursor_close(c->phase);
@@ -319,7 +323,8 @@ static int recover(struct tablet_cursor *c, int err, struct tg_errmsg *msg)
         return err;
     c->part_failed = false;
     tablet_set_discard_runs(c->tablets, &c->state);
-    if (changelog_start(&c->state) > 0)
+    /* Raw rows depend on the runs, so their position means nothing without them. */
+    if (c->raw || changelog_start(&c->state) > 0)
         return err;
     manifest_release(c->state.manifest);
     c->state.manifest = manifest_empty();
@@ -330,11 +335,19 @@ int tablet_cursor_open(struct store *store, struct tablet_set *tablets,
                        const struct msg_read_tablet *request, struct tablet_cursor **cursor,
                        struct tg_errmsg *msg)
 {
+    return tablet_cursor_open_filtered(store, tablets, request, NULL, false, cursor, msg);
+}
+
+int tablet_cursor_open_filtered(struct store *store, struct tablet_set *tablets,
+                                const struct msg_read_tablet *request, struct block_filter *filter,
+                                bool raw, struct tablet_cursor **cursor, struct tg_errmsg *msg)
+{
     struct tablet_cursor *c = malloc(sizeof *c);
 
     if (c == NULL)
         return TG_NOMEM;
-    *c = (struct tablet_cursor){.store = store, .tablets = tablets, .request = *request};
+    *c = (struct tablet_cursor){
+        .store = store, .tablets = tablets, .request = *request, .filter = filter, .raw = raw};
     buf_init(&c->request.position);
     buf_append(&c->request.position, request->position.data, request->position.len);
     tablet_set_state(tablets, request->tablet, &c->state);
@@ -385,6 +398,11 @@ int tablet_cursor_next(struct tablet_cursor *c, uint32_t max, struct vector *out
         merge_cursor_position(c->phase, &c->request.position);
     }
     return c->request.position.err;
+}
+
+int tablet_cursor_skip_to(struct tablet_cursor *c, struct slice key)
+{
+    return merge_cursor_skip_to(c->phase, key);
 }
 
 bool tablet_cursor_is_done(const struct tablet_cursor *c)

@@ -7,6 +7,7 @@
 
 #include "common/model/vector.h"
 #include "common/proto/msg_read.h"
+#include "participant/rowset/block_filter.h"
 #include "participant/tablet/tablet_set.h"
 
 struct tablet_cursor;
@@ -16,6 +17,13 @@ struct tablet_cursor;
 int tablet_cursor_open(struct store *store, struct tablet_set *tablets,
                        const struct msg_read_tablet *request, struct tablet_cursor **cursor,
                        struct tg_errmsg *msg);
+/* The same with a filter, which must outlive the cursor. With `raw`, a keyed tablet returns its rows
+ * as stored, by key, including some that are replaced or deleted. Those differ between replicas. */
+int tablet_cursor_open_filtered(struct store *store, struct tablet_set *tablets,
+                                const struct msg_read_tablet *request, struct block_filter *filter,
+                                bool raw, struct tablet_cursor **cursor, struct tg_errmsg *msg);
+/* Whether the request's range is that of a get of one complete key. */
+bool tablet_cursor_is_single_key(const struct msg_read_tablet *request);
 /* Accepts NULL. */
 void tablet_cursor_close(struct tablet_cursor *cursor);
 
@@ -23,6 +31,8 @@ void tablet_cursor_close(struct tablet_cursor *cursor);
  * are discarded and the read continues from the changelog, unless that was trimmed. */
 int tablet_cursor_next(struct tablet_cursor *cursor, uint32_t max, struct vector *out,
                        struct vector *versions, uint32_t *rows, struct tg_errmsg *msg);
+/* As merge_cursor_skip_to, but a corrupt run may undo the skip. */
+int tablet_cursor_skip_to(struct tablet_cursor *cursor, struct slice key);
 /* See merge_cursor.h. */
 bool tablet_cursor_is_done(const struct tablet_cursor *cursor);
 void tablet_cursor_position(const struct tablet_cursor *cursor, struct buf *out);

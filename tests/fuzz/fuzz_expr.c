@@ -5,6 +5,7 @@
 #include "common/base/utf8.h"
 #include "common/expr/expr.h"
 #include "common/expr/sql_parse.h"
+#include "participant/index/block_summary.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -12,6 +13,27 @@ static struct expr *resolve(void *input, const char *name)
 {
     (void)name;
     return input;
+}
+
+/* A summary of a matching row must not exclude it. */
+static void check_pruning(struct expr_program *p, const struct sql_node *root, struct expr *input,
+                          const struct vector *column)
+{
+    struct expr *condition = expr_bind_predicate(p, root, resolve, input);
+    const struct vector *result = expr_eval(p, condition);
+    struct block_summary summary;
+    struct value_ranges ranges;
+    struct buf bytes = BUF_INIT;
+
+    if (result == NULL)
+        return;
+    TG_CHECK(expr_ranges(condition, &input, 1, &ranges) == 0 &&
+             block_summary_build(&column, 1, true, &bytes) == 0 &&
+             block_summary_decode(buf_slice(&bytes), &summary));
+    TG_CHECK((result->fixed[0] | result->fixed[1]) == 0 ||
+             !block_summary_excludes(&summary, &ranges));
+    value_ranges_close(&ranges);
+    buf_close(&bytes);
 }
 
 static void run(const struct sql_node *root, const char *value)
@@ -32,6 +54,7 @@ static void run(const struct sql_node *root, const char *value)
     TG_CHECK((result == NULL) == (expr_program_error(p, NULL) != 0));
     TG_CHECK(result == NULL || (vector_compare(result, 0, result, 2) == 0 &&
                                 utf8_valid(result->bytes, result->bytes_len)));
+    check_pruning(p, root, input, &column);
     vector_close(&column);
     expr_program_close(p);
 }

@@ -8,6 +8,7 @@
 #include "common/model/column_set.h"
 #include "common/model/rowset.h"
 #include "common/model/schema.h"
+#include "participant/index/block_summary.h"
 #include "participant/store/store_keys.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -118,7 +119,7 @@ LISTED(schema, schema)
 
 static void try_schema_or_column_set(struct slice bytes)
 {
-    struct schema first = {0}, again = {0};
+    struct schema first = {0}, again = {0, try_block_summary};
     struct buf once = BUF_INIT, twice = BUF_INIT;
     try_schema(bytes);
     if (column_set_merge(&first, bytes, &(struct retention){0}) == 0) {
@@ -131,9 +132,19 @@ static void try_schema_or_column_set(struct slice bytes)
     schema_close(&again);
 }
 
+static void try_block_summary(struct slice bytes)
+{
+    uint8_t value[] = {1, 0x80, 0xFF};
+    struct buf bounds[] = {{.data = value, .len = 2}, {.data = value, .len = 3}};
+    struct block_summary summary;
+    if (block_summary_decode(bytes, &summary))
+        (void)block_summary_excludes(
+            &summary, &(struct value_ranges){.count = 2, .bounds = bounds, .are_points = true});
+}
+
 static void (*const tries[])(struct slice) = {
-    try_key,           try_tablet_value, try_staged_or_identity,  try_rowset_value,
-    try_version_value, try_rowset_meta,  try_schema_or_column_set};
+    try_key,           try_tablet_value, try_staged_or_identity,   try_rowset_value,
+    try_version_value, try_rowset_meta,  try_schema_or_column_set, try_block_summary};
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {

@@ -434,6 +434,8 @@ const char *sim_check_runs(struct sim_participant *participant)
         return "leaked a manifest";
     if (has_unlisted(participant, &store->meta, store->db_run, 2))
         return "leaked a run";
+    if (has_unlisted(participant, &store->meta, store->db_summary, 2))
+        return "leaked an index of a run";
     for (int i = 0; i < BLOCK_CLASSES; i++)
         if (has_unlisted(participant, &store->blocks[i], store->db_block[i], 2))
             return "leaked an extent of a run";

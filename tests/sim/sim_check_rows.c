@@ -106,6 +106,16 @@ static void expect_rows(const struct check_table *model, const struct sim_query 
     buf_close(&log);
 }
 
+static void keep_ids_from(int64_t id_min, struct buf *rows)
+{
+    struct buf kept = BUF_INIT;
+    for (size_t i = 0; i < count_of(rows); i++)
+        if ((int64_t)row_at(rows, i)->id >= id_min)
+            buf_append(&kept, row_at(rows, i), sizeof(struct sim_row));
+    buf_close(rows);
+    *rows = kept;
+}
+
 struct mismatch {
     size_t at;
     struct sim_row expected;
@@ -117,6 +127,8 @@ static bool matches(const struct check_table *model, const struct sim_query *que
     struct buf expected = BUF_INIT;
     bool same = true;
     expect_rows(model, query, lost_kept, &expected);
+    if (query->id_min != 0)
+        keep_ids_from(query->id_min, &expected);
     for (size_t i = 0; same && i <= count_of(rows); i++) {
         const struct sim_row *a = row_at(&expected, i), *b = row_at(rows, i);
         same = a->key == b->key && a->id == b->id && a->extra == b->extra &&

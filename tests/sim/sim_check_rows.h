@@ -14,6 +14,7 @@ struct sim_query {
     version_t after; /* without `changes`, deletions up to it are not shown */
     bool in_key_order, include_deleted, with_filler;
     int32_t from, to; /* keys in [from, to) */
+    int64_t id_min;   /* unless 0, a condition on id as a signed number */
 };
 
 /* Checks the complete result of a query, an array of struct sim_row. */

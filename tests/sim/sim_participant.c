@@ -148,6 +148,9 @@ static int open_modules(struct sim_participant *participant)
                                       &participant->readers);
     if (err == 0)
         err = open_compactor(participant);
+    if (err == 0)
+        err = indexer_open(participant->store, participant->tablets, &participant->clock.clock,
+                           &participant->indexer);
     struct scrubber_options scrub = {.store = participant->store,
                                      .tablets = participant->tablets,
                                      .corruption = &participant->corruption,
@@ -374,6 +377,7 @@ void sim_participant_fill_heartbeat(struct sim_participant *participant,
     message->tablet_count = tablet_set_list(participant->tablets, participant->tablets_after,
                                             message->tablets, HEARTBEAT_TABLETS_MAX);
     TG_CHECK(compactor_report(participant->compactor, message) == 0);
+    indexer_report(participant->indexer, message);
     TG_CHECK(read_pins_report(&participant->pins, message) == 0);
     if (participant->net->options->mutant == MUTANT_FORGETS_PINS)
         message->pin_count = 0;
@@ -396,6 +400,7 @@ void sim_participant_heartbeat_response(struct sim_participant *participant,
     for (uint32_t i = 0; i < reply->dropped_count && !keeps; i++)
         gc_drop_tablet(participant->gc, reply->dropped[i]);
     compactor_on_heartbeat_response(participant->compactor, reply);
+    indexer_on_heartbeat_response(participant->indexer, reply);
     if (reply->read_epoch < read_pins_epoch(&participant->pins))
         participant->pins_lost_us = participant->net->world.now_us;
     read_pins_set_epoch(&participant->pins, reply->read_epoch);

@@ -9,6 +9,7 @@
 
 #include "common/proto/msg_member.h"
 #include "participant/compact/compactor.h"
+#include "participant/index/indexer.h"
 #include "participant/maintain/clone_source.h"
 #include "participant/maintain/cloner.h"
 #include "participant/maintain/gc.h"
@@ -55,6 +56,7 @@ struct sim_participant {
     struct clone_source *source;
     struct scrubber *scrubber;
     struct compactor *compactor;
+    struct indexer *indexer;
     struct tablet_reader_pool *readers;
     struct read_pins pins;
     bool compacts;

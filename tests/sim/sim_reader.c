@@ -283,6 +283,10 @@ static void make_request(struct tablet_read *part, const struct schema *schema)
             (sim_column_at(schema, i) != SIM_DELETE_SIGN || query->changes ||
              query->include_deleted))
             message->columns[message->column_count++] = schema_stored_id(schema, i);
+    if (query->id_min != 0)
+        TG_CHECK(asprintf(&message->condition.where, "id >= %ld", query->id_min) > 0);
+    if (part->read != NULL && !query->changes)
+        TG_CHECK(index_list_add_all(&message->condition.indexes, &part->read->point.indexes) == 0);
     if (query->from > 0)
         encode_key(query->from, &message->from);
     if (query->to == query->from + 1) { /* a get */
@@ -307,6 +311,8 @@ static void tablet_read_start(struct sim_readers *readers, struct read *read,
         !query.changes && (read != NULL ? read->include_deleted : sim_world_chance(world, 250));
     query.with_filler = query.with_filler || sim_world_chance(world, 250);
     query.to = SIM_KEYS;
+    if (read != NULL && !query.changes && !query.include_deleted && sim_world_chance(world, 300))
+        query.id_min = (int64_t)sim_world_below(world, INT64_MAX);
     if (read != NULL && !query.changes && sim_world_chance(world, 250)) {
         query.from = (int32_t)sim_world_below(world, SIM_KEYS);
         query.to = (int32_t)sim_world_between(world, (uint64_t)query.from + 1, SIM_KEYS);

@@ -92,6 +92,19 @@ static void request_job(struct sim_retention *retention, unsigned number, enum q
                           NULL);
 }
 
+static void change_index(struct sim_retention *retention, unsigned number)
+{
+    struct buf text = BUF_INIT;
+    uint64_t choice = sim_world_below(&retention->net->world, 5);
+    if (choice == 0)
+        buf_printf(&text, "DROP INDEX i ON db.t%u", number);
+    else if (choice == 1)
+        buf_printf(&text, "CREATE INDEX r ON db.t%u (k) USING RECORD", number);
+    else
+        buf_printf(&text, "CREATE INDEX i ON db.t%u (id)", number);
+    sim_setup_statement(retention->net, retention->coordinators, &text, ignore_response, NULL);
+}
+
 static void on_timer(void *data)
 {
     struct sim_retention *retention = data;
@@ -104,6 +117,8 @@ static void on_timer(void *data)
         start_keep(retention, number, choice == 0);
     else
         request_job(retention, number, choice == 5 ? QUERY_COMPACT : QUERY_CLEAN);
+    if (sim_world_chance(world, 300))
+        change_index(retention, number);
     sim_world_after(world, sim_world_between(world, 1000, REQUEST_US_MAX), on_timer, retention,
                     NULL);
 }

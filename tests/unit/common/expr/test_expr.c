@@ -9,6 +9,7 @@
 
 #include "common/expr/expr.h"
 #include "common/expr/sql_parse.h"
+#include "common/expr/sql_print.h"
 
 static struct expr *no_columns(void *ctx, const char *name)
 {
@@ -46,12 +47,27 @@ struct example {
     const char *text, *expected;
 };
 
+/* Replicas evaluate the printed form of a condition. */
+static void check_printed(const struct example *example)
+{
+    struct buf text = BUF_INIT;
+    struct sql_tree tree;
+
+    if (sql_parse_expression(example->text, NULL, &tree, NULL) != 0)
+        return;
+    sql_print(tree.root, NULL, NULL, &text);
+    assert_string_equal(evaluate(buf_cstr(&text), 1), example->expected);
+    sql_tree_close(&tree);
+    buf_close(&text);
+}
+
 static void check(const struct example *example)
 {
     for (; example->text != NULL; example++) {
         const char *actual = evaluate(example->text, 3);
         if (strcmp(actual, example->expected) != 0)
             fail_msg("%s gives %s, expected %s", example->text, actual, example->expected);
+        check_printed(example);
     }
 }
 

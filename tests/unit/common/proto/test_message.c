@@ -45,6 +45,8 @@ static void generate_value(const struct record_field *field, void *value)
         store(value, field->size, random_below(2));
     else if (field->kind == RECORD_CHARS || field->kind == RECORD_RAW)
         memset(value, 'x', random_below(8) == 0 ? field->size - 1 : random_below(4));
+    else if (field->kind == RECORD_TEXT && random_below(2) == 0)
+        *(char **)value = strdup("text");
     else if (field->kind == RECORD_BUF)
         buf_append(value, "a\0b", random_below(4));
 }

@@ -85,6 +85,9 @@ static void test_partition_pruning(void **state)
         {READ_SCAN, {0}, {0}, 1, 8, "day BETWEEN '1970-01-02' AND '1970-01-03' AND id > 0"},
         {READ_SCAN, {0}, {0}, 0, 8, "day < '1970-01-02' OR day IN ('1970-01-04', '1980-01-01')"},
         {READ_SCAN, {0}, {0}, 0, 16, "day = '1970-01-02' OR id = 1"},
+        {READ_SCAN, {0}, {0}, 1, 1, "'1970-01-02' = day AND id = 3 + 4"},
+        {READ_SCAN, {0}, {0}, 3, 4, "NOT day < DATE '1970-01-03' + INTERVAL 1 DAY"},
+        {READ_SCAN, {0}, {0}, 0, 0, "1 = 0"},
         {READ_CHANGES, {0}, {0}, 0, 16, "day = '1970-01-02'"},
     };
     struct msg_read_point_reply *point = *state;

@@ -1,0 +1,104 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Prints expressions. Operands that are operations get parentheses, so precedence never matters. */
+#include "common/expr/sql_print.h"
+
+#include <string.h>
+#include <strings.h>
+
+struct printer {
+    sql_renamer *rename;
+    void *ctx;
+    struct buf *out;
+};
+
+static void print_quoted(const char *text, char quote, struct buf *out)
+{
+    buf_append(out, &quote, 1);
+    for (; *text != '\0'; text++) {
+        if (*text == quote || (*text == '\\' && quote != '`'))
+            buf_append(out, text, 1);
+        buf_append(out, text, 1);
+    }
+    buf_append(out, &quote, 1);
+}
+
+static bool is_call(const struct sql_node *node, const char *name)
+{
+    return strcasecmp(node->text, name) == 0;
+}
+
+static bool is_infix(const struct sql_node *node)
+{
+    static const char *const words[] = {"and", "or",   "xor",    "div",
+                                        "mod", "like", "regexp", "rlike"};
+    bool found = strspn(node->text, "<=>!+-*/%&|^") > 0;
+
+    for (size_t i = 0; i < sizeof words / sizeof *words; i++)
+        found = found || is_call(node, words[i]);
+    return found && node->count == 2;
+}
+
+static void print_node(const struct printer *p, const struct sql_node *node, bool is_operand);
+
+static void print_arguments(const struct printer *p, const struct sql_node *node, uint32_t first)
+{
+    buf_append_u8(p->out, '(');
+    for (uint32_t i = first; i < node->count; i++) {
+        buf_append_str(p->out, i > first ? ", " : "");
+        print_node(p, node->args[i], false);
+    }
+    buf_append_u8(p->out, ')');
+}
+
+static void print_call(const struct printer *p, const struct sql_node *node, bool is_operand)
+{
+    bool is_operation = is_infix(node) || is_call(node, "in") || is_call(node, "not");
+
+    buf_append_str(p->out, is_operand && is_operation ? "(" : "");
+    if (is_infix(node)) {
+        print_node(p, node->args[0], true);
+        buf_printf(p->out, " %s ", node->text);
+        print_node(p, node->args[1], true);
+    } else if (is_call(node, "in") && node->count > 1) {
+        print_node(p, node->args[0], true);
+        buf_append_str(p->out, " in ");
+        print_arguments(p, node, 1);
+    } else if (is_call(node, "case")) {
+        buf_append_str(p->out, "case");
+        for (uint32_t i = 0; i < node->count; i++) {
+            buf_append_str(p->out, i % 2 == 1            ? " then "
+                                   : i + 1 < node->count ? " when "
+                                                         : " else ");
+            print_node(p, node->args[i], false);
+        }
+        buf_append_str(p->out, " end");
+    } else {
+        buf_append_str(p->out, node->text);
+        print_arguments(p, node, 0);
+    }
+    buf_append_str(p->out, is_operand && is_operation ? ")" : "");
+}
+
+static void print_node(const struct printer *p, const struct sql_node *node, bool is_operand)
+{
+    if (node->kind == SQL_NODE_CALL) {
+        print_call(p, node, is_operand);
+    } else if (node->kind == SQL_NODE_CAST) {
+        buf_append_str(p->out, "cast(");
+        print_node(p, node->args[0], false);
+        buf_append_str(p->out, " as ");
+        type_print_name(node->type, p->out);
+        buf_append_u8(p->out, ')');
+    } else if (node->kind == SQL_NODE_COLUMN) {
+        print_quoted(p->rename != NULL ? p->rename(p->ctx, node->text) : node->text, '`', p->out);
+    } else if (node->kind == SQL_NODE_STRING) {
+        print_quoted(node->text, '\'', p->out);
+    } else {
+        buf_append_str(p->out, node->kind == SQL_NODE_NULL ? "NULL" : node->text);
+    }
+}
+
+void sql_print(const struct sql_node *node, sql_renamer *rename, void *ctx, struct buf *out)
+{
+    print_node(&(struct printer){rename, ctx, out}, node, false);
+}

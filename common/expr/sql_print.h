@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Prints a syntax tree as text that sql_parse_expression reads as the same expression. */
+#ifndef TG_COMMON_EXPR_SQL_PRINT_H
+#define TG_COMMON_EXPR_SQL_PRINT_H
+
+#include "common/expr/sql_tree.h"
+
+/* Returns the name to print for a column, valid until the next call. */
+typedef const char *sql_renamer(void *ctx, const char *name);
+
+/* `rename` may be NULL. Errors are sticky in out->err. */
+void sql_print(const struct sql_node *node, sql_renamer *rename, void *ctx, struct buf *out);
+
+#endif
