@@ -77,8 +77,7 @@ static int open_stream(struct tablet_scan *s, struct stream *stream, struct tabl
     uint32_t leading = raw ? request.schema.key_count : request.column_count;
 
     stream->ids = calloc(leading + s->program.id_count + 1, sizeof *stream->ids);
-    stream->vectors = calloc(leading + s->program.id_count + 2, sizeof *stream->vectors);
-    if (stream->ids == NULL || stream->vectors == NULL)
+    if (stream->ids == NULL)
         return TG_NOMEM;
     for (uint32_t i = 0; i < leading; i++)
         stream->ids[stream->column_count++] =
@@ -94,10 +93,14 @@ static int open_stream(struct tablet_scan *s, struct stream *stream, struct tabl
     request.position = s->batch_position;
     int err = tablet_cursor_open_filtered(s->plan.store, tablets, &request, &stream->filter, raw,
                                           &stream->cursor, msg);
-    for (uint32_t i = 0; i < stream->column_count && err == 0; i++)
+    if (err != 0)
+        return err;
+    if ((stream->vectors = calloc(stream->column_count + 1, sizeof *stream->vectors)) == NULL)
+        return TG_NOMEM;
+    for (uint32_t i = 0; i < stream->column_count; i++)
         vector_init(&stream->vectors[i], tablet_cursor_type(stream->cursor, i));
     vector_init(&stream->vectors[stream->column_count], (struct column_type){.kind = TYPE_BIGINT});
-    return err;
+    return 0;
 }
 
 static void close_stream(struct stream *stream)

@@ -119,7 +119,7 @@ LISTED(schema, schema)
 
 static void try_schema_or_column_set(struct slice bytes)
 {
-    struct schema first = {0}, again = {0, try_block_summary};
+    struct schema first = {0}, again = {0};
     struct buf once = BUF_INIT, twice = BUF_INIT;
     try_schema(bytes);
     if (column_set_merge(&first, bytes, &(struct retention){0}) == 0) {

@@ -151,6 +151,9 @@ def test_schema_changes(cluster):
         return read["blocks_skipped"]
 
     build(c, "BUILD INDEX a ON t")
+    c.participants[0].stop()
+    c.participants[0].start()
+    c.wait_healthy()
     c.sql("ALTER TABLE d.t RENAME COLUMN a x")
     check("x = 7", 1, skips=True)
     check("a = 7", 1, skips=True, version=1)
@@ -180,9 +183,11 @@ def test_equality_reads_few_blocks(cluster, model):
     if model == "UNIQUE" and loads == 1:
         call(c, "_compact", "POST")  # a match costs two blocks, which is 4 % of so small a load
     conditions = [f"v = {k * 2654435761 % 2**32}" for k in range(count - 1, 0, -count // 20)]
+    build(c, "CREATE INDEX useless ON t (v) USING MINMAX")
     for node in c.participants:  # a peer responds several times without rows
         assert explain(c, node=node.http, where=conditions[0])["rows"] == 1
-    build(c, "CREATE INDEX v ON t (v)")
+    assert explain(c, where="v > 0")["rows"] == count - 1
+    build(c, "DROP INDEX useless ON t", "CREATE INDEX v ON t (v)")
 
     def share_read():
         reads = [explain(c, where=where) for where in conditions]
