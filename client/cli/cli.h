@@ -21,6 +21,7 @@ int cli_timeline(int argc, char **argv);
 int cli_show(int argc, char **argv);
 int cli_compact(int argc, char **argv);
 int cli_clean(int argc, char **argv);
+int cli_restore(int argc, char **argv);
 int cli_savepoint(int argc, char **argv);
 int cli_hold(int argc, char **argv);
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tidegate compact, clean, savepoint and hold. */
+/* tidegate compact, clean, restore, savepoint and hold. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -12,7 +12,8 @@ struct request {
     struct cli_connect connect;
     const char *method, *route, *table;
     const char *name, *version, *ttl, *keep, *wait_ms;
-    bool dry_run, json;
+    const char *savepoint, *as_of, *if_version;
+    bool dry_run, force, json;
     void (*print)(const struct json_value *data);
 };
 
@@ -86,6 +87,17 @@ static void print_list(const struct json_value *data)
         print_entry(entry);
 }
 
+static void print_restore(const struct json_value *data)
+{
+    uint64_t version = client_json_uint(data, "version");
+
+    printf("%.*s", MEMBER(data, "state"));
+    if (version > 0)
+        printf(": version %" PRIu64 " restores version %.*s; to undo, restore version %" PRIu64,
+               version, MEMBER(data, "restored_version"), version - 1);
+    printf("\n");
+}
+
 static void print_dropped(const struct json_value *data)
 {
     printf("%.*s: dropped\n", MEMBER(data, "dropped"));
@@ -104,6 +116,10 @@ static int send_request(struct client *client, const struct request *request)
     cli_target(&target, request->connect.db, request->table, request->route);
     cli_parameter(&target, "name", request->name);
     cli_parameter(&target, "version", request->version);
+    cli_parameter(&target, "savepoint", request->savepoint);
+    cli_parameter(&target, "as_of", request->as_of);
+    cli_parameter(&target, "if_version", request->if_version);
+    cli_parameter(&target, "force", request->force ? "true" : NULL);
     cli_parameter(&target, "ttl", request->ttl);
     cli_parameter(&target, "keep", request->keep);
     cli_parameter(&target, "wait_ms", request->wait_ms);
@@ -196,6 +212,29 @@ int cli_clean(int argc, char **argv)
         "tidegate clean --db NAME --table NAME [--keep N] [--dry-run]",
         "Permanently deletes old versions, except those that savepoints, holds and running reads\n"
         "need. Lists what keeps the remaining ones.",
+        flags, sizeof flags / sizeof flags[0]};
+
+    return run(&usage, argc, argv, &request);
+}
+
+int cli_restore(int argc, char **argv)
+{
+    struct request request = {
+        .connect = CLI_CONNECT_INIT, .route = "_restore", .method = "POST", .print = print_restore};
+    const struct cli_flag flags[] = {
+        {"version", 0, CLI_TEXT, &request.version, 0, "N", "version to return to"},
+        {"savepoint", 0, CLI_TEXT, &request.savepoint, 0, "NAME", "the version of this savepoint"},
+        {"as-of", 0, CLI_TEXT, &request.as_of, 0, "TIME", "the version at this RFC 3339 time"},
+        {"if-version", 0, CLI_TEXT, &request.if_version, 0, "N",
+         "fail unless this is the latest version"},
+        {"force", 0, CLI_BOOL, &request.force, 0, NULL,
+         "even if precommitted transactions can then no longer commit"},
+        TABLE_FLAGS(request)};
+    const struct cli_usage usage = {
+        "tidegate restore --db NAME --table NAME --version N | --savepoint NAME | --as-of TIME",
+        "Commits a new version with the rows, partitions and columns of an earlier one. Nothing "
+        "is\n"
+        "deleted, so another restore undoes it.",
         flags, sizeof flags / sizeof flags[0]};
 
     return run(&usage, argc, argv, &request);

@@ -19,9 +19,15 @@ static bool validate_partition(void *record)
     for (uint32_t i = 1; i < partition->truncation_count; i++)
         if (partition->truncations[i - 1] >= partition->truncations[i])
             return false;
+    for (uint32_t i = 0; i < partition->gap_count; i++) {
+        const struct partition_gap *gap = &partition->gaps[i];
+        if (gap->dropped >= gap->restored || gap->dropped <= (i > 0 ? gap[-1].restored : 0))
+            return false;
+    }
     return true;
 }
 
+RECORD_DEFINE(partition_gap, PARTITION_GAP_FIELDS, );
 RECORD_DEFINE(partition_range, PARTITION_RANGE_FIELDS, .validate = validate_range);
 RECORD_DEFINE(partition, PARTITION_FIELDS, .validate = validate_partition, .skip_unknown = true);
 RECORD_DEFINE(partition_map, PARTITION_MAP_FIELDS, .skip_unknown = true);
@@ -62,6 +68,16 @@ int partition_add_range(struct partition *partition, struct slice from, struct s
     buf_append(&range->from, from.data, from.len);
     buf_append(&range->to, to.data, to.len);
     return range->from.err != 0 ? range->from.err : range->to.err;
+}
+
+int partition_add_gap(struct partition *partition, struct partition_gap gap)
+{
+    struct partition_gap *gaps = grow(partition->gaps, partition->gap_count, sizeof *gaps);
+    if (gaps == NULL)
+        return TG_NOMEM;
+    partition->gaps = gaps;
+    gaps[partition->gap_count++] = gap;
+    return 0;
 }
 
 int partition_add_value(struct partition *partition, struct slice key)
@@ -211,6 +227,25 @@ bool partition_overlaps(const struct partition *partition, struct slice from, st
             slice_compare(from, buf_slice(&partition->ranges[i].to)) < 0)
             return true;
     return partition->range_count == 0;
+}
+
+bool partition_is_dropped_at(const struct partition *partition, version_t version)
+{
+    for (uint32_t i = 0; i < partition->gap_count; i++)
+        if (partition->gaps[i].dropped <= version && version < partition->gaps[i].restored)
+            return true;
+    return partition->dropped != 0 && partition->dropped <= version;
+}
+
+bool partition_is_dropped_by(const struct partition *partition, version_t version)
+{
+    return partition_is_dropped_at(partition, version) &&
+           !partition_is_dropped_at(partition, version - 1);
+}
+
+bool partition_exists_at(const struct partition *partition, version_t version)
+{
+    return partition->created <= version && !partition_is_dropped_at(partition, version);
 }
 
 bool partition_is_truncated_by(const struct partition *partition, version_t version)

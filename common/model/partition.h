@@ -37,6 +37,12 @@ enum period_unit {
     F(BUF(PARTITION_KEY_BYTES_MAX + 1), to) /* exclusive */
 RECORD_DECLARE(partition_range, PARTITION_RANGE_FIELDS);
 
+/* A partition did not exist in the versions [dropped, restored). */
+#define PARTITION_GAP_FIELDS(F) \
+    F(UINT(version_t), dropped) \
+    F(UINT(version_t), restored)
+RECORD_DECLARE(partition_gap, PARTITION_GAP_FIELDS);
+
 #define PARTITION_FIELDS(F)                                                                        \
     F(CHARS(NAME_BYTES), name)                                                                     \
     F(RANGE(uint32_t, 0, BUCKETS_MAX), bucket_count) /* in a command, 0 for the table's default */ \
@@ -52,7 +58,10 @@ RECORD_DECLARE(partition_range, PARTITION_RANGE_FIELDS);
     F(ADDED(UINT(version_t)), written) /* the last visible version that changed it, or 0 */        \
     F(ADDED(UINT(version_t)), emptied) /* the same for TRUNCATE and overwrite */                   \
     F(ADDED(UINT(uint64_t)), row_estimate)                                                         \
-    F(ADDED(UINT(version_t)), changed) /* the last committed version to write or drop it */
+    F(ADDED(UINT(version_t)), changed)  /* the last committed version to write or drop it */       \
+    F(ADDED(UINT(uint64_t)), peak_rows) /* the highest row_estimate that was reset */              \
+    /* Ascending, and before `dropped`. Also set in read points. */                                \
+    F(ADDED(LIST(RECORD(partition_gap), gap_count, UINT32_MAX)), gaps)
 RECORD_DECLARE(partition, PARTITION_FIELDS);
 
 #define PARTITION_MAP_FIELDS(F)                                                                   \
@@ -72,6 +81,8 @@ struct partition *partition_map_append(struct partition_map *map, const struct p
 /* Append a RANGE partition's range or a LIST partition's value. Return 0 or TG_NOMEM. */
 int partition_add_range(struct partition *partition, struct slice from, struct slice to);
 int partition_add_value(struct partition *partition, struct slice key);
+/* Returns 0 or TG_NOMEM. */
+int partition_add_gap(struct partition *partition, struct partition_gap gap);
 
 /* Checks that the table can be partitioned by these columns. Returns 0 or TG_INVALID. */
 int partition_map_check_columns(const struct partition_map *map, const struct schema *schema,
@@ -90,6 +101,11 @@ int partition_map_select(const struct partition_map *map, const char *names, boo
 /* Whether the partition can hold a key in [from, to). */
 bool partition_overlaps(const struct partition *partition, struct slice from, struct slice to);
 bool partition_is_truncated_by(const struct partition *partition, version_t version);
+bool partition_is_dropped_by(const struct partition *partition, version_t version);
+/* Whether it was dropped at or before the version, and not restored since. */
+bool partition_is_dropped_at(const struct partition *partition, version_t version);
+/* Whether it had been created by the end of the version, and was not dropped. */
+bool partition_exists_at(const struct partition *partition, version_t version);
 
 /* The ranges of the partitions that are not dropped, in key order. Borrows their bounds. */
 struct partition_index {

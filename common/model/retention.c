@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/base/err.h"
 
@@ -76,6 +77,25 @@ bool retention_is_subset(const struct retention *later, const struct retention *
         if (!retention_keeps(earlier, later->kept[i]))
             return false;
     return later->horizon >= earlier->horizon;
+}
+
+void retention_add_onward(struct retention *record, version_t version)
+{
+    record->horizon = MIN(record->horizon, version);
+    while (record->kept_count > 0 && record->kept[record->kept_count - 1] >= record->horizon)
+        record->kept_count--;
+}
+
+void retention_add(struct retention *record, version_t version)
+{
+    if (!retention_keeps(record, version) && record->kept_count == RETENTION_KEPT_MAX)
+        retention_add_onward(record, MAX(version, record->kept[RETENTION_KEPT_MAX - 1]));
+    if (retention_keeps(record, version))
+        return;
+    uint32_t at = record->kept_count++;
+    for (; at > 0 && record->kept[at - 1] > version; at--)
+        record->kept[at] = record->kept[at - 1];
+    record->kept[at] = version;
 }
 
 int retention_copy(struct retention *to, const struct retention *from)

@@ -33,6 +33,11 @@ bool retention_keeps_column(const struct retention *retention, uint32_t id);
 /* Whether `earlier` keeps every version and every change that `later` keeps. Ignores seq. */
 bool retention_is_subset(const struct retention *later, const struct retention *earlier);
 
+/* Make a record keep a version, or that version and all later ones. `kept` must have room for
+ * RETENTION_KEPT_MAX versions; when it is full, the horizon is lowered instead. */
+void retention_add(struct retention *record, version_t version);
+void retention_add_onward(struct retention *record, version_t version);
+
 /* Copies into uninitialized memory. Returns 0, or TG_NOMEM and the zero record. */
 int retention_copy(struct retention *to, const struct retention *from);
 /* Leaves the zero record. */

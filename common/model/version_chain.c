@@ -11,7 +11,8 @@ enum { NUMBER_BYTES = 8, CHAIN_BYTES = sizeof(struct digest), VERSION_NUMBERS = 
 void version_chain_add(struct digest *chain, const struct chain_version *version)
 {
     const uint64_t numbers[VERSION_NUMBERS] = {version->version, version->prev, version->txn,
-                                               version->replace, version->rowset_count};
+                                               version->replace ? 1 + version->parent : 0,
+                                               version->rowset_count};
     uint8_t bytes[CHAIN_BYTES + VERSION_NUMBERS * NUMBER_BYTES];
 
     memcpy(bytes, chain->bytes, CHAIN_BYTES);

@@ -16,6 +16,7 @@ struct chain_version {
     txn_id txn;
     bool replace; /* replaces all earlier versions */
     uint32_t rowset_count;
+    version_t parent; /* with `replace`: the version that it restores, or 0 */
 };
 
 /* Adds a version to the chain, which starts as all zeros. Then add its rowsets in ascending order

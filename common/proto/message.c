@@ -131,7 +131,9 @@ static bool validate_publish_bind(void *record)
         if (bind->rowsets[i].rowset <= bind->rowsets[i - 1].rowset)
             return false;
     }
-    return bind->version > bind->prev;
+    if (bind->parent != 0 && (!bind->replace || bind->rowset_count > 0))
+        return false;
+    return bind->version > bind->prev && bind->version > bind->parent;
 }
 
 PART_DEFINE(publish_rowset, PUBLISH_ROWSET_FIELDS);

@@ -11,7 +11,7 @@ enum {
     PUBLISH_BINDS_MAX = 16384,
     PUBLISH_ROWSETS_MAX = 65536, /* per message, enforced by the sender */
     /* Upper bound on the encoded size, which must fit in one frame. */
-    PUBLISH_BYTES_MAX = PUBLISH_BINDS_MAX * 65 + PUBLISH_ROWSETS_MAX * 28 + 64
+    PUBLISH_BYTES_MAX = PUBLISH_BINDS_MAX * 75 + PUBLISH_ROWSETS_MAX * 28 + 64
 };
 
 #define PUBLISH_ROWSET_FIELDS(F) \
@@ -20,19 +20,21 @@ enum {
 RECORD_DECLARE(publish_rowset, PUBLISH_ROWSET_FIELDS);
 
 /* One tablet's part of one version. */
-#define PUBLISH_BIND_FIELDS(F)                                                                 \
-    F(UINT(tablet_id), tablet)                                                                 \
-    F(UINT(table_id), table)                                                                   \
-    F(UINT(version_t), version)                                                                \
-    F(UINT(version_t), prev) /* previous version that wrote this tablet, or 0 (rule 1) */      \
-    F(UINT(txn_id), txn)                                                                       \
-    F(BOOL, replace) /* TRUNCATE: hides all earlier versions */                                \
-    /* In ascending id order, so the newest load is last. */                                   \
-    F(LIST(RECORD(publish_rowset), rowset_count, LOADS_PER_TXN_MAX), rowsets)                  \
-    /* The table's latest visible version when the bind was sent; 0 if unknown. Not stored. */ \
-    F(ADDED(UINT(version_t)), visible)                                                         \
-    /* Of the rowsets' content. Set by the participant when it binds them. */                  \
-    F(ADDED(UINT(uint64_t)), bytes)
+#define PUBLISH_BIND_FIELDS(F)                                                                     \
+    F(UINT(tablet_id), tablet)                                                                     \
+    F(UINT(table_id), table)                                                                       \
+    F(UINT(version_t), version)                                                                    \
+    F(UINT(version_t), prev) /* previous version that wrote this tablet, or 0 (rule 1) */          \
+    F(UINT(txn_id), txn)                                                                           \
+    F(BOOL, replace) /* TRUNCATE: hides all earlier versions */                                    \
+    /* In ascending id order, so the newest load is last. */                                       \
+    F(LIST(RECORD(publish_rowset), rowset_count, LOADS_PER_TXN_MAX), rowsets)                      \
+    /* The table's latest visible version when the bind was sent; 0 if unknown. Not stored. */     \
+    F(ADDED(UINT(version_t)), visible)                                                             \
+    /* Of the rowsets' content. Set by the participant when it binds them. */                      \
+    F(ADDED(UINT(uint64_t)), bytes)                                                                \
+    /* With `replace` and no rowsets: a restore. The tablet has the rows of this version again. */ \
+    F(ADDED(UINT(version_t)), parent)
 RECORD_DECLARE(publish_bind, PUBLISH_BIND_FIELDS);
 
 /* Binds are applied in order, in one storage transaction. Fails with TG_FENCED unless node and

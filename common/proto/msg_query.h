@@ -27,6 +27,7 @@ enum query_kind {
     QUERY_HOLD_SET = 16,
     QUERY_HOLD_DROP = 17,
     QUERY_HOLD_LIST = 18,
+    QUERY_RESTORE = 19,
     QUERY_INFORMATION_SCHEMA, /* text: one of its tables; db, table: filters, "" matches all */
     QUERY_KIND_END
 };

@@ -62,14 +62,17 @@ RECORD_DECLARE(index_plan, INDEX_PLAN_FIELDS);
 enum { INDEX_PLAN_BYTES_MAX = 16 * 1024 * 1024 };
 
 /* Job numbers increase; 0 is no job. */
-#define REPLICA_ORDER_FIELDS(F)                                                                  \
-    F(UINT(tablet_id), tablet)                                                                   \
-    F(RECORD(retention), retention)                                                              \
-    /* Flush the versions that are visible on receipt, and merge the runs as far as possible. */ \
-    F(UINT(uint64_t), compact_job)                                                               \
-    /* Adopt the record and remove all garbage, however little. */                               \
-    F(UINT(uint64_t), clean_job)                                                                 \
-    F(ADDED(BUF(INDEX_PLAN_BYTES_MAX)), index_plan) /* encoded; empty for no change */
+#define REPLICA_ORDER_FIELDS(F)                                                                   \
+    F(UINT(tablet_id), tablet)                                                                    \
+    F(RECORD(retention), retention)                                                               \
+    /* Flush the versions that are visible on receipt, and merge the runs as far as possible. */  \
+    F(UINT(uint64_t), compact_job)                                                                \
+    /* Adopt the record and remove all garbage, however little. */                                \
+    F(UINT(uint64_t), clean_job)                                                                  \
+    F(ADDED(BUF(INDEX_PLAN_BYTES_MAX)), index_plan) /* encoded; empty for no change */            \
+    /* The record omits the parents of expired restores. A replica that has bound this version */ \
+    /* knows all of those restores; any other must not adopt the record yet. */                   \
+    F(ADDED(UINT(version_t)), required_version)
 RECORD_DECLARE(replica_order, REPLICA_ORDER_FIELDS);
 
 #endif

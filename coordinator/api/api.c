@@ -269,6 +269,7 @@ static const struct http_route routes[] = {
     {"POST", "/api/{db}/{table}/_declare_lost", api_declare_lost, HTTP_NO_BODY},
     {"POST", "/api/{db}/{table}/_compact", api_compact, HTTP_NO_BODY},
     {"POST", "/api/{db}/{table}/_clean", api_clean, HTTP_NO_BODY},
+    {"POST", "/api/{db}/{table}/_restore", api_restore, HTTP_NO_BODY},
     {"POST", "/api/{db}/{table}/_savepoint", api_savepoint, HTTP_NO_BODY},
     {"DELETE", "/api/{db}/{table}/_savepoint", api_savepoint, HTTP_NO_BODY},
     {"GET", "/api/{db}/{table}/_savepoint", api_savepoint, HTTP_NO_BODY},

@@ -62,6 +62,11 @@ void api_clean(void *ctx, struct http_exchange *exchange, const struct http_para
     forward(ctx, exchange, params, QUERY_CLEAN);
 }
 
+void api_restore(void *ctx, struct http_exchange *exchange, const struct http_params *params)
+{
+    forward(ctx, exchange, params, QUERY_RESTORE);
+}
+
 void api_savepoint(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
     forward(

@@ -8,6 +8,7 @@
 
 void api_compact(void *ctx, struct http_exchange *exchange, const struct http_params *params);
 void api_clean(void *ctx, struct http_exchange *exchange, const struct http_params *params);
+void api_restore(void *ctx, struct http_exchange *exchange, const struct http_params *params);
 void api_savepoint(void *ctx, struct http_exchange *exchange, const struct http_params *params);
 void api_hold(void *ctx, struct http_exchange *exchange, const struct http_params *params);
 

@@ -140,6 +140,16 @@ RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
     F(UINT(uint32_t), ttl_s) /* HOLD_SET; 0 for the default, or the one that it already has */ \
     F(INLINE(request_key), key)
 
+/* Commits a version with the rows, partitions and schema of an earlier one. */
+#define COMMAND_RESTORE_FIELDS(F)                                                     \
+    F(CHARS(NAME_BYTES), db)                                                          \
+    F(CHARS(NAME_BYTES), table)                                                       \
+    F(RECORD(read_bound), to)                                                         \
+    F(BOOL, conditional)                                                              \
+    F(UINT(version_t), if_version) /* must then be the last committed version */      \
+    F(BOOL, force) /* even if a precommitted transaction can then no longer commit */ \
+    F(INLINE(request_key), key)
+
 /* Raises the horizon as far as the properties or a requested clean ask, and holds and repair allow. */
 #define COMMAND_CLEAN_BEGIN_FIELDS(F) \
     F(UINT(table_id), table)          \
@@ -347,6 +357,8 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(HOLD_SET, 82, keep, apply_hold_set, 1)                                                   \
         X(HOLD_DROP, 83, keep, apply_hold_drop, 1, STATEMENT(keep))                                \
         X(HOLD_EXPIRE, 84, keep, apply_hold_expire, 1)                                             \
+    BODY(restore, COMMAND_RESTORE_FIELDS, )                                                        \
+        X(RESTORE, 110, restore, apply_restore, 1, STATEMENT(restore))                             \
     BODY(clean_begin, COMMAND_CLEAN_BEGIN_FIELDS, )                                                \
         X(CLEAN_BEGIN, 85, clean_begin, apply_clean_begin, 1)                                      \
     BODY(index, COMMAND_INDEX_FIELDS, )                                                            \

@@ -229,6 +229,15 @@ int apply_clean_begin(struct state *state, const struct command_clean_begin *com
     return 0;
 }
 
+static void forget_restores(struct table_retention *retention)
+{
+    while (retention->restore_count > 0 &&
+           retention->restores[0].version <= retention->issued.horizon) {
+        retention->expired_restore = retention->restores[0].version;
+        REMOVE(retention->restores, retention->restore_count, &retention->restores[0]);
+    }
+}
+
 int apply_clean_end(struct state *state, const struct command_clean_end *command,
                     struct apply_result *result)
 {
@@ -243,6 +252,7 @@ int apply_clean_end(struct state *state, const struct command_clean_end *command
                        command->record.seq, table->name);
     retention_close(issued);
     TG_CHECK_MEMORY(retention_copy(issued, &command->record) == 0);
+    forget_restores(&table->retention);
     partitions_remove_unused(state, table);
     table_expire_schemas(table);
     return 0;

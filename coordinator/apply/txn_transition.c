@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/base/log.h"
@@ -49,7 +50,8 @@ void txn_chain_add(const struct txn *txn, const struct txn_publish_tablet *publi
     struct chain_version version = {.version = ref->version,
                                     .prev = publish->prev,
                                     .txn = txn->id,
-                                    .replace = publish->replace};
+                                    .replace = publish->replace,
+                                    .parent = ref->parent};
     for (uint32_t i = 0; i < txn->load_count; i++)
         version.rowset_count += txn_load_part(&txn->loads[i], tablet->id) != NULL;
     version_chain_add(&tablet->chain, &version);
@@ -174,14 +176,39 @@ struct txn *txn_commit_drop(struct state *state, struct table *table, const bool
     return txn;
 }
 
-/* Accounts for the rows that the table's visible version has removed. */
-static void record_replacement(struct table *table)
+struct txn *txn_commit_restore(struct state *state, struct table *table, version_t parent)
+{
+    struct txn *txn = txn_commit_statement(state, table, "restore", false);
+    txn->tables[0].restore = true;
+    txn->tables[0].parent = parent;
+    txn->publish = state_alloc(table->tablet_count, sizeof *txn->publish);
+    for (uint32_t i = 0; i < table->partitions.count; i++) {
+        const struct partition *partition = &table->partitions.list[i];
+        struct tablet **tablets = table->tablets + partition->first_tablet;
+        bool written = false;
+        if (!partition_exists_at(partition, parent))
+            continue;
+        for (uint32_t bucket = 0; bucket < partition->bucket_count; bucket++)
+            written = written || tablet_last_touched(tablets[bucket]) > parent;
+        for (uint32_t bucket = 0; written && bucket < partition->bucket_count; bucket++)
+            add_publish(txn, 0, tablets[bucket], true);
+    }
+    return txn;
+}
+
+/* Accounts for the rows that the table's visible version has removed. Old versions have no counts, so a
+ * restore leaves an upper bound. */
+static void record_replacement(struct table *table, const struct txn_table_ref *ref)
 {
     bool whole_table = table_last_truncation(table, table->visible) == table->visible;
     table->row_estimate = 0;
     for (uint32_t i = 0; i < table->partitions.count; i++) {
         struct partition *partition = &table->partitions.list[i];
-        if (whole_table || partition->dropped == table->visible ||
+        partition->peak_rows = MAX(partition->peak_rows, partition->row_estimate);
+        if (ref->restore && (partition->emptied > ref->parent ||
+                             partition_is_dropped_at(partition, table->visible - 1)))
+            partition->row_estimate = partition->peak_rows;
+        if (whole_table || partition_is_dropped_at(partition, table->visible) ||
             partition_is_truncated_by(partition, table->visible))
             partition->row_estimate = 0;
         table->row_estimate += partition->row_estimate;
@@ -219,7 +246,7 @@ void txn_set_visible(struct state *state, struct txn *txn)
         time_index_append(&table->times, txn->visible_us);
         table->visible = ref->version;
         if (ref->truncate)
-            record_replacement(table);
+            record_replacement(table, ref);
         for (uint32_t j = 0; j < txn->load_count; j++)
             table->row_estimate += txn->loads[j].table == table->id ? txn->loads[j].rows : 0;
     }

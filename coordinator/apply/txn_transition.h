@@ -22,6 +22,9 @@ struct txn *txn_commit_statement(struct state *state, struct table *table, const
  * truncation, NULL is the whole table. */
 struct txn *txn_commit_truncate(struct state *state, struct table *table, const bool *named);
 struct txn *txn_commit_drop(struct state *state, struct table *table, const bool *named);
+/* Likewise for a restore, which the caller then applies to the catalog. It is published to each
+ * partition of version `parent` that has been written since. */
+struct txn *txn_commit_restore(struct state *state, struct table *table, version_t parent);
 void txn_set_visible(struct state *state, struct txn *txn);
 void txn_set_aborted(struct state *state, struct txn *txn, const struct request_key *key,
                      const char *reason);

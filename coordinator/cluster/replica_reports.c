@@ -229,6 +229,7 @@ int replica_orders_build(const struct state *state, const struct msg_heartbeat *
             return TG_NOMEM;
         if (indexes)
             plan_bytes += add_index_plan(tablet->table, &order);
+        order.required_version = tablet_required_version(tablet, retention->expired_restore);
         reply->orders[reply->order_count++] = order;
         versions += order.retention.kept_count +
                     (uint32_t)(order.retention.expired_columns.len / sizeof(version_t));

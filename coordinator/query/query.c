@@ -94,6 +94,8 @@ static void run(const struct query_context *context, const struct msg_query *mes
         query_timeline(call);
     } else if (query_is_retention(message->kind)) {
         query_retention(call, message->kind);
+    } else if (message->kind == QUERY_RESTORE) {
+        query_restore(call);
     } else if (message->kind == QUERY_CANCEL) {
         query_search_label(call, cancel);
     } else if (message->kind == QUERY_LOAD_STATE) {

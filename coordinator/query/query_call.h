@@ -81,6 +81,9 @@ txn_search_done query_print_found;
 /* Calls query_finish once the condition is false, the timeout passes or leadership ends. */
 void query_wait(struct query_call *call, query_condition *is_pending, uint64_t timeout_ms);
 
+/* The completion of a proposal. If that committed a version, calls query_finish once it is visible. */
+void query_applied(struct consensus_request *request, int err, const struct apply_result *result);
+
 /* Resolve the names in the statement or, failing that, the request. Return TG_NOT_FOUND or
  * TG_INVALID with Doris's message. */
 int query_find_db(const struct query_call *call, const struct database **db, struct tg_errmsg *msg);
@@ -93,6 +96,7 @@ int query_check_size(const struct json_writer *out, struct tg_errmsg *msg);
 void query_statement(struct query_call *call);
 void query_show_transactions(struct query_call *call);
 void query_load_state(struct query_call *call);
+void query_restore(struct query_call *call);
 /* Lists the instants that the query string in call->text selects. */
 void query_timeline(struct query_call *call);
 /* Prints an instant as it appears in the table's timeline. */

@@ -7,34 +7,6 @@
 #include "coordinator/query/query_call.h"
 #include "coordinator/sql/ddl_index.h"
 
-static bool is_publishing(const struct query_call *call)
-{
-    const struct txn *txn = txn_table_find(&query_state(call)->txns, call->waits_for);
-
-    return txn != NULL && txn->state == TXN_COMMITTED;
-}
-
-static void wait_visible(struct query_call *call, txn_id txn)
-{
-    call->waits_for = txn;
-    query_wait(call, is_publishing, QUERY_VISIBLE_WAIT_MS);
-}
-
-static void statement_applied(struct consensus_request *request, int err,
-                              const struct apply_result *result)
-{
-    struct query_call *call = request->data;
-
-    if (err != 0)
-        query_fail(call, err, "");
-    else if (result->err != 0)
-        query_fail(call, result->err, result->msg.text);
-    else if (result->txn != 0)
-        wait_visible(call, result->txn);
-    else
-        query_respond_ok(call);
-}
-
 static uint32_t find_candidates(const struct query_call *call, node_id out[NODES_MAX])
 {
     return health_candidates(call->context.health, &query_state(call)->members, query_now_ms(call),
@@ -157,7 +129,7 @@ static void propose_indexes(struct consensus_request *request, int err,
                                         .if_exists = ddl->if_exists,
                                         .added = ddl->indexes}};
     memcpy(command.index.name, ddl->index, sizeof ddl->index);
-    request->done = statement_applied;
+    request->done = query_applied;
     consensus_propose(call->context.consensus, &command, request);
 }
 
@@ -210,7 +182,7 @@ static void propose_partitions(struct consensus_request *request, int err,
                                              .if_exists = ddl->if_exists,
                                              .force = ddl->force}};
     command.partitions.candidate_count = find_candidates(call, command.partitions.candidates);
-    request->done = statement_applied;
+    request->done = query_applied;
     consensus_propose(call->context.consensus, &command, request);
 }
 
@@ -280,7 +252,7 @@ void query_statement(struct query_call *call)
     } else {
         struct command command = {.type = handler->command};
         handler->build(call, db, &command);
-        call->request.done = statement_applied;
+        call->request.done = query_applied;
         consensus_propose(call->context.consensus, &command, &call->request);
         if (command.type == COMMAND_CREATE_TABLE)
             partition_map_close(&command.create_table.window);

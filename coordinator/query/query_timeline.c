@@ -222,6 +222,8 @@ static void print_instant(const struct state *state, const struct instant *insta
     else
         print_entry(catalog_table_by_id(&state->catalog, table), instant,
                     instant_find_table(instant, table), out);
+    if (instant->action == INSTANT_RESTORE)
+        json_member_uint(out, "restored_version", instant->tables[0].parent);
     print_str_or_null(out, "label", instant->label);
     if (instant->txn != 0) {
         print_str_or_null(out, "user", instant->user);

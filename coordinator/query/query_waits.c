@@ -41,3 +41,30 @@ void query_waits_end(struct query_waits *waits)
         query_finish(call);
     }
 }
+
+static bool is_publishing(const struct query_call *call)
+{
+    const struct txn *txn = txn_table_find(&query_state(call)->txns, call->waits_for);
+
+    return txn != NULL && txn->state == TXN_COMMITTED;
+}
+
+static void wait_visible(struct query_call *call, txn_id txn)
+{
+    call->waits_for = txn;
+    query_wait(call, is_publishing, QUERY_VISIBLE_WAIT_MS);
+}
+
+void query_applied(struct consensus_request *request, int err, const struct apply_result *result)
+{
+    struct query_call *call = request->data;
+
+    if (err != 0)
+        query_fail(call, err, "");
+    else if (result->err != 0)
+        query_fail(call, result->err, result->msg.text);
+    else if (result->txn != 0)
+        wait_visible(call, result->txn);
+    else
+        query_respond_ok(call);
+}

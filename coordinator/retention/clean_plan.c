@@ -45,33 +45,14 @@ const struct read_pin *clean_next_pin(const struct clean_view *view, const struc
 
 /* ---- The retention record ---- */
 
-static void keep_onward(struct retention *record, version_t version)
-{
-    record->horizon = MIN(record->horizon, version);
-    while (record->kept_count > 0 && record->kept[record->kept_count - 1] >= record->horizon)
-        record->kept_count--;
-}
-
-static void keep_version(struct retention *record, version_t version)
-{
-    if (!retention_keeps(record, version) && record->kept_count == RETENTION_KEPT_MAX)
-        keep_onward(record, MAX(version, record->kept[RETENTION_KEPT_MAX - 1]));
-    if (retention_keeps(record, version))
-        return;
-    uint32_t at = record->kept_count++;
-    for (; at > 0 && record->kept[at - 1] > version; at--)
-        record->kept[at] = record->kept[at - 1];
-    record->kept[at] = version;
-}
-
 /* Keeps as much from `version` on as is still stored. */
 static void keep_stored_onward(struct retention *record, const struct retention *issued,
                                version_t version)
 {
-    keep_onward(record, MAX(version, issued->horizon));
+    retention_add_onward(record, MAX(version, issued->horizon));
     for (uint32_t i = 0; i < issued->kept_count; i++)
         if (issued->kept[i] >= version)
-            keep_version(record, issued->kept[i]);
+            retention_add(record, issued->kept[i]);
 }
 
 void clean_plan_record(const struct clean_view *view, const struct table *table, version_t horizon,
@@ -84,13 +65,17 @@ void clean_plan_record(const struct clean_view *view, const struct table *table,
     if (horizon > issued->horizon)
         keep_stored_onward(record, issued, table_horizon_limit(view->state, table));
     for (uint32_t i = 0; i < table->retention.savepoint_count; i++)
-        keep_version(record, table->retention.savepoints[i].version);
+        retention_add(record, table->retention.savepoints[i].version);
     for (struct pin_iter iter = {0}; (pin = clean_next_pin(view, table, &iter)) != NULL;) {
         if (pin->onward)
             keep_stored_onward(record, issued, pin->version);
         else if (retention_keeps(issued, pin->version))
-            keep_version(record, pin->version);
+            retention_add(record, pin->version);
     }
+    /* Last and newest first, because keeping a version can lower the horizon. */
+    for (uint32_t i = table->retention.restore_count; i-- > 0;)
+        if (table->retention.restores[i].version > record->horizon)
+            retention_add(record, table->retention.restores[i].parent);
 }
 
 /* ---- Steps ---- */

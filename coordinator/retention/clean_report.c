@@ -64,7 +64,7 @@ static version_t last_user(const struct table_retention *retention,
     for (uint32_t i = 0; i < retention->savepoint_count; i++) {
         version_t version = retention->savepoints[i].version;
 
-        if (version >= partition->created && version < partition->dropped)
+        if (partition_exists_at(partition, version))
             return version;
     }
     return partition->dropped - 1;
@@ -169,7 +169,7 @@ static void print_limit(const struct usage *usage, const char *kind, const char 
 }
 
 static void print_reasons(const struct clean_view *view, const struct usage *usage, uint64_t keep,
-                          struct json_writer *out)
+                          version_t horizon, struct json_writer *out)
 {
     const struct table *table = usage->table;
     const struct table_retention *retention = &table->retention;
@@ -197,6 +197,13 @@ static void print_reasons(const struct clean_view *view, const struct usage *usa
                                      .name = savepoint->name,
                                      .version = savepoint->version},
                      out);
+    }
+    for (uint32_t i = 0; i < retention->restore_count; i++) {
+        const struct restore *restore = &retention->restores[i];
+
+        if (restore->parent < horizon && horizon < restore->version)
+            print_reason(usage, (struct reason){.kind = "restore", .version = restore->parent},
+                         out);
     }
     for (unsigned listed = 0;
          listed < READERS_LISTED_MAX && (pin = clean_next_pin(view, table, &iter)) != NULL;) {
@@ -255,7 +262,7 @@ void clean_report_print(const struct clean_view *view, const struct table *table
     json_member_uint(out, "unreported_replicas", usage.unreported);
     json_writer_key(out, "kept");
     json_writer_array(out);
-    print_reasons(view, &usage, keep, out);
+    print_reasons(view, &usage, keep, horizon, out);
     json_writer_array_end(out);
     free(usage.spans);
 }

@@ -250,7 +250,8 @@ uint64_t partitions_bytes(const struct partition_map *map)
     uint64_t bytes = 0;
     for (uint32_t i = 0; i < map->count; i++) {
         const struct partition *partition = &map->list[i];
-        bytes += sizeof *partition + partition->truncation_count * sizeof(version_t);
+        bytes += sizeof *partition + partition->truncation_count * sizeof(version_t) +
+                 partition->gap_count * sizeof *partition->gaps;
         for (uint32_t r = 0; r < partition->range_count; r++)
             bytes += sizeof partition->ranges[r] + partition->ranges[r].from.len +
                      partition->ranges[r].to.len;

@@ -2,6 +2,8 @@
 /* The encoding of instants, and transactions seen as instants. */
 #include "coordinator/state/instant.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "coordinator/state/catalog.h"
@@ -62,7 +64,8 @@ static void add_dropped(const struct table *table, uint32_t table_index, struct 
                                       .change = PARTITION_DROPPED};
 
     for (uint32_t i = 0; i < table->partitions.count; i++)
-        if (table->partitions.list[i].dropped == instant->tables[table_index].version)
+        if (partition_is_dropped_by(&table->partitions.list[i],
+                                    instant->tables[table_index].version))
             add_partition(instant, &table->partitions.list[i], entry);
 }
 
@@ -112,6 +115,7 @@ void instant_of_txn(const struct catalog *catalog, const struct txn *txn, struct
 
         entry->table = txn->tables[i].table;
         entry->version = txn->tables[i].version;
+        entry->parent = txn->tables[i].parent;
         for (uint32_t j = 0; j < txn->load_count; j++)
             if (txn->loads[j].table == entry->table)
                 add_load(entry, &txn->loads[j]);
@@ -119,6 +123,10 @@ void instant_of_txn(const struct catalog *catalog, const struct txn *txn, struct
             add_dropped(catalog_table_by_id(catalog, entry->table), i, instant);
         if (txn->tables[i].truncate)
             instant->action = INSTANT_REPLACECOMMIT;
+        if (txn->tables[i].restore) {
+            instant->action = INSTANT_RESTORE;
+            snprintf(instant->reason, sizeof instant->reason, "to version %" PRIu64, entry->parent);
+        }
     }
     for (uint32_t at = 0; at < txn->publish_count;)
         at = add_published(catalog, txn, at, instant);
@@ -149,6 +157,7 @@ const char *instant_action_name(enum instant_action action)
                                                           [INSTANT_LOGCOMPACTION] = "logcompaction",
                                                           [INSTANT_CLEAN] = "clean",
                                                           [INSTANT_INDEXING] = "indexing",
+                                                          [INSTANT_RESTORE] = "restore",
                                                           [INSTANT_SAVEPOINT] = "savepoint",
                                                           [INSTANT_ARCHIVE] = "archive",
                                                           [INSTANT_COMMIT] = "commit"};

@@ -20,6 +20,7 @@ enum instant_action {
     INSTANT_ARCHIVE,
     INSTANT_COMMIT, /* a load into merge-on-write tables only */
     INSTANT_INDEXING,
+    INSTANT_RESTORE,
     INSTANT_ACTION_END
 };
 enum instant_state { INSTANT_REQUESTED = 1, INSTANT_INFLIGHT, INSTANT_COMPLETED };
@@ -35,14 +36,15 @@ RECORD_DECLARE(instant_stats, INSTANT_STATS_FIELDS);
 
 /* version is the one that a transaction created, a savepoint names or a compaction covers, or the
  * horizon of a clean; 0 if none. */
-#define INSTANT_TABLE_FIELDS(F)                                          \
-    F(UINT(table_id), table)                                             \
-    F(UINT(version_t), version)                                          \
-    F(UINT(uint64_t), rows)                                              \
-    F(ADDED(UINT(uint64_t)), bytes) /* of the rowsets, on one replica */ \
-    F(ADDED(UINT(uint64_t)), input_bytes)                                \
-    F(ADDED(UINT(uint32_t)), rowsets)                                    \
-    F(ADDED(UINT(uint32_t)), partitions) /* changed, listed or not; 0 if it is unpartitioned */
+#define INSTANT_TABLE_FIELDS(F)                                                                 \
+    F(UINT(table_id), table)                                                                    \
+    F(UINT(version_t), version)                                                                 \
+    F(UINT(uint64_t), rows)                                                                     \
+    F(ADDED(UINT(uint64_t)), bytes) /* of the rowsets, on one replica */                        \
+    F(ADDED(UINT(uint64_t)), input_bytes)                                                       \
+    F(ADDED(UINT(uint32_t)), rowsets)                                                           \
+    F(ADDED(UINT(uint32_t)), partitions) /* changed, listed or not; 0 if it is unpartitioned */ \
+    F(ADDED(UINT(version_t)), parent)    /* the version that a restore returned to */
 RECORD_DECLARE(instant_table, INSTANT_TABLE_FIELDS);
 
 /* Stored: append only. */

@@ -27,15 +27,38 @@ const struct txn *partition_open_txn(const struct state *state, const struct tab
     return NULL;
 }
 
+static void forget_gaps(struct partition *partition, const struct retention *stored)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < partition->gap_count; i++)
+        if (retention_keeps_any(stored, partition->gaps[i].dropped,
+                                partition->gaps[i].restored - 1))
+            partition->gaps[count++] = partition->gaps[i];
+    partition->gap_count = count;
+}
+
+/* Whether a stored version has the dropped partition. */
+static bool is_stored(const struct partition *partition, const struct retention *stored)
+{
+    version_t from = partition->created;
+
+    for (uint32_t i = 0; i < partition->gap_count; i++) {
+        if (retention_keeps_any(stored, from, partition->gaps[i].dropped - 1))
+            return true;
+        from = partition->gaps[i].restored;
+    }
+    return retention_keeps_any(stored, from, partition->dropped - 1);
+}
+
 /* No transaction can still be publishing to one: the horizon stays below unconfirmed versions. */
 void partitions_remove_unused(struct state *state, struct table *table)
 {
     for (uint32_t i = table->partitions.count; i-- > 0;) {
-        const struct partition *partition = &table->partitions.list[i];
+        struct partition *partition = &table->partitions.list[i];
 
-        if (partition->dropped != 0 &&
-            !retention_keeps_any(&table->retention.issued, partition->created,
-                                 partition->dropped - 1) &&
+        forget_gaps(partition, &table->retention.issued);
+        if (partition->dropped != 0 && !is_stored(partition, &table->retention.issued) &&
             partition_open_txn(state, table, partition, false) == NULL)
             catalog_remove_partition(&state->catalog, table, i);
     }

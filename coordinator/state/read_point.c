@@ -89,6 +89,12 @@ static int resolve(const struct state *state, const struct table *table, struct 
     return tg_fail(msg, TG_INVALID, "unknown kind of read bound %d", (int)bound.at);
 }
 
+int table_resolve_bound(const struct state *state, const struct table *table,
+                        struct read_bound bound, version_t *version, struct tg_errmsg *msg)
+{
+    return resolve(state, table, bound, false, state->timestamp_us, version, msg);
+}
+
 /* A lagging replica that lacks no version of the tablet may have some that the log has lost. */
 static bool can_serve(const struct tablet *tablet, const struct replica *replica, version_t version)
 {
@@ -175,6 +181,8 @@ static int fill_versions(const struct table *table, struct msg_read_point_reply 
         entry->time_us = table_version_time(table, version);
         if (version <= reply->changes_after)
             entry->kind = VERSION_SNAPSHOT;
+        else if (restore_find(&table->retention, version) != NULL)
+            entry->kind = VERSION_RESTORE;
         else
             entry->replace = table_last_truncation(table, version) == version;
     }
@@ -206,14 +214,19 @@ static bool mark_replacement(struct msg_read_point_reply *reply, version_t versi
 static int fill_partition(const struct table *table, const struct partition *partition,
                           bool with_changes, struct msg_read_point_reply *reply)
 {
-    if (partition->dropped != 0 &&
-        partition->dropped <= (with_changes ? reply->after : reply->version))
+    if (with_changes ? partition->dropped != 0 && partition->dropped <= reply->after
+                     : partition_is_dropped_at(partition, reply->version))
         return 0;
     struct partition *copy = partition_map_append(&reply->partitions, partition);
     if (copy == NULL)
         return TG_NOMEM;
     copy->dropped = partition->dropped;
     mark_replacement(reply, partition->dropped);
+    for (uint32_t i = 0; with_changes && i < partition->gap_count; i++) {
+        mark_replacement(reply, partition->gaps[i].dropped);
+        if (partition_add_gap(copy, partition->gaps[i]) != 0)
+            return TG_NOMEM;
+    }
     for (uint32_t i = 0; with_changes && i < partition->truncation_count; i++)
         if (mark_replacement(reply, partition->truncations[i]))
             partition_add_truncation(copy, partition->truncations[i]);

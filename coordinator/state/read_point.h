@@ -14,4 +14,8 @@ int catalog_read_point(const struct state *state, const struct msg_read_point *m
 /* The earliest version whose successors are all in the change feed. */
 version_t table_changes_after(const struct table *table);
 
+/* Only finds the version, taking the closed timestamp as the current time. Errors as above. */
+int table_resolve_bound(const struct state *state, const struct table *table,
+                        struct read_bound bound, version_t *version, struct tg_errmsg *msg);
+
 #endif

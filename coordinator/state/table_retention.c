@@ -2,17 +2,25 @@
 /* Lookups and encoding of savepoints, holds and requested jobs. */
 #include "coordinator/state/table_retention.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 static bool is_valid(void *record)
 {
     const struct table_retention *retention = record;
 
+    for (uint32_t i = 0; i < retention->restore_count; i++) {
+        const struct restore *restore = &retention->restores[i];
+        if (restore->parent >= restore->version ||
+            (i > 0 && restore->version <= restore[-1].version))
+            return false;
+    }
     return table_retention_allows(retention, &retention->issued) &&
            holds_limit(retention, retention->horizon) == retention->horizon;
 }
 
 RECORD_DEFINE(savepoint, SAVEPOINT_FIELDS, );
+RECORD_DEFINE(restore, RESTORE_FIELDS, );
 RECORD_DEFINE(hold, HOLD_FIELDS, );
 RECORD_DEFINE(table_job, TABLE_JOB_FIELDS, );
 RECORD_DEFINE(table_retention, TABLE_RETENTION_FIELDS, .validate = is_valid);
@@ -40,6 +48,22 @@ const struct savepoint *savepoint_at_time(const struct table_retention *retentio
         if (retention->savepoints[i].from_us <= us && us < retention->savepoints[i].until_us)
             return &retention->savepoints[i];
     return NULL;
+}
+
+static int compare_restore(const void *key, const void *item)
+{
+    version_t version = *(const version_t *)key;
+    const struct restore *restore = item;
+
+    return version < restore->version ? -1 : version > restore->version;
+}
+
+const struct restore *restore_find(const struct table_retention *retention, version_t version)
+{
+    if (retention->restore_count == 0)
+        return NULL;
+    return bsearch(&version, retention->restores, retention->restore_count,
+                   sizeof *retention->restores, compare_restore);
 }
 
 struct hold *hold_find(const struct table_retention *retention, const char *name)
@@ -80,6 +104,10 @@ bool table_retention_allows(const struct table_retention *retention, const struc
     for (uint32_t i = 0; i < retention->savepoint_count; i++)
         if (!retention_keeps(record, retention->savepoints[i].version))
             return false;
+    for (uint32_t i = 0; i < retention->restore_count; i++)
+        if (retention->restores[i].version > record->horizon &&
+            !retention_keeps(record, retention->restores[i].parent))
+            return false;
     return record->horizon <= retention->horizon;
 }
 
@@ -88,5 +116,6 @@ size_t table_retention_bytes(const struct table_retention *retention)
     return retention->issued.kept_count * sizeof *retention->issued.kept +
            retention->savepoint_count * sizeof *retention->savepoints +
            retention->hold_count * sizeof *retention->holds +
+           retention->restore_count * sizeof *retention->restores +
            retention->job_count * sizeof *retention->jobs;
 }

@@ -15,6 +15,7 @@ enum {
     HOLD_TTL_S_DEFAULT = 24 * 3600,
     SAVEPOINTS_MAX = 512, /* this and the following are per table */
     HOLDS_MAX = 512,
+    RESTORES_MAX = 4096,
     JOBS_PER_KIND_MAX = 32
 };
 
@@ -35,6 +36,12 @@ RECORD_DECLARE(savepoint, SAVEPOINT_FIELDS);
     F(UINT(uint64_t), expires_ms) /* in elapsed time */
 RECORD_DECLARE(hold, HOLD_FIELDS);
 
+/* `version` has the content of `parent`, which is stored for as long as the version is in changelogs. */
+#define RESTORE_FIELDS(F)       \
+    F(UINT(version_t), version) \
+    F(UINT(version_t), parent)
+RECORD_DECLARE(restore, RESTORE_FIELDS);
+
 enum job_kind { JOB_COMPACT, JOB_CLEAN, JOB_INDEX, JOB_KINDS };
 
 /* A requested compaction, clean or index build that has not completed. */
@@ -47,15 +54,18 @@ enum job_kind { JOB_COMPACT, JOB_CLEAN, JOB_INDEX, JOB_KINDS };
 RECORD_DECLARE(table_job, TABLE_JOB_FIELDS);
 
 /* The lists are owned, and in order of creation. */
-#define TABLE_RETENTION_FIELDS(F)                                                \
-    F(UINT(uint64_t), seconds) /* the table properties */                        \
-    F(RANGE(uint64_t, 1, UINT64_MAX), versions)                                  \
-    F(UINT(version_t), horizon)                                                  \
-    F(UINT(uint64_t), read_epoch) /* the state's, when a version last expired */ \
-    F(RECORD(retention), issued)                                                 \
-    F(LIST(RECORD(savepoint), savepoint_count, SAVEPOINTS_MAX), savepoints)      \
-    F(LIST(RECORD(hold), hold_count, HOLDS_MAX), holds)                          \
-    F(LIST(RECORD(table_job), job_count, (JOB_KINDS)*JOBS_PER_KIND_MAX), jobs)
+#define TABLE_RETENTION_FIELDS(F)                                                              \
+    F(UINT(uint64_t), seconds) /* the table properties */                                      \
+    F(RANGE(uint64_t, 1, UINT64_MAX), versions)                                                \
+    F(UINT(version_t), horizon)                                                                \
+    F(UINT(uint64_t), read_epoch) /* the state's, when a version last expired */               \
+    F(RECORD(retention), issued)                                                               \
+    F(LIST(RECORD(savepoint), savepoint_count, SAVEPOINTS_MAX), savepoints)                    \
+    F(LIST(RECORD(hold), hold_count, HOLDS_MAX), holds)                                        \
+    F(LIST(RECORD(table_job), job_count, (JOB_KINDS)*JOBS_PER_KIND_MAX), jobs)                 \
+    /* The restores above issued.horizon, and the version of the last one before them or 0. */ \
+    F(ADDED(LIST(RECORD(restore), restore_count, RESTORES_MAX)), restores)                     \
+    F(ADDED(UINT(version_t)), expired_restore)
 RECORD_DECLARE(table_retention, TABLE_RETENTION_FIELDS);
 
 /* Lookups return NULL if there is no match. */
@@ -64,13 +74,14 @@ const struct savepoint *savepoint_of_version(const struct table_retention *reten
                                              version_t version);
 /* Considers only savepoints below the horizon. */
 const struct savepoint *savepoint_at_time(const struct table_retention *retention, uint64_t us);
+const struct restore *restore_find(const struct table_retention *retention, version_t version);
 struct hold *hold_find(const struct table_retention *retention, const char *name);
 struct table_job *table_job_find(const struct table_retention *retention, uint64_t id);
 uint32_t table_job_count(const struct table_retention *retention, enum job_kind kind);
 
 /* The lowest of `horizon` and the versions of all holds. */
 version_t holds_limit(const struct table_retention *retention, version_t horizon);
-/* Whether the record keeps every version that is still readable. */
+/* Whether the record keeps every version that is still readable, and the parents that it must. */
 bool table_retention_allows(const struct table_retention *retention,
                             const struct retention *record);
 /* Memory of the lists. */

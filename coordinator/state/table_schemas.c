@@ -163,24 +163,34 @@ int table_check_schema_restore(const struct table *table, version_t version, str
     return restored == &table->schema ? 0 : table_check_schema_limits(table, restored, msg);
 }
 
-void table_restore_schema(struct table *table, version_t version)
+bool table_restore_narrows(const struct table *table, version_t version)
 {
     const struct schema *restored = table_schema_at(table, version);
     const struct schema *current = &table->schema;
-    struct schema draft;
 
-    if (restored == current)
-        return;
-    table_draft_schema(table, restored, &draft);
-    for (uint32_t i = 0; i < draft.column_count; i++) {
-        struct schema_column *column = &draft.columns[i];
+    for (uint32_t i = 0; i < restored->column_count; i++) {
+        const struct schema_column *column = &restored->columns[i];
         int at = schema_find_id(current, column->id);
 
-        column->typed_by = draft.id;
         if (at < 0 || !type_equal(column->type, current->columns[at].type) ||
             column->nullable != current->columns[at].nullable)
-            table->history.narrowed = table->committed;
+            return true;
     }
+    return false;
+}
+
+void table_restore_schema(struct table *table, version_t version)
+{
+    const struct schema *restored = table_schema_at(table, version);
+    struct schema draft;
+
+    if (restored == &table->schema)
+        return;
+    if (table_restore_narrows(table, version))
+        table->history.narrowed = table->committed;
+    table_draft_schema(table, restored, &draft);
+    for (uint32_t i = 0; i < draft.column_count; i++)
+        draft.columns[i].typed_by = draft.id;
     table_set_schema(table, &draft);
 }
 

@@ -34,6 +34,8 @@ void table_set_schema(struct table *table, const struct schema *draft);
 /* The same two steps for returning to the schema of a readable version. */
 int table_check_schema_restore(const struct table *table, version_t version, struct tg_errmsg *msg);
 void table_restore_schema(struct table *table, version_t version);
+/* Whether that brings back a column or a type, so that open loads can no longer commit. */
+bool table_restore_narrows(const struct table *table, version_t version);
 /* Forgets the schemas that the issued retention record does not keep, and sets its expired columns. */
 void table_expire_schemas(struct table *table);
 /* For RECOVER: runs may still have columns that a lost part of the log added. */

@@ -141,7 +141,9 @@ static RECORD_DEFINE(txn_load, LOAD_FIELDS, .validate = validate_load);
     F(UINT(table_id), table)    \
     F(UINT(version_t), version) \
     F(BOOL, dropped)            \
-    F(BOOL, truncate)
+    F(BOOL, truncate)           \
+    F(ADDED(BOOL), restore)     \
+    F(ADDED(UINT(version_t)), parent)
 static RECORD_DEFINE(txn_table_ref, TABLE_REF_FIELDS, );
 
 #define PUBLISH_TABLET_FIELDS(F)   \

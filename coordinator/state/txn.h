@@ -41,6 +41,8 @@ struct txn_table_ref {
     version_t version; /* from COMMITTED on */
     bool dropped;      /* dropped after COMMITTED: counts as published (rule 15) */
     bool truncate;     /* a replacecommit: it empties or drops partitions */
+    bool restore;      /* instead, it returns the table to version `parent` */
+    version_t parent;
 };
 
 /* A tablet to publish. The list is fixed at COMMITTED, in order of table index and tablet id. */

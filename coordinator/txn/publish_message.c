@@ -59,6 +59,7 @@ static void add_bind(struct msg_publish *message, const struct txn *txn,
         .prev = publish->prev,
         .txn = txn->id,
         .replace = publish->replace,
+        .parent = table->parent,
         .visible = visible,
     };
     add_rowsets(txn, rowsets, bind);

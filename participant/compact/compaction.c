@@ -2,6 +2,7 @@
 /* Chooses the inputs of flushes and merges, and commits their output. */
 #include "participant/compact/compaction.h"
 
+#include <string.h>
 #include <sys/param.h>
 
 #include "common/base/check.h"
@@ -124,6 +125,17 @@ static version_t next_era(const struct tablet_state *state, version_t after)
     return next;
 }
 
+version_t compaction_next_restore(const struct tablet_state *state)
+{
+    version_t next = UINT64_MAX;
+
+    for (version_t era = version_map_era(&state->map, state->visible);
+         era > state->manifest->flushed; era = version_map_era(&state->map, era - 1))
+        if (version_map_parent(&state->map, era) != 0)
+            next = era;
+    return next;
+}
+
 /* Finds the cost of flushing one version, and whether it stays in the changelog instead. */
 static int measure_version(struct compaction *job, struct version_view rowsets, struct cost *cost,
                            bool *bulk, bool *keyed)
@@ -223,12 +235,33 @@ static int add_previous_images(struct compaction *job, struct inputs *inputs)
     return err != 0 ? err : inputs->list.err;
 }
 
+/* Copies nothing, so that the versions after a restore do not wait for a job as large as the tablet. */
+static int flush_restore(struct compaction *job, version_t version)
+{
+    const struct version_map *map = &job->state.map;
+    struct manifest_edit edit = {.run = {.first = version,
+                                         .last = version,
+                                         .era = version,
+                                         .base = true,
+                                         .bulk = true,
+                                         .parent = version_map_parent(map, version)},
+                                 .flushed = version};
+    int err = version_map_chain(map, version, &edit.chain);
+
+    return err != 0 ? err : tablet_set_commit(job->options->tablets, &job->state, &edit);
+}
+
 /* Flushes versions of one era. With `reclaims`, only those whose changelog can then be trimmed. */
 static int flush(struct compaction *job, uint32_t rowsets_max, bool reclaims)
 {
     const struct tablet_state *state = &job->state;
     const struct manifest *old = state->manifest;
     version_t limit = MIN(state->visible, reclaims ? old->retention.horizon : UINT64_MAX);
+    version_t restore = compaction_next_restore(state);
+
+    if (!compaction_tail_has(state, restore - 1))
+        return flush_restore(job, restore);
+    limit = MIN(limit, restore - 1);
     struct version_view tail = rowsets_between(state, old->flushed, limit);
     version_t first =
         tail.count > 0 ? tail.rowsets[0].version : version_map_floor(&state->map, limit);
@@ -289,6 +322,27 @@ static int add_bulk_version(struct compaction *job, struct inputs *inputs, versi
     return err;
 }
 
+/* Adds what a read of the restore merges. */
+static int add_restored(struct compaction *job, struct inputs *inputs, version_t version)
+{
+    struct tablet_state *state = &job->state;
+    int err = tablet_cursor_inputs(state, version, state->manifest->keyed, &inputs->list);
+    const struct merge_input *list = (const void *)inputs->list.data;
+
+    for (size_t i = 0; i < inputs->list.len / sizeof *list && err == 0; i++) {
+        struct rowset_reader reader;
+
+        err = rowset_reader_open_version(state->store, state->tablet, list[i].version,
+                                         list[i].rowset, &reader);
+        if (err != 0)
+            break;
+        inputs->cost.rows += reader.meta->rows;
+        inputs->cost.bytes += reader.meta->bytes;
+        rowset_reader_close(&reader);
+    }
+    return err;
+}
+
 int compaction_merge(struct compaction *job, struct merge_plan plan)
 {
     const struct run *runs = job->state.manifest->runs + plan.first;
@@ -301,7 +355,10 @@ int compaction_merge(struct compaction *job, struct merge_plan plan)
                                          .base = runs->base},
                                  .merged = runs[plan.count - 1].last};
     struct inputs inputs = {.list = BUF_INIT};
-    int err = runs->bulk ? add_bulk_version(job, &inputs, runs->last) : 0;
+    int err = 0;
+
+    if (runs->bulk)
+        err = (runs->parent != 0 ? add_restored : add_bulk_version)(job, &inputs, runs->last);
 
     for (uint32_t i = 0; i < plan.count; i++) {
         TG_CHECK(!runs[i].bulk || plan.count == 1);
@@ -311,6 +368,7 @@ int compaction_merge(struct compaction *job, struct merge_plan plan)
     }
     struct run_build build = describe_build(job, &inputs, group.top);
     build.reclaims = plan.cleans;
+    build.filtered = runs->parent != 0;
     build.garbage_bytes = plan.garbage_bytes;
     if (err == 0)
         err = inputs.list.err != 0 ? TG_NOMEM : build_and_commit(job, &build, &edit);
@@ -320,4 +378,27 @@ int compaction_merge(struct compaction *job, struct merge_plan plan)
         tablet_set_discard_runs(job->options->tablets, &job->state);
     buf_close(&inputs.list);
     return err;
+}
+
+/* ---- retention ---- */
+
+int compaction_adopt(struct compaction *job, const struct retention *offered, version_t required)
+{
+    const struct manifest *old = job->state.manifest;
+    version_t kept[RETENTION_KEPT_MAX];
+    struct retention record = *offered;
+
+    if (version_map_last(&job->state.map) < required)
+        return TG_BUSY;
+    record.kept = kept;
+    if (offered->kept_count > 0)
+        memcpy(kept, offered->kept, offered->kept_count * sizeof *kept);
+    int err = changelog_keep_parents(&job->state, UINT64_MAX, required, &record);
+    if (err != 0)
+        return err;
+    if (old->issued.seq == offered->seq && retention_is_subset(&old->retention, &record) &&
+        !retention_is_subset(&record, offered))
+        return TG_BUSY;
+    return tablet_set_commit(job->options->tablets, &job->state,
+                             &(struct manifest_edit){.retention = &record, .issued = offered});
 }

@@ -15,6 +15,9 @@ struct version_view compaction_tail(const struct tablet_state *state);
  * reaches into the packs counts as having one. */
 bool compaction_tail_has(const struct tablet_state *state, version_t version);
 
+/* The first visible restore in the tail, or UINT64_MAX. */
+version_t compaction_next_restore(const struct tablet_state *state);
+
 struct compaction {
     const struct compactor_options *options;
     const atomic_bool *stop;
@@ -30,5 +33,10 @@ struct compaction {
  * reading. A flush needs a nonempty tail. */
 int compaction_flush(struct compaction *job);
 int compaction_merge(struct compaction *job, struct merge_plan plan);
+
+/* Stores a retention record, which also drops the runs that it leaves without readers. The parents of
+ * restores that are not yet copied stay; the record then does not count as adopted, so the leader offers
+ * it again. `required` is from the replica_order. Returns TG_BUSY if nothing can be dropped yet. */
+int compaction_adopt(struct compaction *job, const struct retention *offered, version_t required);
 
 #endif

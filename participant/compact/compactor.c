@@ -46,6 +46,7 @@ struct tablet_work {
 
     /* The newest orders. A job is finished once `report` has its number. */
     struct retention offered; /* zero once it is adopted */
+    version_t offered_required;
     uint64_t compact_job, clean_job;
     version_t compact_version;    /* 0 once the job is finished */
     uint64_t clean_seq;           /* the record that came with clean_job */
@@ -197,6 +198,7 @@ static bool visit_to_flush(struct compactor *c, struct tablet_work *tablet, stru
 
     if (c->options.flush_rowsets > 0)
         due = due || rowsets >= c->options.flush_rowsets ||
+              compaction_next_restore(&job->state) != UINT64_MAX ||
               (idle && rowsets >= IDLE_FLUSH_ROWSETS) ||
               (changelog_tail_is_packed(&job->state) && compaction_tail_has(&job->state, visible));
     tablet->flushed = idle && !due;
@@ -240,7 +242,6 @@ static bool is_usable(const struct tablet_state *state)
            state->manifest->flushed >= state->map.checkpoint.trimmed;
 }
 
-/* Makes the offered record durable, which also drops the runs that it leaves without readers. */
 static void adopt_retention(struct compactor *c, struct tablet_work *tablet, struct compaction *job)
 {
     uint64_t adopted = job->state.manifest->retention.seq;
@@ -249,14 +250,14 @@ static void adopt_retention(struct compactor *c, struct tablet_work *tablet, str
     bool deferred = clean_requested(tablet) && adopted >= tablet->clean_seq &&
                     tablet->backoff_ms[JOB_FLUSH] + tablet->backoff_ms[JOB_MERGE] == 0;
     struct retention offered = tablet->offered;
+    version_t required = tablet->offered_required;
 
     /* If this attempt ends without it, the leader offers it again. */
     tablet->offered = (struct retention){0};
     if (offered.seq > adopted && !deferred && !in_backoff(c, tablet, JOB_CLEAN) &&
         is_usable(&job->state)) {
         pthread_mutex_unlock(&c->lock);
-        int err = tablet_set_commit(c->options.tablets, &job->state,
-                                    &(struct manifest_edit){.retention = &offered});
+        int err = compaction_adopt(job, &offered, required);
         pthread_mutex_lock(&c->lock);
         refresh_state(c, job);
         record_result(c, tablet, JOB_CLEAN, job, err);
@@ -604,6 +605,7 @@ static void accept_order(struct compactor *c, const struct replica_order *order)
     if (order->retention.seq > tablet->offered.seq) {
         retention_close(&tablet->offered);
         (void)retention_copy(&tablet->offered, &order->retention);
+        tablet->offered_required = order->required_version;
     }
     if (order->compact_job > tablet->compact_job) {
         tablet->compact_job = order->compact_job;

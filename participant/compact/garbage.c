@@ -187,6 +187,20 @@ static void report_unmerged(const struct tablet_state *state, struct replica_rep
             report_update(state, tail.rowsets[i].version, &current, report);
 }
 
+/* The bytes of an old group that current reads fall through to. */
+static uint64_t restored_bytes(const struct manifest *manifest, struct run_group group)
+{
+    version_t parent = UINT64_MAX;
+    uint64_t bytes = 0;
+
+    while (parent > group.top)
+        parent = manifest_parent(manifest, parent);
+    for (const struct run *run = manifest->runs + group.begin; run < manifest->runs + group.end;
+         run++)
+        bytes += share_until(run->newest.bytes, run->first - 1, run->last, parent);
+    return bytes;
+}
+
 void garbage_report(const struct tablet_state *state, bool keyed, struct replica_report *report)
 {
     const struct manifest *manifest = state->manifest;
@@ -195,23 +209,30 @@ void garbage_report(const struct tablet_state *state, bool keyed, struct replica
         group = manifest_group(manifest, group.end);
         struct garbage garbage = garbage_of(manifest, group, group.begin, group.end);
         uint64_t reclaimable = garbage.expired + garbage.shadowed;
+        uint64_t not_history = reclaimable + restored_bytes(manifest, group);
 
         if (group.end == manifest->run_count)
             reclaimable = report_last_group(manifest, group, garbage, report);
         else
-            add_span(report, (struct history_span){manifest->runs[group.begin].first, group.top,
-                                                   garbage.total - reclaimable});
+            add_span(report,
+                     (struct history_span){manifest->runs[group.begin].first, group.top,
+                                           garbage.total - MIN(garbage.total, not_history)});
         report->live_bytes += garbage.total - reclaimable;
         report->reclaimable_bytes += reclaimable;
     }
     for (uint32_t i = 0; i < manifest->span_count; i++) {
         const struct bulk_span *span = &manifest->spans[i];
-        version_t era_end = manifest_era_end(manifest, span->last);
+        struct inherited_range heirs = manifest_heirs(manifest, span);
+        version_t era_end = manifest_era_end(manifest, MAX(span->last, heirs.era));
         uint64_t bytes = version_map_bytes(&state->map, span->after, span->last);
 
         report->live_bytes += bytes;
         if (era_end != UINT64_MAX)
             add_span(report, (struct history_span){span->after + 1, era_end, bytes});
+        else if (heirs.era != 0) /* a restore has undone the rest of the span */
+            add_span(report,
+                     (struct history_span){heirs.last + 1, manifest_era_end(manifest, span->last),
+                                           version_map_bytes(&state->map, heirs.last, span->last)});
     }
     report_changelog(state, report);
     if (keyed)

@@ -6,6 +6,7 @@
 
 enum {
     LARGE_JOB_SCALE = 32,    /* times the ordinary limits; a larger part's metadata might not fit */
+    PARENTS_MAX = 2,         /* that a read falls through before its restore is copied */
     FREEZE_RATIO = 2,        /* history rows per newest row at which a base is frozen */
     EAGER_ROWS = 256 * 1024, /* an idle merge-on-write run this small absorbs any later ones... */
     EAGER_RATIO = 256,       /* ...and a larger one those with 1/256 as many rows */
@@ -179,6 +180,21 @@ struct merge_plan merge_plan_clean(const struct manifest *manifest,
     return plan;
 }
 
+/* Copies the oldest restore with too many parents, which also shortens the chains of later ones. */
+static struct merge_plan plan_nested_restore(const struct manifest *manifest,
+                                             const struct merge_policy *policy)
+{
+    for (uint32_t i = 0; i < manifest->run_count; i++) {
+        version_t parent = manifest->runs[i].parent;
+
+        for (int depth = 0; depth < PARENTS_MAX && parent != 0; depth++)
+            parent = manifest_parent(manifest, parent);
+        if (parent != 0)
+            return plan_all(manifest, policy, i, i + 1, UINT64_MAX);
+    }
+    return (struct merge_plan){0};
+}
+
 struct merge_plan merge_plan_next(const struct manifest *manifest,
                                   const struct merge_policy *policy)
 {
@@ -186,5 +202,7 @@ struct merge_plan merge_plan_next(const struct manifest *manifest,
 
     if (plan.count == 0)
         plan = merge_plan_requested(manifest, policy);
+    if (plan.count == 0)
+        plan = plan_nested_restore(manifest, policy);
     return plan.count > 0 ? plan : merge_plan_tiered(manifest, policy);
 }

@@ -40,7 +40,8 @@ struct merge_plan merge_plan_requested(const struct manifest *manifest,
 /* A merge of runs of similar size. */
 struct merge_plan merge_plan_tiered(const struct manifest *manifest,
                                     const struct merge_policy *policy);
-/* The first of those three that is due. Carrying out plans eventually leaves none. */
+/* The first of those three that is due, or the copy of a deeply nested restore.
+ * Carrying out plans eventually leaves none. */
 struct merge_plan merge_plan_next(const struct manifest *manifest,
                                   const struct merge_policy *policy);
 

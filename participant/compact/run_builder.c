@@ -333,7 +333,7 @@ static int scan(struct builder *b, const struct merge_input *inputs, uint32_t in
             err = consume_batch(b, write, rows == 0);
     }
     merge_cursor_close(cursor);
-    if (err == 0 && total != expected_rows)
+    if (err == 0 && total != expected_rows && !(write && build->filtered))
         err = tg_fail(msg, TG_CORRUPT, "read %lu rows instead of %lu", total, expected_rows);
     return err;
 }

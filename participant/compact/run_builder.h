@@ -15,6 +15,7 @@ struct run_build {
     uint32_t previous_count; /* further entries of `inputs`; see struct merge_options */
     bool *part_failed;       /* likewise */
     uint64_t rows, bytes;    /* of all inputs; rows > 0 */
+    bool filtered;           /* parts are read at a version, so `rows` is an upper bound */
     uint64_t garbage_bytes;  /* an estimate of how much smaller the output is */
     bool reclaims;           /* frees space, so it may use the disk reserve */
     const struct retention *retention;

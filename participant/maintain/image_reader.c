@@ -15,7 +15,7 @@ enum { VECTORS_MAX = COLUMNS_MAX + 3, PAGE_BATCHES_MAX = 256 };
 static bool is_wanted(const struct manifest *manifest, const struct msg_clone_images *request,
                       struct merge_input input)
 {
-    version_t first = input.version;
+    version_t first = is_run_part(input.rowset) ? 0 : input.version;
     version_t last = first;
 
     for (uint32_t i = 0; i < manifest->run_count && first == 0; i++) {

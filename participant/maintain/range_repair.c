@@ -28,8 +28,10 @@ struct repair {
     struct verifier verifier;
     struct tablet_state state;
     bool omit, lost;
-    version_t flushed;      /* of the new manifest */
-    struct buf runs, spans; /* likewise; the runs are pinned */
+    version_t flushed;          /* of the new manifest */
+    struct buf runs, spans;     /* likewise; the runs are pinned */
+    struct retention retention; /* likewise */
+    version_t kept[RETENTION_KEPT_MAX];
     struct msg_clone_images request;
 };
 
@@ -285,7 +287,7 @@ static int rebuild_run(struct repair *r, struct run run, version_t version)
     int err = TG_NOMEM;
 
     r->request.version = version == r->flushed ? r->request.chain_version : version;
-    r->request.first = run.first;
+    r->request.first = run.base ? 0 : run.first; /* restored rows are older than their base */
     r->request.last = run.last;
     if (pin != NULL && out.digest != NULL) {
         out.meta.rowset = pin->key.part;
@@ -315,13 +317,13 @@ static int rebuild_bases(struct repair *r, version_t from)
     const struct manifest *old = r->state.manifest;
     int err = 0;
 
-    if (r->flushed > retention_next(&old->retention, from) + BASES_MAX &&
+    if (r->flushed > retention_next(&r->retention, from) + BASES_MAX &&
         r->flushed > old->retention.horizon + BASES_MAX)
         return tg_fail(r->msg, TG_LIMIT,
                        "too many retained versions are missing from the changelog; "
                        "clean the table");
     while (err == 0 && from <= r->flushed) {
-        version_t version = min_version(retention_next(&old->retention, from), r->flushed);
+        version_t version = min_version(retention_next(&r->retention, from), r->flushed);
         uint32_t count = manifest_count_runs(old, version);
         version_t era = count > 0 ? old->runs[count - 1].era : 0;
 
@@ -340,9 +342,11 @@ static int rebuild_duplicates(struct repair *r, const struct run *run)
 {
     const struct manifest *old = r->state.manifest;
     version_t end = manifest_era_end(old, run->first);
-    version_t version = end >= r->flushed ? r->flushed : retention_previous(&old->retention, end);
-    int err =
-        run->last > r->flushed ? TG_CORRUPT : tablet_verify_run(&r->verifier, r->state.tablet, run);
+    version_t version = end >= r->flushed ? r->flushed : retention_previous(&r->retention, end);
+    bool loses_parent = run->parent != 0 && !retention_keeps(&r->retention, run->parent);
+    int err = run->last > r->flushed || loses_parent
+                  ? TG_CORRUPT
+                  : tablet_verify_run(&r->verifier, r->state.tablet, run);
 
     if (!rowset_error_is_corruption(err))
         return err != 0 ? err : keep_run(r, run);
@@ -426,6 +430,23 @@ static int choose_read_version(struct repair *r)
     return err != 0 ? err : changelog_chain(&r->state, r->flushed, &r->request.chain);
 }
 
+/* Other replicas delete the parent of an expired restore once they have copied it. So the restores from
+ * version `from` onward are rebuilt as copies, and their parents are not rebuilt. */
+static int choose_retention(struct repair *r, version_t from)
+{
+    const struct manifest *old = r->state.manifest;
+
+    r->retention = old->retention;
+    r->retention.kept = r->kept;
+    r->retention.kept_count = 0;
+    for (uint32_t i = 0; i < old->retention.kept_count; i++)
+        if (retention_keeps(&old->issued, old->retention.kept[i]))
+            retention_add(&r->retention, old->retention.kept[i]);
+    if (old->issued.seq == 0)
+        return 0;
+    return changelog_keep_parents(&r->state, from - 1, old->retention.horizon, &r->retention);
+}
+
 static int build(struct repair *r, version_t from)
 {
     const struct manifest *old = r->state.manifest;
@@ -434,6 +455,8 @@ static int build(struct repair *r, version_t from)
 
     r->flushed = from > start ? from - 1 : start;
     int err = choose_read_version(r);
+    if (err == 0)
+        err = choose_retention(r, from);
     for (uint32_t i = 0; i < manifest_count_runs(old, r->flushed) && err == 0; i++) {
         if (old->runs[i].last < from)
             err = keep_run(r, &old->runs[i]);
@@ -453,7 +476,10 @@ static int install(struct repair *r, version_t keep)
                                    .loss_generation = r->state.loss_generation,
                                    .keyed = r->state.manifest->keyed,
                                    .merge_on_write = r->state.manifest->merge_on_write,
-                                   .retention = r->state.manifest->retention,
+                                   .retention = r->retention,
+                                   .issued = r->state.manifest->issued,
+                                   .inherited_count = r->state.manifest->inherited_count,
+                                   .inherited = r->state.manifest->inherited,
                                    .run_count = (uint32_t)(r->runs.len / sizeof(struct run)),
                                    .runs = (void *)r->runs.data,
                                    .span_count =

@@ -85,7 +85,7 @@ void feed_text_events(struct feed_text *t, const struct read_point_version *v)
     for (uint32_t i = 0; v->replaces_partitions && i < map->count; i++) {
         if (t->terms->named != NULL && !t->terms->named[i])
             continue;
-        if (map->list[i].dropped == v->version)
+        if (partition_is_dropped_by(&map->list[i], v->version))
             write_event(t, v, "drop_partition", &map->list[i]);
         else if (partition_is_truncated_by(&map->list[i], v->version))
             write_event(t, v, "truncate_partition", &map->list[i]);

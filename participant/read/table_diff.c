@@ -177,7 +177,7 @@ static void side_close(struct side *s)
 
 static bool add_tablet(struct side *s, const struct partition *partition, uint32_t tablet)
 {
-    if (partition->dropped != 0 && partition->dropped <= s->point.version)
+    if (partition_is_dropped_at(partition, s->point.version))
         return false;
     s->tablets[s->read.tablet_count++] = tablet;
     return true;

@@ -200,7 +200,8 @@ static uint32_t load_of(const struct merge_cursor *c, uint32_t input)
 {
     uint32_t first = input;
 
-    while (first > 0 && c->inputs[first - 1].version == c->inputs[input].version)
+    while (first > 0 && c->inputs[first - 1].version == c->inputs[input].version &&
+           !is_run_part(c->inputs[first - 1].rowset))
         first--;
     return input - first;
 }

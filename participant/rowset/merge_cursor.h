@@ -24,8 +24,9 @@ enum {
     MERGE_BATCH_BYTES = 8 * 1024 * 1024 /* approximate size limit of a batch */
 };
 
-/* A load rowset, or a run part with version 0. The rowsets of a version must all be given, adjacent and
- * in order. Sequential inputs are ordered by version. */
+/* A load rowset, or a run part. A part's version is 0, or overrides merge_options.version for it. The
+ * rowsets of a version must all be given, adjacent and in order.
+ * Sequential inputs are ordered by version. */
 struct merge_input {
     version_t version;
     rowset_id rowset;

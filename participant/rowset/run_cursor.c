@@ -23,7 +23,7 @@ void run_cursor_open(struct run_cursor *run, struct rowset_reader *reader,
         .reader = reader,
         .plan = plan,
         .from = plan->from,
-        .version = version,
+        .version = version != 0 ? version : plan->version,
         .load = load,
         .is_part = is_run_part(reader->meta->rowset),
         .block_begin = block_begin,
@@ -395,11 +395,11 @@ static int keep_rows(struct run_cursor *run, uint32_t *rows, uint32_t count)
     return err;
 }
 
-/* Removes the images that plan->version does not see. A UNIQUE key is left with at most one. */
+/* Removes the images that run->version does not see. A UNIQUE key is left with at most one. */
 static int keep_visible(struct run_cursor *run, struct block_decoder *decoder,
                         struct tg_errmsg *msg)
 {
-    version_t version = run->plan->version;
+    version_t version = run->version;
     bool history = run->hidden[RUN_SUPERSEDED].rows > 0;
     uint32_t *rows = malloc(2 * (size_t)(run->rows - run->row) * sizeof *rows);
     uint32_t count = 0;
@@ -455,7 +455,7 @@ int run_cursor_load(struct run_cursor *run, struct block_decoder *decoder, struc
         err = skip_returned(run);
     run->loaded = err == 0;
     run->vectors_block = run->block;
-    if (err == 0 && run->is_part && run->plan->version != 0 && run->row < run->rows)
+    if (err == 0 && run->is_part && run->version != 0 && run->row < run->rows)
         return keep_visible(run, decoder, msg);
     return wrap_error(run, err, msg);
 }

@@ -51,7 +51,7 @@ struct run_cursor {
     struct rowset_reader *reader; /* shared by the runs of a rowset, on one thread */
     const struct run_plan *plan;
     struct slice from;               /* plan->from, or a larger key when resuming */
-    version_t version;               /* the version that bound the rowset */
+    version_t version;               /* that bound the rowset, or at which a part is read */
     uint32_t load;                   /* index of the rowset in that version */
     bool is_part;                    /* `hidden` replaces `version` and `load` */
     uint32_t block_begin, block_end; /* the segment's range of blocks */

@@ -176,6 +176,7 @@ static void put_record(struct job *job, const struct pack_entry *entry)
 {
     const struct publish_bind *bind = &entry->bind;
     const struct version_value value = {.replace = bind->replace,
+                                        .parent = bind->parent,
                                         .prev = bind->prev,
                                         .txn = bind->txn,
                                         .table = job->tablet.table,

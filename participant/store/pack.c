@@ -117,6 +117,7 @@ version_t pack_chain(const struct pack *pack, version_t version, struct digest *
                                                          .prev = bind->prev,
                                                          .txn = bind->txn,
                                                          .replace = bind->replace,
+                                                         .parent = bind->parent,
                                                          .rowset_count = bind->rowset_count});
         for (uint32_t j = 0; j < bind->rowset_count; j++)
             version_chain_add_rowset(chain, bind->rowsets[j].rowset, &bind->rowsets[j].digest);

@@ -108,7 +108,7 @@ int rowset_reader_open_version(struct store *store, tablet_id tablet, version_t 
     struct pack pack;
     version_t unused;
     int err = rowset_reader_open(store, tablet, rowset, reader);
-    if (err != TG_NOT_FOUND || version == 0)
+    if (err != TG_NOT_FOUND || version == 0 || is_run_part(rowset))
         return err;
     /* Versions are read in order, so the rest of the pack is cached too. */
     err = pack_store_read(store, tablet, version - 1, &pack, &unused);

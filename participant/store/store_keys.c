@@ -15,6 +15,7 @@ enum {
     UUID_BYTES = STORE_UUID_BYTES - 1,
     ROWSET_INLINE_FLAG = 1,
     VERSION_REPLACE_FLAG = 1,
+    VERSION_PARENT_FLAG = 2,
     VERSION_ROWSET_BYTES = 8 + 16
 };
 
@@ -241,13 +242,14 @@ int rowset_value_peek(struct slice key, struct slice bytes, struct rowset_value 
 }
 
 /* │ flags 1 │ 0 0 │ rowsets 4 │ prev 8 │ txn 8 │ table 8 │ bound at 8 │ bytes 8 │
- * │ rowset 8 │ digest 16 │ × rowsets */
+ * │ rowset 8 │ digest 16 │ × rowsets, then │ parent 8 │ if flagged */
 void version_value_encode(struct slice key, const struct version_value *value,
                           const struct publish_rowset *rowsets, struct buf *out)
 {
     TG_CHECK(value->rowset_count <= LOADS_PER_TXN_MAX);
     size_t begin = begin_value(out);
-    buf_append_u8(out, value->replace ? VERSION_REPLACE_FLAG : 0);
+    buf_append_u8(out, (value->replace ? VERSION_REPLACE_FLAG : 0) |
+                           (value->parent != 0 ? VERSION_PARENT_FLAG : 0));
     append_zeros(out, 2);
     buf_append_u32le(out, value->rowset_count);
     buf_append_u64le(out, value->prev);
@@ -259,6 +261,8 @@ void version_value_encode(struct slice key, const struct version_value *value,
         buf_append_u64le(out, rowsets[i].rowset);
         buf_append(out, rowsets[i].digest.bytes, sizeof rowsets[i].digest.bytes);
     }
+    if (value->parent != 0)
+        buf_append_u64le(out, value->parent);
     end_value(key, begin, out);
 }
 
@@ -275,8 +279,10 @@ int version_value_decode(struct slice key, struct slice bytes, struct version_va
     value->table = cursor_u64le(&cursor);
     value->bound_us = cursor_u64le(&cursor);
     value->bytes = cursor_u64le(&cursor);
-    value->replace = flags == VERSION_REPLACE_FLAG;
-    if (flags > VERSION_REPLACE_FLAG || count > LOADS_PER_TXN_MAX)
+    value->replace = (flags & VERSION_REPLACE_FLAG) != 0;
+    if (flags == (VERSION_REPLACE_FLAG | VERSION_PARENT_FLAG) && count == 0)
+        value->parent = cursor_u64le(&cursor);
+    if ((flags > VERSION_REPLACE_FLAG && value->parent == 0) || count > LOADS_PER_TXN_MAX)
         cursor_fail(&cursor, TG_CORRUPT);
     else
         value->rowsets = cursor_bytes(&cursor, (size_t)count * VERSION_ROWSET_BYTES).data;

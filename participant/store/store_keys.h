@@ -35,7 +35,7 @@
 #include "participant/store/store.h"
 
 enum {
-    STORE_FORMAT = 4, /* stored under meta "format" */
+    STORE_FORMAT = 5, /* stored under meta "format" */
     STORE_KEY_MAX = 32,
     EXTENT_64K_BYTES = 65520,   /* 16 pages minus LMDB's 16-byte header */
     EXTENT_256K_BYTES = 262128, /* 64 pages minus the header */
@@ -106,6 +106,7 @@ int rowset_value_peek(struct slice key, struct slice bytes, struct rowset_value 
 /* A bound version. */
 struct version_value {
     bool replace;
+    version_t parent;
     version_t prev;
     txn_id txn;
     table_id table;

@@ -54,7 +54,7 @@ static int read_tablet(struct bind_job *self, struct lmdb_txn *txn, const struct
 static bool same_version(const struct version_value *value, const struct publish_bind *bind)
 {
     if (value->txn != bind->txn || value->prev != bind->prev || value->replace != bind->replace ||
-        value->rowset_count != bind->rowset_count)
+        value->parent != bind->parent || value->rowset_count != bind->rowset_count)
         return false;
     for (uint32_t i = 0; i < bind->rowset_count; i++) {
         struct publish_rowset rowset;
@@ -102,7 +102,7 @@ static bool same_packed(struct store *store, struct lmdb_txn *txn, const struct 
     bool same =
         entry != NULL && entry->bind.version == bind->version && entry->bind.txn == bind->txn &&
         entry->bind.prev == bind->prev && entry->bind.replace == bind->replace &&
-        entry->bind.rowset_count == bind->rowset_count &&
+        entry->bind.parent == bind->parent && entry->bind.rowset_count == bind->rowset_count &&
         (bind->rowset_count == 0 || memcmp(entry->bind.rowsets, bind->rowsets,
                                            bind->rowset_count * sizeof *bind->rowsets) == 0);
     pack_close(&pack);
@@ -174,6 +174,7 @@ static int write_version(struct bind_job *self, struct lmdb_txn *txn,
     for (uint32_t i = 0; i < bind->rowset_count; i++)
         TG_CHECK(self->staged[i].sealed);
     struct version_value version = {.replace = bind->replace,
+                                    .parent = bind->parent,
                                     .prev = bind->prev,
                                     .txn = bind->txn,
                                     .table = bind->table,
@@ -317,6 +318,7 @@ static int visit_version(struct walk *walk, const struct version_value *value)
                                     .prev = value->prev,
                                     .txn = value->txn,
                                     .replace = value->replace,
+                                    .parent = value->parent,
                                     .bound_us = value->bound_us,
                                     .bytes = value->bytes,
                                     .rowset_count = value->rowset_count,

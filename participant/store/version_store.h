@@ -38,6 +38,7 @@ struct version_record {
     version_t prev;
     txn_id txn;
     bool replace;
+    version_t parent;
     uint64_t bound_us; /* local wall clock at the bind; informational */
     uint64_t bytes;
     uint32_t rowset_count;

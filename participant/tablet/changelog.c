@@ -201,6 +201,27 @@ int changelog_load_tail(struct tablet_state *state, version_t until, uint32_t ma
     return err;
 }
 
+int changelog_keep_parents(const struct tablet_state *state, version_t runs_until,
+                           version_t tail_until, struct retention *record)
+{
+    const struct manifest *manifest = state->manifest;
+    struct changelog_cursor tail;
+
+    changelog_open(&tail, state, manifest->flushed, tail_until);
+    while (changelog_next(&tail))
+        if (tail.entry.parent != 0)
+            retention_add(record, tail.entry.parent);
+    /* Newest first, because a parent may fall through to another. */
+    for (uint32_t i = manifest_count_runs(manifest, runs_until); i-- > 0;) {
+        const struct run *run = &manifest->runs[i];
+
+        if (run->parent != 0 &&
+            retention_keeps_any(record, run->era, manifest_era_end(manifest, run->era)))
+            retention_add(record, run->parent);
+    }
+    return changelog_close(&tail);
+}
+
 /* ---- building packs ---- */
 
 static void drop_embedded(struct pack_entry *entry)

@@ -79,4 +79,9 @@ int changelog_export(const struct tablet_state *state, version_t after, version_
  * the end. Close it even after an error. */
 int changelog_next_pack(struct changelog_cursor *cursor, struct pack *pack, uint64_t *bytes);
 
+/* Adds to `record` (see retention_add) the parents of the restores that it needs and that are not copied:
+ * those in runs up to runs_until, and those in the tail up to tail_until. */
+int changelog_keep_parents(const struct tablet_state *state, version_t runs_until,
+                           version_t tail_until, struct retention *record);
+
 #endif

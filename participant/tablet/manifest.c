@@ -3,6 +3,7 @@
 #include "participant/tablet/manifest.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/base/check.h"
 #include "common/codec/record.h"
@@ -52,6 +53,7 @@ static bool is_valid(void *record)
     for (uint32_t i = 0; i < m->run_count; i++) {
         const struct run *run = &m->runs[i];
         if (run->first > run->last || run->last > m->flushed || run->era > run->first ||
+            (run->parent != 0 && (run->parent >= run->era || !run->base || !run->bulk)) ||
             !is_valid_part(&run->newest) || !is_valid_part(&run->history) ||
             (i == 0 ? !run->base : run->first <= run[-1].last))
             return false;
@@ -60,6 +62,12 @@ static bool is_valid(void *record)
         const struct bulk_span *span = &m->spans[i];
         if (span->after >= span->last || span->last > m->flushed ||
             (i > 0 && span->after < span[-1].last))
+            return false;
+    }
+    for (uint32_t i = 0; i < m->inherited_count; i++) {
+        const struct inherited_range *range = &m->inherited[i];
+        if (range->after >= range->last || range->last >= range->era ||
+            (i > 0 && range->after < range[-1].after))
             return false;
     }
     return true;
@@ -71,17 +79,18 @@ static bool is_valid(void *record)
     F(UINT(uint64_t), bytes)
 static RECORD_DEFINE(run_part, PART_FIELDS);
 
-#define RUN_FIELDS(F)            \
-    F(UINT(version_t), first)    \
-    F(UINT(version_t), last)     \
-    F(UINT(version_t), era)      \
-    F(BOOL, base)                \
-    F(BOOL, bulk)                \
-    F(RECORD(run_part), newest)  \
-    F(RECORD(run_part), history) \
-    F(UINT(uint64_t), expired)   \
-    F(UINT(version_t), purged)   \
-    F(UINT(uint64_t), tombstones)
+#define RUN_FIELDS(F)             \
+    F(UINT(version_t), first)     \
+    F(UINT(version_t), last)      \
+    F(UINT(version_t), era)       \
+    F(BOOL, base)                 \
+    F(BOOL, bulk)                 \
+    F(RECORD(run_part), newest)   \
+    F(RECORD(run_part), history)  \
+    F(UINT(uint64_t), expired)    \
+    F(UINT(version_t), purged)    \
+    F(UINT(uint64_t), tombstones) \
+    F(ADDED(UINT(version_t)), parent)
 static RECORD_DEFINE(run, RUN_FIELDS);
 
 #define SPAN_FIELDS(F)        \
@@ -90,15 +99,23 @@ static RECORD_DEFINE(run, RUN_FIELDS);
     F(UINT(uint64_t), bytes)
 static RECORD_DEFINE(bulk_span, SPAN_FIELDS);
 
-#define MANIFEST_FIELDS(F)                                            \
-    F(UINT(version_t), flushed)                                       \
-    F(RAW(struct digest), chain)                                      \
-    F(BOOL, keyed)                                                    \
-    F(UINT(uint32_t), loss_generation)                                \
-    F(RECORD(retention), retention)                                   \
-    F(LIST(RECORD(run), run_count, MANIFEST_ITEMS_MAX), runs)         \
-    F(LIST(RECORD(bulk_span), span_count, MANIFEST_ITEMS_MAX), spans) \
-    F(ADDED(BOOL), merge_on_write)
+#define INHERITED_FIELDS(F)   \
+    F(UINT(version_t), after) \
+    F(UINT(version_t), last)  \
+    F(UINT(version_t), era)
+static RECORD_DEFINE(inherited_range, INHERITED_FIELDS);
+
+#define MANIFEST_FIELDS(F)                                                                  \
+    F(UINT(version_t), flushed)                                                             \
+    F(RAW(struct digest), chain)                                                            \
+    F(BOOL, keyed)                                                                          \
+    F(UINT(uint32_t), loss_generation)                                                      \
+    F(RECORD(retention), retention)                                                         \
+    F(LIST(RECORD(run), run_count, MANIFEST_ITEMS_MAX), runs)                               \
+    F(LIST(RECORD(bulk_span), span_count, MANIFEST_ITEMS_MAX), spans)                       \
+    F(ADDED(BOOL), merge_on_write)                                                          \
+    F(ADDED(LIST(RECORD(inherited_range), inherited_count, MANIFEST_ITEMS_MAX)), inherited) \
+    F(ADDED(RECORD(retention)), issued)
 static RECORD_DEFINE(manifest, MANIFEST_FIELDS, .version = 1, .validate = is_valid);
 
 void manifest_encode(const struct manifest *manifest, struct buf *out)
@@ -140,8 +157,10 @@ void manifest_release(struct manifest *manifest)
     for (uint32_t i = 0; i < manifest->run_count; i++)
         run_release(&manifest->runs[i]);
     retention_close(&manifest->retention);
+    retention_close(&manifest->issued);
     free(manifest->runs);
     free(manifest->spans);
+    free(manifest->inherited);
     free(manifest);
 }
 
@@ -186,6 +205,39 @@ static void edit_spans(struct manifest *m, const struct manifest *old,
     }
 }
 
+static bool has_spans(const struct manifest *m, struct inherited_range range)
+{
+    for (uint32_t i = 0; i < m->span_count && m->spans[i].after < range.last; i++)
+        if (m->spans[i].last > range.after)
+            return true;
+    return false;
+}
+
+/* Drops the ranges of eras that nobody reads. If `run` is a restore, its era gets the ranges of its
+ * parent's era, and that era's own bulk versions up to the parent. */
+static void edit_inherited(struct manifest *m, const struct manifest *old, const struct run *run)
+{
+    uint32_t runs = manifest_count_runs(old, run->parent);
+    version_t parent_era = runs > 0 ? old->runs[runs - 1].era : 0;
+    struct inherited_range own = {MAX(parent_era, 1) - 1, run->parent, run->era};
+
+    for (uint32_t i = 0; i < old->inherited_count; i++) {
+        struct inherited_range range = old->inherited[i];
+        if (range.era <= m->flushed &&
+            retention_keeps_any(&m->retention, range.era, manifest_era_end(m, range.era)))
+            m->inherited[m->inherited_count++] = range;
+        if (range.era == parent_era)
+            m->inherited[m->inherited_count++] =
+                (struct inherited_range){range.after, range.last, run->era};
+    }
+    if (m->keyed || !has_spans(m, own))
+        return;
+    uint32_t at = m->inherited_count++;
+    for (; at > 0 && m->inherited[at - 1].after > own.after; at--)
+        m->inherited[at] = m->inherited[at - 1];
+    m->inherited[at] = own;
+}
+
 static void drop_unread_spans(struct manifest *m)
 {
     uint32_t count = 0;
@@ -195,6 +247,8 @@ static void drop_unread_spans(struct manifest *m)
         version_t top = m->keyed && runs > 0
                             ? manifest_group(m, runs - 1).top
                             : retention_previous(&m->retention, manifest_era_end(m, span.last));
+        version_t inherited = manifest_heirs(m, &span).last;
+        top = MAX(top, inherited);
         if (top <= span.after)
             continue;
         if (top < span.last) {
@@ -257,10 +311,13 @@ int manifest_apply(const struct manifest *old, const struct manifest_edit *edit,
 {
     bool flush = edit->flushed != 0;
     bool adopt = edit->retention != NULL && edit->retention->seq > old->retention.seq;
+    bool provisional =
+        adopt && edit->issued != NULL && !retention_is_subset(edit->retention, edit->issued);
     TG_CHECK(!flush || edit->flushed > old->flushed);
     if (edit->merged != 0 && !has_inputs(old, edit))
         return TG_STALE;
-    if (flush && (old->run_count == MANIFEST_ITEMS_MAX ||
+    uint32_t inherited_max = old->inherited_count * (edit->run.parent != 0 ? 2 : 1) + 1;
+    if (flush && (old->run_count == MANIFEST_ITEMS_MAX || inherited_max > MANIFEST_ITEMS_MAX ||
                   old->span_count + edit->span_count > MANIFEST_ITEMS_MAX))
         return TG_LIMIT;
     struct manifest *m = malloc(sizeof *m);
@@ -273,17 +330,23 @@ int manifest_apply(const struct manifest *old, const struct manifest_edit *edit,
                           .merge_on_write = old->merge_on_write || edit->merge_on_write,
                           .runs = calloc(old->run_count + 1, sizeof *m->runs),
                           .spans = calloc(old->span_count + edit->span_count + 1, sizeof *m->spans),
+                          .inherited = calloc(inherited_max, sizeof *m->inherited),
                           .refs = 1};
-    if (m->runs == NULL || m->spans == NULL ||
+    if (m->runs == NULL || m->spans == NULL || m->inherited == NULL ||
+        ((provisional || !adopt) &&
+         retention_copy(&m->issued, adopt ? edit->issued : &old->issued) != 0) ||
         adopt_retention(&old->retention, adopt ? edit->retention : &old->retention,
                         &m->retention) != 0) {
         manifest_release(m);
         return TG_NOMEM;
     }
+    if (provisional)
+        m->retention.seq = old->retention.seq;
     m->loss_generation =
         edit->loss_generation > old->loss_generation ? edit->loss_generation : old->loss_generation;
     edit_runs(m, old, edit);
     edit_spans(m, old, edit);
+    edit_inherited(m, old, &edit->run);
     drop_unread_spans(m);
     drop_unread_runs(m);
     TG_CHECK(is_valid(m));
@@ -323,6 +386,35 @@ uint32_t manifest_count_runs(const struct manifest *manifest, version_t version)
             high = middle;
     }
     return low;
+}
+
+version_t manifest_parent(const struct manifest *manifest, version_t version)
+{
+    uint32_t count = manifest_count_runs(manifest, version);
+    return count > 0 ? manifest->runs[manifest_group(manifest, count - 1).begin].parent : 0;
+}
+
+struct inherited_range manifest_heirs(const struct manifest *manifest, const struct bulk_span *span)
+{
+    const struct inherited_range *ranges = manifest->inherited;
+    struct inherited_range heirs = {0};
+    uint32_t end = 0;
+
+    for (uint32_t high = manifest->inherited_count; end < high;) {
+        uint32_t middle = end + (high - end) / 2;
+        if (ranges[middle].after < span->last)
+            end = middle + 1;
+        else
+            high = middle;
+    }
+    /* All ranges of the span's era start at the same version. */
+    for (uint32_t i = end; i-- > 0 && ranges[i].after == ranges[end - 1].after;) {
+        if (ranges[i].last > span->after) {
+            heirs.last = MAX(heirs.last, ranges[i].last);
+            heirs.era = MAX(heirs.era, ranges[i].era);
+        }
+    }
+    return heirs;
 }
 
 uint64_t manifest_bytes(const struct manifest *manifest)

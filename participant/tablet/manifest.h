@@ -41,8 +41,10 @@ struct run {
     version_t first, last;
     version_t era; /* the version that replaced all earlier ones, or 0 */
     bool base;     /* also has all that is visible of earlier runs, so reads ignore those */
-    /* Has no parts and stands for `last`, a bulk version of a keyed tablet. No merge crosses it. */
+    /* Has no parts and stands for `last`, which is a bulk version of a keyed tablet or a restore. No
+     * merge crosses it until it is copied. */
     bool bulk;
+    version_t parent; /* of that restore: reads fall through to it, so the retention keeps it */
     struct run_part newest;  /* each key's newest image; all rows of a DUPLICATE table */
     struct run_part history; /* images superseded by `last` or earlier */
     /* As of when the run was written. Only for estimating its garbage, so zero is safe. */
@@ -61,6 +63,13 @@ struct bulk_span {
     uint64_t bytes; /* an estimate */
 };
 
+/* The era that a restore of a DUPLICATE tablet started also has the bulk versions in (after, last],
+ * the beginning of an earlier era. They are never copied. */
+struct inherited_range {
+    version_t after, last;
+    version_t era;
+};
+
 /* Whether a rowset makes its version of a DUPLICATE tablet a bulk version. This determines the order
  * of unordered scans, so it must be the same on all nodes. */
 static inline bool rowset_is_bulk(const struct rowset_meta *meta)
@@ -76,11 +85,14 @@ struct manifest {
     bool keyed;          /* rows replace earlier ones with the same key */
     bool merge_on_write; /* as in the schema */
     struct retention retention; /* versions that it does not keep may lack rows */
-    uint32_t loss_generation;   /* see tablet_set_note_loss */
-    uint32_t run_count, span_count;
+    struct retention
+        issued; /* the same without the parents that this replica added; zero if none */
+    uint32_t loss_generation; /* see tablet_set_note_loss */
+    uint32_t run_count, span_count, inherited_count;
     struct run *runs; /* both ascending and disjoint */
     struct bulk_span *spans;
-    atomic_uint refs; /* not stored */
+    struct inherited_range *inherited; /* ascending by `after` */
+    atomic_uint refs;                  /* not stored */
 };
 
 /* The manifest of a tablet without runs. It is never freed. */
@@ -97,7 +109,8 @@ struct manifest_edit {
     version_t merged;    /* a merge: the last version of its inputs, which may exceed run.last */
     const struct retention *retention; /* ignored unless it is newer */
     uint32_t loss_generation;          /* likewise */
-                                       /* A flush. */
+    const struct retention *issued; /* if `retention` adds parents to it, its seq is not adopted */
+                                    /* A flush. */
     version_t flushed;
     struct digest chain;
     uint32_t span_count;
@@ -119,6 +132,11 @@ struct run_group {
 struct run_group manifest_group(const struct manifest *manifest, uint32_t run);
 /* The last version in the era of `version`; UINT64_MAX if no later era is flushed. */
 version_t manifest_era_end(const struct manifest *manifest, version_t version);
+/* The version to which reads of a flushed version fall through, or 0. */
+version_t manifest_parent(const struct manifest *manifest, version_t version);
+/* The highest `last` and `era` of the inherited ranges that overlap the span; zero if none does. */
+struct inherited_range manifest_heirs(const struct manifest *manifest,
+                                      const struct bulk_span *span);
 /* The size of all parts. */
 uint64_t manifest_bytes(const struct manifest *manifest);
 

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/check.h"
 #include "participant/rowset/merge_cursor.h"
 #include "participant/store/rowset_reader.h"
 #include "participant/tablet/changelog.h"
@@ -60,13 +61,14 @@ static void add_span(struct buf *inputs, struct version_view view, const struct 
 
 /* Adds the runs, and the view's bulk versions to `bulk`. No run of a keyed tablet crosses a bulk
  * version, so its inputs end up in version order. */
-static void add_flushed(struct tablet_cursor *c, version_t era, struct version_view view,
-                        struct buf *bulk)
+static void add_flushed(struct tablet_cursor *c, version_t version, version_t era,
+                        struct version_view view, struct buf *bulk)
 {
     const struct manifest *manifest = c->state.manifest;
-    uint32_t end = manifest_count_runs(manifest, c->request.version);
+    uint32_t end = manifest_count_runs(manifest, version);
     uint32_t begin = end;
     uint32_t span = 0;
+    version_t parent = version < c->request.version ? version : 0;
 
     while (begin > 0 && manifest->runs[begin - 1].last >= era)
         if (manifest->runs[--begin].base)
@@ -79,9 +81,9 @@ static void add_flushed(struct tablet_cursor *c, version_t era, struct version_v
         while (span < manifest->span_count && manifest->spans[span].last < run->first)
             add_span(bulk, view, &manifest->spans[span++]);
         /* At most one of the two parts has a visible image of a key. */
-        add_input(&c->merged, 0, run->newest.id);
-        if (c->request.version < run->last)
-            add_input(&c->merged, 0, run->history.id);
+        add_input(&c->merged, parent, run->newest.id);
+        if (version < run->last)
+            add_input(&c->merged, parent, run->history.id);
     }
     while (span < manifest->span_count)
         add_span(bulk, view, &manifest->spans[span++]);
@@ -147,8 +149,8 @@ static int open_changes(struct tablet_cursor *c, struct tg_errmsg *msg)
     return add_changes(c, msg);
 }
 
-/* While runs are being rebuilt, the tail reaches back into the packs. Updates the view if so. */
-static int load_tail(struct tablet_cursor *c, struct version_view *view, struct tg_errmsg *msg)
+/* While runs are being rebuilt, the tail reaches back into the packs. */
+static int load_tail(struct tablet_cursor *c, struct tg_errmsg *msg)
 {
     const struct version_map *map = &c->state.map;
 
@@ -160,15 +162,91 @@ static int load_tail(struct tablet_cursor *c, struct version_view *view, struct 
     if (map->version_count - map->checkpoint.resident == PACKED_TAIL_MAX)
         return tg_fail(msg, TG_BUSY, "tablet %lu is rebuilding its runs; retry later",
                        c->state.tablet);
-    return version_map_at(map, c->request.version, 0, view);
+    return 0;
+}
+
+static struct version_view rowsets_between(const struct tablet_cursor *c, version_t after,
+                                           version_t last)
+{
+    struct version_view view;
+
+    TG_CHECK(version_map_between(&c->state.map, after, last, 0, &view) == 0);
+    return view;
+}
+
+static void add_inherited(const struct tablet_cursor *c, version_t era, struct buf *bulk)
+{
+    const struct manifest *manifest = c->state.manifest;
+    uint32_t span = 0;
+
+    for (uint32_t i = 0; i < manifest->inherited_count; i++) {
+        const struct inherited_range *range = &manifest->inherited[i];
+
+        while (range->era == era && span < manifest->span_count &&
+               manifest->spans[span].after < range->last)
+            add_span(bulk, rowsets_between(c, range->after, range->last), &manifest->spans[span++]);
+    }
+}
+
+/* Adds what the era of `version` holds up to that version. */
+static int add_era(struct tablet_cursor *c, version_t version, bool with_inherited,
+                   struct tg_errmsg *msg)
+{
+    bool ordered = c->request.in_key_order || c->request.schema.key_model != KEY_DUPLICATE;
+    struct buf *bulk = ordered ? &c->merged : &c->sequential;
+    version_t era = era_of(&c->state, version);
+    struct version_view view = rowsets_between(c, era > 0 ? era - 1 : 0, version);
+
+    if (with_inherited)
+        add_inherited(c, era, bulk);
+    add_flushed(c, version, era, view, bulk);
+    struct version_view tail = version_view_between(view, c->state.manifest->flushed, UINT64_MAX);
+    if (!ordered)
+        return split_tail(c, tail, msg);
+    add_rowsets(&c->merged, tail);
+    return 0;
+}
+
+/* The parent of the restore that started the era of `version`, unless it has been copied. Else 0. */
+static version_t parent_of(const struct tablet_state *state, version_t version)
+{
+    version_t era = era_of(state, version);
+
+    return era > state->manifest->flushed ? version_map_parent(&state->map, era)
+                                          : manifest_parent(state->manifest, version);
+}
+
+/* Adds the eras of the version's parents, oldest first, and then its own. Restored rows keep their
+ * versions, so the inputs are in version order. */
+static int add_eras(struct tablet_cursor *c, struct tg_errmsg *msg)
+{
+    struct buf later = BUF_INIT; /* a stack of versions */
+    version_t version = c->request.version;
+    int err = 0;
+
+    for (version_t parent; err == 0 && (parent = parent_of(&c->state, version)) != 0;
+         version = parent) {
+        buf_append(&later, &version, sizeof version);
+        err = later.err;
+        if (!retention_keeps(&c->state.manifest->retention, parent))
+            err = tg_fail(msg, TG_EXPIRED,
+                          "tablet %lu was restored to version %lu, which this replica has deleted; "
+                          "restore another version",
+                          c->state.tablet, parent);
+    }
+    if (err == 0)
+        err = add_era(c, version, true, msg);
+    const version_t *versions = (const void *)later.data;
+    for (size_t i = later.len / sizeof *versions; err == 0 && i-- > 0;)
+        err = add_era(c, versions[i], false, msg);
+    buf_close(&later);
+    return err;
 }
 
 static int choose_inputs(struct tablet_cursor *c, struct tg_errmsg *msg)
 {
     const struct msg_read_tablet *r = &c->request;
-    const struct manifest *manifest = c->state.manifest;
     bool changes = r->mode == READ_TABLET_CHANGES;
-    bool ordered = r->in_key_order || r->schema.key_model != KEY_DUPLICATE;
     struct version_view view;
     int err = version_map_at(&c->state.map, r->version, r->required_version, &view);
 
@@ -177,16 +255,8 @@ static int choose_inputs(struct tablet_cursor *c, struct tg_errmsg *msg)
                        r->required_version);
     if (changes)
         return open_changes(c, msg);
-    if ((err = load_tail(c, &view, msg)) != 0)
-        return err;
-    version_t era = era_of(&c->state, r->version);
-    view = version_view_between(view, era > 0 ? era - 1 : 0, r->version);
-    add_flushed(c, era, view, ordered ? &c->merged : &c->sequential);
-    struct version_view tail = version_view_between(view, manifest->flushed, UINT64_MAX);
-    if (!ordered)
-        return split_tail(c, tail, msg);
-    add_rowsets(&c->merged, tail);
-    return 0;
+    err = load_tail(c, msg);
+    return err != 0 ? err : add_eras(c, msg);
 }
 
 int tablet_cursor_inputs(struct tablet_state *state, version_t version, bool keyed,

@@ -209,6 +209,7 @@ static int load_version(void *data, const struct version_record *record)
                                 .txn = record->txn,
                                 .bytes = record->bytes,
                                 .replace = record->replace,
+                                .parent = record->parent,
                                 .rowset_count = record->rowset_count,
                                 .rowsets = (struct publish_rowset *)(uintptr_t)record->rowsets};
     return tablet_set_append(set, &bind);

@@ -19,6 +19,7 @@ enum {
 struct version_entry {
     version_t version;
     txn_id txn;
+    version_t parent;
     uint64_t bytes_end; /* of all entries up to this one */
     uint32_t rowset_end;
     uint32_t era : 31; /* index of the latest replacing entry up to this one, or 0 */
@@ -65,6 +66,7 @@ static struct chain_version describe(const struct version_map *map, uint32_t ind
                                   .prev = prev_of(map, index),
                                   .txn = entry->txn,
                                   .replace = entry->replace,
+                                  .parent = entry->parent,
                                   .rowset_count = entry->rowset_end - first_rowset(map, index)};
 }
 
@@ -140,11 +142,17 @@ bool version_map_has(const struct version_map *map, version_t version)
     return find(map, version) != NULL;
 }
 
+version_t version_map_parent(const struct version_map *map, version_t version)
+{
+    const struct version_entry *entry = find(map, version);
+    return entry != NULL ? entry->parent : 0;
+}
+
 static bool is_same(const struct version_map *map, uint32_t index, const struct publish_bind *bind)
 {
     struct chain_version entry = describe(map, index);
     if (entry.txn != bind->txn || entry.prev != bind->prev || entry.replace != bind->replace ||
-        entry.rowset_count != bind->rowset_count)
+        entry.parent != bind->parent || entry.rowset_count != bind->rowset_count)
         return false;
     for (uint32_t i = 0; i < bind->rowset_count; i++) {
         const struct version_rowset *rowset = &map->log->rowsets[first_rowset(map, index) + i];
@@ -184,6 +192,7 @@ int version_map_entry(const struct version_map *map, uint32_t index, struct publ
                                   .txn = entry.txn,
                                   .bytes = bytes_before(map, index + 1) - bytes_before(map, index),
                                   .replace = entry.replace,
+                                  .parent = entry.parent,
                                   .rowset_count = entry.rowset_count};
     bind->rowsets = calloc((size_t)entry.rowset_count + 1, sizeof *bind->rowsets);
     if (bind->rowsets == NULL)
@@ -270,7 +279,7 @@ int version_map_append(struct version_map *map, const struct publish_bind *bind)
                        ? bind->version <= map->checkpoint.version &&
                              version_map_count(map, bind->version - 1) == index
                        : bind->prev == version_map_last(map) && bind->version > bind->prev;
-    if (!follows || map->unusable)
+    if (!follows || bind->parent >= bind->version || map->unusable)
         return TG_INVALID;
     if (map->version_count >= VERSION_MAP_VERSIONS_MAX ||
         bind->rowset_count > VERSION_MAP_ROWSETS_MAX - map->rowset_count)
@@ -289,6 +298,7 @@ int version_map_append(struct version_map *map, const struct publish_bind *bind)
     map->log->versions[index] =
         (struct version_entry){.version = bind->version,
                                .txn = bind->txn,
+                               .parent = bind->parent,
                                .bytes_end = bytes_before(map, index) + bind->bytes,
                                .rowset_end = rowsets,
                                .era = era & INT32_MAX,

@@ -51,6 +51,8 @@ enum publish_status version_map_bind_check(const struct version_map *map,
 uint32_t version_map_count(const struct version_map *map, version_t version);
 /* The last replacing version in the map at or below `version`, or 0. */
 version_t version_map_era(const struct version_map *map, version_t version);
+/* The version that `version` restores; 0 if it is no restore or not in the map. */
+version_t version_map_parent(const struct version_map *map, version_t version);
 /* The size of the rowsets of the entries in (after, until]. */
 uint64_t version_map_bytes(const struct version_map *map, version_t after, version_t until);
 /* Returns the index-th version as a bind, with tablet and table 0. The caller frees bind->rowsets.

@@ -77,6 +77,10 @@ def test_retention(cluster):
     run_commands(commands("docs/retention.md"), cluster(start=False))
 
 
+def test_restore(cluster):
+    run_commands(commands("docs/restore.md"), cluster(start=False))
+
+
 def test_partitions(cluster):
     run_commands(commands("docs/partitions.md"), cluster(start=False))
 

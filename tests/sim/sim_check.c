@@ -158,12 +158,23 @@ static void record_partitions(const struct table *table, struct check_table *mod
     for (uint32_t i = 0; i < table->tablet_count; i++) {
         const struct partition *partition = tablet_partition(table->tablets[i]);
         uint64_t bit = sim_tablet_bit(model, table->tablets[i]->id);
-        version->dropped |= partition->dropped == number ? bit : 0;
+        version->dropped &= ~bit;
+        version->dropped |= partition_is_dropped_at(partition, number) ? bit : 0;
+        version->emptied |= version->restore && partition->emptied == number ? bit : 0;
         version->emptied |= partition_is_truncated_by(partition, number) ? bit : 0;
     }
     version->truncate &= version->emptied == 0 && version->dropped == dropped_before;
     if (version->truncate)
         version->emptied = ~version->dropped;
+}
+
+static uint64_t tablets_written(const struct check_table *model, version_t after, version_t last)
+{
+    uint64_t written = 0;
+    for (version_t v = after; v < last; v++)
+        for (uint32_t i = 0; i < model->versions[v].rowset_count; i++)
+            written |= model->versions[v].written[i];
+    return written;
 }
 
 static void record_version(struct sim_check *check, const struct state *state,
@@ -175,9 +186,20 @@ static void record_version(struct sim_check *check, const struct state *state,
         .extra = sim_content_extra(table_schema_at(table, number)),
         .time_us = table_version_time(table, number),
         .txn = txn != NULL ? txn->id : 0,
-        .truncate = txn != NULL && txn->load_count == 0 && txn->tables[0].truncate,
+        .truncate = txn != NULL && txn->load_count == 0 && txn->tables[0].truncate &&
+                    !txn->tables[0].restore,
+        .restore = txn != NULL && txn->tables[0].restore,
+        .parent = txn != NULL ? txn->tables[0].parent : 0,
     };
     record_partitions(table, model, number);
+    check->net->result->restores += version->restore;
+    if (version->restore && version->parent > 0) {
+        uint64_t then = model->versions[version->parent - 1].dropped;
+        if ((then & ~version->dropped) != 0 ||
+            (tablets_written(model, 0, version->parent) & ~then & version->dropped) != 0)
+            sim_net_fail(check->net, "%s: restore %lu has other partitions than its parent",
+                         table->name, number);
+    }
     if (version->time_us == 0 ||
         (model->count > 0 && version->time_us <= model->versions[model->count - 1].time_us))
         sim_net_fail(check->net, "%s: the timestamp of version %lu is out of order", table->name,
@@ -377,17 +399,18 @@ void sim_check_point_tablets(struct sim_check *check, const struct msg_read_poin
     const struct check_table *model = sim_check_table(check, point->table);
     version_t first = changes ? point->after : point->version;
     uint64_t listed = 0;
-    uint64_t written = 0;
 
     if (model == NULL || point->version > model->count)
         return; /* reported with the rows */
     uint64_t dropped = first > 0 ? model->versions[first - 1].dropped : 0;
     for (uint32_t i = 0; i < point->tablet_count; i++)
         listed |= sim_tablet_bit(model, point->tablets[i].tablet);
-    for (version_t v = changes ? point->after : 0; v < point->version; v++)
-        for (uint32_t i = 0; i < model->versions[v].rowset_count; i++)
-            written |= model->versions[v].written[i];
-    if ((listed & dropped) != 0 || (written & ~dropped & ~listed) != 0)
+    uint64_t written = tablets_written(model, changes ? point->after : 0, point->version);
+    /* A feed also lists what a later restore returns, even one that is not visible yet. */
+    for (version_t v = first; v < point->version; v++)
+        dropped &= model->versions[v].dropped;
+    uint64_t unwanted = changes && sim_net_restores(check->net) ? 0 : dropped;
+    if ((listed & unwanted) != 0 || (written & ~dropped & ~listed) != 0)
         sim_net_fail(check->net,
                      "version %lu of table %lu lists tablets %lx; %lx were written and %lx dropped",
                      point->version, point->table, listed, written, dropped);

@@ -21,6 +21,8 @@ struct check_version {
     uint64_t written[SIM_VERSION_LOADS_MAX];  /* tablet masks, like the following */
     uint64_t emptied, dropped;
     bool truncate; /* the whole table */
+    bool restore;  /* of `parent`; `emptied` are the tablets that it was published to */
+    version_t parent;
 };
 
 struct check_table {

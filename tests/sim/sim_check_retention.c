@@ -92,6 +92,18 @@ static const char *check_replica(struct sim_participant *participant,
     return problem;
 }
 
+static bool keeps_too_much(const struct check_table *model)
+{
+    version_t kept[RETENTION_KEPT_MAX];
+    struct retention needed = {.horizon = model->readable.horizon, .kept = kept};
+    for (uint32_t i = 0; i < model->readable.kept_count; i++)
+        retention_add(&needed, model->readable.kept[i]);
+    for (version_t v = needed.horizon; v < model->count; v++)
+        if (model->versions[v].restore)
+            retention_add(&needed, model->versions[v].parent);
+    return !retention_is_subset(&model->issued, &needed);
+}
+
 static const char *check_table(const struct sim_check *check, const struct table *table,
                                const struct check_table *model)
 {
@@ -104,7 +116,7 @@ static const char *check_table(const struct sim_check *check, const struct table
     if (policy.seconds < RETENTION_SECONDS_DEFAULT &&
         model->readable.horizon + policy.versions <= table->visible)
         return "old versions did not expire";
-    if (!retention_is_subset(&model->issued, &model->readable))
+    if (keeps_too_much(model))
         return "expired versions were not released";
     for (uint32_t bucket = 0; bucket < table->tablet_count; bucket++) {
         const struct tablet *tablet = table->tablets[bucket];

@@ -85,6 +85,16 @@ static void append_by_key(const struct check_table *model, const struct sim_quer
     }
 }
 
+/* Whether version `at` excludes version `v` because of restores that include the tablet. */
+static bool is_undone(const struct check_table *model, uint64_t tablet, version_t v, version_t at)
+{
+    while (at > v) {
+        const struct check_version *version = &model->versions[at - 1];
+        at = version->restore && (version->dropped & tablet) == 0 ? version->parent : at - 1;
+    }
+    return at < v;
+}
+
 /* Versions that were declared lost count only up to `lost_kept`. */
 static void expect_rows(const struct check_table *model, const struct sim_query *query,
                         version_t lost_kept, struct buf *out)
@@ -94,6 +104,8 @@ static void expect_rows(const struct check_table *model, const struct sim_query 
     bool unordered = model->key_model == KEY_DUPLICATE && !query->in_key_order;
     for (version_t v = query->changes ? query->after + 1 : 1; v <= query->version; v++) {
         const struct check_version *version = &model->versions[v - 1];
+        if (!query->changes && (version->restore || is_undone(model, tablet, v, query->version)))
+            continue;
         if ((version->emptied & tablet) != 0 && !query->changes) {
             buf_clear(&log);
             buf_clear(out);

@@ -71,4 +71,10 @@ unsigned sim_net_any_coordinator(struct sim_net *net);
 unsigned sim_net_next_coordinator(const struct sim_net *net, unsigned i);
 bool sim_net_is_cut(const struct sim_net *net, int from, int to);
 
+/* Whether this run restores tables. */
+static inline bool sim_net_restores(const struct sim_net *net)
+{
+    return net->options->seed % 7 < 4;
+}
+
 #endif

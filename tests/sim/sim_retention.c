@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Savepoints, holds and requested jobs. */
+/* Savepoints, holds, restores and requested jobs. */
 #include "tests/sim/sim_retention.h"
 
 #include "tests/sim/sim_setup.h"
@@ -105,6 +105,17 @@ static void change_index(struct sim_retention *retention, unsigned number)
     sim_setup_statement(retention->net, retention->coordinators, &text, ignore_response, NULL);
 }
 
+static void request_restore(struct sim_retention *retention, unsigned number)
+{
+    const struct table *table = sim_check_find_table(retention->check, number);
+    struct buf parameters = BUF_INIT;
+    if (table == NULL)
+        return;
+    buf_printf(&parameters, "version=%lu", sim_check_pick_version(retention->check, table->id));
+    sim_setup_table_query(retention->net, retention->coordinators, QUERY_RESTORE, number,
+                          &parameters, ignore_response, NULL);
+}
+
 static void on_timer(void *data)
 {
     struct sim_retention *retention = data;
@@ -112,8 +123,10 @@ static void on_timer(void *data)
     if (retention->net->settling)
         return;
     unsigned number = (unsigned)sim_world_below(world, SIM_TABLES);
-    uint64_t choice = sim_world_below(world, 10);
-    if (choice < 5)
+    uint64_t choice = sim_world_below(world, sim_net_restores(retention->net) ? 14 : 10);
+    if (choice >= 10)
+        request_restore(retention, number);
+    else if (choice < 5)
         start_keep(retention, number, choice == 0);
     else
         request_job(retention, number, choice == 5 ? QUERY_COMPACT : QUERY_CLEAN);

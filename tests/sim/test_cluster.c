@@ -56,6 +56,7 @@ static void test_with_faults(void **state)
         sum.reads += result.reads;
         sum.refused_reads += result.refused_reads;
         sum.merges += result.merges;
+        sum.restores += result.restores;
         sum.history_reads += result.history_reads;
         sum.resumes += result.resumes;
         sum.pinned_reads += result.pinned_reads;
@@ -77,7 +78,7 @@ static void test_with_faults(void **state)
         (unsigned long)sum.reads, (unsigned long)sum.refused_reads, (unsigned long)sum.clones);
     assert_true(sum.clones > 0 && sum.snapshot_clones > 0);
     assert_true(sum.merges > 0 && sum.history_reads > 0 && sum.resumes > 0);
-    assert_true(sum.archive_reads > 0);
+    assert_true(sum.archive_reads > 0 && sum.restores > 0);
     assert_true(sum.pinned_reads > 0 && sum.released_reads > 0 && sum.kept_reads > 0);
     assert_true(sum.trimmed_reads > 0 && sum.pack_reads > 0);
     assert_true(sum.committed > 0 && sum.aborted > 0 && sum.reads > 0);

@@ -102,6 +102,7 @@ static void add(struct sum *sum, const struct report *report)
     all->run_discards += one->run_discards;
     all->expired_versions += one->expired_versions;
     all->savepoints += one->savepoints;
+    all->restores += one->restores;
     all->holds += one->holds;
     all->expired_reads += one->expired_reads;
     all->stale_points += one->stale_points;
@@ -206,12 +207,13 @@ static void print_sum(const struct sum *sum, double seconds)
            all->run_reads, all->history_reads, all->resumes);
     printf("archive: %lu transactions, %lu reads\n", all->archived, all->archive_reads);
     printf(
-        "clean: %lu versions expired, %lu savepoints, %lu holds, %lu stale read points, %lu reads "
+        "clean: %lu versions expired, %lu savepoints, %lu holds, %lu restores, %lu stale read "
+        "points, %lu reads "
         "expired, %lu saved by a pin; "
         "requests: %lu to trimmed replicas, %lu below their horizon, %lu refused, %lu for packs\n",
-        all->expired_versions, all->savepoints, all->holds, all->stale_points, all->expired_reads,
-        all->pinned_reads, all->trimmed_reads, all->kept_reads, all->released_reads,
-        all->pack_reads);
+        all->expired_versions, all->savepoints, all->holds, all->restores, all->stale_points,
+        all->expired_reads, all->pinned_reads, all->trimmed_reads, all->kept_reads,
+        all->released_reads, all->pack_reads);
     printf("cluster: %lu elections (%lu transfers requested), %lu coordinators joined, %lu left, "
            "%lu snapshots (%lu installed), %lu clones, %lu syncs\n",
            all->leaders, all->transfers, all->joins, all->leaves, all->snapshots, all->installs,

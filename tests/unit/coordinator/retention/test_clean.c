@@ -26,7 +26,8 @@ struct participant {
     uint32_t pin_count;
     struct read_pin pins[2 * RETENTION_KEPT_MAX];
     struct replica_report reports[BUCKETS];
-    uint64_t deleted[BUCKETS]; /* versions */
+    uint64_t deleted[BUCKETS];  /* versions */
+    version_t required_version; /* of the last order */
 };
 
 struct fixture {
@@ -65,6 +66,7 @@ static void carry_out(struct fixture *f, struct participant *node,
 
     node->deleted[bucket] = order->retention.horizon - order->retention.kept_count;
     report->retention_seq = order->retention.seq;
+    node->required_version = order->required_version;
     report->clean.bytes_in = node->deleted[bucket] * VERSION_BYTES;
     report->compact_job = order->compact_job != 0 ? order->compact_job : report->compact_job;
     report->clean_job = order->clean_job != 0 ? order->clean_job : report->clean_job;
@@ -321,6 +323,13 @@ static void test_invalid_requests(void **state)
         {QUERY_SAVEPOINT_CREATE, TG_NOT_YET, "name=s&version=11"},
         {QUERY_SAVEPOINT_DROP, TG_NOT_FOUND, "name=s"},
         {QUERY_SAVEPOINT_LIST, TG_NOT_FOUND, "name=s"},
+        {QUERY_RESTORE, TG_INVALID, ""},
+        {QUERY_RESTORE, TG_INVALID, "version=1&savepoint=s"},
+        {QUERY_RESTORE, TG_INVALID, "as_of=yesterday"},
+        {QUERY_RESTORE, TG_NOT_FOUND, "as_of=1"},
+        {QUERY_RESTORE, TG_FUTURE, "as_of=2100-01-01T00:00:00Z"},
+        {QUERY_RESTORE, TG_NOT_FOUND, "savepoint=none"},
+        {QUERY_RESTORE, TG_NOT_YET, "version=11"},
         {QUERY_HOLD_SET, TG_INVALID, "name=h&ttl=0"},
         {QUERY_HOLD_SET, TG_NOT_YET, "name=h&version=11"},
         {QUERY_HOLD_DROP, TG_NOT_FOUND, "name=h"},
@@ -615,6 +624,56 @@ static void test_lists_are_bounded(void **state)
     OK(f, QUERY_STATEMENT, "DROP TABLE t");
 }
 
+static void restore(struct fixture *f, const char *parameters)
+{
+    txn_id txn = f->state->next_txn;
+
+    OK(f, QUERY_RESTORE, parameters);
+    assert_has(f, "'state':'INFLIGHT'");
+    publish(f, txn, 7);
+}
+
+static void test_restore_keeps_its_parent_until_it_expires(void **state)
+{
+    struct fixture *f = *state;
+    const struct command planned_before = {
+        .type = COMMAND_CLEAN_END,
+        .clean_end = {.table = f->table->id, .record = {.seq = 2, .horizon = 8}}};
+
+    OK(f, QUERY_SAVEPOINT_CREATE, "name=s&version=2");
+    OK(f, QUERY_CLEAN, "keep=3");
+    assert_int_equal(query(f, QUERY_RESTORE, "version=7"), TG_EXPIRED);
+    restore(f, "savepoint=s");
+    OK(f, QUERY_SAVEPOINT_DROP, "name=s");
+    assert_int_equal(apply(f, &planned_before), TG_STALE);
+    OK(f, QUERY_CLEAN, "keep=2");
+    assert_has(f, "'reason':'restore','first_version':2");
+    assert_string_equal(issued(f), "2 10+");
+    assert_int_equal(f->nodes[0].required_version, 0);
+    assert_int_equal(query(f, QUERY_RESTORE, "version=2"), TG_EXPIRED);
+    OK(f, QUERY_CLEAN, "keep=1");
+    assert_string_equal(issued(f), "11+");
+    assert_int_equal(f->nodes[0].required_version, 11);
+    assert_int_equal(f->table->retention.restore_count, 0);
+    /* A survivor without the restore would revive the rows that it undid. */
+    assert_int_equal(tablet_last_truncation(f->table->tablets[0]), 11);
+}
+
+static void test_retried_restore_is_applied_once(void **state)
+{
+    struct fixture *f = *state;
+
+    f->key = 77;
+    restore(f, "version=4&if_version=10");
+    load(f, 1);
+    OK(f, QUERY_RESTORE, "version=4&if_version=10");
+    assert_has(f, "'version':11,'restored_version':4");
+    f->key++;
+    assert_int_equal(query(f, QUERY_RESTORE, "version=4&if_version=10"), TG_CONFLICT);
+    assert_has(f, "current version is 12");
+    assert_int_equal(f->table->committed, 12);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -636,6 +695,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_dry_run_predicts_the_clean, setup, teardown),
         cmocka_unit_test_setup_teardown(test_job_survives_failover_and_retries, setup, teardown),
         cmocka_unit_test_setup_teardown(test_lists_are_bounded, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_restore_keeps_its_parent_until_it_expires, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_retried_restore_is_applied_once, setup, teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

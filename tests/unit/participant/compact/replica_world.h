@@ -54,7 +54,8 @@ static struct world {
     version_t version;
     struct retention retention; /* the newest record */
     version_t kept[8];
-    version_t truncated[1000]; /* by version: the latest TRUNCATE up to it */
+    version_t truncated[1000]; /* by version: the latest TRUNCATE or restore up to it */
+    version_t parent[1000];    /* by version: the one that it restores, or 0 */
     rowset_id rowset;
     uint8_t rule;        /* of the value column in the next load */
     uint32_t load_count; /* of the next version */
@@ -187,12 +188,25 @@ static inline void publish(bool replace, bool visible)
             continue;
         bind.rowset_count = world.load_count;
         bind.replace = replace;
+        bind.parent = world.parent[world.version];
         publish_and_wait(&(struct fixture){.store = o->store}, o->tablets, &bind, 1, &wait);
         assert_int_equal(wait.status[0], PUBLISH_BOUND);
         if (visible)
             tablet_set_note_visible(o->tablets, TABLET, world.version);
     }
     world.load_count = 0;
+}
+
+static inline void restore(version_t parent)
+{
+    assert_true(retention_keeps(&world.retention, parent));
+    world.parent[world.version + 1] = parent;
+    publish(true, true);
+}
+
+static inline void restore_at_random(void)
+{
+    restore(retention_next(&world.retention, world.version - below(1 + below(world.version + 1))));
 }
 
 static inline void load_keys(uint32_t count)
@@ -261,16 +275,25 @@ static inline int flush(struct replica *r)
     return err;
 }
 
+/* Adds to the record what the leader would. */
 static inline int adopt(struct replica *r, const struct retention *retention)
 {
     struct compaction job = begin_job(r);
-    int err = version_map_last(&job.state.map) == 0
-                  ? 0
-                  : tablet_set_commit(r->options.tablets, &job.state,
-                                      &(struct manifest_edit){.retention = retention});
+    version_t kept[RETENTION_KEPT_MAX], required = 0;
+    struct retention issued = {.seq = retention->seq, .horizon = retention->horizon, .kept = kept};
+
+    for (version_t v = 0; v <= world.version; v++) {
+        if (retention_keeps(retention, v))
+            retention_add(&issued, v);
+        if (world.parent[v] != 0 && v > issued.horizon)
+            retention_add(&issued, world.parent[v]);
+        else if (world.parent[v] != 0)
+            required = v;
+    }
+    int err = version_map_last(&job.state.map) == 0 ? 0 : compaction_adopt(&job, &issued, required);
 
     tablet_state_close(&job.state);
-    return err;
+    return err == TG_BUSY ? 0 : err;
 }
 
 /* Runs the merge that is due. With `overlap`, a flush and a clean come between its plan and commit. */
@@ -387,18 +410,25 @@ static inline struct row next_image(struct row image, struct row row)
     return row;
 }
 
+static inline bool sees(version_t reader, version_t written)
+{
+    while (written < world.truncated[reader])
+        reader = world.parent[world.truncated[reader]];
+    return written <= reader;
+}
+
 static inline uint32_t expected_rows(const struct msg_read_tablet *read, int32_t from, int32_t to,
                                      struct row *rows)
 {
     bool changes = read->mode == READ_TABLET_CHANGES;
-    version_t oldest = changes ? read->after + 1 : world.truncated[read->version];
     uint32_t count = 0, kept = 0;
 
     for (uint32_t i = 0; i < world.row_count; i++) {
         struct row row = world.rows[i];
 
         row.bulk = row.bulk && !read->in_key_order;
-        if (row.version >= oldest && row.version <= read->version && row.k >= from && row.k < to)
+        if ((changes ? row.version > read->after : sees(read->version, row.version)) &&
+            row.version <= read->version && row.k >= from && row.k < to)
             rows[count++] = row;
     }
     if (changes)

@@ -231,10 +231,12 @@ static void open_cleaned_world(bool unique)
 
 /* ---- snapshots ---- */
 
-static void random_steps(unsigned count)
+static void random_steps(unsigned count, bool restores)
 {
     while (count-- > 0) {
         load_random(false);
+        if (restores && below(4) == 0)
+            restore_at_random();
         if (below(4) == 0)
             expire_at_random();
         for (struct replica *r = first; r < first + REPLICAS; r++)
@@ -258,16 +260,16 @@ static void test_random_histories(void **state)
 {
     unsigned snapshots = 0, rebuilds = 0;
 
-    for (unsigned seed = 0; seed < 9; seed++) {
+    for (unsigned seed = 0; seed < 13; seed++) {
         open_world(seed % 3 != 0 || seed == 6, seed % 2 == 1, seed);
-        if (seed >= 6)
+        if (seed >= 6 && seed < 9)
             use_rules(seed > 6);
         for (int phase = 0; phase < 6; phase++) {
             first->down = phase % 3 == 0;
             load_keys(1);
             if (world.schema.key_model == KEY_DUPLICATE && phase == 3)
                 load_random(true);
-            random_steps(7);
+            random_steps(7, seed >= 9);
             if (!first->down) {
                 assert_int_equal(adopt(first, &world.retention), 0);
                 tablet_set_note_visible(local->tablets, TABLET, world.version);

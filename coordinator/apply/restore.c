@@ -1,0 +1,106 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Restore (docs/restore.md). The target is resolved here, so that the log orders it with cleans. */
+#include <inttypes.h>
+
+#include "coordinator/apply/handlers.h"
+#include "coordinator/apply/txn_check.h"
+#include "coordinator/apply/txn_transition.h"
+#include "coordinator/state/alloc.h"
+#include "coordinator/state/partitions.h"
+#include "coordinator/state/read_point.h"
+#include "coordinator/state/table_schemas.h"
+
+static const struct txn *find_precommitted(const struct state *state, const struct table *table)
+{
+    for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next)
+        for (uint32_t i = 0; txn->state == TXN_PRECOMMITTED && i < txn->table_count; i++)
+            if (txn->tables[i].table == table->id)
+                return txn;
+    return NULL;
+}
+
+/* A precommit promises that the commit will succeed. */
+static int check_precommitted(const struct state *state, const struct table *table,
+                              version_t parent, struct tg_errmsg *msg)
+{
+    bool narrows = table_restore_narrows(table, parent);
+    const struct txn *txn = narrows ? find_precommitted(state, table) : NULL;
+
+    for (uint32_t i = 0; txn == NULL && i < table->partitions.count; i++) {
+        const struct partition *partition = &table->partitions.list[i];
+        if (partition->dropped == 0 && !partition_exists_at(partition, parent))
+            txn = partition_open_txn(state, table, partition, true);
+    }
+    if (txn == NULL)
+        return 0;
+    return tg_fail(msg, TG_REFUSED,
+                   "could not restore table %s: transaction [%" PRIu64
+                   "] has precommitted rows that do not fit the %s of version %" PRIu64
+                   "; commit or abort it, or use force",
+                   table->name, txn->id, narrows ? "columns" : "partitions", parent);
+}
+
+static int check_restore(const struct state *state, const struct table *table,
+                         const struct command_restore *command, version_t parent,
+                         struct tg_errmsg *msg)
+{
+    if (command->conditional && command->if_version != table->committed)
+        return tg_fail(msg, TG_CONFLICT,
+                       "could not restore table %s: its current version is %" PRIu64
+                       ", not %" PRIu64,
+                       table->name, table->committed, command->if_version);
+    if (table->retention.restore_count == RESTORES_MAX)
+        return tg_fail(msg, TG_REFUSED,
+                       "table %s retains too many restores (limit %d); clean it first", table->name,
+                       RESTORES_MAX);
+    int err = txn_check_unpublished(state, table, msg);
+    if (err == 0)
+        err = table_check_schema_restore(table, parent, msg);
+    return err != 0 || command->force ? err : check_precommitted(state, table, parent, msg);
+}
+
+static void restore_partition(struct partition *partition, struct restore restore)
+{
+    bool existed = partition_exists_at(partition, restore.parent);
+
+    if (existed == partition_exists_at(partition, restore.version))
+        return;
+    if (existed)
+        TG_CHECK_MEMORY(partition_add_gap(partition, (struct partition_gap){partition->dropped,
+                                                                            restore.version}) == 0);
+    partition->dropped = existed ? 0 : restore.version;
+    partition->changed = restore.version;
+}
+
+int apply_restore(struct state *state, const struct command_restore *command,
+                  struct apply_result *result)
+{
+    struct database *database;
+    struct table *table;
+    struct restore restore = {0};
+    int err = catalog_find_db(&state->catalog, command->db, &database, &result->msg);
+
+    if (err == 0)
+        err = catalog_find_table(database, command->table, &table, &result->msg);
+    if (err == 0)
+        err = table_resolve_bound(state, table, command->to, &restore.parent, &result->msg);
+    if (err == 0)
+        err = check_restore(state, table, command, restore.parent, &result->msg);
+    if (err != 0)
+        return err;
+
+    struct table_retention *retention = &table->retention;
+    TG_CHECK(retention_keeps(&retention->issued, restore.parent));
+    const struct txn *txn = txn_commit_restore(state, table, restore.parent);
+    restore.version = table->committed;
+    retention->restores =
+        state_realloc(retention->restores, retention->restore_count + 1, sizeof restore);
+    retention->restores[retention->restore_count++] = restore;
+    for (uint32_t i = 0; i < table->partitions.count; i++)
+        restore_partition(&table->partitions.list[i], restore);
+    table_restore_schema(table, restore.parent);
+    txn_report(txn, result);
+    result->table = table->id;
+    result->time_us = txn->commit_us;
+    return 0;
+}
