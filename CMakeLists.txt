@@ -29,6 +29,10 @@ tidegate_module(common/model USES common/codec FOREIGN dep_xxhash dep_lz4)
 tidegate_module(common/expr  USES common/model FOREIGN dep_pcre2 dep_crypto dep_zlib)
 tidegate_grammar(common/expr sql_grammar)
 tidegate_module(common/proto USES common/model)
+tidegate_module(common/dml   USES common/expr common/proto)
+# At -O2, gcc vectorizes only loops of known length.
+set_source_files_properties(common/expr/functions_logic.c common/dml/aggregate.c
+                            PROPERTIES COMPILE_OPTIONS -ftree-vectorize)
 tidegate_module(common/net   USES common/base FOREIGN dep_uv dep_crypto dep_sodium)
 tidegate_module(common/http  USES common/net FOREIGN dep_uv dep_llhttp)
 tidegate_module(common/rpc   USES common/net common/codec FOREIGN dep_uv)
@@ -53,7 +57,7 @@ tidegate_module(coordinator/retention  USES coordinator/consensus coordinator/cl
 tidegate_module(coordinator/query      USES coordinator/sql coordinator/archive coordinator/timeline
                                        coordinator/retention)
 tidegate_module(coordinator/rpc        USES coordinator/membership coordinator/replica coordinator/query)
-tidegate_module(coordinator/api        USES coordinator/rpc)
+tidegate_module(coordinator/api        USES coordinator/rpc common/dml)
 tidegate_module(coordinator            USES coordinator/api FOREIGN dep_uv)
 tidegate_program(tidegate-coordinator coordinator)
 # Exit when a sync or directory listing fails inside libraft; see libraft_compat/raft_sync.h.
@@ -71,8 +75,9 @@ tidegate_module(participant/link     USES ${COMMON})
 tidegate_module(participant/format   USES common/expr ${COMMON} FOREIGN dep_zlib dep_archive)
 tidegate_module(participant/ingest   USES participant/format participant/tablet participant/link)
 tidegate_module(participant/read     USES participant/index participant/link)
+tidegate_module(participant/sql      USES common/dml participant/ingest participant/read)
 tidegate_module(participant/maintain USES participant/tablet participant/link)
-tidegate_module(participant/api      USES participant/ingest participant/read participant/maintain)
+tidegate_module(participant/api      USES participant/sql participant/maintain)
 tidegate_module(participant          USES participant/api participant/compact FOREIGN dep_uv)
 tidegate_program(tidegate-participant participant)
 

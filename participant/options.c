@@ -80,6 +80,10 @@ const struct config_option participant_option_table[] = {
            "Milliseconds a two-phase commit waits for visibility before responding.", NULL),
 
     NUMBER(scans_max, 1, 4096, "64", "Maximum concurrent reads; further ones are queued.", "Reads"),
+    NUMBER(sql_statements_max, 1, 4096, "32",
+           "Maximum concurrent SQL statements; further ones are queued.", NULL),
+    BYTES(sql_memory_bytes, 16ull << 20, 1024 * GIB, "512m",
+          "Memory limit for all SQL statements together; one that would exceed it fails.", NULL),
 
     BYTES(meta_map_bytes, 1ull << 20, 1024 * GIB, "64g",
           "Maximum size (LMDB map size) of the metadata environment.", "Storage"),

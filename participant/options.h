@@ -35,6 +35,8 @@ struct participant_options {
     uint64_t publish_timeout_ms;
     uint64_t commit_visible_wait_ms;
 
+    uint64_t sql_statements_max;
+    uint64_t sql_memory_bytes;
     uint64_t scans_max;
 
     uint64_t meta_map_bytes;

@@ -54,6 +54,7 @@ struct participant {
     struct compactor *compactor;
     struct indexer *indexer;
     struct tablet_reader_pool *readers;
+    struct sql_service *sql;
     struct read_pins pins;
     struct rpc_handlers handlers;
     struct rpc_server *rpc;
@@ -336,6 +337,21 @@ static int open_load(struct participant *p, struct tg_errmsg *msg)
     return api_load_open(&options, &p->api.load, msg);
 }
 
+static int open_sql(struct participant *p, struct tg_errmsg *msg)
+{
+    const struct sql_resources resources = {.loop = p->loop,
+                                            .reads = p->api.read,
+                                            .reader = {.store = p->store,
+                                                       .tablets = p->tablets,
+                                                       .peers = p->peers,
+                                                       .identity = &p->identity},
+                                            .loads = api_load_context(p->api.load)};
+    int err = sql_service_open(&resources, (unsigned)p->options->sql_statements_max,
+                               p->options->sql_memory_bytes, &p->sql);
+
+    return err != 0 ? tg_fail(msg, err, "could not start worker threads: %s", tg_strerror(err)) : 0;
+}
+
 static void refresh_compaction_metrics(struct participant *p)
 {
     struct compactor_stats stats;
@@ -441,6 +457,7 @@ static void refresh_metrics(void *data)
         p->clock_watch.jumps);
     refresh_compaction_metrics(p);
     indexer_refresh_metrics(p->indexer);
+    sql_service_update_metrics(p->sql);
     struct scrubber_state scrub;
     scrubber_get_state(p->scrubber, &scrub);
     metric_set_count(metric_counter("tidegate_scrub_passes", "completed scrub passes", NULL, 0),
@@ -476,6 +493,7 @@ static int open_servers(struct participant *p, struct tg_errmsg *msg)
     p->handlers = (struct rpc_handlers){
         .loads = api_load_context(p->api.load),
         .reads = p->api.read,
+        .sql = p->sql,
         .loop = p->loop,
         .clock = clock_system(),
         .store = p->store,
@@ -553,6 +571,7 @@ static void close_workers(struct loop_work *work)
 {
     struct participant *p = work->data;
 
+    sql_service_close(p->sql);
     api_load_close(p->api.load);
     read_service_close(p->api.read);
     api_rowsets_close(p->api.rowsets);
@@ -596,6 +615,7 @@ static void stop(void *data)
         loop_timer_close(p->clock_timer);
     p->clock_timer = NULL;
     log_info("participant", "stopping");
+    sql_service_stop(p->sql);
     live_requests_stop_all(p->requests);
     http_server_close(p->http, HTTP_GRACE_MS, http_closed, p);
 }
@@ -636,6 +656,8 @@ int participant_run(const struct participant_options *options)
         err = open_workers(&p, &msg);
     if (err == 0)
         err = open_load(&p, &msg);
+    if (err == 0)
+        err = open_sql(&p, &msg);
     p.api.coordinators = p.coordinators;
     p.api.loop = p.loop;
     p.api.tablets = p.tablets;

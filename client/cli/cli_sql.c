@@ -31,6 +31,10 @@ static int run_statement(struct client *client, const char *db, const char *stat
         json_value_print(data, &text);
         printf("%.*s\n", (int)text.len, text.len > 0 ? (const char *)text.data : "");
         buf_close(&text);
+    } else if (json_value_get(data, "affected_rows") != NULL) {
+        unsigned long long rows = client_json_uint(data, "affected_rows");
+
+        printf("ok, %llu row%s\n", rows, rows == 1 ? "" : "s");
     } else if (!table_print(data, stdout)) {
         puts("ok");
         print_no_effect(json_value_get(data, "no_effect"));

@@ -7,7 +7,7 @@
 
 #include "common/base/json.h"
 
-enum { TABLE_COLUMNS_MAX = 64, TABLE_WIDTH_MAX = 60 /* longer cells do not widen a column */ };
+enum { TABLE_COLUMNS_MAX = 4096, TABLE_WIDTH_MAX = 60 /* longer cells do not widen a column */ };
 
 /* Returns false, printing nothing, if value is not a result set. */
 bool table_print(const struct json_value *value, FILE *out);

@@ -54,6 +54,11 @@ int expr_program_error(const struct expr_program *p, struct tg_errmsg *msg);
 /* Returns the input or other expression that a name stands for, or NULL if it is unknown. */
 typedef struct expr *expr_resolver(void *ctx, const char *name);
 
+/* Sees each node before it is bound, with the resolver's ctx. Returns what stands for the whole node,
+ * such as the result of an aggregate, or NULL to bind it as usual. */
+typedef struct expr *expr_substitute(void *ctx, const struct sql_node *node);
+void expr_program_substitute(struct expr_program *p, expr_substitute *substitute);
+
 struct expr *expr_input(struct expr_program *p, struct column_type type);
 /* The tree is not needed afterwards. */
 struct expr *expr_bind(struct expr_program *p, const struct sql_node *node, expr_resolver *resolve,
@@ -65,6 +70,11 @@ struct expr *expr_bind_predicate(struct expr_program *p, const struct sql_node *
  * variable-length types the result is text, which the caller must still check against the type. */
 struct expr *expr_assign(struct expr_program *p, struct expr *value, struct column_type type,
                          bool exact);
+struct expr *expr_cast(struct expr_program *p, struct expr *value, struct column_type type);
+
+struct column_type expr_type(const struct expr *e);
+/* The type of a result that may come from either of two branches. */
+struct column_type expr_common_type(struct column_type a, struct column_type b);
 
 /* Starts a batch of rows > 0. */
 void expr_begin(struct expr_program *p, uint32_t rows);

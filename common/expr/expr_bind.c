@@ -9,6 +9,7 @@
 #include "common/expr/expr_node.h"
 
 enum { DOUBLE_DIGITS = 15 /* that survive a conversion to DOUBLE */ };
+static const char LARGEINT_MIN_TEXT[] = "-170141183460469231731687303715884105728";
 
 /* Gives a number the narrowest type that holds it. Returns NULL if the text is not a number. */
 static struct expr *number_literal(struct expr_program *p, struct slice number)
@@ -68,8 +69,7 @@ static struct expr *as_time(struct expr_program *p, struct expr *e)
     return expr_cast(p, e, type);
 }
 
-/* The type of a result that may come from either of two branches. */
-static struct column_type common_type(struct column_type a, struct column_type b)
+struct column_type expr_common_type(struct column_type a, struct column_type b)
 {
     const enum expr_class x = expr_class_of(a), y = expr_class_of(b);
 
@@ -259,7 +259,7 @@ static struct expr *apply(struct expr_program *p, const struct expr_function *f,
                              i + 1, name);
         real |= letter == 'n' && (args[i]->family == CLASS_REAL || args[i]->family > CLASS_TIME);
         if ((letter == 'c' || letter == 'o') && !args[i]->is_untyped) {
-            common = typed ? common_type(common, args[i]->type) : args[i]->type;
+            common = typed ? expr_common_type(common, args[i]->type) : args[i]->type;
             typed = true;
         }
     }
@@ -300,6 +300,11 @@ static struct expr *bind_call(struct expr_program *p, const struct sql_node *nod
     return e;
 }
 
+void expr_program_substitute(struct expr_program *p, expr_substitute *substitute)
+{
+    p->substitute = substitute;
+}
+
 struct expr *expr_bind(struct expr_program *p, const struct sql_node *node, expr_resolver *resolve,
                        void *ctx)
 {
@@ -307,6 +312,8 @@ struct expr *expr_bind(struct expr_program *p, const struct sql_node *node, expr
 
     if (p->err != 0)
         return NULL;
+    if (p->substitute != NULL && ((e = p->substitute(ctx, node)) != NULL || p->err != 0))
+        return e;
     switch (node->kind) {
     case SQL_NODE_NULL:
         e = expr_literal(p, EXPR_TYPE(TINYINT), &(struct expr_value){.state = EXPR_NULL});
@@ -326,6 +333,11 @@ struct expr *expr_bind(struct expr_program *p, const struct sql_node *node, expr
         p->err = type_validate(node->type, &p->msg);
         return expr_cast(p, expr_bind(p, node->args[0], resolve, ctx), node->type);
     case SQL_NODE_CALL:
+        /* Without its sign, this number would be a DOUBLE. */
+        if (node->count == 1 && node->args[0]->kind == SQL_NODE_NUMBER &&
+            strcmp(node->text, "negative") == 0 &&
+            strcmp(node->args[0]->text, &LARGEINT_MIN_TEXT[1]) == 0)
+            return number_literal(p, slice_str(LARGEINT_MIN_TEXT));
         break;
     }
     return bind_call(p, node, resolve, ctx);

@@ -252,6 +252,11 @@ struct expr *expr_input(struct expr_program *p, struct column_type type)
     return new_node(p, type, 0);
 }
 
+struct column_type expr_type(const struct expr *e)
+{
+    return e->type;
+}
+
 struct expr *expr_literal(struct expr_program *p, struct column_type type, struct expr_value *value)
 {
     struct expr *e = new_node(p, type, 0);

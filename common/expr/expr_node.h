@@ -90,6 +90,7 @@ struct expr {
 
 struct expr_program {
     struct expr_env env;
+    expr_substitute *substitute;
     struct expr *newest; /* owns all nodes, through `older` */
     uint32_t nodes;
     uint64_t batch;
@@ -113,7 +114,6 @@ struct expr *expr_literal(struct expr_program *p, struct column_type type,
 /* A call whose arguments already have the right types. */
 struct expr *expr_call(struct expr_program *p, const struct expr_function *function,
                        struct column_type type, struct expr *const *args, uint32_t count);
-struct expr *expr_cast(struct expr_program *p, struct expr *value, struct column_type type);
 /* Makes space in e->result for `bytes` more. False after an error. */
 bool expr_reserve_text(struct expr *e, size_t bytes);
 

@@ -32,6 +32,99 @@ static inline uint8_t compare(struct expr *e, const struct expr_value *v, struct
 }
 EXPR_BATCH(compare, 2)
 
+/* Converts a constant to the representation of `column`. False if that cannot hold it exactly. */
+static bool as_stored(const struct expr *column, const struct expr *constant, struct expr_value *v)
+{
+    *v = expr_constant(constant);
+    if (v->state != EXPR_VALUE)
+        return false;
+    if (column->family == CLASS_EXACT)
+        return constant->type.scale <= column->type.scale &&
+               decimal_shift(v->i, column->type.scale - constant->type.scale, &v->i) &&
+               v->i >= column->min && v->i <= column->max;
+    if (column->layout == LAYOUT_DATE) {
+        const int64_t time = (int64_t)v->i;
+        v->i = type_datetime_date(time);
+        return type_datetime_us(time) == 0;
+    }
+    return column->family != CLASS_REAL || !isnan(v->f);
+}
+
+/* Written with < and <=, so that NaN is greater than the constant. */
+#define COMPARE_ALL(T, constant)                         \
+    do {                                                 \
+        const T *restrict x = (const void *)from->fixed; \
+        if (accepted == LESS)                            \
+            for (size_t i = 0; i < rows; i++)            \
+                out[i] = (x[i] < (constant)) != negate;  \
+        else if (accepted == EQUAL)                      \
+            for (size_t i = 0; i < rows; i++)            \
+                out[i] = (x[i] == (constant)) != negate; \
+        else                                             \
+            for (size_t i = 0; i < rows; i++)            \
+                out[i] = (x[i] <= (constant)) != negate; \
+    } while (0)
+
+static void compare_to_constant(const struct expr *column, const struct expr_value c,
+                                int64_t variant, uint8_t *restrict out, uint32_t rows)
+{
+    const struct vector *from = column->column;
+    const bool negate = (variant & GREATER) != 0;
+    const int64_t accepted = negate ? ~variant & (LESS | EQUAL) : variant;
+
+    switch (column->layout) {
+    case LAYOUT_I8:
+        COMPARE_ALL(int8_t, (int8_t)c.i);
+        break;
+    case LAYOUT_I16:
+        COMPARE_ALL(int16_t, (int16_t)c.i);
+        break;
+    case LAYOUT_I32:
+    case LAYOUT_DATE:
+        COMPARE_ALL(int32_t, (int32_t)c.i);
+        break;
+    case LAYOUT_I64:
+        COMPARE_ALL(int64_t, (int64_t)c.i);
+        break;
+    case LAYOUT_I128:
+        COMPARE_ALL(__int128, c.i);
+        break;
+    case LAYOUT_F32:
+        COMPARE_ALL(float, c.f);
+        break;
+    case LAYOUT_F64:
+        COMPARE_ALL(double, c.f);
+        break;
+    case LAYOUT_BYTES:
+        for (uint32_t i = 0; i < rows; i++) {
+            const struct slice s = vector_bytes(from, i);
+            out[i] = (accepted == EQUAL ? s.len == c.s.len && slice_equal(s, c.s)
+                                        : slice_compare(s, c.s) < (accepted != LESS)) != negate;
+        }
+        break;
+    }
+}
+
+/* Fast path for `column op constant`, the usual filter. */
+static void comparison(struct expr *e, uint32_t rows)
+{
+    const struct expr *column = e->args[0];
+    uint8_t *out = e->result.fixed;
+    struct expr_value constant;
+
+    if (!e->args[1]->is_constant || !as_stored(column, e->args[1], &constant)) {
+        compare_batch(e, rows);
+        return;
+    }
+    compare_to_constant(column, constant, e->function->variant, out, rows);
+    if (!column->column->has_nulls)
+        return;
+    const uint8_t *states = memcpy(e->result.nulls, column->column->nulls, rows);
+    e->result.has_nulls = true;
+    for (size_t i = 0; i < rows; i++)
+        out[i] &= states[i] == EXPR_VALUE;
+}
+
 static uint8_t null_safe_equal(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
     uint8_t state = v[0].state | v[1].state;
@@ -66,6 +159,28 @@ static inline uint8_t connective(struct expr *e, const struct expr_value *v, str
     return decided ? EXPR_VALUE : v[0].state | v[1].state;
 }
 EXPR_BATCH(connective, 2)
+
+/* Fast path for two columns. A row without a value holds 0. */
+static void and_or(struct expr *e, uint32_t rows)
+{
+    if (e->args[0]->is_constant || e->args[1]->is_constant) {
+        connective_batch(e, rows);
+        return;
+    }
+    const struct vector a = *e->args[0]->column, b = *e->args[1]->column;
+    const uint8_t decisive = e->function->variant != 0;
+    uint8_t *restrict out = e->result.fixed, *restrict states = e->result.nulls;
+
+    for (size_t i = 0; i < rows; i++)
+        out[i] = a.fixed[i] + b.fixed[i] + decisive >= 2;
+    e->result.has_nulls = a.has_nulls || b.has_nulls;
+    for (uint32_t i = 0; (a.has_nulls || b.has_nulls) && i < rows; i++) {
+        const uint8_t x = expr_state_at(&a, i), y = expr_state_at(&b, i);
+        const bool a_decides = (x | (a.fixed[i] ^ decisive)) == 0;
+        const bool b_decides = (y | (b.fixed[i] ^ decisive)) == 0;
+        states[i] = (uint8_t)((x | y) * (a_decides + b_decides == 0));
+    }
+}
 
 static uint8_t logical_not(struct expr *e, const struct expr_value *v, struct expr_value *out)
 {
@@ -126,17 +241,17 @@ static uint8_t extreme(struct expr *e, const struct expr_value *v, struct expr_v
 }
 
 const struct expr_function EXPR_LOGIC[] = {
-    {"= ==", "==:b", .batch = compare_batch, .variant = EQUAL},
-    {"!= <>", "==:b", .batch = compare_batch, .variant = LESS | GREATER},
-    {"<", "==:b", .batch = compare_batch, .variant = LESS},
-    {"<=", "==:b", .batch = compare_batch, .variant = LESS | EQUAL},
-    {">", "==:b", .batch = compare_batch, .variant = GREATER},
-    {">=", "==:b", .batch = compare_batch, .variant = GREATER | EQUAL},
+    {"= ==", "==:b", .batch = comparison, .variant = EQUAL},
+    {"!= <>", "==:b", .batch = comparison, .variant = LESS | GREATER},
+    {"<", "==:b", .batch = comparison, .variant = LESS},
+    {"<=", "==:b", .batch = comparison, .variant = LESS | EQUAL},
+    {">", "==:b", .batch = comparison, .variant = GREATER},
+    {">=", "==:b", .batch = comparison, .variant = GREATER | EQUAL},
     {"<=>", "==:b", .row = null_safe_equal, .sees_nulls = true},
     {"in", "==*:b", .row = in_list, .sees_nulls = true},
-    {"and", "bb:b", .batch = connective_batch, .variant = false, .sees_nulls = true},
-    {"or", "bb:b", .batch = connective_batch, .variant = true, .sees_nulls = true},
-    {"xor", "bb:b", .batch = compare_batch, .variant = LESS | GREATER},
+    {"and", "bb:b", .batch = and_or, .variant = false, .sees_nulls = true},
+    {"or", "bb:b", .batch = and_or, .variant = true, .sees_nulls = true},
+    {"xor", "bb:b", .batch = comparison, .variant = LESS | GREATER},
     {"not", "b:b", .row = logical_not},
     {"isnull", "a:b", .row = is_null, .sees_nulls = true},
     {"case", "w*:c", .row = choose, .sees_nulls = true},

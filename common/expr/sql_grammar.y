@@ -68,8 +68,11 @@ value(R) ::= BITNOT value(A).          { R = CALL("~", A, NULL); }
 value(R) ::= BANG value(A).            { R = CALL("not", A, NULL); }
 value(R) ::= LP expr(A) RP.            { R = A; }
 
-value(R) ::= NAME(A).           { R = A; }
-value(R) ::= DATE(A).           { R = A; }
+column(R) ::= NAME(A).               { R = A; }
+column(R) ::= DATE(A).               { R = A; }
+column(R) ::= column(Q) DOT NAME(A). { R = sql_node_qualify(b, Q, A); }
+
+value(R) ::= column(R).
 value(R) ::= NUMBER|STRING(A).  { R = A; }
 value(R) ::= NULL.              { R = sql_node_new(b, SQL_NODE_NULL, ""); }
 value(R) ::= DATE(F) STRING(A). { R = CALL(F->text, A, NULL); }
@@ -77,8 +80,12 @@ value(R) ::= truth(R).
 truth(R) ::= TRUTH(A).          { R = BOOLEAN(sql_node_new(b, SQL_NODE_STRING, A->text)); }
 
 value(R) ::= CURRENT(F).                { R = CALL(F->text, NULL, NULL); }
-value(R) ::= function(F) LP RP.         { R = CALL(F->text, NULL, NULL); }
+value(R) ::= function(F) LP RP.         { R = sql_node_nullary(b, F->text); }
+value(R) ::= function(F) LP STAR RP.    { R = sql_node_aggregate(b, F->text, "*"); }
 value(R) ::= function(F) LP list(L) RP. { R = sql_node_extend(b, CALL(F->text, NULL, NULL), L); }
+value(R) ::= function(F) LP DISTINCT list(L) RP. {
+    R = sql_node_extend(b, sql_node_aggregate(b, F->text, "DISTINCT"), L);
+}
 value(R) ::= CAST LP expr(A) AS TYPE(T) RP. { R = sql_node_cast(b, A, T->type); }
 function(R) ::= NAME(F).    { R = F; }
 function(R) ::= DATE(F).    { R = F; }

@@ -107,7 +107,7 @@ static void read_quoted(struct sql_lexer *lexer, char quote)
     size_t n = 0;
     bool closed = false;
 
-    while (i < lexer->len && n < SQL_TOKEN_BYTES) {
+    while (i < lexer->len && n < lexer->quoted_max) {
         char c = lexer->text[i];
 
         if (c == quote) {
@@ -203,9 +203,10 @@ void sql_lexer_step(struct sql_lexer *lexer)
 
 int sql_lexer_open(struct sql_lexer *lexer, const char *text, size_t len, struct tg_errmsg *msg)
 {
-    *lexer = (struct sql_lexer){.text = text, .len = len, .msg = msg};
+    *lexer =
+        (struct sql_lexer){.text = text, .len = len, .quoted_max = SQL_TOKEN_BYTES, .msg = msg};
     lexer->token.at = text;
-    lexer->scratch = malloc(SQL_TOKEN_BYTES + 1);
+    lexer->scratch = malloc(len + 1);
     if (lexer->scratch == NULL)
         return tg_fail(msg, TG_NOMEM, "out of memory");
     lexer->scratch[0] = 0;
@@ -252,8 +253,7 @@ static const char *hint_for(const char *feature)
         {"TIMESTAMP", "; use DATETIME"},
         {"TIMESTAMPTZ", "; use DATETIME"},
         {"PRIMARY KEY", "; use UNIQUE KEY(...) after the column list"},
-        {"SELECT", "; use tidegate scan or GET /api/DB/TABLE/_scan"},
-        {"INSERT", "; use tidegate load or PUT /api/DB/TABLE/_stream_load"}};
+        {"UPDATE", "; INSERT the new rows into a UNIQUE table"}};
 
     for (size_t i = 0; i < sizeof hints / sizeof hints[0]; i++)
         if (strcmp(hints[i][0], feature) == 0)

@@ -27,7 +27,8 @@ struct sql_lexer {
     size_t len;
     size_t next;
     struct sql_token token;
-    char *scratch; /* SQL_TOKEN_BYTES + 1 */
+    char *scratch;     /* len + 1 bytes */
+    size_t quoted_max; /* bytes of quoted text; at first SQL_TOKEN_BYTES */
     int err;
     struct tg_errmsg *msg;
 };

@@ -38,6 +38,7 @@ static const struct {
               {"(", TOKEN_LP},
               {")", TOKEN_RP},
               {",", TOKEN_COMMA},
+              {".", TOKEN_DOT},
               {"and", TOKEN_AND},
               {"as", TOKEN_AS},
               {"between", TOKEN_BETWEEN},
@@ -93,6 +94,7 @@ static int classify(struct sql_builder *b, struct sql_node **value)
 {
     struct sql_lexer *lexer = &b->lexer;
     struct sql_token *token = &lexer->token;
+    const size_t left = (size_t)(lexer->text + lexer->len - token->at);
 
     if (token->kind == SQL_NUMBER || token->kind == SQL_STRING) {
         bool number = token->kind == SQL_NUMBER;
@@ -103,11 +105,13 @@ static int classify(struct sql_builder *b, struct sql_node **value)
         const char *text = TOKENS[i].text;
         size_t len = strlen(text);
 
-        if (token->kind == SQL_SYMBOL ? strncmp(token->at, text, len) == 0
+        if (token->kind == SQL_SYMBOL ? len <= left && memcmp(token->at, text, len) == 0
                                       : sql_lexer_is(lexer, text)) {
             lexer->next += len - token->raw_len;
             token->raw_len = len;
-            *value = sql_node_new(b, SQL_NODE_COLUMN, text);
+            *value = sql_node_new(
+                b, SQL_NODE_COLUMN,
+                token->kind == SQL_WORD && TOKENS[i].token == TOKEN_DATE ? token->text : text);
             return TOKENS[i].token;
         }
     }
@@ -128,6 +132,8 @@ static const char *expected_after(int token, int parentheses)
     case TOKEN_RP:
     case TOKEN_END:
         return parentheses > 0 ? "an operator or ')'" : "an operator or keyword";
+    case TOKEN_DOT:
+        return "a name";
     case TOKEN_IS:
         return "NULL, TRUE or FALSE";
     case TOKEN_IN:
@@ -140,50 +146,164 @@ static const char *expected_after(int token, int parentheses)
     }
 }
 
-static void feed(struct sql_builder *b, void *parser, bool stop_at_comma)
+/* ---- Expressions within statements ---- */
+
+static bool is_any(const struct sql_lexer *lexer, const char *const *words)
+{
+    while (*words != NULL && !sql_lexer_is(lexer, *words))
+        words++;
+    return *words != NULL;
+}
+
+bool sql_at_reserved_word(const struct sql_lexer *lexer)
+{
+    static const char *const WORDS[] = {"select", "from",  "where",    "group",  "having",
+                                        "order",  "limit", "union",    "except", "intersect",
+                                        "for",    "into",  "distinct", NULL};
+
+    return lexer->token.kind == SQL_WORD && is_any(lexer, WORDS);
+}
+
+/* What the tokens so far leave open. */
+struct progress {
+    int previous;
+    bool after_operand;
+    int parentheses, cases, intervals;
+};
+
+static void advance(struct progress *p, int token)
+{
+    const bool was_after_operand = p->after_operand;
+
+    p->parentheses += (token == TOKEN_LP) - (token == TOKEN_RP);
+    p->cases += (token == TOKEN_CASE) - (token == TOKEN_END && was_after_operand);
+    p->intervals += (token == TOKEN_INTERVAL) - (token == TOKEN_NAME && was_after_operand);
+    p->after_operand = token == TOKEN_NAME || token == TOKEN_NUMBER || token == TOKEN_STRING ||
+                       token == TOKEN_NULL || token == TOKEN_TRUTH || token == TOKEN_RP ||
+                       token == TOKEN_END || token == TOKEN_DATE || token == TOKEN_CURRENT ||
+                       (token == TOKEN_MOD && !was_after_operand);
+    p->previous = token;
+}
+
+static bool ends_expression(const struct sql_lexer *lexer, const struct progress *p)
+{
+    static const char *const OPERATORS[] = {"and", "or",      "xor",  "not",    "is",
+                                            "in",  "between", "like", "regexp", "rlike",
+                                            "div", "mod",     "over", NULL};
+
+    if (!p->after_operand || p->parentheses > 0 || p->cases > 0 || p->intervals > 0)
+        return false;
+    if (lexer->token.kind == SQL_SYMBOL)
+        return strchr(",;)", lexer->token.text[0]) != NULL;
+    if (lexer->token.kind == SQL_STRING) /* 'a' 'b' is an error, not an alias */
+        return p->previous != TOKEN_DATE && p->previous != TOKEN_STRING;
+    return !is_any(lexer, OPERATORS);
+}
+
+/* Stops at the last token of @@[scope.]name. */
+static struct sql_node *read_variable(struct sql_builder *b)
 {
     struct sql_lexer *lexer = &b->lexer;
-    int parentheses = 0;
 
-    while (lexer->err == 0 && lexer->token.kind != SQL_END) {
+    sql_lexer_step(lexer);
+    if (!sql_lexer_take(lexer, "@"))
+        sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "user variables are not supported");
+    if (sql_lexer_take(lexer, "session") || sql_lexer_take(lexer, "global") ||
+        sql_lexer_take(lexer, "local"))
+        sql_lexer_expect(lexer, ".");
+    if (lexer->token.kind != SQL_WORD && lexer->token.kind != SQL_QUOTED_NAME)
+        sql_lexer_fail(lexer, "the name of a variable");
+    struct sql_node *value = lexer->err == 0 ? b->variable(b, lexer->token.text) : NULL;
+    if (value == NULL)
+        sql_lexer_fail_at(lexer, TG_INVALID, "unknown variable '%.64s'", lexer->token.text);
+    return value;
+}
+
+static int classify_in_statement(struct sql_builder *b, int previous, struct sql_node **value)
+{
+    struct sql_lexer *lexer = &b->lexer;
+    const bool is_word = lexer->token.kind == SQL_WORD;
+
+    if (previous == TOKEN_DOT && (is_word || sql_lexer_is(lexer, "*"))) {
+        *value = sql_node_new(b, SQL_NODE_COLUMN, is_word ? lexer->token.text : "");
+        return TOKEN_NAME;
+    }
+    if (sql_lexer_is(lexer, "@")) {
+        *value = read_variable(b);
+        return TOKEN_NUMBER;
+    }
+    if (sql_lexer_is(lexer, "distinct")) {
+        *value = sql_node_new(b, SQL_NODE_COLUMN, "");
+        return TOKEN_DISTINCT;
+    }
+    if (previous == TOKEN_LP && sql_lexer_is(lexer, "select"))
+        sql_lexer_fail_at(lexer, TG_UNSUPPORTED, "subqueries are not supported; " SQL_ENGINE_HINT);
+    if (previous == TOKEN_RP && sql_lexer_is(lexer, "over"))
+        sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
+                          "window functions are not supported; " SQL_ENGINE_HINT);
+    if (sql_at_reserved_word(lexer) ||
+        (lexer->token.kind == SQL_QUOTED_NAME && lexer->token.len == 0))
+        sql_lexer_fail(lexer, b->expected);
+    return classify(b, value);
+}
+
+/* ---- Parsing ---- */
+
+static const struct sql_node *parse(struct sql_builder *b, bool stop_at_comma)
+{
+    struct sql_lexer *lexer = &b->lexer;
+    const bool in_statement = b->variable != NULL;
+    struct progress p = {0};
+    void *parser = sql_grammarAlloc(malloc);
+
+    if (parser == NULL)
+        sql_lexer_fail_at(lexer, TG_NOMEM, "out of memory");
+    b->expected = "an expression";
+    while (lexer->err == 0 && lexer->token.kind != SQL_END &&
+           !(in_statement && ends_expression(lexer, &p))) {
         struct sql_node *value;
-        int token = classify(b, &value);
+        int token =
+            in_statement ? classify_in_statement(b, p.previous, &value) : classify(b, &value);
 
-        if (lexer->err != 0 || (token == TOKEN_COMMA && parentheses == 0 && stop_at_comma))
+        if (lexer->err != 0 || (token == TOKEN_COMMA && p.parentheses == 0 && stop_at_comma))
             break;
         sql_grammar(parser, token, value, b);
-        parentheses += (token == TOKEN_LP) - (token == TOKEN_RP);
-        b->expected = expected_after(token, parentheses);
+        advance(&p, token);
+        b->expected = expected_after(token, p.parentheses);
         sql_lexer_step(lexer);
         /* Within parentheses, AS belongs to a CAST. Its type is passed on as one token. */
-        if (token == TOKEN_AS && parentheses > 0 && (value = read_type(b)) != NULL)
+        if (token == TOKEN_AS && p.parentheses > 0 && (value = read_type(b)) != NULL)
             sql_grammar(parser, TOKEN_TYPE, value, b);
     }
     if (lexer->err == 0)
         sql_grammar(parser, 0, NULL, b);
+    sql_grammarFree(parser, free);
+    return lexer->err == 0 ? b->tree->root : NULL;
+}
+
+const struct sql_node *sql_parse_next(struct sql_builder *b)
+{
+    return parse(b, false);
 }
 
 int sql_parse_expression(const char *text, size_t *used, struct sql_tree *tree,
                          struct tg_errmsg *msg)
 {
-    struct sql_builder b = {.tree = tree, .expected = "an expression"};
+    struct sql_builder b = {.tree = tree};
     size_t len = strlen(text);
 
     *tree = (struct sql_tree){0};
     if (len > SQL_EXPRESSION_BYTES_MAX || !utf8_valid(text, len))
         return tg_fail(msg, TG_INVALID, "an expression must be at most %d bytes of UTF-8",
                        SQL_EXPRESSION_BYTES_MAX);
-    void *parser = sql_grammarAlloc(malloc);
-    if (parser == NULL)
-        return tg_fail(msg, TG_NOMEM, "out of memory");
     int err = sql_lexer_open(&b.lexer, text, len, msg);
     if (err == 0) {
-        feed(&b, parser, used != NULL);
+        b.lexer.quoted_max = STRING_BYTES_MAX;
+        parse(&b, used != NULL);
         err = b.lexer.err;
     }
     if (used != NULL)
         *used = (size_t)(b.lexer.token.at - text);
-    sql_grammarFree(parser, free);
     sql_lexer_close(&b.lexer);
     if (err != 0)
         sql_tree_close(tree);

@@ -12,4 +12,12 @@ enum { SQL_EXPRESSION_BYTES_MAX = 1024 * 1024 };
 int sql_parse_expression(const char *text, size_t *used, struct sql_tree *tree,
                          struct tg_errmsg *msg);
 
+#define SQL_ENGINE_HINT "read the tables with DuckDB or Spark instead (see docs/sql.md)"
+
+/* Consumes one expression of a statement, up to the first token that cannot continue it. Also
+ * accepts `name.*`, as a column with an empty name. Returns NULL after an error. */
+const struct sql_node *sql_parse_next(struct sql_builder *b);
+/* Whether the token is a keyword that begins or continues a clause, and so is not a name. */
+bool sql_at_reserved_word(const struct sql_lexer *lexer);
+
 #endif

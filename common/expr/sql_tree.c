@@ -18,6 +18,19 @@ void sql_tree_close(struct sql_tree *tree)
     tree->root = NULL;
 }
 
+bool sql_node_equal(const struct sql_node *a, const struct sql_node *b)
+{
+    if (a->kind != b->kind || a->size != b->size || a->count != b->count ||
+        a->type.kind != b->type.kind || a->type.precision != b->type.precision ||
+        a->type.scale != b->type.scale || a->type.length != b->type.length ||
+        (a->kind == SQL_NODE_STRING ? strcmp(a->text, b->text) : strcasecmp(a->text, b->text)) != 0)
+        return false;
+    for (uint32_t i = 0; i < a->count; i++)
+        if (!sql_node_equal(a->args[i], b->args[i]))
+            return false;
+    return true;
+}
+
 struct sql_node *sql_node_new(struct sql_builder *b, enum sql_node_kind kind, const char *text)
 {
     size_t size = strlen(text) + 1;
@@ -74,6 +87,32 @@ struct sql_node *sql_node_cast(struct sql_builder *b, struct sql_node *value,
     if (node != NULL)
         node->type = type;
     return node;
+}
+
+struct sql_node *sql_node_nullary(struct sql_builder *b, const char *name)
+{
+    char call[48];
+
+    snprintf(call, sizeof call, "%.40s()", name);
+    struct sql_node *value = b->variable != NULL ? b->variable(b, call) : NULL;
+    return value != NULL ? value : sql_node_new(b, SQL_NODE_CALL, name);
+}
+
+struct sql_node *sql_node_aggregate(struct sql_builder *b, const char *name, const char *modifier)
+{
+    char call[64];
+
+    snprintf(call, sizeof call, "%.40s(%.16s)", name, modifier);
+    return sql_node_new(b, SQL_NODE_CALL, call);
+}
+
+struct sql_node *sql_node_qualify(struct sql_builder *b, const struct sql_node *qualifier,
+                                  struct sql_node *name)
+{
+    if (b->variable == NULL)
+        sql_lexer_fail_at(&b->lexer, TG_SYNTAX, "write a name that contains '.' in backquotes");
+    name->qualifier = qualifier;
+    return name;
 }
 
 struct sql_node *sql_node_extend(struct sql_builder *b, struct sql_node *node,

@@ -19,7 +19,8 @@ enum sql_node_kind {
 
 struct sql_node {
     enum sql_node_kind kind;
-    struct column_type type; /* SQL_NODE_CAST */
+    struct column_type type;          /* SQL_NODE_CAST */
+    const struct sql_node *qualifier; /* SQL_NODE_COLUMN: the name before a dot, or NULL */
     uint32_t count;
     struct sql_node **args; /* a node may be an argument of several others */
     uint32_t depth;
@@ -34,6 +35,8 @@ struct sql_tree {
     struct sql_node *newest; /* owns all nodes, through `older` */
 };
 void sql_tree_close(struct sql_tree *tree);
+/* Whether two expressions are written alike, apart from qualifiers and the case of names. */
+bool sql_node_equal(const struct sql_node *a, const struct sql_node *b);
 
 /* For the grammar's actions. Errors are sticky in the lexer: after the first, these functions
  * accept and return NULL. */
@@ -41,6 +44,9 @@ struct sql_builder {
     struct sql_lexer lexer;
     struct sql_tree *tree;
     const char *expected; /* for a syntax error at the current token */
+    /* Set for a statement, which may also have qualified names. Returns the literal for @@name, or for
+     * a function such as "user()"; NULL if there is none. */
+    struct sql_node *(*variable)(struct sql_builder *b, const char *name);
 };
 struct sql_node *sql_node_new(struct sql_builder *b, enum sql_node_kind kind, const char *text);
 /* Appends an argument and returns `node`. */
@@ -50,6 +56,13 @@ struct sql_node *sql_node_call(struct sql_builder *b, const char *name, struct s
                                struct sql_node *second);
 struct sql_node *sql_node_cast(struct sql_builder *b, struct sql_node *value,
                                struct column_type type);
+/* name(), which may be a value of the session. */
+struct sql_node *sql_node_nullary(struct sql_builder *b, const char *name);
+/* COUNT(*) calls "count(*)", and SUM(DISTINCT x) calls "sum(DISTINCT)". */
+struct sql_node *sql_node_aggregate(struct sql_builder *b, const char *name, const char *modifier);
+/* Returns the column `name` with a qualifier. */
+struct sql_node *sql_node_qualify(struct sql_builder *b, const struct sql_node *qualifier,
+                                  struct sql_node *name);
 /* Appends the arguments of `list` to `node`. */
 struct sql_node *sql_node_extend(struct sql_builder *b, struct sql_node *node,
                                  const struct sql_node *list);

@@ -11,6 +11,7 @@
 #include "common/proto/msg_query.h"
 #include "common/proto/msg_read.h"
 #include "common/proto/msg_replicate.h"
+#include "common/proto/msg_sql.h"
 #include "common/proto/msg_status.h"
 #include "common/proto/msg_txn.h"
 
@@ -140,6 +141,15 @@ PART_DEFINE(publish_rowset, PUBLISH_ROWSET_FIELDS);
 PART_DEFINE(publish_bind, PUBLISH_BIND_FIELDS, .validate = validate_publish_bind);
 MESSAGE_DEFINE(msg_publish, MSG_PUBLISH_FIELDS);
 MESSAGE_DEFINE(msg_publish_reply, MSG_PUBLISH_REPLY_FIELDS);
+
+/* ---- msg_sql.h ---- */
+
+PART_DEFINE(sql_variable, SQL_VARIABLE_FIELDS);
+PART_DEFINE(sql_session, SQL_SESSION_FIELDS);
+PART_DEFINE(sql_column, SQL_COLUMN_FIELDS);
+MESSAGE_DEFINE(msg_sql_open, MSG_SQL_OPEN_FIELDS);
+MESSAGE_DEFINE(msg_sql_cursor, MSG_SQL_CURSOR_FIELDS);
+MESSAGE_DEFINE(msg_sql_reply, MSG_SQL_REPLY_FIELDS);
 
 /* ---- msg_query.h ---- */
 

@@ -52,7 +52,9 @@ MESSAGE_DECLARE(msg_declare_lost_reply, MSG_DECLARE_LOST_REPLY_FIELDS);
 
 #define BACKEND_FIELDS(F)         \
     F(CHARS(ADDRESS_BYTES), http) \
-    F(BOOL, alive)
+    F(BOOL, alive)                \
+    F(ADDED(UINT(node_id)), node) \
+    F(ADDED(CHARS(ADDRESS_BYTES)), rpc)
 RECORD_DECLARE(backend, BACKEND_FIELDS);
 
 #define MSG_BACKENDS_REPLY_FIELDS(F) F(ARRAY(RECORD(backend), count, NODES_MAX), list)

@@ -61,14 +61,17 @@ MESSAGE_DECLARE(msg_sql_cursor, MSG_SQL_CURSOR_FIELDS);
 RECORD_DECLARE(sql_column, SQL_COLUMN_FIELDS);
 
 /* The payload holds whole rows. */
-#define MSG_SQL_REPLY_FIELDS(F)                                         \
-    /* SELECT: in the first reply that has rows or is the last. */      \
-    F(LIST(RECORD(sql_column), column_count, SQL_COLUMNS_MAX), columns) \
-    F(BOOL, done)                                                       \
-    /* INSERT and DELETE, when done. */                                 \
-    F(UINT(uint64_t), affected_rows)                                    \
-    F(UINT(txn_id), txn) /* 0 if there was nothing to write */          \
-    F(CHARS(LABEL_BYTES), label)                                        \
+#define MSG_SQL_REPLY_FIELDS(F)                                                            \
+    /* The statement's own error. After an error of the call, a write may still commit. */ \
+    F(INT(int32_t), err)                                                                   \
+    F(CHARS(TG_ERRMSG_MAX), message)                                                       \
+    /* SELECT: in the first reply that has rows or is the last. */                         \
+    F(LIST(RECORD(sql_column), column_count, SQL_COLUMNS_MAX), columns)                    \
+    F(BOOL, done)                                                                          \
+    /* INSERT and DELETE, when done. */                                                    \
+    F(UINT(uint64_t), affected_rows)                                                       \
+    F(UINT(txn_id), txn) /* 0 if there was nothing to write */                             \
+    F(CHARS(LABEL_BYTES), label)                                                           \
     F(BOOL, visible) /* false if committed but not yet readable */
 MESSAGE_DECLARE(msg_sql_reply, MSG_SQL_REPLY_FIELDS);
 

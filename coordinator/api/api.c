@@ -9,21 +9,34 @@
 
 #include "common/base/json.h"
 #include "common/base/metrics.h"
+#include "common/base/thread_pool.h"
 #include "coordinator/api/api_admin.h"
 #include "coordinator/api/api_cluster.h"
+#include "coordinator/api/api_query.h"
 #include "coordinator/api/api_redirect.h"
 #include "coordinator/api/api_request.h"
 #include "coordinator/api/api_retention.h"
 #include "coordinator/api/api_txn.h"
 #include "coordinator/snapshot/snapshot.h"
 
+enum { SQL_MEMORY_BYTES = 64 << 20, PARTICIPANT_DOWN_MS = 500 };
+
+static const struct thread_pool_options SQL_WORKERS = {
+    .threads_max = 4, .queue_max = 1024, .stack_bytes = 2 << 20};
+
 int api_open(struct leader_link *link, const struct api_options *options,
              struct random_source *random, struct api **api)
 {
     struct api *a = calloc(1, sizeof *a);
 
-    if (a == NULL)
+    if (a == NULL || rpc_pool_init(&a->participants, link->loop, link->pool.secret, NULL) != 0 ||
+        thread_pool_open(&SQL_WORKERS, &a->sql_workers) != 0) {
+        free(a);
         return TG_NOMEM;
+    }
+    a->participants.fail_fast_ms = PARTICIPANT_DOWN_MS;
+    a->sql_memory.limit = SQL_MEMORY_BYTES;
+    a->sql_memory.advice = "select less";
     a->link = link;
     a->options = *options;
     a->random = random;
@@ -34,6 +47,10 @@ int api_open(struct leader_link *link, const struct api_options *options,
 
 void api_close(struct api *api)
 {
+    if (api == NULL)
+        return;
+    rpc_pool_close(&api->participants);
+    thread_pool_close(api->sql_workers);
     free(api);
 }
 
@@ -168,24 +185,6 @@ static void get_nodes(void *ctx, struct http_exchange *exchange, const struct ht
 
 /* ---- statements ---- */
 
-static void run_statement(struct api_request *request)
-{
-    struct json_doc *doc = NULL;
-    struct tg_errmsg msg = {{0}};
-    const struct json_value *stmt;
-
-    if (json_doc_parse(request->body.data, request->body.len, NULL, &doc, &msg) != 0) {
-        api_respond_error(request, 403, msg.text);
-        return;
-    }
-    stmt = json_value_get(json_doc_root(doc), "stmt");
-    if (stmt == NULL || json_value_kind(stmt) != JSON_STRING)
-        api_respond_error(request, 403, "Invalid body: expected {\"stmt\": \"...\"}");
-    else
-        api_request_query(request, QUERY_STATEMENT, request->db, "", "", json_value_text(stmt));
-    json_doc_close(doc);
-}
-
 static void post_query(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
     struct api_request *request = api_request_accept(ctx, exchange);
@@ -193,10 +192,9 @@ static void post_query(void *ctx, struct http_exchange *exchange, const struct h
     if (request == NULL)
         return;
     check_catalog(request, params->value[0]);
-    /* Connectors send "information_schema" to mean no default database. */
-    if (params->count > 1 && strcmp(params->value[1], "information_schema") != 0)
+    if (params->count > 1)
         memcpy(request->db, params->value[1], sizeof request->db);
-    api_request_read(request, QUERY_TEXT_MAX, run_statement);
+    api_request_read(request, QUERY_TEXT_MAX, api_query);
 }
 
 /* ---- this node ---- */

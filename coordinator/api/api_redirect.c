@@ -30,7 +30,7 @@ static void print_location(const struct api_request *request, const char *http, 
     buf_printf(out, "%s%s?%s\r\n", http, original->path, original->query);
 }
 
-static void chosen(struct backend_wait *wait, const char *http)
+static void chosen(struct backend_wait *wait, const struct backend *backend)
 {
     struct redirect *redirect = (struct redirect *)wait;
     struct api_request *request = redirect->request;
@@ -38,8 +38,8 @@ static void chosen(struct backend_wait *wait, const char *http)
 
     if (request->exchange == NULL) {
         /* The client has disconnected. */
-    } else if (http != NULL) {
-        print_location(request, http, &location);
+    } else if (backend != NULL) {
+        print_location(request, backend->http, &location);
         http_exchange_respond(request->exchange, 307, "text/html;charset=utf-8",
                               buf_cstr(&location), "", 0);
     } else if (redirect->is_load) {

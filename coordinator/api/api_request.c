@@ -25,7 +25,7 @@ void api_request_unref(struct api_request *request)
     free(request);
 }
 
-static void exchange_closed(void *data)
+void api_request_closed(void *data)
 {
     struct api_request *request = data;
 
@@ -42,7 +42,7 @@ struct api_request *api_request_open(struct api *api, struct http_exchange *exch
     request->query.text = "";
     request->exchange = exchange;
     request->refcount = 1; /* held by the exchange */
-    http_exchange_on_close(exchange, exchange_closed, request);
+    http_exchange_on_close(exchange, api_request_closed, request);
     return request;
 }
 
@@ -261,21 +261,27 @@ void api_respond_failure(struct api_request *request, int err, const char *text)
     buf_close(&data);
 }
 
-bool api_decode_reply(struct api_request *request, const struct rpc_reply *response,
-                      record_type *type, void *reply)
+void api_respond_call_error(struct api_request *request, int err, const char *error)
 {
-    int err = response->err != 0 ? response->err : record_decode(type, response->header, reply);
     struct tg_errmsg text;
 
-    if (err == 0)
-        return true;
-    const char *error = response->message[0] != '\0' ? response->message : tg_strerror(err);
     if (tg_err_retry_at_leader(err) || err == TG_QUORUM) {
         respond_error(request, 503, 500, error);
     } else {
         tg_fail(&text, err, "errCode = 2, detailMessage = %s", error);
         respond_error(request, 200, 1, text.text);
     }
+}
+
+bool api_decode_reply(struct api_request *request, const struct rpc_reply *response,
+                      record_type *type, void *reply)
+{
+    int err = response->err != 0 ? response->err : record_decode(type, response->header, reply);
+
+    if (err == 0)
+        return true;
+    const char *error = response->message[0] != '\0' ? response->message : tg_strerror(err);
+    api_respond_call_error(request, err, error);
     return false;
 }
 

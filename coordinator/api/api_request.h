@@ -4,6 +4,7 @@
 #ifndef TG_COORDINATOR_API_API_REQUEST_H
 #define TG_COORDINATOR_API_API_REQUEST_H
 
+#include "common/dml/context.h"
 #include "common/http/http_query.h"
 #include "common/http/http_router.h"
 #include "common/net/auth.h"
@@ -17,6 +18,10 @@ struct api {
     struct api_options options;
     struct random_source *random;
     struct backend_list backends;
+    /* For sql_call. */
+    struct rpc_pool participants;
+    struct thread_pool *sql_workers;
+    struct dml_memory sql_memory;
 };
 
 #define API_JSON "application/json;charset=utf-8"
@@ -41,6 +46,8 @@ struct api_request {
 
 /* Creates the request; the exchange holds its first reference. */
 struct api_request *api_request_open(struct api *api, struct http_exchange *exchange);
+/* The exchange's on_close; data is the request. */
+void api_request_closed(void *data);
 void api_request_ref(struct api_request *request);
 void api_request_unref(struct api_request *request);
 
@@ -76,6 +83,8 @@ void api_respond_json(struct api_request *request, struct buf *json);
 /* Responds with HTTP 200, as Doris does, and an error code in the envelope: 1 "Error", 401
  * "Unauthorized", 403 "Bad Request", 404 "Not Found" or 500 "Internal Error". */
 void api_respond_error(struct api_request *request, int code, const char *text);
+/* Responds with the error of a call to another node: HTTP 503 if the cluster is unavailable. */
+void api_respond_call_error(struct api_request *request, int err, const char *error);
 /* Responds with a real HTTP error status, for reads: a client would take a 200 body for rows. */
 void api_respond_status(struct api_request *request, int status, const char *text);
 /* Responds with the HTTP status and the name of an error code. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The cached list of redirect targets. */
+/* The cached list of participants. */
 #include "coordinator/api/backend_list.h"
 
 #include <string.h>
@@ -16,14 +16,14 @@ void backend_list_init(struct backend_list *list, struct leader_link *link)
     list->link = link;
 }
 
-static const char *next_alive(struct backend_list *list)
+static const struct backend *next_alive(struct backend_list *list)
 {
     for (uint32_t i = 0; i < list->backends.count; i++) {
         const struct backend *backend = &list->backends.list[list->next++ % list->backends.count];
 
         list->next %= list->backends.count;
         if (backend->alive)
-            return backend->http;
+            return backend;
     }
     return NULL;
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Chooses redirect targets round-robin. Only the leader knows which participants are alive, so a
+/* Chooses participants round-robin. Only the leader knows which participants are alive, so a
  * follower fetches the list from it and caches it briefly. */
 #ifndef TG_COORDINATOR_API_BACKEND_LIST_H
 #define TG_COORDINATOR_API_BACKEND_LIST_H
@@ -8,8 +8,8 @@
 #include "coordinator/api/leader_link.h"
 
 struct backend_wait {
-    /* http is the participant's address, or NULL if none is alive. */
-    void (*chosen)(struct backend_wait *wait, const char *http);
+    /* backend points into the list, or is NULL if none is alive. */
+    void (*chosen)(struct backend_wait *wait, const struct backend *backend);
     struct backend_wait *next;
 };
 

@@ -211,6 +211,8 @@ void dispatch_list_backends(const struct dispatch *dispatch, struct msg_backends
             continue;
         struct backend *backend = &backends->list[backends->count++];
         memcpy(backend->http, member->http, sizeof backend->http);
+        backend->node = member->node;
+        memcpy(backend->rpc, member->rpc, sizeof backend->rpc);
         backend->alive = !is_leader || health_is_reachable(dispatch->health, member->node, now_ms);
     }
 }

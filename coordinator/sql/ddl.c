@@ -319,7 +319,7 @@ static int parse_show(struct sql_lexer *lexer, struct ddl *ddl)
 
 static int parse_statement(struct sql_lexer *lexer, struct ddl *ddl)
 {
-    sql_lexer_reject(lexer, "the statement", (const char *const[]){"SELECT", "INSERT", NULL});
+    sql_lexer_reject(lexer, "the statement", (const char *const[]){"UPDATE", NULL});
     if (sql_lexer_take(lexer, "CREATE"))
         return parse_create(lexer, ddl);
     if (sql_lexer_take(lexer, "ALTER"))

@@ -253,6 +253,14 @@ void rpc_handlers_dispatch(void *ctx, struct rpc_request *request)
     case MSG_ARCHIVE_RANGE:
         handle_archive_range(handlers, request);
         break;
+    case MSG_SQL_OPEN:
+    case MSG_SQL_FETCH:
+    case MSG_SQL_CLOSE:
+        if (atomic_load(&handlers->stopping))
+            rpc_request_fail(request, TG_UNREACHABLE, "node is shutting down");
+        else
+            sql_service_handle(handlers->sql, request);
+        break;
     case MSG_REPLICATE:
         handle_replicate(handlers, request);
         break;

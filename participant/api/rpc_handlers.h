@@ -13,6 +13,7 @@
 #include "participant/maintain/cloner.h"
 #include "participant/maintain/gc.h"
 #include "participant/read/tablet_reader.h"
+#include "participant/sql/sql_service.h"
 #include "participant/store/store.h"
 #include "participant/tablet/tablet_set.h"
 
@@ -27,7 +28,8 @@ struct rpc_handlers {
     struct gc *gc;
     struct load_context *loads;
     struct read_service *reads;
-    atomic_bool stopping; /* set before those two are closed */
+    struct sql_service *sql;
+    atomic_bool stopping; /* set before those three are closed */
     const struct node_identity *identity;
 };
 

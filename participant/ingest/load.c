@@ -258,6 +258,13 @@ static void accept_plan(struct load *load)
         run->report.finish = LOAD_FINISH_NONE;
     else if (run->options->two_phase_commit)
         run->report.finish = LOAD_FINISH_PRECOMMIT;
+    if (load->request.expected_table != 0 &&
+        (run->plan.table != load->request.expected_table ||
+         run->plan.schema.id != load->request.expected_schema)) {
+        set_leader_error(load, TG_CONFLICT, "the table was altered or replaced");
+        start_abort(load);
+        return;
+    }
     enter(load, load->request.prefetch != NULL ? PREFETCHING : WRITING);
 }
 

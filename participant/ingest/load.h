@@ -93,6 +93,9 @@ struct load_request {
     struct load_source *source; /* read by the worker */
     uint64_t size_hint;         /* input bytes, or 0 if unknown */
     bool system;                /* an archive load: exempt from loads_max and body_bytes_max */
+    /* If not 0, the input was made for this table and schema, and any other is a conflict. */
+    table_id expected_table;
+    uint32_t expected_schema;
 
     /* Optional; called on the loop after begin. Asks the caller to buffer the input and then call
      * load_input_ready(), which saves a small load the cost of a worker blocking for it. */

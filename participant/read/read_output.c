@@ -40,6 +40,8 @@ static int write_rows(void *data, const struct vector *columns, const struct vec
     int err = 0;
 
     (void)versions;
+    if (out->sink->rows != NULL)
+        return out->sink->rows(out->sink->data, columns, rows);
     out->rows_written += rows;
     for (uint32_t row = 0; row < rows && err == 0 && !out->request->explain; row++) {
         struct result_prefix prefix = {"", ""};
@@ -114,7 +116,8 @@ int read_output_run(const struct table_reader_context *context, const struct rea
     if (err == 0)
         err = result_writer_open(&out->writer, request->format, terms.output, terms.output_count);
     if (err == 0) {
-        sink->describe(sink->data, point, NULL);
+        if (sink->rows == NULL)
+            sink->describe(sink->data, point, NULL);
         err = run_rows(out, context, msg);
     }
     result_writer_close(&out->writer);

@@ -19,6 +19,8 @@ struct read_sink {
     void (*describe)(void *data, const struct msg_read_point_reply *point, const char *token);
     /* Consumes and empties text. May block. An error ends the read. */
     int (*write)(void *data, struct buf *text);
+    /* If set, a scan passes its batches here and uses neither callback above. An error ends it. */
+    int (*rows)(void *data, const struct vector *columns, uint32_t count);
     const atomic_bool *stop; /* set to cancel the read */
     void *data;
 };

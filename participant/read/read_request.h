@@ -40,10 +40,12 @@ struct read_request {
     bool of_database; /* _changes: of all tables */
     bool local;       /* consistency=local */
     char columns[READ_TEXT_BYTES]; /* "" = all visible columns */
-    char *partitions;              /* comma-separated names; owned; NULL = all */
-    uint64_t limit;                /* 0 = all */
-    struct sql_tree where;         /* empty if absent; owned */
-    uint64_t now_us;               /* for now() in `where`; the caller sets it */
+    uint32_t position_count;
+    const uint32_t *positions; /* distinct, in the schema; replace `columns`; borrowed */
+    char *partitions;          /* comma-separated names; owned; NULL = all */
+    uint64_t limit;            /* 0 = all */
+    struct sql_tree where;     /* empty if absent; owned */
+    uint64_t now_us;           /* for now() in `where`; the caller sets it */
     bool ignore_indexes;
     bool explain; /* return statistics instead of the rows */
     bool in_key_order;

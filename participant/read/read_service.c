@@ -52,6 +52,7 @@ struct read_job {
     struct read_pins_entry pin;
     struct msg_read_database_reply database; /* replaces the point in the feed of a database */
     struct read_pins_entry *table_pins;      /* parallel to its tables; owned */
+    struct read_snapshot *snapshot;          /* if set, takes the point and the pin */
     unsigned stale_points;
     struct loop_timer *poll_timer; /* exists only between polls */
     uint64_t poll_deadline_ms;
@@ -309,7 +310,8 @@ static bool pin(struct read_job *job)
     size_t bytes = job->database.table_count * sizeof *job->table_pins;
 
     if (!job->request->of_database)
-        return read_pins_acquire(pins, &job->point, with_history, &job->pin);
+        return read_pins_acquire(pins, &job->point, with_history,
+                                 job->snapshot != NULL ? &job->snapshot->pin : &job->pin);
     if (bytes > 0)
         job->table_pins = memset(tg_must_malloc(bytes), 0, bytes);
     for (uint32_t i = 0; i < job->database.table_count; i++)
@@ -322,6 +324,12 @@ static bool pin(struct read_job *job)
 static void pin_and_schedule(struct read_job *job)
 {
     if (pin(job)) {
+        if (job->snapshot != NULL) {
+            job->snapshot->point = job->point;
+            msg_read_point_reply_init(&job->point);
+            finish(job, 0, "");
+            return;
+        }
         /* A condition may be slow, and must not delay a batch of gets. */
         if (job->request->kind == READ_GET && job->request->where.root == NULL)
             schedule_get(job);
@@ -400,6 +408,19 @@ struct read_job *read_start(struct read_service *service, const struct read_requ
     msg_read_point_reply_init(&job->point);
     resolve(job);
     return job;
+}
+
+void read_pin_snapshot(struct read_service *service, const struct read_request *request,
+                       const struct read_sink *sink, struct read_snapshot *snapshot,
+                       read_done *done)
+{
+    read_start(service, request, sink, done)->snapshot = snapshot;
+}
+
+void read_snapshot_close(struct read_snapshot *snapshot)
+{
+    read_pins_release(&snapshot->pin);
+    msg_read_point_reply_close(&snapshot->point);
 }
 
 /* ---- Lifecycle ---- */

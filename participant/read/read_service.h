@@ -33,6 +33,19 @@ void read_service_close(struct read_service *service);
 struct read_job *read_start(struct read_service *service, const struct read_request *request,
                             const struct read_sink *sink, read_done *done);
 
+/* A pinned version, for callers that run read_output_run() themselves. It starts zeroed and must not
+ * move. */
+struct read_snapshot {
+    struct msg_read_point_reply point;
+    struct read_pins_entry pin;
+};
+/* Like read_start(), but only fills in the snapshot. Uses only the sink's stop and data. */
+void read_pin_snapshot(struct read_service *service, const struct read_request *request,
+                       const struct read_sink *sink, struct read_snapshot *snapshot,
+                       read_done *done);
+/* Any thread. */
+void read_snapshot_close(struct read_snapshot *snapshot);
+
 /* A sink's write calls this periodically with true while it waits for a slow consumer, then once
  * with false. Returns true if other reads are waiting for the thread. */
 bool read_job_set_blocked(struct read_job *job, bool blocked);

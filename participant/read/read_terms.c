@@ -38,6 +38,13 @@ static int select_columns(const struct read_request *request, const struct schem
     terms->output = calloc(capacity + 2, sizeof *terms->output);
     if (terms->ids == NULL || terms->output == NULL)
         return TG_NOMEM;
+    for (uint32_t i = 0; i < request->position_count; i++) {
+        const char *name = schema->columns[request->positions[i]].name;
+
+        select_column(schema, name, strlen(name), terms, msg);
+    }
+    if (request->position_count > 0)
+        return 0;
     /* A consumer of changes needs the sequence value to tell which rows take effect. */
     uint32_t count =
         request->kind == READ_CHANGES ? schema->column_count : schema_visible_count(schema);

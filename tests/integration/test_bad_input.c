@@ -111,7 +111,7 @@ static void test_invalid_statements(void **state)
         {"DROP TABLE nowhere", "nowhere"},
         {"SHOW CREATE TABLE nowhere", "nowhere"},
         {"TRUNCATE TABLE nowhere", "nowhere"},
-        {"SELECT 1", "SELECT"},
+        {"UPDATE t SET v = 1", "UPDATE"},
         {"", ""},
     };
     char message[TEST_TEXT_BYTES];

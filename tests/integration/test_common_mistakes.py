@@ -45,7 +45,7 @@ def test_json_keys_are_case_sensitive(c):
         ("CREATE TABLE x (k INT, PRIMARY KEY (k))", "use UNIQUE KEY"),
         ("CREATE TABLE x (k INT) PRIMARY KEY (k)", "use UNIQUE KEY"),
         ("select * from t", "use tidegate scan"),
-        ("INSERT INTO t VALUES (1)", "use tidegate load"),
+        ("UPDATE t SET v = 1", "INSERT the new rows"),
     ],
 )
 def test_sql_hints(c, statement, hint):

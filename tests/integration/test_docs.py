@@ -73,6 +73,10 @@ def test_operations(cluster):
     run_commands(commands("docs/operations.md"), cluster(start=False))
 
 
+def test_sql(cluster):
+    run_commands(commands("docs/sql.md"), cluster(start=False))
+
+
 def test_retention(cluster):
     run_commands(commands("docs/retention.md"), cluster(start=False))
 

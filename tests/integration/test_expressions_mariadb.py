@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Compares random expressions over random rows with MariaDB, where its dialect and Doris's agree."""
+"""Compares random expressions and SELECTs with MariaDB, where its dialect and Doris's agree."""
 
 import getpass
 import json
@@ -9,6 +9,7 @@ import shutil
 import subprocess
 from datetime import datetime, timedelta
 from decimal import Decimal
+from itertools import zip_longest
 
 import pytest
 
@@ -130,3 +131,74 @@ def test_same_results(cluster, mariadb):
                 if a != b:
                     differences[text] = f"{text} of {rows[ours['k']]}: {a!r}, MariaDB {b!r}"
     assert not differences, "\n".join(differences.values())
+
+
+def random_select(rng):
+    """Returns the kinds of the result columns and a statement whose order is total."""
+
+    def expression(kind):
+        text = expand(rng, f"@{kind}", rng.randrange(2))
+        # Grouping by this cast of a DOUBLE, MariaDB can add the NULL group to the one before it.
+        return kind if "sqrt" in text else text
+
+    def aggregate(kind):
+        forms = ["min({})", "max({})"]
+        if kind in "in":
+            forms += ["sum({})", "sum(DISTINCT {})", "count({})", "count(DISTINCT {}, s)", "count(*)", "avg(n)", "sum({}) - min(i)"]
+        return rng.choice(forms).format(expression(kind))
+
+    def condition():
+        constants = {"i": "2", "n": "-1.5", "s": "'a'", "t": "'2005-01-01'", "k": "4500"}
+        column, constant = rng.choice(list(constants.items()))
+        simple = f"{column} {rng.choice(['<', '<=', '=', '!=', '>=', '>'])} {constant}"
+        return rng.choice([simple, expression("b")])
+
+    def select():
+        keys = rng.randint(0, len(kinds))
+        items = [(expression if i < keys else aggregate)(kind) for i, kind in enumerate(kinds)]
+        text = "SELECT DISTINCT " if rng.random() < 0.3 else "SELECT "
+        text += ", ".join(f"{item} AS c{i}" for i, item in enumerate(items)) + " FROM d.r"
+        if rng.random() < 0.7:
+            text += f" WHERE {rng.choice(['', 'NOT'])} ({condition()} {rng.choice(['AND', 'OR'])} {condition()})"
+        if 0 < keys < len(kinds):
+            names = (rng.choice([str(i + 1), f"c{i}", items[i]]) for i in range(keys))
+            text += " GROUP BY " + ", ".join(names)
+            text += rng.choice(["", " HAVING count(n) > 1", f" HAVING c{keys} IS NOT NULL"])
+        return text
+
+    kinds = rng.choices("inst", k=rng.randint(1, 3))
+    text = select() + rng.choice(["", "", f" UNION ALL {select()}", f" UNION {select()}"])
+    order = (f"c{i} {rng.choice(['ASC', 'DESC'])}" for i in rng.sample(range(len(kinds)), len(kinds)))
+    return kinds, f"{text} ORDER BY {', '.join(order)} {rng.choice(['', 'LIMIT 20', 'LIMIT 3, 700'])}"
+
+
+def test_same_select_results(cluster, mariadb):
+    rng = random.Random(10)
+    rows = [(k, *random_row(rng)) for k in range(9000)]
+    cases = [random_select(rng) for _ in range(tide.scale(40, 120, 1000))]
+    columns = "k INT," + ",".join(map(" ".join, COLUMNS.items()))
+    insert = "INSERT INTO d.r VALUES " + ",".join(map(str, rows)).replace("None", "NULL")
+    reference = mariadb(f"""
+        SET NAMES utf8mb4 COLLATE utf8mb4_nopad_bin, time_zone = '+08:00';
+        CREATE DATABASE d COLLATE utf8mb4_nopad_bin;
+        CREATE TABLE d.r ({columns}); {insert};
+        {"".join(f"SELECT '--next--'; {text};" for _, text in cases)}""")
+    assert reference.returncode == 0, reference.stderr[-500:]
+
+    def parse(kinds, row):
+        cells = zip(kinds, row, strict=True)
+        return [None if v in (None, "NULL") else Decimal(v) if k in "in" else v for k, v in cells]
+
+    c = cluster(1, 2)
+    c.sql("CREATE DATABASE d")
+    c.create_table("r", columns, "UNIQUE", buckets=3, replicas=1)
+    c.sql(insert)
+    differences = []
+    for (kinds, text), lines in zip(cases, reference.stdout.split("--next--\n")[1:], strict=True):
+        response = tide.request(c.address(), "POST", "/api/query/internal", json.dumps({"stmt": text}))
+        result = json.loads(response.body, parse_float=Decimal)
+        assert result["code"] == 0, (text, result)
+        ours = [parse(kinds, row) for row in result["data"]["data"]]
+        theirs = [parse(kinds, line.split("\t")) for line in lines.splitlines()]
+        differences += [f"{text}: {a}, MariaDB {b}" for a, b in zip_longest(ours, theirs) if a != b][:1]
+    assert not differences, "\n".join(differences)

@@ -1,0 +1,116 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Errors, memory accounting and constants. */
+#include "common/dml/context.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+bool dml_context_open(struct dml_context *ctx)
+{
+    const char *name = ctx->session->time_zone;
+
+    if (time_zone_open(name[0] != 0 ? name : TIME_ZONE_DEFAULT, &ctx->zone) != 0)
+        return dml_fail(ctx, TG_INVALID,
+                        "could not open time zone '%s'; use an offset such as +08:00 or a tz name",
+                        name);
+    ctx->env.zone = &ctx->zone;
+    return true;
+}
+
+void dml_context_close(struct dml_context *ctx)
+{
+    if (ctx->env.zone != NULL)
+        time_zone_close(&ctx->zone);
+    ctx->env.zone = NULL;
+}
+
+bool dml_fail(struct dml_context *ctx, int err, const char *format, ...)
+{
+    va_list args;
+
+    if (ctx->err != 0)
+        return false;
+    ctx->err = err;
+    va_start(args, format);
+    vsnprintf(ctx->msg.text, sizeof ctx->msg.text, format, args);
+    va_end(args);
+    return false;
+}
+
+bool dml_check(struct dml_context *ctx, int err)
+{
+    if (err == TG_LIMIT)
+        dml_fail(ctx, TG_TOO_LARGE,
+                 "the statement sorts or groups more than %d rows, or 1 GiB of one column; select "
+                 "fewer rows",
+                 VECTOR_ROWS_MAX);
+    else if (err != 0)
+        dml_fail(ctx, err, "%s", tg_strerror(err));
+    else if (ctx->stop != NULL && atomic_load(ctx->stop))
+        dml_fail(ctx, TG_CANCELED, "the statement was canceled");
+    return ctx->err == 0;
+}
+
+bool dml_check_program(struct dml_context *ctx, const struct expr_program *program)
+{
+    if (program != NULL && ctx->err == 0)
+        ctx->err = expr_program_error(program, &ctx->msg);
+    return dml_check(ctx, program == NULL ? TG_NOMEM : 0);
+}
+
+void *dml_calloc(struct dml_context *ctx, size_t count, size_t size)
+{
+    void *memory = ctx->err == 0 ? calloc(count > 0 ? count : 1, size) : NULL;
+
+    if (memory == NULL)
+        dml_check(ctx, TG_NOMEM);
+    return memory;
+}
+
+bool dml_charge(struct dml_context *ctx, size_t *charged, size_t bytes)
+{
+    struct dml_memory *memory = ctx->memory;
+    const uint64_t change = (uint64_t)bytes - *charged; /* wraps around for a decrease */
+
+    if (change != 0 && atomic_fetch_add(&memory->used, change) + change > memory->limit &&
+        bytes > *charged)
+        dml_fail(ctx, TG_TOO_LARGE,
+                 "running statements need more than %" PRIu64 " MiB of memory; %s",
+                 memory->limit >> 20, memory->advice);
+    *charged = bytes;
+    return ctx->err == 0;
+}
+
+static struct expr *no_column(void *data, const char *name)
+{
+    (void)data;
+    (void)name;
+    return NULL;
+}
+
+bool dml_constant(struct dml_context *ctx, const struct sql_node *node, struct vector *text)
+{
+    const size_t len = strlen(node->text);
+
+    /* Fast path for the values of a long INSERT. */
+    if (node->kind == SQL_NODE_STRING ||
+        (node->kind == SQL_NODE_NUMBER && node->text[0] > '0' &&
+         strspn(node->text, "0123456789.") == len && node->text[len - 1] != '.'))
+        return dml_check(ctx, vector_append_bytes(text, node->text, len));
+    struct expr_program *p = expr_program_open(&ctx->env);
+    const struct vector *value = NULL;
+
+    if (p != NULL) {
+        expr_begin(p, 1);
+        value =
+            expr_eval(p, expr_assign(p, expr_bind(p, node, no_column, NULL), text->type, false));
+    }
+    if (dml_check_program(ctx, p) && value != NULL) {
+        if (expr_state_at(value, 0) > EXPR_NULL)
+            dml_fail(ctx, TG_INVALID, "%s", expr_fault_text(expr_state_at(value, 0)));
+        dml_check(ctx, vector_append_row(text, value, 0));
+    }
+    expr_program_close(p);
+    return ctx->err == 0;
+}

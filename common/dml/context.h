@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The state that all steps of one SELECT, INSERT or DELETE share. One thread uses it at a time.
+ *
+ * Errors are sticky: the first is kept in the context, and functions of this module that return bool
+ * return whether there is none. */
+#ifndef TG_COMMON_DML_CONTEXT_H
+#define TG_COMMON_DML_CONTEXT_H
+
+#include <stdatomic.h>
+
+#include "common/expr/expr.h"
+#include "common/proto/msg_sql.h"
+
+enum { DML_BATCH_ROWS = 8192 /* as in a block, so that reads are not split */ };
+
+/* Bytes of rows, groups and intermediate results, over all statements of a process. */
+struct dml_memory {
+    uint64_t limit;
+    const char *advice; /* ends the error message */
+    atomic_uint_fast64_t used;
+};
+
+/* The caller sets the first four members and zeroes the rest. The pointers are borrowed. */
+struct dml_context {
+    const struct sql_session *session;
+    struct expr_env env;
+    struct dml_memory *memory;
+    const atomic_bool *stop; /* optional; cancels the statement */
+    struct time_zone zone;
+    int err;
+    struct tg_errmsg msg;
+};
+
+/* Sets env.zone from the session, which may read a file. Close the context even on failure. */
+bool dml_context_open(struct dml_context *ctx);
+void dml_context_close(struct dml_context *ctx);
+
+bool dml_fail(struct dml_context *ctx, int err, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* Takes the result of a vector or buffer operation, and notices cancellation. */
+bool dml_check(struct dml_context *ctx, int err);
+/* Takes the error of a program, which is NULL if it could not be opened. */
+bool dml_check_program(struct dml_context *ctx, const struct expr_program *program);
+/* calloc that accepts a count of 0. NULL if there is an error. */
+void *dml_calloc(struct dml_context *ctx, size_t count, size_t size);
+/* Changes one object's share of the memory, *charged, to `bytes`. Growing beyond the limit is
+ * TG_TOO_LARGE. The owner must finally charge 0. */
+bool dml_charge(struct dml_context *ctx, size_t *charged, size_t bytes);
+/* Appends the value of an expression without columns to a STRING vector. */
+bool dml_constant(struct dml_context *ctx, const struct sql_node *node, struct vector *text);
+
+#endif

@@ -1,0 +1,173 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Translates between Doris's HTTP query API and sql_call. */
+#include "coordinator/api/api_query.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "common/base/check.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
+#include "common/dml/result_encoder.h"
+#include "coordinator/api/sql_call.h"
+#include "coordinator/sql/variables.h"
+
+/* Lives as long as the exchange. */
+struct http_statement {
+    struct api_request *request;
+    struct sql_call *call; /* NULL once it is done */
+    uint64_t started_ms;
+    struct buf unsent;
+    bool has_rows, is_streaming;
+};
+
+static void on_close(void *data)
+{
+    struct http_statement *s = data;
+
+    if (s->call != NULL)
+        sql_call_cancel(s->call);
+    api_request_closed(s->request);
+    buf_close(&s->unsent);
+    free(s);
+}
+
+static void on_drain(void *data)
+{
+    const struct http_statement *s = data;
+
+    if (s->call != NULL)
+        sql_call_resume(s->call);
+}
+
+static void on_columns(void *data, const struct sql_column *columns, uint32_t count)
+{
+    struct http_statement *s = data;
+    struct buf *out = &s->unsent;
+
+    buf_append_str(out,
+                   "{\"msg\":\"success\",\"code\":0,\"data\":{\"type\":\"result_set\",\"meta\":[");
+    for (const struct sql_column *c = columns; c < columns + count; c++) {
+        buf_append_str(out, c == columns ? "{\"name\":" : ",{\"name\":");
+        json_append_cstr(out, c->name);
+        buf_append_str(out, ",\"type\":\"");
+        type_print_name((struct column_type){c->kind, c->precision, c->scale, c->length}, out);
+        buf_append_str(out, "\"}");
+    }
+    buf_append_str(out, "],\"data\":[");
+}
+
+static bool on_rows(void *data, struct slice rows)
+{
+    struct http_statement *s = data;
+    struct http_exchange *exchange = s->request->exchange;
+    const size_t comma = s->has_rows ? 0 : 1;
+
+    s->has_rows = true;
+    buf_append(&s->unsent, rows.data + comma, rows.len - comma);
+    if (s->unsent.err != 0 || (!s->is_streaming && s->unsent.len < RESULT_CHUNK_BYTES))
+        return true;
+    if (!s->is_streaming)
+        http_exchange_stream_begin(exchange, 200, API_JSON, NULL, on_drain, s);
+    s->is_streaming = true;
+    http_exchange_stream_write(exchange, s->unsent.data, s->unsent.len);
+    buf_clear(&s->unsent);
+    return !http_exchange_stream_full(exchange);
+}
+
+static void respond_write(struct api_request *request, const struct msg_sql_reply *write,
+                          uint64_t time_ms)
+{
+    struct buf json = BUF_INIT;
+
+    buf_printf(&json, "{\"type\":\"exec_status\",\"status\":{},\"affected_rows\":%" PRIu64,
+               write->affected_rows);
+    if (write->txn != 0) {
+        buf_printf(&json, ",\"txn_id\":%" PRIu64 ",\"state\":\"%s\",\"label\":", write->txn,
+                   write->visible ? "VISIBLE" : "COMMITTED");
+        json_append_cstr(&json, write->label);
+    }
+    buf_printf(&json, ",\"time\":%" PRIu64 "}", time_ms);
+    api_respond_json(request, &json);
+}
+
+static void fail(const struct http_statement *s, int err, const char *message)
+{
+    if (s->is_streaming) {
+        log_warn("sql", "result_aborted error=%s reason=%s", tg_err_name(err), log_quote(message));
+        http_exchange_stream_abort(s->request->exchange);
+    } else {
+        api_respond_call_error(s->request, err, message);
+    }
+}
+
+static void end_result(struct http_statement *s, uint64_t time_ms)
+{
+    struct http_exchange *exchange = s->request->exchange;
+
+    buf_printf(&s->unsent, "],\"status\":{},\"time\":%" PRIu64 "},\"count\":0}", time_ms);
+    if (s->unsent.err != 0) {
+        fail(s, s->unsent.err, tg_strerror(s->unsent.err));
+    } else if (s->is_streaming) {
+        http_exchange_stream_write(exchange, s->unsent.data, s->unsent.len);
+        http_exchange_stream_end(exchange);
+    } else {
+        http_exchange_respond(exchange, 200, API_JSON, NULL, s->unsent.data, s->unsent.len);
+    }
+}
+
+static void on_done(void *data, const struct sql_outcome *outcome)
+{
+    struct http_statement *s = data;
+    const uint64_t time_ms = loop_now_ms(s->request->api->link->loop) - s->started_ms;
+
+    s->call = NULL;
+    if (outcome->err != 0)
+        fail(s, outcome->err, outcome->message);
+    else if (outcome->write != NULL)
+        respond_write(s->request, outcome->write, time_ms);
+    else if (outcome->json.len > 0)
+        api_respond_data(s->request, outcome->json);
+    else
+        end_result(s, time_ms);
+}
+
+static void start(struct api_request *request, struct slice text)
+{
+    struct sql_session session = {0};
+
+    snprintf(session.user, sizeof session.user, "%.*s", NAME_BYTES - 1, request->user.user);
+    variables_init(&session, 0);
+    http_query_text(&request->query, "timezone", session.time_zone, sizeof session.time_zone);
+    if (session.time_zone[0] == ' ')
+        session.time_zone[0] = '+'; /* it was not escaped in the URL */
+    if (api_request_check_params(request) &&
+        api_request_copy_name(request, session.db, sizeof session.db, request->db)) {
+        struct http_statement *s = tg_must_calloc(1, sizeof *s);
+
+        s->request = request;
+        s->started_ms = loop_now_ms(request->api->link->loop);
+        s->call = sql_call_start(request->api, &session, text,
+                                 &(struct sql_receiver){on_columns, on_rows, on_done, s});
+        http_exchange_on_close(request->exchange, on_close, s);
+    }
+    record_close(sql_session_record, &session);
+}
+
+void api_query(struct api_request *request)
+{
+    struct json_doc *doc = NULL;
+    struct tg_errmsg msg = {{0}};
+
+    if (json_doc_parse(request->body.data, request->body.len, NULL, &doc, &msg) != 0) {
+        api_respond_error(request, 403, msg.text);
+        return;
+    }
+    const struct json_value *stmt = json_value_get(json_doc_root(doc), "stmt");
+    if (stmt == NULL || json_value_kind(stmt) != JSON_STRING)
+        api_respond_error(request, 403, "Invalid body: expected {\"stmt\": \"...\"}");
+    else
+        start(request, json_value_text(stmt));
+    json_doc_close(doc);
+}

@@ -1,0 +1,195 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Blocking forms of reads and loads. The loop outlives the workers, so every wait ends. */
+#include "participant/sql/sql_job.h"
+
+#include <stdlib.h>
+#include <sys/param.h>
+
+void sql_job_cancel(struct sql_job *job)
+{
+    atomic_store(&job->stop, true);
+    if (job->load != NULL)
+        load_cancel(job->load);
+}
+
+static void run_on_loop(const struct sql_job *job, void (*start)(struct loop_call *call),
+                        void *data, struct completion *done)
+{
+    struct loop_call call = {.run = start, .data = data};
+
+    loop_post(job->node->loop, &call);
+    completion_wait(done);
+}
+
+/* ---- Scans ---- */
+
+struct scan {
+    const struct dml_scan *scan;
+    struct vector *view; /* the batch's vectors, at the indexes of their columns */
+    bool has_enough;
+};
+
+static int on_rows(void *data, const struct vector *columns, uint32_t count)
+{
+    struct scan *s = data;
+
+    for (uint32_t i = 0; i < s->scan->column_count; i++)
+        s->view[s->scan->columns[i]] = columns[i];
+    s->has_enough = !s->scan->rows(s->scan->data, s->view, count);
+    return s->has_enough ? TG_CANCELED : 0;
+}
+
+/* A read needs a column even to count rows. One that the condition reads is decoded anyway. */
+static uint32_t cheapest_column(const struct schema *schema, const struct sql_node *where)
+{
+    while (where != NULL && where->count > 0)
+        where = where->args[0];
+    const int found = where != NULL ? schema_find(schema, where->text, strlen(where->text)) : -1;
+
+    return found >= 0 ? (uint32_t)found : 0;
+}
+
+static void scan_table(void *data, const struct dml_scan *scan)
+{
+    const struct sql_table *table = data;
+    const struct msg_read_point_reply *point = &table->snapshot.point;
+    struct dml_context *ctx = &table->job->ctx;
+    const uint32_t any = cheapest_column(&point->schema, scan->select->where);
+    /* It borrows everything, and is not closed. */
+    const struct read_request request = {.kind = READ_SCAN,
+                                         .position_count = MAX(scan->column_count, 1),
+                                         .positions = scan->column_count > 0 ? scan->columns : &any,
+                                         .partitions = (char *)scan->select->partitions,
+                                         .limit = scan->limit <= UINT32_MAX ? scan->limit : 0,
+                                         .where.root = scan->select->where,
+                                         .now_us = ctx->env.now_us,
+                                         .format = RESULT_CSV,
+                                         .zone = ctx->zone};
+    struct scan s = {scan, dml_calloc(ctx, point->schema.column_count, sizeof *s.view), false};
+    const struct read_sink sink = {.rows = on_rows, .stop = ctx->stop, .data = &s};
+    struct tg_errmsg msg = {{0}};
+    struct buf no_text = BUF_INIT;
+
+    if (s.view == NULL)
+        return;
+    int err =
+        read_output_run(&table->job->node->reader, &request, point, &sink, &no_text, NULL, &msg);
+    if (err != 0 && !s.has_enough)
+        dml_fail(ctx, err, "%s", msg.text[0] != 0 ? msg.text : tg_strerror(err));
+    buf_close(&no_text);
+    free(s.view);
+}
+
+/* ---- Pinning ---- */
+
+struct pin {
+    struct sql_table *table;
+    struct read_request request;
+    struct completion done;
+};
+
+static void on_pinned(void *data, int err, const char *message, struct buf *rest)
+{
+    struct pin *pin = data;
+
+    (void)rest;
+    if (err != 0)
+        dml_fail(&pin->table->job->ctx, err, "%s", message);
+    completion_signal(&pin->done, err);
+}
+
+static void start_pin(struct loop_call *call)
+{
+    struct pin *pin = call->data;
+    struct sql_job *job = pin->table->job;
+
+    read_pin_snapshot(job->node->reads, &pin->request,
+                      &(struct read_sink){.stop = &job->stop, .data = pin}, &pin->table->snapshot,
+                      on_pinned);
+}
+
+bool sql_table_open(struct sql_job *job, const struct dml_table_name *name, struct sql_table *table,
+                    struct dml_table *description)
+{
+    struct pin pin = {table, {.kind = READ_SCAN, .bound = name->bound}, COMPLETION_INIT};
+    const struct schema *schema = &table->snapshot.point.schema;
+
+    *table = (struct sql_table){.job = job};
+    memcpy(pin.request.db, name->db, sizeof pin.request.db);
+    memcpy(pin.request.table, name->table, sizeof pin.request.table);
+    if (dml_check(&job->ctx, 0))
+        run_on_loop(job, start_pin, &pin, &pin.done);
+    table->columns = dml_calloc(&job->ctx, schema->column_count, sizeof *table->columns);
+    if (table->columns == NULL)
+        return false;
+    for (uint32_t i = 0; i < schema->column_count; i++)
+        table->columns[i] = (struct dml_column){schema->columns[i].name, schema->columns[i].type};
+    *description =
+        (struct dml_table){.column_count = schema->column_count,
+                           .hidden_count = schema->column_count - schema_visible_count(schema),
+                           .columns = table->columns,
+                           .scan = scan_table,
+                           .data = table};
+    return true;
+}
+
+void sql_table_close(struct sql_table *table)
+{
+    read_snapshot_close(&table->snapshot);
+    free(table->columns);
+}
+
+/* ---- Loads ---- */
+
+struct blocking_load {
+    struct sql_job *job;
+    const struct load_request *request;
+    struct load_result *result;
+    struct completion done;
+};
+
+static int read_body(struct load_source *source, uint8_t *out, size_t cap, uint64_t deadline_ms,
+                     size_t *n, struct tg_errmsg *msg)
+{
+    const struct slice *body = source->ctx;
+
+    (void)deadline_ms;
+    (void)msg;
+    *n = MIN(cap, body->len - source->received);
+    memcpy(out, body->data + source->received, *n);
+    source->received += *n;
+    return 0;
+}
+
+static void on_loaded(void *data, const struct load_result *result)
+{
+    struct blocking_load *load = data;
+
+    load->job->load = NULL;
+    *load->result = *result;
+    completion_signal(&load->done, 0);
+}
+
+static void start_load(struct loop_call *call)
+{
+    struct blocking_load *load = call->data;
+
+    if (dml_check(&load->job->ctx, 0))
+        load->job->load = load_start(load->job->node->loads, load->request);
+    else
+        completion_signal(&load->done, 0);
+}
+
+bool sql_job_load(struct sql_job *job, struct load_request request, struct slice body,
+                  struct load_result *result)
+{
+    struct blocking_load load = {job, &request, result, COMPLETION_INIT};
+    struct load_source source = {.read = read_body, .ctx = &body};
+
+    request.source = &source;
+    request.size_hint = body.len;
+    request.done = on_loaded;
+    request.data = &load;
+    run_on_loop(job, start_load, &load, &load.done);
+    return job->ctx.err == 0;
+}

@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What a statement's worker thread does through the event loop: pinning versions and loading rows.
+ * These functions block, and report errors in job->ctx. */
+#ifndef TG_PARTICIPANT_SQL_SQL_JOB_H
+#define TG_PARTICIPANT_SQL_SQL_JOB_H
+
+#include "common/base/completion.h"
+#include "common/dml/select.h"
+#include "participant/ingest/load.h"
+#include "participant/read/read_service.h"
+
+/* The pointers are borrowed. */
+struct sql_resources {
+    struct loop *loop;
+    struct read_service *reads;
+    struct table_reader_context reader;
+    struct load_context *loads;
+};
+
+struct sql_job {
+    const struct sql_resources *node;
+    struct dml_context ctx;
+    atomic_bool stop;
+    struct load *load; /* in flight; loop only */
+};
+
+/* Loop only, and does not block. A load whose rows are written still commits. */
+void sql_job_cancel(struct sql_job *job);
+
+/* One version of a table. It must not move, and may be closed while all zero. */
+struct sql_table {
+    struct sql_job *job;
+    struct read_snapshot snapshot;
+    struct dml_column *columns;
+};
+
+/* Pins the version and describes it to the executor. Close the table even on failure. */
+bool sql_table_open(struct sql_job *job, const struct dml_table_name *name, struct sql_table *table,
+                    struct dml_table *description);
+void sql_table_close(struct sql_table *table);
+
+/* Runs a load of `body`. The request needs no source or callbacks. Returns false if it never began. */
+bool sql_job_load(struct sql_job *job, struct load_request request, struct slice body,
+                  struct load_result *result);
+
+#endif

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Serves MSG_SQL_OPEN, MSG_SQL_FETCH and MSG_SQL_CLOSE (msg_sql.h). Each statement has a thread of the
+ * service's own pool, which runs one chunk ahead of the fetches. */
+#ifndef TG_PARTICIPANT_SQL_SQL_SERVICE_H
+#define TG_PARTICIPANT_SQL_SQL_SERVICE_H
+
+#include "participant/sql/sql_job.h"
+
+struct sql_service;
+
+/* Copies `node`. `threads` limits the statements that compute at once. Returns 0 or TG_NOMEM. */
+int sql_service_open(const struct sql_resources *node, unsigned threads, uint64_t memory_bytes,
+                     struct sql_service **service);
+/* Loop only. */
+void sql_service_handle(struct sql_service *service, struct rpc_request *request);
+/* Cancels all statements; no request may follow. Loop only. */
+void sql_service_stop(struct sql_service *service);
+/* Waits for the workers. Call after sql_service_stop() and the shutdown of the leader client, from
+ * another thread while the loop runs, and before closing reads and loads. */
+void sql_service_close(struct sql_service *service);
+/* Loop only. */
+void sql_service_update_metrics(const struct sql_service *service);
+
+#endif

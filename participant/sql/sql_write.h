@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* INSERT and DELETE, each as one strict load. */
+#ifndef TG_PARTICIPANT_SQL_SQL_WRITE_H
+#define TG_PARTICIPANT_SQL_SQL_WRITE_H
+
+#include "participant/sql/sql_job.h"
+
+/* Blocks. On success, fills in the reply's members for writes. Nothing was written after a failure,
+ * unless the error is TG_UNKNOWN_OUTCOME. */
+bool sql_write(struct sql_job *job, const struct dml_statement *statement,
+               const char *default_label, struct msg_sql_reply *reply);
+
+#endif
