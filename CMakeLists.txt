@@ -58,7 +58,8 @@ tidegate_module(coordinator/query      USES coordinator/sql coordinator/archive 
                                        coordinator/retention)
 tidegate_module(coordinator/rpc        USES coordinator/membership coordinator/replica coordinator/query)
 tidegate_module(coordinator/api        USES coordinator/rpc common/dml)
-tidegate_module(coordinator            USES coordinator/api FOREIGN dep_uv)
+tidegate_module(coordinator/mysql      USES coordinator/api FOREIGN dep_uv)
+tidegate_module(coordinator            USES coordinator/mysql FOREIGN dep_uv)
 tidegate_program(tidegate-coordinator coordinator)
 # Exit when a sync or directory listing fails inside libraft; see libraft_compat/raft_sync.h.
 set(RAFT_SYNC_WRAP -Wl,--wrap=fsync,--wrap=fdatasync,--wrap=uv_fs_fsync,--wrap=uv_fs_fdatasync

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Coordinator startup: lock the data directory, listen for RPC, run the preflight check or wait to
- * join if the directory is empty, start Raft and the daemons, then listen for HTTP.
+ * join if the directory is empty, start Raft and the daemons, then listen for clients.
  *
  * Everything runs on one event loop. libuv's thread pool only does Raft's disk I/O. */
 #include "coordinator/coordinator.h"
@@ -119,6 +119,7 @@ static int open_txns(struct coordinator *c, struct tg_errmsg *msg)
                                     .interval_ms = c->options->compare_interval_s * 1000};
     c->dispatch.consensus = consensus;
     c->dispatch.txns = c->txns;
+    c->dispatch.peer_status = peer_watch_table(c->peer_watch);
     c->dispatch.health = &c->health;
     c->dispatch.clock = clock;
     c->dispatch.waits = &c->waits;
@@ -157,6 +158,28 @@ static int open_http(struct coordinator *c, struct tg_errmsg *msg)
     int err = http_server_open(c->loop, &options, &handlers, &c->http, msg);
 
     return err != 0 ? tg_wrap(msg, err, "http port") : 0;
+}
+
+static int open_mysql(struct coordinator *c, struct tg_errmsg *msg)
+{
+    bool configured = c->options->mysql_port != 0;
+    uint64_t port = configured ? c->options->mysql_port : port_of(c->own->http) + 1000u;
+    struct mysql_server_options options = {.host = c->options->host,
+                                           .port = (uint16_t)port,
+                                           .connections_max = c->connections.mysql,
+                                           .login_timeout_ms = 10000,
+                                           .root_password = c->options->root_password};
+    int err = port <= UINT16_MAX ? mysql_server_open(c->loop, c->api, &options, &c->mysql, msg)
+                                 : tg_fail(msg, TG_INVALID, "%" PRIu64 " is not a port", port);
+
+    if (err == 0)
+        c->dispatch.mysql_port = options.port;
+    else if (configured)
+        return tg_wrap(msg, err, "mysql port");
+    else /* a port that the operator did not choose must not cost the cluster a voter */
+        log_warn("coordinator", "mysql_disabled reason=%s hint=\"set mysql_port\"",
+                 log_quote(msg->text));
+    return 0;
 }
 
 static int start_timers(struct coordinator *c)
@@ -198,6 +221,8 @@ static void serve(struct coordinator *c)
         c->handlers.phase = STATUS_SERVING;
         err = open_http(c, &msg);
     }
+    if (err == 0)
+        err = open_mysql(c, &msg);
     if (err == 0)
         err = start_timers(c);
     if (err != 0) {
@@ -283,9 +308,10 @@ int coordinator_run(const struct coordinator_options *options)
 
     c.options = options;
     c.lock = -1;
-    c.connections =
-        fd_limit_apply((struct connection_limits){.http = (unsigned)options->http_connections_max,
-                                                  .rpc = (unsigned)options->rpc_connections_max});
+    c.connections = fd_limit_apply(
+        (struct connection_limits){.http = (unsigned)options->http_connections_max,
+                                   .rpc = (unsigned)options->rpc_connections_max,
+                                   .mysql = (unsigned)options->mysql_connections_max});
     err = loop_open(&c.loop, &msg);
     if (err != 0) {
         log_error("coordinator", "cannot_start error=%s reason=%s", tg_err_name(err),

@@ -13,6 +13,7 @@
 #include "coordinator/data_dir.h"
 #include "coordinator/join.h"
 #include "coordinator/membership/members_daemon.h"
+#include "coordinator/mysql/mysql_server.h"
 #include "coordinator/options.h"
 #include "coordinator/preflight.h"
 #include "coordinator/replica/compare_daemon.h"
@@ -73,6 +74,7 @@ struct coordinator {
     struct leader_link link;
     struct api *api;
     struct http_server *http;
+    struct mysql_server *mysql;
     struct loop_timer *tick;
     struct loop_timer *sweep;
     struct consensus_request init; /* for CLUSTER_INIT */
@@ -84,7 +86,7 @@ struct coordinator {
     struct clock_watch clock_watch;
 
     bool stopping;
-    unsigned stop_pending; /* pending shutdown steps: HTTP server, leadership transfer */
+    unsigned stop_pending; /* pending shutdown steps: servers, leadership transfer */
     bool transferring;
     bool transferred;
     struct loop_timer *transfer_timer;

@@ -76,7 +76,7 @@ static void step_done(struct coordinator *c)
         close_raft(c);
 }
 
-static void http_closed(void *data)
+static void server_closed(void *data)
 {
     step_done(data);
 }
@@ -136,7 +136,11 @@ void coordinator_stop(struct coordinator *c, int status)
     c->stop_pending = 1;
     if (c->http != NULL) {
         c->stop_pending++;
-        http_server_close(c->http, COORDINATOR_HTTP_GRACE_MS, http_closed, c);
+        http_server_close(c->http, COORDINATOR_HTTP_GRACE_MS, server_closed, c);
+    }
+    if (c->mysql != NULL) {
+        c->stop_pending++;
+        mysql_server_close(c->mysql, COORDINATOR_HTTP_GRACE_MS, server_closed, c);
     }
     if (c->http != NULL && c->dispatch.peer_count > 1)
         start_transfer(c);

@@ -45,6 +45,11 @@ const struct config_option coordinator_option_table[] = {
            "Port for Raft replication. Ignored if coordinators is set.", NULL),
     NUMBER(rpc_port, 1, 65535, "9020",
            "Port for RPC from other nodes. Ignored if coordinators is set.", NULL),
+    NUMBER(
+        mysql_port, 0, 65535, "0",
+        "Port for MySQL clients. 0 means the HTTP port plus 1000, normally 9030, if that is free.",
+        NULL),
+    NUMBER(mysql_connections_max, 1, 65536, "1024", "Maximum number of MySQL connections.", NULL),
     NUMBER(http_connections_max, 16, 65536, "8192",
            "Maximum number of HTTP connections; further ones receive a 503.", NULL),
     NUMBER(rpc_connections_max, 16, 4096, "256", "Maximum number of RPC connections.", NULL),

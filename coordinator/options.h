@@ -19,6 +19,8 @@ struct coordinator_options {
     uint64_t http_port;
     uint64_t raft_port;
     uint64_t rpc_port;
+    uint64_t mysql_port;
+    uint64_t mysql_connections_max;
     uint64_t http_connections_max;
     uint64_t rpc_connections_max;
     bool strict_expect;

@@ -166,9 +166,14 @@ static void stop_started(struct cluster *cluster, unsigned started)
 
 static void print_nodes(const struct cluster *cluster)
 {
-    for (unsigned i = 0; i < cluster->count; i++)
-        printf("  %-15s http 127.0.0.1:%-5u  pid %ld\n", cluster->nodes[i].name,
-               cluster->nodes[i].http_port, cluster->nodes[i].pid);
+    for (unsigned i = 0; i < cluster->count; i++) {
+        const struct cluster_node *node = &cluster->nodes[i];
+
+        printf("  %-15s http 127.0.0.1:%-5u  pid %ld", node->name, node->http_port, node->pid);
+        if (node->mysql_port != 0)
+            printf("  mysql 127.0.0.1:%u", node->mysql_port);
+        putchar('\n');
+    }
 }
 
 /* Creation flags have no effect on an existing cluster. */

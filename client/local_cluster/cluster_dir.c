@@ -192,6 +192,15 @@ void cluster_dir_option(const struct cluster *cluster, const struct cluster_node
 
 /* ---- ports ---- */
 
+void cluster_dir_set_coordinator_ports(struct cluster_node *node, unsigned offset, unsigned slot)
+{
+    node->http_port = (uint16_t)(CLUSTER_HTTP_PORT + offset + slot);
+    node->rpc_port = (uint16_t)(CLUSTER_RPC_PORT + offset + slot);
+    node->raft_port = (uint16_t)(CLUSTER_RAFT_PORT + offset + slot);
+    node->mysql_port =
+        (uint16_t)((offset == 0 ? CLUSTER_MYSQL_PORT : CLUSTER_OFFSET_MYSQL_PORT + offset) + slot);
+}
+
 static void set_node(struct cluster_node *node, bool is_coordinator, unsigned id, uint64_t offset)
 {
     unsigned shift = (unsigned)offset + id - 1;
@@ -199,12 +208,12 @@ static void set_node(struct cluster_node *node, bool is_coordinator, unsigned id
     *node = (struct cluster_node){.is_coordinator = is_coordinator, .id = id};
     snprintf(node->name, sizeof node->name, "%s-%u", is_coordinator ? "coordinator" : "participant",
              id);
-    node->http_port =
-        (uint16_t)((is_coordinator ? CLUSTER_HTTP_PORT : CLUSTER_PARTICIPANT_HTTP_PORT) + shift);
-    node->rpc_port =
-        (uint16_t)((is_coordinator ? CLUSTER_RPC_PORT : CLUSTER_PARTICIPANT_RPC_PORT) + shift);
-    if (is_coordinator)
-        node->raft_port = (uint16_t)(CLUSTER_RAFT_PORT + shift);
+    if (is_coordinator) {
+        cluster_dir_set_coordinator_ports(node, (unsigned)offset, id - 1);
+    } else {
+        node->http_port = (uint16_t)(CLUSTER_PARTICIPANT_HTTP_PORT + shift);
+        node->rpc_port = (uint16_t)(CLUSTER_PARTICIPANT_RPC_PORT + shift);
+    }
 }
 
 static void set_nodes(struct cluster *cluster, const struct cluster_plan *plan, uint64_t offset)
@@ -234,8 +243,8 @@ static bool port_is_free(uint16_t port)
 
 int cluster_dir_check_ports(const struct cluster_node *node, struct tg_errmsg *msg)
 {
-    static const char *const names[] = {"HTTP", "RPC", "raft"};
-    const uint16_t ports[] = {node->http_port, node->rpc_port, node->raft_port};
+    static const char *const names[] = {"HTTP", "RPC", "raft", "MySQL"};
+    const uint16_t ports[] = {node->http_port, node->rpc_port, node->raft_port, node->mysql_port};
 
     for (size_t i = 0; i < sizeof ports / sizeof ports[0]; i++)
         if (ports[i] != 0 && !port_is_free(ports[i]))
@@ -302,7 +311,7 @@ static void print_conf(const struct cluster *cluster, const struct cluster_node 
                node->is_coordinator ? "coordinator" : "participant", node->id, node->http_port,
                node->rpc_port);
     if (node->is_coordinator)
-        buf_printf(out, "raft_port = %u\n", node->raft_port);
+        buf_printf(out, "raft_port = %u\nmysql_port = %u\n", node->raft_port, node->mysql_port);
     print_coordinators(cluster, node->is_coordinator, out);
     buf_printf(out, "cluster_secret = %s\n", secret);
     print_extra(node->is_coordinator ? plan->coordinator_options : plan->participant_options, out);

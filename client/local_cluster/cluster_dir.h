@@ -30,6 +30,9 @@ enum {
     CLUSTER_HTTP_PORT = 8030,   /* first node; the others use consecutive ports */
     CLUSTER_RAFT_PORT = 9010,
     CLUSTER_RPC_PORT = 9020,
+    CLUSTER_MYSQL_PORT = 9030,
+    /* With an offset, 9030 would become the HTTP port of the cluster whose offset is 1000 higher. */
+    CLUSTER_OFFSET_MYSQL_PORT = 9000,
     CLUSTER_PARTICIPANT_HTTP_PORT = 8040,
     CLUSTER_PARTICIPANT_RPC_PORT = 8060
 };
@@ -41,7 +44,8 @@ struct cluster_node {
     long pid;                      /* last known; 0 after a stop */
     uint16_t http_port;
     uint16_t rpc_port;
-    uint16_t raft_port; /* 0 for participants */
+    uint16_t raft_port; /* this and the next: 0 for participants */
+    uint16_t mysql_port;
 };
 
 struct cluster {
@@ -75,6 +79,8 @@ int cluster_dir_write_node(const struct cluster *cluster, const struct cluster_n
                            const struct buf *conf, struct tg_errmsg *msg);
 /* Finds an offset whose ports are all free, from step `start` on. Returns 0 or TG_NOT_FOUND. */
 int cluster_dir_find_offset(const struct cluster_plan *plan, uint64_t start, uint64_t *offset);
+/* Assigns the ports of the coordinator at position `slot`, counted from 0. */
+void cluster_dir_set_coordinator_ports(struct cluster_node *node, unsigned offset, unsigned slot);
 /* Returns TG_EXISTS if one of the node's ports is in use. */
 int cluster_dir_check_ports(const struct cluster_node *node, struct tg_errmsg *msg);
 

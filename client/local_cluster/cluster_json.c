@@ -82,6 +82,8 @@ static void print_nodes(const struct cluster *cluster, bool coordinators, struct
         if (coordinators)
             print_address(json, "raft", node->raft_port);
         print_address(json, "rpc", node->rpc_port);
+        if (node->mysql_port != 0)
+            print_address(json, "mysql", node->mysql_port);
         json_writer_object_end(json);
     }
     json_writer_array_end(json);
@@ -146,6 +148,7 @@ static int parse_nodes(const struct json_value *root, const char *key, bool coor
             .http_port = parse_port(value, "http"),
             .rpc_port = parse_port(value, "rpc"),
             .raft_port = coordinators ? parse_port(value, "raft") : 0,
+            .mysql_port = parse_port(value, "mysql"),
         };
         snprintf(node->name, sizeof node->name, "%s-%u",
                  coordinators ? "coordinator" : "participant", node->id);

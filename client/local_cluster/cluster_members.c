@@ -62,9 +62,7 @@ static int choose_ports(const struct cluster *cluster, struct cluster_node *node
     for (unsigned slot = 0; slot < MEMBER_SLOTS; slot++) {
         if (slot_is_used(cluster, base + slot))
             continue;
-        node->http_port = (uint16_t)(base + slot);
-        node->raft_port = (uint16_t)(node->http_port + CLUSTER_RAFT_PORT - CLUSTER_HTTP_PORT);
-        node->rpc_port = (uint16_t)(node->http_port + CLUSTER_RPC_PORT - CLUSTER_HTTP_PORT);
+        cluster_dir_set_coordinator_ports(node, base - CLUSTER_HTTP_PORT, slot);
         return cluster_dir_check_ports(node, msg);
     }
     return tg_fail(msg, TG_LIMIT, "a local cluster has ports for at most %d coordinators",
@@ -73,8 +71,9 @@ static int choose_ports(const struct cluster *cluster, struct cluster_node *node
 
 static bool is_per_node_option(const char *line)
 {
-    static const char *const keys[] = {"coordinator_id", "data_dir", "http_port", "rpc_port",
-                                       "raft_port",      "join",     "bootstrap", "coordinators"};
+    static const char *const keys[] = {"coordinator_id", "data_dir",  "http_port",
+                                       "rpc_port",       "raft_port", "mysql_port",
+                                       "join",           "bootstrap", "coordinators"};
     size_t len = strcspn(line, " \t=\n");
 
     for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++)
@@ -95,7 +94,9 @@ static void print_conf(const struct cluster *cluster, const struct cluster_node 
     }
     buf_printf(out, "coordinator_id = %u\ndata_dir = data\nhttp_port = %u\nrpc_port = %u\n",
                node->id, node->http_port, node->rpc_port);
-    buf_printf(out, "raft_port = %u\njoin = true\ncoordinators = ", node->raft_port);
+    buf_printf(out,
+               "raft_port = %u\nmysql_port = %u\njoin = true\ncoordinators = ", node->raft_port,
+               node->mysql_port);
     for (unsigned i = 0; i < cluster->count; i++) {
         const struct cluster_node *other = &cluster->nodes[i];
 

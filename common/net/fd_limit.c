@@ -14,9 +14,13 @@ enum { RESERVED_FDS = 384 };
 struct connection_limits fd_limit_fit(struct connection_limits wanted, uint64_t open_files)
 {
     uint64_t available = MAX(open_files - MIN(RESERVED_FDS, open_files * 3 / 4), 4);
-    /* When descriptors are scarce, RPC is guaranteed a quarter of them. */
+    /* When descriptors are scarce, MySQL is guaranteed an eighth, and RPC a quarter of the rest. */
+    uint64_t spare = available - MIN(available, wanted.http + wanted.rpc);
+    uint64_t mysql = MIN(wanted.mysql, MAX(spare, (available + 7) / 8));
+    available = MAX(available - mysql, 4);
     uint64_t http = MIN(wanted.http, available - MIN(wanted.rpc, available / 4));
-    return (struct connection_limits){(unsigned)http, (unsigned)MIN(wanted.rpc, available - http)};
+    return (struct connection_limits){(unsigned)http, (unsigned)MIN(wanted.rpc, available - http),
+                                      (unsigned)mysql};
 }
 
 struct connection_limits fd_limit_apply(struct connection_limits wanted)
@@ -27,11 +31,12 @@ struct connection_limits fd_limit_apply(struct connection_limits wanted)
     uint64_t open_files = setrlimit(RLIMIT_NOFILE, &raised) == 0 ? limit.rlim_max : limit.rlim_cur;
     struct connection_limits fitted = fd_limit_fit(wanted, open_files);
 
-    if (fitted.http < wanted.http || fitted.rpc < wanted.rpc)
+    if (fitted.http < wanted.http || fitted.rpc < wanted.rpc || fitted.mysql < wanted.mysql)
         log_warn("process",
                  "connection limits reduced http_connections_max=%u rpc_connections_max=%u "
                  "open_files=%" PRIu64 " needed=%u reason=%s",
-                 fitted.http, fitted.rpc, open_files, wanted.http + wanted.rpc + RESERVED_FDS,
+                 fitted.http, fitted.rpc, open_files,
+                 wanted.http + wanted.rpc + wanted.mysql + RESERVED_FDS,
                  log_quote("the limit on open files is too low; raise ulimit -Hn or LimitNOFILE"));
     return fitted;
 }

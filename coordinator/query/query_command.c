@@ -79,6 +79,15 @@ static const struct query_command {
                 NUMBER_FIELD("LatestVersion", "latest_version"),
                 NUMBER_FIELD("LiveBytes", "live_bytes"),
                 NUMBER_FIELD("ReclaimableBytes", "reclaimable_bytes"), TEXT_FIELD("Kept", "kept")}},
+    {"RESTORE", "TABLE", QUERY_RESTORE,
+     .options = {{"VERSION", "version"},
+                 {"SAVEPOINT", "savepoint"},
+                 {"TIME", "as_of"},
+                 {"IF_VERSION", "if_version"},
+                 {"FORCE", "force=true"}},
+     .fields = {TEXT_FIELD("State", "state"), NUMBER_FIELD("Version", "version"),
+                NUMBER_FIELD("RestoredVersion", "restored_version"),
+                NUMBER_FIELD("TransactionId", "txn")}},
 };
 
 /* ---- Statements ---- */

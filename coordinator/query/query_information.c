@@ -71,6 +71,19 @@ static const char *extra_of(const struct schema *schema, const struct schema_col
 
 /* ---- SHOW COLUMNS ---- */
 
+/* The type that a result has. Connector/J would take "largeint" and "array<int>" for INT. */
+static void print_result_type(const struct schema_column *column, struct json_writer *out)
+{
+    uint8_t kind = column->type.kind;
+
+    if (type_is_document(column->type))
+        json_writer_str(out, "json");
+    else if (kind == TYPE_LARGEINT || kind == TYPE_IPV4 || kind == TYPE_IPV6)
+        json_writer_str(out, "varchar(64)");
+    else
+        print_type(column, true, out);
+}
+
 int query_print_columns(const struct query_call *call, struct json_writer *out,
                         struct tg_errmsg *msg)
 {
@@ -98,7 +111,7 @@ int query_print_columns(const struct query_call *call, struct json_writer *out,
             continue;
         json_writer_array(out);
         json_writer_str(out, column->name);
-        print_type(column, true, out);
+        print_result_type(column, out);
         if (ddl->full)
             query_result_text(out, is_text(column->type) ? COLLATION : NULL);
         json_writer_str(out, column->nullable ? "YES" : "NO");

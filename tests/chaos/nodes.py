@@ -34,10 +34,10 @@ STORM = {"coordinator": {"snapshot_bytes": "64k"}, "participant": {"heartbeat_ms
 class Node(tide.Node):
     def __init__(self, cluster, role, number, own_disk=False):
         if cluster.net:
-            self.host, ports = cluster.net.add(f"{role}-{number}"), (8030, 9010, 9020)
+            self.host, ports = cluster.net.add(f"{role}-{number}"), (8030, 9010, 9020, 9030)
         else:
-            self.host, ports = "127.0.0.1", [cluster.take_port() for _ in range(3)]
-        self.ports = dict(zip(("http", "raft", "rpc"), ports))
+            self.host, ports = "127.0.0.1", [cluster.take_port() for _ in range(4)]
+        self.ports = dict(zip(("http", "raft", "rpc", "mysql"), ports))
         addresses = {name: f"{self.host}:{port}" for name, port in self.ports.items()}
         super().__init__(cluster, role, {"id": number, **addresses})
         cluster.by_name[self.name] = self
@@ -99,6 +99,7 @@ class Node(tide.Node):
 
     def set_peers(self, coordinators):
         self.options["raft_port"] = self.ports["raft"]
+        self.options["mysql_port"] = self.ports["mysql"]
         self.options["coordinators"] = ",".join(
             f"{c.id}={c.raft}:{c.ports['rpc']}:{c.ports['http']}" for c in coordinators
         )

@@ -33,6 +33,7 @@ def relocate(command, c):
     command = command.replace("/tmp/", c.top + "/").replace("build/bin/", "")
     command = re.sub(r" --port-offset \w+| --url 127\.0\.0\.1:8\d30", "", command)
     command = re.sub(r"(?<=:)8\d([34]\d)\b", lambda m: str(8000 + int(m[1]) + offset), command)
+    command = command.replace("-P 9030", f"-P {9000 + offset}")
     command = re.sub(r"cluster start", rf"\g<0> --port-offset {offset}", command)
     command = re.sub(
         r"\btidegate (?!cluster)\w+", rf"\g<0> --url 127.0.0.1:{8030 + offset}", command
@@ -75,6 +76,10 @@ def test_operations(cluster):
 
 def test_sql(cluster):
     run_commands(commands("docs/sql.md"), cluster(start=False))
+
+
+def test_mysql(cluster):
+    run_commands(commands("docs/mysql.md"), cluster(start=False))
 
 
 def test_retention(cluster):

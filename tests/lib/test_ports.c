@@ -49,7 +49,7 @@ unsigned test_ports_reserve(int *fd)
         if (*fd < 0)
             continue;
         if (range_is_free(FIRST_PORT + offset, LOCK_PORT + offset) &&
-            range_is_free(9010 + offset, 9030 + offset))
+            range_is_free(9000 + offset, 9030 + offset))
             return offset;
         close(*fd);
     }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Loopback ports that stay reserved while a server is down, so that tests can run in parallel.
  *
- * A block is the ports 8030-8099 and 9010-9029 plus an offset that is a multiple of 100. Blocks do
+ * A block is the ports 8030-8099 and 9000-9029 plus an offset that is a multiple of 100. Blocks do
  * not overlap and lie below the kernel's ephemeral range. A process owns a block while it keeps
  * 8099 + offset bound, which works across users and ends when the process does. Ports in
  * tests/lib/tide.py follows the same protocol. */

@@ -152,7 +152,7 @@ class Ports:
             self.lock = socket.socket()
             try:
                 self.lock.bind(("127.0.0.1", 8099 + self.offset))
-                for port in (*range(8030, 8099), *range(9010, 9030)):
+                for port in (*range(8030, 8099), *range(9000, 9030)):
                     socket.create_server(("127.0.0.1", port + self.offset)).close()
             except OSError:
                 self.lock.close()
@@ -267,6 +267,7 @@ class Node:
         self.http = entry["http"]
         self.rpc = entry["rpc"]
         self.raft = entry.get("raft")
+        self.mysql = entry.get("mysql")
         self.pid = entry.get("pid")
         self.child = None  # set if start(), not the command-line tool, started the process
         self.folder = os.path.join(cluster.folder, self.name)

@@ -1,0 +1,353 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Sockets, back-pressure and timeouts of the MySQL port. */
+#include "coordinator/mysql/mysql_server.h"
+
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <utlist.h>
+
+#include "common/base/check.h"
+#include "common/base/log.h"
+#include "common/base/metrics.h"
+#include "common/net/tcp.h"
+#include "coordinator/mysql/mysql_session.h"
+#include "coordinator/sql/variables.h"
+
+enum {
+    SWEEP_INTERVAL_MS = 500,
+    KEEPALIVE_S = 60,
+    /* Closing a socket with unread input resets it, and the client would not see the last error. */
+    LINGER_MS = 5000
+};
+
+struct connection {
+    uv_tcp_t socket;
+    struct mysql_server *server;
+    struct mysql_session session;
+    struct sql_call *call;
+    uv_write_t write;
+    struct buf sending; /* empty unless a write is in flight */
+    uint64_t since_ms;  /* when the last write started or ended */
+    uint64_t accepted_ms;
+    char peer[HOST_BYTES];
+    struct connection *prev, *next;
+};
+
+struct mysql_server {
+    uv_tcp_t listener;
+    struct loop *loop;
+    struct api *api;
+    struct mysql_server_options options;
+    struct loop_timer *sweep;
+    struct connection *connections;
+    unsigned connection_count;
+    uint32_t last_id;
+    struct metric *connected, *refused, *started, *running;
+    bool closing;
+    bool listener_closed;
+    uint64_t close_by_ms;
+    void (*closed)(void *data);
+    void *closed_data;
+};
+
+/* ---- Closing ---- */
+
+static void free_if_closed(struct mysql_server *server)
+{
+    if (!server->listener_closed || server->connections != NULL)
+        return;
+    loop_timer_close(server->sweep);
+    if (server->closed != NULL)
+        server->closed(server->closed_data);
+    free(server);
+}
+
+static void forget_call(struct connection *c)
+{
+    c->call = NULL;
+    metric_gauge_add(c->server->running, -1);
+}
+
+static void on_socket_closed(uv_handle_t *handle)
+{
+    struct connection *c = handle->data;
+    struct mysql_server *server = c->server;
+
+    if (c->call != NULL) {
+        sql_call_cancel(c->call);
+        forget_call(c);
+    }
+    mysql_session_close(&c->session);
+    buf_close(&c->sending);
+    DL_DELETE(server->connections, c);
+    metric_set(server->connected, --server->connection_count);
+    free(c);
+    free_if_closed(server);
+}
+
+static bool is_closing(const struct connection *c)
+{
+    return uv_is_closing((const uv_handle_t *)&c->socket);
+}
+
+/* The connection stays valid until the end of the loop's turn. */
+static void disconnect(struct connection *c)
+{
+    if (!is_closing(c))
+        uv_close((uv_handle_t *)&c->socket, on_socket_closed);
+}
+
+/* ---- Input and output ---- */
+
+static void on_written(uv_write_t *write, int status);
+
+static void send_output(struct connection *c)
+{
+    c->sending = c->session.out.bytes;
+    buf_init(&c->session.out.bytes);
+    c->since_ms = loop_now_ms(c->server->loop);
+    uv_buf_t bytes = {.base = (char *)c->sending.data, .len = c->sending.len};
+    if (c->sending.err != 0 ||
+        uv_write(&c->write, (uv_stream_t *)&c->socket, &bytes, 1, on_written) != 0)
+        disconnect(c);
+}
+
+/* Runs after every event. */
+static void advance(struct connection *c)
+{
+    const struct buf *output = &c->session.out.bytes;
+    uv_os_fd_t fd;
+
+    if (!is_closing(c) && !c->server->closing)
+        mysql_session_advance(&c->session);
+    if (is_closing(c) || c->sending.len > 0)
+        return;
+    if (output->len > 0 || output->err != 0)
+        send_output(c);
+    else if (c->server->closing && c->call == NULL)
+        disconnect(c);
+    else if (c->session.phase == MYSQL_ENDED && uv_fileno((uv_handle_t *)&c->socket, &fd) == 0)
+        shutdown(fd, SHUT_WR);
+}
+
+static void on_written(uv_write_t *write, int status)
+{
+    struct connection *c = write->handle->data;
+
+    buf_close(&c->sending);
+    c->since_ms = loop_now_ms(c->server->loop);
+    if (status != 0) {
+        disconnect(c);
+        return;
+    }
+    advance(c);
+    if (c->call != NULL)
+        sql_call_resume(c->call);
+}
+
+static void on_allocate(uv_handle_t *handle, size_t suggested, uv_buf_t *bytes)
+{
+    struct connection *c = handle->data;
+
+    (void)suggested;
+    *bytes = uv_buf_init((char *)loop_scratch(c->server->loop), LOOP_SCRATCH_BYTES);
+}
+
+static void on_read(uv_stream_t *stream, ssize_t len, const uv_buf_t *bytes)
+{
+    struct connection *c = stream->data;
+
+    if (len < 0) {
+        disconnect(c);
+    } else if (!c->server->closing) {
+        buf_append(&c->session.in, bytes->base, (size_t)len);
+        advance(c);
+    }
+}
+
+/* ---- Statements ---- */
+
+static void on_columns(void *data, const struct sql_column *columns, uint32_t count)
+{
+    struct connection *c = data;
+
+    mysql_session_columns(&c->session, columns, count);
+}
+
+static bool on_rows(void *data, struct slice rows)
+{
+    struct connection *c = data;
+
+    mysql_session_rows(&c->session, rows);
+    advance(c);
+    return c->session.out.bytes.len < MYSQL_OUTPUT_PAUSE;
+}
+
+static void on_done(void *data, const struct sql_outcome *outcome)
+{
+    struct connection *c = data;
+
+    forget_call(c);
+    mysql_session_done(&c->session, outcome);
+    advance(c);
+}
+
+static void start_statement(void *data, const struct sql_session *session, struct slice text)
+{
+    struct connection *c = data;
+    struct sql_receiver receiver = {
+        .columns = on_columns, .rows = on_rows, .done = on_done, .data = c};
+
+    metric_add(c->server->started, 1);
+    metric_gauge_add(c->server->running, 1);
+    c->call = sql_call_start(c->server->api, session, text, &receiver);
+}
+
+/* Leaves the connection's next command to on_written, so that KILLs cannot nest. */
+static void interrupt(struct connection *c)
+{
+    sql_call_cancel(c->call);
+    forget_call(c);
+    mysql_session_done(
+        &c->session,
+        &(struct sql_outcome){.err = TG_CANCELED, .message = "Query execution was interrupted"});
+    if (c->sending.len == 0 && c->session.out.bytes.len > 0 && !is_closing(c))
+        send_output(c);
+}
+
+static bool kill_connection(void *data, uint64_t id, bool query_only)
+{
+    const struct connection *self = data;
+
+    for (struct connection *c = self->server->connections; c != NULL; c = c->next) {
+        if (c->session.id != id)
+            continue;
+        if (!query_only)
+            disconnect(c);
+        else if (c->call != NULL)
+            interrupt(c);
+        return true;
+    }
+    return false;
+}
+
+/* ---- The listener ---- */
+
+static void on_connection(uv_stream_t *listener, int status)
+{
+    struct mysql_server *server = listener->data;
+
+    if (status != 0) {
+        log_warn("mysql", "could not accept connection error=%s", log_quote(uv_strerror(status)));
+        return;
+    }
+    struct connection *c = calloc(1, sizeof *c);
+    TG_CHECK_MEMORY(c != NULL);
+    c->server = server;
+    c->accepted_ms = loop_now_ms(server->loop);
+    uv_tcp_init(loop_uv(server->loop), &c->socket);
+    c->socket.data = c;
+    DL_APPEND(server->connections, c);
+    metric_set(server->connected, ++server->connection_count);
+    if (uv_accept(listener, (uv_stream_t *)&c->socket) != 0 ||
+        uv_read_start((uv_stream_t *)&c->socket, on_allocate, on_read) != 0) {
+        disconnect(c);
+        return;
+    }
+    if (server->connection_count > server->options.connections_max) {
+        metric_add(server->refused, 1);
+        mysql_write_error(&c->session.out, ER_CON_COUNT_ERROR,
+                          "Too many connections; close some or raise mysql_connections_max");
+        send_output(c); /* a new socket takes it at once */
+        disconnect(c);
+        return;
+    }
+    tcp_prepare(&c->socket);
+    uv_tcp_keepalive(&c->socket, 1, KEEPALIVE_S);
+    tcp_peer(&c->socket, c->peer, sizeof c->peer);
+    struct mysql_host host = {.start = start_statement,
+                              .kill = kill_connection,
+                              .data = c,
+                              .root_password = server->options.root_password,
+                              .peer = c->peer};
+    server->last_id = server->last_id % INT32_MAX + 1;
+    mysql_session_init(&c->session, server->last_id, &host, random_system());
+    advance(c);
+}
+
+static bool has_timed_out(const struct connection *c, uint64_t now_ms)
+{
+    const struct mysql_session *session = &c->session;
+    uint64_t waited_ms = now_ms - c->since_ms;
+
+    if (session->phase < MYSQL_AUTHENTICATED)
+        return now_ms - c->accepted_ms >= c->server->options.login_timeout_ms;
+    if (session->phase == MYSQL_ENDED)
+        return waited_ms >= LINGER_MS;
+    if (c->sending.len > 0)
+        return waited_ms / 1000 >= variables_number(&session->sql, "net_write_timeout");
+    return !session->running && waited_ms / 1000 >= variables_number(&session->sql, "wait_timeout");
+}
+
+static void sweep(void *data)
+{
+    struct mysql_server *server = data;
+    uint64_t now_ms = loop_now_ms(server->loop);
+
+    for (struct connection *c = server->connections; c != NULL; c = c->next)
+        if (has_timed_out(c, now_ms) || (server->closing && now_ms >= server->close_by_ms))
+            disconnect(c);
+}
+
+static void on_listener_closed(uv_handle_t *handle)
+{
+    struct mysql_server *server = handle->data;
+
+    server->listener_closed = true;
+    free_if_closed(server);
+}
+
+int mysql_server_open(struct loop *loop, struct api *api,
+                      const struct mysql_server_options *options, struct mysql_server **out,
+                      struct tg_errmsg *msg)
+{
+    struct mysql_server *server = calloc(1, sizeof *server);
+    uint16_t bound;
+
+    TG_CHECK_MEMORY(server != NULL);
+    server->loop = loop;
+    server->api = api;
+    server->options = *options;
+    /* A KILL that a load balancer sends to the wrong coordinator should match no connection. */
+    server->last_id = (uint32_t)random_below(random_system(), INT32_MAX);
+    server->connected =
+        metric_gauge("tidegate_mysql_connections", "Open MySQL connections.", NULL, 0);
+    server->refused = metric_counter("tidegate_mysql_connections_refused_total",
+                                     "Connections beyond mysql_connections_max.", NULL, 0);
+    server->started = metric_counter("tidegate_mysql_statements_total",
+                                     "Statements started for MySQL clients.", NULL, 0);
+    server->running = metric_gauge("tidegate_mysql_statements_running",
+                                   "Statements in flight for MySQL clients.", NULL, 0);
+    server->listener.data = server;
+    int err = tcp_listen(loop, &server->listener, options->host, options->port, on_connection,
+                         on_listener_closed, &bound, msg);
+    if (err != 0)
+        return err; /* on_listener_closed frees the server */
+    server->sweep = loop_timer_open(loop, sweep, server);
+    TG_CHECK_MEMORY(server->sweep != NULL);
+    loop_timer_start(server->sweep, SWEEP_INTERVAL_MS, SWEEP_INTERVAL_MS);
+    *out = server;
+    return 0;
+}
+
+void mysql_server_close(struct mysql_server *server, uint64_t grace_ms, void (*closed)(void *data),
+                        void *data)
+{
+    server->closing = true;
+    server->close_by_ms = loop_now_ms(server->loop) + grace_ms;
+    server->closed = closed;
+    server->closed_data = data;
+    uv_close((uv_handle_t *)&server->listener, on_listener_closed);
+    for (struct connection *c = server->connections; c != NULL; c = c->next)
+        advance(c);
+}

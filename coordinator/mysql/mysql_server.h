@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The MySQL port (docs/mysql.md): connects each socket to a mysql_session, and its statements to
+ * sql_call. Event loop only. */
+#ifndef TG_COORDINATOR_MYSQL_MYSQL_SERVER_H
+#define TG_COORDINATOR_MYSQL_MYSQL_SERVER_H
+
+#include "coordinator/api/api.h"
+
+struct mysql_server_options {
+    const char *host;
+    uint16_t port;
+    unsigned connections_max;
+    uint64_t login_timeout_ms;
+    const char *root_password;
+};
+
+struct mysql_server;
+
+/* The api and the strings in options must outlive the server. Returns 0, TG_INVALID or TG_IO. */
+int mysql_server_open(struct loop *loop, struct api *api,
+                      const struct mysql_server_options *options, struct mysql_server **server,
+                      struct tg_errmsg *msg);
+/* Gives running statements grace_ms to finish, then frees the server and calls `closed`. */
+void mysql_server_close(struct mysql_server *server, uint64_t grace_ms, void (*closed)(void *data),
+                        void *data);
+
+#endif

@@ -1,0 +1,571 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Login, commands and responses of a MySQL connection. */
+#include "coordinator/mysql/mysql_session.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/base/check.h"
+#include "common/base/json.h"
+#include "coordinator/sql/variables.h"
+
+enum { WARNINGS_MAX = 64 };
+
+static const struct column_type text_type = {.kind = TYPE_VARCHAR, .length = VARCHAR_LENGTH_MAX};
+static const struct column_type number_type = {.kind = TYPE_BIGINT};
+
+/* ---- Responses ---- */
+
+static bool autocommit(const struct mysql_session *s)
+{
+    return variables_number(&s->sql, "autocommit") != 0;
+}
+
+static struct mysql_status status_of(const struct mysql_session *s)
+{
+    struct mysql_status status = {.warnings = s->warning_count};
+
+    if (autocommit(s))
+        status.flags |= MYSQL_STATUS_AUTOCOMMIT;
+    /* Without this flag, some drivers report a successful rollback without asking. */
+    if (s->in_transaction || s->expects_commit)
+        status.flags |= MYSQL_STATUS_IN_TRANSACTION;
+    return status;
+}
+
+static void respond_ok(struct mysql_session *s)
+{
+    mysql_write_ok(&s->out, status_of(s), 0, "");
+}
+
+/* An error during login ends the connection. */
+__attribute__((format(printf, 3, 4))) static void
+respond_error(struct mysql_session *s, enum mysql_error code, const char *format, ...)
+{
+    char message[TG_ERRMSG_MAX];
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(message, sizeof message, format, args);
+    va_end(args);
+    mysql_write_error(&s->out, code, message);
+    if (s->phase != MYSQL_READY)
+        s->phase = MYSQL_ENDED;
+}
+
+static void warn(struct mysql_session *s, struct slice subject, const char *remark)
+{
+    if (s->warning_count == WARNINGS_MAX)
+        return;
+    buf_printf(&s->warnings, "%.*s %s", (int)subject.len, (const char *)subject.data, remark);
+    buf_append_u8(&s->warnings, 0);
+    TG_CHECK_MEMORY(s->warnings.err == 0);
+    s->warning_count++;
+}
+
+static void write_row(struct mysql_session *s, const char *const *cells)
+{
+    struct buf row = BUF_INIT;
+
+    for (; *cells != NULL; cells++)
+        mysql_append_text(&row, slice_str(*cells));
+    mysql_write_buf(&s->out, &row);
+}
+
+static void write_json_row(struct mysql_session *s, const struct json_value *cells)
+{
+    const struct json_value *cell;
+    struct json_iter iter;
+    struct buf row = BUF_INIT;
+
+    for (json_iter_init(&iter, cells); json_iter_element(&iter, &cell);)
+        if (json_value_kind(cell) == JSON_NULL)
+            mysql_append_null(&row);
+        else
+            mysql_append_text(&row, json_value_text(cell));
+    mysql_write_buf(&s->out, &row);
+}
+
+/* Converts the leader's result; see query/query_result.h. */
+static void respond_json(struct mysql_session *s, const struct json_value *result)
+{
+    const struct json_value *meta = json_value_get(result, "meta");
+    const struct json_value *item;
+    struct json_iter iter;
+
+    if (meta == NULL) {
+        json_iter_init(&iter, json_value_get(result, "no_effect"));
+        while (json_iter_element(&iter, &item))
+            warn(s, json_value_text(item), "has no effect");
+        respond_ok(s);
+        return;
+    }
+    mysql_write_column_count(&s->out, json_value_count(meta));
+    for (json_iter_init(&iter, meta); json_iter_element(&iter, &item);) {
+        bool is_number = slice_equal_str(json_value_text(json_value_get(item, "type")), "BIGINT");
+
+        mysql_write_column(&s->out, json_value_text(json_value_get(item, "name")),
+                           is_number ? number_type : text_type);
+    }
+    mysql_write_eof(&s->out, status_of(s));
+    for (json_iter_init(&iter, json_value_get(result, "data")); json_iter_element(&iter, &item);)
+        write_json_row(s, item);
+    mysql_write_eof(&s->out, status_of(s));
+}
+
+/* The info text is Doris's. */
+static void respond_written(struct mysql_session *s, const struct msg_sql_reply *write)
+{
+    char info[TG_ERRMSG_MAX] = "";
+
+    if (write->txn != 0) {
+        snprintf(info, sizeof info, "{'label':'%s', 'status':'%s', 'txnId':'%" PRIu64 "'}",
+                 write->label, write->visible ? "VISIBLE" : "COMMITTED", write->txn);
+        if (!write->visible)
+            warn(s, slice_str(write->label), "is committed but not visible yet; do not repeat it");
+        if (!autocommit(s))
+            warn(s, slice_str(write->label), "is already committed, although autocommit is off");
+    }
+    mysql_write_ok(&s->out, status_of(s), write->affected_rows, info);
+}
+
+/* ---- Statements ---- */
+
+static void start(struct mysql_session *s, struct slice text)
+{
+    TG_CHECK(!s->running && s->phase >= MYSQL_AUTHENTICATED);
+    s->running = true;
+    s->host.start(s->host.data, &s->sql, text);
+}
+
+static void start_change(struct mysql_session *s, struct slice text)
+{
+    if (variables_number(&s->sql, "transaction_read_only") != 0)
+        respond_error(s, ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION,
+                      "the session is read-only; use SET SESSION TRANSACTION READ WRITE");
+    else if (s->in_transaction)
+        respond_error(s, ER_NOT_SUPPORTED_YET,
+                      "changes after BEGIN are not supported, because every statement commits by "
+                      "itself; COMMIT first, or use a load with two-phase commit");
+    else
+        start(s, text);
+}
+
+/* Asks the leader whether statement.db exists. */
+static void start_use(struct mysql_session *s)
+{
+    struct buf text = BUF_INIT;
+
+    buf_append_str(&text, "SHOW CREATE DATABASE ");
+    ddl_print_name(&text, s->statement.db);
+    TG_CHECK_MEMORY(text.err == 0);
+    s->statement.kind = STATEMENT_USE;
+    start(s, buf_slice(&text));
+    buf_close(&text);
+}
+
+static void finish_use(struct mysql_session *s)
+{
+    memcpy(s->sql.db, s->statement.db, sizeof s->sql.db);
+    s->phase = MYSQL_READY;
+    respond_ok(s);
+}
+
+static void end_transaction(struct mysql_session *s)
+{
+    s->in_transaction = false;
+    s->expects_commit = false;
+}
+
+static int assign_values(const struct mysql_session *s, struct sql_session *to,
+                         struct tg_errmsg *msg)
+{
+    struct cursor row;
+    int err = 0;
+
+    cursor_init(&row, s->values.data, s->values.len);
+    cursor_u32le(&row); /* its length */
+    for (uint32_t i = 0; i < s->statement.name_count && err == 0; i++) {
+        const char *name = s->statement.names[i];
+        char value[SQL_VARIABLE_BYTES_MAX] = "";
+        struct slice cell;
+        bool has_value = mysql_cell_decode(&row, &cell);
+
+        if (cell.len > 0 && cell.len < sizeof value)
+            memcpy(value, cell.data, cell.len);
+        if (row.err != 0 || strlen(value) != cell.len)
+            return tg_fail(msg, TG_INVALID, "the value for '%s' is too long or is not text", name);
+        err = variables_set(to, name, has_value ? value : NULL, msg);
+    }
+    return err;
+}
+
+/* Applies all assignments or none. */
+static void finish_set(struct mysql_session *s)
+{
+    bool had_autocommit = autocommit(s);
+    struct sql_session changed;
+    struct tg_errmsg msg;
+
+    variables_copy(&s->sql, &changed);
+    if (assign_values(s, &changed, &msg) != 0) {
+        variables_close(&changed);
+        respond_error(s, ER_WRONG_VALUE_FOR_VAR, "%s", msg.text);
+        return;
+    }
+    variables_close(&s->sql);
+    s->sql = changed;
+    if (!had_autocommit && autocommit(s))
+        end_transaction(s); /* MySQL commits here */
+    respond_ok(s);
+}
+
+static void rollback(struct mysql_session *s)
+{
+    bool wrote = s->expects_commit;
+
+    end_transaction(s);
+    if (wrote)
+        respond_error(
+            s, ER_WARNING_NOT_COMPLETE_ROLLBACK,
+            "could not roll back: every statement commits by itself, even with autocommit "
+            "off; use RESTORE TABLE to return to an earlier version");
+    else
+        respond_ok(s);
+}
+
+static void show_variables(struct mysql_session *s)
+{
+    mysql_write_column_count(&s->out, 2);
+    mysql_write_column(&s->out, slice_str("Variable_name"), text_type);
+    mysql_write_column(&s->out, slice_str("Value"), text_type);
+    mysql_write_eof(&s->out, status_of(s));
+    for (uint32_t i = 0; i < s->sql.variable_count; i++) {
+        const char *value = variables_show(&s->sql, i, s->statement.pattern);
+
+        if (value != NULL)
+            write_row(s, (const char *const[]){s->sql.variables[i].name, value, NULL});
+    }
+    mysql_write_eof(&s->out, status_of(s));
+}
+
+static void show_warnings(struct mysql_session *s)
+{
+    const char *text = (const char *)s->warnings.data;
+
+    mysql_write_column_count(&s->out, 3);
+    mysql_write_column(&s->out, slice_str("Level"), text_type);
+    mysql_write_column(&s->out, slice_str("Code"), number_type);
+    mysql_write_column(&s->out, slice_str("Message"), text_type);
+    mysql_write_eof(&s->out, status_of(s));
+    for (size_t at = 0; at < s->warnings.len; at += strlen(text + at) + 1)
+        write_row(s, (const char *const[]){"Warning", "1105", text + at, NULL});
+    mysql_write_eof(&s->out, status_of(s));
+}
+
+static void execute(struct mysql_session *s, struct slice text)
+{
+    const struct session_statement *statement = &s->statement;
+
+    switch (statement->kind) {
+    case STATEMENT_EMPTY:
+        respond_error(s, ER_EMPTY_QUERY, "Query was empty");
+        break;
+    case STATEMENT_READ:
+        start(s, text);
+        break;
+    case STATEMENT_WRITE:
+    case STATEMENT_OTHER:
+        start_change(s, text);
+        break;
+    case STATEMENT_SET:
+        start(s, buf_slice(&statement->select));
+        break;
+    case STATEMENT_USE:
+        start_use(s);
+        break;
+    case STATEMENT_BEGIN:
+        s->in_transaction = true;
+        respond_ok(s);
+        break;
+    case STATEMENT_COMMIT:
+        end_transaction(s);
+        respond_ok(s);
+        break;
+    case STATEMENT_ROLLBACK:
+        rollback(s);
+        break;
+    case STATEMENT_KILL_QUERY:
+    case STATEMENT_KILL_CONNECTION:
+        if (s->host.kill(s->host.data, statement->connection,
+                         statement->kind == STATEMENT_KILL_QUERY))
+            respond_ok(s);
+        else
+            respond_error(s, ER_NO_SUCH_THREAD, "this coordinator has no connection %" PRIu64,
+                          statement->connection);
+        break;
+    case STATEMENT_SHOW_VARIABLES:
+        show_variables(s);
+        break;
+    case STATEMENT_SHOW_WARNINGS:
+        show_warnings(s);
+        break;
+    }
+}
+
+static void handle_query(struct mysql_session *s, struct slice text)
+{
+    struct tg_errmsg msg;
+    int err = session_statement_parse(text, &s->statement, &msg);
+
+    if (s->statement.kind != STATEMENT_SHOW_WARNINGS)
+        buf_close(&s->warnings);
+    if (err == 0)
+        execute(s, text);
+    else
+        respond_error(s, mysql_error_of(err, msg.text), "%s", msg.text);
+    buf_close(&s->statement.select);
+}
+
+/* ---- Results ---- */
+
+void mysql_session_columns(struct mysql_session *s, const struct sql_column *columns,
+                           uint32_t count)
+{
+    if (s->statement.kind == STATEMENT_SET || s->phase == MYSQL_ENDED)
+        return;
+    mysql_write_column_count(&s->out, count);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct sql_column *c = &columns[i];
+
+        mysql_write_column(&s->out, slice_str(c->name),
+                           (struct column_type){c->kind, c->precision, c->scale, c->length});
+    }
+    mysql_write_eof(&s->out, status_of(s));
+}
+
+void mysql_session_rows(struct mysql_session *s, struct slice rows)
+{
+    struct cursor in;
+
+    if (s->statement.kind == STATEMENT_SET) {
+        buf_append(&s->values, rows.data, rows.len);
+        return;
+    }
+    cursor_init(&in, rows.data, rows.len);
+    while (cursor_left(&in) > 0 && s->phase != MYSQL_ENDED) {
+        struct slice row = cursor_bytes(&in, cursor_u32le(&in));
+
+        if (in.err == 0) {
+            mysql_write_packet(&s->out, row);
+        } else {
+            s->phase = MYSQL_ENDED;
+            respond_error(s, ER_UNKNOWN_ERROR, "a participant sent a truncated row");
+        }
+    }
+}
+
+static void respond_outcome(struct mysql_session *s, const struct sql_outcome *outcome)
+{
+    enum session_statement_kind kind = s->statement.kind;
+    bool unknown = (kind == STATEMENT_WRITE || kind == STATEMENT_OTHER) &&
+                   tg_err_may_have_applied(outcome->err);
+    struct json_doc *doc = NULL;
+    struct tg_errmsg msg;
+
+    if (kind == STATEMENT_WRITE && (outcome->err == 0 || unknown) && !autocommit(s))
+        s->expects_commit = true;
+    if (unknown)
+        respond_error(s, ER_ERROR_DURING_COMMIT, "the statement may have been applied: %s",
+                      outcome->message);
+    else if (outcome->err != 0)
+        respond_error(s, mysql_error_of(outcome->err, outcome->message), "%s", outcome->message);
+    else if (kind == STATEMENT_SET)
+        finish_set(s);
+    else if (kind == STATEMENT_USE)
+        finish_use(s);
+    else if (outcome->write != NULL)
+        respond_written(s, outcome->write);
+    else if (outcome->json.len == 0)
+        mysql_write_eof(&s->out, status_of(s));
+    else if (json_doc_parse(outcome->json.data, outcome->json.len, NULL, &doc, &msg) == 0)
+        respond_json(s, json_doc_root(doc));
+    else
+        respond_error(s, ER_UNKNOWN_ERROR,
+                      "the statement succeeded, but its result is unreadable: %s", msg.text);
+    json_doc_close(doc);
+}
+
+void mysql_session_done(struct mysql_session *s, const struct sql_outcome *outcome)
+{
+    TG_CHECK(s->running);
+    s->running = false;
+    if (s->phase != MYSQL_ENDED)
+        respond_outcome(s, outcome);
+    buf_close(&s->values);
+}
+
+/* ---- Packets ---- */
+
+static bool copy_name(char out[NAME_BYTES], struct slice name)
+{
+    if (name.len >= NAME_BYTES || memchr(name.data, 0, name.len) != NULL)
+        return false;
+    memcpy(out, name.data, name.len);
+    out[name.len] = '\0';
+    return true;
+}
+
+static void authenticate(struct mysql_session *s, struct slice response)
+{
+    bool matches = auth_mysql_matches(s->host.root_password, s->nonce, response.data, response.len);
+
+    if (strcmp(s->sql.user, "root") != 0 || !matches) {
+        respond_error(s, ER_ACCESS_DENIED_ERROR,
+                      "Access denied for user '%s'@'%s' (using password: %s)", s->sql.user,
+                      s->host.peer, response.len > 0 ? "YES" : "NO");
+        return;
+    }
+    s->phase = MYSQL_AUTHENTICATED;
+    variables_init(&s->sql, s->id);
+    if (s->statement.db[0] != '\0')
+        start_use(s);
+    else
+        finish_use(s);
+}
+
+static void handle_login(struct mysql_session *s, struct slice payload)
+{
+    struct mysql_login login;
+    struct tg_errmsg msg;
+
+    if (mysql_login_decode(payload, &login, &msg) != 0) {
+        respond_error(s, ER_HANDSHAKE_ERROR, "%s", msg.text);
+    } else if (!copy_name(s->sql.user, slice_str(login.user)) ||
+               !copy_name(s->statement.db, slice_str(login.db))) {
+        respond_error(s, ER_HANDSHAKE_ERROR, "the user or database name is longer than %d bytes",
+                      NAME_BYTES - 1);
+    } else if (strcmp(login.plugin, MYSQL_AUTH_PLUGIN) != 0) {
+        s->phase = MYSQL_AUTH_SWITCHED;
+        mysql_write_auth_switch(&s->out, s->nonce);
+    } else {
+        authenticate(s, login.response);
+    }
+}
+
+static void handle_command(struct mysql_session *s, struct slice payload)
+{
+    struct cursor in;
+
+    cursor_init(&in, payload.data, payload.len);
+    uint8_t command = cursor_u8(&in);
+    struct slice argument = cursor_bytes(&in, cursor_left(&in));
+
+    s->warning_count = 0;
+    switch (command) {
+    case MYSQL_COM_QUERY:
+        handle_query(s, argument);
+        break;
+    case MYSQL_COM_INIT_DB:
+        if (argument.len > 0 && copy_name(s->statement.db, argument))
+            start_use(s);
+        else
+            respond_error(s, ER_BAD_DB_ERROR, "Unknown database: the name is not valid");
+        break;
+    case MYSQL_COM_PING:
+        respond_ok(s);
+        break;
+    case MYSQL_COM_RESET_CONNECTION:
+        variables_close(&s->sql);
+        variables_init(&s->sql, s->id);
+        buf_close(&s->warnings);
+        rollback(s);
+        break;
+    case MYSQL_COM_QUIT:
+        s->phase = MYSQL_ENDED;
+        break;
+    case MYSQL_COM_STMT_PREPARE:
+        respond_error(s, ER_UNSUPPORTED_PS,
+                      "server-side prepared statements are not supported; let the driver fill in "
+                      "the parameters");
+        break;
+    case MYSQL_COM_STMT_SEND_LONG_DATA:
+    case MYSQL_COM_STMT_CLOSE:
+        break; /* these have no response */
+    default:
+        respond_error(s, ER_UNKNOWN_COM_ERROR, "command 0x%02x is not supported", command);
+    }
+}
+
+/* Returns false if the packet is incomplete. */
+static bool handle_packet(struct mysql_session *s, struct slice *input)
+{
+    bool ready = s->phase == MYSQL_READY;
+    uint8_t sequence = ready ? 0 : s->out.sequence;
+    size_t max = ready ? QUERY_TEXT_MAX : MYSQL_LOGIN_BYTES_MAX;
+    struct slice payload;
+    int err = mysql_packet_take(input, sequence, max, &payload);
+
+    if (err == TG_INCOMPLETE)
+        return false;
+    s->out.sequence = (uint8_t)(sequence + 1);
+    if (err != 0)
+        s->phase = MYSQL_ENDED;
+    if (err == TG_TOO_LARGE)
+        respond_error(s, ER_NET_PACKET_TOO_LARGE,
+                      "Got a packet bigger than 'max_allowed_packet' (%zu bytes); split the "
+                      "statement or use Stream Load",
+                      max);
+    else if (err != 0)
+        respond_error(s, ER_NET_PACKETS_OUT_OF_ORDER, "Got packets out of order");
+    else if (ready)
+        handle_command(s, payload);
+    else if (s->phase == MYSQL_GREETED)
+        handle_login(s, payload);
+    else
+        authenticate(s, payload);
+    return true;
+}
+
+void mysql_session_advance(struct mysql_session *s)
+{
+    /* Reading cannot pause instead, because it is what detects that the client has left. */
+    if (s->in.err != 0 || s->in.len - s->in_used > MYSQL_INPUT_MAX)
+        s->phase = MYSQL_ENDED;
+    while (s->in_used < s->in.len && s->phase != MYSQL_ENDED && !s->running &&
+           s->out.bytes.len < MYSQL_OUTPUT_PAUSE) {
+        struct slice input = slice_of(s->in.data + s->in_used, s->in.len - s->in_used);
+
+        if (!handle_packet(s, &input))
+            break;
+        s->in_used = s->in.len - input.len;
+    }
+    if (s->in_used == s->in.len || s->phase == MYSQL_ENDED) {
+        buf_close(&s->in);
+        s->in_used = 0;
+    } else if (s->in_used > s->in.len / 2) {
+        buf_consume(&s->in, s->in_used);
+        s->in_used = 0;
+    }
+}
+
+void mysql_session_init(struct mysql_session *s, uint32_t id, const struct mysql_host *host,
+                        struct random_source *random)
+{
+    *s = (struct mysql_session){.id = id, .host = *host, .sql.encoding = SQL_ROWS_MYSQL};
+    /* Some drivers handle the nonce as an ASCII string. */
+    random_fill(random, s->nonce, sizeof s->nonce);
+    for (size_t i = 0; i < sizeof s->nonce; i++)
+        s->nonce[i] = (uint8_t)('0' + s->nonce[i] % 64);
+    mysql_write_greeting(&s->out, VARIABLES_MYSQL_VERSION, id, s->nonce);
+}
+
+void mysql_session_close(struct mysql_session *s)
+{
+    variables_close(&s->sql);
+    buf_close(&s->in);
+    buf_close(&s->out.bytes);
+    buf_close(&s->values);
+    buf_close(&s->warnings);
+}

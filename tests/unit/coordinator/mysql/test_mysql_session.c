@@ -1,0 +1,156 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The MySQL codec and session, in the cases that a real client and cluster rarely produce. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "coordinator/mysql/mysql_session.h"
+#include "coordinator/sql/variables.h"
+
+static void start(void *data, const struct sql_session *session, struct slice text)
+{
+    (void)data;
+    (void)session;
+    (void)text;
+}
+
+static void receive(struct mysql_session *s, uint8_t sequence, struct slice payload)
+{
+    buf_append_u32le(&s->in, (uint32_t)payload.len | (uint32_t)sequence << 24);
+    buf_append(&s->in, payload.data, payload.len);
+    mysql_session_advance(s);
+}
+
+/* Consumes the output; returns its error number, or 0. */
+static int response(struct mysql_session *s)
+{
+    const uint8_t *bytes = s->out.bytes.data;
+
+    assert_true(s->out.bytes.len > 6);
+    buf_clear(&s->out.bytes);
+    return bytes[4] == 0xff ? bytes[5] | bytes[6] << 8 : 0;
+}
+
+/* As root, without a password. */
+static int log_in(struct mysql_session *s, const char *root_password)
+{
+    static const uint8_t login[38] = {0x00, 0x82, [32] = 'r', 'o', 'o', 't'};
+    struct mysql_host host = {.start = start, .root_password = root_password, .peer = "::1"};
+
+    mysql_session_init(s, 1, &host, random_system());
+    assert_int_equal(response(s), 0);
+    receive(s, 1, slice_of(login, sizeof login));
+    return response(s);
+}
+
+static void test_nothing_runs_after_a_failed_login(void **state)
+{
+    struct mysql_session s;
+
+    (void)state;
+    assert_int_equal(log_in(&s, "secret"), ER_ACCESS_DENIED_ERROR);
+    receive(&s, 0, slice_str("\3DROP TABLE t"));
+    assert_false(s.running);
+    assert_int_equal(s.out.bytes.len, 0);
+    mysql_session_close(&s);
+}
+
+static void test_rollback_fails_if_rows_may_be_stored(void **state)
+{
+    static const struct {
+        int err, insert, rollback;
+    } cases[] = {{0, 0, ER_WARNING_NOT_COMPLETE_ROLLBACK},
+                 {TG_SYNTAX, ER_PARSE_ERROR, 0},
+                 {TG_UNKNOWN_OUTCOME, ER_ERROR_DURING_COMMIT, ER_WARNING_NOT_COMPLETE_ROLLBACK},
+                 {TG_CANCELED, ER_ERROR_DURING_COMMIT, ER_WARNING_NOT_COMPLETE_ROLLBACK}};
+    const struct msg_sql_reply write = {.txn = 1, .visible = true};
+    struct mysql_session s;
+
+    (void)state;
+    assert_int_equal(log_in(&s, ""), 0);
+    assert_int_equal(variables_set(&s.sql, "autocommit", "off", NULL), 0);
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        receive(&s, 0, slice_str("\3/* x */ insert into t values (1)"));
+        mysql_session_done(
+            &s, &(struct sql_outcome){.err = cases[i].err, .message = "", .write = &write});
+        assert_int_equal(response(&s), cases[i].insert);
+        receive(&s, 0, slice_str("\3ROLLBACK"));
+        assert_int_equal(response(&s), cases[i].rollback);
+    }
+    mysql_session_close(&s);
+}
+
+static void test_an_error_after_rows_is_not_an_end(void **state)
+{
+    struct mysql_session s;
+
+    (void)state;
+    assert_int_equal(log_in(&s, ""), 0);
+    receive(&s, 0, slice_str("\3SELECT k FROM t"));
+    mysql_session_columns(&s, &(struct sql_column){.name = "k", .kind = TYPE_INT}, 1);
+    mysql_session_rows(&s, slice_of("\1\0\0\0\xfb", 5));
+    assert_int_equal(response(&s), 0);
+    mysql_session_done(&s, &(struct sql_outcome){.err = TG_UNREACHABLE, .message = "gone"});
+    assert_int_equal(response(&s), ER_UNKNOWN_ERROR);
+    mysql_session_close(&s);
+}
+
+static void test_a_client_that_does_not_read_is_bounded(void **state)
+{
+    struct mysql_session s;
+
+    (void)state;
+    assert_int_equal(log_in(&s, ""), 0);
+    while (s.phase == MYSQL_READY) {
+        receive(&s, 0, slice_str("\3SHOW VARIABLES"));
+        assert_true(s.out.bytes.len < 2 * MYSQL_OUTPUT_PAUSE);
+        assert_true(s.in.len <= MYSQL_INPUT_MAX);
+    }
+    mysql_session_close(&s);
+}
+
+static void test_length_boundaries(void **state)
+{
+    static const size_t cells[][2] = {{0, 1},     {250, 1},      {251, 3},      {65535, 3},
+                                      {65536, 4}, {0xffffff, 4}, {0x1000000, 9}};
+    uint8_t *bytes = calloc(1, 0x1000000);
+    struct mysql_writer out = {.sequence = 255};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cells / sizeof cells[0]; i++) {
+        struct cursor in;
+        struct slice cell;
+
+        mysql_append_text(&out.bytes, slice_of(bytes, cells[i][0]));
+        assert_int_equal(out.bytes.len, cells[i][0] + cells[i][1]);
+        cursor_init(&in, out.bytes.data, out.bytes.len);
+        assert_true(mysql_cell_decode(&in, &cell));
+        assert_int_equal(cell.len, cells[i][0]);
+        buf_clear(&out.bytes);
+    }
+    /* A payload that fills a packet is followed by an empty one. */
+    mysql_write_packet(&out, slice_of(bytes, MYSQL_PAYLOAD_MAX));
+    assert_int_equal(out.bytes.len, MYSQL_PAYLOAD_MAX + 8);
+    assert_memory_equal(out.bytes.data, "\xff\xff\xff\xff", 4);
+    assert_memory_equal(out.bytes.data + out.bytes.len - 4, "\0\0\0\0", 4);
+    buf_close(&out.bytes);
+    free(bytes);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_nothing_runs_after_a_failed_login),
+        cmocka_unit_test(test_rollback_fails_if_rows_may_be_stored),
+        cmocka_unit_test(test_an_error_after_rows_is_not_an_end),
+        cmocka_unit_test(test_a_client_that_does_not_read_is_bounded),
+        cmocka_unit_test(test_length_boundaries),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
