@@ -8,8 +8,9 @@ from decimal import Decimal
 
 import pymysql
 import pytest
-import tide
 from pymysql.cursors import DictCursor, SSCursor
+
+import tide
 
 RUNNING = "tidegate_mysql_statements_running"
 CONNECTIONS = "tidegate_mysql_connections"
