@@ -44,7 +44,7 @@ def test_json_keys_are_case_sensitive(c):
         ("CREATE TABLE x (k INT PRIMARY KEY)", "use UNIQUE KEY"),
         ("CREATE TABLE x (k INT, PRIMARY KEY (k))", "use UNIQUE KEY"),
         ("CREATE TABLE x (k INT) PRIMARY KEY (k)", "use UNIQUE KEY"),
-        ("select * from t", "use tidegate scan"),
+        ("select * from t, t", "DuckDB or Spark"),
         ("UPDATE t SET v = 1", "INSERT the new rows"),
     ],
 )

@@ -212,6 +212,7 @@ def test_writes_are_not_repeated(cluster):
 
     # Participants take turns, so one statement goes to the victim, which never responds.
     c.sql("INSERT INTO d.log VALUES (2)")
+    c.wait_repaired()
     victim = c.participants[0]
     victim.signal(signal.SIGSTOP)
     socks = [send(c, f"INSERT INTO log VALUES ({k})") for k in (10, 11, 12)]
