@@ -127,9 +127,25 @@ static void test_matching_rows_are_never_excluded(void **state)
     }
 }
 
+static void test_fingerprint_follows_values(void **state)
+{
+    struct schema_column column = {.id = 1, .name = "a", .type.kind = TYPE_INT};
+    const struct schema schema = {.column_count = 1, .columns = &column};
+    const struct index_def index = {
+        .terms = (char[]){"`1`"}, .column_count = 1, .columns = &column.id};
+    const uint64_t original = index_fingerprint(&index, &schema);
+
+    (void)state;
+    column.name[0] = 'b';
+    assert_int_equal(index_fingerprint(&index, &schema), original);
+    column.type.kind = TYPE_BIGINT;
+    assert_int_not_equal(index_fingerprint(&index, &schema), original);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_matching_rows_are_never_excluded)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_matching_rows_are_never_excluded),
+                                       cmocka_unit_test(test_fingerprint_follows_values)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

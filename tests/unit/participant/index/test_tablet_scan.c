@@ -163,6 +163,23 @@ static void test_corrupt_summary_is_ignored_and_rebuilt(void **state)
     assert_int_equal(build(first, 1), 0);
 }
 
+static void test_lagging_replica_refuses(void **state)
+{
+    struct tablet_scan *scan;
+
+    (void)state;
+    open_world(true, false, 1);
+    load_keys(1);
+    const struct msg_read_tablet read = {.tablet = TABLET,
+                                         .version = 2,
+                                         .required_version = 2,
+                                         .schema = world.schema,
+                                         .column_count = 1,
+                                         .columns = ids,
+                                         .condition.where = (char[]){"v = '1'"}};
+    assert_int_equal(tablet_scan_open(local->store, local->tablets, &read, &scan, NULL), TG_BEHIND);
+}
+
 static uint32_t stored_groups(void)
 {
     uint32_t count = 0;
@@ -194,6 +211,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_random_histories),
+        cmocka_unit_test_teardown(test_lagging_replica_refuses, close_world),
         cmocka_unit_test_teardown(test_skipping_does_not_uncover_old_rows, close_world),
         cmocka_unit_test_teardown(test_corrupt_summary_is_ignored_and_rebuilt, close_world),
         cmocka_unit_test_teardown(test_summaries_are_deleted, close_world),
