@@ -228,7 +228,7 @@ static bool describe_branches(struct branches *u)
 {
     for (uint32_t i = 0; i < u->statement->select_count && u->ctx->err == 0; i++) {
         const struct dml_select *select = &u->statement->selects[i];
-        struct select_plan plan;
+        struct select_plan plan = {0};
 
         if (select_plan_open(u->ctx, &plan, select, table_of(select, u->tables)))
             unify_columns(u, &plan);

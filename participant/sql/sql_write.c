@@ -231,7 +231,7 @@ static void load(struct write *w, struct msg_sql_reply *reply)
                                          .expected_table = point->table,
                                          .expected_schema = point->schema.id};
     struct tg_errmsg msg = {{0}};
-    struct load_result result;
+    struct load_result result = {0};
 
     snprintf(w->version, sizeof w->version, "%" PRIu64, point->version);
     int err = load_options_parse(header, w, w->label, &options, &msg);

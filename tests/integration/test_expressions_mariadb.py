@@ -137,14 +137,20 @@ def random_select(rng):
     """Returns the kinds of the result columns and a statement whose order is total."""
 
     def expression(kind):
-        text = expand(rng, f"@{kind}", rng.randrange(2))
-        # Grouping by this cast of a DOUBLE, MariaDB can add the NULL group to the one before it.
-        return kind if "sqrt" in text else text
+        return expand(rng, f"@{kind}", rng.randrange(2))
 
     def aggregate(kind):
         forms = ["min({})", "max({})"]
         if kind in "in":
-            forms += ["sum({})", "sum(DISTINCT {})", "count({})", "count(DISTINCT {}, s)", "count(*)", "avg(n)", "sum({}) - min(i)"]
+            forms += [
+                "sum({})",
+                "sum(DISTINCT {})",
+                "count({})",
+                "count(DISTINCT {}, s)",
+                "count(*)",
+                "avg(n)",
+                "sum({}) - min(i)",
+            ]
         return rng.choice(forms).format(expression(kind))
 
     def condition():
@@ -156,6 +162,9 @@ def random_select(rng):
     def select():
         keys = rng.randint(0, len(kinds))
         items = [(expression if i < keys else aggregate)(kind) for i, kind in enumerate(kinds)]
+        if "DISTINCT" in str(items):
+            # MariaDB 10.11 then loses the NULL group of a computed DECIMAL key.
+            items[:keys] = ["n" if kinds[i] == "n" else items[i] for i in range(keys)]
         text = "SELECT DISTINCT " if rng.random() < 0.3 else "SELECT "
         text += ", ".join(f"{item} AS c{i}" for i, item in enumerate(items)) + " FROM d.r"
         if rng.random() < 0.7:
@@ -168,8 +177,13 @@ def random_select(rng):
 
     kinds = rng.choices("inst", k=rng.randint(1, 3))
     text = select() + rng.choice(["", "", f" UNION ALL {select()}", f" UNION {select()}"])
-    order = (f"c{i} {rng.choice(['ASC', 'DESC'])}" for i in rng.sample(range(len(kinds)), len(kinds)))
-    return kinds, f"{text} ORDER BY {', '.join(order)} {rng.choice(['', 'LIMIT 20', 'LIMIT 3, 700'])}"
+    order = (
+        f"c{i} {rng.choice(['ASC', 'DESC'])}" for i in rng.sample(range(len(kinds)), len(kinds))
+    )
+    return (
+        kinds,
+        f"{text} ORDER BY {', '.join(order)} {rng.choice(['', 'LIMIT 20', 'LIMIT 3, 700'])}",
+    )
 
 
 def test_same_select_results(cluster, mariadb):
@@ -195,10 +209,14 @@ def test_same_select_results(cluster, mariadb):
     c.sql(insert)
     differences = []
     for (kinds, text), lines in zip(cases, reference.stdout.split("--next--\n")[1:], strict=True):
-        response = tide.request(c.address(), "POST", "/api/query/internal", json.dumps({"stmt": text}))
+        response = tide.request(
+            c.address(), "POST", "/api/query/internal", json.dumps({"stmt": text})
+        )
         result = json.loads(response.body, parse_float=Decimal)
         assert result["code"] == 0, (text, result)
         ours = [parse(kinds, row) for row in result["data"]["data"]]
         theirs = [parse(kinds, line.split("\t")) for line in lines.splitlines()]
-        differences += [f"{text}: {a}, MariaDB {b}" for a, b in zip_longest(ours, theirs) if a != b][:1]
+        differences += [
+            f"{text}: {a}, MariaDB {b}" for a, b in zip_longest(ours, theirs) if a != b
+        ][:1]
     assert not differences, "\n".join(differences)

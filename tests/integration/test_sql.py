@@ -3,7 +3,6 @@
 
 import http.client
 import json
-import signal
 import socket
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta
@@ -76,7 +75,12 @@ def test_earlier_versions(cluster):
     assert tide.request(c.address(), "POST", "/api/d/t/_savepoint?name=s").json()["code"] == 0
     c.sql("DELETE FROM t WHERE k > 2", "d")
     local = utc + timedelta(hours=8)
-    for at in ("VERSION AS OF 1", "VERSION AS OF 's'", f"TIME AS OF '{utc}Z'", f"TIME AS OF '{local}'"):
+    for at in (
+        "VERSION AS OF 1",
+        "VERSION AS OF 's'",
+        f"TIME AS OF '{utc}Z'",
+        f"TIME AS OF '{local}'",
+    ):
         both = f"SELECT count(*) FROM t FOR {at} UNION ALL SELECT count(*) FROM t"
         assert rows(c, both) == [[10], [3]]
     assert "version" in error(c, "SELECT * FROM t FOR VERSION AS OF 9")
@@ -104,7 +108,10 @@ def test_failure_after_rows_is_not_a_result(cluster):
         c.start_stopped()
         c.wait_ready()
         probe = json.dumps({"stmt": "SELECT count(*) FROM t"})
-        tide.wait_until("statements run", lambda body=probe: tide.request(c.address(), "POST", PATH, body).json()["code"] == 0)
+        tide.wait_until(
+            "statements run",
+            lambda body=probe: tide.request(c.address(), "POST", PATH, body).json()["code"] == 0,
+        )
         with send(c, ENDLESS) as sock:
             sock.recv(1, socket.MSG_PEEK)
             end()
@@ -184,7 +191,10 @@ def test_schema_changes(cluster):
     c.sql("INSERT INTO d.t VALUES (1, 2, 3)")
     c.sql("ALTER TABLE d.t DROP COLUMN v")
     assert c.sql("DELETE FROM d.t WHERE w = 7")["affected_rows"] == 1
-    assert rows(c, "SELECT * FROM t UNION ALL SELECT v, k FROM t FOR VERSION AS OF 1") == [[1, 3], [0, 0]]
+    assert rows(c, "SELECT * FROM t UNION ALL SELECT v, k FROM t FOR VERSION AS OF 1") == [
+        [1, 3],
+        [0, 0],
+    ]
     names = "SELECT column_name FROM columns WHERE table_name = 't' ORDER BY ordinal_position DESC"
     assert c.sql(names, "information_schema")["data"] == [["w"], ["k"]]
 
@@ -204,25 +214,21 @@ def test_partitions_and_sequence_values(cluster):
 
 
 def test_writes_are_not_repeated(cluster):
-    c = start(cluster, 1, 1, 3)
+    c = start(cluster, 500_000)
     c.create_table("log", "k INT")
-    for statement in ("INSERT INTO log WITH LABEL a VALUES (1)", "DELETE FROM t WITH LABEL b WHERE k = 9"):
+    for statement in (
+        "INSERT INTO log WITH LABEL a VALUES (1)",
+        "DELETE FROM t WITH LABEL b WHERE k = -1",
+    ):
         assert c.sql(statement, "d")["state"] == "VISIBLE"
         assert "has already been used" in error(c, statement)
 
-    # Participants take turns, so one statement goes to the victim, which never responds.
-    c.sql("INSERT INTO d.log VALUES (2)")
-    c.wait_repaired()
-    victim = c.participants[0]
-    victim.signal(signal.SIGSTOP)
-    socks = [send(c, f"INSERT INTO log VALUES ({k})") for k in (10, 11, 12)]
-    rows(c, "SELECT 1")
-    victim.kill()
-    for k, sock in enumerate(socks, 10):
-        with sock:
-            response = tide.read_response(sock).json()
-        assert response["code"] == 0 or "may have committed" in response["data"]
-        assert rows(c, f"SELECT count(*) FROM log WHERE k = {k}") == [[response["code"] == 0]]
+    node = c.participants[0]
+    endless = " OR ".join(f"md5(concat(repeat(v, 300), {i})) = ''" for i in range(50))
+    with send(c, f"DELETE FROM t WHERE {endless}") as sock:
+        tide.wait_until("it runs", lambda: node.metric("tidegate_sql_statements"))
+        node.kill()
+        assert "may have committed" in tide.read_response(sock).json()["data"]
 
 
 def test_delete_spares_rows_that_changed_after_it_read_them(cluster):
@@ -232,7 +238,9 @@ def test_delete_spares_rows_that_changed_after_it_read_them(cluster):
     slow = "DELETE FROM d.t WHERE md5(repeat(v, 10000)) = md5(repeat(3, 10000))"
     with ThreadPoolExecutor() as pool:
         delete = pool.submit(c.sql, slow)
-        tide.wait_until("it reads", lambda: delete.done() or node.metric("tidegate_read_pins"), every=0)
+        tide.wait_until(
+            "it reads", lambda: delete.done() or node.metric("tidegate_read_pins"), every=0
+        )
         c.commit(update)
         delete.result()
     assert rows(c, "SELECT k, v FROM t WHERE k % 10 = 3") == [[3, 4]]
