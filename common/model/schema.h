@@ -73,6 +73,13 @@ struct schema_column {
     struct buf initial; /* as in a vector of `type`; owned */
 };
 
+/* See row_ttl.h. All zero if rows do not expire. */
+struct row_ttl {
+    uint32_t column; /* id */
+    uint32_t seconds;
+    int32_t offset; /* of the column's values, in seconds east of UTC */
+};
+
 struct schema {
     uint32_t id;           /* 1 for a new table; increases with each change */
     uint8_t key_model;     /* enum key_model */
@@ -80,6 +87,7 @@ struct schema {
     uint32_t key_count;
     struct schema_column *columns; /* owned */
     uint32_t next_column_id;
+    struct row_ttl ttl;
     bool merge_on_write;
     bool has_sequence; /* so tombstones never expire */
     bool keeps_added;  /* only in a load's copy: its rowsets get RULE_KEEP_ADDED */

@@ -244,5 +244,8 @@ int schema_change_apply(const struct schema_change *change, uint64_t now_us, str
         err = apply_clause(schema, at, clause, now_us, msg);
         applied++;
     }
+    applied += row_ttl_is_given(&change->ttl);
+    if (err == 0)
+        err = row_ttl_apply(&change->ttl, schema, msg);
     return err != 0 || (err = schema_validate(schema, msg)) != 0 ? err : applied;
 }

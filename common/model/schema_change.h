@@ -4,7 +4,7 @@
 #define TG_COMMON_MODEL_SCHEMA_CHANGE_H
 
 #include "common/codec/record.h"
-#include "common/model/schema.h"
+#include "common/model/row_ttl.h"
 
 /* Stored: append only. */
 enum column_action { COLUMN_ADD, COLUMN_DROP, COLUMN_RENAME, COLUMN_MODIFY, COLUMN_COMMENT };
@@ -20,7 +20,9 @@ enum column_action { COLUMN_ADD, COLUMN_DROP, COLUMN_RENAME, COLUMN_MODIFY, COLU
     F(CHARS(NAME_BYTES), new_name)
 RECORD_DECLARE(column_change, COLUMN_CHANGE_FIELDS);
 
-#define SCHEMA_CHANGE_FIELDS(F) F(LIST(RECORD(column_change), count, COLUMNS_MAX), list)
+#define SCHEMA_CHANGE_FIELDS(F)                              \
+    F(LIST(RECORD(column_change), count, COLUMNS_MAX), list) \
+    F(ADDED(RECORD(row_ttl_change)), ttl)
 RECORD_DECLARE(schema_change, SCHEMA_CHANGE_FIELDS);
 
 /* Applies the clauses in order to a copy of a schema that already has its new id. `now_us` is the Unix

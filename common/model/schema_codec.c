@@ -64,7 +64,10 @@ static bool validate_schema(void *record)
     F(RANGE(uint8_t, KEY_DUPLICATE, KEY_AGGREGATE), key_model)         \
     F(RANGE(uint32_t, 0, COLUMN_IDS_MAX), next_column_id)              \
     F(LIST(RECORD(schema_column), column_count, COLUMNS_MAX), columns) \
-    F(ADDED(BOOL), merge_on_write)
+    F(ADDED(BOOL), merge_on_write)                                     \
+    F(ADDED(UINT(uint32_t)), ttl.column)                               \
+    F(ADDED(UINT(uint32_t)), ttl.seconds)                              \
+    F(ADDED(INT(int32_t)), ttl.offset)
 RECORD_DEFINE(schema, SCHEMA_FIELDS, .version = 1, .validate = validate_schema);
 
 void schema_encode(const struct schema *schema, struct buf *out)

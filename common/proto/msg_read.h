@@ -78,7 +78,8 @@ enum version_kind {
     F(UINT(uint64_t), time_us)          /* completion time */                       \
     F(BOOL, replace)                    /* TRUNCATE or overwrite of the table */    \
     F(ADDED(BOOL), replaces_partitions) /* it drops or truncates some partitions */ \
-    F(ADDED(RANGE(enum version_kind, 0, VERSION_SNAPSHOT)), kind)
+    F(ADDED(RANGE(enum version_kind, 0, VERSION_SNAPSHOT)), kind)                   \
+    F(ADDED(BOOL), revives_column) /* it restores a dropped one, which changes every row */
 RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
 
 /* Errors: TG_NOT_FOUND, TG_NOT_YET (no such version yet), TG_FUTURE (more than 500 ms ahead),
@@ -102,7 +103,9 @@ RECORD_DECLARE(read_point_version, READ_POINT_VERSION_FIELDS);
     F(ADDED(UINT(version_t)),                                                                     \
       changes_after)     /* with_changes: changelogs have all later versions */                   \
     F(ADDED(BOOL), more) /* `versions` is truncated */                                            \
-    F(ADDED(RECORD(index_list)), indexes)
+    F(ADDED(RECORD(index_list)), indexes)                                                         \
+    F(ADDED(UINT(uint64_t)), ttl_us) /* the time at which a row TTL is evaluated */               \
+    F(ADDED(BOOL), revives_column)   /* a listed version does; without a list, the range */
 MESSAGE_DECLARE(msg_read_point_reply, MSG_READ_POINT_REPLY_FIELDS);
 
 /* Required before encoding: a zeroed schema is not a valid one. */

@@ -6,6 +6,7 @@
 
 #include "common/model/partition_key.h"
 #include "common/model/period.h"
+#include "common/model/row_ttl.h"
 #include "coordinator/sql/ddl.h"
 #include "coordinator/sql/ddl_index.h"
 #include "coordinator/state/alloc.h"
@@ -149,6 +150,19 @@ static void print_key_properties(const struct schema *schema, struct buf *out)
     }
 }
 
+static void print_ttl(const struct schema *schema, struct buf *out)
+{
+    const struct schema_column *column = row_ttl_column(schema);
+    int minutes = schema->ttl.offset / (schema->ttl.offset < 0 ? -60 : 60);
+
+    if (column == NULL)
+        return;
+    buf_append_str(out, ",\n\"row_ttl.column\" = ");
+    print_string(out, column->name);
+    buf_printf(out, ",\n\"row_ttl.seconds\" = \"%u\",\n\"row_ttl.time_zone\" = \"%c%02d:%02d\"",
+               schema->ttl.seconds, schema->ttl.offset < 0 ? '-' : '+', minutes / 60, minutes % 60);
+}
+
 static void print_properties(const struct table *table, struct buf *out)
 {
     buf_printf(out, "PROPERTIES (\n\"replication_num\" = \"%u\",\n\"write_quorum\" = \"%s\"",
@@ -160,6 +174,7 @@ static void print_properties(const struct table *table, struct buf *out)
         print_string(out, table->dynamic.list[i].value);
     }
     print_key_properties(&table->schema, out);
+    print_ttl(&table->schema, out);
     buf_printf(out, ",\n\"retention_seconds\" = \"%" PRIu64 "\"", table->retention.seconds);
     buf_printf(out, ",\n\"retention_versions\" = \"%" PRIu64 "\"\n)", table->retention.versions);
 }

@@ -114,11 +114,17 @@ static int apply_property(struct sql_lexer *lexer, struct ddl *ddl, const char *
         return ddl_index_parse_bloom_columns(lexer, ddl, value);
     } else if (strncasecmp(name, DYNAMIC_PREFIX, strlen(DYNAMIC_PREFIX)) == 0) {
         return ddl_partition_set_property(lexer, ddl, name, value);
+    } else if (strncasecmp(name, ROW_TTL_PREFIX, strlen(ROW_TTL_PREFIX)) == 0) {
+        struct tg_errmsg reason;
+
+        if (row_ttl_parse(&ddl->change.ttl, name, value, &reason) != 0)
+            return sql_lexer_fail_at(lexer, TG_INVALID, "%s", reason.text);
     } else if (ddl->kind == DDL_ALTER_TABLE) {
-        return sql_lexer_fail_at(lexer, TG_UNSUPPORTED,
-                                 "property '%s' cannot be changed; ALTER TABLE sets "
-                                 "retention_seconds, retention_versions and dynamic_partition.*",
-                                 name);
+        return sql_lexer_fail_at(
+            lexer, TG_UNSUPPORTED,
+            "property '%s' cannot be changed; ALTER TABLE sets "
+            "retention_seconds, retention_versions, row_ttl.* and dynamic_partition.*",
+            name);
     } else if (strcasecmp(name, "replication_num") == 0) {
         if (strlen(value) != 1 || value[0] < '1' || value[0] > '0' + REPLICATION_MAX)
             return sql_lexer_fail_at(lexer, TG_INVALID, "replication_num must be 1 to %d",
@@ -161,6 +167,7 @@ int ddl_table_parse_properties(struct sql_lexer *lexer, struct ddl *ddl)
 {
     char *name = NULL;
     char *value = NULL;
+    bool only_ttl = true;
     uint32_t effective = 0;
 
     sql_lexer_expect(lexer, "(");
@@ -171,6 +178,7 @@ int ddl_table_parse_properties(struct sql_lexer *lexer, struct ddl *ddl)
         if (lexer->err == 0 && sql_lexer_string(lexer, "a property value in quotes", &value) == 0) {
             struct sql_token next = lexer->token;
 
+            only_ttl = only_ttl && strncasecmp(name, ROW_TTL_PREFIX, strlen(ROW_TTL_PREFIX)) == 0;
             lexer->token = start; /* errors point at the name */
             if (apply_property(lexer, ddl, name, value) == 0)
                 lexer->token = next;
@@ -181,6 +189,13 @@ int ddl_table_parse_properties(struct sql_lexer *lexer, struct ddl *ddl)
     }
     free(name);
     free(value);
+    if (lexer->err == 0 && ddl->kind == DDL_ALTER_TABLE && row_ttl_is_given(&ddl->change.ttl)) {
+        ddl->kind = DDL_ALTER_COLUMNS;
+        if (!only_ttl)
+            return sql_lexer_fail_at(
+                lexer, TG_UNSUPPORTED,
+                "row_ttl.* changes the schema; set other properties separately");
+    }
     if (ddl->kind == DDL_ALTER_TABLE && ddl->index[0] != '\0') {
         ddl->kind = DDL_SET_BLOOM_FILTERS;
         if (effective > 1)
@@ -287,6 +302,7 @@ int ddl_table_parse(struct sql_lexer *lexer, struct ddl *ddl)
     if (ddl_column_resolve_rules(lexer, schema, ddl->sequence_column) != 0)
         return lexer->err;
     if (schema_validate(schema, &reason) != 0 ||
+        row_ttl_apply(&ddl->change.ttl, schema, &reason) != 0 ||
         ddl_index_resolve(&ddl->indexes, schema, &reason) != 0)
         return sql_lexer_fail_at(lexer, TG_INVALID, "%s", reason.text);
     if (ddl->distribution_count == 0)

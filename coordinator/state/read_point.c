@@ -166,6 +166,20 @@ static version_t next_readable(const struct table_retention *retention, version_
     return next;
 }
 
+/* Whether `version` has a column that was dropped at `before`. Its values are new to a consumer. */
+static bool revives_column(const struct table *table, version_t before, version_t version)
+{
+    if (before >= table->history.narrowed)
+        return false;
+    const struct schema *old = table_schema_at(table, before);
+    const struct schema *schema = table_schema_at(table, version);
+    for (uint32_t i = 0; schema != old && i < schema->column_count; i++)
+        if (schema->columns[i].id < old->next_column_id &&
+            schema_find_id(old, schema->columns[i].id) < 0)
+            return true;
+    return false;
+}
+
 static int fill_versions(const struct table *table, struct msg_read_point_reply *reply)
 {
     uint64_t max = MIN(reply->version - reply->after, READ_VERSIONS_MAX);
@@ -177,7 +191,10 @@ static int fill_versions(const struct table *table, struct msg_read_point_reply 
     while (version < reply->version && reply->version_count < max) {
         struct read_point_version *entry = &reply->versions[reply->version_count++];
 
-        entry->version = version = next_readable(&table->retention, version);
+        entry->version = next_readable(&table->retention, version);
+        entry->revives_column = revives_column(table, version, entry->version);
+        reply->revives_column |= entry->revives_column;
+        version = entry->version;
         entry->time_us = table_version_time(table, version);
         if (version <= reply->changes_after)
             entry->kind = VERSION_SNAPSHOT;
@@ -231,7 +248,7 @@ static int fill_partition(const struct table *table, const struct partition *par
         if (mark_replacement(reply, partition->truncations[i]))
             partition_add_truncation(copy, partition->truncations[i]);
     /* Tablets are most of the response, and a feed usually needs those of few partitions. */
-    bool is_unchanged = with_changes && partition->dropped == 0 &&
+    bool is_unchanged = with_changes && !reply->revives_column && partition->dropped == 0 &&
                         MAX(partition->written, partition->changed) <= reply->after;
     if (table->partitions.kind != PARTITION_NONE && (partition->written == 0 || is_unchanged))
         copy->bucket_count = 0;
@@ -265,6 +282,13 @@ static int fill_table(const struct table *table, bool with_changes,
     return 0;
 }
 
+static uint64_t time_of_read(const struct read_bound *bound, uint64_t version_us, uint64_t now_us)
+{
+    if (bound->at == READ_TIME)
+        return bound->value;
+    return bound->at == READ_LATEST ? now_us : version_us;
+}
+
 int catalog_read_point(const struct state *state, const struct msg_read_point *message,
                        uint64_t now_us, struct msg_read_point_reply *reply, struct tg_errmsg *msg)
 {
@@ -287,6 +311,8 @@ int catalog_read_point(const struct state *state, const struct msg_read_point *m
                            reply->after, reply->version);
         if (message->listing != READ_LIST_NONE)
             err = fill_versions(table, reply);
+        else
+            reply->revives_column = revives_column(table, reply->after, reply->version);
     } else {
         reply->after = MIN(table->retention.horizon, reply->version);
     }
@@ -296,5 +322,7 @@ int catalog_read_point(const struct state *state, const struct msg_read_point *m
                                    reply->version, &reply->schema, msg);
     if (err == 0)
         err = fill_table(table, message->with_changes, reply);
+    if (reply->schema.ttl.seconds > 0)
+        reply->ttl_us = time_of_read(&message->bound, reply->time_us, now_us);
     return err != TG_NOMEM ? err : tg_fail(msg, err, "%s", tg_strerror(err));
 }

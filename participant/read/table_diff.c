@@ -197,7 +197,7 @@ static void choose_tablets(struct merge *m)
             partition++;
         bool before = add_tablet(&m->before, partition, tablet);
         bool after = add_tablet(&m->after, partition, tablet);
-        m->only_written[tablet] = has_changelog && before && after;
+        m->only_written[tablet] = has_changelog && !m->diff->all_differ && before && after;
     }
 }
 
@@ -241,7 +241,7 @@ static int compare_images(struct merge *m)
 {
     int err = 0;
 
-    if (!rows_equal(&m->before, &m->after))
+    if (m->diff->all_differ || !rows_equal(&m->before, &m->after))
         err = m->change(m->data, buf_slice(&m->after.key), current(&m->before), current(&m->after));
     return err != 0 ? err : advance_both(m);
 }
@@ -341,6 +341,7 @@ static int compare_multisets(struct merge *m)
 static int merge_sides(struct merge *m)
 {
     const struct table_read *read = &m->diff->read;
+    const bool duplicate = read->point->schema.key_model == KEY_DUPLICATE;
 
     choose_tablets(m);
     int err = seek(m, &m->before, read->from);
@@ -351,9 +352,9 @@ static int merge_sides(struct merge *m)
 
         if (m->before.key.len == 0 || m->after.key.len == 0)
             order = -order; /* the end comes last */
-        if (order != 0)
-            err = report(m, order < 0 ? &m->before : &m->after);
-        else if (read->point->schema.key_model == KEY_DUPLICATE)
+        if (order != 0 || (duplicate && m->diff->all_differ))
+            err = report(m, order <= 0 ? &m->before : &m->after);
+        else if (duplicate)
             err = compare_multisets(m);
         else
             err = compare_images(m);

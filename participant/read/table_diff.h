@@ -13,6 +13,7 @@ struct table_diff {
      * one of changes, and span both versions. */
     struct table_read read;
     version_t before, after;
+    bool all_differ;            /* also report the rows that are equal */
     struct read_filter *filter; /* rows that it rejects count as absent; may be NULL */
 };
 

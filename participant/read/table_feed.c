@@ -270,6 +270,7 @@ static int write_difference(struct table_feed *f, const char *action, bool only_
     struct table_diff diff = {.read = read_of(f, &f->images, only_written),
                               .before = f->before,
                               .after = f->version->version,
+                              .all_differ = f->version->revives_column,
                               .filter = f->images.filter};
     int err = check_token(f, TOKEN_KEY);
 
@@ -340,7 +341,8 @@ int table_feed_write_version(struct table_feed *f, uint32_t index)
 static int write_net(struct table_feed *f)
 {
     const struct read_point_version end = {.version = f->point->version,
-                                           .time_us = f->point->time_us};
+                                           .time_us = f->point->time_us,
+                                           .revives_column = f->point->revives_column};
 
     f->before = f->point->after;
     f->version = &end;

@@ -7,6 +7,7 @@
 #include "common/base/check.h"
 #include "common/expr/schema_program.h"
 #include "common/expr/sql_print.h"
+#include "common/model/row_ttl.h"
 
 static bool may_match(const struct partition *partition, const struct value_ranges *values)
 {
@@ -86,12 +87,13 @@ static int keep_tablets(const struct msg_read_point_reply *point,
     return err;
 }
 
-static int prune(struct schema_program *p, const struct read_request *request,
-                 const struct msg_read_point_reply *point, struct read_terms *terms)
+static int prune(struct schema_program *p, const struct sql_node *where,
+                 const struct read_request *request, const struct msg_read_point_reply *point,
+                 struct read_terms *terms)
 {
     const struct partition_map *map = &point->partitions;
     const struct expr *condition =
-        expr_bind_predicate(p->program, request->where.root, schema_program_resolve, p);
+        expr_bind_predicate(p->program, where, schema_program_resolve, p);
     struct value_ranges partition_values, bucket_values = {0};
     int err =
         schema_program_ranges(p, condition, map->columns, map->column_count, &partition_values);
@@ -106,12 +108,12 @@ static int prune(struct schema_program *p, const struct read_request *request,
     return err;
 }
 
-static int print_condition(const struct read_request *request, struct read_condition *condition,
-                           struct tg_errmsg *msg)
+static int print_condition(const struct sql_node *where, const struct read_request *request,
+                           struct read_condition *condition, struct tg_errmsg *msg)
 {
     struct buf text = BUF_INIT;
 
-    sql_print(request->where.root, NULL, NULL, &text);
+    sql_print(where, NULL, NULL, &text);
     buf_append_u8(&text, 0);
     condition->where = (char *)text.data;
     condition->now_us = request->now_us;
@@ -122,20 +124,54 @@ static int print_condition(const struct read_request *request, struct read_condi
     return text.err;
 }
 
-int where_prune(const struct read_request *request, const struct msg_read_point_reply *point,
-                struct read_terms *terms, struct tg_errmsg *msg)
+static int apply_condition(const struct sql_node *where, const struct read_request *request,
+                           const struct msg_read_point_reply *point, struct read_terms *terms,
+                           struct tg_errmsg *msg)
 {
     struct schema_program program;
 
-    if (!request->ignore_indexes && (request->where.root != NULL || request->kind == READ_GET))
+    if (!request->ignore_indexes && (where != NULL || request->kind == READ_GET))
         terms->condition.indexes = point->indexes;
-    if (request->where.root == NULL)
+    if (where == NULL)
         return 0;
     int err = schema_program_open(&program, &point->schema,
                                   &(struct expr_env){&request->zone, request->now_us, NULL});
-    if (err == 0 && (err = prune(&program, request, point, terms)) != 0 &&
+    if (err == 0 && (err = prune(&program, where, request, point, terms)) != 0 &&
         expr_program_error(program.program, msg) != 0)
         tg_wrap(msg, err, "parameter where");
     schema_program_close(&program);
-    return err != 0 ? err : print_condition(request, &terms->condition, msg);
+    return err != 0 ? err : print_condition(where, request, &terms->condition, msg);
+}
+
+/* The request's condition, for the rows that have not expired. */
+static int add_ttl(const struct read_request *request, const struct msg_read_point_reply *point,
+                   struct sql_tree *tree, struct tg_errmsg *msg)
+{
+    struct buf text = BUF_INIT;
+
+    buf_append_u8(&text, '(');
+    row_ttl_print_condition(&point->schema, point->ttl_us, &text);
+    if (request->where.root != NULL) {
+        buf_append_str(&text, ") AND (");
+        sql_print(request->where.root, NULL, NULL, &text);
+    }
+    buf_append_u8(&text, ')');
+    const char *condition = buf_cstr(&text);
+    int err = condition != NULL ? sql_parse_expression(condition, NULL, tree, msg) : TG_NOMEM;
+    buf_close(&text);
+    return err;
+}
+
+int where_prune(const struct read_request *request, const struct msg_read_point_reply *point,
+                struct read_terms *terms, struct tg_errmsg *msg)
+{
+    struct sql_tree tree = {0};
+
+    if (row_ttl_column(&point->schema) == NULL)
+        return apply_condition(request->where.root, request, point, terms, msg);
+    int err = add_ttl(request, point, &tree, msg);
+    if (err == 0)
+        err = apply_condition(tree.root, request, point, terms, msg);
+    sql_tree_close(&tree);
+    return err;
 }

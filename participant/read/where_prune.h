@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Prepares the where= condition of a read of rows: which tablets can match, and what their replicas
- * evaluate. Pure. */
+ * evaluate. A row TTL is added to it. Pure. */
 #ifndef TG_PARTICIPANT_READ_WHERE_PRUNE_H
 #define TG_PARTICIPANT_READ_WHERE_PRUNE_H
 

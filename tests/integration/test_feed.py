@@ -73,22 +73,25 @@ def clean(t, keep):
 def make_history(t, model, random):
     """Returns the rows of each version."""
 
-    def replace_partition():
-        t.c.sql("ALTER TABLE t DROP PARTITION q", "d")
-        t.c.sql("ALTER TABLE t ADD PARTITION q VALUES LESS THAN (99)", "d")
+    def latest():
+        return int(fetch(t.c, "t/_scan")[1]["x-tidegate-version"])
 
     steps = [
-        replace_partition,
+        lambda: t.c.sql("ALTER TABLE t DROP PARTITION q", "d"),
         lambda: t.c.sql("TRUNCATE TABLE t", "d"),
         lambda: t.c.sql("TRUNCATE TABLE t PARTITION (p)", "d"),
+        lambda: load_some(t, model, random, {"overwrite": "true"}),
+        lambda: load_some(t, model, random, {"overwrite": "true", "partitions": "p"}, keys=8),
+        lambda: t.c.sql("ALTER TABLE t MODIFY COLUMN a BIGINT" + " SUM" * (model == "aggregate"), "d"),
+        *[lambda: t.call(f"_restore?version={random.randint(1, latest())}", method="POST")] * 3,
     ]
     for step in random.sample(steps, len(steps)):
         load_some(t, model, random)
         load_some(t, model, random)
         step()
+        t.c.sql("ALTER TABLE t ADD PARTITION IF NOT EXISTS q VALUES LESS THAN (99)", "d")
     load_some(t, model, random)
-    last = int(fetch(t.c, "t/_scan")[1]["x-tidegate-version"])
-    return [t.rows(f"_scan?version={v}") for v in range(last + 1)]
+    return [t.rows(f"_scan?version={v}") for v in range(latest() + 1)]
 
 
 @pytest.mark.parametrize("model", MODELS)
@@ -170,6 +173,34 @@ def test_commit_order_and_commands(cluster):
         fetch(c, f"{path}&token={token}", status=400)
     token = fetch(c, "t/_changes?after=1&limit=1")[1]["x-tidegate-token"]
     fetch(c, f"t/_changes?mode=cdc&token={token}", status=400)
+
+
+def test_schema_changes_and_restore(cluster):
+    c = cluster(1, 1)
+    t = Table(c, "t", "a INT", "UNIQUE", MERGE_ON_WRITE, HALVES)
+    t.load("k,a", [(1, 0), (9, 0)])
+    update = t.load("k,a", [(1, 2)], PARTIAL | {"two_phase_commit": "true"})
+    c.sql("ALTER TABLE t ADD COLUMN c INT DEFAULT 4", "d")
+    t.load("k,a,c", [(1, 1, 5)])
+    c.commit(update)
+    assert t.changes("1&mode=cdc&before=false") == [("update", 1, 1, 5), ("update", 1, 2, 5)]
+    assert t.changes("1&mode=net&before=true") == [("update_before", 1, 0, 4), ("update_after", 1, 2, 5)]
+
+    c.sql("ALTER TABLE t DROP COLUMN c", "d")
+    t.load("k,a", [(2, 2)])
+    token = fetch(c, "t/_changes?after=0")[1]["x-tidegate-token"]
+    t.call("_restore?version=4", method="POST")
+    for _ in range(2):
+        assert [row[2:] for row in t.rows(f"_changes?token={token}")] == [
+            ("upsert", "restore", 1, 2, 5),
+            ("delete", "restore", 2, 2, 4),
+            ("upsert", "restore", 9, 0, 4),
+        ]
+        assert t.changes("5&mode=keys") == [("update", 1), ("update", 9)]
+        assert t.changes("4&mode=net") == []
+        t.call("_compact", method="POST")
+        c.participants[0].stop()
+        c.participants[0].start()
 
 
 def test_large_keys(cluster):

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "common/proto/msg_read.h"
+#include "coordinator/state/database_point.h"
 #include "coordinator/state/read_point.h"
 #include "tests/lib/state_builder.h"
 
@@ -266,6 +267,35 @@ static void test_long_change_range_is_truncated(void **state)
     for (uint64_t i = 0; i < count; i += 997)
         assert_int_equal(table_version_at(table, table->created_us + 1 + i), i + 1);
     assert_int_equal(table_version_at(table, UINT64_MAX), count);
+
+    struct msg_read_point message = {.db = "d", .with_changes = true, .after.at = READ_EARLIEST};
+    struct msg_read_database_reply reply = {0};
+    assert_int_equal(catalog_database_point(&b->state, &message, &reply, NULL), 0);
+    assert_true(reply.more && !reply.tables[0].point.more);
+    assert_int_equal(reply.until_us, reply.tables[0].point.time_us);
+    msg_read_database_reply_close(&reply);
+}
+
+static void test_ttl_is_evaluated_at_the_time_of_the_read(void **state)
+{
+    struct state_builder *b = *state;
+    struct table *table = state_builder_find(b, "d", "t");
+    table->schema.ttl.seconds = 1;
+    state_builder_load(b, "d", "t", "a");
+    uint64_t loaded = table_version_time(table, 1);
+    const uint64_t times[] = {
+        [READ_LATEST] = loaded + 9, [READ_VERSION] = loaded, [READ_TIME] = loaded - 1};
+    for (int at = READ_LATEST; at <= READ_TIME; at++) {
+        struct msg_read_point message = {
+            .db = "d",
+            .table = "t",
+            .bound = {.at = (enum read_at)at, .value = at == READ_TIME ? times[at] : 1}};
+        struct msg_read_point_reply reply;
+        msg_read_point_reply_init(&reply);
+        assert_int_equal(catalog_read_point(&b->state, &message, loaded + 9, &reply, NULL), 0);
+        assert_int_equal(reply.ttl_us, times[at]);
+        msg_read_point_reply_close(&reply);
+    }
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
@@ -279,6 +309,7 @@ int main(void)
         TEST(test_unknown_names_fail),
         TEST(test_required_versions_and_replica_order),
         TEST(test_truncate_keeps_history),
+        TEST(test_ttl_is_evaluated_at_the_time_of_the_read),
         TEST(test_long_change_range_is_truncated),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "participant/read/feed.h"
 #include "participant/read/row_tally.h"
 #include "participant/read/table_diff.h"
 #include "tests/lib/read_node.h"
@@ -129,6 +130,43 @@ static void test_truncate_deletes_unwritten_keys(void **state)
     close_table(&f);
 }
 
+static void keep_token(void *data, const struct msg_read_point_reply *point, const char *token)
+{
+    (void)point;
+    buf_clear(data);
+    buf_append_str(data, token);
+}
+
+static void test_database_page_ends_with_a_transaction(void **state)
+{
+    static const struct read_request request = {.kind = READ_CHANGES,
+                                                .of_database = true,
+                                                .mode = FEED_CDC,
+                                                .limit = 1,
+                                                .format = RESULT_CSV};
+    struct read_point_table tables[] = {{.name = "a"}, {.name = "b"}};
+    struct msg_read_database_reply point = {
+        .database = 9, .until_us = read_table_time(3), .table_count = 2, .tables = tables};
+    struct buf token = BUF_INIT;
+    struct read_sink sink = {.describe = keep_token, .data = &token};
+    struct fixture f;
+
+    (void)state;
+    open_table(&f, true);
+    read_table_load(&f.table, few, 3, 2, BOTH);
+    read_table_load(&f.table, few, 4, 2, BOTH);
+    read_table_point(&f.table, 3, 1, &tables[0].point);
+    tables[1].point = tables[0].point;
+    assert_int_equal(
+        feed_run_database(&f.nodes[0].context, &request, &point, &sink, &f.text, NULL, NULL), 0);
+    assert_string_equal(buf_cstr(&f.text), "\"a\",2,2000,update,2,b\n\"a\",2,2000,insert,7,c\n"
+                                           "\"b\",2,2000,update,2,b\n\"b\",2,2000,insert,7,c\n");
+    assert_string_equal(buf_cstr(&token), "3.9.2000");
+    msg_read_point_reply_close(&tables[0].point);
+    buf_close(&token);
+    close_table(&f);
+}
+
 /* Row i occurs i % 3 times before and i % 4 times after. */
 static void test_tally_is_exact_in_little_memory(void **state)
 {
@@ -162,6 +200,7 @@ int main(void)
         cmocka_unit_test(test_small_load_reads_only_its_blocks),
         cmocka_unit_test(test_lagging_replica_serves_neither_side),
         cmocka_unit_test(test_truncate_deletes_unwritten_keys),
+        cmocka_unit_test(test_database_page_ends_with_a_transaction),
         cmocka_unit_test(test_tally_is_exact_in_little_memory),
     };
 

@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Row TTL (docs/retention.md#row-ttl). It is part of the schema, so each version keeps its own. Pure. */
+#ifndef TG_COMMON_MODEL_ROW_TTL_H
+#define TG_COMMON_MODEL_ROW_TTL_H
+
+#include "common/codec/record.h"
+#include "common/model/schema.h"
+
+#define ROW_TTL_PREFIX "row_ttl."
+
+/* The properties that a statement gives. */
+#define ROW_TTL_CHANGE_FIELDS(F)                       \
+    F(CHARS(NAME_BYTES), column) /* "" if not given */ \
+    F(BOOL, has_seconds)                               \
+    F(UINT(uint32_t), seconds) /* 0 removes the TTL */ \
+    F(BOOL, has_offset)                                \
+    F(INT(int32_t), offset)
+RECORD_DECLARE(row_ttl_change, ROW_TTL_CHANGE_FIELDS);
+
+/* `name` starts with ROW_TTL_PREFIX. Returns 0 or TG_INVALID. */
+int row_ttl_parse(struct row_ttl_change *change, const char *name, const char *value,
+                  struct tg_errmsg *msg);
+bool row_ttl_is_given(const struct row_ttl_change *change);
+/* Applies the change, which may be empty, and checks the TTL against the columns. Returns 0 or
+ * TG_INVALID. */
+int row_ttl_apply(const struct row_ttl_change *change, struct schema *schema,
+                  struct tg_errmsg *msg);
+
+/* NULL if there is no TTL. */
+const struct schema_column *row_ttl_column(const struct schema *schema);
+/* Appends an SQL condition for the rows that have not expired at a Unix time. There must be a TTL. */
+void row_ttl_print_condition(const struct schema *schema, uint64_t time_us, struct buf *out);
+
+#endif

@@ -1,0 +1,48 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Row TTL (docs/retention.md#row-ttl)."""
+
+from datetime import datetime, timedelta
+
+import pytest
+from test_feed import fetch
+from test_key_models import Table
+
+
+@pytest.mark.parametrize("model", ["DUPLICATE", "UNIQUE", "AGGREGATE"])
+def test_rows_expire_at_the_time_of_the_read(cluster, model):
+    c = cluster(1, 1)
+    ttl = {"row_ttl.column": "seen", "row_ttl.seconds": 60, "row_ttl.time_zone": "-03:30"}
+    t = Table(c, "t", "seen DATETIME(6)" + " MAX" * (model == "AGGREGATE"), model, ttl)
+
+    def keys(route):
+        return sorted(row[0] for row in t.rows(route))
+
+    def completed():
+        return int(fetch(c, "t/_scan")[1]["x-tidegate-as-of"])
+
+    def expiring(us):
+        return datetime(1970, 1, 1) + timedelta(hours=-3.5, seconds=-60, microseconds=us)
+
+    # Row k expires k steps after the table was created; one of them does so just after the load.
+    created, step = completed(), 10000
+    ends = {k: created + k * step for k in range(6000)}
+    t.load("", [(-1, None), *((k, expiring(end)) for k, end in ends.items())])
+    k = (completed() - created) // step + 1
+    alive = [-1, *range(k, len(ends))]
+    assert keys(f"_get?key={k}&as_of={ends[k]}") == []
+    assert keys(f"_get?key={k}") == []
+    assert keys(f"_scan?columns=k&as_of={ends[k] - 1}") == alive
+    assert keys("_range?version=1&where=k%3D0+or+k%3E0&limit=1") == [k]
+    assert len(t.changes("0&mode=net")) == len(ends) + 1
+
+    c.sql("ALTER TABLE t DROP COLUMN seen", "d", fails=True)
+    for bad in ("column'='k", "seconds'='-1", "seconds'='9999999999", "seconds'='1','retention_versions'='2"):
+        c.sql(f"ALTER TABLE t SET ('row_ttl.{bad}')", "d", fails=True)
+    c.sql("ALTER TABLE t RENAME COLUMN seen `last seen`", "d")
+    assert keys("_get?key=0") == []
+    for seconds in (2**32 - 1, 0):  # the first reaches back before 1970
+        c.sql(f"ALTER TABLE t SET ('row_ttl.seconds' = '{seconds}')", "d")
+        assert keys("_scan") == [-1, *ends]
+    assert keys("_scan?version=1") == alive
+    t.call("_restore?version=1", method="POST")
+    assert keys("_get?key=0") == []
