@@ -5,11 +5,14 @@ import json
 from collections import Counter
 
 import pytest
+
 import tide
 from test_key_models import MERGE_ON_WRITE, PARTIAL, SEQUENCE_COL, SIGN, Table
 
 KEYS = 16
-HALVES = "PARTITION BY RANGE(k) (PARTITION p VALUES LESS THAN (8), PARTITION q VALUES LESS THAN (99))"
+HALVES = (
+    "PARTITION BY RANGE(k) (PARTITION p VALUES LESS THAN (8), PARTITION q VALUES LESS THAN (99))"
+)
 MODELS = {
     "duplicate": ("a INT, s INT", "DUPLICATE", {}),
     "unique": ("a INT, s INT", "UNIQUE", {}),
@@ -48,14 +51,22 @@ def difference(old, new, version, keyed):
     updated = {row[0] for row in removed} & {row[0] for row in added} if keyed else ()
     return [
         (version, ops[row[0] in updated], *row)
-        for rows, ops in ((removed, ("delete", "update_before")), (added, ("insert", "update_after")))
+        for rows, ops in (
+            (removed, ("delete", "update_before")),
+            (added, ("insert", "update_after")),
+        )
         for row in rows.elements()
     ]
 
 
 def load_some(t, model, random, headers=None, keys=KEYS):
     rows = [
-        (random.randrange(keys), random.choice([None, 0, 1]), random.randrange(3), random.randrange(4) // 3)
+        (
+            random.randrange(keys),
+            random.choice([None, 0, 1]),
+            random.randrange(3),
+            random.randrange(4) // 3,
+        )
         for _ in range(random.randint(1, 20))
     ]
     if model == "sequence" and not headers and random.random() < 0.3:
@@ -82,7 +93,9 @@ def make_history(t, model, random):
         lambda: t.c.sql("TRUNCATE TABLE t PARTITION (p)", "d"),
         lambda: load_some(t, model, random, {"overwrite": "true"}),
         lambda: load_some(t, model, random, {"overwrite": "true", "partitions": "p"}, keys=8),
-        lambda: t.c.sql("ALTER TABLE t MODIFY COLUMN a BIGINT" + " SUM" * (model == "aggregate"), "d"),
+        lambda: t.c.sql(
+            "ALTER TABLE t MODIFY COLUMN a BIGINT" + " SUM" * (model == "aggregate"), "d"
+        ),
         *[lambda: t.call(f"_restore?version={random.randint(1, latest())}", method="POST")] * 3,
     ]
     for step in random.sample(steps, len(steps)):
@@ -109,7 +122,9 @@ def test_changes_match_the_versions(cluster, model):
 
     def read(path, after):
         whole = fetch(c, f"t/{path}&after={after}", random.randrange(3))[0]
-        assert sum(pages(c, f"t/{path}&limit={random.randint(2, 9)}", f"after={after}"), []) == whole
+        assert (
+            sum(pages(c, f"t/{path}&limit={random.randint(2, 9)}", f"after={after}"), []) == whole
+        )
         return brief(whole)
 
     def check(path, versions, selects=lambda row: True):
@@ -143,7 +158,9 @@ def test_changes_match_the_versions(cluster, model):
 def test_commit_order_and_commands(cluster):
     c = cluster(1, 1)
     precommit = PARTIAL | {"two_phase_commit": "true"}
-    t = Table(c, "t", "a INT, b INT DEFAULT 7, s INT", "UNIQUE", MERGE_ON_WRITE | {SEQUENCE_COL: "s"})
+    t = Table(
+        c, "t", "a INT, b INT DEFAULT 7, s INT", "UNIQUE", MERGE_ON_WRITE | {SEQUENCE_COL: "s"}
+    )
     t.load("k,a,b,s", [(1, 1, 1, 1), (3, 3, 3, 3)])
     t.call("_savepoint?name=first", method="POST")
     revives, loses = t.load("k,a", [(1, 2)], precommit), t.load("k,a,s", [(2, 2, 5)], precommit)
@@ -152,7 +169,9 @@ def test_commit_order_and_commands(cluster):
     c.commit(loses)
 
     def tool(command, *args):
-        return tide.run("tidegate", command, "--url", c.address(), "-D", "d", "-t", "t", *args).splitlines()
+        return tide.run(
+            "tidegate", command, "--url", c.address(), "-D", "d", "-t", "t", *args
+        ).splitlines()
 
     changes = [(2, "delete", 1, 1, 1, 1), (2, "insert", 2, 9, 9, 8), (3, "insert", 1, 2, 7, 1)]
     assert brief(map(json.loads, tool("changes", "--mode", "cdc", "--after", 1))) == changes
@@ -184,7 +203,10 @@ def test_schema_changes_and_restore(cluster):
     t.load("k,a,c", [(1, 1, 5)])
     c.commit(update)
     assert t.changes("1&mode=cdc&before=false") == [("update", 1, 1, 5), ("update", 1, 2, 5)]
-    assert t.changes("1&mode=net&before=true") == [("update_before", 1, 0, 4), ("update_after", 1, 2, 5)]
+    assert t.changes("1&mode=net&before=true") == [
+        ("update_before", 1, 0, 4),
+        ("update_after", 1, 2, 5),
+    ]
 
     c.sql("ALTER TABLE t DROP COLUMN c", "d")
     t.load("k,a", [(2, 2)])

@@ -4,6 +4,7 @@
 from datetime import datetime, timedelta
 
 import pytest
+
 from test_feed import fetch
 from test_key_models import Table
 
@@ -33,10 +34,16 @@ def test_rows_expire_at_the_time_of_the_read(cluster, model):
     assert keys(f"_get?key={k}") == []
     assert keys(f"_scan?columns=k&as_of={ends[k] - 1}") == alive
     assert keys("_range?version=1&where=k%3D0+or+k%3E0&limit=1") == [k]
+    assert c.sql(f"SELECT k FROM t WHERE k = {k}", "d")["data"] == []
     assert len(t.changes("0&mode=net")) == len(ends) + 1
 
     c.sql("ALTER TABLE t DROP COLUMN seen", "d", fails=True)
-    for bad in ("column'='k", "seconds'='-1", "seconds'='9999999999", "seconds'='1','retention_versions'='2"):
+    for bad in (
+        "column'='k",
+        "seconds'='-1",
+        "seconds'='9999999999",
+        "seconds'='1','retention_versions'='2",
+    ):
         c.sql(f"ALTER TABLE t SET ('row_ttl.{bad}')", "d", fails=True)
     c.sql("ALTER TABLE t RENAME COLUMN seen `last seen`", "d")
     assert keys("_get?key=0") == []
