@@ -20,6 +20,7 @@
 #include "common/base/random.h"
 #include "common/net/fd_limit.h"
 #include "participant/api/api.h"
+#include "participant/api/rebucketer.h"
 #include "participant/api/rpc_handlers.h"
 #include "participant/compact/compactor.h"
 #include "participant/index/indexer.h"
@@ -53,6 +54,7 @@ struct participant {
     struct scrubber *scrubber;
     struct compactor *compactor;
     struct indexer *indexer;
+    struct rebucketer rebucketer;
     struct tablet_reader_pool *readers;
     struct sql_service *sql;
     struct read_pins pins;
@@ -170,6 +172,8 @@ static void on_heartbeat_response(void *data, struct msg_heartbeat_reply *reply)
         compactor_on_heartbeat_response(p->compactor, reply);
     indexer_on_heartbeat_response(p->indexer, reply);
     read_pins_set_epoch(&p->pins, reply->read_epoch);
+    if (!p->stopping)
+        rebucketer_offer(&p->rebucketer, &reply->rebucket);
     rowset_store_set_low_water(p->store, reply->txn_low_water);
     if (reply->coordinator_count > 0)
         known_coordinators_set(&p->known, reply->coordinators, reply->coordinator_count);
@@ -292,6 +296,8 @@ static int open_workers(struct participant *p, struct tg_errmsg *msg)
         .store = p->store, .tablets = p->tablets, .peers = p->peers, .identity = &p->identity};
     int err = gc_open(p->store, p->tablets, &p->gc);
 
+    p->rebucketer =
+        (struct rebucketer){.leader = p->coordinators, .pins = &p->pins, .reader = context};
     if (err == 0)
         err = open_clones(p);
     if (err == 0)
@@ -458,6 +464,9 @@ static void refresh_metrics(void *data)
     refresh_compaction_metrics(p);
     indexer_refresh_metrics(p->indexer);
     sql_service_update_metrics(p->sql);
+    metric_set_count(
+        metric_counter("tidegate_rebucketed_rows_total", "rows copied into new buckets", NULL, 0),
+        p->rebucketer.rows);
     struct scrubber_state scrub;
     scrubber_get_state(p->scrubber, &scrub);
     metric_set_count(metric_counter("tidegate_scrub_passes", "completed scrub passes", NULL, 0),
@@ -504,6 +513,7 @@ static int open_servers(struct participant *p, struct tg_errmsg *msg)
         .gc = p->gc,
         .identity = &p->identity,
     };
+    p->rebucketer.loads = p->handlers.loads;
     p->api.refresh_metrics = refresh_metrics;
     p->api.refresh_data = p;
     int err = rpc_server_open(p->loop, &rpc, rpc_handlers_dispatch, &p->handlers, &p->rpc, msg);

@@ -19,6 +19,7 @@ int cli_history(int argc, char **argv);
 int cli_changes(int argc, char **argv);
 int cli_timeline(int argc, char **argv);
 int cli_show(int argc, char **argv);
+int cli_recluster(int argc, char **argv);
 int cli_compact(int argc, char **argv);
 int cli_clean(int argc, char **argv);
 int cli_restore(int argc, char **argv);

@@ -14,6 +14,7 @@ struct request {
     const char *name, *version, *ttl, *keep, *wait_ms;
     const char *savepoint, *as_of, *if_version;
     bool dry_run, force, json;
+    const char *partition, *buckets;
     void (*print)(const struct json_value *data);
 };
 
@@ -122,6 +123,8 @@ static int send_request(struct client *client, const struct request *request)
     cli_parameter(&target, "force", request->force ? "true" : NULL);
     cli_parameter(&target, "ttl", request->ttl);
     cli_parameter(&target, "keep", request->keep);
+    cli_parameter(&target, "partition", request->partition);
+    cli_parameter(&target, "buckets", request->buckets);
     cli_parameter(&target, "wait_ms", request->wait_ms);
     cli_parameter(&target, "dry_run", request->dry_run ? "true" : NULL);
     const char *path = buf_cstr(&target);
@@ -193,6 +196,24 @@ int cli_compact(int argc, char **argv)
     const struct cli_usage usage = {
         "tidegate compact --db NAME --table NAME",
         "Flushes and merges the table on every replica now. The results of reads do not change.",
+        flags, sizeof flags / sizeof flags[0]};
+
+    return run(&usage, argc, argv, &request);
+}
+
+int cli_recluster(int argc, char **argv)
+{
+    struct request request = {
+        .connect = CLI_CONNECT_INIT, .route = "_cluster", .method = "POST", .print = print_job};
+    const struct cli_flag flags[] = {
+        {"partition", 0, CLI_TEXT, &request.partition, 0, "NAME", "partition (default: all)"},
+        {"buckets", 0, CLI_TEXT, &request.buckets, 0, "N", "redistribute the rows over N buckets"},
+        {"wait-ms", 0, CLI_TEXT, &request.wait_ms, 0, "MS", WAIT_HELP},
+        TABLE_FLAGS(request)};
+    const struct cli_usage usage = {
+        "tidegate recluster --db NAME --table NAME [--partition NAME] [--buckets N]",
+        "Rewrites the table into fully sorted runs, including its bulk loads. With --buckets it\n"
+        "creates a version with the same rows, and fails if a load writes the partition meanwhile.",
         flags, sizeof flags / sizeof flags[0]};
 
     return run(&usage, argc, argv, &request);

@@ -35,6 +35,7 @@ static const struct {
     {"savepoint", cli_savepoint, "create, drop or list named versions that never expire"},
     {"hold", cli_hold, "keep changes for a consumer that has yet to read them"},
     {"clean", cli_clean, "delete old versions now, or show what keeps them"},
+    {"recluster", cli_recluster, "sort a table fully, or change its number of buckets"},
     {"compact", cli_compact, "merge a table's data now"},
 };
 

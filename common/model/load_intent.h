@@ -17,10 +17,12 @@ enum { INTENT_PARTITIONS_BYTES_MAX = 32 * 1024 };
     F(BOOL, has_since)
 RECORD_DECLARE(commit_condition, COMMIT_CONDITION_FIELDS);
 
-#define LOAD_INTENT_FIELDS(F)              \
-    F(RECORD(commit_condition), condition) \
-    F(BOOL, overwrite)                     \
-    F(TEXT(INTENT_PARTITIONS_BYTES_MAX), partitions) /* names to overwrite; NULL for all */
+#define LOAD_INTENT_FIELDS(F)                                                               \
+    F(RECORD(commit_condition), condition)                                                  \
+    F(BOOL, overwrite)                                                                      \
+    F(BOOL, full_plan) /* set by the leader: it has asked for all partitions */             \
+    F(TEXT(INTENT_PARTITIONS_BYTES_MAX), partitions) /* names to overwrite; NULL for all */ \
+    F(ADDED(UINT(partition_id)), staged) /* the partition that it fills for a rebucketing, or 0 */
 RECORD_DECLARE(load_intent, LOAD_INTENT_FIELDS);
 
 static inline bool commit_condition_is_set(const struct commit_condition *condition)

@@ -29,6 +29,7 @@ static bool validate_partition(void *record)
 
 RECORD_DEFINE(partition_gap, PARTITION_GAP_FIELDS, );
 RECORD_DEFINE(partition_range, PARTITION_RANGE_FIELDS, .validate = validate_range);
+RECORD_DEFINE(clustering, CLUSTERING_FIELDS, );
 RECORD_DEFINE(partition, PARTITION_FIELDS, .validate = validate_partition, .skip_unknown = true);
 RECORD_DEFINE(partition_map, PARTITION_MAP_FIELDS, .skip_unknown = true);
 
@@ -166,8 +167,7 @@ bool partition_map_is_valid(const struct partition_map *map, const struct schema
             return false;
         tablets += partition->bucket_count;
     }
-    return tablets == tablet_count && (map->kind != PARTITION_NONE || map->count <= 1) &&
-           partition_map_check_columns(map, schema, NULL) == 0;
+    return tablets == tablet_count && partition_map_check_columns(map, schema, NULL) == 0;
 }
 
 /* ---- Lookups ---- */

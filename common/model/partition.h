@@ -18,7 +18,7 @@ enum {
     PARTITION_KEY_END = 0xFF
 };
 
-/* Stored: append only. A table without PARTITION BY has one partition, without ranges. */
+/* Stored: append only. A table without PARTITION BY has one partition at a time, without ranges. */
 enum partition_kind { PARTITION_NONE, PARTITION_RANGE, PARTITION_LIST };
 enum period_unit {
     PERIOD_NONE,
@@ -43,6 +43,14 @@ RECORD_DECLARE(partition_range, PARTITION_RANGE_FIELDS);
     F(UINT(version_t), restored)
 RECORD_DECLARE(partition_gap, PARTITION_GAP_FIELDS);
 
+/* How far the bulk versions of a DUPLICATE partition are sorted (docs/clustering.md). */
+#define CLUSTERING_FIELDS(F)                                                                     \
+    F(UINT(version_t), mark)      /* new reads take the bulk versions up to it in key order */   \
+    F(UINT(uint64_t), read_epoch) /* the first whose reads carry that mark */                    \
+    F(UINT(version_t), issued)    /* no read has a lower mark, so replicas may merge this far */ \
+    F(UINT(uint64_t), loads)      /* versions that wrote it since clustering was last requested */
+RECORD_DECLARE(clustering, CLUSTERING_FIELDS);
+
 #define PARTITION_FIELDS(F)                                                                        \
     F(CHARS(NAME_BYTES), name)                                                                     \
     F(RANGE(uint32_t, 0, BUCKETS_MAX), bucket_count) /* in a command, 0 for the table's default */ \
@@ -61,8 +69,13 @@ RECORD_DECLARE(partition_gap, PARTITION_GAP_FIELDS);
     F(ADDED(UINT(version_t)), changed)  /* the last committed version to write or drop it */       \
     F(ADDED(UINT(uint64_t)), peak_rows) /* the highest row_estimate that was reset */              \
     /* Ascending, and before `dropped`. Also set in read points. */                                \
-    F(ADDED(LIST(RECORD(partition_gap), gap_count, UINT32_MAX)), gaps)
+    F(ADDED(LIST(RECORD(partition_gap), gap_count, UINT32_MAX)), gaps)                             \
+    F(ADDED(RECORD(clustering)), clustering)                                                       \
+    F(ADDED(BOOL), rebucketed) /* version `created` copied the rows of its predecessor into it */
 RECORD_DECLARE(partition, PARTITION_FIELDS);
+
+/* `created` and `dropped` of a partition that a rebucketing is filling. No version has it yet. */
+#define PARTITION_STAGED UINT64_MAX
 
 #define PARTITION_MAP_FIELDS(F)                                                                   \
     F(RANGE(enum partition_kind, 0, PARTITION_LIST), kind)                                        \

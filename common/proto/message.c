@@ -216,6 +216,7 @@ PART_DEFINE(history_span, HISTORY_SPAN_FIELDS);
 PART_DEFINE(replica_report, REPLICA_REPORT_FIELDS);
 PART_DEFINE(index_plan, INDEX_PLAN_FIELDS);
 PART_DEFINE(replica_order, REPLICA_ORDER_FIELDS);
+PART_DEFINE(rebucket_order, REBUCKET_ORDER_FIELDS);
 
 /* ---- msg_status.h ---- */
 

@@ -175,7 +175,8 @@ MESSAGE_DECLARE(msg_clone_pack, MSG_CLONE_PACK_FIELDS);
     F(UINT(version_t), last)                                                                \
     F(RECORD(key_range), keys)                                                              \
     F(RANGE(uint32_t, 0, UINT16_MAX), block_rows)                                           \
-    F(BUF(READ_POSITION_MAX), position) /* from the previous response of any replica */
+    F(BUF(READ_POSITION_MAX), position)  /* from the previous response of any replica */    \
+    F(ADDED(UINT(version_t)), clustered) /* versions up to it do not count as bulk */
 MESSAGE_DECLARE(msg_clone_images, MSG_CLONE_IMAGES_FIELDS);
 
 #define MSG_CLONE_IMAGES_REPLY_FIELDS(F)                                    \

@@ -100,7 +100,8 @@ RECORD_DECLARE(visible_version, VISIBLE_VERSION_FIELDS);
     F(ADDED(LIST(RECORD(visible_version), visible_count, HEARTBEAT_TABLETS_MAX)), visible)    \
     F(ADDED(UINT(uint64_t)), read_epoch) /* read points of earlier epochs must be rejected */ \
     /* For the reported replicas that have something to do. */                                \
-    F(ADDED(LIST(RECORD(replica_order), order_count, HEARTBEAT_TABLETS_MAX)), orders)
+    F(ADDED(LIST(RECORD(replica_order), order_count, HEARTBEAT_TABLETS_MAX)), orders)         \
+    F(ADDED(RECORD(rebucket_order)), rebucket)
 MESSAGE_DECLARE(msg_heartbeat_reply, MSG_HEARTBEAT_REPLY_FIELDS);
 
 #endif

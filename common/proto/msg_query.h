@@ -29,6 +29,7 @@ enum query_kind {
     QUERY_HOLD_LIST = 18,
     QUERY_RESTORE = 19,
     QUERY_INFORMATION_SCHEMA, /* text: one of its tables; db, table: filters, "" matches all */
+    QUERY_CLUSTER_TABLE,
     QUERY_KIND_END
 };
 enum { QUERY_TEXT_MAX = 1024 * 1024, QUERY_REPLY_MAX = 8 * 1024 * 1024 };

@@ -56,7 +56,8 @@ MESSAGE_DECLARE(msg_read_point, MSG_READ_POINT_FIELDS);
     F(UINT(version_t), required_version)                                                    \
     F(UINT(uint32_t), loss_generation) /* how often the tablet has lost data */             \
     F(UINT(uint32_t), ready) /* number of replicas that are not lagging; they come first */ \
-    F(ARRAY(UINT(node_id), replica_count, REPLICAS_MAX), replicas)
+    F(ARRAY(UINT(node_id), replica_count, REPLICAS_MAX), replicas)                          \
+    F(ADDED(UINT(version_t)), clustered) /* its partition's clustering mark */
 RECORD_DECLARE(read_point_tablet, READ_POINT_TABLET_FIELDS);
 
 #define READ_POINT_NODE_FIELDS(F) \
@@ -178,7 +179,8 @@ RECORD_DECLARE(read_stats, READ_STATS_FIELDS);
      * may be left out. Which ones are depends only on that range, not on the replica or `version`. */ \
     F(ADDED(UINT(version_t)), written_after)                                                           \
     F(ADDED(UINT(version_t)), written_until)                                                           \
-    F(ADDED(RECORD(read_condition)), condition) /* ROWS only */
+    F(ADDED(RECORD(read_condition)), condition) /* ROWS only */                                        \
+    F(ADDED(UINT(version_t)), clustered)        /* bulk versions up to it are read in key order */
 MESSAGE_DECLARE(msg_read_tablet, MSG_READ_TABLET_FIELDS);
 
 /* The payload is one block (rowset_block.h), or empty without rows. A read with a condition may

@@ -13,10 +13,11 @@
 #include "common/proto/message.h"
 
 /* What a running read needs. Pins of one table may be combined into an onward pin at the lowest. */
-#define READ_PIN_FIELDS(F)      \
-    F(UINT(table_id), table)    \
-    F(UINT(version_t), version) \
-    F(BOOL, onward) /* also all later versions and their changelog, as for a change feed */
+#define READ_PIN_FIELDS(F)                                                                  \
+    F(UINT(table_id), table)                                                                \
+    F(UINT(version_t), version)                                                             \
+    F(BOOL, onward) /* also all later versions and their changelog, as for a change feed */ \
+    F(ADDED(UINT(uint64_t)), read_epoch) /* in which the oldest of its reads was resolved */
 RECORD_DECLARE(read_pin, READ_PIN_FIELDS);
 
 /* Work done on a replica since the participant started. */
@@ -36,21 +37,25 @@ RECORD_DECLARE(history_span, HISTORY_SPAN_FIELDS);
 
 enum { REPORT_SPANS_MAX = 16 };
 
-#define REPLICA_REPORT_FIELDS(F)                                                                \
-    F(UINT(tablet_id), tablet)                                                                  \
-    F(UINT(uint64_t), retention_seq) /* of the adopted record */                                \
-    /* The last orders of each kind that it finished; 0 after a restart. */                     \
-    F(UINT(uint64_t), compact_job)                                                              \
-    F(UINT(uint64_t), clean_job)                                                                \
-    F(UINT(uint64_t), live_bytes)        /* needed by a retained version; includes the spans */ \
-    F(UINT(uint64_t), reclaimable_bytes) /* needed by none, but still stored */                 \
-    F(LIST(RECORD(history_span), span_count, REPORT_SPANS_MAX), spans) /* may overlap */        \
-    F(RECORD(work_totals), compaction)                                                          \
-    F(RECORD(work_totals), logcompaction)                                                       \
-    F(RECORD(work_totals), clean)                                                               \
-    /* indexes.changed_us and schema.id of the last index_plan that it finished. */             \
-    F(ADDED(UINT(uint64_t)), index_job) /* UINT64_MAX if it is empty */                         \
-    F(ADDED(UINT(uint32_t)), index_schema)
+#define REPLICA_REPORT_FIELDS(F)                                                                    \
+    F(UINT(tablet_id), tablet)                                                                      \
+    F(UINT(uint64_t), retention_seq) /* of the adopted record */                                    \
+    /* The last orders of each kind that it finished; 0 after a restart. */                         \
+    F(UINT(uint64_t), compact_job)                                                                  \
+    F(UINT(uint64_t), clean_job)                                                                    \
+    F(UINT(uint64_t), live_bytes)        /* needed by a retained version; includes the spans */     \
+    F(UINT(uint64_t), reclaimable_bytes) /* needed by none, but still stored */                     \
+    F(LIST(RECORD(history_span), span_count, REPORT_SPANS_MAX), spans) /* may overlap */            \
+    F(RECORD(work_totals), compaction)                                                              \
+    F(RECORD(work_totals), logcompaction)                                                           \
+    F(RECORD(work_totals), clean)                                                                   \
+    /* indexes.changed_us and schema.id of the last index_plan that it finished. */                 \
+    F(ADDED(UINT(uint64_t)), index_job) /* UINT64_MAX if it is empty */                             \
+    F(ADDED(UINT(uint32_t)), index_schema)                                                          \
+    /* The adopted clustering mark, and how far it may rise next: not at all while work remains. */ \
+    F(ADDED(UINT(version_t)), clustered)                                                            \
+    F(ADDED(UINT(version_t)), cluster_limit)                                                        \
+    F(ADDED(UINT(uint64_t)), bulk_versions) /* flushed, but in no run */
 RECORD_DECLARE(replica_report, REPLICA_REPORT_FIELDS);
 
 /* The indexes that a replica is to keep. */
@@ -72,7 +77,17 @@ enum { INDEX_PLAN_BYTES_MAX = 16 * 1024 * 1024 };
     F(ADDED(BUF(INDEX_PLAN_BYTES_MAX)), index_plan) /* encoded; empty for no change */            \
     /* The record omits the parents of expired restores. A replica that has bound this version */ \
     /* knows all of those restores; any other must not adopt the record yet. */                   \
-    F(ADDED(UINT(version_t)), required_version)
+    F(ADDED(UINT(version_t)), required_version)                                                   \
+    /* Copy the bulk DUPLICATE versions up to this one into runs (docs/clustering.md). */         \
+    F(ADDED(UINT(version_t)), clustered)
 RECORD_DECLARE(replica_order, REPLICA_ORDER_FIELDS);
+
+/* Offers the copy of a rebucketing. The first participant to begin its load gets it. */
+#define REBUCKET_ORDER_FIELDS(F)  \
+    F(CHARS(NAME_BYTES), db)      \
+    F(CHARS(NAME_BYTES), table)   \
+    F(UINT(partition_id), source) \
+    F(UINT(partition_id), staged) /* 0 for no order */
+RECORD_DECLARE(rebucket_order, REBUCKET_ORDER_FIELDS);
 
 #endif

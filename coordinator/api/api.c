@@ -265,6 +265,7 @@ static const struct http_route routes[] = {
     {"GET", "/api/cluster", get_cluster, HTTP_NO_BODY},
     {"GET", "/api/_replicas", get_replicas, HTTP_NO_BODY},
     {"POST", "/api/{db}/{table}/_declare_lost", api_declare_lost, HTTP_NO_BODY},
+    {"POST", "/api/{db}/{table}/_cluster", api_cluster_table, HTTP_NO_BODY},
     {"POST", "/api/{db}/{table}/_compact", api_compact, HTTP_NO_BODY},
     {"POST", "/api/{db}/{table}/_clean", api_clean, HTTP_NO_BODY},
     {"POST", "/api/{db}/{table}/_restore", api_restore, HTTP_NO_BODY},

@@ -57,6 +57,11 @@ void api_compact(void *ctx, struct http_exchange *exchange, const struct http_pa
     forward(ctx, exchange, params, QUERY_COMPACT);
 }
 
+void api_cluster_table(void *ctx, struct http_exchange *exchange, const struct http_params *params)
+{
+    forward(ctx, exchange, params, QUERY_CLUSTER_TABLE);
+}
+
 void api_clean(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
     forward(ctx, exchange, params, QUERY_CLEAN);

@@ -121,7 +121,8 @@ uint32_t command_timestamps(const struct command *command)
     if (command->type == COMMAND_TIMELINE_SUMMARIZE)
         return 2 * command->summarize.count + 1;
     if (command->type == COMMAND_SAVEPOINT_CREATE || command->type == COMMAND_SAVEPOINT_DROP ||
-        command->type == COMMAND_HOLD_EXPIRE || command->type == COMMAND_INDEX_CHANGE)
+        command->type == COMMAND_HOLD_EXPIRE || command->type == COMMAND_INDEX_CHANGE ||
+        command->type == COMMAND_REBUCKET_STEP)
         return 2;
     return 1;
 }

@@ -80,7 +80,9 @@ RECORD_DECLARE(limits, LIMITS_FIELDS);
 #define RETENTION_CHANGE_FIELDS(F) \
     F(BOOL, has_seconds)           \
     F(UINT(uint64_t), seconds)     \
-    F(UINT(uint64_t), versions)
+    F(UINT(uint64_t), versions)    \
+    F(ADDED(BOOL), has_clustering) \
+    F(ADDED(UINT(uint64_t)), clustering_loads)
 RECORD_DECLARE(retention_change, RETENTION_CHANGE_FIELDS);
 
 #define COMMAND_ALTER_TABLE_FIELDS(F)      \
@@ -172,14 +174,30 @@ enum index_change { INDEX_CREATE, INDEX_DROP, INDEX_BUILD, INDEX_SET_BLOOM_FILTE
 
 #define COMMAND_JOB_REQUEST_FIELDS(F)                                                         \
     F(UINT(table_id), table)                                                                  \
-    F(RANGE(enum job_kind, 0, JOB_CLEAN), kind)                                               \
+    F(RANGE(enum job_kind, 0, JOB_REBUCKET), kind)                                            \
     F(UINT(uint64_t), keep) /* versions that a clean keeps; 0 for what the properties keep */ \
-    F(INLINE(request_key), key)
+    F(INLINE(request_key), key)                                                               \
+    /* Clustering. */                                                                         \
+    F(ADDED(CHARS(NAME_BYTES)), partition) /* "" for all */                                   \
+    F(ADDED(BOOL), automatic)                                                                 \
+    F(ADDED(RANGE(uint32_t, 0, BUCKETS_MAX)), buckets) /* JOB_REBUCKET */
 
 #define COMMAND_JOB_FIELDS(F) \
     F(UINT(table_id), table)  \
     F(UINT(uint64_t), id)     \
     F(RECORD(instant_stats), stats) /* JOB_END: the work of the replicas */
+
+/* Stages the next partition of the table's rebucketing, or ends the job. */
+#define COMMAND_REBUCKET_FIELDS(F) \
+    F(UINT(table_id), table)       \
+    F(ARRAY(UINT(node_id), candidate_count, NODES_MAX), candidates)
+
+/* Raises the two clustering marks of a partition; see struct clustering. */
+#define COMMAND_CLUSTER_MARK_FIELDS(F) \
+    F(UINT(table_id), table)           \
+    F(UINT(partition_id), partition)   \
+    F(UINT(version_t), mark)           \
+    F(UINT(version_t), issued)
 
 /* ---- Transactions ---- */
 
@@ -367,6 +385,10 @@ enum { COMMAND_SUMMARIES_MAX = 256 };
         X(CLEAN_END, 86, clean_end, apply_clean_end, 1)                                            \
     BODY(job_request, COMMAND_JOB_REQUEST_FIELDS, )                                                \
         X(JOB_REQUEST, 87, job_request, apply_job_request, 1, STATEMENT(job_request))              \
+    BODY(cluster_mark, COMMAND_CLUSTER_MARK_FIELDS, )                                              \
+        X(CLUSTER_MARK, 125, cluster_mark, apply_cluster_mark, 1)                                  \
+    BODY(rebucket, COMMAND_REBUCKET_FIELDS, )                                                      \
+        X(REBUCKET_STEP, 126, rebucket, apply_rebucket_step, 1)                                    \
     BODY(job, COMMAND_JOB_FIELDS, )                                                                \
         X(JOB_START, 88, job, apply_job_start, 1)                                                  \
         X(JOB_END, 89, job, apply_job_end, 1)                                                      \

@@ -114,6 +114,8 @@ static void change_retention(struct table *table, const struct retention_change 
         table->retention.seconds = change->seconds;
     if (change->versions > 0)
         table->retention.versions = change->versions;
+    if (change->has_clustering)
+        table->retention.clustering_loads = change->clustering_loads;
 }
 
 static struct table *build_table(const struct database *database,

@@ -150,23 +150,24 @@ static int stage(struct staging *s, const struct partition *given)
     return err;
 }
 
-static int check_limits(const struct staging *s)
+int partitions_check_limits(const struct state *state, const struct table *table,
+                            const struct partition_map *staged, struct tg_errmsg *msg)
 {
-    const struct partition *last = &s->staged->list[s->staged->count - 1];
-    const struct partition_map *map = &s->table->partitions;
+    const struct partition *last = &staged->list[staged->count - 1];
+    const struct partition_map *map = &table->partitions;
     uint32_t tablets = last->first_tablet + last->bucket_count;
 
-    if (map->count + s->staged->count > PARTITIONS_MAX ||
-        s->table->tablet_count + tablets > TABLE_TABLETS_MAX ||
-        partitions_bytes(map) + partitions_bytes(s->staged) > DEFINITIONS_BYTES_MAX)
+    if (map->count + staged->count > PARTITIONS_MAX ||
+        table->tablet_count + tablets > TABLE_TABLETS_MAX ||
+        partitions_bytes(map) + partitions_bytes(staged) > DEFINITIONS_BYTES_MAX)
         return tg_fail(
-            s->msg, TG_LIMIT,
+            msg, TG_LIMIT,
             "table %s would exceed %d partitions, %d tablets or %d bytes of partition values; use "
             "wider partitions or fewer buckets, or drop and clean old partitions",
-            s->table->name, PARTITIONS_MAX, TABLE_TABLETS_MAX, DEFINITIONS_BYTES_MAX);
-    if (HASH_CNT(hh, s->state->catalog.tablets) + tablets > TABLETS_MAX)
-        return tg_fail(s->msg, TG_LIMIT, "too many tablets (limit %d)", TABLETS_MAX);
-    return txn_check_state_size(s->state, s->msg);
+            table->name, PARTITIONS_MAX, TABLE_TABLETS_MAX, DEFINITIONS_BYTES_MAX);
+    if (HASH_CNT(hh, state->catalog.tablets) + tablets > TABLETS_MAX)
+        return tg_fail(msg, TG_LIMIT, "too many tablets (limit %d)", TABLETS_MAX);
+    return txn_check_state_size(state, msg);
 }
 
 int partitions_stage(const struct state *state, const struct table *table,
@@ -184,7 +185,7 @@ int partitions_stage(const struct state *state, const struct table *table,
     for (uint32_t i = 0; err == 0 && i < command->partitions.count; i++)
         err = stage(&s, &command->partitions.list[i]);
     partition_index_close(&s.index);
-    return err == 0 && staged->count > 0 ? check_limits(&s) : err;
+    return err == 0 && staged->count > 0 ? partitions_check_limits(state, table, staged, msg) : err;
 }
 
 void partition_create(struct state *state, struct table *table, const struct partition *staged,

@@ -22,6 +22,9 @@ int placement_check(const struct placement *placement, uint32_t replication, str
 int partitions_stage(const struct state *state, const struct table *table,
                      const struct command_partitions *command, struct partition_map *staged,
                      struct tg_errmsg *msg);
+/* TG_LIMIT if the table cannot take these partitions, of which there is at least one. */
+int partitions_check_limits(const struct state *state, const struct table *table,
+                            const struct partition_map *staged, struct tg_errmsg *msg);
 /* Creates a staged partition and its tablets. */
 void partition_create(struct state *state, struct table *table, const struct partition *staged,
                       const struct placement *placement);

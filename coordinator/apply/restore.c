@@ -96,8 +96,12 @@ int apply_restore(struct state *state, const struct command_restore *command,
     retention->restores =
         state_realloc(retention->restores, retention->restore_count + 1, sizeof restore);
     retention->restores[retention->restore_count++] = restore;
-    for (uint32_t i = 0; i < table->partitions.count; i++)
-        restore_partition(&table->partitions.list[i], restore);
+    for (uint32_t i = 0; i < table->partitions.count; i++) {
+        struct partition *partition = &table->partitions.list[i];
+        restore_partition(partition, restore);
+        if (table->partitions.kind == PARTITION_NONE && partition->dropped == 0)
+            table->default_buckets = partition->bucket_count;
+    }
     table_restore_schema(table, restore.parent);
     txn_report(txn, result);
     result->table = table->id;

@@ -258,6 +258,41 @@ int apply_clean_end(struct state *state, const struct command_clean_end *command
     return 0;
 }
 
+/* ---- Clustering ---- */
+
+int apply_cluster_mark(struct state *state, const struct command_cluster_mark *command,
+                       struct apply_result *result)
+{
+    const struct table *table = find_table(state, command->table, result);
+    if (table == NULL)
+        return TG_NOT_FOUND;
+    struct partition *partition = partition_by_id(&table->partitions, command->partition);
+    if (partition == NULL || command->issued > partition->clustering.mark)
+        return tg_fail(&result->msg, TG_STALE, "the clustering mark is out of date");
+    struct clustering *clustering = &partition->clustering;
+    if (command->issued > clustering->issued)
+        clustering->issued = command->issued;
+    if (command->mark > clustering->mark) {
+        clustering->mark = command->mark;
+        clustering->read_epoch = ++state->read_epoch;
+    }
+    return 0;
+}
+
+static void request_clustering(struct table *table, const struct partition *only,
+                               struct table_job *job, struct instant *instant)
+{
+    if (only != NULL) {
+        job->partition = only->id;
+        snprintf(instant->label, sizeof instant->label, "%s", only->name);
+    }
+    job->version = table->visible;
+    job->bulk_only = instant->automatic && table->retention.clustering_loads == CLUSTERING_AUTO;
+    for (uint32_t i = 0; i < table->partitions.count; i++)
+        if (table_job_covers(job, table->partitions.list[i].id))
+            table->partitions.list[i].clustering.loads = 0;
+}
+
 /* ---- Requested jobs ---- */
 
 int apply_job_request(struct state *state, const struct command_job_request *command,
@@ -266,7 +301,19 @@ int apply_job_request(struct state *state, const struct command_job_request *com
     struct table *table = find_table(state, command->table, result);
     if (table == NULL)
         return TG_NOT_FOUND;
-    enum instant_action action = command->kind == JOB_CLEAN ? INSTANT_CLEAN : INSTANT_COMPACTION;
+    enum instant_action action = command->kind == JOB_CLEAN     ? INSTANT_CLEAN
+                                 : command->kind == JOB_COMPACT ? INSTANT_COMPACTION
+                                                                : INSTANT_CLUSTERING;
+    const struct partition *partition = partition_by_name(&table->partitions, command->partition);
+    if (partition == NULL && command->partition[0] != '\0')
+        return tg_fail(&result->msg, TG_NOT_FOUND, "Unknown partition '%s' in table '%s'",
+                       command->partition, table->name);
+    if ((command->kind == JOB_REBUCKET) != (command->buckets > 0))
+        return tg_fail(&result->msg, TG_INVALID, "a rebucketing, and no other job, needs buckets");
+    if (command->kind == JOB_REBUCKET && table_job_count(&table->retention, JOB_REBUCKET) > 0)
+        return tg_fail(&result->msg, TG_CONFLICT,
+                       "table %s is already being rebucketed; retry when that has completed",
+                       table->name);
     if (table_job_count(&table->retention, command->kind) >= JOBS_PER_KIND_MAX)
         return tg_fail(&result->msg, TG_LIMIT,
                        "table %s has %d unfinished %s requests; retry when one has completed",
@@ -275,6 +322,10 @@ int apply_job_request(struct state *state, const struct command_job_request *com
     struct instant *instant = instant_request(state, table, action, table->visible);
     struct table_job job = {
         .id = instant->requested_us, .kind = command->kind, .requested_ms = state->elapsed_ms};
+    job.buckets = command->buckets;
+    instant->automatic = command->automatic;
+    if (action == INSTANT_CLUSTERING)
+        request_clustering(table, partition, &job, instant);
     if (job.kind == JOB_CLEAN) {
         job.horizon = horizon_wanted(state, table, command->keep, state->elapsed_ms);
         raise_horizon(state, table, job.horizon, instant);

@@ -5,11 +5,13 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "coordinator/apply/handlers.h"
+#include "coordinator/apply/rebucket.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_conflict.h"
 #include "coordinator/apply/txn_transition.h"
 #include "coordinator/state/alloc.h"
 #include "coordinator/state/auto_increment.h"
+#include "coordinator/state/rebucket.h"
 
 static int check_label(const struct state *state, db_id db, const struct command_begin *command,
                        struct apply_result *result)
@@ -41,13 +43,18 @@ static int check_table(const struct state *state, const struct table *table, str
     return err != 0 ? err : auto_increment_check(state, table, msg);
 }
 
-/* If the request was applied before, fills in its original result and returns true. */
-static bool replay_result(const struct state *state, const struct request_key *key,
-                          struct apply_result *result)
+/* If the request was applied before, fills in its original result and returns true. A running load
+ * repeats its request to get a full plan. */
+static bool replay_result(struct state *state, const struct request_key *key,
+                          const struct load_intent *intent, struct apply_result *result)
 {
     const struct txn *txn = txn_table_find_request(&state->txns, key);
     if (txn != NULL)
         txn_report_retry(txn, key, result);
+    struct txn_load *load =
+        txn != NULL && txn->state == TXN_PREPARE ? txn_find_request_load(txn, key) : NULL;
+    if (load != NULL && intent->full_plan)
+        load->intent.full_plan = true;
     return txn != NULL;
 }
 
@@ -80,7 +87,7 @@ static struct txn_load *add_load(struct state *state, struct txn *txn, struct ta
     txn->loads = state_realloc(txn->loads, txn->load_count + 1u, sizeof *txn->loads);
     struct txn_load *load = &txn->loads[txn->load_count++];
     *load = (struct txn_load){.rowset = state->next_rowset++,
-                              .load_no = txn->load_count,
+                              .load_no = (uint16_t)txn->load_count,
                               .state = LOAD_RUNNING,
                               .table = table->id,
                               .key = *key,
@@ -95,7 +102,7 @@ int apply_txn_begin(struct state *state, const struct command_begin *command,
                     struct apply_result *result)
 {
     struct tg_errmsg *msg = &result->msg;
-    if (replay_result(state, &command->key, result))
+    if (replay_result(state, &command->key, &command->intent, result))
         return 0;
     int err = check_not_fenced(state, &command->key, msg);
     if (err == 0)
@@ -118,6 +125,8 @@ int apply_txn_begin(struct state *state, const struct command_begin *command,
         err = check_table(state, table, msg);
     if (err == 0 && table != NULL)
         err = txn_check_condition_early(table, &command->intent.condition, msg);
+    if (err == 0 && table != NULL && command->intent.staged != 0)
+        err = rebucket_check_load(state, table, command->intent.staged, 0, msg);
     if (err != 0)
         return err;
 
@@ -129,6 +138,8 @@ int apply_txn_begin(struct state *state, const struct command_begin *command,
         command->timeout_ms > 0 ? command->timeout_ms : state->limits.prepare_timeout_ms;
     if (table != NULL) {
         const struct txn_load *load = add_load(state, txn, table, &command->key, &command->intent);
+        if (command->intent.staged != 0)
+            rebucket_job(table)->copy.txn = txn->id;
         result->rowset = load->rowset;
         result->table = load->table;
     }
@@ -167,7 +178,7 @@ int apply_load_start(struct state *state, const struct command_load_start *comma
                      struct apply_result *result)
 {
     struct tg_errmsg *msg = &result->msg;
-    if (replay_result(state, &command->key, result))
+    if (replay_result(state, &command->key, &command->intent, result))
         return result->txn == command->txn
                    ? 0
                    : tg_fail(msg, TG_INVALID, "this request belongs to transaction [%" PRIu64 "]",

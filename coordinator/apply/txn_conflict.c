@@ -119,7 +119,8 @@ static int check_concurrent_writes(const struct state *state, const struct txn *
     int err = 0;
     for (uint32_t i = 0; err == 0 && i < count; i++) {
         const struct tablet *tablet = writes[i].tablet;
-        if (tablet_last_touched(tablet) > seen)
+        /* A rebucketing touches tablets without changing their partition. */
+        if (tablet_last_touched(tablet) > seen && tablet_partition(tablet)->changed > seen)
             err = tg_fail(msg, TG_REFUSED,
                           "transaction [%" PRIu64 "] conflicts with version %" PRIu64
                           " of table %s, which wrote tablet %" PRIu64 " after version %" PRIu64

@@ -6,6 +6,7 @@
 
 #include "common/base/log.h"
 #include "coordinator/apply/handlers.h"
+#include "coordinator/apply/rebucket.h"
 #include "coordinator/apply/txn_check.h"
 #include "coordinator/apply/txn_conflict.h"
 #include "coordinator/apply/txn_precheck.h"
@@ -72,7 +73,8 @@ static int check_tablet(const struct state *state, const struct txn *txn,
     if (tablet == NULL || tablet->table != table)
         return tg_fail(msg, TG_INVALID, "tablet %" PRIu64 " does not belong to table %s",
                        report->tablet, table->name);
-    if (txn_check_partition(tablet, msg) != 0 || txn_check_schema(table, load, msg) != 0)
+    if ((tablet->partition != load->intent.staged && txn_check_partition(tablet, msg) != 0) ||
+        txn_check_schema(table, load, msg) != 0)
         return TG_NOT_FOUND;
     if (table->placement_epoch == load->placement_epoch &&
         (report->sealed & (unsigned)~tablet_all(tablet)) != 0)
@@ -183,6 +185,10 @@ int apply_load_done(struct state *state, const struct command_load_done *command
         err = check_finish(txn, message->finish, msg);
     if (err == 0)
         err = check_placement(table, load, message, msg);
+    if (err == 0 && load->intent.staged != 0)
+        err = message->finish == LOAD_FINISH_COMMIT
+                  ? rebucket_check_load(state, table, load->intent.staged, txn->id, msg)
+                  : tg_fail(msg, TG_INVALID, "a rebucketing must commit at once");
     if (err == 0)
         err = check_report(state, txn, load, table, message, &tablets, msg);
     if (err != 0)
@@ -202,6 +208,8 @@ int apply_load_done(struct state *state, const struct command_load_done *command
             return err;
         }
         txn_set_committed(state, txn, NULL);
+        if (load->intent.staged != 0)
+            rebucket_swap(state, table, txn);
     } else if (message->finish == LOAD_FINISH_PRECOMMIT) {
         txn_set_precommitted(state, txn);
     }

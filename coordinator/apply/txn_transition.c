@@ -219,7 +219,9 @@ static void record_visible_write(const struct txn *txn, const struct txn_publish
                                  struct tablet *tablet)
 {
     struct partition *partition = tablet_partition(tablet);
-    partition->written = txn->tables[publish->table_index].version;
+    version_t version = txn->tables[publish->table_index].version;
+    partition->clustering.loads += partition->written != version && txn->load_count > 0;
+    partition->written = version;
     if (publish->replace)
         partition->emptied = partition->written;
     for (uint32_t i = 0; i < txn->load_count; i++) {

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/base/log.h"
+#include "coordinator/state/rebucket.h"
 
 static const char DISK_LOW[] = "less than 10% of its disk is free";
 
@@ -311,6 +312,7 @@ int health_build_response(const struct state *state, const struct msg_heartbeat 
             (after_barrier && is_retired(state, message->tablets[i], message->node)))
             reply->dropped[reply->dropped_count++] = message->tablets[i];
     list_visible(state, message, reply);
+    rebucket_offer(state, &reply->rebucket);
     reply->txn_low_water = state->txn_low_water;
     reply->read_epoch = state->read_epoch;
     reply->closed_us = state->timestamp_us;

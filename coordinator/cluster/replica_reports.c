@@ -101,7 +101,9 @@ static void add_work(struct replica_reports *reports, const struct table *table,
                      const struct replica_report *before, const struct replica_report *now)
 {
     struct table_work *work = replica_reports_work(reports, table->id);
-    bool compacts = table_job_count(&table->retention, JOB_COMPACT) > 0;
+    enum job_kind merges =
+        table_job_count(&table->retention, JOB_CLUSTER) > 0 ? JOB_CLUSTER : JOB_COMPACT;
+    bool compacts = table_job_count(&table->retention, merges) > 0;
     bool cleans = table_job_count(&table->retention, JOB_CLEAN) > 0;
 
     if (work == NULL) {
@@ -109,7 +111,7 @@ static void add_work(struct replica_reports *reports, const struct table *table,
         work->table = table->id;
         HASH_ADD(hh, reports->work, table, sizeof work->table, work);
     }
-    add_difference(compacts ? &work->requested[JOB_COMPACT] : &work->compaction, before->compaction,
+    add_difference(compacts ? &work->requested[merges] : &work->compaction, before->compaction,
                    now->compaction);
     add_difference(cleans ? &work->requested[JOB_CLEAN] : &work->clean, before->clean, now->clean);
     add_difference(&work->logcompaction, before->logcompaction, now->logcompaction);
@@ -166,16 +168,18 @@ bool replica_report_has_done(const struct replica_report *report, const struct t
     return (job->kind == JOB_CLEAN ? report->clean_job : report->compact_job) >= job->id;
 }
 
-/* The newest job covers the earlier ones. */
-static uint64_t next_job(const struct table_retention *retention,
-                         const struct replica_report *report, enum job_kind kind)
+/* The newest job covers the earlier ones. Clustering ends with a compaction. */
+static uint64_t next_job(const struct tablet *tablet, const struct replica_report *report,
+                         enum job_kind kind)
 {
+    const struct table_retention *retention = &tablet->table->retention;
     uint64_t id = 0;
 
     for (uint32_t i = 0; i < retention->job_count; i++) {
         const struct table_job *job = &retention->jobs[i];
 
-        if (job->kind != kind)
+        if ((job->kind == JOB_CLUSTER ? JOB_COMPACT : job->kind) != kind || job->bulk_only ||
+            !table_job_covers(job, tablet->partition))
             continue;
         if (!job->started)
             break;
@@ -216,12 +220,13 @@ int replica_orders_build(const struct state *state, const struct msg_heartbeat *
             continue;
         const struct table_retention *retention = &tablet->table->retention;
         struct replica_order order = {.tablet = tablet->id,
-                                      .compact_job = next_job(retention, report, JOB_COMPACT),
-                                      .clean_job = next_job(retention, report, JOB_CLEAN)};
+                                      .clustered = tablet_partition(tablet)->clustering.issued,
+                                      .compact_job = next_job(tablet, report, JOB_COMPACT),
+                                      .clean_job = next_job(tablet, report, JOB_CLEAN)};
 
         bool indexes = plan_bytes < ORDERED_PLAN_BYTES && needs_index_plan(tablet->table, report);
         if (!indexes && report->retention_seq >= retention->issued.seq && order.compact_job == 0 &&
-            order.clean_job == 0)
+            order.clean_job == 0 && report->clustered >= order.clustered)
             continue;
         if (reply->orders == NULL)
             reply->orders = calloc(message->report_count - i, sizeof *reply->orders);

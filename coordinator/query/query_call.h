@@ -26,6 +26,8 @@ struct retention_query {
     enum query_kind kind;
     struct command_keep target;
     uint64_t keep;
+    char partition[NAME_BYTES];
+    uint32_t buckets;
     uint64_t wait_ms;
     bool dry_run;
 };

@@ -113,6 +113,19 @@ static void print_job(const struct query_call *call, const struct table *table,
     }
 }
 
+/* Unlike other jobs, a rebucketing can fail, and only its instant tells. */
+static int check_rebucketed(const struct query_call *call, const struct table *table,
+                            struct tg_errmsg *msg)
+{
+    struct instant instant;
+
+    if (!timeline_find(&query_state(call)->timeline, table->id, call->waits_for, &instant))
+        return tg_fail(msg, TG_EXPIRED,
+                       "the rebucketing of table %s has ended; see its timeline for the result",
+                       table->name);
+    return instant.action == INSTANT_ROLLBACK ? tg_fail(msg, TG_CONFLICT, "%s", instant.reason) : 0;
+}
+
 static void print_clean(const struct query_call *call, const struct table *table,
                         struct json_writer *out)
 {
@@ -134,8 +147,11 @@ static int print_response(const struct query_call *call, struct json_writer *out
 
     if (table == NULL)
         return tg_fail(msg, TG_NOT_FOUND, "table %s has been dropped", call->table);
+    if (call->retention.buckets > 0 && (err = check_rebucketed(call, table, msg)) != 0)
+        return err;
     json_writer_object(out);
     switch (call->retention.kind) {
+    case QUERY_CLUSTER_TABLE:
     case QUERY_COMPACT:
         print_job(call, table, out);
         break;
@@ -159,12 +175,13 @@ static int print_response(const struct query_call *call, struct json_writer *out
 
 /* ---- Requests ---- */
 
-enum { NAME = 1, VERSION = 2, TTL = 4, KEEP = 8, DRY_RUN = 16, WAIT = 32 };
+enum { NAME = 1, VERSION = 2, TTL = 4, KEEP = 8, DRY_RUN = 16, WAIT = 32, LAYOUT = 1024 };
 
 static const struct route {
     unsigned parameters;
     enum command_type command; /* 0 for a read */
 } routes[QUERY_KIND_END] = {
+    [QUERY_CLUSTER_TABLE] = {LAYOUT | WAIT, COMMAND_JOB_REQUEST},
     [QUERY_COMPACT] = {WAIT, COMMAND_JOB_REQUEST},
     [QUERY_CLEAN] = {KEEP | DRY_RUN | WAIT, COMMAND_JOB_REQUEST},
     [QUERY_SAVEPOINT_CREATE] = {NAME | VERSION, COMMAND_SAVEPOINT_CREATE},
@@ -205,6 +222,12 @@ static int parse(struct http_query *query, struct retention_query *out)
     }
     if (route->parameters & TTL)
         out->target.ttl_s = (uint32_t)http_query_uint(query, "ttl", 1, UINT32_MAX, 0);
+    if (route->parameters & LAYOUT) {
+        out->buckets = (uint32_t)http_query_uint(query, "buckets", 1, BUCKETS_MAX, 0);
+        if (http_query_text(query, "partition", out->partition, NAME_BYTES) &&
+            out->partition[0] == '\0')
+            http_query_fail(query, "parameter 'partition' must not be empty");
+    }
     if (route->parameters & KEEP)
         out->keep = http_query_uint(query, "keep", 1, INT64_MAX, 0);
     if (route->parameters & DRY_RUN)
@@ -265,6 +288,11 @@ static void propose(struct query_call *call)
             .key = call->key};
     else
         command.keep = query->target;
+    if (query->kind == QUERY_CLUSTER_TABLE) {
+        command.job_request.kind = query->buckets > 0 ? JOB_REBUCKET : JOB_CLUSTER;
+        command.job_request.buckets = query->buckets;
+        memcpy(command.job_request.partition, query->partition, sizeof query->partition);
+    }
     call->request.done = on_applied;
     consensus_propose(call->context.consensus, &command, &call->request);
 }

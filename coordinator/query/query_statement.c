@@ -32,6 +32,8 @@ static struct retention_change retention_of(const struct ddl *ddl)
 {
     return (struct retention_change){.has_seconds = ddl->has_retention_seconds,
                                      .seconds = ddl->retention_seconds,
+                                     .has_clustering = ddl->has_clustering,
+                                     .clustering_loads = ddl->clustering_loads,
                                      .versions = ddl->retention_versions};
 }
 

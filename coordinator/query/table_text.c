@@ -175,6 +175,11 @@ static void print_properties(const struct table *table, struct buf *out)
     }
     print_key_properties(&table->schema, out);
     print_ttl(&table->schema, out);
+    if (table->retention.clustering_loads == CLUSTERING_OFF)
+        buf_append_str(out, ",\n\"clustering_loads\" = \"off\"");
+    else if (table->retention.clustering_loads != CLUSTERING_AUTO)
+        buf_printf(out, ",\n\"clustering_loads\" = \"%" PRIu64 "\"",
+                   table->retention.clustering_loads);
     buf_printf(out, ",\n\"retention_seconds\" = \"%" PRIu64 "\"", table->retention.seconds);
     buf_printf(out, ",\n\"retention_versions\" = \"%" PRIu64 "\"\n)", table->retention.versions);
 }

@@ -25,7 +25,7 @@ struct comparison {
     struct consensus_request request;
     uint32_t generation;
     uint32_t schema_id;
-    version_t version;
+    version_t version, clustered;
     int err; /* of the last requests */
     unsigned errors;
     uint64_t not_before_ms;
@@ -79,6 +79,7 @@ static bool read_blocks(struct compare_daemon *d, struct comparison *c, const st
     uint32_t columns[COLUMNS_MAX] = {0};
     struct msg_read_tablet message = {.tablet = tablet->id,
                                       .version = c->version,
+                                      .clustered = c->clustered,
                                       .loss_generation = tablet->loss_generation,
                                       .required_version =
                                           tablet_required_version(tablet, c->version),
@@ -155,6 +156,7 @@ static void start_reading(struct comparison *c, const struct tablet *tablet)
 {
     c->version = tablet->table->visible;
     c->schema_id = table_schema_at(tablet->table, c->version)->id;
+    c->clustered = tablet_partition(tablet)->clustering.mark;
     for (unsigned i = 0; i < REPLICAS_MAX; i++) {
         buf_close(&c->reads[i].position);
         c->reads[i] = (struct replica_read){.comparison = c};

@@ -10,16 +10,16 @@
 
 /* ---- Readers ---- */
 
-/* True once no live participant can start a read of the table's expired versions. One whose lease has
- * expired is not awaited: replicas fail its reads rather than return fewer rows. */
-static bool readers_are_known(const struct clean_view *view, const struct table *table)
+/* A participant whose lease has expired
+ * is not awaited: replicas fail its reads rather than return fewer rows. */
+bool clean_readers_are_known(const struct clean_view *view, uint64_t read_epoch)
 {
     const struct members *members = &view->state->members;
 
     for (uint32_t i = 0; i < members->count; i++) {
         const struct health_node *node = health_find(view->health, members->list[i].node);
 
-        if ((node == NULL || node->read_epoch < table->retention.read_epoch) &&
+        if ((node == NULL || node->read_epoch < read_epoch) &&
             health_is_alive(view->health, members->list[i].node, view->now_ms))
             return false;
     }
@@ -125,7 +125,7 @@ static bool plan_end(const struct plan *plan)
 
     if (retention->issued.horizon == retention->horizon && retention->issued.kept_count == 0)
         return true;
-    if (!readers_are_known(plan->view, plan->table))
+    if (!clean_readers_are_known(plan->view, retention->read_epoch))
         return false;
     clean_plan_record(plan->view, plan->table, retention->horizon, &record, kept);
     if (!retention_is_subset(&retention->issued, &record))
@@ -144,6 +144,8 @@ static bool is_done(const struct plan *plan, const struct table_job *job)
         const struct tablet *tablet = plan->table->tablets[i];
         unsigned awaited = tablet_last_touched(tablet) > 0 ? tablet_healthy(tablet) : 0;
 
+        if (job->bulk_only || !table_job_covers(job, tablet->partition))
+            continue;
         for (; awaited != 0; awaited &= awaited - 1) {
             node_id node = tablet->replicas[__builtin_ctz(awaited)].node;
             const struct replica_report *report =
@@ -170,6 +172,8 @@ static void plan_job(const struct plan *plan, const struct table_job *job, bool 
     struct command command = {.type = job->started ? COMMAND_JOB_END : COMMAND_JOB_START,
                               .job = {.table = plan->table->id, .id = job->id}};
 
+    if (job->kind == JOB_REBUCKET || (job->kind == JOB_CLUSTER && !job->started))
+        return; /* see cluster_plan.h */
     if (job->started) {
         const struct table_work *work =
             replica_reports_work(&plan->view->health->reports, plan->table->id);

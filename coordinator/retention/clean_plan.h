@@ -38,4 +38,7 @@ struct pin_iter {
 const struct read_pin *clean_next_pin(const struct clean_view *view, const struct table *table,
                                       struct pin_iter *iter);
 
+/* True once no live participant can start a read that was resolved before the epoch. */
+bool clean_readers_are_known(const struct clean_view *view, uint64_t read_epoch);
+
 #endif

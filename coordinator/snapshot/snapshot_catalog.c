@@ -219,14 +219,15 @@ static bool link_partitions(struct table *table)
         return false;
     for (uint32_t i = 0; i < map->count; i++) {
         const struct partition *partition = &map->list[i];
-        if (partition->bucket_count == 0 || partition->dropped > table->committed)
+        if (partition->bucket_count == 0 ||
+            (partition->dropped > table->committed && partition->dropped != PARTITION_STAGED))
             return false;
         for (uint32_t bucket = 0; bucket < partition->bucket_count; bucket++) {
             table->tablets[partition->first_tablet + bucket]->partition = partition->id;
             table->tablets[partition->first_tablet + bucket]->bucket = bucket;
         }
     }
-    return map->kind != PARTITION_NONE || map->count == 1;
+    return map->kind != PARTITION_NONE || map->count > 0;
 }
 
 static bool validate_table(void *record)

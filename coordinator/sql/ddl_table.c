@@ -88,6 +88,18 @@ static uint64_t parse_count(struct sql_lexer *lexer, const char *name, const cha
     return count;
 }
 
+static void set_clustering(struct sql_lexer *lexer, struct ddl *ddl, const char *value)
+{
+    ddl->has_clustering = true;
+    if (strcasecmp(value, "auto") == 0)
+        ddl->clustering_loads = 0;
+    else if (strcasecmp(value, "off") == 0)
+        ddl->clustering_loads = UINT64_MAX;
+    else
+        ddl->clustering_loads =
+            parse_count(lexer, "clustering_loads, unless auto or off,", value, 1);
+}
+
 static void set_sequence(struct sql_lexer *lexer, struct ddl *ddl, const char *column)
 {
     int index = schema_find(&ddl->schema, column, strlen(column));
@@ -106,6 +118,8 @@ static int apply_property(struct sql_lexer *lexer, struct ddl *ddl, const char *
     if (strcasecmp(name, "retention_seconds") == 0) {
         ddl->has_retention_seconds = true;
         ddl->retention_seconds = parse_count(lexer, name, value, 0);
+    } else if (strcasecmp(name, "clustering_loads") == 0) {
+        set_clustering(lexer, ddl, value);
     } else if (strcasecmp(name, "retention_versions") == 0) {
         ddl->retention_versions = parse_count(lexer, name, value, 1);
     } else if (ddl_tuning_is_property(name)) {
@@ -122,7 +136,7 @@ static int apply_property(struct sql_lexer *lexer, struct ddl *ddl, const char *
     } else if (ddl->kind == DDL_ALTER_TABLE) {
         return sql_lexer_fail_at(
             lexer, TG_UNSUPPORTED,
-            "property '%s' cannot be changed; ALTER TABLE sets "
+            "property '%s' cannot be changed; ALTER TABLE sets clustering_loads, "
             "retention_seconds, retention_versions, row_ttl.* and dynamic_partition.*",
             name);
     } else if (strcasecmp(name, "replication_num") == 0) {

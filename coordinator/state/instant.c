@@ -130,6 +130,8 @@ void instant_of_txn(const struct catalog *catalog, const struct txn *txn, struct
     }
     for (uint32_t at = 0; at < txn->publish_count;)
         at = add_published(catalog, txn, at, instant);
+    if (txn->state == TXN_PREPARE && txn->load_count > 0 && txn->loads[0].intent.staged != 0)
+        instant->action = INSTANT_CLUSTERING;
     if (txn->state == TXN_ABORTED)
         instant->action = INSTANT_ROLLBACK;
     if (txn->state == TXN_VISIBLE || txn->state == TXN_ABORTED) {
@@ -158,6 +160,7 @@ const char *instant_action_name(enum instant_action action)
                                                           [INSTANT_CLEAN] = "clean",
                                                           [INSTANT_INDEXING] = "indexing",
                                                           [INSTANT_RESTORE] = "restore",
+                                                          [INSTANT_CLUSTERING] = "clustering",
                                                           [INSTANT_SAVEPOINT] = "savepoint",
                                                           [INSTANT_ARCHIVE] = "archive",
                                                           [INSTANT_COMMIT] = "commit"};

@@ -21,6 +21,7 @@ enum instant_action {
     INSTANT_COMMIT, /* a load into merge-on-write tables only */
     INSTANT_INDEXING,
     INSTANT_RESTORE,
+    INSTANT_CLUSTERING,
     INSTANT_ACTION_END
 };
 enum instant_state { INSTANT_REQUESTED = 1, INSTANT_INFLIGHT, INSTANT_COMPLETED };

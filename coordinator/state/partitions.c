@@ -58,7 +58,8 @@ void partitions_remove_unused(struct state *state, struct table *table)
         struct partition *partition = &table->partitions.list[i];
 
         forget_gaps(partition, &table->retention.issued);
-        if (partition->dropped != 0 && !is_stored(partition, &table->retention.issued) &&
+        if (partition->dropped != 0 && partition->dropped != PARTITION_STAGED &&
+            !is_stored(partition, &table->retention.issued) &&
             partition_open_txn(state, table, partition, false) == NULL)
             catalog_remove_partition(&state->catalog, table, i);
     }

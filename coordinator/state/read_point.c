@@ -110,6 +110,7 @@ static void fill_tablet(const struct tablet *tablet, version_t version,
 {
     *out = (struct read_point_tablet){.tablet = tablet->id,
                                       .loss_generation = tablet->loss_generation,
+                                      .clustered = tablet_partition(tablet)->clustering.mark,
                                       .required_version = tablet_required_version(tablet, version)};
     for (int turn = 0; turn < 3; turn++) {
         for (unsigned i = 0; i < tablet->replica_count && i < REPLICAS_MAX; i++) {
@@ -234,6 +235,12 @@ static int fill_partition(const struct table *table, const struct partition *par
     if (with_changes ? partition->dropped != 0 && partition->dropped <= reply->after
                      : partition_is_dropped_at(partition, reply->version))
         return 0;
+    if (partition->rebucketed && partition->created > reply->version)
+        return 0;
+    struct read_point_version *swap =
+        partition->rebucketed ? find_version(reply, partition->created) : NULL;
+    if (swap != NULL)
+        swap->kind = VERSION_NO_ROWS;
     struct partition *copy = partition_map_append(&reply->partitions, partition);
     if (copy == NULL)
         return TG_NOMEM;

@@ -22,6 +22,7 @@ static bool is_valid(void *record)
 RECORD_DEFINE(savepoint, SAVEPOINT_FIELDS, );
 RECORD_DEFINE(restore, RESTORE_FIELDS, );
 RECORD_DEFINE(hold, HOLD_FIELDS, );
+RECORD_DEFINE(rebucket, REBUCKET_FIELDS, );
 RECORD_DEFINE(table_job, TABLE_JOB_FIELDS, );
 RECORD_DEFINE(table_retention, TABLE_RETENTION_FIELDS, .validate = is_valid);
 

@@ -42,15 +42,37 @@ RECORD_DECLARE(hold, HOLD_FIELDS);
     F(UINT(version_t), parent)
 RECORD_DECLARE(restore, RESTORE_FIELDS);
 
-enum job_kind { JOB_COMPACT, JOB_CLEAN, JOB_INDEX, JOB_KINDS };
+enum job_kind { JOB_COMPACT, JOB_CLEAN, JOB_CLUSTER, JOB_REBUCKET, JOB_INDEX, JOB_KINDS };
 
-/* A requested compaction, clean or index build that has not completed. */
-#define TABLE_JOB_FIELDS(F)                                                 \
-    F(UINT(uint64_t), id) /* the requested time of its instant */           \
-    F(RANGE(enum job_kind, 0, JOB_KINDS - 1), kind)                         \
-    F(BOOL, started)                /* replicas are being told to run it */ \
-    F(UINT(uint64_t), requested_ms) /* in elapsed time */                   \
-    F(UINT(version_t), horizon)     /* that a clean asks for */
+/* Values of the property clustering_loads, besides a number of loads. */
+#define CLUSTERING_AUTO 0
+#define CLUSTERING_OFF  UINT64_MAX
+
+/* The partition that a rebucketing is copying (rebucket.h), and how it was at the start. */
+#define REBUCKET_FIELDS(F)                                                                  \
+    F(UINT(partition_id), source)                                                           \
+    F(UINT(partition_id), staged) /* 0 before the first partition and after each commit */  \
+    F(UINT(version_t), changed)                                                             \
+    F(UINT(uint64_t), losses)                                                               \
+    F(UINT(uint32_t), schema)                                                               \
+    F(UINT(rowset_id), hidden_from) /* the plans of this and later loads omit the source */ \
+    F(UINT(uint64_t), staged_ms)    /* in elapsed time */                                   \
+    F(UINT(txn_id), txn)            /* 0 until a participant has begun */
+RECORD_DECLARE(rebucket, REBUCKET_FIELDS);
+
+/* A requested compaction, clean, index build or clustering that has not completed. */
+#define TABLE_JOB_FIELDS(F)                                                                     \
+    F(UINT(uint64_t), id) /* the requested time of its instant */                               \
+    F(RANGE(enum job_kind, 0, JOB_KINDS - 1), kind)                                             \
+    F(BOOL, started)                /* replicas are being told to run it */                     \
+    F(UINT(uint64_t), requested_ms) /* in elapsed time */                                       \
+    F(UINT(version_t), horizon)     /* that a clean asks for */                                 \
+    /* Clustering. */                                                                           \
+    F(ADDED(UINT(partition_id)), partition) /* 0 for all */                                     \
+    F(ADDED(UINT(version_t)), version)      /* the last one that it covers */                   \
+    F(ADDED(BOOL), bulk_only)               /* ordinary merges follow, instead of a full one */ \
+    F(ADDED(RANGE(uint32_t, 0, BUCKETS_MAX)), buckets)                                          \
+    F(ADDED(RECORD(rebucket)), copy)
 RECORD_DECLARE(table_job, TABLE_JOB_FIELDS);
 
 /* The lists are owned, and in order of creation. */
@@ -65,7 +87,8 @@ RECORD_DECLARE(table_job, TABLE_JOB_FIELDS);
     F(LIST(RECORD(table_job), job_count, (JOB_KINDS)*JOBS_PER_KIND_MAX), jobs)                 \
     /* The restores above issued.horizon, and the version of the last one before them or 0. */ \
     F(ADDED(LIST(RECORD(restore), restore_count, RESTORES_MAX)), restores)                     \
-    F(ADDED(UINT(version_t)), expired_restore)
+    F(ADDED(UINT(version_t)), expired_restore)                                                 \
+    F(ADDED(UINT(uint64_t)), clustering_loads) /* the table property */
 RECORD_DECLARE(table_retention, TABLE_RETENTION_FIELDS);
 
 /* Lookups return NULL if there is no match. */
@@ -78,6 +101,11 @@ const struct restore *restore_find(const struct table_retention *retention, vers
 struct hold *hold_find(const struct table_retention *retention, const char *name);
 struct table_job *table_job_find(const struct table_retention *retention, uint64_t id);
 uint32_t table_job_count(const struct table_retention *retention, enum job_kind kind);
+
+static inline bool table_job_covers(const struct table_job *job, partition_id partition)
+{
+    return job->partition == 0 || job->partition == partition;
+}
 
 /* The lowest of `horizon` and the versions of all holds. */
 version_t holds_limit(const struct table_retention *retention, version_t horizon);

@@ -171,7 +171,7 @@ static bool validate_txn(void *record)
 {
     struct txn *txn = record;
     for (uint32_t i = 0; i < txn->load_count; i++)
-        txn->loads[i].load_no = i + 1;
+        txn->loads[i].load_no = (uint16_t)(i + 1);
     return txn->id != 0 && txn->label != NULL && txn->label[0] != '\0' && txn->user != NULL &&
            (!txn->failed || txn->reason != NULL);
 }

@@ -20,9 +20,12 @@ struct txn_load_tablet {
     uint8_t sealed; /* slots that hold the rowset and were healthy or catching up */
 };
 
+_Static_assert(LOADS_PER_TXN_MAX <= UINT16_MAX, "load_no must fit");
+
 struct txn_load {
     rowset_id rowset;
-    uint32_t load_no; /* from 1 */
+    uint32_t tablet_count;
+    uint16_t load_no; /* from 1 */
     uint8_t state;    /* enum load_state */
     table_id table;
     struct request_key key;
@@ -30,7 +33,6 @@ struct txn_load {
     uint64_t placement_epoch;
     uint64_t rows;
     uint64_t bytes;
-    uint32_t tablet_count;
     /* Sorted by tablet id; owned; freed when the transaction is finished. */
     struct txn_load_tablet *tablets;
     struct load_intent intent; /* owned; likewise */

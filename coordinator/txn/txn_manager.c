@@ -359,6 +359,7 @@ void txn_manager_begin(struct txn_manager *m, const struct msg_txn_begin *messag
         call = open_call(m, done, data, COMMAND_LOAD_START);
         call->command.load_start = (struct command_load_start){
             .key = key, .txn = message->join, .intent = load_intent_copy(&message->intent)};
+        call->command.load_start.intent.full_plan = message->all_partitions;
         memcpy(call->command.load_start.db, message->db, sizeof message->db);
         memcpy(call->command.load_start.table, message->table, sizeof message->table);
     } else {
@@ -371,6 +372,7 @@ void txn_manager_begin(struct txn_manager *m, const struct msg_txn_begin *messag
         memcpy(begin->user, message->user, sizeof begin->user);
         begin->two_phase = message->two_phase;
         begin->intent = load_intent_copy(&message->intent);
+        begin->intent.full_plan = message->all_partitions;
         begin->timeout_ms = message->timeout_ms != 0 ? message->timeout_ms
                                                      : state_of(call)->limits.prepare_timeout_ms;
     }

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "coordinator/state/auto_increment.h"
+#include "coordinator/state/rebucket.h"
 
 /* The plan for a table with more tablets lists only the partitions that recent versions wrote, so that
  * the cost of a small load does not grow with the table. The load asks if it needs others. */
@@ -43,23 +44,28 @@ static void add_tablet(const struct state *state, const struct tablet *tablet,
     }
 }
 
-static int fill_tablets(const struct state *state, const struct table *table, bool all,
-                        struct msg_txn_begin_reply *reply)
+static int fill_tablets(const struct state *state, const struct table *table, partition_id staged,
+                        bool all, struct msg_txn_begin_reply *reply)
 {
     reply->tablets = malloc((table->tablet_count + 1) * sizeof *reply->tablets);
     reply->nodes = calloc(NODES_MAX, sizeof *reply->nodes);
     reply->distribution = calloc(table->distribution_count + 1, sizeof *reply->distribution);
     if (reply->tablets == NULL || reply->nodes == NULL || reply->distribution == NULL)
         return TG_NOMEM;
-    all |= table->partitions.count == 1 || table->tablet_count <= FULL_PLAN_TABLETS;
+    /* A load that does not ask for the source of a rebucketing cannot conflict with it. */
+    bool unpartitioned = table->partitions.kind == PARTITION_NONE;
+    partition_id hidden = all || unpartitioned ? 0 : rebucket_source(table);
+    all |= staged != 0 || unpartitioned || table->partitions.count == 1 ||
+           table->tablet_count <= FULL_PLAN_TABLETS;
     reply->partitions = partition_map_like(&table->partitions);
     for (uint32_t i = 0; i < table->partitions.count; i++) {
         const struct partition *partition = &table->partitions.list[i];
 
-        if (partition->dropped != 0)
+        if (staged != 0 ? partition->id != staged : partition->dropped != 0)
             continue;
-        if (!all &&
-            (partition->written == 0 || table->visible - partition->written >= RECENT_VERSIONS)) {
+        if (partition->id == hidden ||
+            (!all &&
+             (partition->written == 0 || table->visible - partition->written >= RECENT_VERSIONS))) {
             reply->has_more_partitions = true;
             continue;
         }
@@ -98,5 +104,5 @@ int txn_plan_fill(const struct state *state, const struct txn *txn, rowset_id ro
         reply->auto_end = range->end;
     }
     int err = schema_copy(&table->schema, &reply->schema);
-    return err != 0 ? err : fill_tablets(state, table, all_partitions, reply);
+    return err != 0 ? err : fill_tablets(state, table, load->intent.staged, all_partitions, reply);
 }

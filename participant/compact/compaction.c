@@ -13,6 +13,9 @@
 
 enum {
     FLUSH_ROWSETS_MAX = 1024,
+    /* One step of clustering. The job, and every scan meanwhile, holds a block of each segment. */
+    CLUSTER_ROWSETS_MAX = 256,
+    CLUSTER_BYTES_MAX = 64 * 1024 * 1024,
     DECODED_EXPANSION = 4, /* estimated size of a decoded block: this many times its length... */
     DECODED_ROW_BYTES = 16 /* ...and this much per row */
 };
@@ -79,12 +82,16 @@ static int build_and_commit(struct compaction *job, const struct run_build *buil
 {
     int err = build->rows > 0 ? run_build(build, edit, &job->msg) : 0;
 
+    if (err == 0 && build->splits && edit->run.newest.rows + edit->rest.newest.rows != build->rows)
+        err = tg_fail(
+            &job->msg, TG_DIGEST,
+            "the new runs lack rows of their inputs, which were kept; please report this bug");
     if (err == 0)
         err = tablet_set_commit(build->tablets, &job->state, edit);
     for (uint32_t i = 0; i < build->input_count && err == 0; i++)
         rowset_reader_evict(build->store, build->tablet, build->inputs[i].rowset);
     job->read_bytes = build->bytes;
-    job->written_bytes = edit->run.newest.bytes + edit->run.history.bytes;
+    job->written_bytes = edit->run.newest.bytes + edit->run.history.bytes + edit->rest.newest.bytes;
     run_release(&edit->run);
     return err;
 }
@@ -180,7 +187,8 @@ static struct run start_run(const struct tablet_state *state, version_t first)
     if (old->run_count == 0)
         return (struct run){.first = first, .last = first, .base = true};
     const struct run *last = &old->runs[old->run_count - 1];
-    if (last->base && !last->bulk && last->newest.id == 0) /* an empty base is replaced */
+    /* An empty base is replaced, unless clustering could fill it meanwhile. */
+    if (last->base && !last->bulk && last->newest.id == 0 && (old->keyed || old->span_count == 0))
         return (struct run){
             .first = last->first, .last = last->last, .era = last->era, .base = true};
     return (struct run){.first = first, .last = first, .era = last->era};
@@ -227,7 +235,7 @@ static int take_versions(struct compaction *job, struct version_view rowsets, ui
 static int add_previous_images(struct compaction *job, struct inputs *inputs)
 {
     struct buf previous = BUF_INIT;
-    int err = tablet_cursor_inputs(&job->state, job->state.manifest->flushed, true, &previous);
+    int err = tablet_cursor_inputs(&job->state, job->state.manifest->flushed, true, 0, &previous);
 
     buf_append(&inputs->list, previous.data, previous.len);
     inputs->previous_count = (uint32_t)(previous.len / sizeof(struct merge_input));
@@ -326,7 +334,8 @@ static int add_bulk_version(struct compaction *job, struct inputs *inputs, versi
 static int add_restored(struct compaction *job, struct inputs *inputs, version_t version)
 {
     struct tablet_state *state = &job->state;
-    int err = tablet_cursor_inputs(state, version, state->manifest->keyed, &inputs->list);
+    int err = tablet_cursor_inputs(state, version, state->manifest->keyed,
+                                   state->manifest->clustered, &inputs->list);
     const struct merge_input *list = (const void *)inputs->list.data;
 
     for (size_t i = 0; i < inputs->list.len / sizeof *list && err == 0; i++) {
@@ -343,17 +352,19 @@ static int add_restored(struct compaction *job, struct inputs *inputs, version_t
     return err;
 }
 
-int compaction_merge(struct compaction *job, struct merge_plan plan)
+static int merge_runs(struct compaction *job, struct merge_plan plan)
 {
     const struct run *runs = job->state.manifest->runs + plan.first;
     struct run_group group = manifest_group(job->state.manifest, plan.first);
     TG_CHECK(plan.count > (plan.frozen ? 1 : 0) && plan.first + plan.count <= group.end);
     TG_CHECK(runs->base || !plan.frozen);
-    struct manifest_edit edit = {.run = {.first = runs[plan.frozen ? 1 : 0].first,
-                                         .last = MIN(runs[plan.count - 1].last, group.top),
-                                         .era = runs->era,
-                                         .base = runs->base},
-                                 .merged = runs[plan.count - 1].last};
+    struct manifest_edit edit = {
+        .run = {.first = runs[plan.frozen ? 1 : 0].first,
+                .last = MIN(runs[plan.count - 1].last, group.top),
+                .era = runs->era,
+                .absorbed = runs->parent != 0 ? job->state.manifest->clustered : runs->absorbed,
+                .base = runs->base},
+        .merged = runs[plan.count - 1].last};
     struct inputs inputs = {.list = BUF_INIT};
     int err = 0;
 
@@ -401,4 +412,170 @@ int compaction_adopt(struct compaction *job, const struct retention *offered, ve
         return TG_BUSY;
     return tablet_set_commit(job->options->tablets, &job->state,
                              &(struct manifest_edit){.retention = &record, .issued = offered});
+}
+
+/* ---- clustering ---- */
+
+/* The last version of a step that starts above `after`; UINT64_MAX if it can take them all. */
+static version_t cluster_step_end(const struct tablet_state *state, version_t after)
+{
+    struct version_view view = rowsets_between(state, after, UINT64_MAX);
+    uint32_t count = MIN(view.count, CLUSTER_ROWSETS_MAX);
+
+    while (count > 1 && version_map_bytes(&state->map, after, view.rowsets[count - 1].version) >
+                            CLUSTER_BYTES_MAX)
+        count = count * 3 / 4;
+    return count < view.count ? view.rowsets[count - 1].version : UINT64_MAX;
+}
+
+void compaction_report_clustering(const struct tablet_state *state, struct replica_report *report)
+{
+    const struct manifest *manifest = state->manifest;
+    version_t done = manifest->span_count > 0 ? manifest->spans[0].after : manifest->flushed;
+    bool busy = merge_plan_cluster(manifest, &(struct merge_policy){0}).clusters ||
+                compaction_tail_has(state, manifest->clustered);
+
+    report->clustered = manifest->clustered;
+    report->cluster_limit = busy ? 0 : cluster_step_end(state, MAX(done, manifest->clustered));
+    report->bulk_versions = 0;
+    for (uint32_t i = 0; i < manifest->span_count; i++)
+        report->bulk_versions += version_map_count(&state->map, manifest->spans[i].last) -
+                                 version_map_count(&state->map, manifest->spans[i].after);
+}
+
+/* Adds the bulk versions in (after, last], and gives a zeroed run their range. */
+static int add_spans(struct compaction *job, version_t after, version_t last, struct inputs *inputs,
+                     struct run *run)
+{
+    const struct manifest *manifest = job->state.manifest;
+    struct version_view all = rowsets_between(&job->state, after, last);
+    int err = 0;
+
+    for (uint32_t i = 0; i < manifest->span_count && manifest->spans[i].after < last; i++) {
+        struct version_view view =
+            version_view_between(all, manifest->spans[i].after, manifest->spans[i].last);
+
+        for (uint32_t j = 0; j < view.count && err == 0; j++) {
+            if (view.rowsets[j].version == run->last)
+                continue;
+            run->last = view.rowsets[j].version;
+            run->first = run->first != 0 ? run->first : run->last;
+            err = add_bulk_version(job, inputs, run->last);
+        }
+    }
+    return err;
+}
+
+/* Runs have disjoint ranges, so those among the bulk versions are inputs too. Returns the last one. */
+static const struct run *add_overlapping_runs(const struct manifest *manifest,
+                                              struct run_group group, struct inputs *inputs,
+                                              struct manifest_edit *edit)
+{
+    const struct run *last = NULL;
+
+    edit->run.era = manifest->runs[group.begin].era;
+    for (uint32_t i = group.begin; i < group.end && manifest->runs[i].first <= edit->run.last;
+         i++) {
+        if (manifest->runs[i].last < edit->run.first)
+            continue;
+        last = &manifest->runs[i];
+        add_part(inputs, &last->newest);
+        edit->run.first = MIN(edit->run.first, last->first);
+        edit->run.base = edit->run.base || last->base;
+        edit->run.absorbed = MAX(edit->run.absorbed, last->absorbed);
+        edit->merged = last->last;
+    }
+    return last;
+}
+
+/* Keeps the later rows of `last` apart, or every further step would rewrite the output of this one. */
+static int build_rest(struct compaction *job, struct run_build build, const struct run *last,
+                      struct manifest_edit *edit)
+{
+    const struct merge_input input = {0, last->newest.id};
+    struct manifest_edit rest = {
+        .run = {.first = edit->run.last + 1, .last = last->last, .era = last->era}};
+
+    build.inputs = &input;
+    build.input_count = 1;
+    build.rows = last->newest.rows;
+    build.bytes = last->newest.bytes;
+    int err = run_build(&build, &rest, &job->msg);
+    edit->rest = rest.run;
+    return err;
+}
+
+/* A copied restore no longer reads the runs of its parent, so it needs its own copy of the bulk versions
+ * up to `until` before their spans go. Sets up the edit for the first one that lacks some, if any. */
+static int add_heir(struct compaction *job, version_t until, struct inputs *inputs,
+                    struct manifest_edit *edit)
+{
+    const struct manifest *manifest = job->state.manifest;
+
+    for (uint32_t i = 0; i < manifest->inherited_count; i++) {
+        const struct inherited_range *range = &manifest->inherited[i];
+        const struct run *base = manifest_copied_heir(manifest, range);
+        version_t last = MIN(range->last, until);
+        struct run taken = {0};
+
+        if (base == NULL || MAX(range->after, base->absorbed) >= last)
+            continue;
+        int err = add_spans(job, MAX(range->after, base->absorbed), last, inputs, &taken);
+        if (taken.first == 0)
+            continue;
+        add_part(inputs, &base->newest);
+        edit->run = (struct run){.first = base->first,
+                                 .last = base->last,
+                                 .era = base->era,
+                                 .base = true,
+                                 .absorbed = last};
+        edit->merged = base->last;
+        return err;
+    }
+    return 0;
+}
+
+/* Copies the oldest bulk versions into a run. No other merge of the tablet is running. */
+static int cluster(struct compaction *job)
+{
+    const struct manifest *manifest = job->state.manifest;
+    TG_CHECK(!manifest->keyed && manifest->span_count > 0);
+    uint32_t runs = manifest_count_runs(manifest, manifest->spans[0].last);
+    /* Versions above its top are read only by heirs. */
+    struct run_group group = runs > 0 ? manifest_group(manifest, runs - 1) : (struct run_group){0};
+    version_t end =
+        group.end < manifest->run_count ? manifest->runs[group.end].first - 1 : manifest->flushed;
+    version_t step_end = cluster_step_end(&job->state, manifest->spans[0].after);
+    version_t until = MIN(MIN(end, step_end), manifest->clustered);
+    struct manifest_edit edit = {0};
+    struct inputs inputs = {.list = BUF_INIT};
+    const struct run *last = NULL;
+    bool part_failed = false;
+    int err = add_heir(job, until, &inputs, &edit);
+
+    if (edit.merged == 0) {
+        edit.copied = until;
+        err = add_spans(job, 0, MIN(until, group.top), &inputs, &edit.run);
+        last = add_overlapping_runs(manifest, group, &inputs, &edit);
+    }
+    struct run_build build = describe_build(job, &inputs, UINT64_MAX);
+
+    build.splits = true;
+    build.part_failed = &part_failed;
+    if (err == 0 && last != NULL && last->last > edit.run.last && last->newest.id != 0)
+        err = build_rest(job, build, last, &edit);
+    if (err == 0)
+        err = inputs.list.err != 0 ? TG_NOMEM : build_and_commit(job, &build, &edit);
+    if (rowset_error_is_corruption(err) && part_failed)
+        tablet_set_discard_runs(job->options->tablets, &job->state);
+    else if (rowset_error_is_corruption(err))
+        tablet_set_suspect(job->options->tablets, job->state.tablet);
+    run_release(&edit.rest);
+    buf_close(&inputs.list);
+    return err;
+}
+
+int compaction_merge(struct compaction *job, struct merge_plan plan)
+{
+    return plan.clusters ? cluster(job) : merge_runs(job, plan);
 }

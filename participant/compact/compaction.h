@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The two compaction jobs. A flush turns the oldest part of a tablet's tail into a run; a merge
+/* The compaction jobs. A flush turns the oldest part of a tablet's tail into a run; a merge
  * combines adjacent runs, or rewrites one. Both leave out what has expired.
  * See docs/storage.md for the policy. */
 #ifndef TG_PARTICIPANT_COMPACT_COMPACTION_H
@@ -38,5 +38,8 @@ int compaction_merge(struct compaction *job, struct merge_plan plan);
  * restores that are not yet copied stay; the record then does not count as adopted, so the leader offers
  * it again. `required` is from the replica_order. Returns TG_BUSY if nothing can be dropped yet. */
 int compaction_adopt(struct compaction *job, const struct retention *offered, version_t required);
+
+/* Fills in the fields of a report that concern clustering. */
+void compaction_report_clustering(const struct tablet_state *state, struct replica_report *report);
 
 #endif

@@ -47,6 +47,7 @@ struct tablet_work {
     /* The newest orders. A job is finished once `report` has its number. */
     struct retention offered; /* zero once it is adopted */
     version_t offered_required;
+    version_t offered_mark; /* likewise, for clustering */
     uint64_t compact_job, clean_job;
     version_t compact_version;    /* 0 once the job is finished */
     uint64_t clean_seq;           /* the record that came with clean_job */
@@ -193,8 +194,9 @@ static bool visit_to_flush(struct compactor *c, struct tablet_work *tablet, stru
     uint32_t rowsets = compaction_tail(&job->state).count;
     version_t visible = job->state.visible;
     bool idle = clock_monotonic_ms(c->options.clock) >= tablet->changed_ms + c->options.idle_ms;
-    bool due = compaction_tail_has(
-        &job->state, MAX(job->state.manifest->retention.horizon, tablet->compact_version));
+    bool due = compaction_tail_has(&job->state, MAX(job->state.manifest->retention.horizon,
+                                                    tablet->compact_version)) ||
+               compaction_tail_has(&job->state, job->state.manifest->clustered);
 
     if (c->options.flush_rowsets > 0)
         due = due || rowsets >= c->options.flush_rowsets ||
@@ -269,6 +271,22 @@ static void adopt_retention(struct compactor *c, struct tablet_work *tablet, str
         activate(c, tablet);
     }
     retention_close(&offered);
+}
+
+static void adopt_mark(struct compactor *c, struct tablet_work *tablet, struct compaction *job)
+{
+    const struct manifest_edit edit = {.clustered = tablet->offered_mark};
+
+    tablet->offered_mark = 0;
+    if (edit.clustered <= job->state.manifest->clustered || !is_usable(&job->state) ||
+        in_backoff(c, tablet, JOB_CLEAN))
+        return;
+    pthread_mutex_unlock(&c->lock);
+    int err = tablet_set_commit(c->options.tablets, &job->state, &edit);
+    pthread_mutex_lock(&c->lock);
+    refresh_state(c, job);
+    record_result(c, tablet, JOB_CLEAN, job, err);
+    activate(c, tablet);
 }
 
 /* What a visit found. */
@@ -417,6 +435,7 @@ static struct visit visit_to_merge(struct compactor *c, struct tablet_work *tabl
     struct visit visit = {.pending = !tablet->flushed};
 
     adopt_retention(c, tablet, job);
+    adopt_mark(c, tablet, job);
     trim_changelog(c, tablet, job, &visit);
     pack_changelog(c, tablet, job, &visit);
     struct merge_policy policy = policy_of(c, tablet, &job->state);
@@ -576,6 +595,7 @@ static int report_tablet(struct compactor *c, tablet_id id, struct replica_repor
         tablet->report.reclaimable_bytes = usage.reclaimable_bytes;
         tablet->report.retention_seq = state.manifest->retention.seq;
         *report = tablet->report;
+        compaction_report_clustering(&state, report);
     }
     pthread_mutex_unlock(&c->lock);
     tablet_state_close(&state);
@@ -607,6 +627,7 @@ static void accept_order(struct compactor *c, const struct replica_order *order)
         (void)retention_copy(&tablet->offered, &order->retention);
         tablet->offered_required = order->required_version;
     }
+    tablet->offered_mark = MAX(tablet->offered_mark, order->clustered);
     if (order->compact_job > tablet->compact_job) {
         tablet->compact_job = order->compact_job;
         tablet->compact_version = tablet_set_visible(c->options.tablets, order->tablet);

@@ -26,6 +26,7 @@ struct merge_plan {
     uint32_t first, count;  /* the runs to merge; count is 0 if no merge is due */
     bool frozen;            /* the first run stays in the manifest, and its history is not read */
     bool large;             /* exceeds the limits of an ordinary job */
+    bool clusters;          /* copies bulk DUPLICATE versions, and chooses its own runs */
     bool cleans;            /* its purpose is to free space... */
     uint64_t garbage_bytes; /* ...about this much */
     uint32_t backlog;       /* runs from the first onward, if current reads use them */
@@ -40,7 +41,10 @@ struct merge_plan merge_plan_requested(const struct manifest *manifest,
 /* A merge of runs of similar size. */
 struct merge_plan merge_plan_tiered(const struct manifest *manifest,
                                     const struct merge_policy *policy);
-/* The first of those three that is due, or the copy of a deeply nested restore.
+/* Clustering up to the mark of the manifest. */
+struct merge_plan merge_plan_cluster(const struct manifest *manifest,
+                                     const struct merge_policy *policy);
+/* The first of those that is due, or the copy of a deeply nested restore.
  * Carrying out plans eventually leaves none. */
 struct merge_plan merge_plan_next(const struct manifest *manifest,
                                   const struct merge_policy *policy);

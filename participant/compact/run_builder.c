@@ -77,6 +77,10 @@ static enum destination destination_of(const struct builder *b, struct image ima
     version_t from = image.version > b->run->first ? image.version : b->run->first;
     version_t to = newest ? b->build->top : image.superseded - 1;
 
+    if (b->build->splits)
+        return (b->run->base || image.version >= b->run->first) && image.version <= b->run->last
+                   ? TO_NEWEST
+                   : TO_NOWHERE;
     if (from > to || (b->cleans && !retention_keeps_any(b->build->retention, from, to)))
         return TO_NOWHERE;
     if (image.tombstone && image.version <= b->run->purged && !b->older_kept)
@@ -117,7 +121,7 @@ static void plan_cleaning(struct builder *b)
      * they also hide rows that are yet to be loaded. */
     bool purges = run->base && !b->schema.has_sequence;
     run->purged = purges ? retention->horizon : 0;
-    b->cleans = retention->horizon > run->first || run->purged > 0;
+    b->cleans = !b->build->splits && (retention->horizon > run->first || run->purged > 0);
     b->hash = (struct history_hash){
         .retention = retention, .first = run->first, .top = b->build->top, .base = purges};
 }

@@ -21,6 +21,7 @@ struct run_build {
     const struct retention *retention;
     /* The last version that will read the run, or UINT64_MAX. Later images are dropped. */
     version_t top;
+    bool splits; /* DUPLICATE: takes exactly the rows of the run's versions, expired or not */
     uint32_t block_rows;
     const atomic_bool *stop; /* cancels the build with TG_CANCELED */
 };

@@ -20,7 +20,9 @@
 #include <stdint.h>
 
 #include "common/base/clock.h"
+#include "common/model/schema.h"
 #include "common/model/txn.h"
+#include "common/model/vector.h"
 #include "participant/format/error_log.h"
 #include "participant/format/load_options.h"
 #include "participant/format/load_source.h"
@@ -84,6 +86,9 @@ struct load_result {
     uint64_t commit_ms; /* committing and publishing; 0 with two-phase commit */
 };
 
+/* Takes complete rows: one vector for each stored column. An error ends the load. */
+typedef int load_add_rows(void *load, const struct vector *columns, uint32_t rows);
+
 /* Everything that a request points to must stay valid until done is called. */
 struct load_request {
     const char *db;
@@ -97,6 +102,10 @@ struct load_request {
     table_id expected_table;
     uint32_t expected_schema;
 
+    /* Optional; called on the worker instead of reading `source`. Supplies stored rows for the plan's only
+     * partition. They are written as they are, without defaults, AUTO_INCREMENT or aggregation. */
+    int (*copy)(void *data, const struct schema *schema, load_add_rows *add, void *load,
+                struct tg_errmsg *msg);
     /* Optional; called on the loop after begin. Asks the caller to buffer the input and then call
      * load_input_ready(), which saves a small load the cost of a worker blocking for it. */
     void (*prefetch)(void *data);

@@ -142,8 +142,8 @@ static size_t nested_memory(const struct load_run *run)
 static int charge_memory(struct load_run *run, const struct reader *reader)
 {
     struct load_memory *memory = &run->context->memory;
-    size_t other = reader_memory(reader) + queue_memory(run) + nested_memory(run) +
-                   expr_program_memory(run->mapping.program);
+    size_t other = (reader != NULL ? reader_memory(reader) : 0) + queue_memory(run) +
+                   nested_memory(run) + expr_program_memory(run->mapping.program);
 
     if (load_memory_change(memory, &run->held, other + run->router.memory))
         return 0;
@@ -329,7 +329,7 @@ static int seal(struct load_run *run)
     return err;
 }
 
-static int prepare(struct load_run *run)
+static int open_output(struct load_run *run)
 {
     struct replicator_options options = {.calls = run->context->calls,
                                          .clock = run->context->clock,
@@ -338,6 +338,13 @@ static int prepare(struct load_run *run)
                                          .epoch = run->epoch,
                                          .stopped = must_stop,
                                          .ctx = run};
+    int err = tablet_router_init(&run->router, &run->plan, emit, run);
+
+    return err != 0 ? err : replicator_open(&options, &run->replicator);
+}
+
+static int prepare(struct load_run *run)
+{
     int err = row_mapping_build(&run->plan.schema, run->options, clock_wall_us(run->context->clock),
                                 &run->mapping, &run->msg);
 
@@ -355,9 +362,7 @@ static int prepare(struct load_run *run)
                                             &run->msg)) == TG_INVALID)
         return err;
     if (err == 0)
-        err = tablet_router_init(&run->router, &run->plan, emit, run);
-    if (err == 0)
-        err = replicator_open(&options, &run->replicator);
+        err = open_output(run);
     return err == 0 ? 0 : internal_error(run, err);
 }
 
@@ -383,6 +388,37 @@ static int write_rows(struct load_run *run)
     if (err == 0)
         err = check_quality(run, true);
     return err == 0 ? seal(run) : err;
+}
+
+static int add_copied(void *data, const struct vector *columns, uint32_t rows)
+{
+    struct load_run *run = data;
+    const struct row_batch batch = {.columns = (struct vector *)columns,
+                                    .column_count = schema_stored_count(&run->plan.schema),
+                                    .rows = rows,
+                                    .count = rows};
+    int err = tablet_router_add(&run->router, &batch, NULL, memory_share(run));
+
+    if (err == 0)
+        err = charge_memory(run, NULL);
+    return err != 0 ? err : check_worker(run, &run->msg);
+}
+
+static int copy_rows(struct load_run *run)
+{
+    for (uint32_t i = 0; i < run->plan.schema.column_count; i++)
+        run->plan.schema.columns[i].rule = RULE_REPLACE;
+    run->converter.auto_next = run->plan.auto_first;
+    run->msg.text[0] = 0;
+    int err = run->plan.partitions.count == 1 ? open_output(run) : TG_INVALID;
+
+    if (err == 0)
+        err = replicator_follow_plan(run->replicator);
+    if (err == 0)
+        err = run->request->copy(run->request->data, &run->plan.schema, add_copied, run, &run->msg);
+    if (err != 0)
+        return run->msg.text[0] != 0 ? err : internal_error(run, err);
+    return seal(run);
 }
 
 static int make_report(struct load_run *run, struct msg_load_done *message)
@@ -414,7 +450,7 @@ int load_body_run(struct load_run *run)
 
     TG_CHECK(!loop_is_current_thread(run->context->loop));
     error_log_init(&run->log, run->context->errors);
-    int err = write_rows(run);
+    int err = run->request->copy != NULL ? copy_rows(run) : write_rows(run);
     if (err == 0)
         err = make_report(run, &run->report);
 

@@ -249,7 +249,8 @@ static int serve_images(struct request *r)
     struct msg_clone_images_reply reply = {0};
     struct buf inputs = BUF_INIT;
     struct digest chain;
-    int err = has_images(&r->state, message->version)
+    int err = has_images(&r->state, message->version) &&
+                      message->clustered >= r->state.manifest->clustered
                   ? changelog_chain(&r->state, message->chain_version, &chain)
                   : TG_EXPIRED;
 

@@ -31,7 +31,8 @@ int image_inputs(struct tablet_state *state, const struct msg_clone_images *requ
                  struct buf *inputs)
 {
     struct buf all = BUF_INIT;
-    int err = tablet_cursor_inputs(state, request->version, request->keyed, &all);
+    int err =
+        tablet_cursor_inputs(state, request->version, request->keyed, request->clustered, &all);
     const struct merge_input *list = (const void *)all.data;
 
     for (size_t i = 0; i < all.len / sizeof *list; i++)

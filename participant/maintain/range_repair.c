@@ -32,6 +32,7 @@ struct repair {
     struct buf runs, spans;     /* likewise; the runs are pinned */
     struct retention retention; /* likewise */
     version_t kept[RETENTION_KEPT_MAX];
+    struct buf absorbed; /* struct bulk_span: ranges whose bulk versions rebuilt runs include */
     struct msg_clone_images request;
 };
 
@@ -181,7 +182,8 @@ static int fetch_page(struct repair *r, struct msg_clone_images_reply *reply, st
             clone_call(r->clone, peer, MSG_CLONE_IMAGES, &r->request.ref, reply, blocks, r->msg);
 
         if (err == TG_EXPIRED)
-            result = tg_fail(r->msg, TG_BUSY, "another replica has a newer retention record");
+            result = tg_fail(r->msg, TG_BUSY,
+                             "another replica has a newer retention record or clustering mark");
         else if (!clone_peer_lacks(err))
             result = err;
     }
@@ -337,6 +339,18 @@ static int rebuild_bases(struct repair *r, version_t from)
     return err;
 }
 
+/* Whether the run is a copied restore that reads a span which a rebuilt run has replaced. */
+static bool loses_spans(const struct repair *r, const struct run *run)
+{
+    const struct manifest *old = r->state.manifest;
+
+    for (uint32_t i = 0; i < old->inherited_count && r->absorbed.len > 0; i++)
+        if (manifest_copied_heir(old, &old->inherited[i]) == run &&
+            run->absorbed < min_version(old->inherited[i].last, old->clustered))
+            return true;
+    return false;
+}
+
 /* The runs of a DUPLICATE tablet are independent, so each is kept or rebuilt by itself. */
 static int rebuild_duplicates(struct repair *r, const struct run *run)
 {
@@ -344,7 +358,7 @@ static int rebuild_duplicates(struct repair *r, const struct run *run)
     version_t end = manifest_era_end(old, run->first);
     version_t version = end >= r->flushed ? r->flushed : retention_previous(&r->retention, end);
     bool loses_parent = run->parent != 0 && !retention_keeps(&r->retention, run->parent);
-    int err = run->last > r->flushed || loses_parent
+    int err = run->last > r->flushed || loses_spans(r, run) || loses_parent
                   ? TG_CORRUPT
                   : tablet_verify_run(&r->verifier, r->state.tablet, run);
 
@@ -352,10 +366,18 @@ static int rebuild_duplicates(struct repair *r, const struct run *run)
         return err != 0 ? err : keep_run(r, run);
     if (version < run->first)
         return 0;
+    struct bulk_span absorbed = {.after = run->first - 1,
+                                 .last =
+                                     min_version(min_version(run->last, version), old->clustered)};
+    if (absorbed.after < absorbed.last)
+        buf_append(&r->absorbed, &absorbed, sizeof absorbed);
+    if (r->absorbed.err != 0)
+        return r->absorbed.err;
     return rebuild_run(r,
                        (struct run){.first = run->first,
                                     .last = min_version(run->last, version),
                                     .era = run->era,
+                                    .absorbed = old->clustered,
                                     .base = run->base},
                        version);
 }
@@ -398,6 +420,21 @@ static int keep_span(struct repair *r, struct bulk_span span)
     return err != 0 ? err : r->spans.err;
 }
 
+static int keep_unabsorbed(struct repair *r, struct bulk_span span)
+{
+    const struct bulk_span *absorbed = (const void *)r->absorbed.data;
+    int err = 0;
+
+    for (size_t i = 0; i < r->absorbed.len / sizeof *absorbed && err == 0; i++) {
+        if (absorbed[i].last <= span.after || absorbed[i].after >= span.last)
+            continue;
+        if (span.after < absorbed[i].after)
+            err = keep_span(r, (struct bulk_span){span.after, absorbed[i].after, 0});
+        span.after = absorbed[i].last;
+    }
+    return err == 0 && span.after < span.last ? keep_span(r, span) : err;
+}
+
 /* Sets *from to the first version whose run cannot stay; at most one past the flushed version. */
 static int find_first_invalid(struct repair *r, version_t keep, version_t *from)
 {
@@ -427,6 +464,7 @@ static int choose_read_version(struct repair *r)
 
     r->request.chain_version = last <= r->flushed ? next : r->flushed;
     r->request.keyed = r->state.manifest->keyed;
+    r->request.clustered = r->state.manifest->clustered;
     return err != 0 ? err : changelog_chain(&r->state, r->flushed, &r->request.chain);
 }
 
@@ -465,7 +503,7 @@ static int build(struct repair *r, version_t from)
     }
     for (uint32_t i = 0; i < old->span_count && err == 0; i++)
         if (!old->keyed || old->spans[i].last < from)
-            err = keep_span(r, old->spans[i]);
+            err = keep_unabsorbed(r, old->spans[i]);
     return err == 0 && bases ? rebuild_bases(r, from) : err;
 }
 
@@ -475,6 +513,7 @@ static int install(struct repair *r, version_t keep)
                                    .chain = r->request.chain,
                                    .loss_generation = r->state.loss_generation,
                                    .keyed = r->state.manifest->keyed,
+                                   .clustered = r->state.manifest->clustered,
                                    .merge_on_write = r->state.manifest->merge_on_write,
                                    .retention = r->retention,
                                    .issued = r->state.manifest->issued,
@@ -551,6 +590,7 @@ int range_repair(struct clone_tablet *clone, version_t keep, bool omit, struct t
         run_release(&runs[i]);
     buf_close(&r.runs);
     buf_close(&r.spans);
+    buf_close(&r.absorbed);
     tablet_state_close(&r.state);
     return err;
 }

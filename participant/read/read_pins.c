@@ -36,8 +36,10 @@ bool read_pins_acquire(struct read_pins *pins, const struct msg_read_point_reply
     bool onward = with_history && point->after < point->version;
 
     TG_CHECK(entry->pins == NULL);
-    entry->pin = (struct read_pin){
-        .table = point->table, .version = onward ? point->after : point->version, .onward = onward};
+    entry->pin = (struct read_pin){.table = point->table,
+                                   .version = onward ? point->after : point->version,
+                                   .onward = onward,
+                                   .read_epoch = point->read_epoch};
     pthread_mutex_lock(&pins->lock);
     if (point->read_epoch >= pins->epoch) {
         entry->pins = pins;
@@ -91,6 +93,8 @@ int read_pins_report(struct read_pins *pins, struct msg_heartbeat *message)
     for (uint32_t i = 0; i < count; i++)
         if (distinct == 0 || compare_pins(&list[distinct - 1], &list[i]) != 0)
             list[distinct++] = list[i];
+        else if (list[i].read_epoch < list[distinct - 1].read_epoch)
+            list[distinct - 1].read_epoch = list[i].read_epoch;
     bool fits = distinct <= HEARTBEAT_PINS_MAX;
     message->read_epoch = fits ? epoch : 0;
     message->pin_count = fits ? distinct : HEARTBEAT_PINS_MAX;

@@ -70,6 +70,7 @@ int tablet_source_open(struct tablet_source *source, const struct table_reader_c
     /* The change feed reads earlier versions than the one that was resolved. */
     message->required_version = tablet->required_version < until ? tablet->required_version : until;
     message->loss_generation = tablet->loss_generation;
+    message->clustered = tablet->clustered;
     message->after = read->point->after;
     message->mode = read->mode;
     message->schema = read->point->schema;

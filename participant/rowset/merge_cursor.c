@@ -236,13 +236,11 @@ static int open_readers(struct merge_cursor *c, uint32_t *runs, struct tg_errmsg
                  (meta->bytes <= SMALL_ROWSET_BYTES ? meta->bytes : 0);
         if (c->input_count > MERGE_RUNS_MAX || *runs > MERGE_RUNS_MAX ||
             bytes > MERGE_META_BYTES_MAX)
-            return tg_fail(
-                msg, TG_BUSY, "tablet %lu has too many rowsets or segments to merge; %s", c->tablet,
-                c->options.schema->key_model == KEY_DUPLICATE
-                    ? "compaction merges only small loads, so read bulk loads with _scan without "
-                      "order=key, "
-                      "or with _changes, and move them to a table that is partitioned by time"
-                    : "retry after compaction");
+            return tg_fail(msg, TG_BUSY, "tablet %lu has too many rowsets or segments to merge; %s",
+                           c->tablet,
+                           c->options.schema->key_model == KEY_DUPLICATE
+                               ? "run `tidegate recluster`; until then, use _scan without order=key"
+                               : "retry after compaction");
     }
     return 0;
 }

@@ -79,18 +79,19 @@ static bool is_valid(void *record)
     F(UINT(uint64_t), bytes)
 static RECORD_DEFINE(run_part, PART_FIELDS);
 
-#define RUN_FIELDS(F)             \
-    F(UINT(version_t), first)     \
-    F(UINT(version_t), last)      \
-    F(UINT(version_t), era)       \
-    F(BOOL, base)                 \
-    F(BOOL, bulk)                 \
-    F(RECORD(run_part), newest)   \
-    F(RECORD(run_part), history)  \
-    F(UINT(uint64_t), expired)    \
-    F(UINT(version_t), purged)    \
-    F(UINT(uint64_t), tombstones) \
-    F(ADDED(UINT(version_t)), parent)
+#define RUN_FIELDS(F)                 \
+    F(UINT(version_t), first)         \
+    F(UINT(version_t), last)          \
+    F(UINT(version_t), era)           \
+    F(BOOL, base)                     \
+    F(BOOL, bulk)                     \
+    F(RECORD(run_part), newest)       \
+    F(RECORD(run_part), history)      \
+    F(UINT(uint64_t), expired)        \
+    F(UINT(version_t), purged)        \
+    F(UINT(uint64_t), tombstones)     \
+    F(ADDED(UINT(version_t)), parent) \
+    F(ADDED(UINT(version_t)), absorbed)
 static RECORD_DEFINE(run, RUN_FIELDS);
 
 #define SPAN_FIELDS(F)        \
@@ -115,7 +116,8 @@ static RECORD_DEFINE(inherited_range, INHERITED_FIELDS);
     F(LIST(RECORD(bulk_span), span_count, MANIFEST_ITEMS_MAX), spans)                       \
     F(ADDED(BOOL), merge_on_write)                                                          \
     F(ADDED(LIST(RECORD(inherited_range), inherited_count, MANIFEST_ITEMS_MAX)), inherited) \
-    F(ADDED(RECORD(retention)), issued)
+    F(ADDED(RECORD(retention)), issued)                                                     \
+    F(ADDED(UINT(version_t)), clustered)
 static RECORD_DEFINE(manifest, MANIFEST_FIELDS, .version = 1, .validate = is_valid);
 
 void manifest_encode(const struct manifest *manifest, struct buf *out)
@@ -180,6 +182,8 @@ static void edit_runs(struct manifest *m, const struct manifest *old,
             add_run(m, &old->runs[i]);
         if (run->newest.id != 0 || run->base || run->bulk)
             add_run(m, run);
+        if (edit->rest.newest.id != 0)
+            add_run(m, &edit->rest);
         i = manifest_count_runs(old, edit->merged != 0 ? edit->merged : run->last);
     }
     for (; i < old->run_count; i++)
@@ -190,9 +194,14 @@ static void edit_spans(struct manifest *m, const struct manifest *old,
                        const struct manifest_edit *edit)
 {
     for (uint32_t i = 0; i < old->span_count; i++) {
-        bool copied = m->keyed && old->spans[i].last == edit->merged;
-        if (!copied)
-            m->spans[m->span_count++] = old->spans[i];
+        struct bulk_span span = old->spans[i];
+        if (m->keyed ? span.last == edit->merged : span.last <= edit->copied)
+            continue;
+        if (span.after < edit->copied) {
+            span.bytes = span.bytes / (span.last - span.after) * (span.last - edit->copied);
+            span.after = edit->copied;
+        }
+        m->spans[m->span_count++] = span;
     }
     for (uint32_t i = 0; i < edit->span_count; i++) {
         struct bulk_span span = edit->spans[i];
@@ -288,6 +297,14 @@ static bool has_inputs(const struct manifest *manifest, const struct manifest_ed
     return end > 0 && manifest->runs[end - 1].last == edit->merged;
 }
 
+static bool has_bulk_version(const struct manifest *manifest, version_t version)
+{
+    for (uint32_t i = 0; i < manifest->span_count; i++)
+        if (manifest->spans[i].last >= version)
+            return manifest->spans[i].after < version;
+    return false;
+}
+
 /* After --recover-alone, a later record may keep versions that are already deleted. So only what both
  * keep is kept. */
 static int adopt_retention(const struct retention *old, const struct retention *offered,
@@ -317,8 +334,11 @@ int manifest_apply(const struct manifest *old, const struct manifest_edit *edit,
     if (edit->merged != 0 && !has_inputs(old, edit))
         return TG_STALE;
     uint32_t inherited_max = old->inherited_count * (edit->run.parent != 0 ? 2 : 1) + 1;
-    if (flush && (old->run_count == MANIFEST_ITEMS_MAX || inherited_max > MANIFEST_ITEMS_MAX ||
-                  old->span_count + edit->span_count > MANIFEST_ITEMS_MAX))
+    if (edit->copied != 0 && edit->run.first != 0 && !has_bulk_version(old, edit->run.last))
+        return TG_STALE;
+    if ((flush || edit->copied != 0) &&
+        (old->run_count == MANIFEST_ITEMS_MAX || inherited_max > MANIFEST_ITEMS_MAX ||
+         old->span_count + edit->span_count > MANIFEST_ITEMS_MAX))
         return TG_LIMIT;
     struct manifest *m = malloc(sizeof *m);
     if (m == NULL)
@@ -344,6 +364,7 @@ int manifest_apply(const struct manifest *old, const struct manifest_edit *edit,
         m->retention.seq = old->retention.seq;
     m->loss_generation =
         edit->loss_generation > old->loss_generation ? edit->loss_generation : old->loss_generation;
+    m->clustered = edit->clustered > old->clustered ? edit->clustered : old->clustered;
     edit_runs(m, old, edit);
     edit_spans(m, old, edit);
     edit_inherited(m, old, &edit->run);
@@ -415,6 +436,15 @@ struct inherited_range manifest_heirs(const struct manifest *manifest, const str
         }
     }
     return heirs;
+}
+
+const struct run *manifest_copied_heir(const struct manifest *manifest,
+                                       const struct inherited_range *range)
+{
+    uint32_t count = manifest_count_runs(manifest, range->era);
+    const struct run *base = count > 0 ? &manifest->runs[count - 1] : NULL;
+
+    return base != NULL && base->era == range->era && base->parent == 0 ? base : NULL;
 }
 
 uint64_t manifest_bytes(const struct manifest *manifest)

@@ -44,7 +44,8 @@ struct run {
     /* Has no parts and stands for `last`, which is a bulk version of a keyed tablet or a restore. No
      * merge crosses it until it is copied. */
     bool bulk;
-    version_t parent; /* of that restore: reads fall through to it, so the retention keeps it */
+    version_t parent;   /* of that restore: reads fall through to it, so the retention keeps it */
+    version_t absorbed; /* a copied restore also has the inherited bulk versions up to this one */
     struct run_part newest;  /* each key's newest image; all rows of a DUPLICATE table */
     struct run_part history; /* images superseded by `last` or earlier */
     /* As of when the run was written. Only for estimating its garbage, so zero is safe. */
@@ -88,6 +89,7 @@ struct manifest {
     struct retention
         issued; /* the same without the parents that this replica added; zero if none */
     uint32_t loss_generation; /* see tablet_set_note_loss */
+    version_t clustered;      /* DUPLICATE: bulk versions up to it are in runs, or are due to be */
     uint32_t run_count, span_count, inherited_count;
     struct run *runs; /* both ascending and disjoint */
     struct bulk_span *spans;
@@ -110,7 +112,11 @@ struct manifest_edit {
     const struct retention *retention; /* ignored unless it is newer */
     uint32_t loss_generation;          /* likewise */
     const struct retention *issued; /* if `retention` adds parents to it, its seq is not adopted */
-                                    /* A flush. */
+    version_t clustered;            /* ignored unless it is higher */
+    /* Clustering. */
+    version_t copied; /* `run` has the rows of all spans up to this version */
+    struct run rest;  /* the rows of the last input run that follow `run` */
+                      /* A flush. */
     version_t flushed;
     struct digest chain;
     uint32_t span_count;
@@ -137,6 +143,9 @@ version_t manifest_parent(const struct manifest *manifest, version_t version);
 /* The highest `last` and `era` of the inherited ranges that overlap the span; zero if none does. */
 struct inherited_range manifest_heirs(const struct manifest *manifest,
                                       const struct bulk_span *span);
+/* The base of the era that inherits the range, or NULL unless its restore has been copied. */
+const struct run *manifest_copied_heir(const struct manifest *manifest,
+                                       const struct inherited_range *range);
 /* The size of all parts. */
 uint64_t manifest_bytes(const struct manifest *manifest);
 

@@ -2,7 +2,8 @@
 /* Chooses the parts and rowsets that a read needs.
  *
  * An unordered read of a DUPLICATE tablet has two phases: the bulk versions sequentially, which
- * avoids merging them, and then all other rows by key, which is how runs store them. */
+ * avoids merging them, and then all other rows by key, which is how runs store them. Bulk versions
+ * up to the clustering mark of the request belong to the second phase, wherever they are stored. */
 #include "participant/tablet/tablet_cursor.h"
 
 #include <stdlib.h>
@@ -115,6 +116,21 @@ static int split_tail(struct tablet_cursor *c, struct version_view tail, struct 
     return 0;
 }
 
+/* Moves the bulk versions that this replica has yet to cluster to the merged phase. */
+static void apply_mark(struct tablet_cursor *c)
+{
+    const struct merge_input *bulk = (const void *)c->sequential.data;
+    size_t count = 0;
+
+    while (count < c->sequential.len / sizeof *bulk && bulk[count].version <= c->request.clustered)
+        count++;
+    if (count == 0)
+        return;
+    buf_append(&c->merged, bulk, count * sizeof *bulk);
+    c->sequential.len -= count * sizeof *bulk;
+    memmove(c->sequential.data, bulk + count, c->sequential.len);
+}
+
 static int changelog_failed(const struct tablet_cursor *c, int err, struct tg_errmsg *msg)
 {
     if (err == TG_EXPIRED)
@@ -181,10 +197,13 @@ static void add_inherited(const struct tablet_cursor *c, version_t era, struct b
 
     for (uint32_t i = 0; i < manifest->inherited_count; i++) {
         const struct inherited_range *range = &manifest->inherited[i];
+        const struct run *base = manifest_copied_heir(manifest, range);
+        version_t after =
+            base != NULL && base->absorbed > range->after ? base->absorbed : range->after;
 
-        while (range->era == era && span < manifest->span_count &&
+        while (range->era == era && after < range->last && span < manifest->span_count &&
                manifest->spans[span].after < range->last)
-            add_span(bulk, rowsets_between(c, range->after, range->last), &manifest->spans[span++]);
+            add_span(bulk, rowsets_between(c, after, range->last), &manifest->spans[span++]);
     }
 }
 
@@ -256,16 +275,19 @@ static int choose_inputs(struct tablet_cursor *c, struct tg_errmsg *msg)
     if (changes)
         return open_changes(c, msg);
     err = load_tail(c, msg);
-    return err != 0 ? err : add_eras(c, msg);
+    if (err == 0 && (err = add_eras(c, msg)) == 0)
+        apply_mark(c);
+    return err != 0 ? err : c->sequential.err;
 }
 
 int tablet_cursor_inputs(struct tablet_state *state, version_t version, bool keyed,
-                         struct buf *inputs)
+                         version_t clustered, struct buf *inputs)
 {
-    struct tablet_cursor c = {
-        .store = state->store,
-        .state = *state,
-        .request = {.version = version, .schema.key_model = keyed ? KEY_UNIQUE : KEY_DUPLICATE}};
+    struct tablet_cursor c = {.store = state->store,
+                              .state = *state,
+                              .request = {.version = version,
+                                          .clustered = clustered,
+                                          .schema.key_model = keyed ? KEY_UNIQUE : KEY_DUPLICATE}};
     int err = choose_inputs(&c, NULL);
 
     *state = c.state;
@@ -319,12 +341,17 @@ static int check_retained(const struct tablet_cursor *c, struct tg_errmsg *msg)
 {
     const struct msg_read_tablet *r = &c->request;
     const struct retention *retention = &c->state.manifest->retention;
-    bool deletions = r->include_deleted && r->schema.key_model != KEY_DUPLICATE;
+    bool deletions = r->include_deleted && r->schema.key_model != KEY_DUPLICATE &&
+                     !r->schema.has_sequence; /* whose tombstones never expire */
     bool history = (r->mode == READ_TABLET_CHANGES || deletions) && r->after < r->version;
 
     if (r->loss_generation < c->state.loss_generation)
         return tg_fail(msg, TG_STALE,
                        "data of tablet %lu was declared lost during the read; read it again",
+                       r->tablet);
+    if (r->mode == READ_TABLET_ROWS && !r->in_key_order && r->clustered < r->version &&
+        r->clustered < c->state.manifest->clustered)
+        return tg_fail(msg, TG_STALE, "tablet %lu was clustered during the read; read it again",
                        r->tablet);
     if (history ? r->after >= retention->horizon : retention_keeps(retention, r->version))
         return 0;

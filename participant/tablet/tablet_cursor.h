@@ -39,8 +39,9 @@ void tablet_cursor_position(const struct tablet_cursor *cursor, struct buf *out)
 struct column_type tablet_cursor_type(const struct tablet_cursor *cursor, uint32_t column);
 
 /* Returns the struct merge_input that a read of `version` merges, which excludes the bulk versions of a
- * DUPLICATE tablet. May replace state->map. The caller closes `inputs`, also after an error. */
+ * DUPLICATE tablet above `clustered`. May replace state->map.
+ * The caller closes `inputs`, also after an error. */
 int tablet_cursor_inputs(struct tablet_state *state, version_t version, bool keyed,
-                         struct buf *inputs);
+                         version_t clustered, struct buf *inputs);
 
 #endif

@@ -90,6 +90,10 @@ def test_restore(cluster):
     run_commands(commands("docs/restore.md"), cluster(start=False))
 
 
+def test_clustering(cluster):
+    run_commands(commands("docs/clustering.md"), cluster(start=False))
+
+
 def test_partitions(cluster):
     run_commands(commands("docs/partitions.md"), cluster(start=False))
 

@@ -112,7 +112,10 @@ static void expect_rows(const struct check_table *model, const struct sim_query 
         }
         if (v <= lost_kept || !sim_check_is_lost(model, query->tablet, v))
             append_version(model, query, v,
-                           query->changes || (unordered && is_bulk(version, tablet)) ? out : &log);
+                           query->changes ||
+                                   (unordered && v > query->clustered && is_bulk(version, tablet))
+                               ? out
+                               : &log);
     }
     append_by_key(model, query, &log, out);
     buf_close(&log);

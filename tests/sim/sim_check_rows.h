@@ -12,6 +12,7 @@ struct sim_query {
     version_t version;
     bool changes;    /* the rows written in (after, version], else those visible at version */
     version_t after; /* without `changes`, deletions up to it are not shown */
+    version_t clustered;
     bool in_key_order, include_deleted, with_filler;
     int32_t from, to; /* keys in [from, to) */
     int64_t id_min;   /* unless 0, a condition on id as a signed number */

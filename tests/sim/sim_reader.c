@@ -273,6 +273,7 @@ static void make_request(struct tablet_read *part, const struct schema *schema)
                                  .required_version = part->tablet.required_version,
                                  .loss_generation = part->tablet.loss_generation,
                                  .after = query->after,
+                                 .clustered = query->clustered,
                                  .mode = query->changes ? READ_TABLET_CHANGES : READ_TABLET_ROWS,
                                  .columns = calloc(SIM_COLUMNS, sizeof *message->columns),
                                  .include_deleted = query->include_deleted,
@@ -306,6 +307,7 @@ static void tablet_read_start(struct sim_readers *readers, struct read *read,
     struct tablet_read *part = malloc(sizeof *part);
     TG_CHECK(part != NULL);
     query.tablet = tablet->tablet;
+    query.clustered = tablet->clustered;
     query.in_key_order = !query.changes && sim_world_chance(world, 400);
     query.include_deleted =
         !query.changes && (read != NULL ? read->include_deleted : sim_world_chance(world, 250));
@@ -615,6 +617,7 @@ static void read_replicas(struct sim_readers *readers, const struct tablet *tabl
                                         .required_version =
                                             tablet_required_version(tablet, version),
                                         .loss_generation = tablet->loss_generation,
+                                        .clustered = tablet_partition(tablet)->clustering.mark,
                                         .replica_count = 1};
     struct schema schema;
     TG_CHECK(table_schema_between(table, changes ? query.after : version, version, &schema, NULL) ==

@@ -123,11 +123,13 @@ static void on_timer(void *data)
     if (retention->net->settling)
         return;
     unsigned number = (unsigned)sim_world_below(world, SIM_TABLES);
-    uint64_t choice = sim_world_below(world, sim_net_restores(retention->net) ? 14 : 10);
-    if (choice >= 10)
+    uint64_t choice = sim_world_below(world, sim_net_restores(retention->net) ? 16 : 12);
+    if (choice >= 12)
         request_restore(retention, number);
     else if (choice < 5)
         start_keep(retention, number, choice == 0);
+    else if (choice >= 10)
+        request_job(retention, number, QUERY_CLUSTER_TABLE);
     else
         request_job(retention, number, choice == 5 ? QUERY_COMPACT : QUERY_CLEAN);
     if (sim_world_chance(world, 300))

@@ -13,6 +13,7 @@
 #include "coordinator/query/query.h"
 #include "coordinator/retention/clean_daemon.h"
 #include "coordinator/retention/clean_plan.h"
+#include "coordinator/retention/cluster_plan.h"
 #include "coordinator/state/read_point.h"
 #include "tests/lib/coordinator_scene.h"
 
@@ -67,6 +68,7 @@ static void carry_out(struct fixture *f, struct participant *node,
     node->deleted[bucket] = order->retention.horizon - order->retention.kept_count;
     report->retention_seq = order->retention.seq;
     node->required_version = order->required_version;
+    report->clustered = order->clustered;
     report->clean.bytes_in = node->deleted[bucket] * VERSION_BYTES;
     report->compact_job = order->compact_job != 0 ? order->compact_job : report->compact_job;
     report->clean_job = order->clean_job != 0 ? order->clean_job : report->clean_job;
@@ -92,6 +94,7 @@ static void heartbeat(struct fixture *f, node_id id)
         message.reports[i].tablet = f->table->tablets[i]->id;
         message.reports[i].live_bytes = span.bytes + VERSION_BYTES;
         message.reports[i].span_count = 1;
+        message.reports[i].cluster_limit = node->reports[i].clustered + 4;
         message.reports[i].spans = copy_of(&span, sizeof span);
     }
     assert_int_equal(health_build_response(f->state, &message, false, &reply), 0);
@@ -222,7 +225,8 @@ static void pin(struct fixture *f, node_id id, version_t version, bool onward)
 {
     struct participant *node = &f->nodes[id - 1];
 
-    node->pins[node->pin_count++] = (struct read_pin){f->table->id, version, onward};
+    node->pins[node->pin_count++] =
+        (struct read_pin){f->table->id, version, onward, node->read_epoch};
 }
 
 /* The issued record, as "2 5 9+". */
@@ -674,6 +678,46 @@ static void test_retried_restore_is_applied_once(void **state)
     assert_int_equal(f->table->committed, 12);
 }
 
+static void test_clustering_waits_for_older_reads(void **state)
+{
+    struct fixture *f = *state;
+
+    pin(f, 2, 10, false);
+    OK(f, QUERY_CLUSTER_TABLE, "wait_ms=2000");
+    fail_over(f);
+    run_for(f, 2000);
+    assert_int_equal(f->table->partitions.list[0].clustering.mark, 4);
+    assert_int_equal(f->nodes[0].reports[0].clustered, 0);
+    f->nodes[1].pin_count = 0;
+    pin(f, 2, 10, false); /* has the first mark, but not the second */
+    run_for(f, 2000);
+    assert_int_equal(f->nodes[0].reports[0].clustered, 4);
+    f->nodes[1].pin_count = 0;
+    run_for(f, 2000);
+    assert_int_equal(f->nodes[0].reports[0].clustered, 10);
+    assert_int_not_equal(f->nodes[0].reports[0].compact_job, 0);
+    assert_int_equal(f->table->retention.job_count, 0);
+}
+
+static void test_many_bulk_versions_are_clustered_by_default(void **state)
+{
+    struct fixture *f = *state;
+    struct replica_report *report = &f->nodes[2].reports[1];
+
+    report->bulk_versions = CLUSTER_AUTO_BULK_VERSIONS - 1;
+    assert_int_equal(run_for(f, 5000), 0);
+    report->bulk_versions++;
+    run_for(f, 5000);
+    assert_true(report->clustered == 10 && report->compact_job == 0);
+    SET(f, "'clustering_loads' = 'off'");
+    load(f, 2);
+    run_for(f, 5000);
+    assert_int_equal(report->clustered, 10);
+    report->clustered = 12; /* from entries that the log has lost */
+    run_for(f, 5000);
+    assert_int_equal(f->table->partitions.list[0].clustering.issued, 12);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -694,6 +738,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_too_many_pins_lower_the_horizon, setup, teardown),
         cmocka_unit_test_setup_teardown(test_dry_run_predicts_the_clean, setup, teardown),
         cmocka_unit_test_setup_teardown(test_job_survives_failover_and_retries, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_clustering_waits_for_older_reads, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_many_bulk_versions_are_clustered_by_default, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_lists_are_bounded, setup, teardown),
         cmocka_unit_test_setup_teardown(test_restore_keeps_its_parent_until_it_expires, setup,
                                         teardown),

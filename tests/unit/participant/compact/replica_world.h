@@ -53,6 +53,7 @@ static struct world {
     struct replica replicas[REPLICAS];
     version_t version;
     struct retention retention; /* the newest record */
+    version_t clustered;        /* the mark of reads */
     version_t kept[8];
     version_t truncated[1000]; /* by version: the latest TRUNCATE or restore up to it */
     version_t parent[1000];    /* by version: the one that it restores, or 0 */
@@ -217,6 +218,16 @@ static inline void load_keys(uint32_t count)
     publish(false, true);
 }
 
+static inline void load_bulk(void)
+{
+    for (int32_t i = 0; i < BULK_ROWS; i++) {
+        add_row(i * KEYS / BULK_ROWS, false);
+        world.rows[world.row_count - 1].bulk = true;
+    }
+    stage(BULK_ROWS, BULK_ROWS / 3);
+    publish(false, true);
+}
+
 static inline uint32_t add_random_segment(void)
 {
     bool unique = world.schema.key_model == KEY_UNIQUE;
@@ -294,6 +305,16 @@ static inline int adopt(struct replica *r, const struct retention *retention)
 
     tablet_state_close(&job.state);
     return err == TG_BUSY ? 0 : err;
+}
+
+static inline void adopt_mark(struct replica *r)
+{
+    struct compaction job = begin_job(r);
+
+    assert_int_equal(tablet_set_commit(r->options.tablets, &job.state,
+                                       &(struct manifest_edit){.clustered = world.clustered}),
+                     0);
+    tablet_state_close(&job.state);
 }
 
 /* Runs the merge that is due. With `overlap`, a flush and a clean come between its plan and commit. */
@@ -426,7 +447,7 @@ static inline uint32_t expected_rows(const struct msg_read_tablet *read, int32_t
     for (uint32_t i = 0; i < world.row_count; i++) {
         struct row row = world.rows[i];
 
-        row.bulk = row.bulk && !read->in_key_order;
+        row.bulk = row.bulk && !read->in_key_order && row.version > world.clustered;
         if ((changes ? row.version > read->after : sees(read->version, row.version)) &&
             row.version <= read->version && row.k >= from && row.k < to)
             rows[count++] = row;
@@ -468,6 +489,7 @@ static inline void check_read(struct msg_read_tablet read, int32_t from, int32_t
     uint32_t at = 0;
 
     read.tablet = TABLET;
+    read.clustered = world.clustered;
     read.schema = world.schema;
     read.columns = ids;
     read.column_count = 2;

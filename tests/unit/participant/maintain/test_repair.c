@@ -498,6 +498,30 @@ static void test_corrupt_runs_heal_each_other(void **state)
     }
 }
 
+/* The corrupt run surrounds a bulk version, which a copied restore inherits. */
+static void test_clustered_peer_heals_an_unclustered_run(void **state)
+{
+    open_world(false, false, 1);
+    load_keys(9);
+    load_bulk();
+    load_keys(9);
+    restore(2);
+    expire(4, 3);
+    clean();
+    settle(first);
+    world.clustered = 4;
+    assert_int_equal(flush(second), 0);
+    adopt_mark(second);
+    assert_true(merge(second, false, false).clusters);
+    rot_run(first, 0, 1);
+    assert_int_not_equal(repair(first, second, false), 0);
+    adopt_mark(first);
+    assert_int_equal(repair(first, second, false), 0);
+    assert_true(cloning.rebuilt_runs);
+    check_first();
+    close_world(state);
+}
+
 static void test_runs_heal_before_the_horizon_is_flushed(void **state)
 {
     for (int unique = 0; unique < 2; unique++) {
@@ -895,6 +919,7 @@ int main(void)
         TEST(test_corrupt_snapshot_is_not_installed),
         TEST(test_long_changelog_is_copied_as_snapshot),
         cmocka_unit_test(test_corrupt_runs_heal_each_other),
+        cmocka_unit_test(test_clustered_peer_heals_an_unclustered_run),
         cmocka_unit_test(test_runs_heal_before_the_horizon_is_flushed),
         TEST(test_lost_keys_are_reported_and_omitted),
         cmocka_unit_test(test_versions_are_cut_inside_a_run),

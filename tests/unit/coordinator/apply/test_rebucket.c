@@ -1,0 +1,222 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A rebucketing of partition p, with tablets 0 and 1, against concurrent loads. Tablet 2 is partition q. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "common/model/row_key.h"
+#include "coordinator/state/rebucket.h"
+#include "coordinator/txn/txn_plan.h"
+#include "tests/lib/state_builder.h"
+
+enum { SOURCE = 0x3, OTHER = 0x4, STAGED = 0x38, ALL_SLOTS = 7 };
+
+static struct state_builder b;
+static struct apply_result copy;
+
+static struct table *table(void)
+{
+    return state_builder_find(&b, "d", "t");
+}
+
+static int step(void)
+{
+    return state_builder_apply(
+        &b, &(struct command){
+                .type = COMMAND_REBUCKET_STEP,
+                .rebucket = {.table = table()->id, .candidate_count = 3, .candidates = {1, 2, 3}}});
+}
+
+/* The same label repeats the request. */
+static int begin(char label, struct load_intent intent, bool two_phase)
+{
+    return state_builder_apply(
+        &b,
+        &(struct command){.type = COMMAND_TXN_BEGIN,
+                          .begin = {.key = {1, state_builder_epoch(&b, 1), 1000 + (uint64_t)label},
+                                    .db = "d",
+                                    .table = "t",
+                                    .label = {label},
+                                    .two_phase = two_phase,
+                                    .intent = intent}});
+}
+
+static struct apply_result start_load(bool full_plan, bool two_phase)
+{
+    assert_int_equal(begin('l', (struct load_intent){.full_plan = full_plan}, two_phase), 0);
+    return b.last;
+}
+
+static int finish(struct apply_result load, uint64_t tablets)
+{
+    return state_builder_done(&b, load.txn, load.rowset, tablets, ALL_SLOTS);
+}
+
+static void create_table(void)
+{
+    struct command command = {
+        .type = COMMAND_CREATE_TABLE,
+        .create_table = {.db = "d",
+                         .table = "t",
+                         .bucket_count = 2,
+                         .replication = 3,
+                         .occ = true,
+                         .candidate_count = 3,
+                         .candidates = {1, 2, 3},
+                         .partitions = {.kind = PARTITION_LIST, .column_count = 1}}};
+    struct command_create_table *create = &command.create_table;
+    struct vector keys;
+
+    assert_int_equal(state_builder_table(&b, &(struct state_builder_table){.db = "d",
+                                                                           .table = "like",
+                                                                           .buckets = 1,
+                                                                           .replication = 1}),
+                     0);
+    assert_int_equal(schema_copy(&state_builder_find(&b, "d", "like")->schema, &create->schema), 0);
+    vector_init(&keys, create->schema.columns[0].type);
+    for (uint32_t i = 0; i < 2; i++) {
+        struct partition *partition = partition_map_append(
+            &create->partitions, &(struct partition){.name = {"pq"[i]}, .bucket_count = 2 - i});
+        struct buf key = BUF_INIT;
+
+        assert_int_equal(vector_append_fixed(&keys, &i), 0);
+        row_key_encode((const struct vector *[]){&keys}, 1, i, &key);
+        assert_int_equal(partition_add_value(partition, buf_slice(&key)), 0);
+        buf_close(&key);
+    }
+    assert_int_equal(state_builder_apply(&b, &command), 0);
+    vector_close(&keys);
+    command_close(&command);
+}
+
+static int setup(void **state)
+{
+    (void)state;
+    state_builder_init(&b);
+    state_builder_members(&b, 1, 3);
+    state_builder_db(&b, "d");
+    create_table();
+    state_builder_load(&b, "d", "t", "first");
+    return state_builder_apply(&b, &(struct command){.type = COMMAND_JOB_REQUEST,
+                                                     .job_request = {.table = table()->id,
+                                                                     .kind = JOB_REBUCKET,
+                                                                     .partition = "p",
+                                                                     .buckets = 3}});
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    state_builder_verify(&b);
+    state_builder_close(&b);
+    return 0;
+}
+
+static void start_copy(void)
+{
+    struct rebucket_order order = {0};
+
+    assert_int_equal(step(), 0);
+    rebucket_offer(&b.state, &order);
+    assert_int_equal(begin('c', (struct load_intent){.staged = order.staged}, false), 0);
+    copy = b.last;
+    assert_int_equal(begin('x', (struct load_intent){.staged = order.staged}, false), TG_REFUSED);
+    state_builder_verify(&b);
+}
+
+static void assert_rolls_back(void)
+{
+    assert_int_equal(step(), 0);
+    assert_null(rebucket_job(table()));
+    assert_int_equal(table()->tablet_count, 3);
+}
+
+static void test_load_with_partial_plan_continues_in_new_tablets(void **state)
+{
+    struct msg_txn_begin_reply plan;
+
+    (void)state;
+    start_copy();
+    struct apply_result load = start_load(false, false);
+    msg_txn_begin_reply_init(&plan);
+    assert_int_equal(
+        txn_plan_fill(&b.state, txn_table_find(&b.state.txns, load.txn), load.rowset, false, &plan),
+        0);
+    assert_true(plan.tablet_count == 1 && plan.has_more_partitions);
+    msg_txn_begin_reply_close(&plan);
+    assert_int_equal(finish(copy, STAGED), 0);
+    assert_int_equal(finish(start_load(true, false), OTHER | STAGED), 0);
+    assert_int_equal(step(), TG_STALE);
+    assert_int_equal(state_builder_publish(&b, COMMAND_TXN_VISIBLE, copy.txn, ALL_SLOTS), 0);
+    assert_int_equal(step(), 0);
+    assert_null(rebucket_job(table()));
+    assert_int_equal(partition_by_name(&table()->partitions, "p")->bucket_count, 3);
+}
+
+static void test_loses_to_a_commit(void **state)
+{
+    (void)state;
+    start_copy();
+    assert_int_equal(finish(start_load(true, false), SOURCE), 0);
+    assert_int_equal(finish(copy, STAGED), TG_CONFLICT);
+    assert_rolls_back();
+    assert_int_equal(finish(copy, STAGED), TG_TXN_ABORTED);
+}
+
+static void test_loses_to_an_open_load(void **state)
+{
+    (void)state;
+    start_copy();
+    start_load(false, true);
+    struct apply_result load = start_load(true, true);
+    assert_int_equal(finish(copy, STAGED), TG_CONFLICT);
+    assert_int_equal(finish(load, SOURCE), 0);
+    assert_int_equal(finish(copy, STAGED), TG_CONFLICT);
+    assert_rolls_back();
+    assert_int_equal(state_builder_finish(&b, COMMAND_TXN_COMMIT, load.txn), 0);
+}
+
+static void test_loses_to_a_conditional_load(void **state)
+{
+    (void)state;
+    start_copy();
+    assert_int_equal(
+        begin('l', (struct load_intent){.condition = {.version = 1, .has_version = true}}, false),
+        0);
+    assert_int_equal(finish(copy, STAGED), TG_CONFLICT);
+    assert_int_equal(state_builder_failed(&b, copy.txn, copy.rowset, "lost"), 0);
+    assert_rolls_back();
+}
+
+static void test_waits_for_earlier_loads_but_not_forever(void **state)
+{
+    struct rebucket_order order = {0};
+
+    (void)state;
+    start_load(false, false);
+    assert_int_equal(step(), 0);
+    rebucket_offer(&b.state, &order);
+    assert_int_equal(order.staged, 0);
+    assert_int_equal(step(), TG_STALE);
+    state_builder_elapse(&b, REBUCKET_BEGIN_MS);
+    assert_rolls_back();
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_load_with_partial_plan_continues_in_new_tablets, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_loses_to_a_commit, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_loses_to_an_open_load, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_loses_to_a_conditional_load, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_waits_for_earlier_loads_but_not_forever, setup,
+                                        teardown),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
