@@ -87,7 +87,11 @@ def make_history(t, model, random):
     def latest():
         return int(fetch(t.c, "t/_scan")[1]["x-tidegate-version"])
 
+    def rebucket():
+        assert "COMPLETED" in t.call("_cluster?buckets=5", method="POST")
+
     steps = [
+        rebucket,
         lambda: t.c.sql("ALTER TABLE t DROP PARTITION q", "d"),
         lambda: t.c.sql("TRUNCATE TABLE t", "d"),
         lambda: t.c.sql("TRUNCATE TABLE t PARTITION (p)", "d"),
