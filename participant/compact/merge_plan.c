@@ -163,6 +163,9 @@ static struct merge_plan clean_group(const struct manifest *manifest,
         bool due = thorough || 3 * garbage.expired + 2 * garbage.shadowed >= garbage.total;
         if (plan.count > 0 && (manifest->runs[first].bulk || (due && plan.garbage_bytes > 0)))
             return plan;
+        if (plan.count > 0 && policy->thorough &&
+            garbage_has_columns(manifest, &manifest->runs[first]))
+            return plan;
     }
     return (struct merge_plan){0};
 }

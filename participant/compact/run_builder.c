@@ -6,6 +6,7 @@
 
 #include "common/base/endian.h"
 #include "common/model/row_key.h"
+#include "participant/compact/garbage.h"
 #include "participant/compact/history_hash.h"
 #include "participant/rowset/input_schema.h"
 #include "participant/rowset/rowset_writer.h"
@@ -117,6 +118,7 @@ static void plan_cleaning(struct builder *b)
 
     run->expired = run->last - run->first -
                    (retention_rank(retention, run->last) - retention_rank(retention, run->first));
+    run->expired_columns = garbage_count_columns(retention);
     /* Any other run's tombstones may hide images in the runs before it. With a sequence column,
      * they also hide rows that are yet to be loaded. */
     bool purges = run->base && !b->schema.has_sequence;

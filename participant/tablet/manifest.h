@@ -49,9 +49,10 @@ struct run {
     struct run_part newest;  /* each key's newest image; all rows of a DUPLICATE table */
     struct run_part history; /* images superseded by `last` or earlier */
     /* As of when the run was written. Only for estimating its garbage, so zero is safe. */
-    uint64_t expired;    /* versions in [first, last) that were not retained */
-    version_t purged;    /* tombstones up to this version were dropped where possible */
-    uint64_t tombstones; /* of later versions */
+    uint64_t expired;         /* versions in [first, last) that were not retained */
+    version_t purged;         /* tombstones up to this version were dropped where possible */
+    uint64_t tombstones;      /* of later versions */
+    uint32_t expired_columns; /* how many were left out */
 };
 /* Add and remove a reference to both parts. */
 void run_acquire(const struct run *run);

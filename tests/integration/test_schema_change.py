@@ -147,6 +147,33 @@ def test_connector_statements_and_moved_columns(cluster):
     assert s.csv() == ["1,5,7", "2,4,0"]
 
 
+@pytest.mark.parametrize("kind", ["DUPLICATE", "UNIQUE"])
+def test_restore_returns_the_schema(cluster, kind):
+    c = cluster(1, 1)
+    t = Table(c, f"(k INT, a TINYINT, b INT) {kind} KEY(k) {BUCKETS}")
+    t.load("1,-1,1")
+    t.alter("MODIFY COLUMN a LARGEINT, DROP COLUMN b")
+    t.load(f"2,{2**100}")
+    t.run_job()
+    too_wide = t.load("3,1000", PRECOMMIT)
+    t.call("_restore?version=1&force=true", method="POST")
+    assert "restored other columns" in str(c.end_txn(too_wide, "commit"))
+    assert t.rows("_changes?after=2")[0]["a"] == 2**100
+    t.alter("MODIFY COLUMN a DECIMAL(5,1)")
+    t.alter("ADD COLUMN c INT")
+    fits = t.load("4,0.5,4,4", PRECOMMIT)
+    t.call("_restore?version=5", method="POST")
+    c.commit(fits)
+    t.alter("ADD COLUMN c CHAR(1) DEFAULT 'x'")
+    assert "no type holds" in tide.request(c.address(), "GET", "/api/d/t/_changes?after=0").text()
+    t.call("_savepoint?name=wide&version=3", method="POST")
+    for job in "_compact", "_clean?keep=1":
+        t.run_job(job)
+        assert t.csv() == ["1,-1.0,1,x", "4,0.5,4,x"]
+    t.call("_restore?savepoint=wide", method="POST")
+    assert t.csv() == ["1,-1", f"2,{2**100}"]
+
+
 class Model:
     """Changes a table at random. A column's id is also its default; `versions` holds
     ({id: (name, bytes)}, {identity: {"k" or id: value}})."""

@@ -535,6 +535,38 @@ static int open_read(struct msg_read_tablet read)
     return err;
 }
 
+static void test_flush_keeps_columns_that_a_load_lacks(void **state)
+{
+    (void)state;
+    open_world(true, false, 1);
+    load_keys(3);
+    assert_int_equal(flush(first), 0);
+    world.schema.columns[1].id++;
+    world.rule = RULE_KEEP_ADDED;
+    load_one(1, false);
+    world.schema.columns[1].id--;
+    world.rows[3].rule = RULE_KEEP;
+    assert_int_equal(flush(first), 0);
+    check_local_scans();
+}
+
+static void test_clean_frees_expired_columns(void **state)
+{
+    uint8_t value_column = 1 << 2;
+
+    (void)state;
+    open_world(false, false, 1);
+    load_keys(100);
+    expire(1, 0);
+    clean();
+    uint64_t before = manifest_bytes(manifest());
+    world.retention.expired_columns = (struct buf){.data = &value_column, .len = 1};
+    expire(1, 0);
+    assert_int_equal(clean(), 100);
+    world.retention.expired_columns = (struct buf){0};
+    assert_true(manifest_bytes(manifest()) < before);
+}
+
 static void test_expired_reads_fail(void **state)
 {
     (void)state;
@@ -741,6 +773,8 @@ int main(void)
         cmocka_unit_test_teardown(test_savepoint_costs_only_its_images, close_world),
         cmocka_unit_test_teardown(test_tombstone_outlives_older_images, close_world),
         cmocka_unit_test_teardown(test_run_is_rewritten_at_a_third_garbage, close_world),
+        cmocka_unit_test_teardown(test_flush_keeps_columns_that_a_load_lacks, close_world),
+        cmocka_unit_test_teardown(test_clean_frees_expired_columns, close_world),
         cmocka_unit_test_teardown(test_expired_reads_fail, close_world),
         cmocka_unit_test_teardown(test_clean_between_plan_and_merge, close_world),
         cmocka_unit_test_teardown(test_orders, close_world),

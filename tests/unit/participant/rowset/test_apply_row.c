@@ -1,0 +1,45 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Applying rows whose types differ from those of the image. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "participant/rowset/apply_row.h"
+
+static void test_sum_wraps_in_the_type_of_the_load(void **state)
+{
+    const struct column_type narrow = {.kind = TYPE_TINYINT}, wide = {.kind = TYPE_INT};
+    struct vector values[2], loaded[2];
+    struct row_image image = {.column_count = 2, .delete_sign = 1, .values = values};
+    struct loaded_value row[] = {{&loaded[0], 0, RULE_SUM, narrow},
+                                 {&loaded[1], 0, RULE_REPLACE, narrow}};
+    const int32_t sums[] = {100, -56, 44, 144};
+
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        int32_t value = i == 0 ? 100 : 0;
+
+        vector_init(&values[i], i == 0 ? wide : narrow);
+        vector_init(&loaded[i], values[i].type);
+        assert_int_equal(vector_append_fixed(&loaded[i], &value), 0);
+    }
+    for (int i = 0; i < 4; i++) {
+        row[0].type = i < 2 ? narrow : wide;
+        assert_int_equal(apply_row(&image, row), 1);
+        assert_memory_equal(values[0].fixed, &sums[i], sizeof sums[i]);
+    }
+    for (int i = 0; i < 2; i++) {
+        vector_close(&values[i]);
+        vector_close(&loaded[i]);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_sum_wraps_in_the_type_of_the_load)};
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
