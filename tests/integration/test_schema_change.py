@@ -158,6 +158,7 @@ def test_restore_returns_the_schema(cluster, kind):
     too_wide = t.load("3,1000", PRECOMMIT)
     t.call("_restore?version=1&force=true", method="POST")
     assert "restored other columns" in str(c.end_txn(too_wide, "commit"))
+    c.end_txn(too_wide, "abort")
     assert t.rows("_changes?after=2")[0]["a"] == 2**100
     t.alter("MODIFY COLUMN a DECIMAL(5,1)")
     t.alter("ADD COLUMN c INT")

@@ -291,7 +291,10 @@ static inline int adopt(struct replica *r, const struct retention *retention)
 {
     struct compaction job = begin_job(r);
     version_t kept[RETENTION_KEPT_MAX], required = 0;
-    struct retention issued = {.seq = retention->seq, .horizon = retention->horizon, .kept = kept};
+    struct retention issued = {.seq = retention->seq,
+                               .horizon = retention->horizon,
+                               .kept = kept,
+                               .expired_columns = retention->expired_columns};
 
     for (version_t v = 0; v <= world.version; v++) {
         if (retention_keeps(retention, v))
