@@ -101,6 +101,36 @@ def test_overwrite_with_other_loads(cluster):
         tool(c, "compact", "-t", "u")
 
 
+def test_column_added_under_an_overwrite(cluster):
+    c = start(cluster)
+    load(c, "a1 b1")
+    overwrite = load(c, "a2", OVERWRITE | PRECOMMIT | {"if_unchanged_since": "1"})
+    c.sql("ALTER TABLE d.t ADD COLUMN v INT DEFAULT 5")
+    assert "table t is 2" in tool(c, "txn", "commit", "--txn", overwrite, "--if-version", 1, status=1)
+    c.commit(overwrite)
+    assert changes(c, "cdc", 3) == "+a2 -a1 -b1"
+    for _ in range(2):
+        assert [rows(c, f"&version={v}") for v in (1, 2, 3)] == ["a1 b1", "a15 b15", "a25"]
+        tool(c, "compact", "-t", "t")
+
+
+def test_restore_and_rebucketing(cluster):
+    c = start(cluster)
+    load(c, "a1 b1")
+    load(c, "c1", OVERWRITE)
+    tool(c, "restore", "-t", "t", "--version", 1)
+    assert rows(c) == "a1 b1"
+    assert tool(c, "show", "-t", "t").startswith("restore, version 3")
+    assert_load_failed(c.load("t", body("a2"), {"if_unchanged_since": "2"}), "version 3 changed")
+
+    # Rebucketing replaces the partition by another of the same name, but changes no rows.
+    overwrite = load(c, "", OVERWRITE | PRECOMMIT | {"partitions": "pa1", "if_unchanged_since": "3"})
+    tool(c, "recluster", "-t", "t", "--partition", "pa1", "--buckets", 3)
+    tide.wait_until("it is rebucketed", lambda: c.status("/api/d/t/_timeline")["version"] == 4)
+    c.commit(overwrite)
+    assert (rows(c, "&version=4"), rows(c)) == ("a1 b1", "b1")
+
+
 def test_if_version(cluster):
     c = start(cluster)
     with ThreadPoolExecutor(8) as pool:
