@@ -47,15 +47,20 @@ static bool is_valid_part(const struct run_part *part)
     return part->id == 0 ? part->rows == 0 : is_run_part(part->id);
 }
 
+static bool is_valid_parent(const struct run *run)
+{
+    return run->parent == 0 ||
+           (run->parent < run->era && run->last == run->era && run->base && run->bulk);
+}
+
 static bool is_valid(void *record)
 {
     const struct manifest *m = record;
     for (uint32_t i = 0; i < m->run_count; i++) {
         const struct run *run = &m->runs[i];
         if (run->first > run->last || run->last > m->flushed || run->era > run->first ||
-            (run->parent != 0 && (run->parent >= run->era || !run->base || !run->bulk)) ||
-            !is_valid_part(&run->newest) || !is_valid_part(&run->history) ||
-            (i == 0 ? !run->base : run->first <= run[-1].last))
+            !is_valid_parent(run) || !is_valid_part(&run->newest) ||
+            !is_valid_part(&run->history) || (i == 0 ? !run->base : run->first <= run[-1].last))
             return false;
     }
     for (uint32_t i = 0; i < m->span_count; i++) {

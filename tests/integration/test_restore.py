@@ -107,6 +107,20 @@ def test_columns_return(cluster):
     assert c.scan("t") == [["1", "2", "3"], ["4", "5", "6"]]
 
 
+def test_indexed_reads_fall_through(cluster):
+    c = start(cluster)
+    c.sql("CREATE TABLE d.t (k INT, v INT, INDEX i (v)) UNIQUE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1")
+    for offset in (0, 1):
+        c.load_ok("t", "".join(f"{k}\t{k + offset}\n" for k in range(9000)).encode())
+    post(c, "_compact")
+    restore(c, "version=1")
+    c.load_ok("t", b"8\t7\n")
+    for _ in ("through the parent", "from its copy"):
+        assert c.scan("t", "&where=v%3D7") == [["7", "7"], ["8", "7"]]
+        assert c.scan("t", "&where=v%3D8") == []
+        clean(c)
+
+
 def test_replica_misses_a_restore_and_its_clean(cluster):
     c = start(cluster, 3)
     c.create_table("t", "k INT, v INT", "UNIQUE")

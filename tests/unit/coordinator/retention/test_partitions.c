@@ -168,6 +168,46 @@ static void test_truncation_is_per_partition(void **state)
     assert_int_equal(table()->row_estimate, 30);
 }
 
+static int restore_to(version_t version)
+{
+    return apply_and_publish(&(struct command){
+        .type = COMMAND_RESTORE,
+        .restore = {.db = "d", .table = "t", .to = {.at = READ_VERSION, .value = version}}});
+}
+
+static void test_restore_returns_and_drops_partitions(void **state)
+{
+    (void)state;
+    create(TWO_DAYS, "");
+    state_builder_load(&b, "d", "t", "a");
+    assert_int_equal(change_first(COMMAND_PARTITION_DROP, false), 0);
+    assert_int_equal(restore_to(1), 0);
+    assert_int_equal(table()->row_estimate, 20);
+    assert_int_equal(tablet_last_touched(table()->tablets[1]), 1);
+    txn_id txn = precommit("b", 1);
+    assert_int_equal(restore_to(2), TG_REFUSED);
+    assert_int_equal(state_builder_finish(&b, COMMAND_TXN_ABORT, txn), 0);
+    assert_int_equal(restore_to(2), 0);
+    state_builder_verify(&b);
+    for (version_t v = 1; v <= 4; v++)
+        assert_int_equal(partition_exists_at(&table()->partitions.list[0], v), v % 2);
+    clean(2);
+    assert_int_equal(table()->tablet_count, 1);
+}
+
+static void test_daily_restores_leave_no_state(void **state)
+{
+    (void)state;
+    create(TWO_DAYS, "");
+    for (int day = 1; day <= 365; day++) {
+        assert_int_equal(change_first(COMMAND_PARTITION_DROP, false), 0);
+        assert_int_equal(restore_to(table()->visible - 1), 0);
+        if (day % 73 == 0)
+            clean(0);
+    }
+    assert_int_equal(table()->partitions.list[0].gap_count + table()->retention.restore_count, 0);
+}
+
 static void test_plan_of_large_table(void **state)
 {
     (void)state;
@@ -295,6 +335,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_drop_and_open_transactions, setup, teardown),
         cmocka_unit_test_setup_teardown(test_kept_version_keeps_tablets, setup, teardown),
         cmocka_unit_test_setup_teardown(test_truncation_is_per_partition, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_restore_returns_and_drops_partitions, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_daily_restores_leave_no_state, setup, teardown),
         cmocka_unit_test_setup_teardown(test_plan_of_large_table, setup, teardown),
         cmocka_unit_test_setup_teardown(test_windows, setup, teardown),
         cmocka_unit_test_setup_teardown(test_start_before_the_calendar, setup, teardown),

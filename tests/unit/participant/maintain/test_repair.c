@@ -293,6 +293,25 @@ static void test_random_histories(void **state)
     assert_true(snapshots > 0 && rebuilds > 0);
 }
 
+/* The other replica has copied the restore and deleted its parent, which is corrupt here. */
+static void test_range_repair_copies_expired_restore(void **state)
+{
+    for (int unique = 0; unique < 2; unique++) {
+        open_cleaned_world(unique);
+        restore(3);
+        release_savepoint(0);
+        for (int flushes = 0; flushes < 2; flushes++)
+            expire_all(world.version, 0);
+        while (merge_by(second, (struct merge_policy){.thorough = true}, false).count > 0)
+            settle(second);
+        rot_run(first, 0, 2);
+        assert_int_equal(repair(first, second, false), 0);
+        assert_true(cloning.rebuilt_runs && manifest()->run_count == 1);
+        check_first();
+        close_world(state);
+    }
+}
+
 static void test_flush_finds_corrupt_previous_image(void **state)
 {
     open_world(true, false, 1);
@@ -937,6 +956,7 @@ int main(void)
         cmocka_unit_test(test_lost_block_of_keyed_bulk_version),
         TEST(test_lost_keys_do_not_revert_to_older_rows),
         cmocka_unit_test(test_lost_versions_of_cleaned_tablet),
+        cmocka_unit_test(test_range_repair_copies_expired_restore),
         TEST(test_read_from_before_loss_fails),
     };
 
