@@ -88,17 +88,24 @@ static void on_declared(void *data, int err, struct slice header)
     sim_world_trace(&loss->net->world, "declare lost t%u ended err=%d", loss->number, err);
 }
 
-/* MUTANT_DECLARES_ALL: declares everything lost without consulting the participants. */
-static void declare_all(struct sim_loss *loss, const struct table *table)
+static void propose(struct sim_loss *loss, struct command command)
 {
     for (unsigned i = 0; i < SIM_COORDINATORS; i++)
-        for (uint32_t k = 0; k < table->tablet_count; k++) {
-            struct command command = {.type = COMMAND_DECLARE_LOST,
-                                      .lost = {.tablet = table->tablets[k]->id}};
-            if (sim_coordinator_is_leader(loss->coordinators[i]) &&
-                tablet_healthy(table->tablets[k]) == 0)
-                sim_coordinator_admin(loss->coordinators[i], &command);
-        }
+        if (sim_coordinator_is_leader(loss->coordinators[i]))
+            sim_coordinator_admin(loss->coordinators[i], &command);
+}
+
+/* MUTANT_DECLARES_ALL: declares everything lost without consulting the participants. Survivors are
+ * soon healthy again, which would refuse the command, so it first marks them as lagging. */
+static void declare_all(struct sim_loss *loss, const struct table *table)
+{
+    for (uint32_t k = 0; k < table->tablet_count; k++) {
+        const struct tablet tablet = *table->tablets[k];
+        for (unsigned i = 0; i < tablet.replica_count; i++)
+            propose(loss, (struct command){.type = COMMAND_REPLICA_LACKS,
+                                           .replica = {tablet.id, tablet.replicas[i].node, 1}});
+        propose(loss, (struct command){.type = COMMAND_DECLARE_LOST, .lost.tablet = tablet.id});
+    }
 }
 
 static bool has_lost(const struct table *table)
