@@ -125,7 +125,7 @@ static void declare(struct sim_loss *loss, bool careless)
         const struct table *table = table_of(state, loss->number);
         if (table == NULL || (!careless && !has_lost(table)))
             continue;
-        if (loss->net->options->mutant == MUTANT_DECLARES_ALL) {
+        if (loss->net->options->mutant == MUTANT_DECLARES_ALL && loss->loss_injected) {
             declare_all(loss, table);
             return;
         }
