@@ -18,9 +18,14 @@ def start(cluster, **options):
     """In table t, the row "a1" has p = a and k = 1, and is in the partition "pa1"."""
     c = cluster(1, 1, **options)
     c.sql("CREATE DATABASE d")
-    c.sql("CREATE TABLE d.t (p VARCHAR(60) NOT NULL, k INT) DUPLICATE KEY(p) "
-        "AUTO PARTITION BY LIST(p) () DISTRIBUTED BY HASH(k) BUCKETS 2")
-    c.sql("CREATE TABLE d.u (p VARCHAR(60), k INT, v INT DEFAULT 7) UNIQUE KEY(p) " "DISTRIBUTED BY HASH(p) BUCKETS 1 PROPERTIES ('enable_unique_key_merge_on_write' = 'true')")
+    c.sql(
+        "CREATE TABLE d.t (p VARCHAR(60) NOT NULL, k INT) DUPLICATE KEY(p) "
+        "AUTO PARTITION BY LIST(p) () DISTRIBUTED BY HASH(k) BUCKETS 2"
+    )
+    c.sql(
+        "CREATE TABLE d.u (p VARCHAR(60), k INT, v INT DEFAULT 7) UNIQUE KEY(p) "
+        "DISTRIBUTED BY HASH(p) BUCKETS 1 PROPERTIES ('enable_unique_key_merge_on_write' = 'true')"
+    )
     return c
 
 
@@ -41,7 +46,9 @@ def tool(c, *args, status=0):
 
 
 def changes(c, mode, version):
-    lines = tool(c, "changes", "-t", "t", "--mode", mode, "--after", version - 1, "--until", version)
+    lines = tool(
+        c, "changes", "-t", "t", "--mode", mode, "--after", version - 1, "--until", version
+    )
     signs = {"insert": "+", "delete": "-"}
     found = map(json.loads, lines.splitlines())
     return " ".join(sorted(f"{signs[row['_op']]}{row['p']}{row['k']}" for row in found))
@@ -87,7 +94,9 @@ def test_overwrite_with_other_loads(cluster):
     load(c, "a3", join | OVERWRITE | {"partitions": "pa1,pc1"})
     load(c, "b2", join, "u")
     c.sql("ALTER TABLE d.t DROP PARTITION pc1")
-    assert "exactly one table" in tool(c, "txn", "commit", "--txn", txn, "--if-version", 2, status=1)
+    assert "exactly one table" in tool(
+        c, "txn", "commit", "--txn", txn, "--if-version", 2, status=1
+    )
     c.commit(txn)
     assert (rows(c), rows(c, table="u")) == ("a2 a3 b1 b2", "a11 b27")
     assert changes(c, "log", 3) == "+a2 +a3 +b2 -a1"
@@ -106,7 +115,9 @@ def test_column_added_under_an_overwrite(cluster):
     load(c, "a1 b1")
     overwrite = load(c, "a2", OVERWRITE | PRECOMMIT | {"if_unchanged_since": "1"})
     c.sql("ALTER TABLE d.t ADD COLUMN v INT DEFAULT 5")
-    assert "table t is 2" in tool(c, "txn", "commit", "--txn", overwrite, "--if-version", 1, status=1)
+    assert "table t is 2" in tool(
+        c, "txn", "commit", "--txn", overwrite, "--if-version", 1, status=1
+    )
     c.commit(overwrite)
     assert changes(c, "cdc", 3) == "+a2 -a1 -b1"
     for _ in range(2):
@@ -124,7 +135,9 @@ def test_restore_and_rebucketing(cluster):
     assert_load_failed(c.load("t", body("a2"), {"if_unchanged_since": "2"}), "version 3 changed")
 
     # Rebucketing replaces the partition by another of the same name, but changes no rows.
-    overwrite = load(c, "", OVERWRITE | PRECOMMIT | {"partitions": "pa1", "if_unchanged_since": "3"})
+    overwrite = load(
+        c, "", OVERWRITE | PRECOMMIT | {"partitions": "pa1", "if_unchanged_since": "3"}
+    )
     tool(c, "recluster", "-t", "t", "--partition", "pa1", "--buckets", 3)
     tide.wait_until("it is rebucketed", lambda: c.status("/api/d/t/_timeline")["version"] == 4)
     c.commit(overwrite)
@@ -134,7 +147,9 @@ def test_restore_and_rebucketing(cluster):
 def test_if_version(cluster):
     c = start(cluster)
     with ThreadPoolExecutor(8) as pool:
-        responses = list(pool.map(lambda k: c.load("t", body(f"a{k}"), {"if_version": "0"}), range(8)))
+        responses = list(
+            pool.map(lambda k: c.load("t", body(f"a{k}"), {"if_version": "0"}), range(8))
+        )
     (winner,) = [r for r in responses if "current version of table t is 1" not in r["Message"]]
     assert rows(c) == f"a{responses.index(winner)}"
     retry = c.load("t", b"", {"if_version": "0", "label": winner["Label"]})
@@ -179,7 +194,9 @@ def test_metadata_outlives_data_and_memory(cluster):
     for n in range(3):
         load(c, wide, OVERWRITE | {"label": f"{n:0128}"})
     tool(c, "clean", "-t", "t", "--keep", 1)
-    tide.wait_until("pages are archived", lambda: c.leader().metric("tidegate_timeline_archived_pages_total"))
+    tide.wait_until(
+        "pages are archived", lambda: c.leader().metric("tidegate_timeline_archived_pages_total")
+    )
 
     first = json.loads(tool(c, "show", "-t", "t", 1, "--json"))
     assert [first[key] for key in ("user", "rows", "rowsets", "input_bytes")] == ["root", 3, 2, 12]

@@ -33,7 +33,10 @@ def restore(c, parameters, table="t"):
 
 
 def clean(c, table="t"):
-    wait_until("clean completes", lambda: post(c, "_clean?keep=1", table).json()["data"]["state"] == "COMPLETED")
+    wait_until(
+        "clean completes",
+        lambda: post(c, "_clean?keep=1", table).json()["data"]["state"] == "COMPLETED",
+    )
 
 
 def partitions(c):
@@ -49,7 +52,12 @@ def test_every_key_model(cluster):
         c.load_ok(name, b"1\t9\n12\t9\n")
         bad = c.scan(name)
         txn = c.load_ok(name, b"1\t7\n", {"two_phase_commit": "true"})["TxnId"]
-        for target, rows in [("savepoint=s", [["1", "5"]]), ("version=2", bad), ("version=0", []), (f"as_of={time}", [["1", "5"]])]:
+        for target, rows in [
+            ("savepoint=s", [["1", "5"]]),
+            ("version=2", bad),
+            ("version=0", []),
+            (f"as_of={time}", [["1", "5"]]),
+        ]:
             restore(c, target, name)
             assert c.scan(name) == rows
         c.commit(txn)
@@ -109,7 +117,9 @@ def test_columns_return(cluster):
 
 def test_indexed_reads_fall_through(cluster):
     c = start(cluster)
-    c.sql("CREATE TABLE d.t (k INT, v INT, INDEX i (v)) UNIQUE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1")
+    c.sql(
+        "CREATE TABLE d.t (k INT, v INT, INDEX i (v)) UNIQUE KEY(k) DISTRIBUTED BY HASH(k) BUCKETS 1"
+    )
     for offset in (0, 1):
         c.load_ok("t", "".join(f"{k}\t{k + offset}\n" for k in range(9000)).encode())
     post(c, "_compact")
