@@ -81,7 +81,7 @@ def main():
     for patch in patches:
         error = check(patch)
         failed += error is not None
-        print(f"{patch.stem:32}{f'NOT CAUGHT: {error}' if error else 'caught'}", flush=True)
+        print(f"{patch.stem:39} {f'NOT CAUGHT: {error}' if error else 'caught'}", flush=True)
     print(f"{len(patches) - failed} passed, {failed} failed")
     return 1 if failed else 0
 
