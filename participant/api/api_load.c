@@ -94,6 +94,13 @@ static int read_options(const struct http_request *request, const char *default_
     if (headers.misspelled != NULL)
         return tg_fail(msg, TG_INVALID, INVALID "header '%s' must be spelled with '_', not '-'",
                        headers.misspelled);
+    /* An empty header counts as absent, which here would replace the whole table. */
+    if (err == 0 && options->intent.overwrite && options->partitions == NULL)
+        for (size_t i = 0; i < request->header_count; i++)
+            if (strcmp(request->headers[i].name, "partitions") == 0)
+                return tg_fail(msg, TG_INVALID,
+                               INVALID "header 'partitions' is empty; name the partitions to "
+                                       "overwrite, or omit it to overwrite the whole table");
     if (headers.contradicted == NULL)
         return err;
     return tg_fail(msg, TG_INVALID, INVALID "header '%s' was sent twice with different values",

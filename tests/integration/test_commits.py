@@ -66,6 +66,7 @@ def test_overwrite(cluster):
     load(c, "a5", OVERWRITE | {"partitions": "pa1, pb1"})
     assert_load_failed(c.load("t", body("c2"), OVERWRITE | {"partitions": "pa1"}), "filtered")
     assert_load_failed(c.load("t", b"", OVERWRITE | {"partitions": "pa1,x"}), "Unknown partition")
+    assert_load_failed(c.load("t", b"", OVERWRITE | {"partitions": ""}), "is empty")
     assert_load_failed(c.load("u", b"", OVERWRITE | {"merge_type": "DELETE"}), "'overwrite'")
     tool(c, "load", "-t", "t", "--overwrite", "--partitions", "", "/dev/null", status=1)
     c.end_txn(load(c, "a6", OVERWRITE | PRECOMMIT), "abort")
