@@ -219,3 +219,39 @@ def test_metadata_outlives_data_and_memory(cluster):
     cursor = tool(c, "timeline", "-t", "t", "--action", "replacecommit", "-n", 2).split()[-1]
     assert versions("--cursor", cursor) == list("321")
     assert re.search(r"^t +1 .* deltacommit +3 .* first$", tool(c, "timeline"), re.M)
+
+
+def test_every_action_appears_in_the_timeline(cluster):
+    c = start(
+        cluster,
+        coordinator=["timeline_summary_s=1"],
+        participant=["compaction_flush_rowsets=2", "compaction_idle_ms=100"],
+    )
+
+    def actions():
+        instants = tool(c, "timeline", "-t", "u", "--limit", 10000, "--json")
+        return {json.loads(line)["action"] for line in instants.splitlines()}
+
+    def load_until_packed():
+        for _ in range(20):
+            load(c, "a1", table="u")
+        return "logcompaction" in actions()
+
+    txn, join = begin(c, "both")  # a deltacommit, because t is not merge-on-write
+    load(c, "a1", join)
+    load(c, "a1", join, "u")
+    c.commit(txn)
+    tide.wait_until("the changelog is packed", load_until_packed, every=0.5)
+    tool(c, "savepoint", "create", "good", "-t", "u")
+    c.end_txn(load(c, "b2", PRECOMMIT, "u"), "abort")
+    load(c, "c3", OVERWRITE, "u")
+    tool(c, "restore", "-t", "u", "--savepoint", "good")
+    c.sql("CREATE INDEX by_k ON d.u (k)")
+    tool(c, "compact", "-t", "u")
+    tool(c, "recluster", "-t", "u")
+    tool(c, "clean", "-t", "u", "--keep", 1)
+    assert rows(c, table="u") == "a17"
+    assert actions() == {
+        *("commit", "deltacommit", "replacecommit", "rollback", "savepoint", "restore"),
+        *("compaction", "logcompaction", "clustering", "indexing", "clean"),
+    }
