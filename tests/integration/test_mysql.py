@@ -252,7 +252,7 @@ def test_slow_and_departing_clients(c, db):
         assert client._sock.recv(1, socket.MSG_PEEK)
         return client
 
-    with stall() as client:
+    with stall("SET net_write_timeout = 3600") as client:
         with db.cursor(SSCursor) as rows:
             rows.execute(large)
             assert sum(len(row[0]) for row in rows) == 40_000_000

@@ -276,6 +276,7 @@ def test_join_by_name_with_wrong_then_right_secret(named):
     node.set_option("data_dir", node.data)
     node.set_option("coordinators", ",".join(entry(n, name(n)) for n in (member, node)))
     node.set_option("join", "true")
+    node.set_option("mysql_port", c.ports.spare.pop())
     correct = Path(node.conf).read_text()
     node.set_option("cluster_secret", "wrong")
     node.start(wait=False)

@@ -119,6 +119,7 @@ def test_add_coordinator_at_vacated_address(cluster):
     added.set_option("data_dir", added.data)
     added.set_option("bootstrap", "false")
     added.set_option("join", "true")
+    added.set_option("mysql_port", c.ports.spare.pop())
     added.start(wait=False)
     added.wait_log("join waiting")
     assert "is now a voter" in admin(c, "add", entry(added))

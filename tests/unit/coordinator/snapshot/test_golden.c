@@ -211,7 +211,9 @@ static void run_retention(struct state_builder *b)
     version_t kept = 1;
     const struct command commands[] = {
         {.type = COMMAND_ALTER_TABLE,
-         .alter_table = {.db = "d", .table = "kept", .retention = {true, 1, 1}}},
+         .alter_table = {.db = "d",
+                         .table = "kept",
+                         .retention = {.has_seconds = true, .seconds = 1, .versions = 1}}},
         {.type = COMMAND_SAVEPOINT_CREATE,
          .keep = {.table = id, .name = "s", .has_version = true, .version = kept}},
         {.type = COMMAND_HOLD_SET, .keep = {.table = id, .name = "h", .ttl_s = 60}},

@@ -101,7 +101,7 @@ static void test_older_format_refused(void **state)
 
 static void test_newer_format_refused(void **state)
 {
-    assert_format_refused(*state, "\5\0\0\0", "store format 5 is not supported");
+    assert_format_refused(*state, "\377\0\0\0", "store format 255 is not supported");
 }
 
 static void test_missing_format_is_corrupt(void **state)
