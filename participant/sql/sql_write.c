@@ -56,6 +56,8 @@ static bool add_rows(void *data, const struct vector *columns, uint32_t rows)
         for (uint32_t i = 0; i < w->count; i++)
             types[i].type = columns[i].type;
         dml_check(w->ctx, result_writer_open(&w->writer, RESULT_CSV, types, w->count));
+        /* A byte order mark, so that the first value is not taken for a file signature. */
+        buf_append_str(&w->csv, "\xef\xbb\xbf");
     }
     for (uint32_t row = 0; row < rows && w->ctx->err == 0; row++)
         result_writer_row(&w->writer, columns, row, NULL, &w->csv);

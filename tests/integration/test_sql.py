@@ -136,6 +136,7 @@ def test_insert_and_delete_keep_values_exact(cluster):
     c = start(cluster, 1)
     c.create_table("s", "k VARCHAR(20)", "UNIQUE")
     keys = [None, "", " a ", "\\N", "a,b", '"', '"a"', "a\nb\r", "a\\", "\ufeffx", "NULL", "'"]
+    keys.append("BZh91AY&SY")  # the signature of bzip2
     literals = [json.dumps(key, ensure_ascii=False) for key in keys]
     c.sql("INSERT INTO s VALUES " + ",".join(f"({text})" for text in literals), "d")
     for i, literal in enumerate(literals):
