@@ -41,7 +41,7 @@ static int widen_to_fit(struct schema_column *column, const struct past_schema *
     if (type_widens(column->type, past->schema.columns[at].type))
         return schema_widen_column(column, past->schema.columns[at].type);
     return tg_fail(msg, TG_INVALID,
-                   "no type holds the values of column '%s' both before and after version %" PRIu64
+                   "column '%s' has incompatible types before and after version %" PRIu64
                    "; split the range there, or start again from a scan",
                    column->name, past->until);
 }

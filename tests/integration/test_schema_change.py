@@ -166,7 +166,7 @@ def test_restore_returns_the_schema(cluster, kind):
     t.call("_restore?version=5", method="POST")
     c.commit(fits)
     t.alter("ADD COLUMN c CHAR(1) DEFAULT 'x'")
-    assert "no type holds" in tide.request(c.address(), "GET", "/api/d/t/_changes?after=0").text()
+    assert "incompatible" in tide.request(c.address(), "GET", "/api/d/t/_changes?after=0").text()
     t.call("_savepoint?name=wide&version=3", method="POST")
     for job in "_compact", "_clean?keep=1":
         t.run_job(job)
