@@ -238,7 +238,7 @@ static bool configure(struct client *client, const struct client_options *option
 
     return SET(client, PROXY, "") && SET(client, NOSIGNAL, 1L) && SET(client, PATH_AS_IS, 1L) &&
            SET(client, USERNAME, options->user) && SET(client, PASSWORD, options->password) &&
-           SET(client, ERRORBUFFER, client->curl_error) &&
+           SET(client, USERAGENT, "tidegate") && SET(client, ERRORBUFFER, client->curl_error) &&
            SET(client, EXPECT_100_TIMEOUT_MS, expect_ms) &&
            SET(client, BUFFERSIZE, (long)DOWNLOAD_BUFFER_BYTES) &&
            SET(client, UPLOAD_BUFFERSIZE, (long)UPLOAD_BUFFER_BYTES) &&

@@ -308,10 +308,11 @@ int coordinator_run(const struct coordinator_options *options)
 
     c.options = options;
     c.lock = -1;
-    c.connections = fd_limit_apply(
-        (struct connection_limits){.http = (unsigned)options->http_connections_max,
-                                   .rpc = (unsigned)options->rpc_connections_max,
-                                   .mysql = (unsigned)options->mysql_connections_max});
+    c.connections =
+        fd_limit_apply((struct connection_limits){.http = (unsigned)options->http_connections_max,
+                                                  .rpc = (unsigned)options->rpc_connections_max,
+                                                  .mysql = (unsigned)options->mysql_connections_max,
+                                                  .relays = true});
     err = loop_open(&c.loop, &msg);
     if (err != 0) {
         log_error("coordinator", "cannot_start error=%s reason=%s", tg_err_name(err),

@@ -45,6 +45,11 @@ const struct config_option participant_option_table[] = {
          "Host name or IP address at which nodes and clients reach this node. Defaults to host; "
          "required if host is 0.0.0.0 or ::.",
          NULL),
+    TEXT(public_url, "",
+         "URL at which clients reach this node behind a proxy or NAT, such as "
+         "https://p1.example.com. "
+         "Used in redirects, ErrorURL and /api/backends.",
+         NULL),
     NUMBER(http_port, 0, 65535, "8040", "HTTP port for loads and reads; 0 picks a free port.",
            NULL),
     NUMBER(rpc_port, 0, 65535, "8060", "Port for RPC from other nodes; 0 picks a free port.", NULL),
@@ -116,6 +121,26 @@ const struct config_option participant_option_table[] = {
 const size_t participant_option_count =
     sizeof participant_option_table / sizeof participant_option_table[0];
 
+static int parse_public_url(struct participant_options *options, struct tg_errmsg *msg)
+{
+    const char *url = options->public_url;
+    bool https = strncmp(url, "https://", 8) == 0;
+    const char *authority = https ? url + 8 : strncmp(url, "http://", 7) == 0 ? url + 7 : "";
+    size_t len = strcspn(authority, "/");
+    uint16_t port = https ? 443 : 80;
+    char address[ADDRESS_BYTES] = "", host[HOST_BYTES];
+
+    if (len < sizeof address && strlen(authority) <= len + 1)
+        memcpy(address, authority, len);
+    if (address_split(address, host, &port, NULL) != 0 &&
+        address_parse_host(address, strlen(address), host, NULL) != 0)
+        return tg_fail(msg, TG_INVALID, "invalid public_url \"%s\"; expected http[s]://host[:port]",
+                       url);
+    address_format(options->public_http, host, port);
+    options->public_https = https;
+    return 0;
+}
+
 int participant_options_check(struct participant_options *options, struct tg_errmsg *msg)
 {
     char *advertised = options->advertise_host;
@@ -136,5 +161,5 @@ int participant_options_check(struct participant_options *options, struct tg_err
                        "cannot advertise the wildcard address %s; set advertise_host to a name or "
                        "address at which other nodes and clients can reach this node",
                        advertised);
-    return 0;
+    return options->public_url[0] != '\0' ? parse_public_url(options, msg) : 0;
 }

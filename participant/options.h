@@ -5,6 +5,7 @@
 
 #include <stddef.h>
 
+#include "common/base/address.h"
 #include "common/base/config.h"
 
 enum { OPTION_PATH_BYTES = 1024, OPTION_TEXT_BYTES = 256, OPTION_LIST_BYTES = 4096 };
@@ -17,6 +18,9 @@ struct participant_options {
 
     char host[OPTION_TEXT_BYTES];
     char advertise_host[OPTION_TEXT_BYTES];
+    char public_url[OPTION_TEXT_BYTES];
+    char public_http[ADDRESS_BYTES]; /* this and the next are derived from public_url */
+    bool public_https;
     uint64_t http_port;
     uint64_t rpc_port;
     uint64_t http_connections_max;

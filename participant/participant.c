@@ -545,7 +545,11 @@ static int open_membership(struct participant *p, struct tg_errmsg *msg)
     leader_client_learn(p->coordinators, p->known.list, p->known.count);
     address_format(options.http, host, http_server_port(p->http));
     address_format(options.rpc, host, rpc_server_port(p->rpc));
-    api_load_set_address(p->api.load, options.http);
+    memcpy(options.public_http, p->options->public_http, sizeof options.public_http);
+    options.public_https = p->options->public_https;
+    api_load_set_address(p->api.load,
+                         options.public_http[0] != '\0' ? options.public_http : options.http,
+                         options.public_https);
     memcpy(record.node_uuid, identity.node_uuid, sizeof record.node_uuid);
     memcpy(record.cluster_uuid, identity.cluster_uuid, sizeof record.cluster_uuid);
     record.node = identity.node;

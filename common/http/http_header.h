@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Parses a request head: the request line and the headers. Does no I/O, and is the only user of
- * llhttp. A strict scan (line endings, folding, control characters, size) runs before llhttp, and
+/* Parses a request head: the request line and the headers. Does no I/O.
+ * A strict scan (line endings, folding, control characters, size) runs before llhttp, and
  * framing rules are checked after it. */
 #ifndef TG_COMMON_HTTP_HTTP_HEADER_H
 #define TG_COMMON_HTTP_HTTP_HEADER_H

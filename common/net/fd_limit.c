@@ -13,14 +13,16 @@ enum { RESERVED_FDS = 384 };
 
 struct connection_limits fd_limit_fit(struct connection_limits wanted, uint64_t open_files)
 {
+    uint64_t per_http = 1 + wanted.relays;
     uint64_t available = MAX(open_files - MIN(RESERVED_FDS, open_files * 3 / 4), 4);
     /* When descriptors are scarce, MySQL is guaranteed an eighth, and RPC a quarter of the rest. */
-    uint64_t spare = available - MIN(available, wanted.http + wanted.rpc);
+    uint64_t spare = available - MIN(available, wanted.http * per_http + wanted.rpc);
     uint64_t mysql = MIN(wanted.mysql, MAX(spare, (available + 7) / 8));
     available = MAX(available - mysql, 4);
-    uint64_t http = MIN(wanted.http, available - MIN(wanted.rpc, available / 4));
-    return (struct connection_limits){(unsigned)http, (unsigned)MIN(wanted.rpc, available - http),
-                                      (unsigned)mysql};
+    uint64_t http = MIN(wanted.http, (available - MIN(wanted.rpc, available / 4)) / per_http);
+    return (struct connection_limits){(unsigned)http,
+                                      (unsigned)MIN(wanted.rpc, available - http * per_http),
+                                      (unsigned)mysql, wanted.relays};
 }
 
 struct connection_limits fd_limit_apply(struct connection_limits wanted)
@@ -36,7 +38,7 @@ struct connection_limits fd_limit_apply(struct connection_limits wanted)
                  "connection limits reduced http_connections_max=%u rpc_connections_max=%u "
                  "open_files=%" PRIu64 " needed=%u reason=%s",
                  fitted.http, fitted.rpc, open_files,
-                 wanted.http + wanted.rpc + wanted.mysql + RESERVED_FDS,
+                 wanted.http * (1u + wanted.relays) + wanted.rpc + wanted.mysql + RESERVED_FDS,
                  log_quote("the limit on open files is too low; raise ulimit -Hn or LimitNOFILE"));
     return fitted;
 }

@@ -3,12 +3,14 @@
 #ifndef TG_COMMON_NET_FD_LIMIT_H
 #define TG_COMMON_NET_FD_LIMIT_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct connection_limits {
     unsigned http;
     unsigned rpc; /* inbound */
     unsigned mysql;
+    bool relays; /* each HTTP connection may open a second one */
 };
 
 /* Reduces `wanted` so that, out of open_files descriptors, enough remain for storage, outbound

@@ -50,11 +50,13 @@ MESSAGE_DECLARE(msg_declare_lost_reply, MSG_DECLARE_LOST_REPLY_FIELDS);
 
 /* ---- MSG_BACKENDS: the participants that clients may use; draining ones are omitted ---- */
 
-#define BACKEND_FIELDS(F)         \
-    F(CHARS(ADDRESS_BYTES), http) \
-    F(BOOL, alive)                \
-    F(ADDED(UINT(node_id)), node) \
-    F(ADDED(CHARS(ADDRESS_BYTES)), rpc)
+#define BACKEND_FIELDS(F)                                         \
+    F(CHARS(ADDRESS_BYTES), http)                                 \
+    F(BOOL, alive)                                                \
+    F(ADDED(UINT(node_id)), node)                                 \
+    F(ADDED(CHARS(ADDRESS_BYTES)), rpc)                           \
+    F(ADDED(CHARS(ADDRESS_BYTES)), public_http) /* for clients */ \
+    F(ADDED(BOOL), public_https)
 RECORD_DECLARE(backend, BACKEND_FIELDS);
 
 #define MSG_BACKENDS_REPLY_FIELDS(F) F(ARRAY(RECORD(backend), count, NODES_MAX), list)

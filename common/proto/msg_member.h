@@ -10,15 +10,17 @@
 
 enum { UUID_BYTES = 37 };
 
-#define MSG_REGISTER_FIELDS(F)                                               \
-    F(UINT(node_id), requested_id) /* 0 for any id */                        \
-    F(CHARS(UUID_BYTES), node_uuid)                                          \
-    F(CHARS(UUID_BYTES), cluster_uuid) /* "" if the data directory is new */ \
-    F(UINT(uint64_t), previous_nonce)  /* 0 if the data directory is new */  \
-    F(UINT(uint64_t), new_nonce)       /* persisted before sending */        \
-    F(CHARS(ADDRESS_BYTES), http)                                            \
-    F(CHARS(ADDRESS_BYTES), rpc)                                             \
-    F(BOOL, rejoin) /* the directory is empty, stale or a copy: its replicas need verifying */
+#define MSG_REGISTER_FIELDS(F)                                                                 \
+    F(UINT(node_id), requested_id) /* 0 for any id */                                          \
+    F(CHARS(UUID_BYTES), node_uuid)                                                            \
+    F(CHARS(UUID_BYTES), cluster_uuid) /* "" if the data directory is new */                   \
+    F(UINT(uint64_t), previous_nonce)  /* 0 if the data directory is new */                    \
+    F(UINT(uint64_t), new_nonce)       /* persisted before sending */                          \
+    F(CHARS(ADDRESS_BYTES), http)                                                              \
+    F(CHARS(ADDRESS_BYTES), rpc)                                                               \
+    F(BOOL, rejoin) /* the directory is empty, stale or a copy: its replicas need verifying */ \
+    F(ADDED(CHARS(ADDRESS_BYTES)), public_http) /* for clients; "" if they use http */         \
+    F(ADDED(BOOL), public_https)
 MESSAGE_DECLARE(msg_register, MSG_REGISTER_FIELDS);
 
 /* The message of the one TG_REFUSED that a participant with a new data directory retries. */

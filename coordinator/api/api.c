@@ -12,8 +12,8 @@
 #include "common/base/thread_pool.h"
 #include "coordinator/api/api_admin.h"
 #include "coordinator/api/api_cluster.h"
+#include "coordinator/api/api_forward.h"
 #include "coordinator/api/api_query.h"
-#include "coordinator/api/api_redirect.h"
 #include "coordinator/api/api_request.h"
 #include "coordinator/api/api_retention.h"
 #include "coordinator/api/api_txn.h"
@@ -60,7 +60,7 @@ static void put_stream_load(void *ctx, struct http_exchange *exchange,
                             const struct http_params *params)
 {
     (void)params;
-    api_redirect_load(api_request_open(ctx, exchange));
+    api_forward_load(api_request_open(ctx, exchange));
 }
 
 static void put_2pc(void *ctx, struct http_exchange *exchange, const struct http_params *params)
@@ -71,7 +71,7 @@ static void put_2pc(void *ctx, struct http_exchange *exchange, const struct http
 static void get_read(void *ctx, struct http_exchange *exchange, const struct http_params *params)
 {
     (void)params;
-    api_redirect_read(api_request_open(ctx, exchange));
+    api_forward_read(api_request_open(ctx, exchange));
 }
 
 /* ---- metadata ---- */
@@ -280,6 +280,7 @@ static const struct http_route routes[] = {
     {"GET", "/api/state", get_state, HTTP_NO_BODY},
     {"POST", "/api/coordinators/{action}", api_coordinators, HTTP_NO_BODY},
     {"GET", "/api/nodes", get_nodes, HTTP_NO_BODY},
+    {"GET", "/api/nodes/{id}/_load_error_log", api_forward_error_log, HTTP_NO_BODY},
     {"POST", "/api/nodes/{id}/{action}", api_node_admin, HTTP_NO_BODY},
     {"POST", "/api/query/{catalog}/{db}", post_query, HTTP_ANY_BODY},
     {"POST", "/api/query/{catalog}", post_query, HTTP_ANY_BODY},

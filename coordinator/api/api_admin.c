@@ -243,13 +243,13 @@ static void on_backends(struct api_request *request, const struct rpc_reply *res
     for (uint32_t i = 0; i < reply.count; i++) {
         struct backend *backend = &reply.list[i];
         /* Not address_split: an IPv6 host keeps its brackets, because connectors append ":port". */
-        char *colon = strrchr(backend->http, ':');
+        char *colon = strrchr(backend->public_http, ':');
 
         if (colon == NULL || (request->alive_only && !backend->alive))
             continue;
         *colon = '\0';
         json_writer_object(&out);
-        json_member_str(&out, "ip", backend->http);
+        json_member_str(&out, "ip", backend->public_http);
         json_member_uint(&out, "http_port", strtoull(colon + 1, NULL, 10));
         json_member_bool(&out, "is_alive", backend->alive);
         json_writer_object_end(&out);

@@ -49,7 +49,10 @@ RECORD_DECLARE(limits, LIMITS_FIELDS);
 
 /* MEMBER_REGISTER starts a new epoch of a participant. MEMBER_REJOIN does so for one whose data
  * directory is lost or outdated; its replicas lag until they are verified. */
-#define COMMAND_MEMBER_FIELDS(F) F(INLINE_AS(msg_register, logged_register), message)
+#define COMMAND_MEMBER_FIELDS(F)                         \
+    F(INLINE_AS(msg_register, logged_register), message) \
+    F(ADDED(CHARS(ADDRESS_BYTES)), public_http)          \
+    F(ADDED(BOOL), public_https)
 
 /* NODE_DRAIN starts or cancels decommissioning. NODE_DROP removes a participant and its replicas. */
 #define COMMAND_NODE_FIELDS(F)                                                         \

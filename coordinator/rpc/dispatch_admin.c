@@ -213,6 +213,9 @@ void dispatch_list_backends(const struct dispatch *dispatch, struct msg_backends
         memcpy(backend->http, member->http, sizeof backend->http);
         backend->node = member->node;
         memcpy(backend->rpc, member->rpc, sizeof backend->rpc);
+        memcpy(backend->public_http,
+               member->public_http[0] != '\0' ? member->public_http : member->http, ADDRESS_BYTES);
+        backend->public_https = member->public_https;
         backend->alive = !is_leader || health_is_reachable(dispatch->health, member->node, now_ms);
     }
 }

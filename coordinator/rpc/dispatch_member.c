@@ -51,6 +51,8 @@ void handle_register(struct dispatch_request *request)
     struct command command = {.type = message->rejoin ? COMMAND_MEMBER_REJOIN
                                                       : COMMAND_MEMBER_REGISTER};
     command.member.message = *message;
+    memcpy(command.member.public_http, message->public_http, ADDRESS_BYTES);
+    command.member.public_https = message->public_https;
     dispatch_propose(request, &command, on_registered);
 }
 

@@ -52,17 +52,19 @@ static RECORD_DEFINE_AS(header_record, struct state, HEADER_FIELDS, .validate = 
     F(ARRAY(CHARS(UUID_BYTES), dropped_count, MEMBERS_DROPPED_KEPT), dropped_uuids)
 static RECORD_DEFINE(members, MEMBERS_FIELDS, .bare = true);
 
-#define MEMBER_FIELDS(F)             \
-    F(UINT(node_id), node)           \
-    F(UINT(uint64_t), epoch)         \
-    F(UINT(uint64_t), nonce)         \
-    F(CHARS(UUID_BYTES), uuid)       \
-    F(CHARS(ADDRESS_BYTES), http)    \
-    F(CHARS(ADDRESS_BYTES), rpc)     \
-    F(UINT(uint64_t), registered_us) \
-    F(UINT(rowset_id), lost_below)   \
-    F(BOOL, draining)                \
-    F(ARRAY(UINT(uint64_t), old_nonce_count, MEMBER_STARTS_KEPT), old_nonces)
+#define MEMBER_FIELDS(F)                                                      \
+    F(UINT(node_id), node)                                                    \
+    F(UINT(uint64_t), epoch)                                                  \
+    F(UINT(uint64_t), nonce)                                                  \
+    F(CHARS(UUID_BYTES), uuid)                                                \
+    F(CHARS(ADDRESS_BYTES), http)                                             \
+    F(CHARS(ADDRESS_BYTES), rpc)                                              \
+    F(UINT(uint64_t), registered_us)                                          \
+    F(UINT(rowset_id), lost_below)                                            \
+    F(BOOL, draining)                                                         \
+    F(ARRAY(UINT(uint64_t), old_nonce_count, MEMBER_STARTS_KEPT), old_nonces) \
+    F(ADDED(CHARS(ADDRESS_BYTES)), public_http)                               \
+    F(ADDED(BOOL), public_https)
 static RECORD_DEFINE(member, MEMBER_FIELDS, );
 
 #define COORDINATORS_FIELDS(F)                 \

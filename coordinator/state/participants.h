@@ -19,6 +19,8 @@ struct member {
     uint32_t old_nonce_count;
     char uuid[UUID_BYTES];
     char http[ADDRESS_BYTES];
+    char public_http[ADDRESS_BYTES]; /* for clients; "" if they use http */
+    bool public_https;
     char rpc[ADDRESS_BYTES];
     uint64_t registered_us;
     rowset_id lost_below; /* its seals of lower rowset ids are void after a rejoin */

@@ -10,6 +10,8 @@
 #include "common/base/check.h"
 #include "common/base/metrics.h"
 #include "common/base/uuid.h"
+#include "common/http/http_query.h"
+#include "common/http/http_relay.h"
 #include "common/net/auth.h"
 #include "common/proto/message.h"
 #include "common/proto/txn_2pc_response.h"
@@ -32,6 +34,7 @@ struct api_load {
     struct load_calls calls;
     struct load_context context;
     char address[ADDRESS_BYTES];
+    bool https;
 };
 
 /* ---- Request validation ---- */
@@ -107,18 +110,30 @@ static int read_options(const struct http_request *request, const char *default_
                    headers.contradicted);
 }
 
-/* Picks the authority for ErrorURL: the advertised address, or else a valid Host header. */
-static void choose_address(const struct api_load *api, const struct http_request *request,
-                           char address[ADDRESS_BYTES])
+static bool header_equals(const struct http_request *request, const char *name, const char *value)
+{
+    const char *found = http_request_header(request, name);
+
+    return found != NULL && strcmp(found, value) == 0;
+}
+
+/* Picks the start of ErrorURL. The client of a relayed load may reach only the address it used. */
+static void choose_base_url(const struct api_load *api, const struct http_request *request,
+                            char url[LOAD_BASE_URL_BYTES])
 {
     static const char HOST_CHARS[] =
         ".-:[]0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
     const char *host = http_request_header(request, "host");
+    bool valid =
+        host != NULL && strlen(host) < ADDRESS_BYTES && strspn(host, HOST_CHARS) == strlen(host);
 
-    if (api->address[0] != 0 || host == NULL || strlen(host) >= ADDRESS_BYTES ||
-        strspn(host, HOST_CHARS) != strlen(host))
-        host = api->address;
-    snprintf(address, ADDRESS_BYTES, "%s", host);
+    if (valid && header_equals(request, "via", HTTP_RELAY_VIA))
+        snprintf(url, LOAD_BASE_URL_BYTES, "%s://%s/api/nodes/%u",
+                 header_equals(request, "x-forwarded-proto", "https") ? "https" : "http", host,
+                 atomic_load(&api->options.identity->node));
+    else
+        snprintf(url, LOAD_BASE_URL_BYTES, "%s://%s/api", api->https ? "https" : "http",
+                 valid && api->address[0] == 0 ? host : api->address);
 }
 
 /* ---- _stream_load ---- */
@@ -128,7 +143,8 @@ struct upload {
     struct loop *loop;
     struct http_exchange *exchange; /* NULL once closed */
     struct load *load;
-    bool receiving; /* the exchange is delivering the body */
+    bool receiving;  /* the exchange is delivering the body */
+    bool needs_body; /* require_body is set, and nothing has arrived yet */
     struct body_queue queue;
     struct load_source source;
     struct loop_call accept_call;
@@ -138,13 +154,14 @@ struct upload {
     char db[HTTP_PARAM_BYTES];
     char table[HTTP_PARAM_BYTES];
     char user[NAME_BYTES];
-    char address[ADDRESS_BYTES];
+    char base_url[LOAD_BASE_URL_BYTES];
 };
 
 static void on_body(void *data, const uint8_t *bytes, size_t len)
 {
     struct upload *upload = data;
 
+    upload->needs_body &= len == 0;
     if (body_queue_push(&upload->queue, bytes, len))
         http_exchange_pause(upload->exchange);
 }
@@ -154,7 +171,12 @@ static void on_body_end(void *data)
     struct upload *upload = data;
 
     upload->receiving = false;
-    body_queue_end(&upload->queue);
+    if (upload->needs_body)
+        body_queue_break(&upload->queue, TG_INVALID,
+                         INVALID "the body is empty after a redirect, which may have consumed it; "
+                                 "send the load without the Expect header");
+    else
+        body_queue_end(&upload->queue);
     load_input_ready(upload->load);
 }
 
@@ -247,7 +269,7 @@ static void respond_load(struct upload *upload, const struct load_result *result
                result->loaded_rows);
     metric_add(metric_counter("tidegate_load_bytes_total", "load body bytes received", NULL, 0),
                result->bytes);
-    load_response_print(&upload->options, result, upload->address, &body);
+    load_response_print(&upload->options, result, upload->base_url, &body);
     http_exchange_respond(upload->exchange, 200, JSON_TYPE, NULL, body.data, body.len);
     buf_close(&body);
 }
@@ -279,7 +301,7 @@ static int parse_upload(const struct api_load *api, const struct http_request *h
     random_fill(api->options.random, bytes, sizeof bytes);
     struct uuid uuid = uuid_v4(bytes);
     uuid_print(&uuid, label);
-    choose_address(api, http, upload->address);
+    choose_base_url(api, http, upload->base_url);
     /* Parse the options first because every response echoes some, but report their errors last. */
     int options_err = read_options(http, label, &upload->options, msg);
     int err = authenticate(api, http, upload->user, msg);
@@ -311,6 +333,8 @@ void api_load_stream_load(struct api_load *api, struct http_exchange *exchange,
 
     upload->loop = api->options.loop;
     upload->exchange = exchange;
+    upload->needs_body =
+        http_query_bool(&(struct http_query){.text = http->query}, "require_body", false);
     upload->source = (struct load_source){.read = read_source, .ctx = upload};
     upload->accept_call = (struct loop_call){.run = on_accept, .data = upload};
     upload->resume_call = (struct loop_call){.run = on_resume, .data = upload};
@@ -473,8 +497,9 @@ struct load_context *api_load_context(struct api_load *api)
     return &api->context;
 }
 
-void api_load_set_address(struct api_load *api, const char *address)
+void api_load_set_address(struct api_load *api, const char *address, bool https)
 {
+    api->https = https;
     snprintf(api->address, sizeof api->address, "%s", address);
 }
 

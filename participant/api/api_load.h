@@ -46,7 +46,7 @@ int api_load_open(const struct api_load_options *options, struct api_load **api,
 /* Stops all loads and waits for them; see load_context_close(). Accepts NULL. */
 void api_load_close(struct api_load *api);
 /* Sets the "host:port" used in ErrorURL, which defaults to the request's Host header. Loop only. */
-void api_load_set_address(struct api_load *api, const char *address);
+void api_load_set_address(struct api_load *api, const char *address, bool https);
 
 /* For metrics, and for loads from other sources. */
 struct load_context *api_load_context(struct api_load *api);

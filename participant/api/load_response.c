@@ -43,10 +43,10 @@ static void text(struct json_writer *json, const char *key, const char *value)
 }
 
 void load_response_print(const struct load_options *options, const struct load_result *result,
-                         const char *address, struct buf *out)
+                         const char *base_url, struct buf *out)
 {
     struct json_writer json;
-    char url[ADDRESS_BYTES + ERROR_LOG_NAME_BYTES + 64];
+    char url[LOAD_BASE_URL_BYTES + ERROR_LOG_NAME_BYTES + 64];
 
     json_writer_init(&json, out, 4);
     json_writer_object(&json);
@@ -77,8 +77,7 @@ void load_response_print(const struct load_options *options, const struct load_r
     if (!options->group_commit)
         milliseconds(&json, "CommitAndPublishTimeMs", result->commit_ms);
     if (result->error_file[0] != 0) {
-        snprintf(url, sizeof url, "http://%s/api/_load_error_log?file=%s", address,
-                 result->error_file);
+        snprintf(url, sizeof url, "%s/_load_error_log?file=%s", base_url, result->error_file);
         text(&json, "ErrorURL", url);
     }
     if (result->status == LOAD_FAIL && result->first_error[0] != 0)

@@ -6,9 +6,11 @@
 #include "common/base/buf.h"
 #include "participant/ingest/load.h"
 
-/* Appends the response and a newline. address is the "host:port" for ErrorURL. The status must not
+enum { LOAD_BASE_URL_BYTES = ADDRESS_BYTES + 32 };
+
+/* Appends the response and a newline. ErrorURL starts with base_url. The status must not
  * be LOAD_UNKNOWN. */
 void load_response_print(const struct load_options *options, const struct load_result *result,
-                         const char *address, struct buf *out);
+                         const char *base_url, struct buf *out);
 
 #endif

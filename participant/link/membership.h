@@ -43,6 +43,8 @@ struct membership_hooks {
 struct membership_options {
     node_id wanted; /* 0 = any */
     char http[ADDRESS_BYTES];
+    char public_http[ADDRESS_BYTES]; /* for clients; "" if they use http */
+    bool public_https;
     char rpc[ADDRESS_BYTES];
     uint64_t heartbeat_ms;
     bool rejoin; /* reclaim the node id with an empty or stale directory; replicas are reverified */

@@ -100,7 +100,7 @@ class Scanner(threading.Thread):
         with Call(
             self.history, self.name, "scan", table=table, how=how, query=query, node=node, **more
         ) as call:
-            response = wire.get_redirected(node, path)
+            response = wire.request(node, "GET", path)
             self.history.count(f"scan {response.status}")
             if response.status == 410 or (response.status == 404 and how == "savepoint"):
                 record_expired(self.round, self.name, table, how, query)

@@ -131,6 +131,8 @@ class Writer(threading.Thread):
             headers["Expect"] = "100-continue"
             if self.random.random() < 0.7:
                 node = self.redirect(path, headers)
+        elif self.random.random() < 0.3:
+            node = self.random.choice(self.round.coordinators)  # relayed
         with wire.Connection(node, LOAD_S) as connection:
             connection.send(wire.request_header("PUT", path, headers))
             if expect:

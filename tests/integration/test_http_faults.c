@@ -79,7 +79,8 @@ static void test_eager_client_redirected(void **state)
     int tries = test_is_short() ? EAGER_TRIES / 5 : EAGER_TRIES;
 
     (void)state;
-    snprintf(head, sizeof head, PUT "Content-Length: %d\r\n\r\n", EAGER_BYTES);
+    snprintf(head, sizeof head, PUT "Expect: 100-continue\r\nContent-Length: %d\r\n\r\n",
+             EAGER_BYTES);
     for (int i = 0; i < tries; i++) {
         struct test_response response;
 

@@ -235,6 +235,11 @@ def test_wildcard_is_not_advertised(host):
     assert "set coordinators" in startup_error("coordinator", coordinators=f"1={host}:1:2:3")
 
 
+@pytest.mark.parametrize("url", ["p1:80", "ftp://p1", "http://", "http://p1/x", "http://a@p1"])
+def test_invalid_public_url(url):
+    assert "invalid public_url" in startup_error("participant", public_url=url)
+
+
 def secret_warnings(node, event):
     return [line for line in node.log().splitlines() if event in line and WRONG_SECRET in line]
 

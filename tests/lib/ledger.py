@@ -225,7 +225,7 @@ class ClientPool:
 def scan(node, table, query="", timeout=30):
     """(version, {load: rows}, checksum) of a whole table as this node reads it."""
     path = f"/api/{DB}/{table}/_scan?format=csv&order=key&columns=i,s,c,pad{query}"
-    response = wire.get_redirected(node.http, path, timeout)
+    response = wire.request(node.http, "GET", path, timeout=timeout)
     if response.status != 200:
         raise wire.NoResponse(f"{response.status} {response.body[:200]!r}")
     found = {}

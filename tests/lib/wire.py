@@ -105,12 +105,3 @@ def request(node, method, path, headers=None, body=b"", timeout=RESPONSE_S):
     with Connection(node, timeout) as connection:
         connection.send(request_header(method, path, headers) + body)
         return connection.response()
-
-
-def get_redirected(node, path, timeout=RESPONSE_S):
-    """A GET that follows one redirect."""
-    response = request(node, "GET", path, timeout=timeout)
-    if response.status == 307:
-        where = response.headers["location"].split("@", 1)[1].split("/", 1)[0]
-        response = request(where, "GET", path, timeout=timeout)
-    return response

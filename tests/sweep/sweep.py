@@ -193,7 +193,7 @@ class Sweep:
             statement(where, f"DROP TABLE {ledger.table}gone", seconds=seconds)
 
         def get(node, path):
-            wire.get_redirected(node.http, path, timeout_s)
+            wire.request(node.http, "GET", path, timeout=timeout_s)
 
         table = f"/api/{DB}/{ledger.table}"
         steps = [

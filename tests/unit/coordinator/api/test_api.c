@@ -259,12 +259,10 @@ static void test_load_redirect(void **state)
     assert_string_equal(location, "http://root:p%40s%3As%2Fw%25rd%231@127.0.0.1:8040"
                                   "/api/d/t%C3%A4/_stream_load?");
     assert_int_equal(f->reply.body.len, 0);
-    send_request(f, "PUT", "/api/d/t/_stream_load?x=1", "", "1\n2\n"); /* sends its body at once */
+    send_request(f, "PUT", "/api/d/t/_stream_load?x=1", "Expect: 100-continue\r\n", "1\n2\n");
     assert_int_equal(f->reply.status, 307);
     assert_int_equal(http_reply_header(&f->reply, "Location", location, sizeof location), 0);
     assert_non_null(strstr(location, "@127.0.0.1:8041/api/d/t/_stream_load?x=1")); /* round-robin */
-    send_request(f, "GET", "/api/d/t/_scan?limit=3", "", NULL);
-    assert_int_equal(f->reply.status, 307);
 }
 
 static void test_strict_expect(void **state)
@@ -291,7 +289,7 @@ static void test_redirect_skips_dead_nodes(void **state)
     assert_non_null(
         strstr(send_request(f, "GET", "/api/backends", "", NULL), "8041,\"is_alive\":false"));
     for (int i = 0; i < 4; i++) {
-        send_request(f, "PUT", "/api/d/t/_stream_load", "", NULL);
+        send_request(f, "PUT", "/api/d/t/_stream_load", "Expect: 100-continue\r\n", NULL);
         assert_int_equal(http_reply_header(&f->reply, "Location", location, sizeof location), 0);
         assert_non_null(strstr(location, ":8042/"));
     }

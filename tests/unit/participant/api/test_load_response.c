@@ -26,7 +26,7 @@ static void test_success_response(void **state)
                                  .commit_ms = 91};
     struct buf out = BUF_INIT;
     (void)state;
-    load_response_print(&options, &result, "h:8040", &out);
+    load_response_print(&options, &result, "http://h:8040/api", &out);
     assert_string_equal(buf_cstr(&out), "{\n"
                                         "    \"TxnId\": 1003,\n"
                                         "    \"Label\": \"L\",\n"
@@ -73,7 +73,7 @@ static void test_error_url(void **state)
         .status = LOAD_FAIL, .error_file = "f", .first_error = "bad", .load_ms = 1ull << 40};
     struct buf out = BUF_INIT;
     (void)state;
-    load_response_print(&options, &result, "h:8040", &out);
+    load_response_print(&options, &result, "http://h:8040/api", &out);
     assert_non_null(strstr(buf_cstr(&out),
                            "    \"ErrorURL\": \"http://h:8040/api/_load_error_log?file=f\",\n"
                            "    \"FirstErrorMsg\": \"bad\"\n}\n"));

@@ -1,0 +1,363 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Each request gets a connection of its own. With a pool, a load that met a stale connection could
+ * not safely be repeated. */
+#include "common/http/http_relay.h"
+
+#include <llhttp.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+
+#include "common/base/check.h"
+#include "common/http/http_response.h"
+#include "common/net/tcp.h"
+
+enum { CONNECT_TIMEOUT_MS = 2000 };
+
+/* Lives until the exchange has ended and the handle is closed. */
+struct relay {
+    struct loop *loop;
+    struct http_exchange *exchange; /* NULL once closed */
+    struct http_relay_options options;
+    struct loop_turn_hook hook;
+    unsigned server;
+    bool retry; /* try the next server once the handle is closed */
+
+    enum { RELAY_CLOSED, RELAY_CONNECTING, RELAY_CONNECTED, RELAY_CLOSING } state;
+    uv_tcp_t tcp;
+    struct tcp_dial *dial;
+    uv_write_t write;
+    struct buf out;     /* request bytes of this turn */
+    struct buf writing; /* passed to uv_write; stays nonempty if that failed */
+
+    llhttp_t parser;
+    struct buf headers; /* of the response */
+    size_t header_start;
+    struct buf body; /* a small response is collected, so that it keeps its Content-Length */
+    bool streaming;
+};
+
+static bool has_method(const struct relay *relay, const char *method)
+{
+    return strcmp(http_exchange_request(relay->exchange)->method, method) == 0;
+}
+
+static void wake(void *data)
+{
+    struct relay *relay = data;
+
+    loop_turn_hook_arm(relay->loop, &relay->hook);
+}
+
+/* ---- closing ---- */
+
+static void free_if_unused(struct relay *relay)
+{
+    if (relay->exchange != NULL || relay->state != RELAY_CLOSED)
+        return;
+    loop_turn_hook_remove(relay->loop, &relay->hook);
+    free(relay);
+}
+
+static void on_disconnected(uv_handle_t *handle)
+{
+    struct relay *relay = handle->data;
+
+    relay->state = RELAY_CLOSED;
+    relay->header_start = 0;
+    buf_close(&relay->out);
+    buf_close(&relay->writing);
+    buf_close(&relay->headers);
+    buf_close(&relay->body);
+    wake(relay);
+    free_if_unused(relay);
+}
+
+/* A reset cancels the request at once, and leaves no socket in TIME_WAIT. */
+static void disconnect(struct relay *relay)
+{
+    if (relay->state == RELAY_CLOSED || relay->state == RELAY_CLOSING)
+        return;
+    tcp_dial_cancel(relay->dial);
+    relay->dial = NULL;
+    if (relay->state != RELAY_CONNECTED || uv_tcp_close_reset(&relay->tcp, on_disconnected) != 0)
+        uv_close((uv_handle_t *)&relay->tcp, on_disconnected);
+    relay->state = RELAY_CLOSING;
+}
+
+static void fail(struct relay *relay, const char *reason)
+{
+    bool repeatable =
+        relay->state == RELAY_CONNECTING || has_method(relay, "GET") || has_method(relay, "HEAD");
+    struct tg_errmsg msg;
+
+    tg_fail(&msg, TG_UNREACHABLE, "could not relay the request to %s: %s",
+            relay->options.servers[relay->server], reason);
+    disconnect(relay);
+    if (relay->streaming)
+        http_exchange_stream_abort(relay->exchange);
+    else if (!repeatable)
+        http_exchange_abort(relay->exchange);
+    else if (++relay->server < relay->options.server_count)
+        relay->retry = true;
+    else
+        relay->options.unavailable(relay->options.data, msg.text);
+}
+
+static void on_exchange_closed(void *data)
+{
+    struct relay *relay = data;
+
+    relay->exchange = NULL;
+    relay->retry = false;
+    relay->options.closed(relay->options.data);
+    disconnect(relay);
+    free_if_unused(relay);
+}
+
+/* ---- the response ---- */
+
+static int on_header_text(llhttp_t *parser, const char *at, size_t len)
+{
+    struct relay *relay = parser->data;
+
+    buf_append(&relay->headers, at, len);
+    return relay->headers.err == 0 && relay->headers.len <= HTTP_HEAD_BYTES_MAX ? 0 : -1;
+}
+
+static int on_header_name_end(llhttp_t *parser)
+{
+    return on_header_text(parser, ": ", 2);
+}
+
+static int on_header_end(llhttp_t *parser)
+{
+    static const char *const added_by_server[] = {
+        "Connection:", "Content-Length:", "Date:", "Transfer-Encoding:", "WWW-Authenticate:"};
+    struct relay *relay = parser->data;
+
+    if (on_header_text(parser, "\r\n", 2) != 0)
+        return -1;
+    const char *line = (const char *)relay->headers.data + relay->header_start;
+    for (size_t i = 0; i < sizeof added_by_server / sizeof added_by_server[0]; i++)
+        if (strncasecmp(line, added_by_server[i], strlen(added_by_server[i])) == 0)
+            relay->headers.len = relay->header_start;
+    relay->header_start = relay->headers.len;
+    return 0;
+}
+
+static int on_head_end(llhttp_t *parser)
+{
+    struct relay *relay = parser->data;
+    const char *headers = buf_cstr(&relay->headers);
+    bool head_only = has_method(relay, "HEAD");
+
+    if (relay->headers.err != 0)
+        return -1;
+    relay->streaming = head_only || (parser->flags & F_CONTENT_LENGTH) == 0 ||
+                       parser->content_length > HTTP_WRITE_HIGH;
+    if (relay->streaming)
+        http_exchange_stream_begin(relay->exchange, parser->status_code, NULL, headers, wake,
+                                   relay);
+    return head_only; /* 1 tells llhttp that no body follows */
+}
+
+static int on_response_body(llhttp_t *parser, const char *at, size_t len)
+{
+    struct relay *relay = parser->data;
+
+    if (relay->streaming)
+        http_exchange_stream_write(relay->exchange, at, len);
+    else
+        buf_append(&relay->body, at, len);
+    return relay->body.err == 0 ? 0 : -1;
+}
+
+static int on_response_end(llhttp_t *parser)
+{
+    struct relay *relay = parser->data;
+
+    if (relay->streaming)
+        http_exchange_stream_end(relay->exchange);
+    else
+        http_exchange_respond(relay->exchange, parser->status_code, NULL, buf_cstr(&relay->headers),
+                              relay->body.data, relay->body.len);
+    return HPE_PAUSED;
+}
+
+static const llhttp_settings_t response_settings = {.on_header_field = on_header_text,
+                                                    .on_header_field_complete = on_header_name_end,
+                                                    .on_header_value = on_header_text,
+                                                    .on_header_value_complete = on_header_end,
+                                                    .on_headers_complete = on_head_end,
+                                                    .on_body = on_response_body,
+                                                    .on_message_complete = on_response_end};
+
+static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
+{
+    struct relay *relay = handle->data;
+
+    (void)suggested;
+    *buf = uv_buf_init((char *)loop_scratch(relay->loop), LOOP_SCRATCH_BYTES);
+}
+
+static void on_read(uv_stream_t *stream, ssize_t nread, const uv_buf_t *buf)
+{
+    struct relay *relay = stream->data;
+
+    uv_read_stop(stream);
+    if (nread < 0) {
+        fail(relay, uv_strerror((int)nread));
+        return;
+    }
+    llhttp_errno_t rc = llhttp_execute(&relay->parser, buf->base, (size_t)nread);
+    if (rc == HPE_OK)
+        wake(relay);
+    else if (rc == HPE_PAUSED)
+        disconnect(relay);
+    else
+        fail(relay, "invalid response");
+}
+
+/* ---- the request ---- */
+
+static void queue_body(void *data, const uint8_t *bytes, size_t len)
+{
+    struct relay *relay = data;
+    bool chunked = http_exchange_request(relay->exchange)->framing == HTTP_BODY_CHUNKED;
+
+    if (relay->state != RELAY_CONNECTED)
+        return;
+    if (chunked)
+        http_response_write_chunk_size(&relay->out, len);
+    buf_append(&relay->out, bytes, len);
+    if (chunked)
+        buf_append_str(&relay->out, "\r\n");
+    if (relay->out.len >= LOOP_SCRATCH_BYTES)
+        http_exchange_pause(relay->exchange);
+    wake(relay);
+}
+
+static void on_request_body(void *data, const uint8_t *bytes, size_t len)
+{
+    if (len > 0) /* an empty chunk would end the body */
+        queue_body(data, bytes, len);
+}
+
+static void on_request_end(void *data)
+{
+    queue_body(data, NULL, 0);
+}
+
+static void on_request_abort(void *data, int err, const char *reason)
+{
+    (void)err;
+    (void)reason;
+    disconnect(data);
+}
+
+/* A failed write only stops sending: the server may have responded before it closed. */
+static void on_written(uv_write_t *write, int status)
+{
+    struct relay *relay = write->handle->data;
+
+    if (status == 0)
+        buf_clear(&relay->writing);
+    wake(relay);
+}
+
+static int flush(struct relay *relay)
+{
+    struct buf full = relay->out;
+    uv_buf_t bytes = uv_buf_init((char *)full.data, (unsigned)full.len);
+
+    if (full.err != 0)
+        return UV_ENOMEM;
+    if (full.len == 0 || relay->writing.len > 0)
+        return 0;
+    relay->out = relay->writing;
+    relay->writing = full;
+    http_exchange_resume(relay->exchange);
+    return uv_write(&relay->write, (uv_stream_t *)&relay->tcp, &bytes, 1, on_written);
+}
+
+static void queue_head(struct relay *relay)
+{
+    const struct http_request *request = http_exchange_request(relay->exchange);
+    const char *host = http_request_header(request, "host");
+
+    buf_printf(&relay->out, "%s %s?%s HTTP/1.1\r\nHost: %s\r\nVia: " HTTP_RELAY_VIA "\r\n",
+               request->method, request->path, request->query,
+               host != NULL ? host : relay->options.servers[relay->server]);
+    for (size_t i = 0; i < request->header_count; i++) {
+        const char *name = request->headers[i].name;
+
+        if (strcmp(name, "host") != 0 && strcmp(name, "connection") != 0 &&
+            strcmp(name, "expect") != 0)
+            buf_printf(&relay->out, "%s: %s\r\n", name, request->headers[i].value);
+    }
+    buf_append_str(&relay->out, "\r\n");
+}
+
+static void on_connected(void *data, int err, const char *reason)
+{
+    struct relay *relay = data;
+    struct http_body_sink sink = {on_request_body, on_request_end, on_request_abort, relay};
+
+    relay->dial = NULL;
+    if (err != 0) {
+        fail(relay, reason);
+        return;
+    }
+    relay->state = RELAY_CONNECTED;
+    /* Not tcp_prepare_peer: its timeout would also end a load that is waiting for a thread. */
+    tcp_prepare(&relay->tcp);
+    uv_tcp_keepalive(&relay->tcp, 1, TCP_KEEPALIVE_S);
+    llhttp_init(&relay->parser, HTTP_RESPONSE, &response_settings);
+    relay->parser.data = relay;
+    queue_head(relay);
+    /* Even without a body, because the server then checks that the client is still there. */
+    http_exchange_read_body(relay->exchange, &sink);
+    wake(relay);
+}
+
+static void connect_server(struct relay *relay)
+{
+    TG_CHECK(uv_tcp_init(loop_uv(relay->loop), &relay->tcp) == 0);
+    relay->tcp.data = relay;
+    relay->retry = false;
+    relay->state = RELAY_CONNECTING;
+    relay->dial = tcp_dial(&relay->tcp, relay->options.servers[relay->server], CONNECT_TIMEOUT_MS,
+                           on_connected, relay);
+}
+
+static void on_turn(struct loop_turn_hook *hook)
+{
+    struct relay *relay = hook->data;
+
+    if (relay->state == RELAY_CLOSED && relay->retry)
+        connect_server(relay);
+    if (relay->state != RELAY_CONNECTED)
+        return;
+    int rc = flush(relay);
+    if (rc == 0 && !http_exchange_stream_full(relay->exchange))
+        rc = uv_read_start((uv_stream_t *)&relay->tcp, on_alloc, on_read);
+    if (rc != 0 && rc != UV_EALREADY)
+        fail(relay, uv_strerror(rc));
+}
+
+void http_relay_start(struct loop *loop, struct http_exchange *exchange,
+                      const struct http_relay_options *options)
+{
+    struct relay *relay = tg_must_calloc(1, sizeof *relay);
+
+    TG_CHECK(options->server_count > 0 &&
+             http_exchange_request(exchange)->framing != HTTP_BODY_BOTH);
+    relay->loop = loop;
+    relay->exchange = exchange;
+    relay->options = *options;
+    relay->hook = (struct loop_turn_hook){.run = on_turn, .data = relay};
+    loop_turn_hook_add(loop, &relay->hook);
+    http_exchange_on_close(exchange, on_exchange_closed, relay);
+    connect_server(relay);
+}

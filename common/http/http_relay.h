@@ -1,0 +1,36 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Forwards an exchange to another HTTP server, as a gateway does (RFC 9110 section 7.6).
+ *
+ * Both bodies are streamed with backpressure. A relay moves at most one read buffer in each
+ * direction per loop turn, so a fast transfer does not starve other users of the loop.
+ *
+ * Failures are passed on as they are: if either connection breaks, so does the other. A truncated
+ * body therefore never looks complete, and an unknown outcome never looks like a refusal. */
+#ifndef TG_COMMON_HTTP_HTTP_RELAY_H
+#define TG_COMMON_HTTP_HTTP_RELAY_H
+
+#include "common/base/address.h"
+#include "common/http/http_server.h"
+
+/* The first Via header of a relayed request. */
+#define HTTP_RELAY_VIA "1.1 tidegate"
+
+enum { HTTP_RELAY_SERVERS_MAX = 4 };
+
+struct http_relay_options {
+    /* Tried in order until one accepts a connection or, for GET and HEAD, responds. */
+    char servers[HTTP_RELAY_SERVERS_MAX][ADDRESS_BYTES];
+    unsigned server_count; /* at least 1 */
+    /* Called if none does, so the request has had no effect. It must respond. */
+    void (*unavailable)(void *data, const char *reason);
+    /* Replaces the exchange's on_close. */
+    void (*closed)(void *data);
+    void *data;
+};
+
+/* Takes over an exchange whose body has not been read, and whose framing is not HTTP_BODY_BOTH.
+ * Copies options. Uses one file descriptor until the exchange ends. Loop thread only. */
+void http_relay_start(struct loop *loop, struct http_exchange *exchange,
+                      const struct http_relay_options *options);
+
+#endif
