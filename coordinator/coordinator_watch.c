@@ -223,6 +223,51 @@ static void set_count(const char *name, const char *help, uint64_t value)
     metric_set_count(metric_counter(name, help, NULL, 0), value);
 }
 
+static void set_duration(const char *name, const char *help, uint64_t us)
+{
+    metric_set(metric_duration(name, help), (int64_t)us);
+}
+
+/* Only the leader knows which participants are online. The others report zeros. */
+static void set_health_metrics(const struct coordinator *c, const struct state *state, bool leads)
+{
+    uint64_t now_ms = clock_monotonic_ms(c->dispatch.clock);
+    uint64_t offline = 0, under_replicated = 0, without_quorum = 0;
+
+    for (uint32_t i = 0; leads && i < state->members.count; i++)
+        offline += !health_is_online(&c->health, state->members.list[i].node, now_ms);
+    for (const struct tablet *tablet = state->catalog.tablets; leads && tablet != NULL;
+         tablet = tablet->hh.next) {
+        unsigned usable = 0;
+
+        if (tablet->table->dropped)
+            continue;
+        for (unsigned i = 0; i < tablet->replica_count; i++)
+            usable +=
+                (tablet_healthy(tablet) >> i & 1) != 0 &&
+                (offline == 0 || health_is_online(&c->health, tablet->replicas[i].node, now_ms));
+        under_replicated += usable < tablet->table->replication;
+        without_quorum += 2 * usable <= tablet->table->replication;
+    }
+    set("tidegate_participants_offline", "participants that are down or unreachable (leader only)",
+        offline);
+    set("tidegate_tablets_under_replicated",
+        "tablets with fewer healthy, online replicas than replication_num (leader only)",
+        under_replicated);
+    set("tidegate_tablets_without_quorum",
+        "tablets without a majority of healthy, online replicas (leader only)", without_quorum);
+}
+
+static uint64_t oldest_open_age_us(const struct state *state, uint64_t wall_us)
+{
+    uint64_t oldest_us = wall_us;
+
+    for (const struct txn *txn = state->txns.open.first; txn != NULL; txn = txn->next)
+        if (txn->begin_us < oldest_us)
+            oldest_us = txn->begin_us;
+    return wall_us - oldest_us;
+}
+
 static void set_comparison_metrics(const struct compare_daemon *daemon,
                                    const struct catalog *catalog)
 {
@@ -251,17 +296,19 @@ void coordinator_watch_metrics(void *data)
     set("tidegate_raft_term", "raft term", raft.term);
     set("tidegate_raft_applied_index", "index of the last applied entry", raft.applied_index);
     set("tidegate_raft_last_index", "index of the last log entry", raft.last_index);
-    set_count("tidegate_raft_times_led", "times this coordinator became leader", raft.times_led);
-    set_count("tidegate_raft_batches_proposed", "log entries proposed", raft.batches_proposed);
-    set_count("tidegate_raft_commands_proposed", "commands proposed", raft.commands_proposed);
-    set_count("tidegate_raft_bytes_proposed", "bytes proposed", raft.bytes_proposed);
-    set_count("tidegate_raft_snapshots_taken", "snapshots taken", raft.snapshots_taken);
-    set_count("tidegate_raft_links_refused", "inbound Raft connections rejected",
+    set_count("tidegate_raft_times_led_total", "times this coordinator became leader",
+              raft.times_led);
+    set_count("tidegate_raft_batches_proposed_total", "log entries proposed",
+              raft.batches_proposed);
+    set_count("tidegate_raft_commands_proposed_total", "commands proposed", raft.commands_proposed);
+    set_count("tidegate_raft_bytes_proposed_total", "bytes proposed", raft.bytes_proposed);
+    set_count("tidegate_raft_snapshots_taken_total", "snapshots taken", raft.snapshots_taken);
+    set_count("tidegate_raft_links_refused_total", "inbound Raft connections rejected",
               raft.links_refused);
-    set_count("tidegate_raft_stalls", "event loop stalls longer than the heartbeat interval",
+    set_count("tidegate_raft_stalls_total", "event loop stalls longer than the heartbeat interval",
               raft.stalls);
-    set("tidegate_raft_append_ms", "age of the oldest in-flight write to the local log",
-        raft.append_ms);
+    set_duration("tidegate_raft_append_seconds",
+                 "age of the oldest in-flight write to the local log", raft.append_ms * 1000);
     set("tidegate_disk_free_bytes", "free space for the log", raft.disk_free_bytes);
     set("tidegate_transactions_open", "PREPARE and PRECOMMITTED transactions",
         state->txns.open.count);
@@ -270,6 +317,7 @@ void coordinator_watch_metrics(void *data)
     set("tidegate_transactions_finished", "finished transactions in memory",
         state->txns.finished.count);
     set("tidegate_state_bytes", "memory of the replicated state", state_bytes(state));
+    set("tidegate_state_limit_bytes", "the option state_memory_max", c->options->state_memory_max);
     set("tidegate_labels_bytes", "memory accounted to finished transactions",
         state->txns.finished_bytes);
     set("tidegate_label_filter_bytes", "memory of the filter of archived labels",
@@ -296,10 +344,14 @@ void coordinator_watch_metrics(void *data)
     set_count("tidegate_clock_jumps_total", "jumps of this machine's wall clock",
               c->clock_watch.jumps);
     uint64_t wall = clock_wall_us(c->dispatch.clock);
-    set("tidegate_clock_behind_us", "how far the wall clock is behind the last log timestamp",
-        state->timestamp_us > wall ? state->timestamp_us - wall : 0);
+    set_duration("tidegate_clock_behind_seconds",
+                 "how far the wall clock is behind the last log timestamp",
+                 state->timestamp_us > wall ? state->timestamp_us - wall : 0);
+    set_duration("tidegate_transaction_oldest_seconds", "age of the oldest open transaction",
+                 oldest_open_age_us(state, wall));
+    set_health_metrics(c, state, raft.is_leader);
     set("tidegate_participants", "registered participants", state->members.count);
     set("tidegate_http_connections", "open HTTP connections", http_server_connections(c->http));
-    set_count("tidegate_rpc_bad_frames", "invalid RPC frames and failed handshakes",
+    set_count("tidegate_rpc_bad_frames_total", "invalid RPC frames and failed handshakes",
               rpc_server_bad_frames(c->rpc));
 }

@@ -428,13 +428,14 @@ static void refresh_metrics(void *data)
 
     metric_set(metric_gauge("tidegate_http_connections", "open HTTP connections", NULL, 0),
                (int64_t)http_server_connections(p->http));
-    metric_set_count(metric_counter("tidegate_rpc_bad_frames",
+    metric_set_count(metric_counter("tidegate_rpc_bad_frames_total",
                                     "invalid RPC frames and failed handshakes", NULL, 0),
                      rpc_server_bad_frames(p->rpc));
-    metric_set_count(metric_counter("tidegate_clone_rounds", "successful clones", NULL, 0),
+    metric_set_count(metric_counter("tidegate_clone_rounds_total", "successful clones", NULL, 0),
                      cloner_rounds(p->cloner));
-    metric_set_count(metric_counter("tidegate_clone_bytes", "bytes fetched by clones", NULL, 0),
-                     cloner_bytes(p->cloner));
+    metric_set_count(
+        metric_counter("tidegate_clone_bytes_total", "bytes fetched by clones", NULL, 0),
+        cloner_bytes(p->cloner));
     metric_set_count(
         metric_counter("tidegate_clone_snapshots_total", "snapshots installed by clones", NULL, 0),
         cloner_snapshots(p->cloner));
@@ -469,13 +470,15 @@ static void refresh_metrics(void *data)
         p->rebucketer.rows);
     struct scrubber_state scrub;
     scrubber_get_state(p->scrubber, &scrub);
-    metric_set_count(metric_counter("tidegate_scrub_passes", "completed scrub passes", NULL, 0),
-                     scrub.passes);
-    metric_set_count(metric_counter("tidegate_scrub_bytes", "bytes read by the scrubber", NULL, 0),
-                     scrub.bytes);
     metric_set_count(
-        metric_counter("tidegate_scrub_damaged", "corrupt tablets found by the scrubber", NULL, 0),
-        scrub.corrupt);
+        metric_counter("tidegate_scrub_passes_total", "completed scrub passes", NULL, 0),
+        scrub.passes);
+    metric_set_count(
+        metric_counter("tidegate_scrub_bytes_total", "bytes read by the scrubber", NULL, 0),
+        scrub.bytes);
+    metric_set_count(metric_counter("tidegate_scrub_damaged_total",
+                                    "corrupt tablets found by the scrubber", NULL, 0),
+                     scrub.corrupt);
     metric_set(metric_gauge("tidegate_scrub_tablet", "tablet being scrubbed, 0 if idle", NULL, 0),
                (int64_t)scrub.tablet);
     metric_set(metric_gauge("tidegate_joined", "1 while this node serves its cluster", NULL, 0),

@@ -13,7 +13,7 @@
 
 #include "common/base/check.h"
 
-enum metric_kind { METRIC_COUNTER, METRIC_GAUGE, METRIC_HISTOGRAM };
+enum metric_kind { METRIC_COUNTER, METRIC_GAUGE, METRIC_DURATION, METRIC_HISTOGRAM };
 
 struct metric {
     const char *name;
@@ -138,6 +138,11 @@ struct metric *metric_gauge(const char *name, const char *help, const struct met
     return find_or_register(name, help, METRIC_GAUGE, NULL, labels, label_count);
 }
 
+struct metric *metric_duration(const char *name, const char *help)
+{
+    return find_or_register(name, help, METRIC_DURATION, NULL, NULL, 0);
+}
+
 struct metric *metric_histogram(const char *name, const char *help,
                                 const struct metric_buckets *buckets,
                                 const struct metric_label *labels, size_t label_count)
@@ -235,7 +240,7 @@ static void print_heading(const char *name, const char *help, const char *type, 
 
 void metrics_print(struct buf *out)
 {
-    static const char *const types[] = {"counter", "gauge", "histogram"};
+    static const char *const types[] = {"counter", "gauge", "gauge", "histogram"};
     size_t count = atomic_load(&slot_count);
     bool printed[METRICS_MAX] = {false};
     for (size_t i = 0; i < count; i++) {
@@ -249,6 +254,9 @@ void metrics_print(struct buf *out)
             printed[k] = true;
             if (metric->kind == METRIC_HISTOGRAM) {
                 print_histogram(metric, out);
+            } else if (metric->kind == METRIC_DURATION) {
+                print_name(metric, "", "", out);
+                buf_printf(out, "%.6f\n", (double)metric_value(metric) / 1e6);
             } else {
                 print_name(metric, "", "", out);
                 buf_printf(out, "%" PRId64 "\n", metric_value(metric));

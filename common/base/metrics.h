@@ -43,6 +43,8 @@ struct metric *metric_counter(const char *name, const char *help, const struct m
                               size_t label_count);
 struct metric *metric_gauge(const char *name, const char *help, const struct metric_label *labels,
                             size_t label_count);
+/* A gauge that is set in microseconds and printed in seconds. */
+struct metric *metric_duration(const char *name, const char *help);
 struct metric *metric_histogram(const char *name, const char *help,
                                 const struct metric_buckets *buckets,
                                 const struct metric_label *labels, size_t label_count);

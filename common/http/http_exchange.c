@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/clock.h"
+#include "common/base/metrics.h"
 #include "common/http/http_internal.h"
 #include "common/http/http_response.h"
 
@@ -20,6 +22,9 @@ void http_exchange_on_close(struct http_exchange *exchange, void (*on_close)(voi
 
 void http_exchange_free(struct http_exchange *exchange)
 {
+    if (exchange->duration != NULL)
+        metric_observe(exchange->duration,
+                       clock_monotonic_us(clock_system()) - exchange->routed_us);
     if (exchange->on_close != NULL)
         exchange->on_close(exchange->close_data);
     buf_close(&exchange->buffered.headers);

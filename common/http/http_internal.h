@@ -21,9 +21,10 @@
 #include "common/http/http_server.h"
 
 enum {
-    HTTP_PROBE_MS = 1000,   /* wait after EOF before checking that the client is still there */
-    HTTP_SWEEP_MS = 250,    /* interval between timeout checks */
-    HTTP_REFUSALS_MAX = 64, /* rejected connections that may linger after their 503 */
+    HTTP_PROBE_MS = 1000,    /* wait after EOF before checking that the client is still there */
+    HTTP_SWEEP_MS = 250,     /* interval between timeout checks */
+    HTTP_TIMED_ROUTES = 128, /* slots in the cache of latency histograms */
+    HTTP_REFUSALS_MAX = 64,  /* rejected connections that may linger after their 503 */
     HTTP_OUT_BYTES_MAX = 256 * 1024 * 1024, /* a stream that queues more is aborted */
     HTTP_OUT_KEEP_BYTES = 16 * 1024         /* larger output buffers are freed when empty */
 };
@@ -65,6 +66,8 @@ struct http_exchange {
     void *drain_data;
     void (*on_close)(void *data);
     void *close_data;
+    struct metric *duration; /* of its route; NULL if none matched */
+    uint64_t routed_us;
 
     struct http_head head;
     char text[];
@@ -113,6 +116,10 @@ struct http_server {
     struct loop_timer *sweep;
     bool accept_pending; /* out of memory; libuv reports no more until this one is accepted */
     struct loop_timer *grace;
+    struct http_timed_route {
+        const char *pattern;
+        struct metric *duration;
+    } timed_routes[HTTP_TIMED_ROUTES];
     void (*closed)(void *data);
     void *closed_data;
 };

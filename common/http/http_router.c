@@ -5,6 +5,10 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/base/clock.h"
+#include "common/base/metrics.h"
+#include "common/http/http_internal.h"
+
 enum http_match { HTTP_MATCH_NO, HTTP_MATCH_YES, HTTP_MATCH_BAD_ESCAPE, HTTP_MATCH_TOO_LONG };
 
 static enum http_match match_path(const char *pattern, const char *path, struct http_params *params)
@@ -73,6 +77,23 @@ static bool has_body(const struct http_request *request)
                                                 : request->framing != HTTP_BODY_NONE;
 }
 
+/* The label is the pattern, not the path, so clients cannot create time series. */
+static void start_timing(struct http_exchange *exchange, const char *pattern, size_t index)
+{
+    struct http_timed_route *cached =
+        &exchange->connection->server->timed_routes[index % HTTP_TIMED_ROUTES];
+    if (cached->pattern != pattern) {
+        struct metric_label label = {"route", pattern};
+        cached->pattern = pattern;
+        cached->duration =
+            metric_histogram("tidegate_http_request_duration_seconds",
+                             "time from a request's headers to the end of its response",
+                             &metric_buckets_latency, &label, 1);
+    }
+    exchange->duration = cached->duration;
+    exchange->routed_us = clock_monotonic_us(clock_system());
+}
+
 void http_router_dispatch(const struct http_route *routes, size_t count, void *ctx,
                           struct http_exchange *exchange)
 {
@@ -90,6 +111,7 @@ void http_router_dispatch(const struct http_route *routes, size_t count, void *c
                 allow_method(&allow, "HEAD");
             continue;
         }
+        start_timing(exchange, route->pattern, i);
         if (route->body == HTTP_NO_BODY && has_body(request))
             respond_text(exchange, 400, NULL,
                          "This route takes no request body; put the parameters in the URL\n");

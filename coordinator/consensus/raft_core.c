@@ -8,6 +8,7 @@
 #include "common/base/check.h"
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
+#include "common/base/metrics.h"
 #include "coordinator/consensus/libraft_compat/raft_err.h"
 
 enum { CORE_DRAIN_ROUNDS_MAX = 16 /* bounds callbacks that propose again during shutdown */ };
@@ -152,6 +153,9 @@ int raft_core_init(struct raft_core *core, const struct raft_core_options *optio
     int err = state_init(&core->state);
     if (err != 0)
         return err;
+    core->commit_duration = metric_histogram("tidegate_raft_commit_duration_seconds",
+                                             "time from proposing a log entry to its outcome",
+                                             &metric_buckets_latency, NULL, 0);
     proposer_init(&core->proposer, options->window);
     raft_fsm_init(&core->shell, &core->state, options->snapshot_bytes);
     if (options->snapshot_entries != 0)
@@ -307,6 +311,8 @@ static void core_on_apply(struct raft_apply *apply, int status, void *result)
     TG_CHECK(entry->busy);
     entry->busy = false;
     if (entry->batch != NULL) {
+        metric_observe(core->commit_duration,
+                       clock_monotonic_us(core->options.clock) - entry->batch->proposed_us);
         if (status == 0)
             proposer_applied(&core->proposer, entry->batch, core->state.timestamp_us);
         else

@@ -66,6 +66,7 @@ struct raft_core {
     struct raft_fsm_shell shell;
     struct state state;
     struct proposer proposer;
+    struct metric *commit_duration;
     enum raft_core_role role;
     uint64_t lead_term;
     bool reported_leader;

@@ -259,16 +259,22 @@ static void interrupt_source(void *data)
     body_queue_stop(&upload->queue);
 }
 
+static void count_loads(enum load_status status, uint64_t loads, uint64_t rows, uint64_t bytes)
+{
+    struct metric_label label = {"status", load_status_name(status)};
+
+    metric_add(metric_counter("tidegate_loads_total", "load responses sent", &label, 1), loads);
+    metric_add(metric_counter("tidegate_load_rows_total", "rows loaded successfully", NULL, 0),
+               rows);
+    metric_add(metric_counter("tidegate_load_bytes_total", "load body bytes received", NULL, 0),
+               bytes);
+}
+
 static void respond_load(struct upload *upload, const struct load_result *result)
 {
-    struct metric_label label = {"status", load_status_name(result->status)};
     struct buf body = BUF_INIT;
 
-    metric_add(metric_counter("tidegate_loads_total", "load responses sent", &label, 1), 1);
-    metric_add(metric_counter("tidegate_load_rows_total", "rows loaded successfully", NULL, 0),
-               result->loaded_rows);
-    metric_add(metric_counter("tidegate_load_bytes_total", "load body bytes received", NULL, 0),
-               result->bytes);
+    count_loads(result->status, 1, result->loaded_rows, result->bytes);
     load_response_print(&upload->options, result, upload->base_url, &body);
     http_exchange_respond(upload->exchange, 200, JSON_TYPE, NULL, body.data, body.len);
     buf_close(&body);
@@ -479,6 +485,9 @@ int api_load_open(const struct api_load_options *options, struct api_load **api,
         api_load_close(a);
         return err;
     }
+    /* Prometheus misses the first increase of a counter that it has not seen at zero. */
+    for (enum load_status status = LOAD_SUCCESS; status < LOAD_UNKNOWN; status++)
+        count_loads(status, 0, 0, 0);
     *api = a;
     return 0;
 }

@@ -7,10 +7,12 @@
 #include <time.h>
 
 #include "common/base/check.h"
+#include "common/base/clock.h"
 #include "common/base/completion.h"
 #include "common/base/cond.h"
 #include "common/base/failpoint.h"
 #include "common/base/log.h"
+#include "common/base/metrics.h"
 #include "participant/store/disk_reserve.h"
 
 /* Pages of the map reserved for essential jobs. LMDB is copy-on-write, so even deleting from a full
@@ -31,6 +33,7 @@ struct store_writer {
     uint64_t bytes; /* of queued and running jobs */
     struct store_waiter *waiters;
     bool stopping;
+    struct metric *commit_duration;
     struct timespec check_at; /* next check for stale readers; writer thread only */
 };
 
@@ -141,7 +144,10 @@ static int commit_list(struct store_writer *writer, struct store_job *list)
     }
     if (txn.err == 0)
         txn.err = FAILPOINT_ERROR("part.rowset_written_before_fsync", TG_NOSPACE);
-    return lmdb_txn_commit(&txn);
+    uint64_t started_us = clock_monotonic_us(clock_system());
+    err = lmdb_txn_commit(&txn);
+    metric_observe(writer->commit_duration, clock_monotonic_us(clock_system()) - started_us);
+    return err;
 }
 
 /* Runs a single job. An essential job that runs out of space may consume the reserve file. */
@@ -249,6 +255,9 @@ int store_writer_start(struct lmdb_env *env, uint64_t queue_bytes, struct store_
     self->env = env;
     self->queue_bytes = queue_bytes;
     self->last = &self->first;
+    self->commit_duration = metric_histogram("tidegate_store_commit_duration_seconds",
+                                             "time to write and sync one LMDB transaction",
+                                             &metric_buckets_latency, NULL, 0);
     pthread_mutex_init(&self->lock, NULL);
     cond_init(&self->work);
     if (pthread_create(&self->thread, NULL, writer_main, self) != 0) {

@@ -216,7 +216,7 @@ class Run:
         victim = self.cluster.follower()
         victim.kill()
         leader = self.cluster.leader()
-        metric = "tidegate_raft_snapshots_taken"
+        metric = "tidegate_raft_snapshots_taken_total"
         before = leader.metric(metric)
         wait_until("four snapshots are taken", lambda: leader.metric(metric) >= before + 4)
         return victim

@@ -249,9 +249,9 @@ static uint64_t metric(uint16_t port, const char *fragment)
 static void test_rejected_connections_counted(void **state)
 {
     (void)state;
-    assert_true(metric(coordinator, "tidegate_rpc_bad_frames") > 0);
-    assert_true(metric(coordinator, "tidegate_raft_links_refused") > 0);
-    assert_true(metric(participant, "tidegate_rpc_bad_frames") > 0);
+    assert_true(metric(coordinator, "tidegate_rpc_bad_frames_total") > 0);
+    assert_true(metric(coordinator, "tidegate_raft_links_refused_total") > 0);
+    assert_true(metric(participant, "tidegate_rpc_bad_frames_total") > 0);
     assert_true(metric(participant, "tidegate_loads_total") > 0);
 }
 

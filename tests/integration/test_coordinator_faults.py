@@ -48,7 +48,7 @@ def test_stopping_leader_hands_over(cluster):
 
 def compact_logs(c):
     """Writes large entries until the running coordinators have discarded their older ones."""
-    metric = "tidegate_raft_snapshots_taken"
+    metric = "tidegate_raft_snapshots_taken_total"
     before = {node: node.metric(metric) for node in c.coordinators if node.alive()}
 
     def compacted():
@@ -178,7 +178,7 @@ def test_leader_disk_fault(cluster, inject, repair):
 
         def recovered():
             c.start_stopped()  # the node may have exited on the I/O error
-            return node.ready() and node.metric("tidegate_raft_append_ms") == 0
+            return node.ready() and node.metric("tidegate_raft_append_seconds") == 0
 
         wait_until(f"{node} writes its log again", recovered)
         loads.wait_progress(20)

@@ -262,7 +262,7 @@ def test_wrong_secret_is_logged_on_both_sides(cluster):
             and secret_warnings(member, "WARN raft link refused")
         ),
     )
-    wait_until("many attempts fail", lambda: member.metric("tidegate_rpc_bad_frames") >= 8)
+    wait_until("many attempts fail", lambda: member.metric("tidegate_rpc_bad_frames_total") >= 8)
     logged = len(secret_warnings(member, "rpc connection refused"))
     assert logged <= 1 + (time.monotonic() - started) / 10
 

@@ -169,7 +169,7 @@ static void test_scrub_progress(void **state)
     assert_true(passed);
     call.target = "/metrics";
     test_http(&call, &response);
-    assert_non_null(strstr(response.body, "tidegate_scrub_passes"));
+    assert_non_null(strstr(response.body, "tidegate_scrub_passes_total"));
     test_response_close(&response);
 }
 

@@ -47,7 +47,7 @@ def test_interval_grows_with_the_state(cluster):
         grow_state(c, f"a{i}")
     assert 6_000_000 < node.metric("tidegate_state_bytes") < 6_300_000
 
-    metric = "tidegate_raft_snapshots_taken"
+    metric = "tidegate_raft_snapshots_taken_total"
     before = node.metric(metric)
     for i in range(105):  # a little more than doubles the state
         grow_state(c, f"b{i}")

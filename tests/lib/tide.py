@@ -367,7 +367,7 @@ class Node:
         if response.status != 200:
             raise http.client.HTTPException(f"{self}: /metrics returned {response.status}")
         samples = re.findall(r"^(\w.*) (\S+)$", response.text(), re.M)
-        return {name: int(float(value)) for name, value in samples}
+        return {name: json.loads(value) for name, value in samples}
 
     def metric(self, name):
         return self.metrics()[name]
