@@ -88,6 +88,11 @@ else()
   tidegate_found(yyjson yyjson.h yyjson)
 endif()
 
+if(NOT EXISTS "${TIDEGATE_DEPS}/lib/libnanoarrow.a")
+  message(FATAL_ERROR "nanoarrow not found in ${TIDEGATE_DEPS}; ${SETUP_HINT}")
+endif()
+tidegate_built(nanoarrow)
+
 # Debian 12 has no llhttp library, so compile the C files that node-llhttp installs.
 find_library(LLHTTP_LIBRARY llhttp)
 find_path(LLHTTP_INCLUDE llhttp.h PATHS /usr/share/include/llhttp)

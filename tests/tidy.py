@@ -27,6 +27,7 @@ LIBRARY_HEADERS = {
     "zstd": "dep_zstd",
     "zstd_errors": "dep_zstd",
     "msgpack": "dep_msgpack",
+    "nanoarrow": "dep_nanoarrow",
     "openssl/": "dep_crypto",
     "pcre2.h": "dep_pcre2",
     "raft": "dep_raft",

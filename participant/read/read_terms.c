@@ -20,6 +20,7 @@ static int select_column(const struct schema *schema, const char *name, size_t l
     if (at >= 0) {
         shown->name = schema->columns[at].name;
         shown->type = schema->columns[at].type;
+        shown->tree = schema->columns[at].tree;
         terms->ids[terms->output_count++] = schema->columns[at].id;
         return 0;
     }

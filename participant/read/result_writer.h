@@ -6,16 +6,12 @@
 #include <stdint.h>
 
 #include "common/base/buf.h"
+#include "common/model/result_column.h"
 #include "common/model/vector.h"
 
 enum result_format {
     RESULT_JSON, /* one object per line */
     RESULT_CSV   /* no header, NULL as \N; reloads with enclose:" and trim_double_quotes:true */
-};
-
-struct result_column {
-    const char *name;
-    struct column_type type;
 };
 
 /* Text written before a row's first column. */
