@@ -80,8 +80,9 @@ tidegate_module(participant/format   USES common/arrow common/expr ${COMMON}
 tidegate_module(participant/ingest   USES participant/format participant/tablet participant/link)
 tidegate_module(participant/read     USES common/arrow participant/index participant/link)
 tidegate_module(participant/sql      USES common/dml participant/ingest participant/read)
+tidegate_module(participant/connector USES common/arrow participant/sql FOREIGN dep_uv)
 tidegate_module(participant/maintain USES participant/tablet participant/link)
-tidegate_module(participant/api      USES participant/sql participant/maintain)
+tidegate_module(participant/api      USES participant/connector participant/maintain)
 tidegate_module(participant          USES participant/api participant/compact FOREIGN dep_uv)
 tidegate_program(tidegate-participant participant)
 

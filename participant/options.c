@@ -90,6 +90,19 @@ const struct config_option participant_option_table[] = {
     BYTES(sql_memory_bytes, 16ull << 20, 1024 * GIB, "512m",
           "Memory limit for all SQL statements together; one that would exceed it fails.", NULL),
 
+    NUMBER(thrift_port, 0, 65535, "0",
+           "Port from which Flink and Spark read. 0 means 9060 if http_port is 8040, and otherwise "
+           "a free port.",
+           "Connectors"),
+    TEXT(thrift_public_address, "",
+         "host:port at which connectors reach thrift_port, if not at advertise_host.", NULL),
+    NUMBER(thrift_connections_max, 0, 4096, "256",
+           "Maximum number of Thrift connections, and of scanners; 0 closes the port.", NULL),
+    NUMBER(thrift_idle_s, 1, 86400, "900",
+           "Seconds without a request after which a scanner or Thrift connection is closed.", NULL),
+    NUMBER(scan_plan_ttl_s, 1, 30ull * 86400, "3600",
+           "Seconds for which a version is held for the next scanner of a connector's plan.", NULL),
+
     BYTES(meta_map_bytes, 1ull << 20, 1024 * GIB, "64g",
           "Maximum size (LMDB map size) of the metadata environment.", "Storage"),
     BYTES(blocks_map_bytes, 1ull << 20, 16384 * GIB, "256g",
@@ -161,5 +174,10 @@ int participant_options_check(struct participant_options *options, struct tg_err
                        "cannot advertise the wildcard address %s; set advertise_host to a name or "
                        "address at which other nodes and clients can reach this node",
                        advertised);
+    char host[HOST_BYTES];
+    uint16_t port;
+    if (options->thrift_public_address[0] != 0 &&
+        address_split(options->thrift_public_address, host, &port, msg) != 0)
+        return tg_wrap(msg, TG_INVALID, "thrift_public_address");
     return options->public_url[0] != '\0' ? parse_public_url(options, msg) : 0;
 }

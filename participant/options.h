@@ -23,6 +23,11 @@ struct participant_options {
     bool public_https;
     uint64_t http_port;
     uint64_t rpc_port;
+    uint64_t thrift_port;
+    char thrift_public_address[ADDRESS_BYTES];
+    uint64_t thrift_connections_max;
+    uint64_t thrift_idle_s;
+    uint64_t scan_plan_ttl_s;
     uint64_t http_connections_max;
 
     char coordinators[OPTION_LIST_BYTES];

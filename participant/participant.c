@@ -23,6 +23,7 @@
 #include "participant/api/rebucketer.h"
 #include "participant/api/rpc_handlers.h"
 #include "participant/compact/compactor.h"
+#include "participant/connector/thrift_server.h"
 #include "participant/index/indexer.h"
 #include "participant/ingest/load_memory.h"
 #include "participant/known_coordinators.h"
@@ -57,6 +58,8 @@ struct participant {
     struct rebucketer rebucketer;
     struct tablet_reader_pool *readers;
     struct sql_service *sql;
+    struct dml_memory sql_memory;
+    struct thrift_server *thrift; /* NULL if the port is off */
     struct read_pins pins;
     struct rpc_handlers handlers;
     struct rpc_server *rpc;
@@ -351,10 +354,19 @@ static int open_sql(struct participant *p, struct tg_errmsg *msg)
                                                        .tablets = p->tablets,
                                                        .peers = p->peers,
                                                        .identity = &p->identity},
-                                            .loads = api_load_context(p->api.load)};
-    int err = sql_service_open(&resources, (unsigned)p->options->sql_statements_max,
-                               p->options->sql_memory_bytes, &p->sql);
+                                            .loads = api_load_context(p->api.load),
+                                            .leader = p->coordinators,
+                                            .memory = &p->sql_memory};
+    const unsigned threads = (unsigned)p->options->sql_statements_max;
 
+    p->sql_memory.limit = p->options->sql_memory_bytes;
+    p->sql_memory.advice = "add WHERE or LIMIT, raise sql_memory_bytes, or " SQL_ENGINE_HINT;
+    p->api.connectors =
+        (struct connector_resources){.sql = resources, .plan_ttl_s = p->options->scan_plan_ttl_s};
+    int err = sql_service_open(&resources, threads, &p->sql);
+    if (err == 0)
+        err = sql_cursor_pool_open(threads, (unsigned)p->options->thrift_connections_max,
+                                   &p->api.connectors.pool);
     return err != 0 ? tg_fail(msg, err, "could not start worker threads: %s", tg_strerror(err)) : 0;
 }
 
@@ -485,10 +497,42 @@ static void refresh_metrics(void *data)
                p->api.joined);
 }
 
+/* Connectors learn the port from a plan, so any port will do unless the operator chose one. */
+static int open_thrift(struct participant *p, unsigned connections_max, struct tg_errmsg *msg)
+{
+    enum { USUAL_HTTP_PORT = 8040, USUAL_THRIFT_PORT = 9060 };
+    struct thrift_server_options options = {.host = p->options->host,
+                                            .port = USUAL_THRIFT_PORT,
+                                            .connections_max = connections_max,
+                                            .idle_ms = p->options->thrift_idle_s * 1000,
+                                            .root_password = p->options->root_password};
+
+    if (connections_max == 0)
+        return 0;
+    if (p->options->thrift_port == 0 && p->options->http_port == USUAL_HTTP_PORT &&
+        thrift_server_open(&p->api.connectors, &options, &p->thrift, msg) == 0)
+        return 0;
+    options.port = (uint16_t)p->options->thrift_port;
+    int err = thrift_server_open(&p->api.connectors, &options, &p->thrift, msg);
+    return err != 0 ? tg_wrap(msg, err, "thrift port %u", options.port) : 0;
+}
+
+static void advertise_thrift(const struct participant *p, char address[ADDRESS_BYTES])
+{
+    if (p->thrift == NULL)
+        return;
+    if (p->options->thrift_public_address[0] != 0)
+        memcpy(address, p->options->thrift_public_address, ADDRESS_BYTES);
+    else
+        address_format(address, p->options->advertise_host, thrift_server_port(p->thrift));
+}
+
 static int open_servers(struct participant *p, struct tg_errmsg *msg)
 {
-    struct connection_limits limits = fd_limit_apply((struct connection_limits){
-        .http = (unsigned)p->options->http_connections_max, .rpc = RPC_CONNECTIONS_MAX});
+    struct connection_limits limits = fd_limit_apply(
+        (struct connection_limits){.http = (unsigned)p->options->http_connections_max,
+                                   .rpc = RPC_CONNECTIONS_MAX,
+                                   .mysql = (unsigned)p->options->thrift_connections_max});
     struct rpc_server_options rpc = {
         .host = p->options->host,
         .port = (uint16_t)p->options->rpc_port,
@@ -523,7 +567,8 @@ static int open_servers(struct participant *p, struct tg_errmsg *msg)
     if (err != 0)
         return tg_wrap(msg, err, "rpc port %u", rpc.port);
     err = http_server_open(p->loop, &http, &handlers, &p->http, msg);
-    return err != 0 ? tg_wrap(msg, err, "http port %u", http.port) : 0;
+    return err != 0 ? tg_wrap(msg, err, "http port %u", http.port)
+                    : open_thrift(p, limits.mysql, msg);
 }
 
 static int open_membership(struct participant *p, struct tg_errmsg *msg)
@@ -548,6 +593,7 @@ static int open_membership(struct participant *p, struct tg_errmsg *msg)
     leader_client_learn(p->coordinators, p->known.list, p->known.count);
     address_format(options.http, host, http_server_port(p->http));
     address_format(options.rpc, host, rpc_server_port(p->rpc));
+    advertise_thrift(p, options.thrift);
     memcpy(options.public_http, p->options->public_http, sizeof options.public_http);
     options.public_https = p->options->public_https;
     api_load_set_address(p->api.load,
@@ -589,6 +635,7 @@ static void close_workers(struct loop_work *work)
     struct participant *p = work->data;
 
     sql_service_close(p->sql);
+    thread_pool_close(p->api.connectors.pool);
     api_load_close(p->api.load);
     read_service_close(p->api.read);
     api_rowsets_close(p->api.rowsets);
@@ -633,6 +680,7 @@ static void stop(void *data)
     p->clock_timer = NULL;
     log_info("participant", "stopping");
     sql_service_stop(p->sql);
+    thrift_server_close(p->thrift);
     live_requests_stop_all(p->requests);
     http_server_close(p->http, HTTP_GRACE_MS, http_closed, p);
 }

@@ -213,6 +213,8 @@ static void set_node(struct cluster_node *node, bool is_coordinator, unsigned id
     } else {
         node->http_port = (uint16_t)(CLUSTER_PARTICIPANT_HTTP_PORT + shift);
         node->rpc_port = (uint16_t)(CLUSTER_PARTICIPANT_RPC_PORT + shift);
+        node->thrift_port =
+            (uint16_t)((offset == 0 ? CLUSTER_THRIFT_PORT : CLUSTER_OFFSET_THRIFT_PORT) + shift);
     }
 }
 
@@ -243,8 +245,9 @@ static bool port_is_free(uint16_t port)
 
 int cluster_dir_check_ports(const struct cluster_node *node, struct tg_errmsg *msg)
 {
-    static const char *const names[] = {"HTTP", "RPC", "raft", "MySQL"};
-    const uint16_t ports[] = {node->http_port, node->rpc_port, node->raft_port, node->mysql_port};
+    static const char *const names[] = {"HTTP", "RPC", "raft", "MySQL", "Thrift"};
+    const uint16_t ports[] = {node->http_port, node->rpc_port, node->raft_port, node->mysql_port,
+                              node->thrift_port};
 
     for (size_t i = 0; i < sizeof ports / sizeof ports[0]; i++)
         if (ports[i] != 0 && !port_is_free(ports[i]))
@@ -312,6 +315,8 @@ static void print_conf(const struct cluster *cluster, const struct cluster_node 
                node->rpc_port);
     if (node->is_coordinator)
         buf_printf(out, "raft_port = %u\nmysql_port = %u\n", node->raft_port, node->mysql_port);
+    if (node->thrift_port != 0)
+        buf_printf(out, "thrift_port = %u\n", node->thrift_port);
     print_coordinators(cluster, node->is_coordinator, out);
     buf_printf(out, "cluster_secret = %s\n", secret);
     print_extra(node->is_coordinator ? plan->coordinator_options : plan->participant_options, out);

@@ -33,6 +33,8 @@ enum {
     CLUSTER_MYSQL_PORT = 9030,
     /* With an offset, 9030 would become the HTTP port of the cluster whose offset is 1000 higher. */
     CLUSTER_OFFSET_MYSQL_PORT = 9000,
+    CLUSTER_THRIFT_PORT = 9060,
+    CLUSTER_OFFSET_THRIFT_PORT = 8080, /* likewise */
     CLUSTER_PARTICIPANT_HTTP_PORT = 8040,
     CLUSTER_PARTICIPANT_RPC_PORT = 8060
 };
@@ -46,6 +48,7 @@ struct cluster_node {
     uint16_t rpc_port;
     uint16_t raft_port; /* this and the next: 0 for participants */
     uint16_t mysql_port;
+    uint16_t thrift_port; /* participants only */
 };
 
 struct cluster {

@@ -23,7 +23,8 @@ static const struct cluster_node *find_last(const struct cluster *cluster)
 /* Whether the line sets a per-node option or one that `options` overrides. */
 static bool is_replaced(struct slice line, const struct string_list *options)
 {
-    static const char *const per_node[] = {"participant_id", "data_dir", "http_port", "rpc_port"};
+    static const char *const per_node[] = {"participant_id", "data_dir", "http_port", "rpc_port",
+                                           "thrift_port"};
     size_t name = 0;
 
     while (name < line.len && line.data[name] != ' ' && line.data[name] != '=')
@@ -52,6 +53,8 @@ static void print_conf(const struct cluster_node *node, struct slice base,
     }
     buf_printf(out, "participant_id = %u\ndata_dir = data\nhttp_port = %u\nrpc_port = %u\n",
                node->id, node->http_port, node->rpc_port);
+    if (node->thrift_port != 0)
+        buf_printf(out, "thrift_port = %u\n", node->thrift_port);
     for (size_t i = 0; i < options->count; i++) {
         int name = (int)strcspn(options->items[i], "=");
 
@@ -91,6 +94,8 @@ static void set_next(const struct cluster *cluster, const struct cluster_node *l
         *node = (struct cluster_node){.id = last->id + shift,
                                       .http_port = (uint16_t)(last->http_port + shift),
                                       .rpc_port = (uint16_t)(last->rpc_port + shift)};
+        if (last->thrift_port != 0)
+            node->thrift_port = (uint16_t)(last->thrift_port + shift);
         snprintf(node->name, sizeof node->name, "participant-%u", node->id);
     } while (node->id < CLUSTER_PARTICIPANTS_MAX && cluster_dir_has_data(cluster, node));
 }

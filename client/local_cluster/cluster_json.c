@@ -84,6 +84,8 @@ static void print_nodes(const struct cluster *cluster, bool coordinators, struct
         print_address(json, "rpc", node->rpc_port);
         if (node->mysql_port != 0)
             print_address(json, "mysql", node->mysql_port);
+        if (node->thrift_port != 0)
+            print_address(json, "thrift", node->thrift_port);
         json_writer_object_end(json);
     }
     json_writer_array_end(json);
@@ -149,6 +151,7 @@ static int parse_nodes(const struct json_value *root, const char *key, bool coor
             .rpc_port = parse_port(value, "rpc"),
             .raft_port = coordinators ? parse_port(value, "raft") : 0,
             .mysql_port = parse_port(value, "mysql"),
+            .thrift_port = parse_port(value, "thrift"),
         };
         snprintf(node->name, sizeof node->name, "%s-%u",
                  coordinators ? "coordinator" : "participant", node->id);

@@ -106,6 +106,7 @@ static void read_table(struct run *r, const struct dml_table *table)
                                   .column_count = first->in.column_count,
                                   .columns = (const void *)first->sources.data,
                                   .limit = needs_all ? DML_NO_LIMIT : plan->sorter.limit,
+                                  .combines_rows = needs_all,
                                   .rows = add_rows,
                                   .data = r};
 

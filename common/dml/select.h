@@ -15,6 +15,7 @@ struct dml_scan {
     uint32_t column_count;           /* may be 0 */
     const uint32_t *columns;         /* indexes of those that are needed */
     uint64_t limit;                  /* rows that suffice, or DML_NO_LIMIT */
+    bool combines_rows;              /* it groups or sorts them, or removes duplicates */
     /* `columns` is indexed like the table's. Returns false to end the scan. */
     bool (*rows)(void *data, const struct vector *columns, uint32_t count);
     void *data;

@@ -253,7 +253,7 @@ static void parse_table(struct parser *p, struct dml_select *select)
     }
     if (name.db[0] == 0 && p->lexer->err == 0)
         dml_fail(p->ctx, TG_INVALID, "no database selected; write the table as db.%s", name.table);
-    if (kind == DML_SELECT && take(p, "FOR"))
+    if (kind == DML_SELECT && !read_bound_take_suffix(name.table, &name.bound) && take(p, "FOR"))
         parse_as_of(p, &name.bound);
     if (take(p, "PARTITION") || take(p, "PARTITIONS"))
         select->partitions = parse_partitions(p);

@@ -124,3 +124,8 @@ void retention_close(struct retention *retention)
 {
     record_close(retention_record, retention);
 }
+
+bool hold_is_for_scans(const char *name)
+{
+    return strncmp(name, SCAN_HOLD_PREFIX, strlen(SCAN_HOLD_PREFIX)) == 0;
+}

@@ -43,4 +43,9 @@ int retention_copy(struct retention *to, const struct retention *from);
 /* Leaves the zero record. */
 void retention_close(struct retention *retention);
 
+/* A hold whose name starts with this is shared by the scan plans of a period of time. It never moves
+ * to a later version, and is expected to expire. */
+#define SCAN_HOLD_PREFIX "scan:"
+bool hold_is_for_scans(const char *name);
+
 #endif

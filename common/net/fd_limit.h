@@ -8,9 +8,9 @@
 
 struct connection_limits {
     unsigned http;
-    unsigned rpc; /* inbound */
-    unsigned mysql;
-    bool relays; /* each HTTP connection may open a second one */
+    unsigned rpc;   /* inbound */
+    unsigned mysql; /* on a participant, Thrift */
+    bool relays;    /* each HTTP connection may open a second one */
 };
 
 /* Reduces `wanted` so that, out of open_files descriptors, enough remain for storage, outbound

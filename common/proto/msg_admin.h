@@ -56,7 +56,8 @@ MESSAGE_DECLARE(msg_declare_lost_reply, MSG_DECLARE_LOST_REPLY_FIELDS);
     F(ADDED(UINT(node_id)), node)                                 \
     F(ADDED(CHARS(ADDRESS_BYTES)), rpc)                           \
     F(ADDED(CHARS(ADDRESS_BYTES)), public_http) /* for clients */ \
-    F(ADDED(BOOL), public_https)
+    F(ADDED(BOOL), public_https)                                  \
+    F(ADDED(CHARS(ADDRESS_BYTES)), thrift)
 RECORD_DECLARE(backend, BACKEND_FIELDS);
 
 #define MSG_BACKENDS_REPLY_FIELDS(F) F(ARRAY(RECORD(backend), count, NODES_MAX), list)

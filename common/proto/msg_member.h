@@ -20,7 +20,8 @@ enum { UUID_BYTES = 37 };
     F(CHARS(ADDRESS_BYTES), rpc)                                                               \
     F(BOOL, rejoin) /* the directory is empty, stale or a copy: its replicas need verifying */ \
     F(ADDED(CHARS(ADDRESS_BYTES)), public_http) /* for clients; "" if they use http */         \
-    F(ADDED(BOOL), public_https)
+    F(ADDED(BOOL), public_https)                                                               \
+    F(ADDED(CHARS(ADDRESS_BYTES)), thrift)
 MESSAGE_DECLARE(msg_register, MSG_REGISTER_FIELDS);
 
 /* The message of the one TG_REFUSED that a participant with a new data directory retries. */

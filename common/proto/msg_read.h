@@ -28,6 +28,10 @@ enum read_at {
     F(ADDED(CHARS(NAME_BYTES)), savepoint)
 RECORD_DECLARE(read_bound, READ_BOUND_FIELDS);
 
+/* For clients that can only name a table. If the name ends with @version=N, @savepoint=NAME or
+ * @as_of=TIME, moves that into *bound and returns true. Otherwise changes nothing. */
+bool read_bound_take_suffix(char *table, struct read_bound *bound);
+
 enum { READ_VERSIONS_MAX = 100000 };
 
 /* The versions that a read point of changes lists. */

@@ -264,6 +264,7 @@ static const struct http_route routes[] = {
     {"GET", "/rest/v2/manager/node/frontends", api_frontends, HTTP_ANY_BODY},
     {"GET", "/api/cluster", get_cluster, HTTP_NO_BODY},
     {"GET", "/api/_replicas", get_replicas, HTTP_NO_BODY},
+    {"POST", "/api/{db}/{table}/_query_plan", get_read, HTTP_ANY_BODY},
     {"POST", "/api/{db}/{table}/_declare_lost", api_declare_lost, HTTP_NO_BODY},
     {"POST", "/api/{db}/{table}/_cluster", api_cluster_table, HTTP_NO_BODY},
     {"POST", "/api/{db}/{table}/_compact", api_compact, HTTP_NO_BODY},

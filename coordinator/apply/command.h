@@ -52,7 +52,8 @@ RECORD_DECLARE(limits, LIMITS_FIELDS);
 #define COMMAND_MEMBER_FIELDS(F)                         \
     F(INLINE_AS(msg_register, logged_register), message) \
     F(ADDED(CHARS(ADDRESS_BYTES)), public_http)          \
-    F(ADDED(BOOL), public_https)
+    F(ADDED(BOOL), public_https)                         \
+    F(ADDED(CHARS(ADDRESS_BYTES)), thrift)
 
 /* NODE_DRAIN starts or cancels decommissioning. NODE_DROP removes a participant and its replicas. */
 #define COMMAND_NODE_FIELDS(F)                                                         \

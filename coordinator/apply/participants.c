@@ -226,6 +226,7 @@ static int register_member(struct state *state, const struct command_member *com
     memcpy(member->http, message->http, sizeof member->http);
     memcpy(member->public_http, command->public_http, sizeof member->public_http);
     member->public_https = command->public_https;
+    memcpy(member->thrift, command->thrift, ADDRESS_BYTES);
     memcpy(member->rpc, message->rpc, sizeof member->rpc);
     member->registered_us = result->time_us = state_take_time(state);
     txn_table_drop_fences(&state->txns, member->node, member->epoch);

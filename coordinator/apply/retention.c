@@ -118,7 +118,8 @@ int apply_hold_set(struct state *state, const struct command_keep *command,
         return tg_fail(&result->msg, TG_REFUSED,
                        "table %s has too many holds (limit %d); drop one first", table->name,
                        HOLDS_MAX);
-    if (command->has_version)
+    if (command->has_version &&
+        (command->version < hold.version || !hold_is_for_scans(command->name)))
         hold.version = command->version;
     if (command->ttl_s > 0)
         hold.ttl_s = command->ttl_s;
@@ -158,7 +159,8 @@ int apply_hold_expire(struct state *state, const struct command_keep *command,
     struct hold *hold = hold_find(&table->retention, command->name);
     if (hold == NULL || hold->expires_ms > state->elapsed_ms)
         return tg_fail(&result->msg, TG_STALE, "hold \"%s\" was renewed or dropped", command->name);
-    record_instant(state, table, INSTANT_CLEAN, hold->version, hold->name, "hold expired");
+    if (!hold_is_for_scans(hold->name))
+        record_instant(state, table, INSTANT_CLEAN, hold->version, hold->name, "hold expired");
     REMOVE(table->retention.holds, table->retention.hold_count, hold);
     return 0;
 }

@@ -1,8 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Metadata endpoints used by connectors: get_load_state, _schema and _count. */
 #include <stdio.h>
+#include <string.h>
+#include <sys/param.h>
 
 #include "coordinator/query/query_call.h"
+#include "coordinator/state/read_point.h"
+#include "coordinator/state/table_schemas.h"
 
 /* The state of the newest transaction with the label, or UNKNOWN. */
 static int print_load_state(const struct query_call *call, struct json_writer *out,
@@ -47,24 +51,50 @@ static void print_column(const struct schema *schema, const struct schema_column
     json_writer_object_end(out);
 }
 
+/* The table's name may select a version. */
+static int find_schema(const struct query_call *call, const struct schema **schema,
+                       struct tg_errmsg *msg)
+{
+    const struct state *state = query_state(call);
+    struct read_bound bound = {.at = READ_LATEST};
+    const struct database *database;
+    version_t version;
+    char name[NAME_BYTES];
+
+    memcpy(name, call->table, sizeof name);
+    read_bound_take_suffix(name, &bound);
+    if (bound.at == READ_TIME) /* an idle cluster has not closed recent times */
+        bound.value = MIN(bound.value, state->timestamp_us);
+    int err = query_find_db(call, &database, msg);
+    if (err != 0)
+        return err;
+    const struct table *table = catalog_table(database, name);
+    if (table == NULL)
+        return tg_fail(msg, TG_NOT_FOUND, "Unknown table '%s'", name);
+    err = table_resolve_bound(state, table, bound, &version, msg);
+    if (err == 0)
+        *schema = bound.at == READ_LATEST ? &table->schema : table_schema_at(table, version);
+    return err;
+}
+
 int query_print_schema(const struct query_call *call, struct json_writer *out,
                        struct tg_errmsg *msg)
 {
-    const struct table *table;
-    int err = query_find_table(call, &table, msg);
+    const struct schema *schema = NULL;
+    int err = find_schema(call, &schema, msg);
 
     if (err != 0)
         return err;
     json_writer_object(out);
     json_member_uint(out, "status", 200);
     json_member_str(out, "keysType",
-                    table->schema.key_model == KEY_UNIQUE      ? "UNIQUE_KEYS"
-                    : table->schema.key_model == KEY_AGGREGATE ? "AGG_KEYS"
-                                                               : "DUP_KEYS");
+                    schema->key_model == KEY_UNIQUE      ? "UNIQUE_KEYS"
+                    : schema->key_model == KEY_AGGREGATE ? "AGG_KEYS"
+                                                         : "DUP_KEYS");
     json_writer_key(out, "properties");
     json_writer_array(out);
-    for (uint32_t i = 0; i < schema_visible_count(&table->schema); i++)
-        print_column(&table->schema, &table->schema.columns[i], out);
+    for (uint32_t i = 0; i < schema_visible_count(schema); i++)
+        print_column(schema, &schema->columns[i], out);
     json_writer_array_end(out);
     json_writer_object_end(out);
     return 0;

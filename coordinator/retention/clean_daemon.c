@@ -106,7 +106,7 @@ static void propose(void *data, const struct command *command)
         request->done = on_partitions_applied;
     if (command->type == COMMAND_JOB_END)
         reset_job_work(daemon, &command->job);
-    if (command->type == COMMAND_HOLD_EXPIRE)
+    if (command->type == COMMAND_HOLD_EXPIRE && !hold_is_for_scans(command->keep.name))
         log_warn("clean", "hold_expired table=%" PRIu64 " name=%s", command->keep.table,
                  log_quote(command->keep.name));
     daemon->in_flight++;

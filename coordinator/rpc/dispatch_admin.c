@@ -216,6 +216,7 @@ void dispatch_list_backends(const struct dispatch *dispatch, struct msg_backends
         memcpy(backend->public_http,
                member->public_http[0] != '\0' ? member->public_http : member->http, ADDRESS_BYTES);
         backend->public_https = member->public_https;
+        memcpy(backend->thrift, member->thrift, ADDRESS_BYTES);
         backend->alive = !is_leader || health_is_reachable(dispatch->health, member->node, now_ms);
     }
 }

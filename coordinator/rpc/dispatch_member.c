@@ -53,6 +53,7 @@ void handle_register(struct dispatch_request *request)
     command.member.message = *message;
     memcpy(command.member.public_http, message->public_http, ADDRESS_BYTES);
     command.member.public_https = message->public_https;
+    memcpy(command.member.thrift, message->thrift, ADDRESS_BYTES);
     dispatch_propose(request, &command, on_registered);
 }
 

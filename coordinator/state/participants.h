@@ -21,6 +21,7 @@ struct member {
     char http[ADDRESS_BYTES];
     char public_http[ADDRESS_BYTES]; /* for clients; "" if they use http */
     bool public_https;
+    char thrift[ADDRESS_BYTES]; /* for connectors; "" if the port is off */
     char rpc[ADDRESS_BYTES];
     uint64_t registered_us;
     rowset_id lost_below; /* its seals of lower rowset ids are void after a rejoin */

@@ -86,6 +86,14 @@ static void get_history(void *ctx, struct http_exchange *exchange, const struct 
         api_read(api->loop, api->read, READ_HISTORY, exchange, params);
 }
 
+static void post_plan(void *ctx, struct http_exchange *exchange, const struct http_params *params)
+{
+    struct api *api = ctx;
+
+    if (may_read(api, exchange))
+        api_plan(&api->connectors, "root", exchange, params);
+}
+
 /* ---- _timeline: forwarded to the leader ---- */
 
 struct timeline_call {
@@ -270,6 +278,7 @@ static const struct http_route routes[] = {
     {"GET", "/api/{db}/_changes", get_changes, HTTP_NO_BODY},
     {"GET", "/api/{db}/{table}/_history", get_history, HTTP_NO_BODY},
     {"GET", "/api/{db}/{table}/_timeline", get_timeline, HTTP_NO_BODY},
+    {"POST", "/api/{db}/{table}/_query_plan", post_plan, HTTP_ANY_BODY},
     {"GET", "/metrics", get_metrics, HTTP_ANY_BODY},
     {"GET", "/", get_root, HTTP_ANY_BODY},
     {"HEAD", "/", get_root, HTTP_ANY_BODY},

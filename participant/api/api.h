@@ -8,6 +8,7 @@
 #include "common/http/http_server.h"
 #include "common/leader/leader_client.h"
 #include "participant/api/api_load.h"
+#include "participant/api/api_plan.h"
 #include "participant/api/api_read.h"
 #include "participant/api/api_rowsets.h"
 #include "participant/tablet/tablet_set.h"
@@ -17,6 +18,7 @@ struct api {
     struct leader_client *coordinators;
     struct api_load *load;
     struct read_service *read;
+    struct connector_resources connectors;
     struct tablet_set *tablets;
     struct api_rowsets *rowsets;
     struct scrubber *scrubber;

@@ -250,6 +250,7 @@ static void send_registration(struct membership *m)
     memcpy(message.http, m->options.http, sizeof message.http);
     memcpy(message.public_http, m->options.public_http, sizeof message.public_http);
     message.public_https = m->options.public_https;
+    memcpy(message.thrift, m->options.thrift, ADDRESS_BYTES);
     memcpy(message.rpc, m->options.rpc, sizeof message.rpc);
     msg_register_encode(&message, &header);
     m->busy = true;

@@ -45,6 +45,7 @@ struct membership_options {
     char http[ADDRESS_BYTES];
     char public_http[ADDRESS_BYTES]; /* for clients; "" if they use http */
     bool public_https;
+    char thrift[ADDRESS_BYTES]; /* for connectors; "" if the port is off */
     char rpc[ADDRESS_BYTES];
     uint64_t heartbeat_ms;
     bool rejoin; /* reclaim the node id with an empty or stale directory; replicas are reverified */

@@ -43,6 +43,7 @@ struct read_request {
     uint32_t position_count;
     const uint32_t *positions; /* distinct, in the schema; replace `columns`; borrowed */
     char *partitions;          /* comma-separated names; owned; NULL = all */
+    const bool *only_tablets;  /* per tablet of the point; borrowed; NULL = all */
     uint64_t limit;            /* 0 = all */
     struct sql_tree where;     /* empty if absent; owned */
     uint64_t now_us;           /* for now() in `where`; the caller sets it */

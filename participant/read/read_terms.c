@@ -177,7 +177,7 @@ static bool hash_key(const struct msg_read_point_reply *point, const struct key 
 
 /* For a get, `from` and `to` are the same object. */
 static int select_tablets(const struct msg_read_point_reply *point, const struct key *from,
-                          const struct key *to, struct read_terms *terms)
+                          const struct key *to, const bool *only, struct read_terms *terms)
 {
     const struct partition_map *map = &point->partitions;
     struct buf low = BUF_INIT;
@@ -202,7 +202,8 @@ static int select_tablets(const struct msg_read_point_reply *point, const struct
         uint32_t first = has_hash ? row_key_bucket(hash, partition->bucket_count) : 0;
         for (uint32_t bucket = first; bucket < (has_hash ? first + 1 : partition->bucket_count);
              bucket++)
-            terms->tablets[terms->tablet_count++] = partition->first_tablet + bucket;
+            if (only == NULL || only[partition->first_tablet + bucket])
+                terms->tablets[terms->tablet_count++] = partition->first_tablet + bucket;
     }
     buf_close(&low);
     buf_close(&high);
@@ -243,7 +244,7 @@ static int select_keys(const struct read_request *request, const struct msg_read
     if (err == 0)
         err = check_key(&terms->to, msg);
     if (err == 0)
-        err = select_tablets(point, &from, end, terms);
+        err = select_tablets(point, &from, end, request->only_tablets, terms);
     key_close(&from);
     key_close(&to);
     return err;

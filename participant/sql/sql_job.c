@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+enum { LEADER_TIMEOUT_MS = 10000 };
+
 void sql_job_cancel(struct sql_job *job)
 {
     atomic_store(&job->stop, true);
@@ -60,6 +62,7 @@ static void scan_table(void *data, const struct dml_scan *scan)
                                          .position_count = MAX(scan->column_count, 1),
                                          .positions = scan->column_count > 0 ? scan->columns : &any,
                                          .partitions = (char *)scan->select->partitions,
+                                         .only_tablets = table->only_tablets,
                                          .limit = scan->limit <= UINT32_MAX ? scan->limit : 0,
                                          .where.root = scan->select->where,
                                          .now_us = ctx->env.now_us,
@@ -137,6 +140,48 @@ void sql_table_close(struct sql_table *table)
 {
     read_snapshot_close(&table->snapshot);
     free(table->columns);
+}
+
+/* ---- Requests to the leader ---- */
+
+struct leader_request {
+    struct leader_client *leader;
+    uint16_t type;
+    struct buf *header;
+    record_type *reply_type;
+    void *reply;
+    int err;
+    struct tg_errmsg *msg;
+    struct completion done;
+};
+
+static void on_leader_reply(void *data, const struct rpc_reply *response)
+{
+    struct leader_request *r = data;
+
+    r->err = response->err != 0 ? response->err
+                                : record_decode(r->reply_type, response->header, r->reply);
+    if (r->err != 0)
+        tg_fail(r->msg, r->err, "%s",
+                response->message[0] != 0 ? response->message : tg_strerror(r->err));
+    completion_signal(&r->done, 0);
+}
+
+static void start_leader_request(struct loop_call *call)
+{
+    struct leader_request *r = call->data;
+
+    leader_client_call(r->leader, r->type, r->header, LEADER_TIMEOUT_MS, 0, on_leader_reply, r);
+}
+
+int sql_job_ask_leader(const struct sql_job *job, uint16_t type, struct buf *header,
+                       record_type *reply_type, void *reply, struct tg_errmsg *msg)
+{
+    struct leader_request r = {job->node->leader, type, header, reply_type, reply, 0, msg,
+                               COMPLETION_INIT};
+
+    run_on_loop(job, start_leader_request, &r, &r.done);
+    return r.err;
 }
 
 /* ---- Loads ---- */

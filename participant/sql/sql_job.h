@@ -15,6 +15,8 @@ struct sql_resources {
     struct read_service *reads;
     struct table_reader_context reader;
     struct load_context *loads;
+    struct leader_client *leader;
+    struct dml_memory *memory;
 };
 
 struct sql_job {
@@ -32,12 +34,18 @@ struct sql_table {
     struct sql_job *job;
     struct read_snapshot snapshot;
     struct dml_column *columns;
+    const bool *only_tablets; /* as in a read_request */
 };
 
 /* Pins the version and describes it to the executor. Close the table even on failure. */
 bool sql_table_open(struct sql_job *job, const struct dml_table_name *name, struct sql_table *table,
                     struct dml_table *description);
 void sql_table_close(struct sql_table *table);
+
+/* Sends the leader a request, taking ownership of `header`, and decodes the response into `reply`.
+ * Unlike the others, this returns its error. */
+int sql_job_ask_leader(const struct sql_job *job, uint16_t type, struct buf *header,
+                       record_type *reply_type, void *reply, struct tg_errmsg *msg);
 
 /* Runs a load of `body`. The request needs no source or callbacks. Returns false if it never began. */
 bool sql_job_load(struct sql_job *job, struct load_request request, struct slice body,

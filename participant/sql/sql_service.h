@@ -9,7 +9,7 @@
 struct sql_service;
 
 /* Copies `node`. `threads` limits the statements that compute at once. Returns 0 or TG_NOMEM. */
-int sql_service_open(const struct sql_resources *node, unsigned threads, uint64_t memory_bytes,
+int sql_service_open(const struct sql_resources *node, unsigned threads,
                      struct sql_service **service);
 /* Loop only. */
 void sql_service_handle(struct sql_service *service, struct rpc_request *request);

@@ -245,10 +245,10 @@ static void test_copied_participant_fenced(void **state)
     assert_int_equal(
         run("true '%s' && cp -a '%s/c/participant-1/data' '%s/copy'", cluster.dir.path), 0);
     test_cluster_start_again(&cluster);
-    int status =
-        run("timeout 60 '%s/tidegate-participant' --config '%s/c/participant-1/"
-            "participant.conf' --data-dir '%s/copy' --http-port 0 --rpc-port 0 2>/dev/null",
-            cluster.dir.path);
+    int status = run("timeout 60 '%s/tidegate-participant' --config '%s/c/participant-1/"
+                     "participant.conf' --data-dir '%s/copy' --http-port 0 --rpc-port 0 "
+                     "--thrift-port 0 2>/dev/null",
+                     cluster.dir.path);
     assert_int_equal(status, 3); /* fenced: the original has registered since */
     test_assert_rows(port, "d", "copies", "_scan", "1\n");
 }

@@ -146,6 +146,8 @@ class Ports:
 
     `spare` lists reserved ports that no node uses, for proxies and the like."""
 
+    SPARE = (*range(8050, 8060), *range(8070, 8080))  # those of participants 11 to 20
+
     def __init__(self):
         offsets = range(2000, 23601, 100)
         for self.offset in random.sample(offsets, len(offsets)):
@@ -157,7 +159,7 @@ class Ports:
             except OSError:
                 self.lock.close()
             else:
-                self.spare = [port + self.offset for port in range(8080, 8099)]
+                self.spare = [port + self.offset for port in self.SPARE]
                 return
         raise RuntimeError("no free block of ports")
 
@@ -268,6 +270,7 @@ class Node:
         self.rpc = entry["rpc"]
         self.raft = entry.get("raft")
         self.mysql = entry.get("mysql")
+        self.thrift = entry.get("thrift")
         self.pid = entry.get("pid")
         self.child = None  # set if start(), not the command-line tool, started the process
         self.folder = os.path.join(cluster.folder, self.name)

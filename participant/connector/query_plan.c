@@ -1,0 +1,257 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A pin protects only reads that have started, so a hold covers the time until a scanner opens.
+ * The plans of one period share a hold, which bounds the holds of a table however many plans it has. */
+#include "participant/connector/query_plan.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/base/base64.h"
+#include "common/base/json.h"
+#include "common/base/log.h"
+#include "common/model/retention.h"
+#include "common/proto/msg_admin.h"
+
+enum { PERIODS_PER_TTL = 4 };
+
+RECORD_DEFINE(query_plan, QUERY_PLAN_FIELDS, );
+
+int query_plan_decode(struct slice text, struct query_plan *plan, struct tg_errmsg *msg)
+{
+    struct buf bytes = BUF_INIT;
+    int err = base64_decode(text, &bytes);
+
+    if (err == 0)
+        err = record_decode(query_plan_record, buf_slice(&bytes), plan);
+    buf_close(&bytes);
+    return err == 0 ? 0
+                    : tg_fail(msg, TG_INVALID,
+                              "invalid plan; pass opaqued_query_plan as _query_plan returned it");
+}
+
+/* Holds the point's version, or the latest if it is NULL. A failure is not the read's: the version
+ * is usually retained anyway, and a scanner fails if it is not. */
+static void hold(const struct sql_job *job, uint64_t ttl_s, const struct dml_table_name *name,
+                 const struct msg_read_point_reply *point)
+{
+    const uint64_t now_s = clock_wall_us(clock_system()) / 1000000;
+    struct msg_query request = {.kind = QUERY_HOLD_SET, .user = "root"};
+    struct msg_query_reply reply = {0};
+    struct buf header = BUF_INIT;
+    struct tg_errmsg msg;
+
+    memcpy(request.db, name->db, sizeof request.db);
+    memcpy(request.table, name->table, sizeof request.table);
+    buf_printf(&request.text, "name=" SCAN_HOLD_PREFIX "%" PRIu64 "&ttl=%" PRIu64,
+               now_s - now_s % MAX(ttl_s / PERIODS_PER_TTL, 1), ttl_s);
+    if (point != NULL)
+        buf_printf(&request.text, "&version=%" PRIu64, point->version);
+    msg_query_encode(&request, &header);
+    int err = sql_job_ask_leader(job, MSG_QUERY, &header, msg_query_reply_record, &reply, &msg);
+    /* A version that only a savepoint keeps cannot be held. */
+    if (err != 0 && err != TG_EXPIRED && err != TG_NOT_FOUND)
+        log_warn("connector", "version_not_held reason=%s", log_quote(msg.text));
+    msg_query_reply_close(&reply);
+    msg_query_close(&request);
+}
+
+static bool refuse(struct dml_context *ctx)
+{
+    return dml_fail(ctx, TG_UNSUPPORTED,
+                    "a plan is a SELECT of one table without aggregates, DISTINCT, ORDER BY, LIMIT "
+                    "or UNION; apply those in the engine");
+}
+
+static bool parse(struct dml_context *ctx, struct slice sql, struct dml_statement *s)
+{
+    if (!dml_parse(ctx, sql, s))
+        return false;
+    if (s->kind != DML_SELECT || s->table_count != 1 || s->outer.items.count > 0 ||
+        s->selects->order.limit != DML_NO_LIMIT || s->selects->order.offset > 0)
+        return refuse(ctx);
+    return true;
+}
+
+/* ---- Running a plan ---- */
+
+bool planned_query_open(struct sql_job *job, uint64_t plan_ttl_s, const struct query_plan *plan,
+                        struct planned_query *query)
+{
+    struct dml_table_name *name = &query->statement.tables[0];
+    struct msg_read_point_reply *point = &query->table.snapshot.point;
+
+    job->ctx.env.now_us = plan->now_us;
+    if (!parse(&job->ctx, buf_slice(&plan->sql), &query->statement))
+        return false;
+    name->bound = (struct read_bound){.at = READ_VERSION, .value = plan->version};
+    if (!sql_table_open(job, name, &query->table, &query->description))
+        return false;
+    if (point->table != plan->table || point->time_us != plan->version_us)
+        return dml_fail(&job->ctx, TG_CONFLICT,
+                        "table %s was replaced after the plan was made; start the read again",
+                        name->table);
+    point->ttl_us = plan->ttl_us;
+    hold(job, plan_ttl_s, name, point);
+    return true;
+}
+
+void planned_query_close(struct planned_query *query)
+{
+    sql_table_close(&query->table);
+    dml_statement_close(&query->statement);
+}
+
+/* ---- Making a plan ---- */
+
+struct planner {
+    struct sql_job *job;
+    struct planned_query query;
+    struct msg_backends_reply *backends; /* those that can run scanners */
+    struct json_writer out;
+};
+
+static bool list_backends(struct planner *p)
+{
+    struct buf header = BUF_INIT;
+    struct tg_errmsg msg;
+    uint32_t usable = 0;
+
+    p->backends = dml_calloc(&p->job->ctx, 1, sizeof *p->backends);
+    if (p->backends == NULL)
+        return false;
+    int err = sql_job_ask_leader(p->job, MSG_BACKENDS, &header, msg_backends_reply_record,
+                                 p->backends, &msg);
+    if (err != 0)
+        return dml_fail(&p->job->ctx, err, "could not list the participants: %s", msg.text);
+    for (uint32_t i = 0; i < p->backends->count; i++)
+        if (p->backends->list[i].alive && p->backends->list[i].thrift[0] != 0)
+            p->backends->list[usable++] = p->backends->list[i];
+    p->backends->count = usable;
+    return usable > 0 ||
+           dml_fail(&p->job->ctx, TG_REFUSED,
+                    "no live participant has a Thrift port; set thrift_port on the participants");
+}
+
+/* Connectors choose one route and never try another, so only live nodes are listed. */
+static void print_tablet(struct planner *p, const struct read_point_tablet *tablet)
+{
+    const struct msg_backends_reply *backends = p->backends;
+    bool has_route = false;
+    char id[24];
+
+    snprintf(id, sizeof id, "%" PRIu64, tablet->tablet);
+    json_writer_key(&p->out, id);
+    json_writer_object(&p->out);
+    json_writer_key(&p->out, "routings");
+    json_writer_array(&p->out);
+    for (uint32_t r = 0; r < MIN(tablet->ready, tablet->replica_count); r++) {
+        for (uint32_t i = 0; i < backends->count; i++) {
+            if (backends->list[i].node == tablet->replicas[r]) {
+                json_writer_str(&p->out, backends->list[i].thrift);
+                has_route = true;
+            }
+        }
+    }
+    if (!has_route) /* any participant can read it from a peer */
+        json_writer_str(&p->out, backends->list[tablet->tablet % backends->count].thrift);
+    json_writer_array_end(&p->out);
+    /* Connectors parse it into 32 bits, and ignore it. */
+    json_member_uint(&p->out, "version", MIN(p->query.table.snapshot.point.version, INT32_MAX));
+    json_writer_object_end(&p->out);
+}
+
+/* Takes the place of the table's scan, so the statement has been checked. */
+static void print_tablets(void *data, const struct dml_scan *scan)
+{
+    struct planner *p = data;
+    struct dml_context *ctx = &p->job->ctx;
+    const struct msg_read_point_reply *point = &p->query.table.snapshot.point;
+    const struct read_request request = {.kind = READ_SCAN,
+                                         .partitions = (char *)scan->select->partitions,
+                                         .where.root = scan->select->where,
+                                         .now_us = ctx->env.now_us,
+                                         .format = RESULT_CSV,
+                                         .zone = ctx->zone};
+    struct tg_errmsg msg = {{0}};
+    struct read_terms terms;
+    int err = read_terms_resolve(&request, point, &terms, &msg);
+
+    if (err != 0)
+        dml_fail(ctx, err, "%s", msg.text[0] != 0 ? msg.text : tg_strerror(err));
+    if (scan->combines_rows)
+        refuse(ctx);
+    for (uint32_t i = 0; ctx->err == 0 && i < terms.tablet_count; i++)
+        print_tablet(p, &point->tablets[terms.tablets[i]]);
+    read_terms_close(&terms);
+}
+
+static void print_plan(struct planner *p, const struct buf *sql)
+{
+    struct dml_context *ctx = &p->job->ctx;
+    const struct msg_read_point_reply *point = &p->query.table.snapshot.point;
+    struct query_plan plan = {.sql = *sql,
+                              .table = point->table,
+                              .version = point->version,
+                              .version_us = point->time_us,
+                              .now_us = ctx->env.now_us,
+                              .ttl_us = point->ttl_us};
+    struct buf bytes = BUF_INIT, text = BUF_INIT;
+
+    memcpy(plan.db, ctx->session->db, sizeof plan.db);
+    record_encode(query_plan_record, &plan, &bytes);
+    base64_encode(buf_slice(&bytes), &text);
+    dml_check(ctx, bytes.err != 0 ? bytes.err : text.err);
+    json_writer_object(&p->out);
+    json_member_uint(&p->out, "status", 200);
+    json_writer_key(&p->out, "opaqued_query_plan");
+    json_writer_slice(&p->out, buf_slice(&text));
+    json_writer_key(&p->out, "partitions");
+    json_writer_object(&p->out);
+    p->query.description.scan = print_tablets;
+    p->query.description.data = p;
+    dml_run_select(ctx, p->query.statement.selects, &p->query.description, &(struct dml_output){0});
+    json_writer_object_end(&p->out);
+    json_writer_object_end(&p->out);
+    buf_close(&bytes);
+    buf_close(&text);
+}
+
+static bool open_table(struct planner *p, uint64_t ttl_s, const char *table)
+{
+    struct dml_table_name *name = &p->query.statement.tables[0];
+    const char *db = p->job->ctx.session->db;
+    struct read_bound bound;
+    char expected[NAME_BYTES];
+
+    snprintf(expected, sizeof expected, "%s", table);
+    if (read_bound_take_suffix(expected, &bound) && name->bound.at == READ_LATEST)
+        name->bound = bound;
+    if (strcmp(name->db, db) != 0 || strcmp(name->table, expected) != 0)
+        return dml_fail(&p->job->ctx, TG_INVALID,
+                        "the statement reads %s.%s, but the URL names %s.%s", name->db, name->table,
+                        db, expected);
+    /* Held first, the latest version cannot expire in between. */
+    if (name->bound.at == READ_LATEST)
+        hold(p->job, ttl_s, name, NULL);
+    if (!sql_table_open(p->job, name, &p->query.table, &p->query.description))
+        return false;
+    if (name->bound.at != READ_LATEST)
+        hold(p->job, ttl_s, name, &p->query.table.snapshot.point);
+    return true;
+}
+
+void query_plan_create(struct sql_job *job, uint64_t plan_ttl_s, const char *table,
+                       const struct buf *sql, struct buf *json)
+{
+    struct planner p = {.job = job};
+
+    json_writer_init(&p.out, json, 0);
+    if (parse(&job->ctx, buf_slice(sql), &p.query.statement) && list_backends(&p) &&
+        open_table(&p, plan_ttl_s, table))
+        print_plan(&p, sql);
+    dml_check(&job->ctx, json->err);
+    planned_query_close(&p.query);
+    free(p.backends);
+}

@@ -1,0 +1,200 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The worker of a scanner. */
+#include "participant/connector/scan_job.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "common/arrow/arrow_writer.h"
+#include "common/base/check.h"
+#include "common/base/endian.h"
+
+enum { BATCH_BYTES = 4 * 1024 * 1024 /* of strings, unless one row has more */ };
+
+struct scan_job {
+    struct sql_cursor cursor; /* must be first */
+    const struct connector_resources *node;
+    struct sql_session session;
+    struct query_plan plan;
+    tablet_id *tablets;
+    size_t tablet_count;
+    uint32_t batch_rows;
+    uint64_t limit;
+    scan_take *take;
+    void *data;
+    struct planned_query query;
+    struct arrow_writer *writer;
+    struct sql_column *columns;
+    struct scan_output output;
+};
+
+/* Only columns of the table have element types. */
+static void find_element_types(const struct planned_query *query, struct result_column *out)
+{
+    const struct schema *schema = &query->table.snapshot.point.schema;
+    const struct dml_terms *items = &query->statement.selects->items;
+
+    for (uint32_t i = 0; i < items->count; i++) {
+        const struct sql_node *node = items->list[i].node;
+
+        if (node == NULL) {
+            for (uint32_t c = 0; c < schema_visible_count(schema); c++)
+                out++->tree = schema->columns[c].tree;
+            continue;
+        }
+        const int at = node->kind == SQL_NODE_COLUMN
+                           ? schema_find(schema, node->text, strlen(node->text))
+                           : -1;
+        out++->tree = at >= 0 ? schema->columns[at].tree : NULL;
+    }
+}
+
+static void on_columns(void *data, const struct dml_column *columns, uint32_t count)
+{
+    struct scan_job *s = data;
+    struct result_column *fields = tg_must_calloc(count, sizeof *fields);
+
+    s->output.columns = s->columns = tg_must_calloc(count, sizeof *s->columns);
+    s->output.column_count = count;
+    find_element_types(&s->query, fields);
+    for (uint32_t i = 0; i < count; i++) {
+        struct column_type type = columns[i].type;
+
+        if (type_is_nested(type) && fields[i].tree == NULL)
+            type.kind = TYPE_JSON;
+        fields[i].name = columns[i].name;
+        fields[i].type = type;
+        s->columns[i] = (struct sql_column){"", type.kind, type.precision, type.scale, type.length};
+        snprintf(s->columns[i].name, sizeof s->columns[i].name, "%s", columns[i].name);
+    }
+    if (dml_check(&s->cursor.job.ctx,
+                  arrow_writer_open(fields, count, ARROW_CONNECTOR, &s->writer)))
+        sql_cursor_yield(&s->cursor);
+    free(fields);
+}
+
+static size_t string_bytes(const struct scan_output *output, const struct vector *columns,
+                           uint32_t begin)
+{
+    size_t bytes = 0;
+
+    for (const struct vector *v = columns; v < columns + output->column_count; v++)
+        if (v->width == 0)
+            bytes += v->ends[begin + output->rows - 1] - (begin > 0 ? v->ends[begin - 1] : 0);
+    return bytes;
+}
+
+static bool on_rows(void *data, const struct vector *columns, uint32_t count)
+{
+    struct scan_job *s = data;
+    struct dml_context *ctx = &s->cursor.job.ctx;
+    struct scan_output *out = &s->output;
+
+    for (uint32_t begin = 0; begin < count && ctx->err == 0; begin += out->rows) {
+        out->rows = MIN(count - begin, s->batch_rows);
+        while (out->rows > 1 && string_bytes(out, columns, begin) > BATCH_BYTES)
+            out->rows /= 2;
+        buf_clear(&out->stream);
+        arrow_writer_schema(s->writer, &out->stream);
+        arrow_writer_batch(s->writer, columns, begin, out->rows, &out->stream);
+        arrow_writer_end(&out->stream);
+        if (dml_check(ctx, out->stream.err))
+            sql_cursor_yield(&s->cursor);
+    }
+    return ctx->err == 0;
+}
+
+/* Returns a flag for each tablet of the version. */
+static bool *select_tablets(struct scan_job *s)
+{
+    const struct msg_read_point_reply *point = &s->query.table.snapshot.point;
+    struct dml_context *ctx = &s->cursor.job.ctx;
+    bool *selected = dml_calloc(ctx, point->tablet_count, sizeof *selected);
+
+    for (size_t i = 0; i < s->tablet_count && dml_check(ctx, 0); i++) {
+        uint32_t at = 0;
+
+        while (at < point->tablet_count && point->tablets[at].tablet != s->tablets[i])
+            at++;
+        if (at < point->tablet_count)
+            selected[at] = true;
+        else
+            dml_fail(ctx, TG_NOT_FOUND, "version %" PRIu64 " of table %s has no tablet %" PRIu64,
+                     point->version, s->query.statement.tables[0].table, s->tablets[i]);
+    }
+    return selected;
+}
+
+static void run(struct sql_cursor *cursor)
+{
+    struct scan_job *s = (struct scan_job *)cursor;
+    struct planned_query *query = &s->query;
+
+    if (planned_query_open(&cursor->job, s->node->plan_ttl_s, &s->plan, query)) {
+        bool *selected = select_tablets(s);
+
+        query->table.only_tablets = selected;
+        query->statement.selects->order.limit = s->limit;
+        if (cursor->job.ctx.err == 0)
+            dml_run_select(&cursor->job.ctx, query->statement.selects, &query->description,
+                           &(struct dml_output){on_columns, on_rows, s});
+        free(selected);
+    }
+    planned_query_close(query);
+}
+
+static bool offer(struct sql_cursor *cursor, bool is_last)
+{
+    struct scan_job *s = (struct scan_job *)cursor;
+
+    s->output.is_last = is_last;
+    s->output.error = cursor->job.ctx.err != 0 ? cursor->job.ctx.msg.text : NULL;
+    return s->take(s->data, &s->output);
+}
+
+static void destroy(struct sql_cursor *cursor)
+{
+    struct scan_job *s = (struct scan_job *)cursor;
+
+    record_close(query_plan_record, &s->plan);
+    arrow_writer_close(s->writer);
+    buf_close(&s->output.stream);
+    free(s->columns);
+    free(s->tablets);
+    free(s);
+}
+
+int scan_job_start(const struct connector_resources *node, const struct thrift_request *request,
+                   const char *user, scan_take *take, void *data, struct sql_cursor **cursor,
+                   struct tg_errmsg *msg)
+{
+    static const struct sql_cursor_ops OPS = {run, offer, destroy};
+    const size_t count = request->tablets.len / sizeof(uint64_t);
+
+    if (count == 0 || count > TABLE_TABLETS_MAX)
+        return tg_fail(msg, TG_INVALID, "tablet_ids must list 1 to %d tablets of the plan",
+                       TABLE_TABLETS_MAX);
+    struct scan_job *s = tg_must_calloc(1, sizeof *s);
+    s->node = node;
+    s->take = take;
+    s->data = data;
+    s->batch_rows = request->batch_rows > 0 ? (uint32_t)request->batch_rows : DML_BATCH_ROWS;
+    s->limit = request->limit > 0 ? (uint64_t)request->limit : DML_NO_LIMIT;
+    s->tablet_count = count;
+    s->tablets = tg_must_calloc(count, sizeof *s->tablets);
+    for (size_t i = 0; i < count; i++)
+        s->tablets[i] = load_u64be(request->tablets.data + i * sizeof(uint64_t));
+
+    int err = query_plan_decode(request->plan, &s->plan, msg);
+    memcpy(s->session.db, s->plan.db, sizeof s->session.db);
+    snprintf(s->session.user, sizeof s->session.user, "%s", user);
+    if (err == 0 && sql_cursor_start(&s->cursor, &OPS, node->pool, &node->sql, &s->session) != 0)
+        err = tg_fail(msg, TG_BUSY, "too many reads are waiting; retry later");
+    if (err == 0)
+        *cursor = &s->cursor;
+    else
+        destroy(&s->cursor);
+    return err;
+}

@@ -1,0 +1,52 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A job whose output is pulled by the event loop. Its worker hands over one chunk at a time and waits
+ * until that is taken, so the two share the job and the output without locks. */
+#ifndef TG_PARTICIPANT_SQL_SQL_CURSOR_H
+#define TG_PARTICIPANT_SQL_SQL_CURSOR_H
+
+#include "common/base/thread_pool.h"
+#include "participant/sql/sql_job.h"
+
+struct sql_cursor;
+
+struct sql_cursor_ops {
+    /* On the worker, with job.ctx open. It is skipped if that already has an error. */
+    void (*run)(struct sql_cursor *cursor);
+    /* On the loop, while the worker waits or after it has finished. Returns false to be offered the
+     * same output again. After the last output is taken, the cursor is destroyed. */
+    bool (*take)(struct sql_cursor *cursor, bool is_last);
+    /* On the loop. */
+    void (*destroy)(struct sql_cursor *cursor);
+};
+
+/* The first member of its owner's struct. */
+struct sql_cursor {
+    struct sql_job job;
+    /* Private. */
+    const struct sql_cursor_ops *ops;
+    struct thread_pool *pool;
+    struct thread_pool_job work;
+    struct loop_call post;
+    struct completion taken;
+    enum { WORKER_RUNNING, WORKER_WAITING, WORKER_FINISHED } worker;
+    bool is_canceled;
+};
+
+/* `running` workers compute at once, and `waiting` more may wait for slow clients. */
+int sql_cursor_pool_open(unsigned running, unsigned waiting, struct thread_pool **pool);
+
+/* Borrows the arguments. Fails as thread_pool_submit does, without calling any of `ops`. */
+int sql_cursor_start(struct sql_cursor *cursor, const struct sql_cursor_ops *ops,
+                     struct thread_pool *pool, const struct sql_resources *node,
+                     const struct sql_session *session);
+/* Worker only. Waits until the output is taken or the cursor is canceled. */
+void sql_cursor_yield(struct sql_cursor *cursor);
+
+/* These two run on the loop, not from within `take`, and may destroy the cursor. */
+
+/* Offers the output again, if any is ready. */
+void sql_cursor_poll(struct sql_cursor *cursor);
+/* No more output is offered, and the cursor is destroyed once its worker has finished. */
+void sql_cursor_cancel(struct sql_cursor *cursor);
+
+#endif
